@@ -10,6 +10,7 @@ const E2E = [
 
 /** What the docs promise of whole installations, done as they say: `npm run test:rehearsals`. */
 const REHEARSALS = [
+  'test/acceptance/**/*.test.ts',
   'test/e2e/{closing,consul-elections,docker,import,majority-recovery,moving,packages,replacement-recovery,runbook,upgrade}.test.ts',
 ];
 
@@ -35,7 +36,7 @@ export default defineConfig({
         test: {
           name: 'unit',
           include: ['{gateway,node,shared,bench,test}/**/*.test.{ts,tsx}'],
-          exclude: E2E,
+          exclude: [...E2E, ...REHEARSALS],
           // Most files cost less to run than to start a process for.
           isolate: false,
         },
