@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 
 interface Report {
   readonly cases: readonly {
@@ -13,7 +14,7 @@ interface Report {
 }
 
 const kit = process.argv[2] ?? '';
-const root = new URL('..', import.meta.url).pathname;
+const root = fileURLToPath(new URL('..', import.meta.url));
 const groups = readFileSync(join(root, '.ci/conformance-groups.txt'), 'utf8').split(/\s+/).filter(Boolean);
 if (groups.length === 0) {
   process.stdout.write('no group is done yet\n');

@@ -3,13 +3,14 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { makeFolder } from '../node/agent/data-dir.ts';
 import { eventually, Hopeless } from '../shared/testing/eventually.ts';
 import { freePorts as takePorts } from '../shared/testing/ports.ts';
 import { type LocalProcess, startProcess } from './process.ts';
 
-export const AGENT_PROGRAM = new URL('../dist/node/main.js', import.meta.url).pathname;
-export const GATEWAY_PROGRAM = new URL('../dist/gateway/server.js', import.meta.url).pathname;
+export const AGENT_PROGRAM = fileURLToPath(new URL('../dist/node/main.js', import.meta.url));
+export const GATEWAY_PROGRAM = fileURLToPath(new URL('../dist/gateway/server.js', import.meta.url));
 
 /** A process that was stopped says nothing, and may have been asked. */
 const REPLY_MS = 20_000;

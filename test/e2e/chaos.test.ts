@@ -2,12 +2,13 @@
 
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type RunHistory, readHistory, writeHistory } from '../chaos/run-history.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { canCutNetworks } from './tools.ts';
 
-const PROGRAM = new URL('../chaos/main.ts', import.meta.url).pathname;
+const PROGRAM = fileURLToPath(new URL('../chaos/main.ts', import.meta.url));
 
 let folder: ReturnType<typeof temporaryFolder>;
 beforeAll(() => {

@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { type Client, createClient, RequestError, valueText } from 'proconsul/client';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { eventually } from '../../shared/testing/eventually.ts';
@@ -84,7 +85,7 @@ describe('the client through the gateway', () => {
 
 test('its declarations are complete for a program that installs the package', () => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-consumer-'));
-  const root = new URL('../..', import.meta.url).pathname;
+  const root = fileURLToPath(new URL('../..', import.meta.url));
   try {
     mkdirSync(join(folder, 'node_modules'));
     symlinkSync(root, join(folder, 'node_modules/proconsul'));

@@ -3,13 +3,14 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { LOCK_KEY, type LogLine, writeLog } from './lock-contender.ts';
 import { type SmallPool, startSmallPool } from './small-pool.ts';
 
-const PROGRAM = new URL('lock-contender.ts', import.meta.url).pathname;
+const PROGRAM = fileURLToPath(new URL('lock-contender.ts', import.meta.url));
 const PROCESSES = 4;
 const CLIENTS_EACH = 5;
 const SECTIONS = 3;

@@ -1,11 +1,12 @@
 /** Debian's python3-consul, unchanged, against the gateway: a script of asserted steps, each of which prints its name. */
 
 import { execFile } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type SmallPool, startSmallPool } from './small-pool.ts';
 import { findPythonConsul } from './tools.ts';
 
-const SCRIPT = new URL('python/consul_steps.py', import.meta.url).pathname;
+const SCRIPT = fileURLToPath(new URL('python/consul_steps.py', import.meta.url));
 const STEPS = [
   'status and cluster',
   'service with a TTL check',

@@ -4,12 +4,13 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
+import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { GATEWAY_PROGRAM } from '../../launch/pool.ts';
 import { startAgent, type TestAgent, temporaryFolder, untilLed } from './agent-process.ts';
 
 const WORKER_BUNDLE = GATEWAY_PROGRAM.replace('server.js', 'worker.js');
-const WORKERD = new URL('../../node_modules/.bin/workerd', import.meta.url).pathname;
+const WORKERD = fileURLToPath(new URL('../../node_modules/.bin/workerd', import.meta.url));
 
 const folder = temporaryFolder();
 let agent: TestAgent;

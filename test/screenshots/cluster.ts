@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { AGENT_PROGRAM } from '../../launch/pool.ts';
 import { startProcess } from '../../launch/process.ts';
 import { PRODUCT_VERSION } from '../../node/agent/product-version.ts';
@@ -60,7 +61,7 @@ export async function startCluster(
       performance: { raft_multiplier: 10 },
     }),
   );
-  const clock = new URL('clock.ts', import.meta.url).pathname;
+  const clock = fileURLToPath(new URL('clock.ts', import.meta.url));
   const agents = servers.map(({ name, address }, i) =>
     startProcess({
       name,

@@ -2,6 +2,7 @@
 
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
 import { type BrowserPage, startBrowser } from '../e2e/browser.ts';
 import { SECRET } from './cluster.ts';
 import { LIMITS, NOW } from './night.ts';
@@ -48,7 +49,7 @@ const SHOTS: readonly Shot[] = [
   },
 ];
 
-const FOLDER = new URL('../../docs/screenshots/', import.meta.url).pathname;
+const FOLDER = fileURLToPath(new URL('../../docs/screenshots/', import.meta.url));
 const WIDE = { width: 1280, height: 800, deviceScaleFactor: 1.5, mobile: false };
 const PHONE = { width: 390, height: 800, deviceScaleFactor: 1.5, mobile: true };
 

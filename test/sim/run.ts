@@ -173,7 +173,7 @@ async function hunt(bugs: readonly Bug[]): Promise<void> {
       String(bug.within),
       '--no-shrink',
     ];
-    const child = spawn(process.execPath, [new URL(import.meta.url).pathname, ...flags]);
+    const child = spawn(process.execPath, [import.meta.filename, ...flags]);
     let output = '';
     child.stderr.on('data', (chunk) => {
       output += String(chunk);

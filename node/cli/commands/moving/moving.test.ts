@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { snapshotArchive } from '../../testing/snapshot-archive.ts';
 import { arrivedOf, changesOf } from './changes.ts';
@@ -10,7 +11,7 @@ import { contentsOf, NOTHING } from './sources.ts';
 
 const NOW_MS = Date.parse('2026-12-24T12:00:00Z');
 const fixture = (version: string) =>
-  new URL(`../../testing/consul-${version}.snap`, import.meta.url).pathname;
+  fileURLToPath(new URL(`../../testing/consul-${version}.snap`, import.meta.url));
 
 function textsOf(items: Items): Record<string, Record<string, Fields>> {
   const kinds = [...items.of].map(([kind, own]) => {
