@@ -2,7 +2,7 @@ import { defineConfig } from 'tsup';
 
 const shared = {
   format: 'esm',
-  target: 'node26',
+  target: 'node22',
   sourcemap: true,
   splitting: false,
   dts: false,
