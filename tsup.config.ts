@@ -29,7 +29,7 @@ export default defineConfig([
   },
   {
     ...shared,
-    entry: { server: 'gateway/server.ts' },
+    entry: { server: 'gateway/adapters/node/server.ts' },
     outDir: 'dist/gateway',
     platform: 'node',
     // The process that only starts the others loads little.
@@ -39,7 +39,7 @@ export default defineConfig([
   },
   {
     ...shared,
-    entry: { worker: 'gateway/worker.ts' },
+    entry: { worker: 'gateway/adapters/workers/worker.ts' },
     outDir: 'dist/gateway',
     platform: 'browser',
     target: 'es2022',

@@ -3,7 +3,7 @@ import { defineConfig } from 'vitest/config';
 /** Start programs as processes and wait for them. */
 const E2E = [
   'test/{e2e,chaos}/**/*.test.ts',
-  'gateway/server.test.ts',
+  'gateway/adapters/node/server.test.ts',
   'node/main.test.ts',
   'node/gossip/serf-interop.test.ts',
 ];

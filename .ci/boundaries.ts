@@ -52,7 +52,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 const SPANNING = ['test', 'bench', 'launch', 'packaging', '.ci'];
 
 /** The Workers build starts here: whatever these reach must do with Web APIs, and so must all of `shared`. */
-const RUNTIME_NEUTRAL_ROOTS = ['gateway/app.ts', 'gateway/worker.ts'];
+const RUNTIME_NEUTRAL_ROOTS = ['gateway/app.ts', 'gateway/adapters/workers/worker.ts'];
 
 const FORBIDDEN =
   /\b(?:Date\.now|Math\.random|performance\.now)\b|(?<![.\w])(?:setTimeout|setInterval)\(|new Date\(\)/;

@@ -2,17 +2,17 @@
 
 import { type Context, Hono } from 'hono';
 import type { MetricFamily } from '../shared/telemetry-export.ts';
-import { createAccessLog } from './front/access-log.ts';
-import { type Answer, type Exchange, isWhole, textAnswer } from './front/exchange.ts';
-import { answerHeaders } from './front/headers.ts';
-import { addressOf, tokenOf } from './front/limits/caller.ts';
-import { createRateLimits } from './front/limits/limits.ts';
-import { hashed, maskedPath } from './front/secrets.ts';
+import { OPERATOR_READ, PERMISSION_DENIED } from './cache/token-validator.ts';
+import { addressOf, tokenOf } from './http/caller.ts';
+import { responseHeaders } from './http/headers.ts';
+import { type Exchange, isBuffered, textResponse, type UpstreamResponse } from './http/message.ts';
+import { hashed, maskedPath } from './http/secrets.ts';
 import { buildLayers, type GatewayOptions } from './layers.ts';
-import { openApiText } from './openapi.ts';
-import { OPERATOR_READ, REFUSED } from './rights.ts';
+import { createAccessLog } from './middleware/access-log.ts';
+import { createRateLimits } from './middleware/rate-limit.ts';
+import { openApiText } from './routes/openapi.ts';
+import { serveUi } from './routes/ui.ts';
 import { metricFamilies, renderMetrics } from './telemetry/metrics.ts';
-import { serveUi } from './ui-pages.ts';
 
 export interface Gateway {
   /** The pages, and everything else as `serve` answers it. */
@@ -70,18 +70,21 @@ export function createGateway(options: GatewayOptions): Gateway {
     accessLog?.({ timeMs, address, method, target, protocol, status, bytes, tookMs });
   };
 
-  const finished = (exchange: Exchange, startMs: number, answer: Answer | Response) => {
+  const finished = (exchange: Exchange, startMs: number, answer: UpstreamResponse | Response) => {
     counters.requests.add(STATUS_CLASSES[Math.floor(answer.status / 100)] ?? 'other');
     if (accessLog !== undefined) logged(exchange, startMs, answer.status, bytesOf(answer));
     return answer instanceof Response ? answer : exchange.respond(answer);
   };
   /** Refuses what is too much, else answers; counted and logged either way. In progress until a stream has ended. */
-  const counted = async (exchange: Exchange, work: () => Promise<Answer | Response>): Promise<Response> => {
+  const counted = async (
+    exchange: Exchange,
+    work: () => Promise<UpstreamResponse | Response>,
+  ): Promise<Response> => {
     const startMs = accessLog === undefined ? 0 : env.clock.monotonicMs();
     const refusal = limits === undefined ? undefined : await limits(exchange);
     if (refusal !== undefined) return finished(exchange, startMs, refusal);
     if (counters.inFlight >= settings.maxInFlight)
-      return finished(exchange, startMs, textAnswer(503, OVERLOADED));
+      return finished(exchange, startMs, textResponse(503, OVERLOADED));
     counters.inFlight++;
     try {
       return await finished(exchange, startMs, await work());
@@ -89,8 +92,8 @@ export function createGateway(options: GatewayOptions): Gateway {
       counters.inFlight--;
     }
   };
-  const deliverable = (answer: Answer): Answer => {
-    const headers = answerHeaders(answer.headers);
+  const deliverable = (answer: UpstreamResponse): UpstreamResponse => {
+    const headers = responseHeaders(answer.headers);
     return { ...answer, headers: isDraining ? [...headers, 'Connection', 'close'] : headers };
   };
   const serve = (exchange: Exchange): Promise<Response> =>
@@ -117,8 +120,8 @@ export function createGateway(options: GatewayOptions): Gateway {
     // Not compared as they are: how long that takes would tell how much of a guess is right.
     const isOwn =
       settings.token !== '' && hashed(tokenOf(exchange.target, exchange.headers)) === hashed(settings.token);
-    const [mayRead] = isOwn ? [true] : await layers.rights.has(exchange, [OPERATOR_READ]);
-    if (!mayRead) return exchange.respond(REFUSED);
+    const [mayRead] = isOwn ? [true] : await layers.tokens.has(exchange, [OPERATOR_READ]);
+    if (!mayRead) return exchange.respond(PERMISSION_DENIED);
     const headers = { 'Content-Type': 'text/plain; version=0.0.4; charset=utf-8' };
     const families = (await options.totalMetrics?.(metrics())) ?? metrics();
     return c.body(renderMetrics(families), 200, headers);
@@ -160,8 +163,8 @@ export function createGateway(options: GatewayOptions): Gateway {
 }
 
 /** undefined when it isn't known before the end. */
-function bytesOf(answer: Answer | Response): number | undefined {
-  if (!(answer instanceof Response)) return isWhole(answer) ? answer.body.length : undefined;
+function bytesOf(answer: UpstreamResponse | Response): number | undefined {
+  if (!(answer instanceof Response)) return isBuffered(answer) ? answer.body.length : undefined;
   const length = answer.headers.get('content-length');
   return length === null ? undefined : Number(length);
 }

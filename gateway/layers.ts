@@ -5,45 +5,52 @@ import { ConsulError } from '../shared/errors.ts';
 import type { Logger } from '../shared/log.ts';
 import type { MetricFamily } from '../shared/telemetry-export.ts';
 import type { UiFiles } from '../shared/ui-bundle.ts';
-import { type AnswerDoh, createDoh } from './doh/doh.ts';
-import type { LineSink } from './front/access-log.ts';
+import { createCoalescer } from './cache/coalesce.ts';
+import { enforceMinIndex } from './cache/min-index.ts';
+import { staleIfError } from './cache/stale-if-error.ts';
+import type { SharedState } from './cache/store.ts';
+import { createTokenValidator, type TokenValidator } from './cache/token-validator.ts';
+import { createViews, type Views } from './cache/views.ts';
+import { addressOf } from './http/caller.ts';
+import { CLIENT_ADDRESS_HEADER, requestHeaders } from './http/headers.ts';
 import {
-  type Answer,
   type Exchange,
   type HeaderList,
   headerOf,
   NO_BODY,
   type OpenExchange,
   type RequestBody,
-  textAnswer,
-} from './front/exchange.ts';
-import { CLIENT_ADDRESS_HEADER, requestHeaders } from './front/headers.ts';
-import { addressOf } from './front/limits/caller.ts';
-import type { SharedBuckets } from './front/limits/limiter.ts';
-import { judging, overTransport, type Upstream } from './pool/attempt.ts';
-import { hedging } from './pool/hedge.ts';
-import { RecentLatencies } from './pool/latencies.ts';
-import { NodePool } from './pool/node-pool.ts';
-import { createPoolPoller, type PoolPoller } from './pool/pool-poller.ts';
-import { type Ask, compose, kindOf, type Layer, ownQuestion, type RequestKind } from './pool/request.ts';
-import { retrying } from './pool/retry.ts';
-import type { Transport } from './pool/transport.ts';
-import { numbering } from './pool/write-once.ts';
-import { createServiceDiscovery } from './prometheus/service-discovery.ts';
-import { type Changes, createChanges } from './reads/changes/changes.ts';
-import { recalling } from './reads/last-known-good.ts';
-import { atLeastSeen } from './reads/min-index.ts';
-import { createSharing } from './reads/share.ts';
-import type { SharedState } from './reads/shared-state.ts';
-import { createViews, type Views } from './reads/views.ts';
-import { createRights, type Rights } from './rights.ts';
+  textResponse,
+  type UpstreamResponse,
+} from './http/message.ts';
+import type { LineSink } from './middleware/access-log.ts';
+import type { SharedBuckets } from './middleware/rate-limiter.ts';
+import { type AnswerDoh, createDoh } from './routes/dns/doh.ts';
+import { createServiceDiscovery } from './routes/prometheus/service-discovery.ts';
+import { sendingTo } from './routes/virtual-agent/agents.ts';
+import { findOwnerViaAgents, findOwnerViaServers } from './routes/virtual-agent/owner-lookup.ts';
+import { createVirtualAgent, FLOATING, NODE_HEADER } from './routes/virtual-agent/virtual-agent.ts';
+import { type Changes, createChanges } from './routes/watch/changes.ts';
 import type { GatewaySettings } from './settings.ts';
 import { type Counters, createCounters } from './telemetry/metrics.ts';
 import { createTracing, tracingAttempts, untraced } from './telemetry/tracing.ts';
 import { TokenBucket } from './token-bucket.ts';
-import { sendingTo } from './virtual-agent/agents.ts';
-import { createVirtualAgent, FLOATING, NODE_HEADER } from './virtual-agent/virtual-agent.ts';
-import { askingServers, searchingAgents } from './virtual-agent/whereabouts.ts';
+import { overTransport, recordUpstreamHealth, type Upstream } from './upstream/attempt.ts';
+import { hedging } from './upstream/hedge.ts';
+import { idempotencyKeys } from './upstream/idempotency.ts';
+import { RecentLatencies } from './upstream/latencies.ts';
+import { NodePool } from './upstream/node-pool.ts';
+import { createPoolPoller, type PoolPoller } from './upstream/pool-poller.ts';
+import {
+  compose,
+  type Dispatch,
+  internalRead,
+  kindOf,
+  type Layer,
+  type RequestKind,
+} from './upstream/request.ts';
+import { retrying } from './upstream/retry.ts';
+import type { Transport } from './upstream/transport.ts';
 
 export interface GatewayOptions {
   readonly settings: GatewaySettings;
@@ -72,9 +79,9 @@ export interface Layers {
   readonly counters: Counters;
   readonly views: Views;
   readonly changes: Changes;
-  readonly rights: Rights;
+  readonly tokens: TokenValidator;
   /** Answers one request of a client. Rejects only for what is a defect. */
-  readonly answer: (exchange: Exchange) => Promise<Answer>;
+  readonly answer: (exchange: Exchange) => Promise<UpstreamResponse>;
   /** Below `/v1/`, of what the gateway answers by itself. */
   readonly ownPaths: readonly string[];
   readonly doh: AnswerDoh;
@@ -117,9 +124,9 @@ export function buildLayers(options: GatewayOptions): Layers {
     sharesWork,
   };
   const isTraced = telemetryEndpoint !== '';
-  const attempt = compose(overTransport(upstream), judging(upstream));
+  const attempt = compose(overTransport(upstream), recordUpstreamHealth(upstream));
   const forClients = compose(attempt, ...(isTraced ? [tracingAttempts] : []), hedging(upstream));
-  const sharing = createSharing({
+  const sharing = createCoalescer({
     isOn: settings.collapse,
     legMs: settings.legMs,
     clock,
@@ -129,7 +136,7 @@ export function buildLayers(options: GatewayOptions): Layers {
   const live = compose(
     retrying(forClients, upstream),
     // Write sessions are nobody's request: only what clients asked for is traced.
-    numbering(retrying(attempt, upstream), { ...upstream, token: settings.token }),
+    idempotencyKeys(retrying(attempt, upstream), { ...upstream, token: settings.token }),
     sharing.layer,
   );
   const views = createViews({
@@ -143,30 +150,33 @@ export function buildLayers(options: GatewayOptions): Layers {
     maxBytes: settings.viewBytes,
     onHit: () => counters.views.add('hit'),
   });
-  const rights = createRights({ ask: live, keepMs: settings.rightsKeepMs, sharesWork, clock });
+  const tokens = createTokenValidator({ ask: live, keepMs: settings.aclCacheTtlMs, sharesWork, clock });
   /** What was made before the caller's rights changed is not for him: then an agent answers. */
   const viewing: Layer = (ask) => (request) => {
     const viewed = views.answer(request);
     if (viewed === undefined) return ask(request);
     const choose = (sinceMs = Number.POSITIVE_INFINITY) =>
       viewed.confirmedMs >= sinceMs ? Promise.resolve(viewed) : ask(request);
-    const since = rights.since(request);
+    const since = tokens.since(request);
     return since instanceof Promise ? since.then(choose) : choose(since);
   };
-  const recall = recalling({
+  const recall = staleIfError({
     state: sharedState,
-    keepMs: settings.staleKeepMs,
+    keepMs: settings.staleIfErrorMs,
     retryDeadlineMs,
     onServed: () => counters.stale.add('served'),
-    rights,
-    rightsKeepMs: settings.rightsKeepMs,
+    tokens,
+    aclCacheTtlMs: settings.aclCacheTtlMs,
     clock,
   });
   const remembering = compose(live, recall);
-  const read = compose(remembering, viewing, atLeastSeen);
+  const read = compose(remembering, viewing, enforceMinIndex);
   const sendTo = sendingTo(live);
   const nowMs = () => clock.monotonicMs();
-  const [byServers, bySearch] = [askingServers(pool, live, nowMs), searchingAgents(pool, sendTo, nowMs)];
+  const [byServers, bySearch] = [
+    findOwnerViaServers(pool, live, nowMs),
+    findOwnerViaAgents(pool, sendTo, nowMs),
+  ];
   const virtualAgent = createVirtualAgent({
     ...env,
     pool,
@@ -174,19 +184,19 @@ export function buildLayers(options: GatewayOptions): Layers {
     ask: remembering,
     find: (sought) => (poller.isPlainConsul() ? bySearch : byServers)(sought),
     retryDeadlineMs,
-    rights,
+    tokens,
   });
-  const named = (name: string): Ask => {
+  const named = (name: string): Dispatch => {
     const node = pool.byName(name);
-    const unknown = textAnswer(404, `No agent named ${JSON.stringify(name)} is in the pool.`);
+    const unknown = textResponse(404, `No agent named ${JSON.stringify(name)} is in the pool.`);
     return (request) => (node === undefined ? Promise.resolve(unknown) : sendTo(node, request));
   };
 
   /** Client agents believe a revoked token for half a minute. Heartbeats tell nobody anything, and are many. */
   const vouching: Layer = (ask) => async (request) => {
     const { isRead, replay } = request.kind;
-    if (rights.isGuarded() === false || (!isRead && replay === 'always')) return ask(request);
-    const refusal = await rights.refusal(request).catch((error: unknown) => {
+    if (tokens.aclsEnabled() === false || (!isRead && replay === 'always')) return ask(request);
+    const refusal = await tokens.refusal(request).catch((error: unknown) => {
       if (!(error instanceof ConsulError)) throw error;
       return undefined;
     });
@@ -213,14 +223,14 @@ export function buildLayers(options: GatewayOptions): Layers {
     [
       '/v1/watch',
       async (exchange: Exchange) =>
-        (await rights.refusal(exchange)) ?? (sharesWork ? changes : openChanges()).open(exchange),
+        (await tokens.refusal(exchange)) ?? (sharesWork ? changes : openChanges()).open(exchange),
     ],
     [
       '/v1/prometheus/sd',
       createServiceDiscovery(async (target, headers, idleMs) => {
-        const question = ownQuestion(target, headers);
+        const question = internalRead(target, headers);
         const held = await views.hold(question, idleMs);
-        const sinceMs = held && (await rights.since(question));
+        const sinceMs = held && (await tokens.since(question));
         return held && sinceMs !== undefined && held.confirmedMs >= sinceMs ? held : remembering(question);
       }),
     ],
@@ -243,7 +253,7 @@ export function buildLayers(options: GatewayOptions): Layers {
     // What would belong to the agent that is asked belongs to the cluster: nobody has chosen that agent.
     return prefer.kind === 'client' ? [...list, ...FLOATING] : list;
   };
-  const answerWith = (exchange: Exchange, body: RequestBody): Promise<Answer> => {
+  const answerWith = (exchange: Exchange, body: RequestBody): Promise<UpstreamResponse> => {
     const { method, target, gone } = exchange;
     const ownAnswer = own.get(target.split('?', 1)[0] ?? '');
     if (ownAnswer !== undefined) return ownAnswer(exchange);
@@ -256,13 +266,13 @@ export function buildLayers(options: GatewayOptions): Layers {
     const way = kind.isAgentCall ? vouching(name === undefined ? virtualAgent : named(name)) : read;
     return traced(method, target, headers, () => way(request));
   };
-  const prepare = async (exchange: Exchange, fresh: Promise<void> | undefined): Promise<Answer> => {
+  const prepare = async (exchange: Exchange, fresh: Promise<void> | undefined): Promise<UpstreamResponse> => {
     await fresh;
     const isBodiless = exchange.method === 'GET' || exchange.method === 'HEAD';
     return answerWith(exchange, isBodiless ? NO_BODY : await exchange.readBody(settings.bodyLimitBytes));
   };
   // Most requests have all there is to wait for at once, and need no turn of their own for it.
-  const answer = (exchange: Exchange): Promise<Answer> => {
+  const answer = (exchange: Exchange): Promise<UpstreamResponse> => {
     const fresh = freshen();
     const isReady = fresh === undefined && exchange.method === 'GET';
     try {
@@ -287,7 +297,7 @@ export function buildLayers(options: GatewayOptions): Layers {
     counters,
     views,
     changes,
-    rights,
+    tokens,
     answer,
     ownPaths: [...own.keys()],
     doh,
@@ -297,8 +307,8 @@ export function buildLayers(options: GatewayOptions): Layers {
 }
 
 /** @throws what is a defect */
-function asAnswer(error: unknown): Answer {
-  if (error instanceof ConsulError) return textAnswer(error.status, error.message);
+function asAnswer(error: unknown): UpstreamResponse {
+  if (error instanceof ConsulError) return textResponse(error.status, error.message);
   throw error;
 }
 

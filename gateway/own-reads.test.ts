@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { eventually } from '../shared/testing/eventually.ts';
-import type { RunningGateway } from './start.ts';
+import type { RunningGateway } from './adapters/node/start.ts';
 import { FakePool } from './testing/fake-pool.ts';
 import { startTestGateway } from './testing/harness.ts';
 

@@ -4,7 +4,7 @@ import { DNS_SETTINGS, type DnsSettings } from '../shared/dns/config.ts';
 import { DurationSyntaxError, parseDurationMs } from '../shared/durations.ts';
 import { type LogLevel, parseLogLevel } from '../shared/log.ts';
 import { fromTree, readTree } from '../shared/model/read-tree.ts';
-import { type AddressBlocks, parseBlocks } from './front/limits/caller.ts';
+import { type AddressBlocks, parseBlocks } from './http/caller.ts';
 import type { RateLimit } from './token-bucket.ts';
 
 /** A setting is missing or wrong. The message says what to do. */
@@ -108,9 +108,9 @@ const SETTINGS = {
   /** Memory for views, and as much again for the topics of streams of changes, bytes. */
   viewBytes: setting('GATEWAY_VIEW_BYTES', '67108864', integer(1024, 2 ** 34)),
   /** How long a last-known-good answer may be used. */
-  staleKeepMs: setting('GATEWAY_STALE_KEEP', '1h', duration(0, 7 * 86_400_000)),
+  staleIfErrorMs: setting('GATEWAY_STALE_KEEP', '1h', duration(0, 7 * 86_400_000)),
   /** For how long agents that can't be asked are taken at their last word about a token. */
-  rightsKeepMs: setting('GATEWAY_RIGHTS_KEEP', '1s', duration(1000, 86_400_000)),
+  aclCacheTtlMs: setting('GATEWAY_RIGHTS_KEEP', '1s', duration(1000, 86_400_000)),
   /** With which the gateway asks what it needs to know itself; '' for none. */
   token: setting('GATEWAY_TOKEN', '', text),
   /** DNS zone answered over HTTPS, with the final dot. */

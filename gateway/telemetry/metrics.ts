@@ -1,9 +1,9 @@
 /** What the gateway counts, and what `/metrics` and collectors are told. */
 
 import type { MetricFamily } from '../../shared/telemetry-export.ts';
-import type { NodePool } from '../pool/node-pool.ts';
-import type { Changes } from '../reads/changes/changes.ts';
-import type { Views } from '../reads/views.ts';
+import type { Views } from '../cache/views.ts';
+import type { Changes } from '../routes/watch/changes.ts';
+import type { NodePool } from '../upstream/node-pool.ts';
 
 /** Counts by one label. Labels come from fixed sets, so that it can't grow without bound. */
 export class Counter extends Map<string, number> {

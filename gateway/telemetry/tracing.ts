@@ -1,11 +1,11 @@
 /** Spans through `@opentelemetry/api`, one for each request and one for each attempt upstream: without a registered SDK these calls do nothing. */
 
 import { context, propagation, type Span, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
-import { type HeaderList, headerOf, withoutHeaders } from '../front/exchange.ts';
-import { maskedPath } from '../front/secrets.ts';
-import type { Attempt } from '../pool/attempt.ts';
-import type { Layer } from '../pool/request.ts';
-import { UpstreamError } from '../pool/transport.ts';
+import { type HeaderList, headerOf, withoutHeaders } from '../http/message.ts';
+import { maskedPath } from '../http/secrets.ts';
+import type { Attempt } from '../upstream/attempt.ts';
+import type { Layer } from '../upstream/request.ts';
+import { UpstreamError } from '../upstream/transport.ts';
 
 /** Runs a request inside a server span, a child of the one that the client's headers name. */
 export type Traced = <T extends { readonly status: number }>(

@@ -2,8 +2,8 @@
 
 import { ConsulError } from '../../shared/errors.ts';
 import { simulatedEnv } from '../../shared/simulated-env.ts';
-import type { Answer } from '../front/exchange.ts';
-import type { Ask } from '../pool/request.ts';
+import type { UpstreamResponse } from '../http/message.ts';
+import type { Dispatch } from '../upstream/request.ts';
 
 export function fakeRead(first: { index?: number; body?: string; headers?: readonly string[] } = {}) {
   const env = simulatedEnv(1);
@@ -12,7 +12,7 @@ export function fakeRead(first: { index?: number; body?: string; headers?: reado
   const state = { index: first.index ?? 5, body: first.body ?? '[]', headers: first.headers ?? [] };
   let error: ConsulError | undefined;
   let status = 200;
-  const answer = (): Answer => ({
+  const answer = (): UpstreamResponse => ({
     status,
     headers: [
       'Content-Type',
@@ -27,7 +27,7 @@ export function fakeRead(first: { index?: number; body?: string; headers?: reado
     ],
     body: new TextEncoder().encode(state.body),
   });
-  const ask: Ask = ({ target, cancel }) =>
+  const ask: Dispatch = ({ target, cancel }) =>
     new Promise((resolve, reject) => {
       asked.push(target);
       const seen = Number(/[?&]index=(\d+)/.exec(target)?.[1] ?? 0);

@@ -1,12 +1,12 @@
 /** Puts a gateway in front of a fake pool, over sockets or in memory. */
 
 import { silentLogger } from '../../shared/log.ts';
+import { type RunningGateway, startGateway } from '../adapters/node/start.ts';
+import { openWebExchange } from '../adapters/workers/web-exchange.ts';
 import { createGateway, type Gateway } from '../app.ts';
-import { openWebExchange } from '../front/web-exchange.ts';
-import { createUndiciTransport } from '../pool/undici-transport.ts';
-import { createMemoryState } from '../reads/shared-state.ts';
+import { createMemoryState } from '../cache/store.ts';
 import { type GatewaySettings, parseSettings } from '../settings.ts';
-import { type RunningGateway, startGateway } from '../start.ts';
+import { createUndiciTransport } from '../upstream/undici-transport.ts';
 import type { FakePool } from './fake-pool.ts';
 
 export function testSettings(

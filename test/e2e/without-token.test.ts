@@ -1,7 +1,7 @@
 /** Under `default_policy = "deny"`, who brings no token is told nothing and changes nothing, whatever there is to ask. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { GATEWAY_OPERATIONS } from '../../gateway/openapi.ts';
+import { GATEWAY_OPERATIONS } from '../../gateway/routes/openapi.ts';
 import { ConnectionPool } from '../../node/rpc/connection-pool.ts';
 import { requestOf } from '../../node/rpc/messages.ts';
 import { wholeText } from '../../node/rpc/testing.ts';

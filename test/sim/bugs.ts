@@ -217,7 +217,7 @@ export const BUGS: readonly Bug[] = [
       },
       // Request IDs would hide it: as behind a gateway that gives none.
       {
-        file: 'gateway/pool/request.ts',
+        file: 'gateway/upstream/request.ts',
         find: "return takesRequestId(method, path) ? 'once' : 'if-not-applied';",
         replace: "return 'if-not-applied';",
       },
@@ -232,13 +232,13 @@ export const BUGS: readonly Bug[] = [
     edits: [
       IMPATIENT,
       {
-        file: 'gateway/pool/retry-rules.ts',
+        file: 'gateway/upstream/retry-rules.ts',
         find: "case 'timeout':\n      return isRepeatable ? 'elsewhere' : 'answer';",
         replace: "case 'timeout':\n      return 'elsewhere';",
       },
       // Request IDs would hide it: as behind a gateway that gives none.
       {
-        file: 'gateway/pool/request.ts',
+        file: 'gateway/upstream/request.ts',
         find: "return takesRequestId(method, path) ? 'once' : 'if-not-applied';",
         replace: "return 'if-not-applied';",
       },
@@ -289,13 +289,13 @@ export const BUGS: readonly Bug[] = [
     isSlow: true,
     edits: [
       {
-        file: 'gateway/reads/share.ts',
+        file: 'gateway/cache/coalesce.ts',
         find: 'return await ask(question.request);',
         replace:
           'const answer = ask(question.request); (question as { first?: Promise<Answer> }).first = answer; return await answer;',
       },
       {
-        file: 'gateway/reads/share.ts',
+        file: 'gateway/cache/coalesce.ts',
         find: 'return join(known, request, clock);',
         replace: 'return (known as { first?: Promise<Answer> }).first ?? join(known, request, clock);',
       },

@@ -1,6 +1,6 @@
 /** Clients of a simulated cluster: what they ask, one thing at a time, and what they write down of it. */
 
-import { headerOf } from '../../../gateway/front/exchange.ts';
+import { headerOf } from '../../../gateway/http/message.ts';
 import { type Random, sleep } from '../../../shared/env.ts';
 import type { SimulatedClock } from '../../../shared/simulated-env.ts';
 import type { KvInput, KvOperation, KvOutput } from '../../history/kv-model.ts';

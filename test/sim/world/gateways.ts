@@ -1,18 +1,18 @@
 /** Gateways of a simulated cluster: the real layers over the simulated transport, and how a client calls through them. */
 
+import { createMemoryState } from '../../../gateway/cache/store.ts';
 import {
-  type Answer,
+  type BufferedResponse,
   EMPTY,
   type HeaderList,
-  isWhole,
+  isBuffered,
   NO_BODY,
-  type WholeAnswer,
-} from '../../../gateway/front/exchange.ts';
+  type UpstreamResponse,
+} from '../../../gateway/http/message.ts';
 import { buildLayers, type Layers } from '../../../gateway/layers.ts';
-import { Cancellation } from '../../../gateway/pool/cancellation.ts';
-import { UpstreamError } from '../../../gateway/pool/transport.ts';
-import { createMemoryState } from '../../../gateway/reads/shared-state.ts';
 import { parseSettings } from '../../../gateway/settings.ts';
+import { Cancellation } from '../../../gateway/upstream/cancellation.ts';
+import { UpstreamError } from '../../../gateway/upstream/transport.ts';
 import { endProcess, logOf, type Surroundings } from './agents.ts';
 import type { Host } from './host.ts';
 import { HTTP_PORT } from './http.ts';
@@ -132,7 +132,7 @@ export function directAccess(host: Host, agentNow: () => Host, { http }: Surroun
           headers: [],
           body: bodyOf(request),
           delivery: 'whole',
-          isWait: false,
+          isBlockingQuery: false,
           timeoutMs: 0,
         });
         return textOf(whole(answer));
@@ -151,12 +151,12 @@ function bodyOf({ body }: HttpRequestText) {
     : ({ kind: 'bytes', bytes: Buffer.from(body), isChunked: false } as const);
 }
 
-function whole(answer: Answer): WholeAnswer {
-  if (isWhole(answer)) return answer;
+function whole(answer: UpstreamResponse): BufferedResponse {
+  if (isBuffered(answer)) return answer;
   void answer.body.cancel();
   return { ...answer, body: EMPTY };
 }
 
-function textOf({ status, headers, body }: WholeAnswer): HttpAnswer {
+function textOf({ status, headers, body }: BufferedResponse): HttpAnswer {
   return { status, headers, text: Buffer.from(body).toString('utf8') };
 }

@@ -2,13 +2,13 @@
 
 import { EventEmitter } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { EMPTY, type HeaderList, type WholeAnswer } from '../../../gateway/front/exchange.ts';
+import { type BufferedResponse, EMPTY, type HeaderList } from '../../../gateway/http/message.ts';
 import {
   allHeaders,
   type Transport,
   UpstreamError,
   type UpstreamRequest,
-} from '../../../gateway/pool/transport.ts';
+} from '../../../gateway/upstream/transport.ts';
 import type { Dispatcher } from '../../../node/http/dispatch.ts';
 import type { SimulatedClock } from '../../../shared/simulated-env.ts';
 import type { Host } from './host.ts';
@@ -89,7 +89,7 @@ class HttpCall {
   readonly #clock: SimulatedClock;
   readonly #links: Links;
   readonly #parts: CallParts;
-  #resolve: (answer: WholeAnswer) => void = () => {};
+  #resolve: (answer: BufferedResponse) => void = () => {};
   #reject: (error: UpstreamError) => void = () => {};
   #isSettled = false;
   #servedBy: { readonly host: Host; readonly life: number } | undefined;
@@ -102,7 +102,7 @@ class HttpCall {
     this.#parts = parts;
   }
 
-  start(resolve: (answer: WholeAnswer) => void, reject: (error: UpstreamError) => void): void {
+  start(resolve: (answer: BufferedResponse) => void, reject: (error: UpstreamError) => void): void {
     this.#resolve = resolve;
     this.#reject = reject;
     const { host, ip, request } = this.#parts;
@@ -157,7 +157,7 @@ class HttpCall {
     });
   }
 
-  #answered(answer: WholeAnswer): void {
+  #answered(answer: BufferedResponse): void {
     const { host, life } = this.#parts;
     host.run(life, () => this.#settle(() => this.#resolve(answer)));
   }
@@ -230,11 +230,11 @@ class SimulatedResponse extends EventEmitter {
   destroyed = false;
   headersSent = false;
   writableFinished = false;
-  readonly #answered: (answer: WholeAnswer) => void;
+  readonly #answered: (answer: BufferedResponse) => void;
   #status = 0;
   #headers: HeaderList = [];
 
-  constructor(answered: (answer: WholeAnswer) => void) {
+  constructor(answered: (answer: BufferedResponse) => void) {
     super();
     this.#answered = answered;
   }

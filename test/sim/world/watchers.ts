@@ -1,6 +1,6 @@
 /** A watcher: blocking queries over a prefix, one after the other, and what it is told. */
 
-import { headerOf } from '../../../gateway/front/exchange.ts';
+import { headerOf } from '../../../gateway/http/message.ts';
 import { sleep } from '../../../shared/env.ts';
 import type { WatchEvent, WatchView } from '../../history/watch.ts';
 import { ask, describe, entriesOf, type Recorder } from './clients.ts';

@@ -1,0 +1,216 @@
+/** An exchange straight over node:http or node:http2, past Request and Response: raw target, raw headers, one write per answer. */
+
+import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import { constants, type Http2ServerRequest, type Http2ServerResponse } from 'node:http2';
+import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
+import { badRequest } from '../../../shared/errors.ts';
+import {
+  type Exchange,
+  NO_BODY,
+  type RequestBody,
+  readUpTo,
+  type UpstreamResponse,
+} from '../../http/message.ts';
+import { Cancellation } from '../../upstream/cancellation.ts';
+
+type AnyRequest = IncomingMessage | Http2ServerRequest;
+type AnyResponse = ServerResponse | Http2ServerResponse;
+
+/** Path and query of an absolute-form target (RFC 9112 §3.2.2); `/` for `*`. */
+function originForm(target: string): string {
+  const start = target.indexOf('/', target.indexOf('://') + 3);
+  return target.includes('://') && start !== -1 ? target.slice(start) : '/';
+}
+
+export function openNodeExchange(incoming: AnyRequest, outgoing: AnyResponse): Exchange {
+  const target = incoming.url ?? '/';
+  const gone = new Cancellation();
+  outgoing.once('close', () => {
+    if (!isAnswered(outgoing)) gone.cancel();
+  });
+  return {
+    method: incoming.method ?? 'GET',
+    target: target.startsWith('/') ? target : originForm(target),
+    headers: 'stream' in incoming ? endToEndHeaders(incoming.rawHeaders) : incoming.rawHeaders,
+    clientAddress: incoming.socket.remoteAddress?.replace(/^::ffff:/, '') ?? '',
+    protocol: `HTTP/${incoming.httpVersion}`,
+    readBody: (limitBytes) => readBody(incoming, limitBytes),
+    gone,
+    respond: (answer) => respond(outgoing, answer),
+  };
+}
+
+function respond(outgoing: AnyResponse, answer: UpstreamResponse): Response | Promise<Response> {
+  if (isGone(outgoing)) {
+    if (!(answer.body instanceof Uint8Array)) void answer.body.cancel();
+    return RESPONSE_ALREADY_SENT;
+  }
+  if (answer.body instanceof Uint8Array) {
+    const hasLength = outgoing.req.method !== 'HEAD' && answer.status !== 204 && answer.status !== 304;
+    writeHead(
+      outgoing,
+      answer.status,
+      hasLength ? withLength(answer.headers, answer.body.length) : answer.headers,
+    );
+    outgoing.end(answer.body);
+    if (outgoing.writableLength > 0) guardAgainstStall(outgoing);
+    return RESPONSE_ALREADY_SENT;
+  }
+  writeHead(outgoing, answer.status, answer.headers);
+  if (!isHttp2(outgoing)) outgoing.flushHeaders();
+  return pump(answer.body, outgoing).then(() => RESPONSE_ALREADY_SENT);
+}
+
+function writeHead(outgoing: AnyResponse, status: number, headers: readonly string[]): void {
+  // Both take a flat list of names and values and keep repeated names; the types of node:http2 don't know it yet.
+  if (isHttp2(outgoing))
+    outgoing.writeHead(status, sendableHeaders(headers) as unknown as OutgoingHttpHeaders);
+  else outgoing.writeHead(status, headers as string[]);
+}
+
+function isHttp2(outgoing: AnyResponse): outgoing is Http2ServerResponse {
+  return 'stream' in outgoing;
+}
+
+/** An HTTP/2 response has no say of its own about that; its stream has. */
+function isGone(outgoing: AnyResponse): boolean {
+  return isHttp2(outgoing) ? outgoing.stream.destroyed || outgoing.stream.closed : outgoing.destroyed;
+}
+
+function withLength(headers: readonly string[], length: number): string[] {
+  const list = headers.slice();
+  for (let i = 0; i < list.length; i += 2)
+    if (list[i]?.length === 14 && list[i]?.toLowerCase() === 'content-length') return list;
+  list.push('Content-Length', String(length));
+  return list;
+}
+
+/** What is given a body piece by piece: a response or a socket. */
+interface Sink {
+  on(event: 'close' | 'drain', listener: () => void): unknown;
+  off(event: 'close' | 'drain', listener: () => void): unknown;
+}
+
+/**
+ * Copies with back-pressure, until the client is gone.
+ *
+ * @param write returns false when the client should be waited for
+ * @throws what the upstream broke off with
+ */
+export async function copyBody(
+  body: ReadableStream<Uint8Array>,
+  sink: Sink,
+  write: (part: Uint8Array) => boolean,
+): Promise<void> {
+  const reader = body.getReader();
+  let isGone = false;
+  let resume = (): void => undefined;
+  const taken = () => resume();
+  const leave = () => {
+    isGone = true;
+    resume();
+    // The reader is done for either way; its own complaint tells nobody anything.
+    reader.cancel().catch(() => undefined);
+  };
+  sink.on('close', leave);
+  sink.on('drain', taken);
+  try {
+    for (let part = await reader.read(); !part.done && !isGone; part = await reader.read())
+      if (!write(part.value) && !isGone)
+        await new Promise<void>((resolve) => {
+          resume = resolve;
+        });
+  } finally {
+    sink.off('close', leave);
+    sink.off('drain', taken);
+  }
+}
+
+/** An upstream that breaks off destroys the response, so that the client sees it cut. */
+async function pump(body: ReadableStream<Uint8Array>, outgoing: AnyResponse): Promise<void> {
+  outgoing.on('drain', () => outgoing.setTimeout(0));
+  try {
+    await copyBody(body, outgoing, (part) => {
+      const isReady = isHttp2(outgoing) ? outgoing.write(part) : outgoing.write(part);
+      if (!isReady) guardAgainstStall(outgoing);
+      return isReady;
+    });
+    if (!isGone(outgoing)) outgoing.end();
+  } catch {
+    // An HTTP/2 stream needs an error code, or a client could take the cut for the end.
+    if (isHttp2(outgoing)) outgoing.stream.close(constants.NGHTTP2_INTERNAL_ERROR);
+    else outgoing.destroy();
+  }
+}
+
+/** A cancelled HTTP/2 stream counts as finished, whatever was written, but also as aborted. */
+function isAnswered(outgoing: AnyResponse): boolean {
+  return outgoing.writableFinished && !(isHttp2(outgoing) && outgoing.stream.aborted);
+}
+
+/** A client that takes nothing of its answer for so long is cut off: it holds memory and a connection. */
+const STALL_MS = 60_000;
+
+/** While something waits to be taken. Every byte that is taken starts the time anew. */
+function guardAgainstStall(outgoing: AnyResponse): void {
+  if (outgoing.listenerCount('timeout') === 0) outgoing.on('timeout', () => outgoing.destroy());
+  outgoing.setTimeout(STALL_MS);
+}
+
+async function readBody(incoming: AnyRequest, limitBytes: number): Promise<RequestBody> {
+  const announced = incoming.headers['content-length'];
+  const hasBody =
+    'stream' in incoming
+      ? !incoming.stream.endAfterHeaders
+      : announced !== undefined || incoming.headers['transfer-encoding'] !== undefined;
+  if (!hasBody || announced === '0') {
+    // Otherwise an HTTP/2 request counts as unread, and the framework would end its stream under the answer.
+    incoming.resume();
+    return NO_BODY;
+  }
+  const length = announced === undefined ? undefined : Number(announced);
+  // Nobody is left to read this; it keeps a client's departure out of the error log.
+  return readUpTo(limitBytes, incoming[Symbol.asyncIterator](), length).catch(() => {
+    throw badRequest('The client went away while it sent the body.');
+  });
+}
+
+// Header lists as HTTP/2 has them, to and from those of HTTP/1.1, which agents speak (RFC 9113 §8).
+
+/** What HTTP/2 forbids in a message; it frames and closes by itself. */
+const CONNECTION_BOUND: ReadonlySet<string> = new Set([
+  'connection',
+  'http2-settings',
+  'keep-alive',
+  'proxy-connection',
+  'transfer-encoding',
+  'upgrade',
+]);
+
+/** A request's headers without pseudo headers; crumbs of a cookie are one header again (§8.2.3). */
+export function endToEndHeaders(headers: readonly string[]): string[] {
+  const kept: string[] = [];
+  let cookieAt = -1;
+  for (let i = 0; i < headers.length; i += 2) {
+    const name = headers[i] as string;
+    const value = headers[i + 1] as string;
+    if (name.startsWith(':')) continue;
+    if (name === 'cookie' && cookieAt !== -1) {
+      kept[cookieAt] += `; ${value}`;
+      continue;
+    }
+    if (name === 'cookie') cookieAt = kept.length + 1;
+    kept.push(name, value);
+  }
+  return kept;
+}
+
+/** An answer's headers as HTTP/2 may carry them: names in lower case, nothing about the connection. */
+export function sendableHeaders(headers: readonly string[]): string[] {
+  const kept: string[] = [];
+  for (let i = 0; i < headers.length; i += 2) {
+    const name = (headers[i] as string).toLowerCase();
+    if (!CONNECTION_BOUND.has(name)) kept.push(name, headers[i + 1] as string);
+  }
+  return kept;
+}

@@ -1,0 +1,149 @@
+/**
+ * A gateway of several processes behind one port. Each is a whole gateway; the first process, which answers nobody,
+ * keeps rate limits for all of them and adds up what they count.
+ */
+
+import cluster, { type Worker } from 'node:cluster';
+import { type Clock, sleep } from '../../../shared/env.ts';
+import type { Logger } from '../../../shared/log.ts';
+import type { MetricFamily } from '../../../shared/telemetry-export.ts';
+import { LruCache } from '../../lru-cache.ts';
+import type { Lease, SharedBuckets } from '../../middleware/rate-limiter.ts';
+import { type RateLimit, TokenBucket } from '../../token-bucket.ts';
+
+type Question =
+  | { readonly ask: 'take'; readonly key: string; readonly limit: RateLimit; readonly wanted: number }
+  /** What all others count. */
+  | { readonly ask: 'others' }
+  /** What this process counts. */
+  | { readonly ask: 'counts' };
+
+type Message =
+  | { readonly id: number; readonly question: Question }
+  | { readonly id: number; readonly answer: unknown };
+
+const ANSWER_MS = 1000;
+const MAX_KEYS = 100_000;
+const RESTART_MS = 1000;
+/** Questions under way; beyond it nobody is asked. */
+const MAX_PENDING = 10_000;
+
+/** Questions both ways. An answer that doesn't come in time is undefined. */
+class Line {
+  readonly #peer: Worker;
+  readonly #clock: Clock;
+  readonly #pending = new Map<number, (answer: unknown) => void>();
+  #lastId = 0;
+
+  /** @param peer the process at one end of the line: this one or the other */
+  constructor(peer: Worker, clock: Clock, answer: (question: Question) => unknown) {
+    this.#peer = peer;
+    this.#clock = clock;
+    // What a process was to be told is lost with it, and nobody waits for long.
+    peer.on('error', () => undefined);
+    peer.on('message', async (message: Message) => {
+      if ('question' in message) peer.send({ id: message.id, answer: await answer(message.question) });
+      else this.#pending.get(message.id)?.(message.answer);
+    });
+  }
+
+  ask(question: Question): Promise<unknown> {
+    if (this.#pending.size >= MAX_PENDING) return Promise.resolve(undefined);
+    const id = ++this.#lastId;
+    return new Promise((resolve) => {
+      const settle = (answer: unknown) => {
+        this.#pending.delete(id);
+        late.cancel();
+        resolve(answer);
+      };
+      const late = this.#clock.setTimer(ANSWER_MS, () => settle(undefined));
+      this.#pending.set(id, settle);
+      this.#peer.send({ id, question });
+    });
+  }
+}
+
+/** What a gateway has of its siblings. */
+export interface Siblings {
+  readonly buckets: SharedBuckets;
+  /** Adds what they count. */
+  total(own: readonly MetricFamily[]): Promise<readonly MetricFamily[]>;
+}
+
+/** @param own what this process counts now */
+export function meetSiblings(self: Worker, own: () => readonly MetricFamily[], clock: Clock): Siblings {
+  const line = new Line(self, clock, own);
+  return {
+    buckets: {
+      take: async (key, limit, wanted) =>
+        (await line.ask({ ask: 'take', key, limit, wanted })) as Lease | undefined,
+    },
+    async total(families) {
+      const others = (await line.ask({ ask: 'others' })) as readonly (readonly MetricFamily[])[] | undefined;
+      return (others ?? []).reduce(sumOf, families);
+    },
+  };
+}
+
+/** Ends with 0 when all were told to stop, or with the status of one that could not even begin. */
+export async function runProcesses(count: number, clock: Clock, logger: Logger): Promise<number> {
+  const lines = new Map<Worker, Line>();
+  const buckets = new LruCache<string, TokenBucket>(MAX_KEYS);
+  const ended = Promise.withResolvers<number>();
+  let isStopping = false;
+  let hasBegun = false;
+  /** Of the first that could not begin. */
+  let failure = 0;
+  const answer = async (question: Question, from: Worker): Promise<unknown> => {
+    if (question.ask === 'take') {
+      const { key, limit, wanted } = question;
+      const bucket = buckets.get(key) ?? buckets.set(key, new TokenBucket(limit));
+      return { got: bucket.take(clock.monotonicMs(), wanted), waitMs: bucket.waitMs };
+    }
+    const others = [...lines].filter(([worker]) => worker !== from);
+    const counts = await Promise.all(others.map(([, line]) => line.ask({ ask: 'counts' })));
+    return counts.filter((each) => each !== undefined);
+  };
+  const start = () => {
+    const worker = cluster.fork();
+    worker.on('listening', () => {
+      hasBegun = true;
+    });
+    lines.set(worker, new Line(worker, clock, (question) => answer(question, worker)));
+    worker.on('exit', async (status) => {
+      lines.delete(worker);
+      if (!isStopping && hasBegun) {
+        logger.error('a process ended; another takes its place', { status });
+        await sleep(clock, RESTART_MS);
+        if (!isStopping) start();
+        return;
+      }
+      if (!isStopping) {
+        failure = status || 1;
+        stop();
+      } else if (lines.size === 0) ended.resolve(failure);
+    });
+  };
+  const stop = () => {
+    isStopping = true;
+    // Of a key that stops the program, a terminal tells all of them: the same signal again would end them at once.
+    for (const worker of lines.keys()) worker.process.kill('SIGTERM');
+    if (lines.size === 0) ended.resolve(failure);
+  };
+  process.on('SIGINT', stop);
+  process.on('SIGTERM', stop);
+  for (let i = 0; i < count; i++) start();
+  return ended.promise;
+}
+
+function sumOf(a: readonly MetricFamily[], b: readonly MetricFamily[]): readonly MetricFamily[] {
+  return a.map((family) => {
+    const values = new Map(family.values);
+    const more = b.find(({ name }) => name === family.name)?.values ?? [];
+    for (const [label, value] of more) {
+      const known = values.get(label) ?? 0;
+      values.set(label, family.isCommon ? Math.min(known, value) : known + value);
+    }
+    return { ...family, values: [...values] };
+  });
+}

@@ -1,0 +1,137 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { FakePool } from '../../testing/fake-pool.ts';
+
+const entry = join(import.meta.dirname, 'server.ts');
+
+function run(args: readonly string[]) {
+  const { GATEWAY_NODES: _, ...env } = process.env;
+  const child = spawn(process.execPath, [entry, ...args], { env, stdio: ['ignore', 'pipe', 'pipe'] });
+  const output = { stdout: '', stderr: '' };
+  child.stdout.on('data', (chunk) => {
+    output.stdout += chunk;
+  });
+  child.stderr.on('data', (chunk) => {
+    output.stderr += chunk;
+  });
+  return { child, output, closed: once(child, 'close') };
+}
+
+function childrenOf({ pid }: ChildProcess): number[] {
+  return readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim().split(' ').map(Number);
+}
+
+test('says where it listens, serves, and ends with 0 on a signal', async () => {
+  const pool = await FakePool.start(['s1']);
+  const { child, output, closed } = run([`-nodes=${pool.node('s1').url}`, '-listen=127.0.0.1:0']);
+  while (!output.stdout.includes('gateway is listening')) await once(child.stdout, 'data');
+  const url = /url=(\S+?)[\s:]*(?:nodes|\n)/.exec(output.stdout)?.[1] ?? '';
+  expect((await fetch(`${url}/v1/catalog/nodes`)).status).toBe(200);
+  child.kill('SIGTERM');
+  expect(await closed).toEqual([0, null]);
+  expect(output.stderr).toBe('');
+  await pool.stop();
+});
+
+test('a missing setting is said on stderr, with what to do', async () => {
+  const { output, closed } = run([]);
+  expect(await closed).toEqual([2, null]);
+  expect(output.stderr).toContain('-nodes=http://127.0.0.1:8501');
+});
+
+test('a certificate that can not be read is said on stderr', async () => {
+  const { output, closed } = run(['-nodes=127.0.0.1:1', '-tls-cert=/none.pem', '-tls-key=/none.pem']);
+  expect(await closed).toEqual([2, null]);
+  expect(output.stderr).toContain('-tls-cert or GATEWAY_TLS_CERT names a file that can');
+});
+
+test('-help lists the settings', async () => {
+  const { output, closed } = run(['-help']);
+  expect(await closed).toEqual([0, null]);
+  expect(output.stdout).toContain('-retry-deadline, GATEWAY_RETRY_DEADLINE');
+});
+
+test.each([1, 2])(
+  'an address that is taken ends the program with 1, also %i processes',
+  async (processes) => {
+    const pool = await FakePool.start(['s1']);
+    const { host } = new URL(pool.node('s1').url);
+    const { output, closed } = run([`-nodes=http://${host}`, `-listen=${host}`, `-processes=${processes}`]);
+    expect(await closed).toEqual([1, null]);
+    expect(output.stderr).toContain('EADDRINUSE');
+    await pool.stop();
+  },
+);
+
+test('several processes serve one port, keep one rate limit and count together', async () => {
+  const pool = await FakePool.start(['s1']);
+  const limit = '-rate-limit-address=0.001/20';
+  const { child, output, closed } = run([
+    `-nodes=${pool.node('s1').url}`,
+    '-listen=127.0.0.1:0',
+    '-processes=3',
+    limit,
+  ]);
+  while (output.stdout.split('gateway is listening').length < 4) await once(child.stdout, 'data');
+  const [url, ...others] = new Set(
+    [...output.stdout.matchAll(/url=(\S+?)[\s:]*(?:nodes|\n)/g)].map(([, each]) => each),
+  );
+  expect(others).toEqual([]);
+  const ask = () => fetch(`${url}/v1/catalog/nodes`, { headers: { Connection: 'close' } });
+  const answers = await Promise.all(Array.from({ length: 60 }, ask));
+  const statuses = Map.groupBy(answers, ({ status }) => status);
+  expect([statuses.get(200)?.length, statuses.get(429)?.length]).toEqual([20, 40]);
+  const metrics = await (await fetch(`${url}/metrics`)).text();
+  expect(metrics).toContain('proconsul_gateway_rate_limited_total{by="address"} 40');
+  expect(metrics).toContain('proconsul_gateway_pool_nodes{state="usable"} 1\n');
+  child.kill('SIGTERM');
+  expect(await closed).toEqual([0, null]);
+  await pool.stop();
+});
+
+test('several processes that are all told to stop, as by systemd, finish what they do', async () => {
+  const pool = await FakePool.start(['s1']);
+  const { child, output, closed } = run([
+    `-nodes=${pool.node('s1').url}`,
+    '-listen=127.0.0.1:0',
+    '-processes=2',
+  ]);
+  while (output.stdout.split('gateway is listening').length < 3) await once(child.stdout, 'data');
+  for (const pid of childrenOf(child)) process.kill(pid, 'SIGTERM');
+  while (output.stdout.split('stopping').length < 3) await once(child.stdout, 'data');
+  child.kill('SIGTERM');
+  expect(await closed).toEqual([0, null]);
+  expect(output.stdout.split('gateway stopped').length).toBeGreaterThan(2);
+  await pool.stop();
+});
+
+test('a process that dies while the others count for it takes nobody along', async () => {
+  const pool = await FakePool.start(['s1']);
+  const { child, output, closed } = run([
+    `-nodes=${pool.node('s1').url}`,
+    '-listen=127.0.0.1:0',
+    '-processes=2',
+  ]);
+  const listening = async (times: number) => {
+    while (output.stdout.split('gateway is listening').length <= times) await once(child.stdout, 'data');
+  };
+  await listening(2);
+  const url = /url=(\S+?)[\s:]*(?:nodes|\n)/.exec(output.stdout)?.[1] ?? '';
+  const [silent = 0, asking = 0] = childrenOf(child);
+  process.kill(silent, 'SIGSTOP');
+  const ask = () => fetch(`${url}/metrics`, { headers: { Connection: 'close' } });
+  // One of two gets to the process that still answers, after as long as it waits for the other.
+  await Promise.any([ask(), ask()]);
+  // These may be lost with it.
+  void Promise.allSettled([ask(), ask()]);
+  process.kill(asking, 'SIGKILL');
+  process.kill(silent, 'SIGCONT');
+  await listening(3);
+  expect((await ask()).status).toBe(200);
+  child.kill('SIGTERM');
+  expect(await closed).toEqual([0, null]);
+  await pool.stop();
+});

@@ -1,0 +1,70 @@
+/** Process entry of `proconsul-gateway`: settings, log, signals. */
+
+import cluster from 'node:cluster';
+import { availableParallelism } from 'node:os';
+import { realEnv } from '../../../shared/env.ts';
+import { createLogger, formatLogLine, isAtLeast, type LogLevel, type LogSink } from '../../../shared/log.ts';
+import { describeSettings, type GatewaySettings, parseSettings, SettingsError } from '../../settings.ts';
+import { runProcesses } from './processes.ts';
+
+/** Errors go to stderr, the rest to stdout. */
+function consoleSink(threshold: LogLevel): LogSink {
+  return {
+    wants: (level) => isAtLeast(level, threshold),
+    write: (record) => {
+      const stream = isAtLeast(record.level, 'ERROR') ? process.stderr : process.stdout;
+      stream.write(`${formatLogLine(record)}\n`);
+    },
+  };
+}
+
+/** Off, and not even loaded, unless a collector is configured. @returns what sends pending spans at the end */
+async function startTraceExport({
+  telemetryEndpoint,
+  listen,
+}: GatewaySettings): Promise<() => Promise<void>> {
+  if (telemetryEndpoint === '') return async () => undefined;
+  const { registerTraceExport } = await import('../../../shared/telemetry-export.ts');
+  return registerTraceExport('proconsul-gateway', `${listen.host}:${listen.port}`);
+}
+
+/** @returns the exit status when the program ended before it ran, undefined while it runs */
+async function main(args: readonly string[]): Promise<number | undefined> {
+  if (args.some((arg) => /^--?h(elp)?$/.test(arg))) {
+    process.stdout.write(`${describeSettings()}\n`);
+    return 0;
+  }
+  const settings = parseSettings(process.env, args);
+  const logger = createLogger('gateway', [consoleSink(settings.logLevel)], () => realEnv.clock.nowMs());
+  // Without a listener Node would open its debugger.
+  process.on('SIGUSR1', (signal) => logger.info('signal ignored; GET /metrics has the numbers', { signal }));
+  const processes = settings.processes || availableParallelism();
+  if (processes > 1 && cluster.isPrimary) return runProcesses(processes, realEnv.clock, logger);
+  const flushTraces = await startTraceExport(settings);
+  const { startGateway } = await import('./start.ts');
+  const starting = startGateway({ settings, logger });
+  const stop = async (signal: string) => {
+    logger.info('stopping', { signal });
+    await (await starting).stop();
+    await flushTraces();
+    process.exit(0);
+  };
+  process.once('SIGINT', stop);
+  // Each of several may be told by systemd and by the first of them: the second time must not end it at once.
+  process.on('SIGTERM', stop);
+  await starting;
+  return undefined;
+}
+
+main(process.argv.slice(2)).then(
+  (status) => {
+    if (status !== undefined) process.exitCode = status;
+  },
+  (error: unknown) => {
+    const message = error instanceof Error ? error.message : String(error);
+    process.stderr.write(`proconsul-gateway: ${message}\n`);
+    process.exitCode = error instanceof SettingsError ? 2 : 1;
+    // One of several would stay for what the others ask.
+    cluster.worker?.disconnect();
+  },
+);

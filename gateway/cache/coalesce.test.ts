@@ -1,0 +1,358 @@
+import { describe, expect, test } from 'vitest';
+import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { EMPTY, headerOf, type UpstreamResponse } from '../http/message.ts';
+import { Cancellation } from '../upstream/cancellation.ts';
+import { type Dispatch, internalRead, type PoolRequest } from '../upstream/request.ts';
+import { createCoalescer, SLICE } from './coalesce.ts';
+
+const settle = async () => {
+  for (let i = 0; i < 20; i++) await undefined;
+};
+
+function sharing(ask: Dispatch, changes: { isOn?: boolean; legMs?: number } = {}) {
+  const { clock } = simulatedEnv(1);
+  let shared = 0;
+  const { layer, endWaits } = createCoalescer({
+    isOn: true,
+    legMs: 0,
+    clock,
+    onShared: (_by, callers) => {
+      shared += callers;
+    },
+    ...changes,
+  });
+  return { clock, read: layer(ask), endWaits, shared: () => shared };
+}
+
+describe('reads', () => {
+  const whole = (text: string): UpstreamResponse => ({
+    status: 200,
+    headers: [],
+    body: new TextEncoder().encode(text),
+  });
+  const textOf = async (answer: Promise<UpstreamResponse>) =>
+    new Response((await answer).body as BodyInit).text();
+
+  /** An upstream whose requests end when the test says so. */
+  function setUp() {
+    const open: { finish(answer: UpstreamResponse): void; fail(error: Error): void; cancel: Cancellation }[] =
+      [];
+    const ask: Dispatch = ({ cancel }) =>
+      new Promise<UpstreamResponse>((resolve, reject) => {
+        open.push({ finish: resolve, fail: reject, cancel });
+        cancel.add(() => reject(new Error('cancelled')));
+      });
+    const { read, shared } = sharing(ask);
+    const readKey = (key = 'k', cancel?: Cancellation) => read(internalRead(`/v1/kv/${key}`, [], cancel));
+    return { read: readKey, open, shared };
+  }
+
+  test('a caller never shares a request that started before it came', async () => {
+    const { read, open, shared } = setUp();
+    const first = read();
+    const late = [read(), read(), read()];
+    expect(open.length).toBe(1);
+    open[0]?.finish(whole('before'));
+    expect(await textOf(first)).toBe('before');
+    await settle();
+    expect(open.length).toBe(2);
+    const later = read();
+    open[1]?.finish(whole('after'));
+    expect(await Promise.all(late.map(textOf))).toEqual(['after', 'after', 'after']);
+    await settle();
+    open[2]?.finish(whole('third'));
+    expect(await textOf(later)).toBe('third');
+    expect(shared()).toBe(2);
+  });
+
+  test('keys are independent, and an idle key starts at once', async () => {
+    const { read, open } = setUp();
+    void read();
+    void read('other');
+    expect(open.length).toBe(2);
+    open[0]?.finish(whole('x'));
+    await settle();
+    void read();
+    expect(open.length).toBe(3);
+  });
+
+  test('an error reaches all who share it, and the next request is not hindered', async () => {
+    const { read, open } = setUp();
+    const first = read();
+    const late = [read(), read()];
+    open[0]?.fail(new Error('one'));
+    await expect(first).rejects.toThrow('one');
+    await settle();
+    const next = read();
+    open[1]?.fail(new Error('two'));
+    for (const each of late) await expect(each).rejects.toThrow('two');
+    await settle();
+    open[2]?.finish(whole('fine'));
+    expect(await textOf(next)).toBe('fine');
+  });
+
+  test('a shared request ends when the last of its callers has left, not before', async () => {
+    const { read, open } = setUp();
+    void read();
+    const [a, b] = [new Cancellation(), new Cancellation()];
+    const left = [read('k', a), read('k', b)];
+    open[0]?.finish(whole('x'));
+    await settle();
+    a.cancel();
+    await expect(left[0]).rejects.toThrow();
+    expect(open[1]?.cancel.isCancelled).toBe(false);
+    b.cancel();
+    await expect(left[1]).rejects.toThrow();
+    expect(open[1]?.cancel.isCancelled).toBe(true);
+  });
+
+  test('who waits for the next request gets it when those of the one under way have left', async () => {
+    const { read, open } = setUp();
+    const cancel = new Cancellation();
+    const left = read('k', cancel);
+    const late = read();
+    cancel.cancel();
+    await expect(left).rejects.toThrow();
+    await settle();
+    open[1]?.finish(whole('fine'));
+    expect(await textOf(late)).toBe('fine');
+  });
+
+  test('a stream goes to one caller, the others ask for themselves', async () => {
+    const { read, open } = setUp();
+    void read();
+    const late = [read(), read()];
+    open[0]?.finish(whole('x'));
+    await settle();
+    open[1]?.finish({
+      status: 200,
+      headers: [],
+      body: new Response('streamed').body ?? new ReadableStream(),
+    });
+    await settle();
+    expect(open.length).toBe(3);
+    open[2]?.finish(whole('own'));
+    expect((await Promise.all(late.map(textOf))).toSorted()).toEqual(['own', 'streamed']);
+  });
+});
+
+const SEEN = '5';
+const indexOf = (answer: UpstreamResponse) => headerOf(answer.headers, 'x-consul-index');
+const at = (index: string, status = 200): UpstreamResponse => ({
+  status,
+  headers: ['X-Consul-Index', index],
+  body: EMPTY,
+});
+
+describe('watchers', () => {
+  /** An agent that answers each wait when it is over, or at once when the index has moved. */
+  function setUp() {
+    const waits: number[] = [];
+    const wakers = new Set<() => void>();
+    /** Upstream waits under way. */
+    const waiting = new Set<() => void>();
+    let index = SEEN;
+    const ask: Dispatch = ({ kind, cancel }) => {
+      const waitMs = kind.blocking?.waitMs ?? 0;
+      waits.push(Math.round(waitMs));
+      return new Promise<UpstreamResponse>((resolve, reject) => {
+        const reply = () => {
+          waiting.delete(reply);
+          resolve(at(index));
+        };
+        if (index !== SEEN) return reply();
+        wakers.add(reply);
+        waiting.add(reply);
+        clock.setTimer(waitMs, reply);
+        cancel.add(() => {
+          waiting.delete(reply);
+          reject(new Error('cancelled'));
+        });
+      });
+    };
+    const { clock, read, shared } = sharing(ask);
+    const watch = (waitMs: number, cancel?: Cancellation) => {
+      const startMs = clock.monotonicMs();
+      return read(internalRead(`/v1/kv/k?index=${SEEN}&wait=${waitMs}ms`, [], cancel)).then((answer) => ({
+        index: indexOf(answer),
+        tookMs: Math.round(clock.monotonicMs() - startMs),
+      }));
+    };
+    const change = (to: string) => {
+      index = to;
+      for (const wake of [...wakers]) wake();
+    };
+    return { clock, waits, watch, change, shared, waiting: () => waiting.size };
+  }
+
+  test('a change costs two upstream requests, however many watch', async () => {
+    const { clock, waits, watch, change, shared } = setUp();
+    const all = Array.from({ length: 500 }, () => watch(60_000));
+    await clock.advanceAsync(1000);
+    expect(waits).toEqual([60_000]);
+    change('6');
+    await clock.advanceAsync(1);
+    expect(new Set((await Promise.all(all)).map(({ index }) => index))).toEqual(new Set(['6']));
+    expect(waits.length).toBe(2);
+    // All but one of each request.
+    expect(shared()).toBe(498);
+  });
+
+  test('who came while the answer was on its way gets a later one', async () => {
+    const { clock, watch, change } = setUp();
+    const early = watch(60_000);
+    await clock.advanceAsync(10);
+    change('6');
+    const late = watch(60_000);
+    change('7');
+    expect((await early).index).toBe('6');
+    expect((await late).index).toBe('7');
+  });
+
+  test('everyone is answered within the wait asked for, plus the sixteenth an agent may add', async () => {
+    const { clock, waits, watch } = setUp();
+    const answers: Promise<{ tookMs: number }>[] = [];
+    for (let i = 0; i < 200; i++) {
+      answers.push(watch(10_000));
+      await clock.advanceAsync(50);
+    }
+    await clock.advanceAsync(20_000);
+    for (const { tookMs } of await Promise.all(answers)) {
+      expect(tookMs).toBeGreaterThanOrEqual(10_000);
+      expect(tookMs).toBeLessThanOrEqual(10_626);
+    }
+    expect(waits.length).toBeLessThan(40);
+  });
+
+  test('a shorter wait takes the place of a longer one, and both end when they should', async () => {
+    const { clock, waits, watch, waiting } = setUp();
+    const long = watch(60_000);
+    const short = Array.from({ length: 100 }, () => watch(1000));
+    await clock.advanceAsync(10);
+    expect([waits, waiting()]).toEqual([[60_000, 1000], 1]);
+    await clock.advanceAsync(1100);
+    for (const { tookMs } of await Promise.all(short)) expect(tookMs).toBeLessThanOrEqual(1063);
+    expect(waiting()).toBe(1);
+    await clock.advanceAsync(62_700);
+    const { tookMs } = await long;
+    expect(tookMs).toBeGreaterThanOrEqual(60_000);
+    expect(tookMs).toBeLessThanOrEqual(63_750);
+  });
+
+  test('callers of many different waits hold one upstream wait at a time and miss no change', async () => {
+    const { clock, watch, change, waiting } = setUp();
+    const answers: Promise<{ index: string | undefined; tookMs: number }>[] = [];
+    for (let i = 0; i < 300; i++) {
+      answers.push(watch(5000 + ((i * 7919) % 60_000)));
+      await clock.advanceAsync(5);
+      expect(waiting()).toBe(1);
+    }
+    change('6');
+    await clock.advanceAsync(100);
+    expect(new Set((await Promise.all(answers)).map(({ index }) => index))).toEqual(new Set(['6']));
+  });
+
+  test('20,000 callers are woken in slices, with turns of others between them', async () => {
+    const { clock, waits, watch, change } = setUp();
+    let woken = 0;
+    const all = Array.from({ length: 20_000 }, () => watch(60_000).then(() => woken++));
+    await clock.advanceAsync(10);
+    const perTurn: number[] = [];
+    const count = () => {
+      perTurn.push(woken);
+      if (woken < 20_000) clock.setTimer(0, count);
+    };
+    change('6');
+    clock.setTimer(0, count);
+    await clock.advanceAsync(10);
+    await Promise.all(all);
+    expect(waits.length).toBe(2);
+    const steps = perTurn.map((n, i) => n - (perTurn[i - 1] ?? 0));
+    expect(Math.max(...steps)).toBeLessThanOrEqual(2 * SLICE);
+  });
+
+  test('the upstream wait ends with its last watcher', async () => {
+    const { clock, waits, watch, waiting } = setUp();
+    const cancels = [new Cancellation(), new Cancellation()];
+    const watching = cancels.map((cancel) => watch(60_000, cancel));
+    await clock.advanceAsync(10);
+    for (const cancel of cancels) cancel.cancel();
+    for (const each of watching) await expect(each).rejects.toThrow();
+    await clock.advanceAsync(10);
+    expect(waiting()).toBe(0);
+    const again = watch(1000);
+    expect(waits.at(-1)).toBe(1000);
+    await clock.advanceAsync(1000);
+    expect((await again).index).toBe(SEEN);
+  });
+});
+
+describe('a wait in legs', () => {
+  /** Each leg takes its time on the simulated clock, then gives the next answer. */
+  function scripted(legMs: number, answers: readonly UpstreamResponse[], takesMs = legMs) {
+    const asked: string[] = [];
+    const queue = [...answers];
+    const ask: Dispatch = async ({ target }) => {
+      asked.push(target);
+      clock.advance(takesMs);
+      return queue.shift() ?? at(SEEN);
+    };
+    const { clock, read } = sharing(ask, { legMs, isOn: false });
+    return { asked, result: read(internalRead('/v1/kv/a?index=5&wait=1s', [])) };
+  }
+
+  test('that is none goes on as it came', async () => {
+    const { asked, result } = scripted(0, [at(SEEN)], 10);
+    await result;
+    expect(asked).toEqual(['/v1/kv/a?index=5&wait=1s']);
+  });
+
+  test('swallows answers without news until the wait is over', async () => {
+    const { asked, result } = scripted(400, []);
+    await result;
+    expect(asked.map((target) => /wait=(.*)/.exec(target)?.[1])).toEqual(['400ms', '400ms', '200ms']);
+  });
+
+  test('ends with news, an index that fell, and errors', async () => {
+    for (const end of [at('8'), at('3'), at(SEEN, 500), at('9', 404)]) {
+      const { asked, result } = scripted(100, [at(SEEN), at(SEEN, 404), end]);
+      expect(await result).toBe(end);
+      expect(asked.length).toBe(3);
+    }
+  });
+
+  test('does not ask an agent in circles that does not block', async () => {
+    const { asked, result } = scripted(400, [], 5);
+    await result;
+    expect(asked.length).toBe(1);
+  });
+});
+
+test('when waits end, each is given up and asked the same without waiting', async () => {
+  const asked: string[] = [];
+  const left: string[] = [];
+  const ask = ({ target, kind, cancel }: PoolRequest): Promise<UpstreamResponse> => {
+    asked.push(target);
+    if (kind.blocking === undefined) return Promise.resolve(at('7'));
+    return new Promise((_, reject) => {
+      cancel.add(() => {
+        left.push(target);
+        reject(new Error('left'));
+      });
+    });
+  };
+  const { read, endWaits } = sharing(ask);
+  const route = (target: string) => read(internalRead(target, []));
+  const waits = [
+    route('/v1/kv/a?index=7&wait=5m&stale'),
+    route('/v1/kv/a?index=7&wait=5m&stale'),
+    route('/v1/agent/service/x?hash=abc&wait=1m'),
+  ];
+  expect(asked).toEqual(['/v1/kv/a?index=7&wait=5m&stale', '/v1/agent/service/x?hash=abc&wait=1m']);
+  endWaits();
+  expect((await Promise.all(waits)).map(indexOf)).toEqual(['7', '7', '7']);
+  expect(left).toHaveLength(2);
+  expect(asked.slice(2).toSorted()).toEqual(['/v1/agent/service/x', '/v1/kv/a?stale']);
+  await route('/v1/kv/b?%69ndex=7');
+  expect(asked.at(-1)).toBe('/v1/kv/b');
+});

@@ -1,0 +1,149 @@
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { ConsulError } from '../../shared/errors.ts';
+import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { eventually } from '../../shared/testing/eventually.ts';
+import type { Gateway } from '../app.ts';
+import { textResponse } from '../http/message.ts';
+import { FakePool } from '../testing/fake-pool.ts';
+import { openTestApp } from '../testing/harness.ts';
+import { createTokenValidator } from './token-validator.ts';
+
+const caller = { target: '/v1/kv/a?stale', headers: ['X-Consul-Token', 'ann'] };
+
+describe('what is known of a token', () => {
+  function setUp(keepMs = 1000) {
+    const { clock } = simulatedEnv(1);
+    const asked: string[] = [];
+    const agents = { says: textResponse(200, 'ann: reads') as ReturnType<typeof textResponse> | undefined };
+    const tokens = createTokenValidator({
+      ask: async ({ headers, target }) => {
+        asked.push(`${target} ${headers[1] ?? ''}`);
+        if (agents.says === undefined) throw new ConsulError('no-servers', 503, 'nobody');
+        return agents.says;
+      },
+      keepMs,
+      sharesWork: true,
+      clock,
+    });
+    return { agents, asked, clock, tokens };
+  }
+
+  test('is asked once a second, before the second is over', async () => {
+    const { asked, clock, tokens } = setUp();
+    const [first, second] = await Promise.all([tokens.since(caller), tokens.since(caller)]);
+    expect(second).toBe(first);
+    for (let i = 0; i < 40; i++) {
+      await clock.advanceAsync(100);
+      expect(tokens.since(caller)).toBe(first);
+    }
+    expect(asked.length).toBeLessThan(10);
+    expect(new Set(asked)).toEqual(new Set(['/v1/acl/token/self ann']));
+  });
+
+  test('begins anew when its rights change, and ends with it', async () => {
+    const { agents, clock, tokens } = setUp();
+    const first = await tokens.since(caller);
+    agents.says = textResponse(200, 'ann: reads less');
+    await clock.advanceAsync(1100);
+    expect(await tokens.since(caller)).toBeGreaterThan(Number(first));
+    agents.says = textResponse(403, 'ACL not found');
+    await clock.advanceAsync(1100);
+    expect(await tokens.since(caller)).toBeUndefined();
+    expect(await tokens.refusal(caller)).toMatchObject({ status: 403 });
+  });
+
+  test('holds for no longer than it was said when nobody can be asked', async () => {
+    const [strict, kind] = [setUp(), setUp(60_000)];
+    for (const { agents, clock, tokens } of [strict, kind]) {
+      await tokens.since(caller);
+      agents.says = undefined;
+      await clock.advanceAsync(1100);
+    }
+    expect(await strict.tokens.since(caller)).toBeUndefined();
+    expect(await kind.tokens.since(caller)).toEqual(expect.any(Number));
+    await kind.clock.advanceAsync(60_000);
+    expect(await kind.tokens.since(caller)).toBeUndefined();
+  });
+
+  test('matters to nobody while access control is off, also when nobody can be asked any more', async () => {
+    const { agents, clock, tokens } = setUp();
+    agents.says = textResponse(401, 'ACL support disabled');
+    expect(await tokens.since(caller)).toBe(Number.NEGATIVE_INFINITY);
+    agents.says = undefined;
+    await clock.advanceAsync(3_600_000);
+    expect(tokens.since(caller)).toBe(Number.NEGATIVE_INFINITY);
+    expect(await tokens.has(caller, [{ Resource: 'operator', Access: 'read' }])).toEqual([true]);
+  });
+});
+
+describe('through a gateway with access control', () => {
+  let pool: FakePool;
+  let gateway: Gateway;
+
+  beforeEach(async () => {
+    pool = await FakePool.start(['s1']);
+    pool.cluster.put('a', 'secret');
+    pool.tokens = new Map([['ann', '{"Policies":["reads"]}']]);
+    pool.override = ({ name }, request, response) => {
+      const token = String(request.headers['x-consul-token'] ?? '');
+      if (request.url === '/v1/internal/acl/authorize') {
+        response.writeHead(200).end(`[{"Allow":${name === 's1' && token === 'ann'}}]`);
+        return true;
+      }
+      // Agents go on believing a token for a while in what they answer themselves.
+      const isAgentCall = request.url?.startsWith('/v1/agent/');
+      if (pool.tokens?.has(token) || isAgentCall || request.url === '/v1/status/leader') return false;
+      response.writeHead(403).end('ACL not found');
+      return true;
+    };
+  });
+  afterEach(async () => {
+    await gateway.stop();
+    await pool.stop();
+  });
+
+  const read = async (token: string, target = '/v1/kv/a?stale') => {
+    const answer = await gateway.app.request(target, { headers: { 'X-Consul-Token': token } });
+    return `${answer.status} ${await answer.text()}`;
+  };
+  const aSecond = async () => {
+    const { clock } = pool.env;
+    const endMs = clock.monotonicMs() + 1100;
+    await eventually(() => clock.monotonicMs() > endMs, 'a second to pass');
+  };
+  const viewsUsed = async () =>
+    / proconsul_gateway_views_total{event="hit"} (\d+)/.exec(
+      (await read('ann', '/metrics')).replaceAll('\n', ' '),
+    )?.[1];
+
+  test('a revoked token gets nothing that is remembered', async () => {
+    gateway = await openTestApp(pool, { retryDeadlineMs: 100 });
+    await eventually(async () => {
+      expect(await read('ann')).toMatch(/^200/);
+      return Number(await viewsUsed()) > 0;
+    }, 'an answer from memory');
+    pool.tokens?.delete('ann');
+    await eventually(async () => (await read('ann')).startsWith('403'), 'the token to be refused');
+    await pool.kill('s1');
+    await aSecond();
+    expect(await read('ann')).toMatch(/^50\d/);
+  });
+
+  test('who brings no token has the rights of the anonymous one', async () => {
+    pool.tokens?.set('anonymous', '{}');
+    gateway = await openTestApp(pool);
+    expect(await read('', '/v1/agent/services')).toBe('200 {}');
+  });
+
+  test('its pages are for operators, streams for whom an agent knows', async () => {
+    gateway = await openTestApp(pool, { token: 'own' });
+    expect(await read('ann', '/metrics')).toMatch(/^200/);
+    expect(await read('own', '/metrics')).toMatch(/^200/);
+    expect(await read('bob', '/metrics')).toMatch(/^403 Permission denied/);
+    expect(await read('', '/metrics')).toMatch(/^403/);
+    expect(await read('bob', '/v1/watch?kv=a')).toBe('403 ACL not found');
+    expect(await read('ann', '/v1/agent/services')).toBe('200 {}');
+    expect(await read('bob', '/v1/agent/services')).toBe('403 ACL not found');
+    expect(await read('bob', '/health')).toBe('200 ok\n');
+  });
+});

@@ -1,0 +1,69 @@
+/** Who sends a request, as limits count it: the ACL token that agents would take, and the address behind trusted proxies. */
+
+import { formatIp, parseIp } from '../../shared/ip.ts';
+import { type HeaderList, headerOf } from './message.ts';
+import { queryValue, splitTarget } from './target.ts';
+
+/** Where agents look, in their order: `?token`, `X-Consul-Token`, `Authorization: Bearer`. '' without any. */
+export function tokenOf(target: string, headers: HeaderList): string {
+  const given = queryValue(splitTarget(target).query, 'token') || headerOf(headers, 'x-consul-token');
+  if (given) return given;
+  const [scheme, token] = (headerOf(headers, 'authorization') ?? '').trim().split(/\s+/, 2);
+  return scheme?.toLowerCase() === 'bearer' ? (token ?? '') : '';
+}
+
+/** Blocks of IP addresses. */
+export interface AddressBlocks {
+  readonly isEmpty: boolean;
+  /** False for what is no address. */
+  has(address: string): boolean;
+}
+
+export const NO_BLOCKS: AddressBlocks = { isEmpty: true, has: () => false };
+
+/** @returns undefined when one of them is no block in CIDR form; a single address is a block of itself */
+export function parseBlocks(texts: readonly string[]): AddressBlocks | undefined {
+  const blocks = texts.map((text) => {
+    const [, address = '', bits] = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
+    const network = parseIp(address);
+    const size = 8 * (network?.length ?? 0);
+    return { network, bits: Number(bits ?? size), size };
+  });
+  if (blocks.some(({ network, bits, size }) => network === undefined || bits > size)) return undefined;
+  return {
+    isEmpty: blocks.length === 0,
+    has: (text) => {
+      const address = parseIp(text);
+      return blocks.some(({ network, bits, size }) => {
+        if (address === undefined || network === undefined || 8 * address.length !== size) return false;
+        return network.every((byte, i) => {
+          const mask = 0xff00 >> Math.min(8, Math.max(0, bits - 8 * i));
+          return ((byte ^ (address[i] ?? 0)) & mask & 0xff) === 0;
+        });
+      });
+    },
+  };
+}
+
+/** Hops looked at; a longer chain is somebody's invention. */
+const MAX_HOPS = 32;
+
+/**
+ * The connection's address, or, where that is a trusted proxy's, the last one in `X-Forwarded-For` that is not. What
+ * stands further left was written by the client and proves nothing.
+ */
+export function addressOf(connected: string, headers: HeaderList, trusted: AddressBlocks): string {
+  if (trusted.isEmpty || !trusted.has(connected)) return connected;
+  const forwarded = headers.filter(
+    (_, i) => i % 2 === 1 && headers[i - 1]?.toLowerCase() === 'x-forwarded-for',
+  );
+  const hops = forwarded.flatMap((value) => value.split(',')).map((hop) => hop.trim());
+  const isAClient = (hop: string) => hop !== '' && !trusted.has(hop);
+  return hops.slice(-MAX_HOPS).findLast(isAClient) ?? connected;
+}
+
+/** A network of IPv6 is one client: anybody has 2^64 addresses of it. */
+export function addressKey(address: string): string {
+  const bytes = address.includes(':') ? parseIp(address.split('%', 1)[0] ?? '') : undefined;
+  return bytes?.length === 16 ? `${formatIp(bytes.fill(0, 8))}/64` : address;
+}

@@ -1,0 +1,189 @@
+/** The client's side of one request, as the gateway's layers see it on every runtime. */
+
+import { joined } from '../../shared/body.ts';
+import { ConsulError } from '../../shared/errors.ts';
+import type { Cancellation } from '../upstream/cancellation.ts';
+
+/** Flat name, value, name, value … in wire order; names keep the case in which they came. */
+export type HeaderList = readonly string[];
+
+/** A request body. Only `stream` can't be sent a second time. */
+export type RequestBody =
+  | { readonly kind: 'none' }
+  /** `isChunked`: it came without a Content-Length, and goes on without one. */
+  | { readonly kind: 'bytes'; readonly bytes: Uint8Array; readonly isChunked: boolean }
+  | {
+      readonly kind: 'stream';
+      readonly chunks: AsyncIterable<Uint8Array>;
+      /** Announced length in bytes; undefined when chunked. */
+      readonly length: number | undefined;
+    };
+
+interface AnswerHead {
+  readonly status: number;
+  readonly headers: HeaderList;
+}
+
+/** An answer that may be given to several callers, kept, and looked into. */
+export interface BufferedResponse extends AnswerHead {
+  readonly body: Uint8Array;
+}
+
+/** An answer for one reader. Cancelling the stream ends the upstream request behind it. */
+export interface StreamedResponse extends AnswerHead {
+  readonly body: ReadableStream<Uint8Array>;
+}
+
+/** What a client gets. */
+export type UpstreamResponse = BufferedResponse | StreamedResponse;
+
+export interface Exchange {
+  readonly method: string;
+  /** Path and query as received, byte for byte where the runtime shows them. */
+  readonly target: string;
+  readonly headers: HeaderList;
+  /** IP address of the peer, '' when unknown. */
+  readonly clientAddress: string;
+  /** Such as `HTTP/1.1`; '' where the runtime doesn't say. */
+  readonly protocol: string;
+  /** Reads up to `limitBytes`; what is longer comes as a stream. Called at most once. */
+  readBody(limitBytes: number): RequestBody | Promise<RequestBody>;
+  /** Cancelled when the client goes away before it was answered. */
+  readonly gone: Cancellation;
+  respond(answer: UpstreamResponse): Response | Promise<Response>;
+}
+
+/** The platform's way to see a request: implemented for Node and for Web runtimes. */
+export type OpenExchange = (request: Request, bindings: unknown) => Exchange;
+
+export const NO_BODY: RequestBody = { kind: 'none' };
+export const EMPTY: Uint8Array = new Uint8Array(0);
+
+const encoder = new TextEncoder();
+
+export function isBuffered(answer: UpstreamResponse): answer is BufferedResponse {
+  return answer.body instanceof Uint8Array;
+}
+
+/** @throws ConsulError when it is a stream, which the caller has no use for */
+export function expectBuffered(answer: UpstreamResponse): BufferedResponse {
+  if (isBuffered(answer)) return answer;
+  answer.body.cancel().catch(() => undefined);
+  const text = 'An answer was longer than GATEWAY_ANSWER_LIMIT (-answer-limit).';
+  throw new ConsulError('too-large', 500, text);
+}
+
+/** First value of a header; `lowerName` in lower case. */
+export function headerOf(headers: HeaderList, lowerName: string): string | undefined {
+  for (let i = 0; i < headers.length; i += 2) {
+    const name = headers[i] as string;
+    if (name.length === lowerName.length && name.toLowerCase() === lowerName) return headers[i + 1];
+  }
+  return undefined;
+}
+
+/** The list without every header of these names (lower case). */
+export function withoutHeaders(headers: HeaderList, lowerNames: ReadonlySet<string>): string[] {
+  return headers.filter((_, i) => !lowerNames.has((headers[i - (i % 2)] as string).toLowerCase()));
+}
+
+/** Nothing but the headers of these names (lower case). */
+export function onlyHeaders(headers: HeaderList, lowerNames: ReadonlySet<string>): string[] {
+  return headers.filter((_, i) => lowerNames.has((headers[i - (i % 2)] as string).toLowerCase()));
+}
+
+/** Headers by which agents tell who asks, and for what. */
+export const CREDENTIALS: ReadonlySet<string> = new Set([
+  'x-consul-token',
+  'authorization',
+  'x-consul-namespace',
+]);
+
+/** The header for a token; none for ''. */
+export function credentials(token: string): HeaderList {
+  return token === '' ? [] : ['X-Consul-Token', token];
+}
+
+/** A plain text answer, in the form in which an agent reports errors. */
+export function textResponse(status: number, text: string): BufferedResponse {
+  return { status, headers: ['Content-Type', 'text/plain; charset=utf-8'], body: encoder.encode(text) };
+}
+
+export function isSameBody(a: Uint8Array, b: Uint8Array): boolean {
+  if (a === b) return true;
+  if (a.length !== b.length) return false;
+  for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
+  return true;
+}
+
+export function textOf(answer: UpstreamResponse): string {
+  return new TextDecoder().decode(isBuffered(answer) ? answer.body : EMPTY);
+}
+
+/** undefined when the body is no JSON: whatever answered is no agent. */
+export function jsonOf(answer: UpstreamResponse): unknown {
+  return parseJson(textOf(answer));
+}
+
+export function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+export function isRecord(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+/** Error texts worth reading are short. */
+const MAX_BYTES = 4096;
+
+/** The body as text, its compression undone; '' when it is long or streamed. */
+export async function errorText(answer: UpstreamResponse): Promise<string> {
+  if (!isBuffered(answer) || answer.body.length > MAX_BYTES) return '';
+  const { body } = answer;
+  if (headerOf(answer.headers, 'content-encoding') !== 'gzip') return new TextDecoder().decode(body);
+  try {
+    // TypeScript's lib keeps ArrayBuffer and SharedArrayBuffer apart; no body here is ever shared memory.
+    const plain = new Response(body as BodyInit).body?.pipeThrough(new DecompressionStream('gzip'));
+    return plain === undefined ? '' : await new Response(plain).text();
+  } catch {
+    // A body that isn't what its header says carries no text to decide on; the client gets it as it is.
+    return '';
+  }
+}
+
+/**
+ * Reads a body up to `limitBytes`; what is longer comes as a stream.
+ *
+ * @param length as announced; undefined when it wasn't
+ */
+export async function readUpTo(
+  limitBytes: number,
+  chunks: AsyncIterator<Uint8Array>,
+  length: number | undefined,
+): Promise<RequestBody> {
+  const head: Uint8Array[] = [];
+  let size = 0;
+  while (size <= limitBytes) {
+    const { done, value } = await chunks.next();
+    if (done) return { kind: 'bytes', bytes: joined(head, size), isChunked: length === undefined };
+    head.push(value);
+    size += value.length;
+  }
+  return { kind: 'stream', chunks: continued(head, chunks), length };
+}
+
+async function* continued(
+  head: readonly Uint8Array[],
+  rest: AsyncIterator<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
+  try {
+    yield* head;
+    for (let part = await rest.next(); !part.done; part = await rest.next()) yield part.value;
+  } finally {
+    await rest.return?.();
+  }
+}

@@ -1,0 +1,54 @@
+/** Rate limits for each token and each address: who has sent too much gets 429 and the time after which to come again. */
+
+import type { Clock } from '../../shared/env.ts';
+import { type AddressBlocks, addressKey, addressOf, tokenOf } from '../http/caller.ts';
+import { type Exchange, textResponse, type UpstreamResponse } from '../http/message.ts';
+import type { RateLimit } from '../token-bucket.ts';
+import { createLimiter, type SharedBuckets } from './rate-limiter.ts';
+
+/** Counts a request at its arrival. @returns the refusal, or undefined when it may go on */
+export type CheckLimits = (exchange: Exchange) => Promise<UpstreamResponse | undefined>;
+
+export type LimitedBy = 'token' | 'address';
+
+export interface RateLimitsOptions {
+  readonly tokenLimit: RateLimit | 'none';
+  readonly addressLimit: RateLimit | 'none';
+  readonly trustedProxies: AddressBlocks;
+  readonly shared: SharedBuckets | undefined;
+  readonly clock: Clock;
+  readonly onRefused: (by: LimitedBy) => void;
+}
+
+const SAID: Readonly<Record<LimitedBy, string>> = {
+  token: 'with this ACL token',
+  address: 'from this address',
+};
+
+/** @returns undefined when nothing is limited */
+export function createRateLimits(options: RateLimitsOptions): CheckLimits | undefined {
+  const { trustedProxies, shared, clock, onRefused } = options;
+  const limit = (by: LimitedBy, rate: RateLimit | 'none', whoSends: (exchange: Exchange) => string) =>
+    rate === 'none' ? [] : [{ by, rate, whoSends, admit: createLimiter(rate, shared, clock) }];
+  const limits = [
+    ...limit('address', options.addressLimit, ({ clientAddress, headers }) =>
+      addressKey(addressOf(clientAddress, headers, trustedProxies)),
+    ),
+    // Anonymous requests are limited by their address alone.
+    ...limit('token', options.tokenLimit, ({ target, headers }) => tokenOf(target, headers)),
+  ];
+  if (limits.length === 0) return undefined;
+  return async (exchange) => {
+    for (const { by, rate, whoSends, admit } of limits) {
+      const who = whoSends(exchange);
+      const waitMs = by === 'token' && who === '' ? 0 : await admit(`${by}:${who}`);
+      if (waitMs === 0) continue;
+      onRefused(by);
+      const seconds = Math.max(1, Math.ceil(waitMs / 1000));
+      const text = `Too many requests ${SAID[by]}: this gateway allows ${rate.perSecond} per second, ${rate.burst} at once. Try again in ${seconds} s.`;
+      const answer = textResponse(429, text);
+      return { ...answer, headers: [...answer.headers, 'Retry-After', String(seconds)] };
+    }
+    return undefined;
+  };
+}

@@ -1,0 +1,56 @@
+/** `/openapi.json` of the gateway: the agents' operations and its own pages. */
+
+import { renderJson } from '../../shared/json.ts';
+import { openApiDocument } from '../../shared/model/api/openapi.ts';
+import { get, post, WORDS } from '../../shared/model/api/operation.ts';
+import { OPERATIONS } from '../../shared/model/api/operations.ts';
+import { anything, listOf, mapOf, struct, text } from '../../shared/model/shape.ts';
+
+const DNS_MESSAGE = { bytes: 'application/dns-message' };
+const TARGETS = listOf(struct('', { targets: listOf(text()), labels: mapOf(text()) }));
+
+export const GATEWAY_OPERATIONS = {
+  gatewayHealth: get('/health', 'The gateway runs.', WORDS),
+  gatewayReady: get('/ready', 'The gateway knows a leader and is not stopping.', WORDS, [], {
+    otherwise: { 503: 'Not yet, or no longer.' },
+  }),
+  gatewayMetrics: get('/metrics', 'Counters of the gateway, for Prometheus.', WORDS),
+  dnsQueryGet: get('/dns-query', 'DNS over HTTPS (RFC 8484).', DNS_MESSAGE, ['dns']),
+  dnsQueryPost: post('/dns-query', 'DNS over HTTPS (RFC 8484).', DNS_MESSAGE, [], { body: DNS_MESSAGE }),
+  watch: get(
+    '/v1/watch',
+    'Changes as server-sent events: `snapshot`, `put`, `delete`, `refused`.',
+    { bytes: 'text/event-stream' },
+    [
+      'watch-service',
+      'watch-health',
+      'watch-kv',
+      'watch-services',
+      'passing',
+      'tag',
+      'node-meta',
+      'filter',
+      'dc',
+      'stale',
+      'watch-index',
+    ],
+    { otherwise: { 503: 'Too much is being watched.' } },
+  ),
+  prometheusTargets: get('/v1/prometheus/sd', 'Targets for `http_sd_configs`.', TARGETS, [
+    'sd-service',
+    'passing',
+    'tag',
+    'node-meta',
+    'filter',
+    'dc',
+  ]),
+  dnsResolve: get('/resolve', 'DNS over HTTPS in JSON.', mapOf(anything()), ['name', 'type']),
+};
+
+let rendered: string | undefined;
+
+/** JSON text; made when first asked for. */
+export function openApiText(): string {
+  rendered ??= renderJson(openApiDocument({ ...OPERATIONS, ...GATEWAY_OPERATIONS }), false);
+  return rendered;
+}

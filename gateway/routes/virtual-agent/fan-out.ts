@@ -1,0 +1,187 @@
+/** Calls that concern all agents: lists are merged, instructions go to each. */
+
+import type { TokenValidator } from '../../cache/token-validator.ts';
+import {
+  headerOf,
+  isRecord,
+  parseJson,
+  textOf,
+  textResponse,
+  type UpstreamResponse,
+  withoutHeaders,
+} from '../../http/message.ts';
+import { queryValue, splitTarget } from '../../http/target.ts';
+import { inParallel } from '../../in-parallel.ts';
+import type { NodePool } from '../../upstream/node-pool.ts';
+import type { PoolRequest } from '../../upstream/request.ts';
+import { allAgents, LOCAL_TIMEOUT_MS, liveAgents, nameOf, type SendToAgent } from './agents.ts';
+import { joinMembers, type Member, splitMembers } from './json-members.ts';
+
+/** Lists leave out agents that fail to answer; all name those that could not be reached in a header. */
+export interface FanOut {
+  /** One object out of those of all live agents. */
+  mergeLists(request: PoolRequest): Promise<UpstreamResponse>;
+  /** Health by a service's name: every instance, and the worst of them as status. */
+  mergeHealth(request: PoolRequest): Promise<UpstreamResponse>;
+  /** The first refusal, else the first answer. */
+  tell(request: PoolRequest): Promise<UpstreamResponse>;
+}
+
+const PARALLEL = 64;
+/** Rights that an agent judges at once. */
+const MAX_NAMED = 64;
+/** An agent says so when it has left out what the caller may not see. */
+const FILTERED = 'X-Consul-Results-Filtered-By-Acls';
+const isFiltered = ({ headers }: UpstreamResponse) => headerOf(headers, FILTERED.toLowerCase()) !== undefined;
+const NOBODY =
+  'No Consul agent could be reached through this gateway. Check that the agents run and that GATEWAY_NODES (-nodes) names at least one of them.';
+
+/** Merged texts are of another length, and no longer compressed. */
+const REFRAMED: ReadonlySet<string> = new Set(['content-length', 'content-encoding', 'x-consul-reason']);
+
+export function createFanOut(
+  pool: NodePool,
+  sendTo: SendToAgent,
+  tokens: Pick<TokenValidator, 'has'>,
+  nowMs: () => number,
+): FanOut {
+  /** Who may not see a node isn't told its name. */
+  const named = async (request: PoolRequest, missing: readonly string[]): Promise<string> => {
+    const names = missing.slice(0, MAX_NAMED);
+    const wanted = names.map((Segment) => ({ Resource: 'node', Access: 'read', Segment }));
+    const mayBeNamed = await tokens.has(request, wanted);
+    return names.map((name, i) => (mayBeNamed[i] ? name : '*')).join(',');
+  };
+  /** @param choose makes one answer of those that came, at least one and in the order of the agents' names */
+  const askAll = async (
+    request: PoolRequest,
+    choose: (answers: readonly UpstreamResponse[]) => UpstreamResponse | undefined,
+    nodes = liveAgents(pool, nowMs()),
+  ) => {
+    const answers = await inParallel(nodes, PARALLEL, (node) =>
+      // Being unreachable is an answer too: the caller learns it from the header.
+      sendTo(node, request, LOCAL_TIMEOUT_MS).catch(() => undefined),
+    );
+    const given = answers.filter((answer) => answer !== undefined);
+    const [first] = given;
+    if (first === undefined) return textResponse(503, NOBODY);
+    const chosen = choose(given) ?? first;
+    const headers = [...chosen.headers];
+    const missing = nodes.filter((_, i) => answers[i] === undefined).map(nameOf);
+    if (missing.length > 0) headers.push('X-Proconsul-Missing-Agents', await named(request, missing));
+    if (given.some(isFiltered) && !isFiltered(chosen)) headers.push(FILTERED, 'true');
+    return { ...chosen, headers };
+  };
+  const plain = (request: PoolRequest): PoolRequest => {
+    return { ...request, headers: withoutHeaders(request.headers, new Set(['accept-encoding'])) };
+  };
+  return {
+    mergeLists: (request) =>
+      askAll(plain(request), (answers) => {
+        // Bad filter, missing permission.
+        const refusal = answers.find(({ status }) => status !== 200);
+        const text = refusal === undefined ? mergeObjects(answers.map(textOf)) : undefined;
+        return refusal ?? (text === undefined ? undefined : reframed(answers[0], 200, text));
+      }),
+    mergeHealth: (request) =>
+      askAll(plain(request), (answers) => {
+        // The others are values here; 404: the agent has no such service.
+        const refusal = answers.find(({ status }) => ![200, 404, 429, 503].includes(status));
+        const found = answers.filter(({ status }) => status !== 404);
+        const merge = wantsWord(request) ? mergeHealthWords : mergeHealth;
+        const health = refusal === undefined ? merge(found.map(textOf)) : undefined;
+        if (health === undefined) return refusal;
+        const { status, reason, text } = health;
+        return reframed(found[0], status, text, ['X-Consul-Reason', reason]);
+      }),
+    // Those too that seem to be down: an instruction that one of them misses is not made up for later.
+    tell: (request) => {
+      const refusal = (answers: readonly UpstreamResponse[]) => answers.find(({ status }) => status !== 200);
+      return askAll(request, refusal, allAgents(pool));
+    },
+  };
+}
+
+function reframed(
+  sample: UpstreamResponse | undefined,
+  status: number,
+  text: string,
+  added: readonly string[] = [],
+): UpstreamResponse {
+  const headers = [...withoutHeaders(sample?.headers ?? [], REFRAMED), ...added];
+  return { status, headers, body: new TextEncoder().encode(text) };
+}
+
+/** Text mode of the health endpoints (reference §4.10). */
+function wantsWord({ target, headers }: PoolRequest): boolean {
+  if (queryValue(splitTarget(target).query, 'format') === 'text') return true;
+  return (headerOf(headers, 'accept') ?? '').startsWith('text/plain');
+}
+
+/** From good to bad, each with the HTTP status that stands for it. */
+const SEVERITY: readonly (readonly [word: string, status: number])[] = [
+  ['passing', 200],
+  ['warning', 429],
+  ['critical', 503],
+  ['maintenance', 503],
+];
+
+function rankOf(word: unknown): number {
+  return SEVERITY.findIndex(([known]) => known === word);
+}
+
+function fieldOf(json: string, name: string): unknown {
+  const entry = parseJson(json);
+  return isRecord(entry) ? entry[name] : undefined;
+}
+
+/**
+ * Objects by ID into one. An ID that several agents have keeps the entry with the worst `Status`, then that of the
+ * first agent.
+ *
+ * @returns undefined when one of the texts is no JSON object
+ */
+export function mergeObjects(texts: readonly string[]): string | undefined {
+  const best = new Map<string, Member>();
+  let isPretty = false;
+  for (const text of texts) {
+    const part = splitMembers(text);
+    if (part?.shape !== 'object') return undefined;
+    isPretty ||= part.isPretty;
+    for (const member of part.members) {
+      const known = best.get(member.key);
+      const rank = rankOf(fieldOf(member.raw, 'Status'));
+      if (known === undefined || rank > rankOf(fieldOf(known.raw, 'Status'))) best.set(member.key, member);
+    }
+  }
+  return joinMembers({ shape: 'object', members: [...best.values()], isPretty });
+}
+
+interface Health {
+  readonly status: number;
+  readonly reason: string;
+  readonly text: string;
+}
+
+/** All instances in one list. @returns undefined when there is none */
+export function mergeHealth(texts: readonly string[]): Health | undefined {
+  const parts = texts.map(splitMembers);
+  if (!parts.every((part) => part?.shape === 'array')) return undefined;
+  const members = parts.flatMap((part) => part?.members ?? []);
+  const isPretty = parts.some((part) => part?.isPretty);
+  const words = members.map(({ raw }) => fieldOf(raw, 'AggregatedStatus'));
+  return worstOf(words, joinMembers({ shape: 'array', members, isPretty }));
+}
+
+/** The same for `format=text`: each agent sent one word. */
+export function mergeHealthWords(texts: readonly string[]): Health | undefined {
+  return worstOf(texts.map((text) => text.trim()));
+}
+
+/** What can't be understood counts as critical. */
+function worstOf(words: readonly unknown[], text?: string): Health | undefined {
+  if (words.length === 0) return undefined;
+  const ranks = words.map((word) => (rankOf(word) === -1 ? rankOf('critical') : rankOf(word)));
+  const [reason = '', status = 503] = SEVERITY[Math.max(...ranks)] ?? [];
+  return { status, reason, text: text ?? reason };
+}

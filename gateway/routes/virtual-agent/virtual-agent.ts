@@ -1,0 +1,257 @@
+/** All agents as one: `/v1/agent/*` finds the agent that a service or check lives on, or asks all and merges. */
+
+import { type Clock, type Random, sleep } from '../../../shared/env.ts';
+import { ConsulError } from '../../../shared/errors.ts';
+import { byRendezvous } from '../../../shared/rendezvous.ts';
+import type { TokenValidator } from '../../cache/token-validator.ts';
+import { EMPTY, errorText, textResponse, type UpstreamResponse } from '../../http/message.ts';
+import { splitTarget } from '../../http/target.ts';
+import { LruCache } from '../../lru-cache.ts';
+import { canOwn, type NodePool, type PoolNode } from '../../upstream/node-pool.ts';
+import type { Dispatch, PoolRequest } from '../../upstream/request.ts';
+import { agentHas, nameOf, type OwnedKind, ownRequest, type SendToAgent } from './agents.ts';
+import { createFanOut } from './fan-out.ts';
+import { firstValue, goField } from './json-members.ts';
+import type { FindOwner } from './owner-lookup.ts';
+
+export interface VirtualAgentOptions {
+  readonly pool: NodePool;
+  readonly find: FindOwner;
+  readonly sendTo: SendToAgent;
+  /** For what any one agent may answer. */
+  readonly ask: Dispatch;
+  readonly tokens: Pick<TokenValidator, 'has'>;
+  readonly retryDeadlineMs: number;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+/** Names one agent for a call that would otherwise find its own. */
+export const NODE_HEADER = 'x-proconsul-node';
+
+/** Tells an agent that a service or session belongs to the cluster: only gateways say so, whatever their clients send. */
+export const FLOATING = ['X-Proconsul-Floating', '1'];
+
+const MAX_REMEMBERED = 50_000;
+/** Doubling from attempt to attempt. */
+const RETRY_PAUSE_MS = 100;
+const RETRY_PAUSE_MAX_MS = 800;
+
+const LEAVE_REFUSED =
+  'This gateway stands for all agents at once, so it does not know which of them should leave. Ask the agent itself, or name it in the header X-Proconsul-Node.';
+
+/** What isn't kept can't be read for its ID, nor be sent to several agents. */
+const TOO_LARGE = textResponse(
+  413,
+  'The request body is larger than this gateway keeps. Raise GATEWAY_BODY_LIMIT (-body-limit).',
+);
+
+export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
+  const { pool, find, sendTo, ask, clock, random } = options;
+  const everyone = createFanOut(pool, sendTo, options.tokens, () => clock.monotonicMs());
+  /** Who had it when last asked: a heartbeat costs one request. */
+  const owners = new LruCache<string, PoolNode>(MAX_REMEMBERED);
+
+  const remembered = (kind: OwnedKind, id: string): PoolNode | undefined => {
+    const node = owners.get(`${kind} ${id}`);
+    return node !== undefined && canOwn(node, clock.monotonicMs()) ? node : undefined;
+  };
+  /** Where something new belongs. undefined: the pool is empty. */
+  const chosen = (id: string): PoolNode | undefined => {
+    const nodes = pool.owners(clock.monotonicMs());
+    return byRendezvous(id, nodes.length > 0 ? nodes : pool.nodes(), nameOf)[0];
+  };
+  const removeAbandoned = (kind: OwnedKind, id: string, nodes: readonly string[], caller: PoolRequest) =>
+    Promise.all(
+      nodes.map((node) => {
+        const order = { Node: node, [kind === 'service' ? 'ServiceID' : 'CheckID']: id };
+        return ask(ownRequest(caller, 'PUT', '/v1/catalog/deregister', order));
+      }),
+    );
+
+  /**
+   * Starts over while the agent chosen could certainly not be reached: by then the pool knows that it is gone, and the
+   * search finds another.
+   */
+  const untilReached = async (
+    request: PoolRequest,
+    attempt: () => Promise<UpstreamResponse>,
+  ): Promise<UpstreamResponse> => {
+    const deadlineMs = clock.monotonicMs() + options.retryDeadlineMs;
+    for (let pauseMs = RETRY_PAUSE_MS; ; pauseMs = Math.min(RETRY_PAUSE_MAX_MS, 2 * pauseMs)) {
+      try {
+        return await attempt();
+      } catch (error) {
+        const mayRepeat =
+          error instanceof ConsulError && (error.applied === 'no' || request.kind.replay === 'always');
+        const isLate = clock.monotonicMs() >= deadlineMs || request.cancel.isCancelled;
+        if (!mayRepeat || isLate) throw error;
+        await sleep(clock, pauseMs * (0.5 + random.next()));
+      }
+    }
+  };
+
+  /**
+   * To the agent that has it, else to the chosen one; to the next when an agent dies before it got the request. What a
+   * dead agent had under the same ID goes: there is one virtual agent, and it has each ID once.
+   */
+  const register = (kind: OwnedKind, id: string, request: PoolRequest): Promise<UpstreamResponse> =>
+    untilReached(request, async () => {
+      const known = remembered(kind, id);
+      const { agents, abandoned } = await find({ kind, id, caller: request, known, isSure: true });
+      const node = agents[0] ?? chosen(id);
+      if (node === undefined) return ask(request);
+      const answer = await sendTo(node, request);
+      if (answer.status !== 200) return answer;
+      owners.set(`${kind} ${id}`, node);
+      // The registration stands whatever becomes of the old entries, which the next one will find again.
+      await removeAbandoned(kind, id, abandoned, request).catch(() => undefined);
+      return answer;
+    });
+
+  /**
+   * The remembered owner is believed until its answer shows that it doesn't know the ID; then whoever has it is asked.
+   * What is on its way from a dead agent to the next is waited for.
+   */
+  const askOwner = (kind: OwnedKind, id: string, request: PoolRequest): Promise<UpstreamResponse> =>
+    untilReached(request, async () => {
+      const known = remembered(kind, id) ?? remembered('service', serviceOfCheck(kind, id));
+      if (known !== undefined) {
+        const answer = await sendTo(known, request);
+        if (!(await isUnknownThere(answer))) return answer;
+        owners.delete(`${kind} ${id}`);
+      }
+      const { agents, carrier } = await find({ kind, id, caller: request, isSure: false });
+      if (carrier === 'away') throw onItsWay(kind, id);
+      const node = agents[0] ?? known ?? chosen(id);
+      if (node === undefined) return ask(request);
+      const answer = await sendTo(node, request);
+      const isUnknown = await isUnknownThere(answer);
+      if (agents.length > 0 && !isUnknown) owners.set(`${kind} ${id}`, node);
+      if (!isUnknown || carrier === undefined) return answer;
+      // It may not have heard yet what it carries. If it has by now, its answer counts.
+      if (!(await agentHas(sendTo, node, kind, id, request))) throw onItsWay(kind, id);
+      return sendTo(node, request);
+    });
+
+  /**
+   * Nothing may be left behind: every agent that has it removes it, one of them the placement wherever it is, and the
+   * catalog does so for agents that died. When nobody has it, the chosen one gives its answer.
+   */
+  const removeEverywhere = (kind: OwnedKind, id: string, request: PoolRequest): Promise<UpstreamResponse> =>
+    untilReached(request, async () => {
+      const { agents, abandoned, carrier } = await find({ kind, id, caller: request, isSure: true });
+      // Agents say nothing of a check that they don't know: its carrier must have heard of it.
+      const isThere = async () =>
+        agents[0] !== undefined && (await agentHas(sendTo, agents[0], kind, id, request));
+      if (kind === 'check' && carrier !== undefined && !(await isThere())) throw onItsWay(kind, id);
+      const other = agents.length === 0 ? chosen(id) : undefined;
+      const nodes = other === undefined ? agents : [other];
+      const answers = await Promise.all(nodes.map((node) => sendTo(node, request)));
+      const removed = await removeAbandoned(kind, id, abandoned, request);
+      owners.delete(`${kind} ${id}`);
+      const all = [...answers, ...removed.map(asAgentAnswer)];
+      return all.find(({ status }) => status !== 200) ?? all[0] ?? ask(request);
+    });
+
+  const calls: Readonly<Record<AgentCall, (id: string, request: PoolRequest) => Promise<UpstreamResponse>>> =
+    {
+      'register service': (_, request) => {
+        const id = fieldOf(request, 'ID', 'Name');
+        return id === '' ? ask(request) : register('service', id, floating(request));
+      },
+      // A check of a service lives with it; one of its own where it already is, else where the hash of its ID says.
+      'register check': (_, request) => {
+        const serviceId = fieldOf(request, 'ServiceID', 'service_id');
+        if (serviceId !== '') return askOwner('service', serviceId, request);
+        const id = fieldOf(request, 'ID', 'Name');
+        return id === '' ? ask(request) : register('check', id, request);
+      },
+      'remove service': (id, request) => removeEverywhere('service', id, floating(request)),
+      'remove check': (id, request) => removeEverywhere('check', id, request),
+      'ask service': (id, request) => askOwner('service', id, request),
+      'ask check': (id, request) => askOwner('check', id, request),
+      'merge services': (_, request) => everyone.mergeLists(request),
+      'merge health': (_, request) => everyone.mergeHealth(request),
+      every: (_, request) => everyone.tell(request),
+      refuse: async () => textResponse(403, LEAVE_REFUSED),
+      one: (_, request) => ask(request),
+    };
+  return (request) => {
+    const [call, id] = agentCall(request.method, splitTarget(request.target).path ?? '');
+    if (request.body.kind === 'stream' && call !== 'one') return Promise.resolve(TOO_LARGE);
+    return calls[call](id, request);
+  };
+}
+
+/** What a call to `/v1/agent/*` is about. A path that ends in a slash takes the rest as an ID. */
+const CALLS = {
+  'PUT service/register': 'register service',
+  'PUT service/deregister/': 'remove service',
+  'PUT service/maintenance/': 'ask service',
+  'GET service/': 'ask service',
+  'GET health/service/id/': 'ask service',
+  'PUT check/register': 'register check',
+  'PUT check/deregister/': 'remove check',
+  'PUT check/pass/': 'ask check',
+  'PUT check/warn/': 'ask check',
+  'PUT check/fail/': 'ask check',
+  'PUT check/update/': 'ask check',
+  'GET services': 'merge services',
+  'GET checks': 'merge services',
+  'GET health/service/name/': 'merge health',
+  'PUT maintenance': 'every',
+  'PUT reload': 'every',
+  'PUT token/': 'every',
+  // Would take an agent away that the caller can't have chosen.
+  'PUT leave': 'refuse',
+} as const;
+
+type AgentCall = (typeof CALLS)[keyof typeof CALLS] | 'one';
+
+/**
+ * @param path decoded, starting with `/v1/agent/`
+ * @returns 'one' for everything that isn't listed, wrong methods and empty IDs included: any agent has the right error
+ */
+export function agentCall(method: string, path: string): readonly [call: AgentCall, id: string] {
+  const asked = `${method} ${path.slice('/v1/agent/'.length)}`;
+  for (const [known, call] of Object.entries(CALLS))
+    if (known.endsWith('/') ? asked.startsWith(known) && asked !== known : asked === known)
+      return [call, asked.slice(known.length)];
+  return ['one', ''];
+}
+
+function floating(request: PoolRequest): PoolRequest {
+  return { ...request, headers: [...request.headers, ...FLOATING] };
+}
+
+function onItsWay(kind: OwnedKind, id: string): ConsulError {
+  const text = `The agent of ${kind} ${JSON.stringify(id)} is gone, and no other has taken it over yet.`;
+  return new ConsulError('timeout', 503, text, { applied: 'no' });
+}
+
+/** An agent says nothing when it has deregistered something; the catalog says `true`. */
+function asAgentAnswer(answer: UpstreamResponse): UpstreamResponse {
+  return answer.status === 200 ? { status: 200, headers: ['Vary', 'Accept-Encoding'], body: EMPTY } : answer;
+}
+
+/** A check that a service brought along is named after it (reference §4.9) and lives where the service does. */
+function serviceOfCheck(kind: OwnedKind, id: string): string {
+  return kind === 'check' ? (/^service:(.*?)(?::\d+)?$/s.exec(id)?.[1] ?? '') : '';
+}
+
+/** What an agent says about a service or check that it doesn't have. */
+async function isUnknownThere(answer: UpstreamResponse): Promise<boolean> {
+  if (answer.status === 404) return true;
+  if (answer.status !== 500) return false;
+  return /does not have associated TTL|Unknown (service|check)|^ServiceID .* does not exist/.test(
+    await errorText(answer),
+  );
+}
+
+/** The first of these fields that the body has, as an agent reads it; '' when it has none. */
+function fieldOf({ body }: PoolRequest, ...names: readonly string[]): string {
+  const parsed = body.kind === 'bytes' ? firstValue(new TextDecoder().decode(body.bytes)) : undefined;
+  const values = names.map((name) => goField(parsed, name));
+  return values.find((value) => typeof value === 'string' && value !== '')?.toString() ?? '';
+}

@@ -1,0 +1,193 @@
+/** `GET /v1/watch`: streams of changes as server-sent events, any number of them on one upstream wait per topic. */
+
+import type { Clock, Random, Timer } from '../../../shared/env.ts';
+import { badRequest } from '../../../shared/errors.ts';
+import { credentialHash } from '../../cache/cache-key.ts';
+import { inSlices } from '../../cache/coalesce.ts';
+import {
+  CREDENTIALS,
+  EMPTY,
+  type HeaderList,
+  headerOf,
+  onlyHeaders,
+  textResponse,
+  type UpstreamResponse,
+} from '../../http/message.ts';
+import { hashed } from '../../http/secrets.ts';
+import { splitTarget, withoutQuery } from '../../http/target.ts';
+import type { Dispatch } from '../../upstream/request.ts';
+import { Feed } from './feed.ts';
+import { openStream, type Position, type Stream } from './stream.ts';
+import { parseTopics, type Topic } from './topics.ts';
+
+export interface Changes {
+  /** @throws ConsulError 400 for a query that names no topics, or an `id` that is none */
+  open(request: {
+    readonly method: string;
+    readonly target: string;
+    readonly headers: HeaderList;
+  }): Promise<UpstreamResponse>;
+  size(): { readonly feeds: number; readonly streams: number; readonly bytes: number };
+  /** Ends all streams; their clients go on elsewhere with the `id` that they have. */
+  stop(): void;
+}
+
+export interface ChangesOptions {
+  readonly ask: Dispatch;
+  /** Topics followed at most; each holds one wait at an agent. */
+  readonly maxFeeds: number;
+  /** States and histories kept together at most, bytes. One may take a quarter of it. */
+  readonly maxBytes: number;
+  /** How long a topic is followed after its last stream, so that who comes back finds what it missed. */
+  readonly lingerMs: number;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+/** Below the 30 s after which some proxies cut what is silent. */
+const BEAT_MS = 15_000;
+/** What a client has seen elsewhere is news here as well, and on its way; if not, indexes fell, and it starts anew. */
+const CATCH_UP_MS = 2000;
+
+export function createChanges(options: ChangesOptions): Changes {
+  const { clock } = options;
+  const feeds = new Map<string, Feed>();
+  const streams = new Set<Stream>();
+  let pulse: Timer | undefined;
+  let isStopped = false;
+
+  const bytes = () => [...feeds.values()].reduce((sum, { history }) => sum + history.bytes, 0);
+  const isFull = () => feeds.size >= options.maxFeeds || bytes() > options.maxBytes;
+  const dropIdle = (lingerMs: number): void => {
+    const nowMs = clock.monotonicMs();
+    for (const [key, feed] of feeds) {
+      if (feed.users > 0 || nowMs - feed.idleSinceMs < lingerMs) continue;
+      feeds.delete(key);
+      feed.close();
+    }
+  };
+  const beat = (): void => {
+    dropIdle(bytes() > options.maxBytes ? 0 : options.lingerMs);
+    inSlices([...streams], (stream) => stream.beat(), clock);
+    pulse = feeds.size === 0 ? undefined : clock.setTimer(BEAT_MS, beat);
+  };
+  /** @returns undefined when there is no room */
+  const hold = (topic: Topic, headers: HeaderList): Feed | undefined => {
+    const key = feedKey(topic, headers);
+    let feed = feeds.get(key);
+    if (feed === undefined || feed.isRefused) {
+      if (isFull()) dropIdle(0);
+      if (isFull()) return undefined;
+      feed = new Feed(topic, headers, { ...options, limitBytes: options.maxBytes / 4 });
+      feeds.set(key, feed);
+      pulse ??= clock.setTimer(BEAT_MS, beat);
+    }
+    feed.users++;
+    return feed;
+  };
+  const release = (held: readonly Feed[]): void => {
+    for (const feed of held) {
+      feed.users--;
+      feed.idleSinceMs = clock.monotonicMs();
+    }
+    if (options.lingerMs === 0) dropIdle(0);
+  };
+
+  return {
+    open: async ({ method, target, headers }) => {
+      if (method !== 'GET' && method !== 'HEAD') return notAllowed(method);
+      const { query } = splitTarget(target);
+      const topics = parseTopics(query);
+      const seen = seenIndexes(query, headers, topics);
+      if (isStopped) return textResponse(503, 'The gateway is stopping.');
+      const sent = onlyHeaders(headers, CREDENTIALS);
+      const held = topics.flatMap((topic) => hold(topic, sent) ?? []);
+      const refused = async (): Promise<UpstreamResponse | undefined> => {
+        if (held.length < topics.length) return textResponse(503, TOO_MANY);
+        const isKnown = ({ history, problem }: Feed) => history.seq > 0 || problem !== undefined;
+        await Promise.all(held.map((feed) => feed.until(() => isKnown(feed), Number.POSITIVE_INFINITY)));
+        return held.find(({ history }) => history.seq === 0)?.problem;
+      };
+      const refusal = await refused();
+      if (refusal !== undefined || method === 'HEAD') {
+        release(held);
+        return refusal ?? { status: 200, headers: HEADERS, body: EMPTY };
+      }
+      // A gateway that the client came from may have been ahead.
+      await Promise.all(
+        held.map((feed, i) => feed.until(() => feed.history.index >= (seen[i] ?? 0), CATCH_UP_MS)),
+      );
+      const positions = held.map((feed, i) => startAt(feed, seen[i] ?? 0));
+      const stream = openStream(idPrefix(topics), positions, () => {
+        streams.delete(stream);
+        release(held);
+      });
+      streams.add(stream);
+      return { status: 200, headers: HEADERS, body: stream.body };
+    },
+    size: () => ({ feeds: feeds.size, streams: streams.size, bytes: bytes() }),
+    stop: () => {
+      isStopped = true;
+      pulse?.cancel();
+      for (const stream of [...streams]) stream.end();
+      for (const feed of feeds.values()) feed.close();
+      feeds.clear();
+    },
+  };
+}
+
+const TOO_MANY =
+  'Too much is being watched through this gateway. Raise GATEWAY_VIEW_BYTES (-view-bytes) or add gateways.';
+
+const HEADERS: HeaderList = [
+  'Content-Type',
+  'text/event-stream; charset=utf-8',
+  'Cache-Control',
+  'no-cache, no-transform',
+  'X-Accel-Buffering',
+  'no',
+];
+
+function notAllowed(method: string): UpstreamResponse {
+  const { headers, ...answer } = textResponse(405, `method ${method} not allowed`);
+  return { ...answer, headers: [...headers, 'Allow', 'GET, HEAD'] };
+}
+
+/** Goes on from an index when the topic's history still knows it, else from nothing: then a snapshot comes. */
+function startAt(feed: Feed, seenIndex: number): Position {
+  const seq = seenIndex === 0 ? undefined : feed.history.seqOf(seenIndex);
+  return { feed, seq, index: seq === undefined ? 0 : seenIndex };
+}
+
+/**
+ * The index that a client has seen of each topic, from `Last-Event-ID` or `index`: an `id` of a stream with the same
+ * topics, or an `X-Consul-Index`, which then stands for all of them.
+ */
+function seenIndexes(query: string, headers: HeaderList, topics: readonly Topic[]): readonly number[] {
+  const text = headerOf(headers, 'last-event-id') || new URLSearchParams(query).get('index') || '';
+  if (text === '' || text === '0') return [];
+  if (/^\d{1,15}$/.test(text)) return topics.map(() => Number(text));
+  const [prefix, ...indexes] = text.split('.');
+  if (
+    prefix === undefined ||
+    !/^[0-9a-f]{8}$/.test(prefix) ||
+    !indexes.every((each) => /^\d{1,15}$/.test(each))
+  )
+    throw badRequest(
+      'index (or Last-Event-ID) must be the id of an event of this stream, or an X-Consul-Index.',
+    );
+  // Of another stream: its indexes say nothing about these topics.
+  return prefix === idPrefix(topics) ? indexes.map(Number) : [];
+}
+
+function idPrefix(topics: readonly Topic[]): string {
+  return hashed(
+    topics.map(({ name, target }) => `${name} ${withoutQuery(target, 'token')}`).join('\n'),
+  ).slice(0, 8);
+}
+
+function feedKey({ name, target }: Topic, headers: HeaderList): string {
+  const namespace = headerOf(headers, 'x-consul-namespace') ?? '';
+  const pairs = splitTarget(target).query.split('&');
+  return [name, withoutQuery(target, 'token'), namespace, credentialHash(pairs, headers)].join('\n');
+}

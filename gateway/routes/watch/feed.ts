@@ -1,0 +1,91 @@
+/** One topic for one caller's rights: followed upstream once, however many streams it is told to. */
+
+import type { Clock, Random } from '../../../shared/env.ts';
+import { inSlices } from '../../cache/coalesce.ts';
+import { follow } from '../../cache/follow.ts';
+import { type BufferedResponse, type HeaderList, textResponse } from '../../http/message.ts';
+import type { Dispatch } from '../../upstream/request.ts';
+import { History } from './history.ts';
+import { entriesOf, type Topic } from './topics.ts';
+
+export interface FeedOptions {
+  readonly ask: Dispatch;
+  /** Largest answer that is followed, bytes. */
+  readonly limitBytes: number;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+/** Long enough to cost little, short enough that an agent cut off from the others is left within a minute. */
+const WAIT_MS = 55_000;
+const BOUNDS = { maxBatches: 1000, maxBytes: 512 * 1024 };
+
+export class Feed {
+  readonly topic: Topic;
+  readonly history: History;
+  /** What the last question upstream was answered with, if it was no state. */
+  problem: BufferedResponse | undefined;
+  /** Agents refuse it: nothing comes any more. */
+  isRefused = false;
+  /** Streams that use it or wait to, and since when nobody does. Monotonic milliseconds. */
+  users = 0;
+  idleSinceMs = 0;
+  /** Called after each answer, in turns when there are many. */
+  readonly listeners = new Set<() => void>();
+  readonly close: () => void;
+  readonly #clock: Clock;
+
+  constructor(topic: Topic, headers: HeaderList, options: FeedOptions) {
+    const { clock } = options;
+    this.topic = topic;
+    this.history = new History(topic.name, BOUNDS);
+    this.#clock = clock;
+    const tell = (problem: BufferedResponse | undefined) => {
+      this.problem = problem;
+      inSlices([...this.listeners], (listener) => listener(), clock);
+    };
+    const refuse = (answer: BufferedResponse) => {
+      this.isRefused = true;
+      tell(answer);
+    };
+    this.close = follow({
+      ...options,
+      target: topic.target,
+      headers,
+      waitMs: () => WAIT_MS,
+      onAnswer: ({ body }, index) => {
+        const entries = entriesOf(topic.kind, body);
+        if (entries === undefined) {
+          this.close();
+          return refuse(textResponse(502, `The agent's answer to ${topic.name} is no JSON.`));
+        }
+        this.history.apply(index, entries);
+        tell(undefined);
+      },
+      onFailure: ({ status, message }) => tell(textResponse(status, message)),
+      onRefusal: refuse,
+    });
+  }
+
+  /** Whether the last question upstream was answered. */
+  get isLive(): boolean {
+    return this.problem === undefined && this.history.seq > 0;
+  }
+
+  /** Resolves once this holds, at the latest after `limitMs`. */
+  until(holds: () => boolean, limitMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const done = () => {
+        this.listeners.delete(look);
+        limit.cancel();
+        resolve();
+      };
+      const look = () => {
+        if (holds()) done();
+      };
+      const limit = this.#clock.setTimer(limitMs, done);
+      this.listeners.add(look);
+      look();
+    });
+  }
+}

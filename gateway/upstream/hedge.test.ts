@@ -1,0 +1,124 @@
+import { beforeEach, describe, expect, test } from 'vitest';
+import { type SimulatedEnv, simulatedEnv } from '../../shared/simulated-env.ts';
+import { EMPTY, type UpstreamResponse } from '../http/message.ts';
+import { createCounters } from '../telemetry/metrics.ts';
+import { TokenBucket } from '../token-bucket.ts';
+import type { Attempt } from './attempt.ts';
+import { Cancellation } from './cancellation.ts';
+import { hedging } from './hedge.ts';
+import { RecentLatencies, SlowAgents } from './latencies.ts';
+import { NodePool } from './node-pool.ts';
+import { type Dispatch, internalRead } from './request.ts';
+
+let env: SimulatedEnv;
+let events: string[];
+beforeEach(() => {
+  env = simulatedEnv(1);
+  events = [];
+});
+
+interface FakeAgent {
+  readonly afterMs: number;
+  readonly status?: number;
+}
+
+/** A stale read with agent `a` chosen first, where recent ones took 10 ms. @returns who answered, and how */
+async function run(
+  agents: Readonly<Record<string, FakeAgent>>,
+  cancel = new Cancellation(),
+): Promise<string> {
+  const pool = new NodePool(Object.keys(agents), env.random);
+  const latencies = new RecentLatencies();
+  for (let i = 0; i < 64; i++) latencies.note(10);
+  const counters = createCounters();
+  const ask: Dispatch<Attempt> = ({ node, cancel: ownCancel }) =>
+    new Promise((resolve, reject) => {
+      const { afterMs = 0, status = 200 } = agents[node.url] ?? {};
+      events.push(`ask ${node.url}`);
+      const timer = env.clock.setTimer(afterMs, () =>
+        resolve({ status, headers: [node.url], body: EMPTY } satisfies UpstreamResponse),
+      );
+      ownCancel.add(() => {
+        timer.cancel();
+        events.push(`cancel ${node.url}`);
+        reject(new Error('cancelled'));
+      });
+    });
+  const budget = new TokenBucket({ perSecond: 1, burst: 10 });
+  const known = { pool, latencies, budget, counters, clock: env.clock, sharesWork: true };
+  const read = hedging(known)(ask);
+  const node = pool.nodes()[0];
+  if (node === undefined) throw new Error('no agents');
+  const outcome = read({ ...internalRead('/v1/kv/a?stale', [], cancel), node }).then(
+    ({ status, headers }) => `${status} ${headers[0]}`,
+    (error: Error) => error.message,
+  );
+  await env.clock.advanceAsync(1000);
+  for (const event of ['sent', 'won']) if (counters.hedges.get(event) > 0) events.push(event);
+  return outcome;
+}
+
+describe('a hedged read', () => {
+  test('that is answered in time asks nobody else', async () => {
+    expect(await run({ a: { afterMs: 9 }, b: { afterMs: 1 } })).toBe('200 a');
+    expect(events).toEqual(['ask a']);
+  });
+
+  test('that is late asks another, and takes whoever is first', async () => {
+    expect(await run({ a: { afterMs: 100 }, b: { afterMs: 5 } })).toBe('200 b');
+    expect(events).toEqual(['ask a', 'ask b', 'cancel a', 'sent', 'won']);
+    events = [];
+    expect(await run({ a: { afterMs: 12 }, b: { afterMs: 50 } })).toBe('200 a');
+    expect(events).toEqual(['ask a', 'ask b', 'cancel b', 'sent']);
+  });
+
+  test('waits for the other when one fails', async () => {
+    expect(await run({ a: { afterMs: 50 }, b: { afterMs: 5, status: 500 } })).toBe('200 a');
+    expect(await run({ a: { afterMs: 12, status: 500 }, b: { afterMs: 50 } })).toBe('200 b');
+    expect(await run({ a: { afterMs: 12, status: 500 }, b: { afterMs: 50, status: 503 } })).toBe('503 b');
+    expect(await run({ a: { afterMs: 5, status: 500 }, b: { afterMs: 50 } })).toBe('500 a');
+  });
+
+  test('goes on alone when there is nobody else', async () => {
+    expect(await run({ a: { afterMs: 100 } })).toBe('200 a');
+    expect(events).toEqual(['ask a']);
+  });
+
+  test('ends with its caller', async () => {
+    const cancel = new Cancellation();
+    env.clock.setTimer(20, () => cancel.cancel());
+    expect(await run({ a: { afterMs: 100 }, b: { afterMs: 100 } }, cancel)).toBe('cancelled');
+    expect(events).toEqual(['ask a', 'ask b', 'cancel a', 'cancel b', 'sent']);
+  });
+});
+
+test('the high percentile follows the recent latencies, once there are enough', () => {
+  const latencies = new RecentLatencies();
+  for (let i = 0; i < 63; i++) latencies.note(1);
+  expect(latencies.highMs).toBeUndefined();
+  for (let i = 0; i < 193; i++) latencies.note(i % 10 === 0 ? 20 : 1);
+  expect(latencies.highMs).toBe(20);
+  for (let i = 0; i < 256; i++) latencies.note(i);
+  expect(latencies.highMs).toBe(243);
+});
+
+describe('slow agents', () => {
+  const judge = (latencyOf: Readonly<Record<string, number>>, rounds = 200) => {
+    const agents = new SlowAgents<string>();
+    const found = new Set<string>();
+    for (let i = 0; i < rounds; i++)
+      for (const [name, ms] of Object.entries(latencyOf)) {
+        const slow = agents.note(name, ms);
+        if (slow !== undefined) found.add(slow);
+      }
+    return [...found];
+  };
+
+  test('are those far beyond the median, and only where there is one', () => {
+    expect(judge({ a: 2, b: 3, c: 80 })).toEqual(['c']);
+    expect(judge({ a: 2, b: 3, c: 40 })).toEqual([]);
+    expect(judge({ a: 100, b: 120, c: 400 })).toEqual([]);
+    expect(judge({ a: 2, c: 800 })).toEqual([]);
+    expect(judge({ a: 2, b: 3, c: 80 }, 10)).toEqual([]);
+  });
+});

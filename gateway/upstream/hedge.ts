@@ -1,0 +1,75 @@
+/** Hedged reads: when an answer takes longer than nearly all recent ones did, a second agent is asked, and the first good answer counts. */
+
+import type { UpstreamResponse } from '../http/message.ts';
+import { type Attempt, isQuickRead, type Upstream } from './attempt.ts';
+import { Cancellation } from './cancellation.ts';
+import { isUsable } from './node-pool.ts';
+import type { Dispatch, Layer } from './request.ts';
+import { isFailure } from './retry-rules.ts';
+
+type Known = Pick<Upstream, 'pool' | 'latencies' | 'budget' | 'counters' | 'clock' | 'sharesWork'>;
+
+/** Two agents are not asked within less: a timer is not more exact than that. */
+const MIN_HEDGE_MS = 5;
+/** A read that is given up never tells how slow its agent is: some are left to end. */
+const UNHEDGED_EVERY = 16;
+
+/** Not where requests to agents are few and counted. */
+export function hedging(upstream: Known): Layer<Attempt> {
+  const { pool, latencies, budget, clock, sharesWork } = upstream;
+  let quickReads = 0;
+  return (next) => (request) => {
+    const delayMs = latencies.highMs;
+    if (!sharesWork || delayMs === undefined || !isQuickRead(request) || ++quickReads % UNHEDGED_EVERY === 0)
+      return next(request);
+    const another = () => {
+      const nowMs = clock.monotonicMs();
+      const node = pool.pick(request.kind.prefer, new Set([request.node]), nowMs, Number.POSITIVE_INFINITY);
+      return node !== undefined && isUsable(node, nowMs) && budget.take(nowMs) ? node : undefined;
+    };
+    return hedged(next, request, another, Math.max(MIN_HEDGE_MS, delayMs), upstream);
+  };
+}
+
+/** @returns the first good answer, the loser cancelled; when both are bad, what came last */
+function hedged(
+  ask: Dispatch<Attempt>,
+  request: Attempt,
+  another: () => Attempt['node'] | undefined,
+  delayMs: number,
+  { clock, counters }: Known,
+): Promise<UpstreamResponse> {
+  const { cancel: client } = request;
+  return new Promise((resolve, reject) => {
+    const open = new Set<Cancellation>();
+    const leave = () => {
+      for (const cancel of open) cancel.cancel();
+    };
+    const start = (node: Attempt['node'], isSecond: boolean) => {
+      const cancel = new Cancellation();
+      open.add(cancel);
+      const settle = (isGood: boolean, tell: () => void) => {
+        if (!open.delete(cancel) || (!isGood && open.size > 0)) return;
+        timer.cancel();
+        client.remove(leave);
+        if (isSecond && isGood) counters.hedges.add('won');
+        const losers = [...open];
+        open.clear();
+        for (const loser of losers) loser.cancel();
+        tell();
+      };
+      ask({ ...request, node, cancel }).then(
+        (answer) => settle(!isFailure(answer), () => resolve(answer)),
+        (error: unknown) => settle(false, () => reject(error)),
+      );
+    };
+    const timer = clock.setTimer(delayMs, () => {
+      const node = client.isCancelled ? undefined : another();
+      if (node === undefined) return;
+      counters.hedges.add('sent');
+      start(node, true);
+    });
+    client.add(leave);
+    start(request.node, false);
+  });
+}

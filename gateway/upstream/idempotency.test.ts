@@ -1,0 +1,167 @@
+/** Numbered writes against a scripted pool: what is sent under which ID, and what the client is told. */
+
+import { beforeEach, describe, expect, test } from 'vitest';
+import { ConsulError } from '../../shared/errors.ts';
+import {
+  FORGOTTEN_REQUEST_ID,
+  RESULT_NOT_KEPT,
+  UNKNOWN_WRITE_SESSION,
+  WRITE_SESSION_PATH,
+} from '../../shared/request-id.ts';
+import { type SimulatedEnv, simulatedEnv } from '../../shared/simulated-env.ts';
+import { isBuffered, type UpstreamResponse } from '../http/message.ts';
+import { idempotencyKeys } from './idempotency.ts';
+import { type Dispatch, internalRead, kindOf, type PoolRequest } from './request.ts';
+
+const FIRST = 'aaaaaaaaaaaaaaaa';
+const SECOND = 'bbbbbbbbbbbbbbbb';
+const WRITE: PoolRequest = {
+  ...internalRead('/v1/kv/a', ['X-Consul-Token', 't']),
+  method: 'PUT',
+  kind: kindOf('PUT', '/v1/kv/a'),
+};
+
+const reply = (status: number, text: string): UpstreamResponse => ({
+  status,
+  headers: [],
+  body: new TextEncoder().encode(text),
+});
+const textOf = (answer: UpstreamResponse) =>
+  isBuffered(answer) ? new TextDecoder().decode(answer.body) : 'stream';
+const opening = (id: string) => reply(200, `{"ID":"${id}"}`);
+const NO_ROUTE = reply(404, '');
+
+let env: SimulatedEnv;
+/** What the pool says to those who open a session. */
+let sessions: (UpstreamResponse | ConsulError)[];
+let opened: number;
+let sent: string[];
+let answers: (UpstreamResponse | Promise<UpstreamResponse>)[];
+
+beforeEach(() => {
+  env = simulatedEnv(1);
+  sessions = [opening(FIRST), opening(SECOND)];
+  opened = 0;
+  sent = [];
+  answers = [];
+});
+
+function open(sharesWork = true): Dispatch {
+  const ask: Dispatch = async ({ method, target, headers }) => {
+    expect([method, target, headers]).toEqual(['PUT', WRITE_SESSION_PATH, ['X-Consul-Token', 'own']]);
+    opened++;
+    const outcome = sessions.shift() ?? new ConsulError('no-servers', 503, 'nobody');
+    if (outcome instanceof ConsulError) throw outcome;
+    return outcome;
+  };
+  const send: Dispatch = async ({ kind, requestId }) => {
+    sent.push(`${kind.replay} ${requestId ?? 'none'}`);
+    return answers.shift() ?? reply(200, 'true');
+  };
+  return idempotencyKeys(ask, { sharesWork, clock: env.clock, token: 'own' })(send);
+}
+
+describe('numbers', () => {
+  test('rise, and tell what is settled', async () => {
+    const write = open();
+    const finish: (() => void)[] = [];
+    for (let i = 0; i < 3; i++)
+      answers.push(new Promise((resolve) => finish.push(() => resolve(reply(200, 'true')))));
+    const [first, second] = [write(WRITE), write(WRITE), write(WRITE)];
+    await env.clock.advanceAsync(0);
+    expect(sent).toEqual([`once ${FIRST}.1.1`, `once ${FIRST}.2.1`, `once ${FIRST}.3.1`]);
+    expect(opened).toBe(1);
+    finish[1]?.();
+    await second;
+    await write(WRITE);
+    expect(sent.at(-1)).toBe(`once ${FIRST}.4.1`);
+    finish[0]?.();
+    await first;
+    await write(WRITE);
+    expect(sent.at(-1)).toBe(`once ${FIRST}.5.3`);
+  });
+
+  test('are done without for a minute where agents know no sessions, for a second where none could be opened', async () => {
+    sessions = [NO_ROUTE, reply(500, 'No cluster leader'), opening(FIRST)];
+    const write = open();
+    const numberAfter = async (ms: number) => {
+      env.clock.advance(ms);
+      await write(WRITE);
+      return [sent.at(-1), opened];
+    };
+    expect(await numberAfter(0)).toEqual(['if-not-applied none', 1]);
+    expect(await numberAfter(59_000)).toEqual(['if-not-applied none', 1]);
+    expect(await numberAfter(1000)).toEqual(['if-not-applied none', 2]);
+    expect(await numberAfter(1000)).toEqual([`once ${FIRST}.1.1`, 3]);
+  });
+
+  test('are drawn by each request for itself where requests share no work', async () => {
+    const write = open(false);
+    await Promise.all([write(WRITE), write(WRITE)]);
+    expect(opened).toBe(2);
+    expect(sent).toEqual([`once ${FIRST}.1.1`, `once ${FIRST}.2.1`]);
+  });
+
+  test('are the client’s own where it has some, and not for what needs none', async () => {
+    const write = open();
+    await write({ ...WRITE, headers: ['X-Proconsul-Request-Id', `${SECOND}.1.1`] });
+    await write(internalRead('/v1/kv/a', []));
+    expect([sent, opened]).toEqual([['once none', 'always none'], 0]);
+  });
+});
+
+describe('a write', () => {
+  test('goes under an ID and is settled by its answer', async () => {
+    const write = open();
+    expect(textOf(await write(WRITE))).toBe('true');
+    await write(WRITE);
+    expect(sent).toEqual([`once ${FIRST}.1.1`, `once ${FIRST}.2.2`]);
+  });
+
+  test('opens another session when the agents have forgotten it', async () => {
+    answers = [reply(409, UNKNOWN_WRITE_SESSION)];
+    expect((await open()(WRITE)).status).toBe(200);
+    expect(sent).toEqual([`once ${FIRST}.1.1`, `once ${SECOND}.1.1`]);
+  });
+
+  test('that no session fits goes without: another datacenter has its own', async () => {
+    answers = [
+      reply(409, UNKNOWN_WRITE_SESSION),
+      reply(409, `rpc error making call: ${UNKNOWN_WRITE_SESSION}`),
+    ];
+    expect((await open()(WRITE)).status).toBe(200);
+    expect(sent.at(-1)).toBe('if-not-applied none');
+  });
+
+  test.each([
+    ['forgotten', FORGOTTEN_REQUEST_ID],
+    ['applied without a result', RESULT_NOT_KEPT],
+  ])('whose outcome nobody knows: %s', async (_, text) => {
+    answers = [reply(409, text)];
+    const failure = await open()(WRITE).catch((error: unknown) => error);
+    expect(failure).toMatchObject({ status: 502, code: 'outcome-unknown', applied: 'unknown' });
+    expect(sent).toHaveLength(1);
+  });
+
+  test('passes on any other conflict: a transaction that failed is one', async () => {
+    answers = [reply(409, '{"Results": null}')];
+    expect(textOf(await open()(WRITE))).toBe('{"Results": null}');
+  });
+
+  test.each<[string, UpstreamResponse | ConsulError, number]>([
+    ['no such route', NO_ROUTE, 60_000],
+    ['something else', reply(200, '[]'), 60_000],
+    ['an ID of another form', reply(200, '{"ID":"x"}'), 60_000],
+    ['no leader', reply(500, 'No cluster leader'), 1000],
+    ['nobody there', new ConsulError('no-servers', 503, 'nobody'), 1000],
+  ])('goes without a session where there is %s', async (_, answer, againMs) => {
+    sessions = [answer, opening(FIRST)];
+    const write = open();
+    await write(WRITE);
+    env.clock.advance(againMs - 1);
+    await write(WRITE);
+    env.clock.advance(1);
+    await write(WRITE);
+    expect(sent).toEqual(['if-not-applied none', 'if-not-applied none', `once ${FIRST}.1.1`]);
+  });
+});

@@ -1,0 +1,136 @@
+/** Sends writes under request IDs, so that one whose agent died can be sent to another without being applied twice. */
+
+import { ConsulError } from '../../shared/errors.ts';
+import {
+  FORGOTTEN_REQUEST_ID,
+  formatRequestId,
+  REQUEST_ID_HEADER,
+  RESULT_NOT_KEPT,
+  UNKNOWN_WRITE_SESSION,
+  WRITE_SESSION_PATH,
+} from '../../shared/request-id.ts';
+import {
+  credentials,
+  headerOf,
+  isBuffered,
+  isRecord,
+  jsonOf,
+  NO_BODY,
+  type UpstreamResponse,
+} from '../http/message.ts';
+import type { Upstream } from './attempt.ts';
+import { Cancellation } from './cancellation.ts';
+import { type Dispatch, kindOf, type Layer, type PoolRequest } from './request.ts';
+import { bareText } from './retry-rules.ts';
+
+/** Invariant: `open` holds the sequence numbers given out and not settled, ascending: a Set keeps the order of insertion. */
+interface Session {
+  readonly id: string;
+  readonly open: Set<number>;
+  next: number;
+}
+
+/** A session is opened again once: a second refusal means that another datacenter's agents were asked. */
+const MAX_SESSIONS_TRIED = 2;
+/** How long agents that know nothing of sessions are believed. */
+const UNSUPPORTED_MS = 60_000;
+const FAILED_MS = 1000;
+
+/**
+ * Gives writes whose replay is `once` their ID; without a session they go as `if-not-applied`.
+ *
+ * @param ask opens sessions
+ */
+export function idempotencyKeys(
+  ask: Dispatch,
+  { sharesWork, clock, token }: Pick<Upstream, 'sharesWork' | 'clock'> & { readonly token: string },
+): Layer {
+  let session: Session | undefined;
+  let opening: Promise<void> | undefined;
+  let notBeforeMs = Number.NEGATIVE_INFINITY;
+
+  const open = async (): Promise<void> => {
+    const outcome = await openSession(ask, token);
+    if (outcome === 'unsupported') notBeforeMs = clock.monotonicMs() + UNSUPPORTED_MS;
+    else if (outcome === 'failed') notBeforeMs = clock.monotonicMs() + FAILED_MS;
+    else session ??= { id: outcome.session, open: new Set(), next: 1 };
+  };
+  const opened = (): Promise<void> => {
+    if (!sharesWork) return open();
+    opening ??= open().finally(() => {
+      opening = undefined;
+    });
+    return opening;
+  };
+
+  const sendOnce = async (next: Dispatch, request: PoolRequest): Promise<UpstreamResponse> => {
+    for (let tried = 0; tried < MAX_SESSIONS_TRIED; tried++) {
+      if (session === undefined && clock.monotonicMs() >= notBeforeMs) await opened();
+      const current = session;
+      if (current === undefined) break;
+      const sequence = current.next++;
+      current.open.add(sequence);
+      const [settledBelow = sequence] = current.open;
+      try {
+        const requestId = formatRequestId({ session: current.id, sequence, settledBelow });
+        const answer = await next({ ...request, requestId });
+        const meaning = answer.status === 409 ? await bareText(answer) : '';
+        if (meaning === FORGOTTEN_REQUEST_ID) throw new ConsulError('outcome-unknown', 502, FORGOTTEN);
+        if (meaning === RESULT_NOT_KEPT) throw new ConsulError('outcome-unknown', 502, RESULT_LOST);
+        if (meaning !== UNKNOWN_WRITE_SESSION) return answer;
+        if (session === current) session = undefined;
+      } finally {
+        // It will not be sent again.
+        current.open.delete(sequence);
+      }
+    }
+    return next({ ...request, kind: { ...request.kind, replay: 'if-not-applied' } });
+  };
+
+  return (next) => (request) => {
+    // A client that numbers its writes itself has its own session.
+    const isMeant =
+      request.kind.replay === 'once' && headerOf(request.headers, REQUEST_ID_HEADER) === undefined;
+    return isMeant ? sendOnce(next, request) : next(request);
+  };
+}
+
+const FORGOTTEN =
+  'The write was sent more than once while agents failed, and none of them can tell any more whether it was applied. Read it back before sending it again.';
+const RESULT_LOST =
+  'The change was made once, but the agent that made it died before its answer came, and the answer was too long to be remembered. Read it back.';
+
+const OPEN_TIMEOUT_MS = 2000;
+
+/** Opening one too many does no harm. */
+const OPEN_SESSION: PoolRequest = {
+  method: 'PUT',
+  target: WRITE_SESSION_PATH,
+  headers: [],
+  body: NO_BODY,
+  kind: { ...kindOf('PUT', WRITE_SESSION_PATH), replay: 'always' },
+  cancel: new Cancellation(),
+  limitMs: OPEN_TIMEOUT_MS,
+  patienceMs: OPEN_TIMEOUT_MS,
+};
+
+/**
+ * - `unsupported`: these agents know nothing of sessions
+ * - `failed`: nobody could open one just now
+ */
+async function openSession(
+  ask: Dispatch,
+  token: string,
+): Promise<{ readonly session: string } | 'unsupported' | 'failed'> {
+  try {
+    const answer = await ask({ ...OPEN_SESSION, headers: credentials(token) });
+    if (answer.status === 404 || answer.status === 405) return 'unsupported';
+    if (answer.status !== 200 || !isBuffered(answer)) return 'failed';
+    const body = jsonOf(answer);
+    const session = isRecord(body) ? body.ID : undefined;
+    return typeof session === 'string' && /^[0-9a-f]{16}$/.test(session) ? { session } : 'unsupported';
+  } catch (error) {
+    if (error instanceof ConsulError) return 'failed';
+    throw error;
+  }
+}

@@ -1,0 +1,237 @@
+/**
+ * Keeps the node pool up to date: asks one agent for all, the leader by preference, every second and whenever something
+ * broke. A leader that does not answer soon is not waited for: the others know first that it has been replaced.
+ */
+
+import type { Clock, Random, Timer } from '../../shared/env.ts';
+import type { Logger } from '../../shared/log.ts';
+import { credentials, NO_BODY } from '../http/message.ts';
+import { abandonRequests, isUsable, type NodePool, type PoolNode } from './node-pool.ts';
+import { type Get, listPool, type PoolListing } from './pool-listing.ts';
+import { type Transport, UpstreamError } from './transport.ts';
+
+export interface PoolPoller {
+  /** Asks now; concurrent calls share one question where requests can share work. Never rejects. */
+  refresh(): Promise<void>;
+  /** Asks soon, unless that is under way. Cheap: called on every failure. */
+  nudge(): void;
+  /** Milliseconds since the last question; Infinity before the first answer. */
+  ageMs(): number;
+  /** Whether the last listing knew a leader. */
+  hasLeader(): boolean;
+  /** Whether the agents are those of a plain Consul, which has none of our own routes. */
+  isPlainConsul(): boolean;
+  start(): void;
+  stop(): void;
+}
+
+export interface PoolPollerOptions {
+  readonly pool: NodePool;
+  readonly transport: Transport;
+  readonly seeds: readonly string[];
+  readonly pollMs: number;
+  /** The gateway's own token; '' for none. */
+  readonly token: string;
+  /** False where a request may not wait for another request's work (Workers). */
+  readonly sharesWork: boolean;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+}
+
+const POLL_TIMEOUT_MS = 2000;
+/** After this another agent is asked as well, where requests can share work. */
+const PATIENCE_MS = 400;
+/** How soon the others are asked again while the leader says nothing, and for how long that is worth it. */
+const SILENCE_POLL_MS = 150;
+const ELECTION_MS = 10_000;
+/** Two refreshes start no closer than this. */
+const MIN_SPACING_MS = 20;
+
+const HIDDEN =
+  'the agents do not show their pool to this gateway: set GATEWAY_TOKEN to a token with node_prefix "" read';
+
+/** Questions that no answer has come to yet, at most one an agent. */
+type OpenQuestions = Map<PoolNode, Promise<PoolListing | undefined>>;
+
+export function createPoolPoller(options: PoolPollerOptions): PoolPoller {
+  const { pool, transport, clock, random, logger } = options;
+  let running: Promise<void> | undefined;
+  let timer: Timer | undefined;
+  let isStarted = false;
+  let hasListing = false;
+  let startedAtMs = Number.NEGATIVE_INFINITY;
+  let wasReachable = true;
+  let hasLeader = false;
+  let isPlain = false;
+  let wasHidden = false;
+  const open: OpenQuestions = new Map();
+  /** Who led when last anybody did, and since when it says nothing. */
+  let leader: PoolNode | undefined;
+  let silentSinceMs: number | undefined;
+
+  const ask = async (): Promise<void> => {
+    startedAtMs = clock.monotonicMs();
+    const listing = await askAround(options, open);
+    if (listing === undefined) {
+      if (wasReachable) logger.error('no agent tells who is in the pool', { tried: pool.nodes().length });
+      wasReachable = false;
+      hasLeader = false;
+      return;
+    }
+    if (!wasReachable) logger.info('the pool is reachable again');
+    wasReachable = true;
+    hasListing = true;
+    hasLeader = listing.hasLeader;
+    isPlain = listing.isPlain;
+    if (listing.isHidden === true && !wasHidden) logger.warn(HIDDEN);
+    wasHidden = listing.isHidden === true;
+    for (const url of pool.apply(listing.agents, clock.monotonicMs())) {
+      logger.info('agent left the pool', { url });
+      transport.forget(url);
+    }
+    // Whoever may be well again is asked before clients' requests are sent there.
+    if (options.sharesWork)
+      for (const node of pool.dueForTrial(clock.monotonicMs())) void probe(node, options);
+    noteLeader(pool.believedLeader());
+  };
+  const noteLeader = (now: PoolNode | undefined): void => {
+    const nowMs = clock.monotonicMs();
+    const isSilent = leader !== undefined && (open.has(leader) || !isUsable(leader, nowMs));
+    if (leader !== undefined && isSilent && now !== undefined && now !== leader) {
+      logger.warn('the leader was silent and has been replaced', { old: leader.url, new: now.url });
+      abandonRequests(leader);
+    }
+    const isStillSilent = isSilent && (now === undefined || now === leader);
+    silentSinceMs = isStillSilent ? (silentSinceMs ?? nowMs) : undefined;
+    leader = now ?? leader;
+  };
+  const nextPollMs = (): number => {
+    const pollMs = options.pollMs * (0.8 + 0.4 * random.next());
+    const isElecting = silentSinceMs !== undefined && clock.monotonicMs() - silentSinceMs < ELECTION_MS;
+    return isElecting ? Math.min(SILENCE_POLL_MS, pollMs) : pollMs;
+  };
+  const refresh = (): Promise<void> => {
+    if (!options.sharesWork) return ask();
+    running ??= ask().finally(() => {
+      running = undefined;
+      schedule(nextPollMs());
+    });
+    return running;
+  };
+  const schedule = (delayMs: number): void => {
+    timer?.cancel();
+    timer = isStarted ? clock.setTimer(delayMs, () => void refresh()) : undefined;
+  };
+  return {
+    refresh,
+    nudge: () => {
+      if (!isStarted || running !== undefined) return;
+      const waitMs = startedAtMs + MIN_SPACING_MS - clock.monotonicMs();
+      if (waitMs <= 0) void refresh();
+      else schedule(waitMs);
+    },
+    ageMs: () => (hasListing ? clock.monotonicMs() - startedAtMs : Number.POSITIVE_INFINITY),
+    hasLeader: () => hasLeader,
+    isPlainConsul: () => isPlain,
+    start: () => {
+      isStarted = true;
+      void refresh();
+    },
+    stop: () => {
+      isStarted = false;
+      timer?.cancel();
+    },
+  };
+}
+
+/**
+ * Asks the leader first, then the others, until someone's listing shows a leader: an agent that is cut off from the
+ * rest sees no leader, and must not talk the gateway out of the healthy majority. Who has not answered soon is passed
+ * over, and waited for only when nobody else has anything to say.
+ *
+ * @returns the first listing with a leader, else the first at all, else undefined
+ */
+async function askAround(options: PoolPollerOptions, open: OpenQuestions): Promise<PoolListing | undefined> {
+  const { pool, clock } = options;
+  let fallback: PoolListing | undefined;
+  const tried = new Set<PoolNode>();
+  for (;;) {
+    const node = pool.pick({ kind: 'leader' }, tried, clock.monotonicMs(), Number.POSITIVE_INFINITY);
+    if (node === undefined) break;
+    tried.add(node);
+    if (open.has(node)) continue;
+    const asked = askOpenly(node, options, open);
+    const listing = await (options.sharesWork ? within(asked, PATIENCE_MS, clock) : asked);
+    if (listing?.hasLeader) return listing;
+    fallback ??= listing;
+  }
+  for (const asked of fallback === undefined ? [...open.values()] : []) {
+    const listing = await asked;
+    if (listing?.hasLeader) return listing;
+    fallback ??= listing;
+  }
+  return fallback;
+}
+
+function askOpenly(
+  node: PoolNode,
+  options: PoolPollerOptions,
+  open: OpenQuestions,
+): Promise<PoolListing | undefined> {
+  const asked = askOne(node, options).finally(() => open.delete(node));
+  open.set(node, asked);
+  return asked;
+}
+
+/** @returns undefined when it takes longer, too */
+function within<T>(work: Promise<T>, limitMs: number, clock: Clock): Promise<T | undefined> {
+  return new Promise((resolve, reject) => {
+    const limit = clock.setTimer(limitMs, () => resolve(undefined));
+    work.then(resolve, reject).finally(() => limit.cancel());
+  });
+}
+
+async function askOne(node: PoolNode, options: PoolPollerOptions): Promise<PoolListing | undefined> {
+  const { pool, seeds, clock, logger } = options;
+  try {
+    const listing = await listPool(node.url, seeds, getter(options));
+    pool.note(node, 'answered', clock.monotonicMs());
+    return listing;
+  } catch (error) {
+    if (!(error instanceof UpstreamError)) throw error;
+    const wasWell = node.circuit.state === 'closed';
+    pool.note(node, 'broken', clock.monotonicMs());
+    node.isLeader = false;
+    // Said once: the polls that follow would only repeat it.
+    if (wasWell) logger.warn('agent does not answer', { url: node.url, error: error.message });
+    return undefined;
+  }
+}
+
+/** The cheapest question there is; any answer will do. */
+async function probe(node: PoolNode, options: PoolPollerOptions): Promise<void> {
+  const { pool, clock } = options;
+  pool.note(node, 'trial', clock.monotonicMs());
+  try {
+    await getter(options)(node.url, '/v1/status/leader');
+    pool.note(node, 'answered', clock.monotonicMs());
+  } catch (error) {
+    if (!(error instanceof UpstreamError)) throw error;
+    pool.note(node, 'broken', clock.monotonicMs());
+  }
+}
+
+function getter({ token, transport }: PoolPollerOptions): Get {
+  const headers = credentials(token);
+  return (url, target) =>
+    transport.send(url, {
+      method: 'GET',
+      target,
+      headers,
+      body: NO_BODY,
+      delivery: 'whole',
+      isBlockingQuery: false,
+      timeoutMs: POLL_TIMEOUT_MS,
+    });
+}

@@ -1,0 +1,151 @@
+/** Finds an agent for a request, and another when it fails, within a deadline; then answers or explains. */
+
+import { sleep } from '../../shared/env.ts';
+import { ConsulError } from '../../shared/errors.ts';
+import { UNKNOWN_WRITE_SESSION } from '../../shared/request-id.ts';
+import type { UpstreamResponse } from '../http/message.ts';
+import { type Attempt, isBlockingQuery, type Upstream } from './attempt.ts';
+import { isUsable, type NodePool, type PoolNode } from './node-pool.ts';
+import { type Dispatch, type PoolRequest, waitingFor } from './request.ts';
+import { bareText, type Failure, isFailure, mayHaveApplied, verdictOf } from './retry-rules.ts';
+import { UpstreamError } from './transport.ts';
+
+/** What an attempt came to: an answer or an error, and what was wrong with it. */
+interface Outcome {
+  readonly answer?: UpstreamResponse;
+  readonly error?: UpstreamError;
+  readonly failure: Failure | undefined;
+}
+
+/** Workers may send 50 requests for one: each attempt may take a question about the pool with it. */
+const MAX_ATTEMPTS_COUNTED = 20;
+/** Retries that each first attempt earns. */
+const EARNED = 0.2;
+const PAUSE_MIN_MS = 20;
+const PAUSE_MAX_MS = 500;
+/** An attempt that was open this long was no part of a series of failures; the deadline starts anew. */
+const SETTLED_MS = 1000;
+
+export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispatch {
+  const { pool, poller, budget, clock, random, counters, settings } = upstream;
+  const maxAttempts = upstream.sharesWork ? Number.POSITIVE_INFINITY : MAX_ATTEMPTS_COUNTED;
+
+  const pause = async (pauses: number, deadlineMs: number): Promise<void> => {
+    const fullMs = Math.min(PAUSE_MAX_MS, PAUSE_MIN_MS * 2 ** pauses) * (0.5 + random.next());
+    const leftMs = Math.max(0, deadlineMs - clock.monotonicMs());
+    await Promise.all([poller.refresh(), sleep(clock, Math.min(fullMs, leftMs))]);
+  };
+
+  return async (request) => {
+    const { kind, cancel } = request;
+    const { prefer, blocking } = kind;
+    const isOpenLong = isBlockingQuery(request);
+    const patienceMs = request.patienceMs ?? settings.retryDeadlineMs;
+    const startedMs = clock.monotonicMs();
+    const tried = new Set<PoolNode>();
+    let deadlineMs = startedMs + patienceMs;
+    let last: Outcome | undefined;
+    let isTainted = false;
+    let attempts = 0;
+    budget.add(EARNED);
+    for (let pauses = 0; ; ) {
+      const nowMs = clock.monotonicMs();
+      const maxWaits = isOpenLong ? settings.maxWaits : Number.POSITIVE_INFINITY;
+      const node = pool.pick(prefer, tried, nowMs, maxWaits);
+      if (node !== undefined && (last === undefined || budget.take(nowMs) > 0)) {
+        if (last !== undefined) counters.retries.add(last.failure?.kind ?? 'none');
+        // Who takes over a wait is asked for the rest of it.
+        const left =
+          last === undefined || blocking === undefined
+            ? request
+            : waitingFor(request, blocking.waitMs - (nowMs - startedMs));
+        last = await outcomeOf(attempt, { ...left, node });
+        tried.add(node);
+        attempts++;
+        if (last.answer !== undefined && last.failure === undefined) return last.answer;
+        isTainted ||= last.failure !== undefined && mayHaveApplied(last.failure);
+        const verdict = last.failure === undefined ? 'answer' : verdictOf(last.failure, kind.replay);
+        const isGivenUp = kind.isRead && cancel.isCancelled;
+        if (isGivenUp || verdict === 'answer' || attempts >= maxAttempts) break;
+        poller.nudge();
+        const endedMs = clock.monotonicMs();
+        if (endedMs - nowMs >= SETTLED_MS && isOpenLong) deadlineMs = endedMs + patienceMs;
+        const isHopeful = verdict === 'elsewhere' && hasUntried(pool, tried, endedMs);
+        if (isHopeful && prefer.kind !== 'only' && endedMs <= deadlineMs) continue;
+      } else if (node === undefined && tried.size === 0 && prefer.kind !== 'only') {
+        throw tooMany(isOpenLong);
+      }
+      if (clock.monotonicMs() >= deadlineMs) break;
+      await pause(pauses++, deadlineMs);
+      if (kind.isRead && cancel.isCancelled) break;
+      tried.clear();
+    }
+    return conclude(request, last, tried, isTainted);
+  };
+}
+
+async function outcomeOf(attempt: Dispatch<Attempt>, request: Attempt): Promise<Outcome> {
+  try {
+    const answer = await attempt(request);
+    const isTelling = isFailure(answer) || (answer.status === 409 && request.requestId !== undefined);
+    if (!isTelling) return { answer, failure: undefined };
+    const text = await bareText(answer);
+    const hasFailed = isFailure(answer) || text === UNKNOWN_WRITE_SESSION;
+    return { answer, failure: hasFailed ? { kind: 'answer', text } : undefined };
+  } catch (error) {
+    if (!(error instanceof UpstreamError)) throw error;
+    return { error, failure: { kind: error.kind } };
+  }
+}
+
+function hasUntried(pool: NodePool, tried: ReadonlySet<PoolNode>, nowMs: number): boolean {
+  return pool.nodes().some((node) => !tried.has(node) && isUsable(node, nowMs));
+}
+
+/**
+ * The agent's own answer when there is one, else an error that says what happened and what to do.
+ *
+ * @param isTainted an attempt failed in a way that may have changed something, if the request changes anything
+ */
+function conclude(
+  { kind: { replay } }: PoolRequest,
+  last: Outcome | undefined,
+  tried: ReadonlySet<PoolNode>,
+  isTainted: boolean,
+): UpstreamResponse {
+  const isUnknown = isTainted && replay !== 'always';
+  const where = [...tried].map(({ url }) => url).join(', ');
+  if (last?.answer !== undefined) {
+    // What the last agent says of its own attempt is not the whole story.
+    const isBuffered = last.failure === undefined || mayHaveApplied(last.failure);
+    if (isUnknown && replay === 'once' && !isBuffered) throw outcomeUnknown(where);
+    return last.answer;
+  }
+  const cause = last?.error;
+  if (cause?.kind === 'timeout') {
+    const advice = isUnknown ? UNKNOWN_ADVICE : 'Try again; if it stays so, look at the agent.';
+    throw new ConsulError('timeout', 504, `No answer in time from ${where}. ${advice}`, { cause });
+  }
+  if (isUnknown) throw outcomeUnknown(where, cause);
+  const reason = cause === undefined ? '' : ` (last error: ${cause.message})`;
+  throw new ConsulError(
+    'no-servers',
+    503,
+    `No Consul agent could be reached through this gateway${reason}. Nothing was changed. Check that the agents run and that GATEWAY_NODES (-nodes) names at least one of them.`,
+    { cause, applied: 'no' },
+  );
+}
+
+const UNKNOWN_ADVICE = 'The change may or may not have been made: read it back before sending it again.';
+
+function outcomeUnknown(where: string, cause?: UpstreamError): ConsulError {
+  const text = `The connection to ${where} broke before its answer. ${UNKNOWN_ADVICE}`;
+  return new ConsulError('outcome-unknown', 502, text, { cause });
+}
+
+function tooMany(isOpenLong: boolean): ConsulError {
+  const text = isOpenLong
+    ? 'Too many blocking queries are waiting through this gateway. Raise GATEWAY_MAX_WAITS (-max-waits) or add gateways.'
+    : 'Every agent has too many requests of this gateway in progress. Try again, or add agents.';
+  return new ConsulError('rate-limited', 503, text);
+}

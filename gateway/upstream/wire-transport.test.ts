@@ -1,0 +1,281 @@
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { eventually } from '../../shared/testing/eventually.ts';
+import { MAX_STREAMS } from '../../shared/wire/connection.ts';
+import { KIND, RESET, WINDOW_BYTES } from '../../shared/wire/frames.ts';
+import { isBuffered, NO_BODY, type RequestBody, type UpstreamResponse } from '../http/message.ts';
+import { type AgentRequest, FakeWireAgent } from '../testing/fake-wire-agent.ts';
+import { type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
+import { createUndiciTransport } from './undici-transport.ts';
+import { createWireTransport } from './wire-transport.ts';
+
+const LIMITS = {
+  maxConnections: 4,
+  maxWaits: 4,
+  answerLimitBytes: 512 * 1024,
+  maxHeaderBytes: 65_536,
+  connectTimeoutMs: 2000,
+};
+
+let agent: FakeWireAgent;
+let transport: Transport;
+let env: ReturnType<typeof simulatedEnv>;
+
+beforeEach(async () => {
+  env = simulatedEnv(1);
+  agent = await FakeWireAgent.start();
+  transport = createWireTransport({ ...LIMITS, fallback: createUndiciTransport(LIMITS), clock: env.clock });
+});
+
+afterEach(async () => {
+  await transport.close();
+  await agent.die();
+});
+
+const ask = (changes: Partial<UpstreamRequest> = {}): Promise<UpstreamResponse> =>
+  transport.send(agent.url, {
+    method: 'GET',
+    target: '/v1/kv/a',
+    headers: ['Accept', '*/*'],
+    body: NO_BODY,
+    delivery: 'whole',
+    isBlockingQuery: false,
+    timeoutMs: 9000,
+    ...changes,
+  });
+
+const kindOf = (answer: Promise<UpstreamResponse>) =>
+  answer.then(
+    () => 'answered',
+    (error: unknown) => (error instanceof UpstreamError ? error.kind : String(error)),
+  );
+
+const textOf = (answer: UpstreamResponse) =>
+  isBuffered(answer) ? Buffer.from(answer.body).toString() : 'a stream';
+const arrived = (count: number) => eventually(() => agent.requests.length === count, `${count} requests`);
+const echo = ({ stream, head }: AgentRequest) =>
+  stream.send(200, 'X-Consul-Index\n7', Buffer.from(`wire ${head[1]}`));
+
+/** Opens the connection, so that what follows is about an open one. */
+async function connected(): Promise<void> {
+  agent.onRequest = echo;
+  await ask();
+  agent.onRequest = () => undefined;
+  agent.requests.splice(0);
+}
+
+describe('requests', () => {
+  test('share one connection, with all that HTTP would say', async () => {
+    agent.onRequest = echo;
+    const answers = await Promise.all(
+      ['/v1/kv/a', '/v1/kv/b?x', '/v1/kv/c'].map((target) => ask({ target })),
+    );
+    expect(answers.map(textOf)).toEqual(['wire /v1/kv/a', 'wire /v1/kv/b?x', 'wire /v1/kv/c']);
+    expect(answers[0]?.headers).toEqual(['X-Consul-Index', '7']);
+    expect(agent.connections).toBe(1);
+    const bytes = Buffer.from('abc');
+    await ask({ method: 'PUT', body: { kind: 'bytes', bytes, isChunked: false } });
+    await ask({ method: 'PUT', body: { kind: 'bytes', bytes, isChunked: true } });
+    expect(agent.requests.slice(3)).toMatchObject([
+      { head: ['PUT', '/v1/kv/a', 'Accept', '*/*', 'Content-Length', '3'], body: 'abc' },
+      { head: ['PUT', '/v1/kv/a', 'Accept', '*/*', 'Transfer-Encoding', 'chunked'], body: 'abc' },
+    ]);
+  });
+
+  test('send long bodies piece by piece', async () => {
+    const long = 'x'.repeat(3 * WINDOW_BYTES);
+    const bodies: RequestBody[] = [
+      { kind: 'bytes', bytes: Buffer.from(long), isChunked: false },
+      { kind: 'stream', chunks: pieces(long), length: undefined },
+    ];
+    for (const [i, body] of bodies.entries()) {
+      const answer = ask({ method: 'PUT', body });
+      await eventually(() => agent.requests[i]?.isComplete === true, 'the whole body');
+      const request = agent.requests[i];
+      expect(request?.body).toBe(long);
+      if (request !== undefined) echo(request);
+      await answer;
+    }
+  });
+
+  test('with a part that could pass as another header are not sent', async () => {
+    await connected();
+    expect(await kindOf(ask({ headers: ['A', 'b\nX-Consul-Token\nc'] }))).toBe('not-sent');
+    expect(await kindOf(ask({ target: '/v1/kv/a\nA\nb' }))).toBe('not-sent');
+    expect(agent.requests).toEqual([]);
+  });
+});
+
+describe('answers', () => {
+  test('in pieces are put together', async () => {
+    const answer = ask();
+    await arrived(1);
+    const stream = agent.requests[0]?.stream;
+    stream?.send(200, '', 'a', false);
+    stream?.write(Buffer.from('b'));
+    stream?.write(Buffer.from('c'));
+    stream?.end();
+    expect(textOf(await answer)).toBe('abc');
+  });
+
+  test('over the limit, and those asked for as streams, come as streams that ask for more only when they are read', async () => {
+    const answer = ask({ delivery: 'stream' });
+    await arrived(1);
+    const long = Buffer.alloc(4 * WINDOW_BYTES, 's');
+    let isGone = false;
+    const stream = agent.requests[0]?.stream;
+    stream?.send(200, '', long);
+    if (stream !== undefined)
+      stream.onDrain = () => {
+        isGone = true;
+      };
+    const { body } = await answer;
+    if (body instanceof Uint8Array) throw new Error('no stream');
+    // Another answer comes through although nobody reads this one.
+    const other = ask();
+    await arrived(2);
+    if (agent.requests[1] !== undefined) echo(agent.requests[1]);
+    await other;
+    expect(isGone).toBe(false);
+    let size = 0;
+    for await (const chunk of body) size += chunk.length;
+    expect([size, isGone]).toEqual([long.length, true]);
+
+    const large = ask();
+    await arrived(3);
+    agent.requests[2]?.stream.send(200, '', long);
+    const streamed = await large;
+    expect(isBuffered(streamed)).toBe(false);
+    if (!isBuffered(streamed)) await streamed.body.cancel();
+    await eventually(() => agent.requests[2]?.error !== undefined, 'the end upstream');
+  });
+});
+
+describe('failures', () => {
+  test('nobody listens, or nobody answers the upgrade: not sent', async () => {
+    await agent.die();
+    expect(await kindOf(ask())).toBe('not-sent');
+    await agent.listen(0);
+    agent.offers = 'silent';
+    const silent = kindOf(ask());
+    await eventually(() => env.clock.nextDueMs() !== undefined, 'the limit');
+    env.clock.advance(LIMITS.connectTimeoutMs + 1);
+    expect(await silent).toBe('not-sent');
+  });
+
+  test('the connection breaks after sending: may have been applied', async () => {
+    await connected();
+    const answer = kindOf(ask());
+    await arrived(1);
+    agent.breakConnections();
+    expect(await answer).toBe('broken');
+    agent.onRequest = echo;
+    expect(textOf(await ask())).toBe('wire /v1/kv/a');
+    expect(agent.connections).toBe(2);
+  });
+
+  test('the agent refuses, or is about to end: not sent', async () => {
+    await connected();
+    const refused = kindOf(ask());
+    await arrived(1);
+    agent.say((frames) => frames.number(KIND.reset, agent.requests[0]?.stream.id ?? 0, RESET.refused));
+    expect(await refused).toBe('not-sent');
+    const served = ask();
+    await arrived(2);
+    agent.connection?.leave();
+    const late = kindOf(ask());
+    expect(await late).toBe('not-sent');
+    if (agent.requests[1] !== undefined) echo(agent.requests[1]);
+    expect(textOf(await served)).toBe('wire /v1/kv/a');
+    agent.onRequest = echo;
+    await ask();
+    expect(agent.connections).toBe(2);
+  });
+
+  test('the agent breaks its answer off', async () => {
+    const answer = kindOf(ask());
+    await arrived(1);
+    agent.requests[0]?.stream.send(200, '', 'half', false);
+    agent.requests[0]?.stream.cancel();
+    expect(await answer).toBe('broken');
+  });
+
+  test('no answer in time, and the agent hears that nobody waits any more', async () => {
+    await connected();
+    const answer = kindOf(ask({ timeoutMs: 1000 }));
+    await arrived(1);
+    env.clock.advance(1200);
+    expect(await answer).toBe('timeout');
+    await eventually(() => agent.requests[0]?.error !== undefined, 'the reset');
+  });
+
+  test('abandoned while it waits, and while the connection is being opened', async () => {
+    let abort: (reason: UpstreamError) => void = () => undefined;
+    const onStart = (given: typeof abort) => {
+      abort = given;
+    };
+    const reason = new UpstreamError('abandoned', 'the client went away');
+    const opening = kindOf(ask({ onStart }));
+    abort(reason);
+    expect(await opening).toBe('abandoned');
+    await connected();
+    const waiting = kindOf(ask({ onStart, isBlockingQuery: true, timeoutMs: 0 }));
+    await arrived(1);
+    abort(reason);
+    expect(await waiting).toBe('abandoned');
+    await eventually(() => agent.requests[0]?.error !== undefined, 'the reset');
+  });
+
+  test('an agent that gives no sign of life counts as dead', async () => {
+    await connected();
+    const answer = kindOf(ask({ isBlockingQuery: true, timeoutMs: 0 }));
+    await arrived(1);
+    agent.hang();
+    env.clock.advance(20_000);
+    expect(await answer).toBe('broken');
+  });
+
+  test('noise from an agent ends the connection', async () => {
+    const answer = kindOf(ask());
+    await arrived(1);
+    agent.sayBytes(Buffer.alloc(64, 0xff));
+    expect(await answer).toBe('broken');
+  });
+});
+
+describe('an agent that does not offer it', () => {
+  test('is reached by HTTP, and asked again after a minute', async () => {
+    agent.offers = 'http';
+    expect(textOf(await ask())).toBe('http /v1/kv/a');
+    expect(textOf(await ask())).toBe('http /v1/kv/a');
+    expect(agent.byHttp.filter((target) => target.endsWith('/mux'))).toHaveLength(1);
+    agent.offers = 'wire';
+    agent.onRequest = echo;
+    env.clock.advance(61_000);
+    expect(textOf(await ask())).toBe('wire /v1/kv/a');
+  });
+
+  test('ends a request that is abandoned like any other', async () => {
+    agent.offers = 'http';
+    await ask();
+    expect(transport.maxWaits?.(agent.url)).toBeUndefined();
+  });
+});
+
+test('tells how many waits an agent takes, and drops the connection to one that left', async () => {
+  await connected();
+  expect(transport.maxWaits?.(agent.url)).toBe(MAX_STREAMS);
+  const last = ask();
+  await arrived(1);
+  transport.forget(agent.url);
+  const [request] = agent.requests;
+  if (request !== undefined) echo(request);
+  expect(textOf(await last)).toBe('wire /v1/kv/a');
+  agent.onRequest = echo;
+  await ask();
+  expect(agent.connections).toBe(2);
+});
+
+async function* pieces(text: string): AsyncGenerator<Uint8Array> {
+  for (let at = 0; at < text.length; at += 100_000) yield Buffer.from(text.slice(at, at + 100_000));
+}

@@ -1,0 +1,204 @@
+/** The transport to agents that take connections of gateways: one each, and plain HTTP for all others. */
+
+import { Agent, upgrade } from 'undici';
+import { collect } from '../../shared/body.ts';
+import type { Clock } from '../../shared/env.ts';
+import { messageOf } from '../../shared/errors.ts';
+import { REQUEST_ID_HEADER } from '../../shared/request-id.ts';
+import { Slots } from '../../shared/slots.ts';
+import { Connection, MAX_STREAMS } from '../../shared/wire/connection.ts';
+import type { WireError } from '../../shared/wire/frames.ts';
+import { HeaderLists, headText, UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../shared/wire/http.ts';
+import type { StreamListener } from '../../shared/wire/stream.ts';
+import type { AgentsTls } from '../adapters/node/tls-identity.ts';
+import { EMPTY, type HeaderList, type RequestBody, type UpstreamResponse } from '../http/message.ts';
+import { type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
+
+export interface WireTransportOptions {
+  /** Reaches agents that take no such connections. */
+  readonly fallback: Transport;
+  readonly clock: Clock;
+  /** Milliseconds to open a connection and have it accepted. */
+  readonly connectTimeoutMs: number;
+  /** What agents are shown and believed by, where their URL says https. */
+  readonly tls?: AgentsTls;
+  /** Largest answer that is collected, bytes. */
+  readonly answerLimitBytes: number;
+}
+
+/** An agent that refused is asked again after this time: it may have been replaced by a newer one. */
+const ASK_AGAIN_MS = 60_000;
+/** Deadlines need no more precision than this, and no timer of their own. */
+const TICK_MS = 100;
+/** Answers differ by their index at least: enough for a few thousand hot objects. */
+const MAX_KNOWN_HEADS = 4096;
+
+interface AgentLink {
+  connection: Connection | undefined;
+  /** Until then the agent is known to speak HTTP only. Monotonic milliseconds. */
+  httpUntilMs: number;
+}
+
+/** Why a connection could not be opened to an agent that answers by HTTP instead, whatever it says. */
+const HTTP_ONLY = new Error('the agent speaks HTTP only');
+
+/** By when the answer to a request must have begun. */
+interface Deadline {
+  atMs: number;
+  readonly abandon: (reason: UpstreamError) => void;
+}
+
+export function createWireTransport(options: WireTransportOptions): Transport {
+  const { fallback, clock, answerLimitBytes } = options;
+  const dispatcher = new Agent({
+    allowH2: false,
+    connect: { ...options.tls, timeout: options.connectTimeoutMs },
+  });
+  const links = new Map<string, AgentLink>();
+  const connections = new Set<Connection>();
+  const lists = new HeaderLists(MAX_KNOWN_HEADS);
+  const sentHeads = new WeakMap<HeaderList, string>();
+  const deadlines = new Slots<Deadline>();
+  let isTicking = false;
+
+  const tick = (): void => {
+    const nowMs = clock.monotonicMs();
+    for (const { abandon, atMs } of deadlines.all())
+      if (nowMs >= atMs) abandon(new UpstreamError('timeout', 'no answer in time'));
+    isTicking = deadlines.size > 0;
+    if (isTicking) clock.setTimer(TICK_MS, tick);
+  };
+
+  /** Lists repeat, because the heads that they come from do. Checked for what could pass as another header. */
+  const headersText = (headers: HeaderList): string => {
+    const known = sentHeads.get(headers);
+    if (known !== undefined) return known;
+    const text = headers.length === 0 ? '' : `\n${headText(headers)}`;
+    sentHeads.set(headers, text);
+    return text;
+  };
+
+  const call = (
+    baseUrl: string,
+    connection: Connection,
+    request: UpstreamRequest,
+  ): Promise<UpstreamResponse> =>
+    new Promise((resolve, reject) => {
+      const { body, delivery, headers, method, requestId, target, timeoutMs } = request;
+      const idempotencyKeys = requestId === undefined ? '' : `\n${REQUEST_ID_HEADER}\n${requestId}`;
+      let head: string;
+      try {
+        head = headText([method, target]) + headersText(headers) + idempotencyKeys + framing(body);
+      } catch (error) {
+        reject(upstreamError(error as WireError));
+        return;
+      }
+      let abandon = (reason: UpstreamError) => {
+        reject(reason);
+        stream.cancel();
+      };
+      request.onStart?.((reason) => abandon(reason));
+      const late: Deadline = { atMs: clock.monotonicMs() + timeoutMs, abandon };
+      let place: number | undefined;
+      const listener: StreamListener = {
+        answered(status, text, answer) {
+          late.atMs = Number.POSITIVE_INFINITY;
+          const found = { status, headers: lists.parse(text) };
+          if (answer instanceof Uint8Array || delivery === 'stream')
+            resolve({ ...found, body: answer } as UpstreamResponse);
+          else
+            collect(answer, answerLimitBytes).then(
+              (collected) => resolve({ ...found, body: collected } as UpstreamResponse),
+              (error: WireError) => reject(upstreamError(error)),
+            );
+        },
+        closed(error) {
+          if (place !== undefined) deadlines.remove(place);
+          const onStart = (own: typeof abandon) => {
+            abandon = own;
+          };
+          if (error?.cause === HTTP_ONLY) resolve(fallback.send(baseUrl, { ...request, onStart }));
+          else if (error !== undefined) reject(upstreamError(error));
+        },
+      };
+      const isBuffered = body.kind !== 'stream';
+      const stream = connection.request(
+        head,
+        body.kind === 'bytes' ? body.bytes : EMPTY,
+        listener,
+        isBuffered,
+      );
+      if (timeoutMs > 0 && !stream.isOver) {
+        place = deadlines.add(late);
+        if (!isTicking) tick();
+      }
+      if (!isBuffered)
+        stream
+          .writeAll(body.chunks)
+          .catch((error: unknown) => abandon(new UpstreamError('broken', messageOf(error), error)));
+    });
+
+  const open = (baseUrl: string, link: AgentLink): Connection => {
+    const ended = new AbortController();
+    const connection: Connection = new Connection({
+      clock,
+      hello: { service: 'http' },
+      helloLimitMs: options.connectTimeoutMs,
+      closed(error) {
+        connections.delete(connection);
+        ended.abort(error);
+      },
+    });
+    connections.add(connection);
+    upgrade(baseUrl + UPGRADE_PATH, { protocol: UPGRADE_PROTOCOL, dispatcher, signal: ended.signal }).then(
+      ({ socket }) => connection.start(socket),
+      (error: Error) => {
+        const isRefused = error.message === 'bad upgrade';
+        if (isRefused) link.httpUntilMs = clock.monotonicMs() + ASK_AGAIN_MS;
+        connection.close(isRefused ? HTTP_ONLY : error);
+      },
+    );
+    return connection;
+  };
+
+  return {
+    send(baseUrl, request) {
+      const link = links.get(baseUrl) ?? { connection: undefined, httpUntilMs: 0 };
+      if (link.connection?.isUsable !== true) {
+        if (clock.monotonicMs() < link.httpUntilMs) return fallback.send(baseUrl, request);
+        link.connection = open(baseUrl, link);
+        links.set(baseUrl, link);
+      }
+      // It could not be sent a second time if the agent turned out to speak HTTP only.
+      if (request.body.kind === 'stream' && !link.connection.isGreeted)
+        return fallback.send(baseUrl, request);
+      return call(baseUrl, link.connection, request);
+    },
+    maxWaits(baseUrl) {
+      const connection = links.get(baseUrl)?.connection;
+      return connection?.isUsable && connection.isGreeted ? MAX_STREAMS : undefined;
+    },
+    forget(baseUrl) {
+      links.get(baseUrl)?.connection?.leave();
+      links.delete(baseUrl);
+      fallback.forget(baseUrl);
+    },
+    async close() {
+      for (const connection of [...connections]) connection.close();
+      links.clear();
+      await dispatcher.destroy();
+      await fallback.close();
+    },
+  };
+}
+
+/** How a body would be announced over HTTP, for what agents say about its length. */
+function framing(body: RequestBody): string {
+  if (body.kind === 'none') return '';
+  const length = body.kind === 'stream' ? body.length : body.isChunked ? undefined : body.bytes.length;
+  return length === undefined ? '\nTransfer-Encoding\nchunked' : `\nContent-Length\n${length}`;
+}
+
+function upstreamError(error: WireError): UpstreamError {
+  return new UpstreamError(error.kind, error.message, error);
+}
