@@ -1,4 +1,4 @@
-/** Address templates. What they find was compared with Consul's, on a host with the same addresses. */
+/** Address templates. The expected results match Consul's on a host with the same addresses. */
 
 import type { networkInterfaces } from 'node:os';
 import { expect, test } from 'vitest';
@@ -92,11 +92,11 @@ test.each([
   ['{{ }}', 'something is missing'],
   ['{{ (GetPrivateIP }}', 'a ) is missing'],
   ['{{ GetPrivateIP ; }}', 'unexpected ;'],
-])('%s is refused', (template, reason) => {
+])('rejects %s', (template, reason) => {
   expect(() => expandTemplates(template, HOST)).toThrow(reason);
 });
 
-test('a host that has only its loopback has no address for others', () => {
+test('a loopback-only host has no private or public address', () => {
   const alone = { interfaces: { lo: on('127.0.0.1/8', '::1/128') } };
   expect(expandTemplates('{{ GetPrivateIP }}{{ GetPublicIPs }}', alone)).toBe('');
   expect(() => expandTemplates('{{ GetDefaultInterfaces | attr "address" }}', alone)).toThrow(

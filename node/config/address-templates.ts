@@ -1,8 +1,9 @@
 /**
- * Addresses that are found on the host at the start: `{{ GetPrivateInterfaces | include "network" "10.0.0.0/8" | attr
- * "address" }}`, the templates that Consul takes wherever it takes an address.
+ * Address templates, which Consul accepts in place of any address and resolves at startup:
+ * `{{ GetPrivateInterfaces | include "network" "10.0.0.0/8" | attr "address" }}`.
  *
- * A pipeline passes a list of addresses from call to call, as their last argument; `attr` and `join` make text of it.
+ * A pipeline passes a list of addresses as the last argument of each call. `attr` and `join` convert the list
+ * to a string.
  */
 
 import { isIPv4 } from 'node:net';
@@ -13,11 +14,11 @@ import { type Interfaces, inNetworks } from './addresses.ts';
 
 export interface HostNetwork {
   readonly interfaces: Interfaces;
-  /** The name of the one that the default route goes by. */
+  /** Name of the interface that carries the default route. */
   readonly defaultInterface?: string | undefined;
 }
 
-/** An address of an interface; its value as a number, to calculate with. */
+/** An interface address, stored as an integer for arithmetic. */
 interface Found {
   readonly name: string;
   readonly isLoopback: boolean;
@@ -29,8 +30,8 @@ interface Found {
 type Value = string | readonly Found[];
 
 /**
- * Replaces templates in a text by what they find, '' for nothing.
- * @throws ShapeError that says which template makes no sense, and why
+ * Replaces each template in `text` with its result, or with '' if no address matches.
+ * @throws ShapeError naming the invalid template and the reason
  */
 export function expandTemplates(text: string, host: HostNetwork): string {
   return text.replace(/(?:\s*\{\{-(?=\s)|\{\{)(.*?)(?:\s-\}\}\s*|\}\}|$)/gs, (whole, expression: string) => {
@@ -60,7 +61,7 @@ function tokensOf(expression: string): Token[] {
   return tokens;
 }
 
-/** Takes a pipeline off the front of `tokens`, up to its end or a closing bracket. */
+/** Consumes and evaluates one pipeline, up to the end of `tokens` or a closing parenthesis. */
 function evaluate(tokens: Token[], host: HostNetwork): Value {
   let piped: Value[] = [];
   while (true) {
@@ -100,9 +101,9 @@ function call(name: string, given: readonly Value[], host: HostNetwork): Value {
 }
 
 interface Called {
-  /** How many words it is given. */
+  /** Number of string arguments. */
   readonly takes: number;
-  /** Whether it is given a list, too; otherwise it starts with all addresses. */
+  /** A filter also takes an address list. Other functions start from all host addresses. */
   readonly isFilter: boolean;
   readonly run: (list: readonly Found[], host: HostNetwork, a?: string, b?: string) => Value;
 }
@@ -171,7 +172,7 @@ function allOf({ interfaces }: HostNetwork): Found[] {
   );
 }
 
-/** What others can reach, best first. */
+/** Forwardable addresses in order of preference. */
 const usable = (all: readonly Found[], { defaultInterface }: HostNetwork) =>
   sorted(all.filter(isForwardable), 'default,type,size', defaultInterface);
 
@@ -181,7 +182,7 @@ const NETWORKS: Readonly<Record<string, readonly string[]>> = {
   4193: ['fc00::/7'],
   6598: ['100.64.0.0/10'],
 };
-/** RFC 6890 says of each special network whether routers pass its packets on. */
+/** Special-purpose networks that RFC 6890 marks as not forwardable. */
 const KEPT_INSIDE = [
   ...['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', '192.0.0.0/24', '192.0.2.0/24', '198.51.100.0/24'],
   ...[
@@ -214,7 +215,7 @@ const FLAGS: Readonly<Record<string, (found: Found) => boolean>> = {
   'link-local unicast': (found) => isLinkLocal(addressOf(found)),
 };
 
-/** @param what one value, or several separated by `|` of which one must hold */
+/** @param what one value, or alternatives separated by `|` */
 function selector(by: string, what: string): (found: Found) => boolean {
   const each = what.split('|');
   switch (by.toLowerCase()) {
@@ -262,7 +263,7 @@ const ORDERS: Readonly<Record<string, (a: Found, b: Found, defaultInterface?: st
   type: (a, b) => Number(b.isV4) - Number(a.isV4),
 };
 
-/** @param order names of orders, the weightiest first, each turned round by a `-` */
+/** @param order comma-separated sort keys, most significant first; a `-` prefix reverses a key */
 function sorted(list: readonly Found[], order: string, defaultInterface?: string): Found[] {
   const orders = order.split(',').map((each) => {
     const [, sign, name = ''] = /^\s*([+-]?)(.*?)\s*$/.exec(each) ?? [];
@@ -311,7 +312,7 @@ const widthOf = ({ isV4 }: Found) => (isV4 ? 32 : 128);
 const sizeOf = (found: Found) => 1n << BigInt(widthOf(found) - found.prefixBits);
 const firstOf = (found: Found) => found.value - (found.value % sizeOf(found));
 const lastOf = (found: Found) => firstOf(found) + sizeOf(found) - 1n;
-/** The first and the last IPv4 address of a network that has more than two are not for hosts. */
+/** IPv4 networks with more than two addresses reserve the first and the last. */
 const edge = (found: Found) => (found.isV4 && found.prefixBits < 31 ? 1n : 0n);
 
 function addressOf(found: Found): string {

@@ -12,12 +12,12 @@ test.each([
   ['2001:db9::1', false],
   ['n1', false],
   ['', false],
-])('%s is in: %s', (address, expected) => {
+])('network membership of %s is %s', (address, expected) => {
   expect(isIn(address)).toBe(expected);
 });
 
 test.each(['10.0.0.0', '10.0.0.0/33', '10.0.0/8', '/8', 'a/8', '::/129', '10.0.0.0/8/8'])(
-  '%s is no network',
+  'rejects the invalid CIDR %s',
   (network) => {
     expect(() => inNetworks([network])).toThrow(`invalid CIDR address: ${network}`);
   },

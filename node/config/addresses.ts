@@ -1,17 +1,17 @@
-/** The address that others use when none is configured, by Consul's rules, and networks. */
+/** Advertise address detection by Consul's rules, and CIDR matching. */
 
 import { readFileSync } from 'node:fs';
 import { BlockList, isIP, isIPv6 } from 'node:net';
 import type { NetworkInterfaceInfo } from 'node:os';
 import { ShapeError } from '../../shared/model/read-tree.ts';
 
-/** As `os.networkInterfaces()`: those that are up. */
+/** The interfaces that are up, as returned by `os.networkInterfaces()`. */
 export type Interfaces = Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>;
 
 /**
- * The address that others use when none is configured: the bind address, or for `0.0.0.0` the host's only private
- * IPv4 and for `::` its only public IPv6.
- * @throws ShapeError with Consul's text when the choice is not unique
+ * Returns the default advertise address: the bind address, or the host's only private IPv4 address for
+ * `0.0.0.0`, or its only public IPv6 address for `::`.
+ * @throws ShapeError with Consul's message unless there is exactly one candidate
  */
 export function detectAdvertiseAddress(bindAddress: string, interfaces: Interfaces): string {
   if (bindAddress === '0.0.0.0') {
@@ -39,13 +39,16 @@ export function detectAdvertiseAddress(bindAddress: string, interfaces: Interfac
   return bindAddress;
 }
 
-/** Whether an IP address lies in one of the networks. @throws Error as `networkList` */
+/**
+ * Returns a predicate that matches IP addresses in any of the networks.
+ * @throws Error see `networkList`
+ */
 export function inNetworks(networks: readonly string[]): (address: string) => boolean {
   const list = networkList(networks);
   return (address) => isIP(address) !== 0 && list.check(address, isIPv6(address) ? 'ipv6' : 'ipv4');
 }
 
-/** @throws Error `invalid CIDR address: x` for the first one that is none */
+/** @throws Error `invalid CIDR address: x` for the first invalid network */
 export function networkList(networks: readonly string[]): BlockList {
   const list = new BlockList();
   for (const network of networks) {
@@ -57,7 +60,9 @@ export function networkList(networks: readonly string[]): BlockList {
   return list;
 }
 
-/** The interface that the IPv4 default route goes by; undefined where there is none, or no Linux to ask. */
+/**
+ * Returns the interface of the IPv4 default route, or undefined if there is none or the host is not Linux.
+ */
 export function defaultInterface(): string | undefined {
   let table = '';
   try {
@@ -72,7 +77,7 @@ export function defaultInterface(): string | undefined {
 
 const NOWHERE = '00000000';
 
-/** `0.0.0.0`, `::` or `[::]`: fine to listen on, useless to tell others. */
+/** Wildcard addresses can be bound but not advertised. */
 export function isAnyAddress(address: string): boolean {
   return address === '0.0.0.0' || address === '::' || address === '[::]';
 }
@@ -81,14 +86,16 @@ function privateV4(interfaces: Interfaces): string[] {
   return external(interfaces).filter((ip) => isPrivateV4(ip));
 }
 
-/** Loopback counts where there is nothing else: such a machine has nobody else to talk to. */
+/**
+ * Non-loopback addresses. Falls back to loopback, since a host without other addresses has no remote peers.
+ */
 function external(interfaces: Interfaces): string[] {
   const all = Object.values(interfaces).flatMap((list) => list ?? []);
   const outside = all.filter((entry) => !entry.internal);
   return (outside.length === 0 ? all : outside).map((entry) => entry.address);
 }
 
-/** Networks that Consul takes for private when it looks for its address. */
+/** Networks that Consul treats as private when it detects the advertise address. */
 const isPrivateV4 = inNetworks([
   ...['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10'],
   ...['127.0.0.0/8', '169.254.0.0/16', '192.0.0.0/24', '192.0.2.0/24'],

@@ -1,6 +1,9 @@
-/** What somebody meant who has mistyped a name. */
+/** Suggests a correction for a mistyped name. */
 
-/** @returns the name that takes the fewest changes of single letters, at most one for each three; undefined when all take more */
+/**
+ * @returns the name with the smallest edit distance, or undefined if all need more than one edit per three
+ * letters
+ */
 export function closestName(word: string, names: Iterable<string>): string | undefined {
   let best: string | undefined;
   let least = Math.floor(word.length / 3) + 1;
@@ -11,7 +14,7 @@ export function closestName(word: string, names: Iterable<string>): string | und
   return best;
 }
 
-/** Letters to add, drop, replace or swap with the next (optimal string alignment). */
+/** Counts insertions, deletions, substitutions and adjacent transpositions (optimal string alignment). */
 function changesBetween(a: string, b: string): number {
   let before: number[] = [];
   let last = Array.from({ length: b.length + 1 }, (_, j) => j);

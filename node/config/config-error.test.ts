@@ -19,7 +19,7 @@ function file(name: string, content: string): string {
   return path;
 }
 
-/** The places of the error, with the folder cut off. */
+/** Returns the error's locations without the directory. */
 function places(...args: string[]): string {
   try {
     buildConfig(loadConfig(parseFlags(args, AGENT_FLAGS)), HOST);
@@ -29,7 +29,7 @@ function places(...args: string[]): string {
   return 'no error';
 }
 
-test('unknown keys and wrong types in JSON', () => {
+test('locates unknown keys and wrong types in JSON', () => {
   const path = file(
     'a.json',
     '{\n  "node_name": "x",\n  "ports": {\n    "http": "8500",\n    "Nope": 1\n  },\n  "services": [\n    {"name": "a"},\n    {"name": "b", "port": "80"}\n  ]\n}\n',
@@ -41,7 +41,7 @@ test('unknown keys and wrong types in JSON', () => {
   expect(places(`-config-file=${unknown}`)).toBe('    at u.json:2:1: ports.Nope\n');
 });
 
-test('the same in HCL: blocks, labelled blocks, repeated ones, lists', () => {
+test('locates errors in HCL blocks, labelled blocks, repeated blocks and lists', () => {
   const path = file(
     'a.hcl',
     'server = "yes"\n\nports {\n  http = "1"\n}\nservice {\n  name = "a"\n}\n# b\nservice {\n  name = "b"\n  prot = 1\n}\n',
@@ -56,13 +56,13 @@ test('the same in HCL: blocks, labelled blocks, repeated ones, lists', () => {
   );
 });
 
-test('mistakes in the syntax', () => {
+test('locates syntax errors', () => {
   expect(places(`-config-file=${file('s.json', '{\n  "a": }\n')}`)).toBe('    at s.json:2:8\n');
   expect(places(`-config-file=${file('e.json', '{"a": ')}`)).toBe('    at e.json:1:7\n');
   expect(places(`-config-file=${file('s.hcl', 'a = [1\n')}`)).toBe('    at s.hcl:2:1\n');
 });
 
-test('what contradicts after merging: where the key was set last, the flag if it was one', () => {
+test('locates errors in the merged configuration at the last file or flag that set the key', () => {
   const first = file('1.hcl', 'data_dir = "/x"\nretry_interval = "5"\nbind_addr = "127.0.0.1"\n');
   const second = file('2.json', '{\n"retry_interval": "7"}');
   expect(places(`-config-file=${first}`, `-config-file=${second}`)).toBe(

@@ -1,20 +1,20 @@
-/** What is wrong with a configuration: Consul's sentence, and for people the places that it is about. */
+/** Configuration errors: Consul's message plus source locations. */
 
 import { GoJsonError } from '../../shared/go-json-parse.ts';
 import { HclError, keyOffset, lineColumn } from '../../shared/hcl.ts';
 import { ShapeError } from '../../shared/model/read-tree.ts';
 
 export interface ConfigLocation {
-  /** As given: a path, or `flag -bind`. */
+  /** A file path as given, or a label such as `flag -bind`. */
   readonly file: string;
-  /** '' for a mistake in the file's syntax. */
+  /** Empty for a syntax error. */
   readonly key: string;
-  /** As editors count, from 1. Flags have line 0. */
+  /** One-based; 0 for flags. */
   readonly line: number;
   readonly column: number;
 }
 
-/** The message is Consul's to the letter: scripts match on it. Places stand beside it. */
+/** Scripts match on the message, so it is identical to Consul's and the locations are stored separately. */
 export class ConfigError extends Error {
   override readonly name = 'ConfigError';
   readonly locations: readonly ConfigLocation[];
@@ -25,19 +25,20 @@ export class ConfigError extends Error {
   }
 }
 
-/** What a configuration was read from. */
+/** A file, HCL fragment or set of flags that contributes to the configuration. */
 export interface ConfigSource {
   /** A path, or `flag -hcl`. */
   readonly name: string;
   readonly format: 'json' | 'hcl';
   readonly content: string;
-  /** For the flags, which have no text: key → name of the flag that sets it. */
+  /** Maps each key to the flag that set it, since flags have no source text. */
   readonly flags?: ReadonlyMap<string, string>;
 }
 
 /**
- * Runs `read` and adds to what it throws where each key was set last, or where the syntax breaks off.
- * @param sources later ones win
+ * Runs `read` and annotates its error with the last definition of each key, or with the position of a syntax
+ * error.
+ * @param sources in increasing order of precedence
  * @throws ConfigError
  */
 export function locating<T>(sources: readonly ConfigSource[], prefix: string, read: () => T): T {
@@ -67,7 +68,7 @@ function placeOf(key: string, sources: readonly ConfigSource[]): ConfigLocation[
   return [];
 }
 
-/** One line a place: `    at agent.hcl:3:5: ports.http`; '' when the places are not known. */
+/** Formats one line per location, such as `at agent.hcl:3:5: ports.http`. Empty if there are none. */
 export function locationLines(error: unknown): string {
   if (!(error instanceof ConfigError)) return '';
   const lines = error.locations.map(({ file, line, column, key }) => {

@@ -1,4 +1,4 @@
-/** From the merged tree to the validated configuration: defaults, refusals, warnings. */
+/** Building the validated configuration from the merged tree: defaults, errors and warnings. */
 
 import { expect, test } from 'vitest';
 import { readTree, type Tree } from '../../shared/model/read-tree.ts';
@@ -56,7 +56,7 @@ test('a client with defaults', () => {
   expect(Object.isFrozen(config.ports)).toBe(true);
 });
 
-test('a read replica is a server that others vote for', () => {
+test('a read replica must be a server and cannot bootstrap alone', () => {
   const server = { ...valid, server: true };
   expect(build({ ...server, bootstrap_expect: 3, read_replica: true }).readReplica).toBe(true);
   const old = build({ ...server, non_voting_server: true });
@@ -66,7 +66,7 @@ test('a read replica is a server that others vote for', () => {
     expect(() => build({ ...server, ...alone, read_replica: true })).toThrow('has to vote');
 });
 
-test('snapshots go to one place, and servers save them', () => {
+test('scheduled snapshots need a server and a single destination', () => {
   const folder = { local_storage: { path: '/backups' } };
   expect(build({ ...valid, snapshot_agent: folder }).warnings).toEqual([
     'snapshot_agent has no effect: only servers save snapshots',
@@ -77,7 +77,7 @@ test('snapshots go to one place, and servers save them', () => {
   expect(() => build({ ...valid, snapshot_agent: often })).toThrow('must be at least 1s');
 });
 
-test('the audit log has a file, as Consul Enterprise reads it', () => {
+test("reads audit sinks in Consul Enterprise's format", () => {
   const sink = { 'My sink': { type: 'file', path: '/var/log/audit.json', rotate_duration: '1h' } };
   const { audit } = build({ ...valid, audit: { enabled: true, sink } });
   expect(audit.sink['My sink']).toMatchObject({ mode: 0o600, rotateDurationMs: 3_600_000 });
@@ -89,7 +89,7 @@ test('the audit log has a file, as Consul Enterprise reads it', () => {
   expect(() => build({ ...valid, audit: { enabled: true, sink: strict } })).toThrow('"enforced"');
 });
 
-test('dev mode keeps nothing and listens on loopback', () => {
+test('dev mode persists nothing and listens on loopback', () => {
   expect(build({ data_dir: '/data' }, true)).toMatchObject({
     isServer: true,
     dataDir: undefined,
@@ -110,7 +110,7 @@ test('bootstrap_expect = 1 is bootstrap mode', () => {
   ]);
 });
 
-test('addresses: several, templates, and one for each listener', () => {
+test('accepts multiple, templated and per-listener addresses', () => {
   const config = build({
     ...valid,
     bind_addr: '{{ GetPrivateIP }}',
@@ -140,7 +140,7 @@ test('services and checks are read with their durations', () => {
   expect(config.checks[0]).toEqual({ Name: 'ttl', TTL: 60e9 });
 });
 
-test('a data directory that is none is refused, except in dev mode, which keeps nothing', () => {
+test('rejects a data_dir that is not a directory, except in dev mode', () => {
   const host: HostFacts = { ...HOST, dataDirProblem: (path) => `data_dir "${path}" is not a directory` };
   expect(() => build(valid, false, host)).toThrow('data_dir "/data" is not a directory');
   expect(build(valid, true, host).dataDir).toBeUndefined();
@@ -151,13 +151,13 @@ test('a data directory that is none is refused, except in dev mode, which keeps 
   expect(dataDirProblem?.('/does/not/exist/yet')).toBeUndefined();
 });
 
-test('a folder for the UI switches it on', () => {
+test('setting a UI directory enables the UI', () => {
   expect(build({ ...valid, ui_dir: '/my/ui' })).toMatchObject({ uiEnabled: true, uiDir: '/my/ui' });
   expect(build({ ...valid, ui_config: { dir: '/my/ui' } }, true)).toMatchObject({ uiDir: '/my/ui' });
   expect(build(valid)).toMatchObject({ uiEnabled: false, uiDir: '' });
 });
 
-test('collectors of metrics', () => {
+test('parses metrics collector addresses', () => {
   const telemetry = {
     statsd_address: 'stats.local:8125',
     statsite_address: '[::1]:8126',
@@ -173,7 +173,7 @@ test('collectors of metrics', () => {
   expect(build(valid).telemetry).toMatchObject({ statsd: undefined, dogstatsdTags: [] });
 });
 
-test('networks that gossip may come from, and the cache of the HTTP API', () => {
+test('reads the allowed gossip CIDRs and the HTTP cache setting', () => {
   const tree = { ...valid, serf_lan_allowed_cidrs: ['10.0.0.0/8'], http_config: { use_cache: false } };
   expect(build(tree)).toMatchObject({
     serfLanAllowedCidrs: ['10.0.0.0/8'],
@@ -183,7 +183,7 @@ test('networks that gossip may come from, and the cache of the HTTP API', () => 
   expect(build(valid).useCache).toBe(true);
 });
 
-test('how many requests a client sends the servers', () => {
+test('reads the client RPC rate limit', () => {
   expect(build({ ...valid, limits: { rpc_rate: 2.5, rpc_max_burst: 7 } })).toMatchObject({
     rpcRate: 2.5,
     rpcMaxBurst: 7,
@@ -302,11 +302,11 @@ test.each<[Tree, string]>([
     { ...valid, retry_interval: '5', session_ttl_min: 'x' },
     '2 errors occurred:\n\t* retry_interval: invalid duration: "5": time: missing unit in duration "5"\n\t* session_ttl_min: invalid duration: "x": time: invalid duration "x"\n\n',
   ],
-])('%j is refused', (tree, text) => {
+])('rejects %j', (tree, text) => {
   expect(() => build(tree)).toThrow(expect.objectContaining({ message: text }));
 });
 
-test('the advertise address must be the only one to choose', () => {
+test('advertise address detection requires exactly one candidate', () => {
   const interfaces = (ips: string[]) =>
     ({ ...HOST, interfaces: { eth0: ips.map((ip) => address(ip)) } }) as HostFacts;
   expect(() => build(valid, false, interfaces(['10.0.0.1', '192.168.0.1']))).toThrow(
@@ -319,7 +319,7 @@ test('the advertise address must be the only one to choose', () => {
   expect(build(v6, false, interfaces(['fe80::1', 'fd00::2', '2a00::2'])).advertiseAddress).toBe('2a00::2');
 });
 
-test('a machine that has only loopback is its own only neighbour', () => {
+test('a loopback-only host advertises its loopback address', () => {
   const alone = { ...HOST, interfaces: { lo: [address('127.0.0.1', true), address('::1', true)] } };
   expect(build(valid, false, alone as HostFacts).advertiseAddress).toBe('127.0.0.1');
 });
@@ -335,11 +335,11 @@ test.each<[Tree, string]>([
   [{ enable_script_checks: true }, 'using enable-script-checks without ACLs'],
   [{ acl_enforce_version_8: true }, 'config key "acl_enforce_version_8" is deprecated and should be removed'],
   [{ acl_datacenter: 'dc1' }, "The 'acl_datacenter' field is deprecated."],
-])('%j is warned about', (tree, text) => {
+])('warns about %j', (tree, text) => {
   expect(build({ ...valid, ...tree }).warnings.some((warning) => warning.includes(text))).toBe(true);
 });
 
-test('access control is switched on by its old spellings too', () => {
+test('deprecated keys also enable ACLs', () => {
   const { acl, primaryDatacenter } = build({
     ...valid,
     acl_datacenter: 'dc7',
@@ -360,7 +360,7 @@ test('access control is switched on by its old spellings too', () => {
 });
 
 test.each<[Tree, string]>([[{ auto_config: { enabled: true } }, 'auto_config']])(
-  '%j promises what nobody keeps: the agent does not start',
+  'rejects the unsupported security setting %j',
   (tree, key) => {
     expect(() => build({ ...valid, ...tree })).toThrow(`${key} promises a protection that is not built: `);
   },
@@ -379,11 +379,11 @@ test.each<Tree>([
     raft_protocol: 3,
     limits: { rpc_client_timeout: '60s' },
   },
-])('%j promises nothing and goes without a word', (tree) => {
+])('accepts %j without a warning', (tree) => {
   expect(build({ ...valid, ...tree }).warnings).toEqual([]);
 });
 
-test('a setting without effect is told, with the reason', () => {
+test('warns about an ignored setting and gives the reason', () => {
   const tree = {
     enable_syslog: true,
     raft_protocol: 2,
@@ -398,7 +398,7 @@ test('a setting without effect is told, with the reason', () => {
   ]);
 });
 
-test('a new authority is told its cluster and how long certificates hold, in any spelling', () => {
+test("reads the CA's cluster ID and leaf TTL in either key style", () => {
   const connect = { ca_config: { cluster_id: 'c1', LeafCertTTL: '2h' } };
   expect(build({ ...valid, connect }).caConfig).toEqual({ ClusterID: 'c1', LeafCertTTL: '2h' });
   const key = { ca_config: { private_key: 'mine' } };

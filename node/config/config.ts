@@ -1,4 +1,4 @@
-/** The agent's settings after flags and files are merged and checked: one frozen value that everything reads. */
+/** The agent's immutable configuration, built from merged and validated flags and files. */
 
 import { statSync } from 'node:fs';
 import { isIPv4 } from 'node:net';
@@ -30,11 +30,11 @@ import { impliedTls, oldVersionWarning } from './tls-settings.ts';
 
 type Settings = Readonly<Static<typeof SETTINGS>>;
 
-/** As described in `SETTINGS`, with what follows from others filled in. Frozen to the bottom. */
+/** The values of `SETTINGS` with derived values filled in. Deeply frozen. */
 export interface Config extends Settings {
-  /** `-dev`. */
+  /** Set by the `-dev` flag. */
   readonly isDev: boolean;
-  /** Sentences for the log's first lines, level WARN. */
+  /** Logged at WARN level on startup. */
   readonly warnings: readonly string[];
 }
 
@@ -47,7 +47,7 @@ export function realHostFacts(): HostFacts {
   };
 }
 
-/** @throws ConfigError with the sentence that `agent` prints after `==> ` */
+/** @throws ConfigError with the message that `agent` prints after `==> ` */
 export function buildConfig(loaded: LoadedConfig, host: HostFacts): Config {
   return locating(loaded.sources, '', () => {
     const tree = mergeTrees(impliedBy(loaded.tree, host), loaded.tree);
@@ -58,7 +58,7 @@ export function buildConfig(loaded: LoadedConfig, host: HostFacts): Config {
   });
 }
 
-/** What `DebugConfig` tells of them, under the names that tools read. */
+/** Returns the settings exposed in `DebugConfig`, under Consul's field names. */
 export function namedSettings(config: Config): Tree {
   const named: Tree = {};
   for (const { names, shape } of leavesOf(SETTINGS)) {
@@ -72,7 +72,7 @@ export function namedSettings(config: Config): Tree {
   return named;
 }
 
-/** Keys that take after the host, or after other keys. */
+/** Returns the defaults that derive from the host or from other keys. */
 function impliedBy(tree: Tree, host: HostFacts): Tree {
   return {
     node_name: host.hostname,
@@ -113,7 +113,7 @@ function settingsFrom(tree: Tree, isDev: boolean, host: HostFacts): Settings {
   return settings;
 }
 
-/** What a service of a file may not be, in Consul's words; other rules are checked when it is registered. */
+/** Validates a service from a config file with Consul's messages. Other rules are checked at registration. */
 function serviceProblem({ Name: name, Meta, Weights }: ServiceDefinition): string | undefined {
   const ofMeta = metadataProblem(Meta ?? {});
   if (ofMeta !== undefined) return `invalid meta for service ${name}: ${ofMeta}`;
@@ -121,7 +121,7 @@ function serviceProblem({ Name: name, Meta, Weights }: ServiceDefinition): strin
   return ofWeights === undefined ? undefined : `Invalid weight definition for service ${name}: ${ofWeights}`;
 }
 
-/** Fills in what follows from several settings. */
+/** Fills in values that derive from several settings. */
 function resolved(given: Settings, isDev: boolean, host: HostFacts): Config {
   const isServer = isDev || given.isServer;
   const { bindAddress, clientAddresses, bootstrapExpect } = given;
@@ -162,7 +162,7 @@ function resolved(given: Settings, isDev: boolean, host: HostFacts): Config {
   };
 }
 
-/** @param tree what was given, to tell it from defaults */
+/** @param tree the explicitly configured values, without defaults */
 function refuseContradictions(config: Config, tree: Tree, host: HostFacts): void {
   const { isDev, isServer, dataDir, altDomain } = config;
   const expects = Number(tree.bootstrap_expect ?? 0) > 0;
@@ -226,7 +226,7 @@ function refuseContradictions(config: Config, tree: Tree, host: HostFacts): void
     if (isProblem && text !== undefined) throw new ShapeError(text, keys);
 }
 
-/** Every listener needs an address of its own. */
+/** Returns an error message if two listeners share an address and port. */
 function sharedListener(config: Config): string | undefined {
   const { ports, isServer, advertiseAddress, advertiseAddressWan } = config;
   const listeners: readonly (readonly [label: string, address: string, port: number])[] = [
@@ -247,7 +247,10 @@ function sharedListener(config: Config): string | undefined {
   return undefined;
 }
 
-/** Whoever asks for a protection that isn't built must not go on believing that he has it. */
+/**
+ * Rejects unsupported security settings. Ignoring one would leave the operator relying on a missing
+ * protection.
+ */
 function refuseFalseProtection(tree: Tree): void {
   for (const { key, shape } of leavesOf(SETTINGS)) {
     const { promises }: SettingNotes = shape.notes;
@@ -259,7 +262,7 @@ function refuseFalseProtection(tree: Tree): void {
   }
 }
 
-/** Whether a key says something else than its default, in a block that isn't switched off by `enabled = false`. */
+/** Whether a key differs from its default and no enclosing block sets `enabled = false`. */
 function isMeant(
   tree: Tree,
   key: string,
@@ -276,7 +279,6 @@ function isMeant(
   return given !== null && !isDeepStrictEqual(read(given), read());
 }
 
-/** Sentences for the first log lines. */
 function warningsFor(config: Config, tree: Tree): string[] {
   const warnings = leavesOf(SETTINGS).flatMap(({ key, shape }) => {
     const { warning, withoutEffect, promises }: SettingNotes = shape.notes;

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { readDiscovery } from './discovery.ts';
 
-test('keys and values, quoted or not', () => {
+test('parses quoted and unquoted keys and values', () => {
   const read = readDiscovery(`provider=aws tag_key="a \\"b\\"" tag_value='c=d' "region"=eu-1`);
   expect(['tag_key', 'tag_value', 'region', 'service'].map((key) => read?.of(key))).toEqual([
     'a "b"',
@@ -22,6 +22,6 @@ test.each([
   ['provider=gce tag_value=a tag_key=b', 'provider=gce has no key tag_key'],
   ['provider=k8s namespace=a namespace=b', 'namespace: duplicate key'],
   ['provider=k8s a b', 'a in "provider=k8s a b" is no key=value'],
-])('%s is refused', (text, reason) => {
+])('rejects %s', (text, reason) => {
   expect(() => readDiscovery(text)).toThrow(reason);
 });

@@ -1,6 +1,9 @@
-/** `provider=aws tag_key=consul …`: whom to join, as a cloud's own list tells it. Here the words, in `node/agent/cloud-join` the work. */
+/**
+ * Parses cloud auto-join strings such as `provider=aws tag_key=consul`. The providers are in
+ * `node/agent/cloud-join`.
+ */
 
-/** The keys of each provider, those without which it can't work first. */
+/** The required and the optional keys of each provider. */
 const PROVIDERS = {
   aws: [
     ['tag_key', 'tag_value'],
@@ -25,14 +28,14 @@ export type Provider = keyof typeof PROVIDERS;
 
 export interface Discovery {
   readonly provider: Provider;
-  /** What was said, by key; '' for nothing. */
+  /** Returns the value of a key, or '' if it is unset. */
   readonly of: (key: string) => string;
 }
 
 /**
- * Reads `key=value` pairs; either may be quoted.
- * @returns undefined for an address
- * @throws Error that says what to do instead, for what no provider here understands
+ * Parses `key=value` pairs. Keys and values may be quoted.
+ * @returns undefined if `text` is a plain address
+ * @throws Error for an unsupported provider or a missing, duplicate or unknown key
  */
 export function readDiscovery(text: string): Discovery | undefined {
   if (!text.includes('provider=')) return undefined;

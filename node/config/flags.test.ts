@@ -32,20 +32,20 @@ test('values may be empty, hold equals signs, or begin with a dash', () => {
   expect(parse('-s', '-b').values.get('s')).toBe('-b');
 });
 
-test('a repeated flag keeps all of its values in order, others the last', () => {
+test('a list flag collects all values in order, and other flags use the last', () => {
   const { values, order } = parse('-l', 'x', '-s=1', '-l=y', '-s=2');
   expect(values.get('l')).toEqual(['x', 'y']);
   expect(values.get('s')).toBe('2');
   expect(order.map(({ name, value }) => `${name}=${value}`)).toEqual(['l=x', 's=1', 'l=y', 's=2']);
 });
 
-test('unsigned numbers keep all of their digits, and pairs are repeated', () => {
+test('unsigned integers keep full precision, and pair flags are repeatable', () => {
   const { values } = parse('-u=18446744073709551615', '-p=a=1', '-p', 'b=2=3');
   expect(values.get('u')).toBe('18446744073709551615');
   expect(values.get('p')).toEqual(['a=1', 'b=2=3']);
 });
 
-test('two dashes, one dash and a word end the flags', () => {
+test('flag parsing stops at --, - or a positional argument', () => {
   expect(parse('-b', '--', '-n').rest).toEqual(['-n']);
   expect(parse('-', '-n').rest).toEqual(['-', '-n']);
   expect(parse('x', '-n').rest).toEqual(['x', '-n']);

@@ -1,11 +1,17 @@
-/** Go-style command line flags: `-name value`, `-name=value`, `--name`, booleans without a value, the first word ends them. */
+/**
+ * Go-style command-line flags: `-name value`, `-name=value`, `--name` and bare booleans. Parsing stops at the
+ * first positional argument.
+ */
 
 import { parseDurationNs } from '../../shared/durations.ts';
 import { parseBool } from '../../shared/parse-bool.ts';
 
 export interface FlagSpec {
   readonly name: string;
-  /** `uint` is an unsigned 64-bit number, kept as text; `strings` and `pairs` (`key=value`) may be repeated. */
+  /**
+   * `uint` is an unsigned 64-bit integer stored as a string. `strings` and `pairs` (`key=value`) are
+   * repeatable.
+   */
   readonly kind: 'string' | 'int' | 'uint' | 'bool' | 'duration' | 'strings' | 'pairs';
   /** Shown by `-h`; one or more sentences. */
   readonly usage: string;
@@ -111,7 +117,7 @@ function isDuration(text: string): boolean {
     parseDurationNs(text);
     return true;
   } catch {
-    // Not a duration is the answer, not a failure.
+    // The caller reports the invalid value.
     return false;
   }
 }

@@ -1,4 +1,4 @@
-/** Keys of Consul that nothing here acts on, each with the reason, and those whose protection isn't built. */
+/** Consul keys that are deprecated aliases, ignored, or rejected as unsupported security features. */
 
 import { anything, unused } from '../../shared/model/shape.ts';
 import { bool, durationMs, float, int, promised, text, textMap, texts } from './setting-kinds.ts';

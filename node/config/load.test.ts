@@ -41,7 +41,7 @@ test('scalar flags win over files, files over list flags, fragments over all', (
   });
 });
 
-test('directories are read in order of name, without empty and other files', () => {
+test('reads a directory in name order, skipping empty and unrelated files', () => {
   const dir = join(folder, 'dir');
   mkdirSync(join(dir, 'deeper.json'), { recursive: true });
   writeFileSync(join(dir, '2.json'), '{"node_name": "second"}');
@@ -55,13 +55,13 @@ test('directories are read in order of name, without empty and other files', () 
   ]);
 });
 
-test('an empty file says nothing, one of an unknown kind is refused', () => {
+test('ignores an empty file and rejects an unknown extension', () => {
   expect(load(`-config-file=${file('empty.json', '')}`).tree).toEqual({});
   expect(load(`-config-file=${file('blank.json', ' \n')}`).tree).toEqual({});
   expect(() => load(`-config-file=${file('a.txt', '')}`)).toThrow('a.txt has unknown extension');
 });
 
-test('keys of checks have their documented names, and one key of 1.8 has a dot', () => {
+test('accepts the documented check keys and the dotted key disable_compat_1.9', () => {
   const text = '{"check": {"name": "a", "args": ["true"]}, "telemetry": {"disable_compat_1.9": true}}';
   expect(load(`-config-file=${file('args.json', text)}`).tree).toEqual({
     checks: [{ name: 'a', script_args: ['true'] }],
@@ -69,13 +69,13 @@ test('keys of checks have their documented names, and one key of 1.8 has a dot',
   });
 });
 
-test('one format can be said for all files', () => {
+test('-config-format applies to all files', () => {
   const path = file('config', '{"node_name": "n"}');
   expect(load('-config-format=json', `-config-file=${path}`).tree).toEqual({ node_name: 'n' });
   expect(() => load('-config-format=yaml')).toThrow("-config-format must be either 'hcl' or 'json'");
 });
 
-test('repeated service blocks of an HCL file mean what they say', () => {
+test('repeated HCL service blocks define separate services', () => {
   const path = file(
     'services.hcl',
     'service { name = "a" }\nservice { name = "b" }\nservices { name = "c" }',
@@ -104,7 +104,7 @@ test('errors name the file', () => {
 const ofJson = (value: unknown) => load(`-config-file=${file('value.json', JSON.stringify(value))}`).tree;
 const ofHcl = (text: string) => load(`-config-file=${file('value.hcl', text)}`).tree;
 
-test('keys are found without regard to case; keys of maps keep theirs', () => {
+test('matches keys case-insensitively and preserves the case of map keys', () => {
   expect(ofJson({ Node_Name: 'n', node_meta: { Rack: 'a' }, PORTS: { HTTP: 1 } })).toEqual({
     node_name: 'n',
     node_meta: { Rack: 'a' },
@@ -132,7 +132,7 @@ test.each([
     "1 error(s) decoding:\n\n* 'services': source data must be an array or slice, got map",
   ],
   [[], 'json: cannot unmarshal array into Go value of type map[string]interface {}'],
-])('%j is refused', (value, text) => {
+])('rejects %j', (value, text) => {
   expect(() => ofJson(value)).toThrow(
     expect.objectContaining({ message: `failed to parse ${join(folder, 'value.json')}: ${text}` }),
   );
@@ -146,13 +146,13 @@ test('in HCL a single block is a list of one', () => {
   expect(() => ofHcl('retry_join { a = 1 }')).toThrow("'retry_join': source data must be an array or slice");
 });
 
-test('null is as if it was not there', () => {
+test('treats null as unset', () => {
   const first = file('first.json', '{"node_name": "a"}');
   const second = file('second.json', '{"node_name": null}');
   expect(load(`-config-file=${first}`, `-config-file=${second}`).tree).toEqual({ node_name: 'a' });
 });
 
-test('the single service and check of each file are gathered', () => {
+test('collects the singular service and check of every file', () => {
   const first = file('first.json', '{"service": {"name": "a"}, "check": {"name": "c"}}');
   const second = file('second.json', '{"service": {"name": "b"}, "services": [{"name": "d"}]}');
   expect(load(`-config-file=${first}`, `-config-file=${second}`).tree).toEqual({

@@ -22,9 +22,9 @@ import { SETTINGS } from './settings.ts';
 export interface LoadedConfig {
   readonly tree: Tree;
   readonly isDev: boolean;
-  /** The files and fragments that it was merged from, in that order. */
+  /** The files and fragments in merge order. */
   readonly sources: readonly ConfigSource[];
-  /** Files that were skipped and why, in words for the log. */
+  /** Log messages about skipped files. */
   readonly warnings: readonly string[];
 }
 
@@ -70,8 +70,8 @@ export const AGENT_FLAGS: readonly FlagSpec[] = [
 ];
 
 /**
- * Merges, later wins: list-valued flags, files in command-line order, scalar flags, `-hcl` fragments.
- * @throws ConfigError whose message names the file
+ * Merges, in increasing precedence: list flags, files in command-line order, scalar flags, `-hcl` fragments.
+ * @throws ConfigError naming the file
  */
 export function loadConfig(flags: ParsedFlags): LoadedConfig {
   if (flags.rest.length > 0) throw new ConfigError(`Unexpected extra arguments: [${flags.rest.join(' ')}]`);
@@ -108,7 +108,7 @@ export interface ParsedSource extends ConfigSource {
 }
 
 /**
- * One file, or every `.json` and `.hcl` file of a directory in order of name. Empty files say nothing.
+ * Reads one file, or every `.json` and `.hcl` file of a directory in name order. Skips empty files.
  * @throws ConfigError
  */
 export function readConfigPath(
@@ -152,7 +152,7 @@ function parseSource(content: string, format: ConfigSource['format'], name: stri
   });
 }
 
-/** @throws ConfigError in the system's words for the usual reasons, as Go prints them */
+/** @throws ConfigError with Go's wording for common file system errors */
 function opened<T>(path: string, read: () => T): T {
   try {
     return read();
@@ -168,7 +168,7 @@ function opened<T>(path: string, read: () => T): T {
   }
 }
 
-/** Of the flag `-config-format`; '' for none. @throws ConfigError */
+/** Parses the value of `-config-format`, where '' means unset. @throws ConfigError */
 export function formatOf(value: FlagValue): ConfigSource['format'] | undefined {
   if (value === '') return undefined;
   if (value === 'json' || value === 'hcl') return value;

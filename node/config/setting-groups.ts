@@ -1,4 +1,4 @@
-/** Settings that lie in blocks of their own, or that two pools have alike. See `settings.ts`. */
+/** Nested setting blocks, and settings shared by the LAN and WAN pools. See `settings.ts`. */
 
 import { parseLogLevel } from '../../shared/log.ts';
 import { made, mapOf, struct, unused } from '../../shared/model/shape.ts';
@@ -40,7 +40,7 @@ export const PORTS = struct('Ports. 0 and below: off.', {
   }),
 });
 
-/** @param wan makes the keys and flags those of the other pool */
+/** @param wan suffix that selects the WAN pool's keys and flags */
 export function joining(wan: '' | '-wan') {
   const named = (key: string) => ({
     file: `${key}${wan.replace('-', '_')}`,
