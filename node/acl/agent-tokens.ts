@@ -1,6 +1,6 @@
-/** The secrets that an agent uses for its own work, and for requests that bring none. */
+/** The tokens an agent uses for its own operations and for requests without a token. */
 
-/** As configured, see `acl.tokens`. '' is no token. */
+/** The `acl.tokens` settings. '' means no token. */
 export interface ConfiguredTokens {
   readonly agent: string;
   readonly agentRecovery: string;
@@ -11,7 +11,7 @@ export interface ConfiguredTokens {
 }
 
 export type AgentTokenKind = keyof ConfiguredTokens;
-/** What the API has set, which counts before the configuration. */
+/** Tokens set through the API. They override the configuration. */
 export type SetTokens = Partial<ConfiguredTokens>;
 
 export class AgentTokens {
@@ -21,8 +21,8 @@ export class AgentTokens {
   readonly #listeners = new Set<(kind: AgentTokenKind) => void>();
 
   /**
-   * @param kept as `keep` was given it before a restart
-   * @param keep told what the API has set; what it throws keeps the old token
+   * @param kept the tokens persisted before a restart
+   * @param keep persists the tokens set through the API; if it throws, the old token stays in use
    */
   constructor(
     configured: ConfiguredTokens,
@@ -34,37 +34,37 @@ export class AgentTokens {
     this.#keep = keep;
   }
 
-  /** For requests that bring none. */
+  /** Used for requests without a token. */
   get default(): string {
     return this.#secret('default');
   }
 
-  /** For DNS queries, which can't bring one. */
+  /** Used for DNS queries, which cannot carry a token. */
   get dns(): string {
     return this.#secret('dns') || this.default;
   }
 
-  /** For what the agent does itself: its node's record, deregistrations, coordinates. */
+  /** Used for the agent's own operations: node registration, deregistrations and coordinate updates. */
   get agent(): string {
     return this.#secret('agent') || this.default;
   }
 
-  /** Opens this agent while no server can be reached. */
+  /** Grants access to this agent while no server is reachable. */
   get agentRecovery(): string {
     return this.#secret('agentRecovery');
   }
 
-  /** With which a server copies from the primary datacenter. */
+  /** Used by servers to replicate from the primary datacenter. */
   get replication(): string {
     return this.#secret('replication');
   }
 
-  /** For services and checks of files that have none of their own. */
+  /** Used for services and checks in configuration files that specify no token. */
   get configFileServiceRegistration(): string {
     return this.#secret('configFileServiceRegistration') || this.default;
   }
 
-  /** Holds at once. '' takes a token away. */
+  /** Takes effect immediately. '' clears the token. */
   set(kind: AgentTokenKind, secret: string): void {
     const set = { ...this.#set, [kind]: secret };
     this.#keep(set);
@@ -72,14 +72,14 @@ export class AgentTokens {
     for (const listener of [...this.#listeners]) listener(kind);
   }
 
-  /** After a reload: what the API has set counts only as far as it was kept. */
+  /** Applies a reload. Tokens set through the API survive only if they were persisted. */
   configure(configured: ConfiguredTokens, kept: SetTokens): void {
     this.#configured = configured;
     this.#set = kept;
     for (const listener of [...this.#listeners]) listener('default');
   }
 
-  /** @returns how to stop hearing of changes */
+  /** @returns a function that unsubscribes */
   subscribe(listener: (kind: AgentTokenKind) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);

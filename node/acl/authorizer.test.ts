@@ -9,7 +9,7 @@ function judge(policies: readonly string[], defaultPolicy: DefaultPolicy = 'deny
   return createAuthorizer(parsed, defaultPolicy);
 }
 
-/** `key a/b read` → whether that is allowed. */
+/** Maps each permission, such as `key a/b read`, to whether it is granted. */
 function answers(authorizer: Authorizer, questions: readonly string[]): Record<string, boolean> {
   return Object.fromEntries(
     questions.map((question) => {
@@ -19,8 +19,8 @@ function answers(authorizer: Authorizer, questions: readonly string[]): Record<s
   );
 }
 
-describe('one name', () => {
-  test('is judged by its exact rule, else by the longest prefix', () => {
+describe('a resource name', () => {
+  test('matches its exact rule, or else the longest prefix', () => {
     const rules =
       'key "a/b" { policy = "deny" } key_prefix "a/" { policy = "write" } key_prefix "a/b" { policy = "read" }';
     expect(
@@ -40,7 +40,7 @@ describe('one name', () => {
     });
   });
 
-  test('is not held back by a rule for everything', () => {
+  test('prefers a longer prefix to a catch-all deny', () => {
     const authorizer = judge(['key_prefix "" { policy = "deny" }', 'key_prefix "a/" { policy = "write" }']);
     expect(answers(authorizer, ['key a/x write', 'key b read'])).toEqual({
       'key a/x write': true,
@@ -48,7 +48,7 @@ describe('one name', () => {
     });
   });
 
-  test('is compared letter by letter', () => {
+  test('is case-sensitive', () => {
     const authorizer = judge(['SERVICE "Web" { Policy = "WRITE" }']);
     expect(answers(authorizer, ['service Web write', 'service web read'])).toEqual({
       'service Web write': true,
@@ -61,13 +61,13 @@ test.each([
   ['read', 'write', 'write'],
   ['deny', 'write', 'deny'],
   ['list', 'read', 'list'],
-])('of %s and %s for the same prefix %s stays', (first, second, stays) => {
+])('merges %s and %s on the same prefix to %s', (first, second, stays) => {
   const texts = [first, second].map((level) => `key_prefix "a" { policy = "${level}" }`);
   for (const policies of [texts, texts.toReversed(), [texts.join('\n')]])
     expect(judge(policies).ruleFor('key', 'ab')?.level).toBe(stays);
 });
 
-test('a tree may be written when nothing in it is kept back', () => {
+test('a tree is writable only if every key in it is', () => {
   const authorizer = judge(['key_prefix "a/" { policy = "write" } key "a/secret" { policy = "read" }']);
   expect(['a/', 'a/s', 'a/t', 'b'].map((prefix) => authorizer.allowsTree(prefix))).toEqual([
     false,
@@ -78,7 +78,7 @@ test('a tree may be written when nothing in it is kept back', () => {
   expect(judge([], 'allow').allowsTree('')).toBe(true);
 });
 
-test('intentions follow the service unless a rule speaks of them', () => {
+test('intention permissions derive from the service rule unless set explicitly', () => {
   const authorizer = judge([
     'service "a" { policy = "write" } service "b" { policy = "read" intentions = "write" } service "c" { policy = "deny" }',
     'service "d" { policy = "read" intentions = "deny" }',
@@ -97,36 +97,36 @@ test('intentions follow the service unless a rule speaks of them', () => {
   });
 });
 
-test('mesh and peering go with operator unless they have rules', () => {
+test('mesh and peering fall back to the operator rule', () => {
   expect(judge(['operator = "write"']).allows('mesh', 'write')).toBe(true);
   expect(judge(['operator = "write" mesh = "deny"']).allows('mesh', 'read')).toBe(false);
 });
 
-test('by default everything or nothing is open, except access control itself', () => {
+test('the default policy applies to every resource except acl', () => {
   const questions = ['key a write', 'operator x write', 'acl x read'];
   expect(Object.values(answers(judge([], 'allow'), questions))).toEqual([true, true, false]);
   expect(Object.values(answers(judge([], 'deny'), questions))).toEqual([false, false, false]);
 });
 
-test('whoever may write anything is known', () => {
+test('reports whether any write permission is granted', () => {
   const canWrite = (rules: string, byDefault?: DefaultPolicy) => judge([rules], byDefault).writesSomething;
   expect(canWrite('node_prefix "" { policy = "read" }')).toBe(false);
   expect(canWrite('node_prefix "" { policy = "read" } session "n" { policy = "write" }')).toBe(true);
   expect(canWrite('', 'allow')).toBe(true);
 });
 
-describe('sight', () => {
+describe('visibility key', () => {
   const sightOf = (rules: string, defaultPolicy?: DefaultPolicy) =>
     judge([rules], defaultPolicy).sight('service');
 
-  test('is told in a word where it has no exceptions', () => {
+  test('is "all" or "none" if there are no exceptions', () => {
     expect(sightOf('')).toBe('none');
     expect(sightOf('', 'allow')).toBe('all');
     expect(sightOf('service_prefix "" { policy = "write" } service "a" { policy = "read" }')).toBe('all');
     expect(sightOf('service_prefix "" { policy = "deny" }', 'allow')).toBe('none');
   });
 
-  test('is equal for all who see the same, whatever their rules', () => {
+  test('is equal for different rules that grant the same read access', () => {
     const one = sightOf('service "a" { policy = "write" } service_prefix "b" { policy = "read" }');
     const other = sightOf(
       'service_prefix "" { policy = "deny" } service_prefix "b" { policy = "write" } service "b1" { policy = "read" } service "a" { policy = "read" } key "k" { policy = "read" }',
@@ -140,7 +140,7 @@ describe('sight', () => {
   });
 });
 
-test('built-in policies and identities say what they should', () => {
+test('built-in policies and identities grant the expected permissions', () => {
   const manager = judge([BUILT_IN_POLICIES[0].Rules]);
   const reader = judge([BUILT_IN_POLICIES[1].Rules]);
   const all = [

@@ -1,43 +1,43 @@
-/** Policies merged into one judge: what a caller may do, and a short text for what it may see. */
+/** Merges policies into an authorizer, which checks permissions and summarizes read access as a cache key. */
 
 import { hash } from 'node:crypto';
 import type { Access, Level, Resource, Rule } from './rules.ts';
 
-/** What decides where no rule does. */
+/** Applies when no rule matches. */
 export type DefaultPolicy = 'allow' | 'deny';
 
-/** Parsed rules and where they come from. */
+/** The parsed rules of a policy. */
 export interface Policy {
-  /** As operators know it. */
+  /** The name shown to operators. */
   readonly name: string;
   readonly rules: readonly Rule[];
 }
 
-/** A rule as several policies have made it. */
+/** A rule merged from several policies. */
 export interface MergedRule extends Rule {
-  /** Names of those that set its level. */
+  /** Names of the policies that set its level. */
   readonly policies: readonly string[];
 }
 
 export interface Authorizer {
   /**
-   * @param name what is asked for; of an intention `*` stands for any service (read) or all (write). Resources without
-   * names need none.
+   * @param name the resource name; omit it for unnamed resources. For intentions, `*` means any service
+   * (read) or all services (write).
    */
   allows(resource: Resource, access: Access, name?: string): boolean;
-  /** Whether every key that begins with this may be written, known or not. */
+  /** Whether every key with this prefix is writable, including keys that do not exist yet. */
   allowsTree(prefix: string): boolean;
-  /** Whether there is anything at all that may be written. */
+  /** Whether any write permission is granted. */
   readonly writesSomething: boolean;
-  /** The rule that decides; undefined: the default policy does. */
+  /** The matching rule, or undefined if the default policy applies. */
   ruleFor(resource: Resource, name?: string): MergedRule | undefined;
-  /** The same for writing every key that begins with this. */
+  /** The rule that decides `allowsTree`. */
   ruleForTree(prefix: string): MergedRule | undefined;
-  /** What may be read of a resource: `all`, `none` or a digest, equal for all who may read the same. */
+  /** Summarizes read access to a resource as `all`, `none` or a digest. Equal access yields equal keys. */
   sight(resource: Resource): string;
 }
 
-/** deny > write > list > read: of rules for the same name the strongest stays. */
+/** Precedence among rules for the same name: deny > write > list > read. */
 const STRENGTH: Readonly<Record<Level, number>> = { read: 1, list: 2, write: 3, deny: 4 };
 
 /** @param policies in any order */
@@ -45,7 +45,7 @@ export function createAuthorizer(policies: readonly Policy[], defaultPolicy: Def
   return new RuledAuthorizer(policies, defaultPolicy === 'allow');
 }
 
-/** May do everything: servers themselves, and everybody while access control is off. */
+/** Allows everything. Used for the servers' own operations and when ACLs are disabled. */
 export const ALL_ALLOWED: Authorizer = {
   allows: () => true,
   allowsTree: () => true,
@@ -115,12 +115,12 @@ class RuledAuthorizer implements Authorizer {
     return sight;
   }
 
-  /** Access control itself is never open by default. */
+  /** The default policy never grants access to the `acl` resource. */
   #isAllowedByDefault(resource: Resource): boolean {
     return this.#allowsByDefault && resource !== 'acl';
   }
 
-  /** Whatever names come, known or not. */
+  /** Whether access is granted for every possible name. */
   #all(resource: Resource, access: Access): boolean {
     const rules = this.#byResource.get(resource);
     const general = rules?.longestPrefix('');
@@ -135,12 +135,12 @@ class RuledAuthorizer implements Authorizer {
   }
 }
 
-/** The rules of one resource, no two with the same name and reach. */
+/** The rules of one resource, unique by name and match type (exact or prefix). */
 class RuleSet {
   readonly all: readonly MergedRule[];
   readonly #exact: ReadonlyMap<string, MergedRule>;
   readonly #prefixes: ReadonlyMap<string, MergedRule>;
-  /** Of prefixes, the longest first. */
+  /** Prefix lengths in descending order. */
   readonly #lengths: readonly number[];
 
   constructor(rules: readonly MergedRule[]) {
@@ -156,12 +156,12 @@ class RuleSet {
     this.#lengths = [...new Set([...this.#prefixes.keys()].map((name) => name.length))].sort((a, b) => b - a);
   }
 
-  /** The exact rule, or that of the longest prefix. */
+  /** Returns the exact match, or else the longest prefix match. */
   find(name: string): MergedRule | undefined {
     return this.#exact.get(name) ?? this.longestPrefix(name);
   }
 
-  /** @param below only prefixes shorter than that; default: all */
+  /** @param below exclusive upper bound on the prefix length */
   longestPrefix(name: string, below = Number.POSITIVE_INFINITY): MergedRule | undefined {
     for (const length of this.#lengths) {
       if (length > name.length || length >= below) continue;
@@ -186,7 +186,7 @@ function mergedRules(policies: readonly Policy[]): readonly MergedRule[] {
   return [...merged.values()];
 }
 
-/** Where no policy speaks of a service's intentions, who may see the service may read them. */
+/** Without an explicit intentions rule, read access to a service implies read access to its intentions. */
 function withIntentions(rules: readonly MergedRule[]): readonly MergedRule[] {
   const said = new Set(rules.filter((rule) => rule.resource === 'intention').map(keyOf));
   const implied = rules
@@ -206,7 +206,7 @@ function keyOf({ isPrefix, name, resource }: Rule): string {
   return `${resource}${isPrefix ? '*' : '='}${name}`;
 }
 
-/** Rules that change nothing, because a more general one says the same, are left out. */
+/** Omits rules that a more general rule makes redundant. */
 function sightOf(rules: RuleSet | undefined, isAllowedByDefault: boolean): string {
   const sees = (rule: Rule | undefined) => (rule === undefined ? isAllowedByDefault : rule.level !== 'deny');
   const isOpen = sees(rules?.longestPrefix(''));

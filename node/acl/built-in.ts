@@ -2,7 +2,7 @@
 
 import { MANAGEMENT_POLICY, READ_ONLY_POLICY } from '../../shared/model/acl.ts';
 
-/** Every resource; those of names with the prefix that all begin with. */
+/** All resources. Named resources use the prefix form, so that the empty prefix matches every name. */
 const RESOURCES = [
   'acl',
   'agent_prefix',

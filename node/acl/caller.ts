@@ -1,4 +1,4 @@
-/** Who asks: what it needs for something, and what it gets to see of an answer. */
+/** The caller of a request, permission checks, and ACL filtering of responses. */
 
 import { type ConsulError, permissionDenied } from '../../shared/errors.ts';
 import { ANONYMOUS_ACCESSOR } from '../../shared/model/acl.ts';
@@ -6,35 +6,35 @@ import { ALL_ALLOWED, type Authorizer } from './authorizer.ts';
 import type { Access, Resource } from './rules.ts';
 
 export interface Caller {
-  /** Public name of its token. */
+  /** The token's accessor ID. */
   readonly accessor: string;
   readonly authorizer: Authorizer;
-  /** They change only with tokens, policies and roles in the state. */
+  /** Whether the permissions change only with the tokens, policies and roles in the local state store. */
   readonly isLasting?: boolean;
 }
 
-/** This program itself, and everybody while access control is off. */
+/** The caller for internal operations, and for all requests when ACLs are disabled. */
 export const TRUSTED: Caller = { accessor: '', authorizer: ALL_ALLOWED };
 
 export interface Right {
   readonly resource: Resource;
-  /** `tree`: writing all keys that begin with the name; `some`: writing anything at all. */
+  /** `tree` is write access to all keys with the name as prefix; `some` is any write access. */
   readonly access: Access | 'some' | 'tree';
   /** '' for resources without names. */
   readonly name: string;
 }
 
 export interface Need extends Right {
-  /** What will do as well. */
+  /** An alternative permission that also suffices. */
   readonly or?: Right;
-  /** What is said instead of naming the missing right. */
+  /** Replaces the default error, which names the missing permission. */
   readonly refusal?: ConsulError;
 }
 
 export const reading = (resource: Resource, name = ''): Right => ({ resource, access: 'read', name });
 export const writing = (resource: Resource, name = ''): Right => ({ resource, access: 'write', name });
 export const WRITING_ANYTHING: Right = { resource: 'key', access: 'some', name: '' };
-/** Refused without a word about what is missing, as Consul does in places. */
+/** Denies without naming the missing permission, as some Consul endpoints do. */
 export const quietly = (right: Right): Need => ({ ...right, refusal: permissionDenied() });
 
 export function has({ authorizer }: Caller, { access, name, resource }: Right): boolean {
@@ -42,7 +42,7 @@ export function has({ authorizer }: Caller, { access, name, resource }: Right): 
   return access === 'tree' ? authorizer.allowsTree(name) : authorizer.allows(resource, access, name);
 }
 
-/** Why the caller is refused, undefined when it has all that is needed. */
+/** Returns the error for the first missing permission, or undefined if the caller has them all. */
 export function refusalOf(caller: Caller, needs: readonly Need[]): ConsulError | undefined {
   const missing = needs.find(
     (need) => !has(caller, need) && (need.or === undefined || !has(caller, need.or)),
@@ -62,7 +62,7 @@ function lacks({ accessor }: Caller, { access, name, resource }: Right): ConsulE
   );
 }
 
-/** Goes through an answer for one caller. */
+/** Removes from a response the items that a caller may not read. */
 export class Sieve {
   readonly #authorizer: Authorizer;
   #hasDropped = false;
@@ -71,7 +71,7 @@ export class Sieve {
     this.#authorizer = authorizer;
   }
 
-  /** Whether something was left out. */
+  /** Whether any item was filtered out. */
   get hasDropped(): boolean {
     return this.#hasDropped;
   }
@@ -80,12 +80,12 @@ export class Sieve {
     return this.#authorizer.allows(resource, 'read', name);
   }
 
-  /** Whether secrets within objects are shown. */
+  /** Whether secrets embedded in objects are shown unredacted. */
   get seesSecrets(): boolean {
     return this.#authorizer.allows('acl', 'write');
   }
 
-  /** The same thing, or what stands for nothing when it may not be seen. */
+  /** Returns the value, or the placeholder if the value is hidden. */
   unless<T, N>(isHidden: boolean, thing: T, nothing: N): T | N {
     if (isHidden) this.#hasDropped = true;
     return isHidden ? nothing : thing;
@@ -97,7 +97,7 @@ export class Sieve {
     return seen;
   }
 
-  /** By the keys of an object. */
+  /** Filters the entries of an object. */
   entries<T>(
     items: Readonly<Record<string, T>>,
     mayBeSeen: (key: string, item: T) => boolean,

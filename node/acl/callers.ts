@@ -1,4 +1,4 @@
-/** Who a secret stands for, at any agent: what is known without asking anybody, then the tokens that servers store. */
+/** Resolves a token secret to a caller: special tokens locally, all others through the servers. */
 
 import { ConsulError, refused } from '../../shared/errors.ts';
 import { ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET } from '../../shared/model/acl.ts';
@@ -6,20 +6,20 @@ import { createAuthorizer } from './authorizer.ts';
 import { type Caller, TRUSTED } from './caller.ts';
 import type { ResolvedToken } from './judges.ts';
 
-/** @throws ConsulError 403 `ACL not found`, also by rejection */
+/** @throws ConsulError 403 `ACL not found`, synchronously or as a rejection */
 export type Callers = (secret: string) => Caller | Promise<Caller>;
 
-/** While access control is off. */
+/** The resolver used when ACLs are disabled. */
 export const EVERYBODY: Callers = () => TRUSTED;
 
-/** Words that once stood for rights of their own. */
+/** Names of the legacy root ACLs. */
 const ROOTS = ['allow', 'deny', 'manage'];
 
 export interface CallersOptions {
   readonly nodeName: string;
-  /** The secret that opens this agent while no server can be reached; '' is none. */
+  /** The token that grants access to this agent while no server is reachable, or ''. */
   readonly recoveryToken: () => string;
-  /** Tokens that servers store. */
+  /** Resolves tokens stored on the servers. */
   readonly stored: Callers;
 }
 
@@ -44,7 +44,7 @@ function recoveryRules(node: string) {
 
 export const aclNotFound = (): ConsulError => new ConsulError('permission-denied', 403, 'ACL not found');
 
-/** The anonymous token before a leader has made it. */
+/** Substitutes for the anonymous token until a leader has created it. */
 export const NO_RIGHTS: ResolvedToken = {
   accessor: ANONYMOUS_ACCESSOR,
   isLocal: false,

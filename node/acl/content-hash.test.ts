@@ -3,7 +3,7 @@ import { MANAGEMENT_POLICY } from '../../shared/model/acl.ts';
 import { BUILT_IN_POLICIES } from './built-in.ts';
 import { policyHash, tokenHash } from './content-hash.ts';
 
-test('hashes are those that Consul gives to the same content', () => {
+test("hashes match Consul's for the same content", () => {
   expect(BUILT_IN_POLICIES.map(policyHash)).toEqual([
     '+TzVGrd3uSVx3Bl8FV5O0BsKc1idAee6ZpEw9WDfaW8=',
     '4jtyawyzzig+Ys5HfPI91O3UHLHiXtPlNG7aHEmlesk=',

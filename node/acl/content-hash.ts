@@ -1,4 +1,4 @@
-/** The `Hash` of what access control stores: equal exactly when the content is, also to a server of Consul. */
+/** The `Hash` field of tokens, policies and roles: a content hash that matches Consul's. */
 
 import { blake2b } from '@noble/hashes/blake2.js';
 import type { AclPolicy, AclRole, AclToken } from '../../shared/model/acl.ts';

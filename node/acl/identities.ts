@@ -1,18 +1,21 @@
-/** The policies that service and node identities stand for. */
+/** Synthetic policies for service and node identities. */
 
 import type { NodeIdentity, ServiceIdentity } from '../../shared/model/acl.ts';
 
-/** What an identity grants, as the policy that `?expanded` shows. */
+/** The synthetic policy of an identity, as shown by `?expanded`. */
 export interface IdentityPolicy {
   readonly ID: string;
   readonly Name: string;
   readonly Description: string;
   readonly Rules: string;
-  /** Empty: all. */
+  /** Empty means all datacenters. */
   readonly Datacenters: readonly string[];
 }
 
-/** Policies of all identities that a token or its roles have. The same service named twice holds where either does. */
+/**
+ * Returns the policies for the identities of a token and its roles. A service listed twice gets the union of
+ * its datacenters.
+ */
 export function identityPolicies(
   services: readonly ServiceIdentity[],
   nodes: readonly NodeIdentity[],
@@ -26,7 +29,7 @@ export function identityPolicies(
   return [...ofServices, ...ofNodes];
 }
 
-/** A service and its sidecar may register themselves and see everybody. */
+/** Allows registering the service and its sidecar, and reading all services and nodes. */
 export function serviceIdentityPolicy(service: string, datacenters: readonly string[] = []): IdentityPolicy {
   const rules =
     rule('service', service, 'write') +
@@ -36,13 +39,13 @@ export function serviceIdentityPolicy(service: string, datacenters: readonly str
   return identityPolicy(`service identity "${service}"`, rules, datacenters);
 }
 
-/** An agent may register its node and see all services. */
+/** Allows registering the node and reading all services. */
 export function nodeIdentityPolicy(node: string, datacenter: string): IdentityPolicy {
   const rules = rule('node', node, 'write') + rule('service_prefix', '', 'read');
   return identityPolicy(`node identity "${node}"`, rules, [datacenter]);
 }
 
-/** Consul puts the sum of no bytes at all behind the rules (FNV-1a, 128 bits). */
+/** The 128-bit FNV-1a hash of empty input, which Consul appends to the rules to form the ID. */
 const EMPTY_SUM = '6c62272e07bb014262b821756295c58d';
 
 function identityPolicy(whose: string, Rules: string, Datacenters: readonly string[]): IdentityPolicy {

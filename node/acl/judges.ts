@@ -1,4 +1,7 @@
-/** From what a secret stands for to a caller: the policies that hold here, compiled once for all tokens that have them. */
+/**
+ * Compiles the policies that apply in this datacenter into authorizers, shared by tokens with the same
+ * policies.
+ */
 
 import { hash } from 'node:crypto';
 import type { AclPolicy, AclRole, AclToken } from '../../shared/model/acl.ts';
@@ -7,26 +10,26 @@ import type { Caller } from './caller.ts';
 import { identityPolicies } from './identities.ts';
 import { parseRules, type Rule } from './rules.ts';
 
-/** What a judge needs to know of a policy. */
+/** The policy fields that an authorizer needs. */
 export type Grant = Pick<AclPolicy, 'ID' | 'Name' | 'Rules'> & { readonly Datacenters?: readonly string[] };
 
-/** A token with everything that it links to. */
+/** A token with its policy, role and identity links resolved. */
 export interface ResolvedToken {
   readonly accessor: string;
-  /** Holds only in the datacenter that stores it. */
+  /** Whether the token is valid only in the datacenter that stores it. */
   readonly isLocal: boolean;
-  /** Milliseconds since 1970; undefined: never. */
+  /** Expiration time in Unix milliseconds, or undefined if the token never expires. */
   readonly endsMs?: number | undefined;
   readonly grants: readonly Grant[];
 }
 
-/** Where links of a token lead. */
+/** Looks up the policies and roles that a token links to. */
 export interface Links {
   policy(id: string): AclPolicy | undefined;
   role(id: string): AclRole | undefined;
 }
 
-/** Links that lead nowhere grant nothing. */
+/** Dangling links grant nothing. */
 export function resolvedToken(token: AclToken, links: Links): ResolvedToken {
   const sources = [token, ...(token.Roles ?? []).flatMap(({ ID }) => links.role(ID) ?? [])];
   const policies = sources
@@ -52,7 +55,10 @@ export function resolvedToken(token: AclToken, links: Links): ResolvedToken {
 
 const MAX_KEPT = 4096;
 
-/** Invariant: `#rules` are by the text of the rules, `#authorizers` by a digest of all policies, the last used last. */
+/**
+ * Invariant: `#rules` is keyed by rule text and `#authorizers` by a digest of the policies, both in LRU
+ * order.
+ */
 export class Judges {
   readonly #datacenter: string;
   readonly #defaultPolicy: DefaultPolicy;
@@ -88,7 +94,7 @@ export class Judges {
   }
 }
 
-/** What the map has, or what is made for it; the least recently used makes room. */
+/** Returns the cached value or creates it, evicting the least recently used entry. */
 function kept<T>(map: Map<string, T>, key: string, make: () => T): T {
   const found = map.get(key) ?? make();
   map.delete(key);

@@ -1,4 +1,4 @@
-/** Tokens that this program makes by itself. */
+/** Builds the tokens that servers create automatically. */
 
 import { type Env, randomUuid } from '../../shared/env.ts';
 import type { AclToken } from '../../shared/model/acl.ts';

@@ -12,7 +12,10 @@ const caller = {
   authorizer: createAuthorizer([{ name: 'team', rules: parseRules(RULES) }], 'deny'),
 };
 
-/** `Resource Access Segment`, and what is missing for it; '' when nothing is, `-` when the deciding rule must go. */
+/**
+ * Each row has `Resource Access Segment` and the missing rule: '' if none, `-` if the deciding rule must be
+ * removed.
+ */
 test.each([
   ['key write app/x', 'key_prefix "app/" { policy = "write" }', ''],
   ['key write app/secret', 'key "app/secret" { policy = "read" }', 'key "app/secret" { policy = "write" }'],
@@ -37,7 +40,7 @@ test.each([
   expect(found).toMatchObject({ Rule: rule, Missing: missing === '-' ? '' : missing, Allow: missing === '' });
   expect(found.Policies).toEqual(rule === '' ? [] : ['team']);
   if (found.Missing === '') return;
-  // What is said to be missing is all that is missing.
+  // Adding the suggested rule must be enough to grant access.
   const more = [{ name: 'more', rules: parseRules(`${RULES}\n${found.Missing}`) }];
   expect(explained({ accessor: 'a', authorizer: createAuthorizer(more, 'deny') }, right).Allow).toBe(true);
 });
@@ -47,6 +50,6 @@ test.each([
   ['KEY', 'read', 'Invalid ACL resource requested: "KEY"'],
   ['node', 'list', 'Invalid access level for node resource: list'],
   ['key', '', 'Invalid access level for key resource: '],
-])('%s %s is no question', (Resource, Access, message) => {
+])('rejects %s %s as invalid', (Resource, Access, message) => {
   expect(() => rightOf({ Resource, Access, Segment: '' })).toThrow(message);
 });

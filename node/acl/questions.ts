@@ -1,11 +1,11 @@
-/** Answers what a caller may do, and says which rule decides. */
+/** Explains authorization decisions: whether access is granted and which rule decides. */
 
 import { badRequest } from '../../shared/errors.ts';
 import type { AuthorizationExplanation, AuthorizationQuestion } from '../../shared/model/acl.ts';
 import { type Caller, has, type Right } from './caller.ts';
 import { isResource, isSingle, type Rule } from './rules.ts';
 
-/** @throws ConsulError 400 in Consul's words */
+/** @throws ConsulError 400 with Consul's message */
 export function rightOf({ Access, Resource: resource, Segment: name }: AuthorizationQuestion): Right {
   if (!isResource(resource)) throw badRequest(`Invalid ACL resource requested: ${JSON.stringify(resource)}`);
   const access = Access.toLowerCase();
@@ -31,11 +31,11 @@ export function explained(
   };
 }
 
-/** A rule of its own beats all that are for more than this name; one for the very same name it can only strengthen. */
+/** A more specific rule overrides a broader one, but a rule for the same name cannot override a deny. */
 function missingRule({ access, name, resource }: Right, deciding: Rule | undefined): string {
   const isTree = access === 'tree';
   const level = access === 'tree' || access === 'some' ? 'write' : access;
-  // Of a tree, what lies within it must be allowed by itself.
+  // A restrictive rule inside the tree must be raised itself.
   const isWithin = isTree && deciding !== undefined && deciding.name.length > name.length;
   const wanted: Rule = isWithin
     ? { ...deciding, level }
@@ -52,7 +52,7 @@ function ruleText({ isPrefix, level, name, resource }: Rule): string {
   if (isSingle(resource)) return `${resource} = "${level}"`;
   const isIntention = resource === 'intention';
   const word = (isIntention ? 'service' : resource) + (isPrefix ? '_prefix' : '');
-  // The level of the service itself is told apart by its own question.
+  // Access to the service itself is explained by a separate check.
   const levels = isIntention ? `policy = "read" intentions = "${level}"` : `policy = "${level}"`;
   return `${word} ${JSON.stringify(name)} { ${levels} }`;
 }

@@ -1,4 +1,4 @@
-/** Tokens that servers elsewhere store: kept for a while, and for longer while nobody can be asked. */
+/** Caches tokens resolved by remote servers, and applies the down policy while those are unreachable. */
 
 import type { Clock } from '../../shared/env.ts';
 import { type ConsulError, toConsulError } from '../../shared/errors.ts';
@@ -13,11 +13,11 @@ export type DownPolicy = 'allow' | 'deny' | 'extend-cache' | 'async-cache';
 export interface RemoteTokensOptions {
   readonly defaultPolicy: DefaultPolicy;
   readonly downPolicy: DownPolicy;
-  /** How long an answer holds: the shortest of them. 0 for roles: as the others. */
+  /** The shortest of the three TTLs applies. A role TTL of 0 is ignored. */
   readonly tokenTtlMs: number;
   readonly policyTtlMs: number;
   readonly roleTtlMs: number;
-  /** null: no such token. */
+  /** Resolves to null if the token does not exist. */
   readonly ask: (secret: string) => Promise<ResolvedToken | null>;
   readonly judges: Judges;
   readonly clock: Clock;
@@ -25,7 +25,7 @@ export interface RemoteTokensOptions {
 }
 
 const MAX_KEPT = 16_384;
-/** As it appears in refusals while nobody can be asked. */
+/** The accessor ID shown in permission errors while the servers are unreachable. */
 const DOWN = 'primary-dc-down';
 
 interface Known {
@@ -84,7 +84,7 @@ export function createRemoteTokens(options: RemoteTokensOptions): Callers {
       });
     asking.set(secret, asked);
     if (last === undefined || downPolicy !== 'async-cache') return asked;
-    // Whatever has gone wrong will show to the next one who asks.
+    // The next request for this token surfaces the failure.
     asked.catch(() => {});
     return last.caller;
   };

@@ -21,12 +21,12 @@ test.each([
   expect(parseRules(text)).toEqual([WEB, ALL_KEYS, OPERATOR]);
 });
 
-test('unknown words are passed over, and no text is no rule', () => {
+test('ignores unknown resources and accepts empty text', () => {
   expect(parseRules('namespace "a" { policy = "read" } bogus = 1')).toEqual([]);
   expect(parseRules('')).toEqual([]);
 });
 
-test('no name gets lost', () => {
+test('preserves names such as __proto__', () => {
   expect(
     parseRules('key "__proto__" { policy = "deny" } key "constructor" { policy = "deny" }'),
   ).toHaveLength(2);
@@ -51,6 +51,6 @@ test.each([
     'service "x" { policy = "read" intentions = "x" }',
     'Invalid service intentions policy: &acl.ServiceRule{Name:"x", Policy:"read", Intentions:"x", EnterpriseRule:acl.EnterpriseRule{}}',
   ],
-])('%s is refused', (text, message) => {
+])('rejects %s', (text, message) => {
   expect(() => parseRules(text)).toThrow(message);
 });

@@ -1,16 +1,16 @@
-/** Rules of a policy: their language, HCL or JSON, as plain data. */
+/** Parses policy rules from HCL or JSON. */
 
 import { messageOf, refused } from '../../shared/errors.ts';
 import { HclError, parseHcl } from '../../shared/hcl.ts';
 import type { Tree, TreeValue } from '../../shared/model/read-tree.ts';
 
-/** What callers ask for. Each includes those before it; only keys tell `list` from `read`. */
+/** Each access level includes the preceding ones. Only keys distinguish `list` from `read`. */
 export type Access = 'read' | 'list' | 'write';
 export type Level = Access | 'deny';
 
-/** One rule of each at most, without a name. */
+/** Unnamed resources, which have at most one rule each. */
 const SINGLE = ['acl', 'keyring', 'mesh', 'operator', 'peering'] as const;
-/** By name or prefix, with the form in which Consul shows a broken rule. */
+/** Resources matched by name or prefix, with the Go struct layout that Consul prints for an invalid rule. */
 const NAMED = {
   agent: 'Agent Node',
   event: 'Event Event',
@@ -21,26 +21,28 @@ const NAMED = {
   session: 'Session Node',
 } as const;
 
-/** `intention`: who may say which services may talk to a service; ruled by `intentions` of its service rule. */
+/**
+ * `intention` governs a service's intentions and is set by the `intentions` attribute of its service rule.
+ */
 export type Resource = (typeof SINGLE)[number] | keyof typeof NAMED | 'intention';
 
 export interface Rule {
   readonly resource: Resource;
   /** '' with `isPrefix` for resources without names. */
   readonly name: string;
-  /** For everything that begins with `name`. */
+  /** Whether the rule matches every name that starts with `name`. */
   readonly isPrefix: boolean;
   readonly level: Level;
 }
 
 const FAILED = 'Failed to parse ACL rules: ';
-/** Far above any real policy. While it is read nobody else is served. */
+/** Bounds parsing, which blocks the event loop. Far above the size of any real policy. */
 const MOST_BLOCKS = 5000;
 
 /**
- * Unknown words are passed over: old policies have rules of resources that are no more.
+ * Ignores unknown keys, because old policies contain rules for resources that were removed.
  *
- * @throws ConsulError 500 in Consul's words
+ * @throws ConsulError 500 with Consul's message
  */
 export function parseRules(text: string): readonly Rule[] {
   if (text === '') return [];
@@ -74,7 +76,7 @@ function singleRule(resource: Resource, value: TreeValue): readonly Rule[] {
   return [{ resource, name: '', isPrefix: true, level }];
 }
 
-/** @param word the resource, or that with `_prefix` */
+/** @param word the resource name, optionally followed by `_prefix` */
 function namedRules(resource: keyof typeof NAMED, word: string, value: TreeValue): readonly Rule[] {
   const isPrefix = word !== resource;
   const unnamed = () => refused(`${FAILED}${word} takes a name and a block: ${word} "…" { policy = "read" }`);
@@ -98,7 +100,7 @@ function namedRules(resource: keyof typeof NAMED, word: string, value: TreeValue
   });
 }
 
-/** A block may stand alone or be one of a list. */
+/** Accepts a single block or a list of blocks. */
 function blocksOf(value: TreeValue, problem: () => Error): readonly Tree[] {
   const list = Array.isArray(value) ? value : [value];
   return list.map((each) => {
@@ -129,7 +131,7 @@ function isNamed(word: string): word is keyof typeof NAMED {
   return Object.hasOwn(NAMED, word);
 }
 
-/** As Go prints the rule that Consul has made of it. */
+/** Formats a rule as Go prints Consul's rule struct. */
 function shownRule(resource: keyof typeof NAMED, name: string, policy: string, intentions: string): string {
   const [type, key, hasMore] = NAMED[resource].split(' ');
   const fields = [`${key}:${JSON.stringify(name)}`, `Policy:${JSON.stringify(policy)}`];

@@ -111,7 +111,7 @@ describe('the DNS server', () => {
     expect(plainAnswer((await client.next()) ?? new Uint8Array(0)).answers.length).toBe(40);
   });
 
-  it('answers from promises as well', async () => {
+  it('supports asynchronous lookups', async () => {
     const server = await start({ resolver: resolverOf(promised(catalog())) });
     const query = buildQuery('web.service.consul', 'A');
     const ids = Array.from({ length: 50 }, (_, i) => i);
@@ -122,7 +122,7 @@ describe('the DNS server', () => {
     expect((await client.next())?.length).toBeGreaterThan(600);
   });
 
-  it('takes many queries over one connection, more than may wait at once, and bytes one by one', async () => {
+  it('handles pipelined queries beyond the limit, and input split into single bytes', async () => {
     const server = await start({ resolver: resolverOf(promised(catalog())), limits: { maxPipelined: 4 } });
     const client = await connect(server.port);
     const query = buildQuery('web.service.consul', 'SRV');
@@ -137,7 +137,7 @@ describe('the DNS server', () => {
     expect((await client.next())?.length).toBeGreaterThan(600);
   });
 
-  it('answers what was asked before the client closed its side', async () => {
+  it('answers pending queries after the client half-closes', async () => {
     const server = await start({ resolver: resolverOf(promised(catalog())) });
     const client = await connect(server.port);
     client.send(buildQuery('web.service.consul', 'A'), buildQuery('n1.node.consul', 'A'));
@@ -147,7 +147,7 @@ describe('the DNS server', () => {
     expect(await client.next()).toBeUndefined();
   });
 
-  it('stays up under garbage', async () => {
+  it('survives malformed input', async () => {
     const server = await start();
     const random = new SeededRandom(4);
     const noise = dgram.createSocket('udp4');
@@ -166,7 +166,7 @@ describe('the DNS server', () => {
     expect((await other.next())?.length).toBeGreaterThan(40);
   });
 
-  it('closes connections that ask nothing for long, and those above the limit', async () => {
+  it('closes idle connections and connections above the limit', async () => {
     const env = simulatedEnv(1);
     const server = await start({ env, limits: { idleTimeoutMs: 5000, maxConnections: 2 } });
     const idle = await connect(server.port);
@@ -187,7 +187,7 @@ describe('the DNS server', () => {
     expect(await busy.next()).toBeUndefined();
   });
 
-  it('drops UDP queries while too many wait', async () => {
+  it('drops UDP queries while too many are pending', async () => {
     let release = () => {};
     const held = new Promise<void>((resolve) => {
       release = resolve;
@@ -217,7 +217,7 @@ describe('the DNS server', () => {
     expect((await askUdp(server.port, query)).length).toBe(1);
   });
 
-  it('names what it cannot bind, and then holds nothing', async () => {
+  it('names the address that failed to bind and releases the others', async () => {
     const server = await start();
     await expect(start({ port: server.port })).rejects.toThrow(
       `Failed to start DNS server: listen udp 127.0.0.1:${server.port}: bind: address already in use`,
@@ -241,7 +241,7 @@ describe('the DNS server', () => {
     expect(udp.address().port).toBe(port);
   });
 
-  it('closes with its connections', async () => {
+  it('closes open connections on shutdown', async () => {
     const server = await start();
     const client = await connect(server.port);
     await server.close();

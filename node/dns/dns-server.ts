@@ -11,7 +11,7 @@ import { listenUdp, type UdpLimits, type UdpListener } from './udp-listener.ts';
 export interface DnsServerOptions {
   /** IP addresses to bind, at least one. */
   readonly addresses: readonly string[];
-  /** 0: any free port, which UDP and TCP of an address share. */
+  /** 0 picks a free port, shared by UDP and TCP on each address. */
   readonly port: number;
   readonly resolver: DnsResolver;
   readonly env: Env;
@@ -22,11 +22,11 @@ export interface DnsServerOptions {
 export type DnsServerLimits = TcpLimits & UdpLimits;
 
 export interface DnsServer {
-  /** What is bound, in the order of the addresses given. */
+  /** The bound endpoints, in the order of the configured addresses. */
   readonly addresses: readonly { readonly address: string; readonly port: number }[];
-  /** Leaves UDP to others, who are to listen at the same addresses. */
+  /** Closes the UDP sockets so that other listeners can bind the same addresses. */
   closeUdp(): Promise<void>;
-  /** Stops listening, drops connections, and resolves when everything is closed. May be called again. */
+  /** Stops listening, drops connections, and resolves when everything is closed. Idempotent. */
   close(): Promise<void>;
 }
 
@@ -38,7 +38,7 @@ export const DEFAULT_DNS_SERVER_LIMITS: DnsServerLimits = {
   maxUnsent: 4096,
 };
 
-/** A free UDP port may be taken for TCP; so often another one is tried. */
+/** Number of ports to try, because a free UDP port may be in use for TCP. */
 const PORT_ATTEMPTS = 20;
 
 interface Bound {
@@ -51,7 +51,7 @@ interface Bound {
 /**
  * Binds all addresses, or none.
  *
- * @throws ConsulError that names network, address and port of what could not be bound
+ * @throws ConsulError naming the network, address and port that failed to bind
  */
 export async function startDnsServer(options: DnsServerOptions): Promise<DnsServer> {
   const limits = { ...DEFAULT_DNS_SERVER_LIMITS, ...options.limits };

@@ -15,7 +15,7 @@ afterEach(async () => {
   for (const resource of open.splice(0)) await resource.close();
 });
 
-/** A UDP server whose answers are made by `reply`; its address. */
+/** Starts a UDP server that answers with `reply`, and returns its address. */
 async function upstream(reply: (query: Buffer) => Uint8Array[]): Promise<string> {
   const socket = dgram.createSocket('udp4');
   open.push(socket);
@@ -42,7 +42,7 @@ describe('the recursor', () => {
   const query = buildQuery('example.com', 'A');
   const deps = { env: realEnv, log: silentLogger };
 
-  it('takes the reply to its question, in any spelling, and no other', async () => {
+  it('accepts only a reply that matches the question, ignoring case', async () => {
     const server = await upstream((asked) => [
       Uint8Array.of(1, 2),
       Uint8Array.from(asked),
@@ -87,7 +87,7 @@ describe('the recursor', () => {
     await expect(first).rejects.toThrow('closed the connection without a reply');
   });
 
-  it('brings answers of another server over UDP and TCP, after one that is dead', async () => {
+  it('fails over from a dead server over UDP and TCP', async () => {
     const other = createResolver(
       { ...DEFAULT_DNS_CONFIG, domain: 'other.' },
       new FakeCatalog().addNode({ name: 'x', address: '192.0.2.9', meta: { a: 'b' } }),

@@ -1,4 +1,6 @@
-/** Asking upstream DNS servers over UDP and TCP: one socket an exchange, so that ports cannot be guessed. */
+/**
+ * Queries upstream DNS servers over UDP and TCP. One socket per exchange keeps source ports unpredictable.
+ */
 
 import dgram from 'node:dgram';
 import net, { isIPv6 } from 'node:net';
@@ -13,13 +15,13 @@ import { FrameReader, framePrefix } from './tcp-frames.ts';
 export interface RecursorDeps {
   readonly env: Env;
   readonly log: Logger;
-  /** Exchanges under way at once; more are refused. 1024 unless given. */
+  /** Maximum concurrent exchanges; further ones are rejected. Defaults to 1024. */
   readonly maxConcurrent?: number;
 }
 
 const MAX_CONCURRENT = 1024;
 
-/** Rejections say which server and why, in the words of Go's resolver where it has them. */
+/** Errors name the server and the cause, using the messages of Go's resolver where they exist. */
 export function createRecursor({ env, log, maxConcurrent = MAX_CONCURRENT }: RecursorDeps): Recursor {
   let underWay = 0;
   return {
@@ -68,7 +70,7 @@ function exchangeUdp(
     socket.on('message', (reply) => {
       if (isReplyTo(query, reply)) settle(() => resolve(reply));
     });
-    // A connected socket takes datagrams of that server only, and learns when nobody listens there.
+    // A connected socket accepts datagrams only from that server and reports a closed port.
     socket.connect(port, host, () => {
       if (!isSettled) socket.send(query);
     });
@@ -115,7 +117,7 @@ function exchangeTcp(
   });
 }
 
-/** Same id and question, any spelling of its name. Errors may come without the question. */
+/** Matches on ID and question, ignoring case. Error replies may omit the question. */
 function isReplyTo(query: Uint8Array, reply: Uint8Array): boolean {
   if (reply.length < HEADER_BYTES || reply[0] !== query[0] || reply[1] !== query[1]) return false;
   if (((reply[2] ?? 0) & 0x80) === 0) return false;

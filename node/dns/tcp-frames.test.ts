@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { SeededRandom } from '../../shared/simulated-env.ts';
 import { FrameReader, framePrefix } from './tcp-frames.ts';
 
-it('gives back messages however the stream was cut', () => {
+it('reassembles messages regardless of chunk boundaries', () => {
   const random = new SeededRandom(5);
   const messages = Array.from({ length: 200 }, (_, i) =>
     random.bytes(i % 7 === 0 ? 0 : random.nextUint32() % (i % 50 === 1 ? 60_000 : 300)),

@@ -1,13 +1,13 @@
-/** DNS messages in a TCP stream: each after its length in two bytes (RFC 1035 §4.2.2). */
+/** DNS framing over TCP: each message has a two-byte length prefix (RFC 1035 §4.2.2). */
 
-/** The two bytes that go before a message of `length` bytes, 0–65535. */
+/** Encodes the prefix for a message of `length` bytes, 0–65535. */
 export function framePrefix(length: number): Uint8Array {
   return Uint8Array.of(length >> 8, length & 0xff);
 }
 
 /**
- * Cuts a stream into messages. Holds the chunks that were pushed and not yet read, nothing else; whoever pushes bounds
- * them by not reading from the socket while messages wait.
+ * Splits a stream into messages. Buffers only unread chunks; the caller bounds them by pausing the socket
+ * while messages are pending.
  *
  * Invariant: the next unread byte is `#chunks[0][#at]`, and `#held` counts the unread bytes.
  */

@@ -1,4 +1,4 @@
-/** The TCP side of the DNS server: connections with several queries each, bounded in number, time and backlog. */
+/** The DNS server's TCP listener, with limits on connections, idle time and pipelined queries. */
 
 import net from 'node:net';
 import type { DnsResolver } from '../../shared/dns/resolver.ts';
@@ -7,11 +7,11 @@ import type { Logger } from '../../shared/log.ts';
 import { FrameReader, framePrefix } from './tcp-frames.ts';
 
 export interface TcpLimits {
-  /** Connections beyond are closed at once. */
+  /** Connections above this limit are closed immediately. */
   readonly maxConnections: number;
-  /** A connection that asks nothing, or takes no answers, for so long is closed. */
+  /** Closes a connection that sends no queries, or reads no answers, for this long. */
   readonly idleTimeoutMs: number;
-  /** Queries of one connection that wait for their answers; more are not read before. */
+  /** Maximum unanswered queries per connection. Reading pauses at the limit. */
   readonly maxPipelined: number;
 }
 
@@ -20,7 +20,7 @@ export interface TcpListener {
   close(): Promise<void>;
 }
 
-/** @throws what `net` reports when the address cannot be bound */
+/** @throws the `net` error if the address cannot be bound */
 export async function listenTcp(
   address: string,
   port: number,

@@ -1,4 +1,4 @@
-/** The UDP side of the DNS server: one socket, answers sent without a promise when they are there at once. */
+/** The DNS server's UDP listener. Synchronous answers are sent without allocating a promise. */
 
 import dgram from 'node:dgram';
 import { isIPv6 } from 'node:net';
@@ -6,9 +6,9 @@ import type { DnsResolver } from '../../shared/dns/resolver.ts';
 import type { Logger } from '../../shared/log.ts';
 
 export interface UdpLimits {
-  /** Queries that wait for a lookup; while there are so many, others are dropped and their clients try again. */
+  /** Maximum queries awaiting a lookup. Further queries are dropped, and their clients retry. */
   readonly maxPending: number;
-  /** Answers that the kernel has not taken; beyond, answers are dropped. */
+  /** Maximum length of the send queue. Further answers are dropped. */
   readonly maxUnsent: number;
 }
 
@@ -17,12 +17,12 @@ export interface UdpListener {
   close(): Promise<void>;
 }
 
-/** Bursts wait here while the event loop is busy; the kernel may grant less. */
+/** Absorbs bursts while the event loop is busy. The kernel may grant less. */
 const RECEIVE_BUFFER_BYTES = 1 << 20;
 
 /**
- * @param reusePort others that say so, too, may listen at the same address, and each gets a part of the queries
- * @throws what `dgram` reports when the address cannot be bound
+ * @param reusePort sets SO_REUSEPORT, so that several sockets share the queries to one address
+ * @throws the `dgram` error if the address cannot be bound
  */
 export async function listenUdp(
   address: string,
@@ -37,7 +37,7 @@ export async function listenUdp(
     type: family === 6 ? 'udp6' : 'udp4',
     recvBufferSize: RECEIVE_BUFFER_BYTES,
     reusePort,
-    // Replies go to addresses, never names: answering at once saves a turn of the event loop for each.
+    // Replies always go to IP addresses. A synchronous lookup saves one event loop turn per reply.
     lookup: (hostname, _options, callback) => callback(null, hostname, family),
   });
   await new Promise<void>((resolve, reject) => {
@@ -47,7 +47,7 @@ export async function listenUdp(
       resolve();
     });
   });
-  // An answer that cannot be sent concerns its client only.
+  // A failed send affects only one client.
   socket.on('error', (error) => log.debug('DNS answer not sent', { error: error.message }));
   let closed: Promise<void> | undefined;
   serveDatagrams(socket, resolver, limits, () => closed !== undefined);

@@ -73,7 +73,7 @@ describe('msgpack dialect', () => {
     expect(new MsgpackReader(unhex('d903616263')).string()).toBe('abc');
   });
 
-  it('takes bin for bytes but not for strings', () => {
+  it('accepts bin for bytes but not for strings', () => {
     expect(hex(new MsgpackReader(unhex('c403010203')).bytes())).toBe('010203');
     expect(hex(new MsgpackReader(unhex('93010203')).bytes())).toBe('010203');
     expect(() => new MsgpackReader(unhex('c403616263')).string()).toThrow(DecodeError);
@@ -97,18 +97,18 @@ describe('msgpack dialect', () => {
     expect(decodeMessage(unhex('0b80'))).toEqual({ type: 'nack', seqNo: 0 });
   });
 
-  it('refuses claims that the message is too short for', () => {
+  it('rejects declared lengths that exceed the message', () => {
     expect(decodeMessage(unhex('0bdfffffffff'))).toBeUndefined();
     expect(decodeMessage(unhex('0b81a55365714e6fdbffffffff'))).toBeUndefined();
     expect(() => new MsgpackReader(unhex('ddffffffff')).array()).toThrow(DecodeError);
   });
 
-  it('refuses numbers that do not fit their field', () => {
+  it('rejects numbers that overflow their field', () => {
     expect(decodeMessage(unhex('0b81a55365714e6fcf0000000100000000'))).toBeUndefined();
     expect(decodeMessage(unhex('0b81a55365714e6fff'))).toBeUndefined();
   });
 
-  it('steps over deep nesting without recursion', () => {
+  it('skips deep nesting without recursion', () => {
     const deep = new Uint8Array(100_001).fill(0x91);
     deep[100_000] = 0xc0;
     const reader = new MsgpackReader(deep);
@@ -136,7 +136,7 @@ describe('LZW', () => {
     expect(decompressMessage(compressMessage(new Uint8Array(1000)), 1000)).toHaveLength(1000);
   });
 
-  it('refuses input that ends early or refers to nothing', () => {
+  it('rejects truncated input and undefined codes', () => {
     expect(lzwDecompress(unhex('0083'), 100)).toBeUndefined();
     expect(lzwDecompress(unhex('ffffff'), 100)).toBeUndefined();
     expect(lzwDecompress(new Uint8Array(0), 100)).toBeUndefined();
@@ -193,7 +193,7 @@ describe('packets', () => {
 });
 
 describe('encryption', () => {
-  it('opens with any key of the ring and refuses anything else', () => {
+  it('decrypts with any key in the keyring and rejects other input', () => {
     for (const length of [16, 24, 32]) {
       const blob = encryptBlob(key(2, length), nonce(), NACK, NACK);
       expect(hex(decryptBlob([key(1), key(2, length)], blob, NACK) ?? key(0))).toBe(hex(NACK));
@@ -240,7 +240,7 @@ describe('streams', () => {
     ['encrypted', sealStream(message, keyed, nonce)],
     ['encrypted, not compressed', encryptForStream(key(4), nonce(), message)],
     ['a user message', unhex('0881aa557365724d73674c656e03010203')],
-  ])('finds the end of %s, however it is cut', (_, sealed) => {
+  ])('finds the end of %s regardless of chunk boundaries', (_, sealed) => {
     const security = sealed[0] === 10 ? keyed : plain;
     for (const step of [1, 7, 100, sealed.length + 9]) {
       const assembler = new StreamAssembler();
@@ -257,7 +257,7 @@ describe('streams', () => {
     }
   });
 
-  it('refuses what claims to be larger than the limit before taking it in', () => {
+  it('rejects a declared length above the limit before buffering', () => {
     const claim = new Uint8Array(5);
     claim[0] = 10;
     new DataView(claim.buffer).setUint32(1, MAX_STREAM_BYTES + 1);
@@ -267,7 +267,7 @@ describe('streams', () => {
     expect(new StreamAssembler().push(raw)?.kind).toBe('refused');
   });
 
-  it('refuses at the first byte what can never become a message', () => {
+  it('rejects an invalid message type at the first byte', () => {
     expect(new StreamAssembler().push(unhex('f403666f6f'))).toEqual({
       kind: 'refused',
       problem: 'Received invalid msgType (244)',
@@ -275,7 +275,7 @@ describe('streams', () => {
     expect(new StreamAssembler().push(new Uint8Array(Buffer.from('GET / HTTP/1.1')))?.kind).toBe('refused');
   });
 
-  it('says why a stream cannot be read', () => {
+  it('reports why a stream cannot be decoded', () => {
     const encrypted = sealStream(message, keyed, nonce);
     const other: PacketSecurity = { ...plain, keyring: new Keyring([key(5)]) };
     const problemOf = (bytes: Uint8Array, security: PacketSecurity) => {

@@ -6,7 +6,7 @@ export const MAX_COMPOUND_PARTS = 255;
 
 /** Bytes of the header without the lengths. */
 export const COMPOUND_HEADER_BYTES = 2;
-/** Bytes that each part costs beyond its own. */
+/** Overhead per part, in bytes. */
 export const COMPOUND_PART_BYTES = 2;
 
 /** @param parts at most 255, each at most 65535 bytes */
@@ -26,7 +26,10 @@ export function encodeCompound(parts: readonly Uint8Array[]): Uint8Array {
   return result;
 }
 
-/** Views of the complete parts and how many are cut off; undefined when not even the lengths are there. */
+/**
+ * Returns views of the complete parts and the number of truncated ones, or undefined if the header is
+ * truncated.
+ */
 export function decodeCompound(bytes: Uint8Array): { parts: Uint8Array[]; missing: number } | undefined {
   const count = bytes[1];
   if (count === undefined) return undefined;

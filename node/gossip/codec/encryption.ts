@@ -7,7 +7,7 @@ const TAG_BYTES = 16;
 const BLOCK_BYTES = 16;
 const HEADER_BYTES = 1 + NONCE_BYTES;
 
-/** What version 1, the one we send, adds to a message. */
+/** Bytes added to a message by version 1, the version used for sending. */
 export const ENCRYPTION_OVERHEAD = HEADER_BYTES + TAG_BYTES;
 
 export type EncryptionVersion = 0 | 1;
@@ -38,7 +38,7 @@ export function encryptBlob(
   return blob;
 }
 
-/** The message under the first key that opens the blob; undefined when none does or the blob is malformed. */
+/** Tries each key in order. Returns undefined if no key decrypts the blob or it is malformed. */
 export function decryptBlob(
   keys: readonly Uint8Array[],
   blob: Uint8Array,
@@ -66,7 +66,7 @@ function decryptWith(key: Uint8Array, blob: Uint8Array, authenticated: Uint8Arra
     decipher.final();
     return plain;
   } catch {
-    // The tag does not fit: another key, or not ours. The caller tries the next key.
+    // Authentication failed, so the caller tries the next key.
     return undefined;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Mutated and random bytes through everything that reads from the net: nothing may throw out, nothing may grow without bound.
+ * Fuzzes every network decoder with mutated and random bytes. None may throw or allocate without bound.
  *
  * @module-tag long
  */
@@ -98,7 +98,7 @@ const plain: PacketSecurity = { keyring: new Keyring([]), verifyIncoming: true, 
 const lax: PacketSecurity = { ...plain, keyring: new Keyring([new Uint8Array(16)]), verifyIncoming: false };
 const nonce = () => new Uint8Array(12);
 
-/** Some flips, cuts, repeats and inserts. */
+/** Applies random flips, truncations, repeats and insertions. */
 function mutated(random: SeededRandom, original: Uint8Array): Uint8Array {
   let bytes = Array.from(original);
   const at = () => Math.floor(random.next() * bytes.length);
@@ -162,7 +162,7 @@ describe('the receive path', () => {
       const seed = seeds[round % seeds.length];
       if (seed !== undefined && readEverything(mutated(random, seed)) > 0) readable += 1;
     }
-    // The mutations are mild enough that much of it is still read.
+    // The mutations are mild enough that many inputs still decode.
     expect(readable).toBeGreaterThan(5000);
   });
 
