@@ -1,6 +1,6 @@
 /** Reading and writing of binary records, used by the log files and the peer protocol. Numbers are big-endian. */
 
-/** The bytes are not what they should be. */
+/** The input is malformed. */
 export class FormatError extends Error {
   override readonly name = 'FormatError';
 }
@@ -8,7 +8,10 @@ export class FormatError extends Error {
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true });
 
-/** A growing buffer. `finish` hands out what was written without a copy; the writer is not used after it. */
+/**
+ * A growable buffer. `finish` returns the contents without copying, so the writer must not be used
+ * afterwards.
+ */
 export class ByteWriter {
   #bytes: Uint8Array;
   #view: DataView;
@@ -35,7 +38,7 @@ export class ByteWriter {
     this.#length += 4;
   }
 
-  /** An integer 0 ≤ n ≤ 2^53 − 1, or a time with fraction, as a double. */
+  /** Writes a double: an integer 0 ≤ n ≤ 2^53 − 1, or a fractional timestamp. */
   number(value: number): void {
     this.#grow(8);
     this.#view.setFloat64(this.#length, value);
@@ -58,7 +61,7 @@ export class ByteWriter {
     this.#view.setUint32(at, value);
   }
 
-  /** What was written from `from` on; valid until the next write. */
+  /** Returns a view of the bytes written from offset `from`, valid until the next write. */
   since(from: number): Uint8Array {
     return this.#bytes.subarray(from, this.#length);
   }
@@ -77,12 +80,12 @@ export class ByteWriter {
   }
 }
 
-/** Memory that is not cleared first: what is handed out of it has been written. */
+/** Allocates uninitialized memory. This is safe because only written ranges are exposed. */
 function unfilled(bytes: number): Uint8Array {
   return new Uint8Array(Buffer.allocUnsafeSlow(bytes).buffer);
 }
 
-/** Reads within bounds; whatever does not fit is a FormatError. */
+/** A bounds-checked reader that throws FormatError on malformed input. */
 export class ByteReader {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;

@@ -1,4 +1,4 @@
-/** A leader's own appends: entries of its term at the end of its log. */
+/** Appends entries of the current term to the leader's log. */
 
 import type { LogIndex } from '../types.ts';
 import { decodePeers } from './configuration.ts';
@@ -6,7 +6,11 @@ import { asIndex, type EntryKind, entryBytes, type LogEntry } from './entry.ts';
 import { Progress } from './progress.ts';
 import type { CoreState } from './state.ts';
 
-/** Appends one entry; followers and disk get it with the next `ready`. @returns its index */
+/**
+ * Appends one entry, to be persisted and replicated by the next `ready`.
+ *
+ * @returns its index
+ */
 export function appendOwn(state: CoreState, kind: EntryKind, data: Uint8Array): LogIndex {
   const index = asIndex(state.log.lastIndex + 1);
   const entry: LogEntry = { index, term: state.term, kind, data };
@@ -17,7 +21,7 @@ export function appendOwn(state: CoreState, kind: EntryKind, data: Uint8Array): 
   return index;
 }
 
-/** Puts a configuration entry in force, on leaders and followers alike, when it is appended. */
+/** Activates a configuration entry. Leaders and followers both do so on append, before it commits. */
 export function adoptConfiguration(state: CoreState, entry: LogEntry): void {
   state.configurations.append({ index: entry.index, peers: decodePeers(entry.data) });
   state.hasSaidIdle = false;
@@ -25,7 +29,10 @@ export function adoptConfiguration(state: CoreState, entry: LogEntry): void {
   if (state.leadership !== undefined) followConfiguration(state);
 }
 
-/** Starts to feed new peers; removed ones are still told of their removal for a while. */
+/**
+ * Starts replication to new peers. Replication to removed peers continues briefly so that they learn of their
+ * removal.
+ */
 function followConfiguration(state: CoreState): void {
   const { leadership } = state;
   if (leadership === undefined) return;

@@ -1,15 +1,15 @@
-/** Membership: who is in the cluster, who votes, and how it changes one server at a time. */
+/** Raft membership: servers, voters and single-server configuration changes. */
 
 import type { LogIndex, MembershipChange, NodeId, RaftPeer } from '../types.ts';
 import { asIndex, asNodeId } from './entry.ts';
 
-/** The membership that the entry at `index` put in force. */
+/** The membership established by the entry at `index`. */
 export interface Configuration {
   readonly index: LogIndex;
   readonly peers: readonly RaftPeer[];
 }
 
-/** More servers than any sane cluster has; keeps a damaged entry from growing memory. */
+/** Far above any real cluster size. Bounds memory use on a corrupt entry. */
 const MAX_PEERS = 1024;
 const FORMAT_VERSION = 1;
 
@@ -19,7 +19,7 @@ export function encodePeers(peers: readonly RaftPeer[]): Uint8Array {
   return new TextEncoder().encode(JSON.stringify({ Version: FORMAT_VERSION, Servers }));
 }
 
-/** @throws Error when the bytes are not what `encodePeers` writes */
+/** @throws Error if the bytes are not in the format of `encodePeers` */
 export function decodePeers(bytes: Uint8Array): readonly RaftPeer[] {
   const value: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
   if (!isRecord(value) || value.Version !== FORMAT_VERSION || !Array.isArray(value.Servers))
@@ -53,8 +53,8 @@ export const quorumOf = (voters: number): number => Math.floor(voters / 2) + 1;
 /**
  * The highest value that a quorum of the voters has reached.
  *
- * @param reachedBy what each voter has reached, such as its match index
- * @returns −Infinity when there is no voter
+ * @param reachedBy returns a voter's value, such as its match index
+ * @returns −Infinity if there are no voters
  */
 export function quorumValue(peers: readonly RaftPeer[], reachedBy: (id: NodeId) => number): number {
   const values: number[] = [];
@@ -64,10 +64,10 @@ export function quorumValue(peers: readonly RaftPeer[], reachedBy: (id: NodeId) 
 }
 
 /**
- * The membership after one change. Since at most one voter comes or goes, any quorum before and any quorum
- * after it share a server (Ongaro's thesis, §4.1).
+ * Applies one membership change. At most one voter is added or removed, so every old quorum overlaps every
+ * new quorum (Ongaro's thesis, §4.1).
  *
- * @returns the peers, or the text that says why not
+ * @returns the new peers, or an error message
  */
 export function changedPeers(
   peers: readonly RaftPeer[],
@@ -97,11 +97,11 @@ function withoutPeer(peers: readonly RaftPeer[], id: NodeId): readonly RaftPeer[
 }
 
 /**
- * The configurations that the log holds.
+ * The configurations in the log.
  *
- * A configuration is in force from the moment it is appended, so that cutting the log brings the one before
- * back. Invariant: `#known` is never empty, ascends by index, and its first one is never cut away: it stems from
- * a snapshot, from a recovery by an operator, or is the empty one of a new server.
+ * A configuration takes effect when it is appended, so truncating the log restores the previous one.
+ * Invariant: `#known` is non-empty and sorted by index. Its first element is never truncated: it comes from a
+ * snapshot or a manual recovery, or is the empty configuration of a new server.
  */
 export class ConfigurationHistory {
   #known: Configuration[];
@@ -118,19 +118,19 @@ export class ConfigurationHistory {
     this.#known.push(configuration);
   }
 
-  /** Forgets what entries from `index` on had put in force. */
+  /** Discards the configurations at or after `index`. */
   truncateFrom(index: LogIndex): void {
     while (this.#known.length > 1 && this.current.index >= index) this.#known.pop();
     const base = this.#known[0] as Configuration;
     if (base.index >= index) this.#known[0] = { index: asIndex(index - 1), peers: base.peers };
   }
 
-  /** Forgets all that is older than the one in force at `index`. */
+  /** Discards the configurations older than the one in effect at `index`. */
   compactTo(index: LogIndex): void {
     while (this.#known.length > 1 && (this.#known[1] as Configuration).index <= index) this.#known.shift();
   }
 
-  /** The one in force at `index`. */
+  /** Returns the configuration in effect at `index`. */
   at(index: LogIndex): Configuration {
     return this.#known.findLast((known) => known.index <= index) ?? (this.#known[0] as Configuration);
   }

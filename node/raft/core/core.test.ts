@@ -1,4 +1,4 @@
-/** The core's behaviour as transcripts: `testdata/*.txt`. `UPDATE_TRANSCRIPTS=1` writes what it does now; read the diff. */
+/** Runs the transcripts in `testdata/*.txt`. `UPDATE_TRANSCRIPTS=1` regenerates them; review the diff. */
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';

@@ -1,9 +1,9 @@
 /**
- * Raft as a pure state machine: inputs go in by `step`, what is to be done comes out by `ready`.
+ * Raft as a pure state machine: `step` consumes inputs and `ready` returns the effects.
  *
- * No clock, timer, promise, file or socket inside. The driver passes the time with each step, writes what `ready`
- * returns in order, reports it by `persisted`, and sends the messages; these may leave at once, since whatever
- * must be durable first is held back in here.
+ * The core has no clock, timers, promises or I/O. The driver passes the time to each step, persists the
+ * writes from `ready` in order, acknowledges them with `persisted`, and sends the messages. Messages can be
+ * sent immediately, because the core defers any that depend on a pending write.
  */
 
 import type { LogIndex, MembershipChange, NodeId, RaftPeer } from '../types.ts';
@@ -71,8 +71,9 @@ export class RaftCore {
   }
 
   /**
-   * For how long from `nowMs` on no other server can lead, as long as no clock errs by more than the timing allows for.
-   * 0 until this one has committed in its term, so that its commit index covers all earlier leaders' entries.
+   * The remaining lease: no other server can lead for this long after `nowMs`, provided clock drift stays
+   * within the configured bound. Returns 0 until this leader has committed in its term, which ensures that
+   * its commit index covers the entries of earlier leaders.
    */
   leaseLeftMs(nowMs: number): number {
     const state = this.#state;
@@ -84,8 +85,8 @@ export class RaftCore {
   }
 
   /**
-   * Entries that may be applied: all that are committed, on this server's disk or not. A quorum has them on disk, and
-   * the state is rebuilt from the log in any case, so that a slow disk here keeps nobody waiting.
+   * The highest index that may be applied, whether or not it is on the local disk yet. A quorum has persisted
+   * it and a restart rebuilds the state from the log, so a slow local disk need not delay applying.
    */
   get applicableIndex(): LogIndex {
     return this.#state.commitIndex;
@@ -144,7 +145,7 @@ export class RaftCore {
     }
   }
 
-  /** Takes what has come up since the last call. Call once at the end of a turn: what waits travels together. */
+  /** Drains the effects accumulated since the last call. Call it once per event loop turn to batch them. */
   ready(nowMs: number): Ready {
     const state = this.#state;
     state.nowMs = Math.max(state.nowMs, nowMs);
@@ -166,8 +167,8 @@ export class RaftCore {
   }
 
   /**
-   * When this tick comes late, the process was held up, and what the leader sent meanwhile may wait unread: then the
-   * election waits for another heartbeat, once.
+   * A late tick means that the process was paused and messages from the leader may be unread. In that case
+   * the election is postponed once, by one heartbeat interval.
    */
   #stoodStill(): boolean {
     const state = this.#state;
@@ -247,7 +248,8 @@ export class RaftCore {
     if (leadership === undefined) return NOT_LEADER;
     if (leadership.transfer !== undefined)
       return { kind: 'refused', reason: 'transferring', text: 'leadership transfer in progress' };
-    // Only the sole voter still leads then; what it took on would keep its callers waiting for the disk.
+    // Only a sole voter remains leader with stuck storage. Accepting proposals would block their callers on
+    // the disk.
     if (state.storage.isStuck)
       return {
         kind: 'refused',
@@ -288,13 +290,13 @@ export class RaftCore {
         reason: 'invalid',
         text: 'bootstrap only works on new clusters',
       };
-    // Every first server writes this same entry on its own, so it must not depend on who writes it.
+    // Each initial server writes this entry independently, so it must be identical on all of them.
     const sorted = peers.toSorted((a, b) => (a.id < b.id ? -1 : 1));
     state.term = asTerm(1);
     state.outbox.hardStateChanged();
     const firstIndex = appendOwn(state, 'configuration', encodePeers(sorted));
     const { electionMs } = state.options.timing;
-    // No leader can have been promised anything yet, so nobody need wait long.
+    // No lease can exist yet, so the first election may start early.
     state.electionDeadlineMs = state.nowMs + (isSoleVoter(state) ? 0 : electionMs * state.options.random());
     return { kind: 'appended', firstIndex, term: state.term };
   }
@@ -311,7 +313,7 @@ export class RaftCore {
   }
 }
 
-/** Entries that are committed and held, from `from` on: for the driver to apply. */
+/** Returns the committed entries starting at `from`, for the driver to apply. */
 export function applicableEntries(core: RaftCore, from: LogIndex, maxEntries: number): readonly LogEntry[] {
   const { log } = core.state;
   const end = core.applicableIndex;

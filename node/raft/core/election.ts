@@ -1,4 +1,4 @@
-/** Elections: who asks for votes, who grants them, and when a candidate has won. */
+/** Leader election: pre-vote, voting and tallying. */
 
 import type { NodeId } from '../types.ts';
 import { quorumOf, voterIds } from './configuration.ts';
@@ -14,10 +14,10 @@ import {
 } from './roles.ts';
 import { type CoreState, isSoleVoter, mayCampaign, send } from './state.ts';
 
-/** The election timer fired, or `isForced`: the leader hands over. */
+/** Campaigns after an election timeout or, if `isForced`, a leadership transfer. */
 export function campaign(state: CoreState, isForced: boolean): void {
-  // The log is about to be replaced: what it says about membership and about who is up to date is void.
-  // What this server cannot store it must not promise, and its own vote is a promise.
+  // During a snapshot installation, the log's membership and last index are obsolete. With stuck storage, the
+  // server cannot persist its vote for itself.
   if (state.installing !== undefined || state.storage.isStuck || !mayCampaign(state)) {
     refuseToCampaign(state);
     return;
@@ -37,10 +37,14 @@ function refuseToCampaign(state: CoreState): void {
   restartElectionTimer(state);
 }
 
-/** Asks whether a vote could be won, without raising the term, so that a cut-off server disturbs nobody on return. */
+/**
+ * Starts a pre-vote, which does not increment the term, so that a partitioned server causes no disruption
+ * when it rejoins.
+ */
 function askForPreVotes(state: CoreState): void {
   becomePreCandidate(state);
-  // Asking again costs little, and who heard the leader a moment later than this server refuses only for that long.
+  // Retry soon: pre-votes are cheap, and a voter with slightly more recent leader contact rejects them only
+  // briefly.
   const { heartbeatMs } = state.options.timing;
   state.electionDeadlineMs = state.nowMs + heartbeatMs * (1 + state.options.random());
   requestVotes(state, true);
@@ -94,9 +98,9 @@ export function onVoteRequest(state: CoreState, from: NodeId, request: VoteReque
 }
 
 /**
- * Who grants a pre-vote lets the asker go first, by one heartbeat: two that stand at once split the votes, which costs
- * more. Of two that ask each other at once, the one with the shorter log gives way, else the one with the greater id.
- * Only once a term, so that a server that cannot win keeps nobody from it.
+ * After granting a pre-vote, delays this server's campaign by a heartbeat interval to avoid a costlier split
+ * vote. Of two simultaneous pre-candidates, the one with the shorter log yields, or on a tie the one with the
+ * greater ID. A server yields once per term, so a peer that cannot win does not block the election.
  */
 function giveWay(state: CoreState, to: NodeId, request: VoteRequest): void {
   if (state.gaveWayInTerm === state.term || state.role === 'leader' || state.role === 'candidate') return;
@@ -115,8 +119,8 @@ function refuse(state: CoreState, to: NodeId, request: VoteRequest): void {
 }
 
 /**
- * Whether a leader is, or a moment ago was, at work. Votes are then kept back, whatever the term: that is what the
- * leader's lease relies on, and it spares a healthy cluster the elections of a server that cannot hear it.
+ * Whether a leader was active recently. If so, votes are withheld regardless of term. The leader lease
+ * depends on this, and it keeps a server that cannot reach the leader from disrupting a healthy cluster.
  */
 function hearsLeader(state: CoreState): boolean {
   return state.role === 'leader' || state.nowMs - state.lastContactMs < voteHoldMs(state.options.timing);
@@ -130,14 +134,14 @@ export function onVoteReply(state: CoreState, from: NodeId, reply: VoteReply): v
   recordVote(state, from, reply.granted);
 }
 
-/** The write with this server's term and vote is on disk: a candidate's vote for itself counts now. */
+/** Counts a candidate's vote for itself once its term and vote are durable. */
 export function countOwnVote(state: CoreState): void {
   if (state.role !== 'candidate' || !state.outbox.isHardStateDurable) return;
   if (!state.votes.has(state.options.id)) recordVote(state, state.options.id, true);
 }
 
 function recordVote(state: CoreState, from: NodeId, granted: boolean): void {
-  // A pre-vote refused because the leader was just heard may be granted when asked again.
+  // A pre-vote rejected because of recent leader contact may be granted on a retry.
   if (state.role === 'pre-candidate' ? granted : !state.votes.has(from)) state.votes.set(from, granted);
   const voters = voterIds(state.configurations.current.peers);
   const tally = voters.filter((voter) => state.votes.get(voter) === true).length;

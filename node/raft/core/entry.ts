@@ -1,4 +1,4 @@
-/** Log entries, durable vote state and snapshot descriptions: the values that the whole of consensus passes around. */
+/** The basic Raft types: log entries, hard state and snapshot metadata. */
 
 import type { LogIndex, NodeId, RaftPeer, Term } from '../types.ts';
 
@@ -12,13 +12,13 @@ export interface LogEntry {
   readonly data: Uint8Array;
 }
 
-/** What a server must never forget: the highest term seen and whom it voted for in it. */
+/** State that must survive a restart: the current term and the vote cast in it. */
 export interface HardState {
   readonly term: Term;
   readonly vote: NodeId | undefined;
 }
 
-/** What a snapshot stands for: the state after `index`, and the membership in force there. */
+/** A snapshot's last included index and term, and the membership at that index. */
 export interface SnapshotMeta {
   readonly index: LogIndex;
   readonly term: Term;
@@ -26,12 +26,12 @@ export interface SnapshotMeta {
   readonly configurationIndex: LogIndex;
 }
 
-/** Bytes an entry counts for beside its data, when appends and queues are bounded. */
+/** Per-entry overhead counted toward the byte limits of appends and queues. */
 export const ENTRY_OVERHEAD_BYTES = 16;
 
 export const NO_BYTES = new Uint8Array(0);
 
-/** The one place where plain numbers and texts become branded; callers have checked the range. */
+/** The only conversions to the branded types. Callers validate the range. */
 export const asTerm = (value: number): Term => value as Term;
 export const asIndex = (value: number): LogIndex => value as LogIndex;
 export const asNodeId = (value: string): NodeId => value as NodeId;
@@ -43,7 +43,7 @@ export function entryBytes(entry: LogEntry): number {
   return entry.data.length + ENTRY_OVERHEAD_BYTES;
 }
 
-/** A rule of the protocol was broken in this process; going on would corrupt, so the process must stop. */
+/** A protocol invariant was violated. The process must stop to avoid corrupting data. */
 export class RaftInvariantError extends Error {
   override readonly name = 'RaftInvariantError';
 }

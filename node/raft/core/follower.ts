@@ -1,4 +1,4 @@
-/** What a follower does with a leader's messages. */
+/** A follower's handlers for messages from the leader. */
 
 import type { LogIndex, NodeId } from '../types.ts';
 import { adoptConfiguration } from './append-own.ts';
@@ -18,7 +18,7 @@ import { giveUpOverdueReads } from './read-index.ts';
 import { becomeFollower, restartElectionTimer } from './roles.ts';
 import { type CoreState, send } from './state.ts';
 
-/** A message of this term from its leader arrived: follow it, and keep quiet for another while. */
+/** Records contact with the current term's leader and resets the election timer. */
 export function hearLeader(state: CoreState, from: NodeId, round: number): void {
   if (state.role === 'leader')
     throw new RaftInvariantError(`two leaders in term ${state.term}: ${state.options.id} and ${from}`);
@@ -39,7 +39,7 @@ export function onAppend(state: CoreState, from: NodeId, append: Append): void {
   if (state.installing !== undefined) return;
   const { log } = state;
   if (append.prevIndex < state.commitIndex) {
-    // An old or repeated append. All that is committed is known to match.
+    // A stale or duplicate append. Committed entries are known to match.
     accept(state, from, state.commitIndex, append.stamp);
     return;
   }
@@ -53,7 +53,7 @@ export function onAppend(state: CoreState, from: NodeId, append: Append): void {
   accept(state, from, matched, append.stamp);
 }
 
-/** Skips what is there already, cuts from the first that differs, appends the rest. */
+/** Skips entries already present, truncates at the first conflict and appends the rest. */
 function storeEntries(state: CoreState, entries: readonly LogEntry[]): void {
   const { log } = state;
   const fresh = entries.findIndex((entry) => log.termAt(entry.index) !== entry.term);
@@ -103,7 +103,7 @@ function reject(state: CoreState, to: NodeId, append: Append): void {
   });
 }
 
-/** Tells who sends in an older term which one it is now, so that a leader of the past steps down. */
+/** Replies with the current term so that a stale leader steps down. */
 export function rejectOldTerm(state: CoreState, to: NodeId, stamp: Stamp): void {
   send(state, to, {
     kind: 'append-reply',
@@ -124,7 +124,7 @@ export function onInstallSnapshot(state: CoreState, from: NodeId, message: Insta
     return;
   }
   if (state.log.termAt(meta.index) === meta.term) {
-    // All entries are here already; only the news that they are committed was missing.
+    // The log already contains the snapshot's entries, so only the commit index has to advance.
     advanceCommit(state, meta.index);
     accept(state, from, meta.index, NO_STAMP);
     return;
@@ -148,16 +148,16 @@ export function onSnapshotInstalled(state: CoreState, meta: SnapshotMeta): void 
   accept(state, state.leader ?? installing.from, meta.index, NO_STAMP);
 }
 
-/** The leader hands over. Refused by whoever is no voter, and when the leader was heard again since it asked. */
+/** Handles a leadership transfer. Ignored by non-voters and after a later heartbeat round from the leader. */
 export function onTimeoutNow(state: CoreState, from: NodeId, message: TimeoutNow): void {
   if (state.role !== 'follower' || state.leader !== from || state.leaderRound > message.round) return;
   campaign(state, true);
 }
 
-/** The stream on which the leader spoke ended; its process may be gone. Saves most of the random wait. */
+/** Shortens the election timeout when the leader's stream closes, since its process may have died. */
 export function onLeaderStreamClosed(state: CoreState, id: NodeId): void {
   if (state.role !== 'follower' || state.leader !== id) return;
-  // Never sooner than votes are held back for after it was last heard: its lease counts on that.
+  // The leader lease requires waiting at least the vote hold time after the last contact.
   const earliest = state.lastContactMs + voteHoldMs(state.options.timing) * (1 + state.options.random() / 4);
   state.electionDeadlineMs = Math.min(state.electionDeadlineMs, Math.max(earliest, state.nowMs));
 }

@@ -1,4 +1,4 @@
-/** What goes into the core, and what comes out of it. */
+/** The inputs and outputs of the Raft core. */
 
 import type { LogIndex, MembershipChange, NodeId, RaftPeer, Term } from '../types.ts';
 import type { SnapshotMeta } from './entry.ts';
@@ -6,15 +6,15 @@ import type { Envelope, Message } from './messages.ts';
 import type { Notice, Write } from './outbox.ts';
 
 export type Input =
-  /** Time has passed; due whenever `nextDeadlineMs` is. */
+  /** Advances time. Due at `nextDeadlineMs`. */
   | { readonly kind: 'tick' }
   | { readonly kind: 'message'; readonly from: NodeId; readonly message: Message }
   /** Commands to append, in order; all or none. */
   | { readonly kind: 'propose'; readonly commands: readonly Uint8Array[] }
   | { readonly kind: 'change-membership'; readonly change: MembershipChange }
   /**
-   * A read that must see all that was committed before; answered by a notice with this context. A server that does
-   * not lead has its leader confirm it.
+   * A linearizable read, completed by a notice with this context. A follower requests the read index from the
+   * leader.
    */
   | { readonly kind: 'read'; readonly context: number }
   | { readonly kind: 'transfer'; readonly to: NodeId | undefined }
@@ -22,14 +22,14 @@ export type Input =
   | { readonly kind: 'bootstrap'; readonly peers: readonly RaftPeer[] }
   /** The write with this sequence, and so all before it, is durable. */
   | { readonly kind: 'persisted'; readonly sequence: number }
-  /** A snapshot of this server's own state is durable; entries up to `compactTo` may go. */
+  /** A local snapshot is durable, so entries up to `compactTo` can be discarded. */
   | { readonly kind: 'snapshot-taken'; readonly meta: SnapshotMeta; readonly compactTo: LogIndex }
   | { readonly kind: 'snapshot-installed'; readonly meta: SnapshotMeta }
   /** The snapshot could not be installed; the leader will send another. */
   | { readonly kind: 'snapshot-failed' }
-  /** All chunks were taken by the peer, or they were not. */
+  /** A snapshot transfer ended. `ok` means that the peer accepted every chunk. */
   | { readonly kind: 'snapshot-sent'; readonly to: NodeId; readonly ok: boolean }
-  /** The log takes no more, or again does: a full disk, or a write that has not returned for long. */
+  /** Log storage became stuck (full disk or stalled write) or recovered. */
   | { readonly kind: 'storage'; readonly isStuck: boolean }
   | { readonly kind: 'unreachable'; readonly id: NodeId }
   | { readonly kind: 'stream-closed'; readonly id: NodeId };
@@ -42,14 +42,14 @@ export type Outcome =
 
 export type RefusalReason =
   | 'not-leader'
-  /** Leadership is being handed over. */
+  /** A leadership transfer is in progress. */
   | 'transferring'
   /** A change is not yet committed, or the leader has not yet committed in its term. Try again. */
   | 'not-yet'
   | 'overloaded'
   | 'invalid';
 
-/** What is to be done after a turn, in this order: write, send, install, tell. */
+/** The effects of one turn. The driver processes the fields in this order. */
 export interface Ready {
   readonly write: Write | undefined;
   readonly messages: readonly Envelope[];

@@ -1,4 +1,4 @@
-/** What a leader does: replicate, count what is on disk where, commit, prove that it still leads. */
+/** Leader logic: tracks replication, advances the commit index and checks quorum contact. */
 
 import type { LogIndex, NodeId } from '../types.ts';
 import { isVoterIn, quorumValue } from './configuration.ts';
@@ -37,7 +37,7 @@ function onAccepted(
   transferIfCaughtUp(state);
 }
 
-/** Steps back to where the logs may still agree, by the follower's hint and then by this log's terms. */
+/** Backtracks to the last index where the logs may match, using the follower's hint and the local terms. */
 function onRejected(state: CoreState, progress: Progress, reply: AppendReply): void {
   if (progress.state === 'snapshot') return;
   const isStale =
@@ -58,7 +58,7 @@ export function onHeartbeatReply(state: CoreState, from: NodeId, reply: Heartbea
   dismissDeparted(state, leadership, from, progress);
 }
 
-/** The connection failed: what was in flight is taken for lost. */
+/** Treats in-flight appends as lost after a connection failure. */
 export function onUnreachable(state: CoreState, id: NodeId): void {
   const progress = state.leadership?.progress.get(id);
   if (progress === undefined || progress.state !== 'replicate') return;
@@ -70,7 +70,7 @@ export function onSnapshotSent(state: CoreState, to: NodeId, ok: boolean): void 
   const progress = state.leadership?.progress.get(to);
   if (progress === undefined || progress.state !== 'snapshot') return;
   progress.becomeProbe(ok ? progress.snapshotIndex + 1 : progress.match + 1);
-  // The follower answers when it has it installed; until then, or after a failure, the next heartbeat decides.
+  // The follower replies once the snapshot is installed. Otherwise the next heartbeat reply resumes probing.
   progress.isProbeOut = true;
 }
 
@@ -81,7 +81,7 @@ function acknowledge(state: CoreState, progress: Progress, stamp: Stamp): void {
   progress.ackedSentAtMs = Math.max(progress.ackedSentAtMs, Math.min(stamp.sentAtMs, state.nowMs));
 }
 
-/** A removed peer has learnt of its removal, or had time enough. */
+/** Stops tracking a removed peer once it knows of its removal or the deadline has passed. */
 function dismissDeparted(state: CoreState, leadership: Leadership, id: NodeId, progress: Progress): void {
   const { departing } = progress;
   if (departing === undefined) return;
@@ -89,7 +89,7 @@ function dismissDeparted(state: CoreState, leadership: Leadership, id: NodeId, p
   if (knows || state.nowMs >= departing.deadlineMs) leadership.progress.delete(id);
 }
 
-/** Commits what a quorum has on disk, if its last entry is of this term (Raft, §5.4.2). */
+/** Commits the highest index persisted by a quorum, if that entry is from the current term (Raft, §5.4.2). */
 export function advanceLeaderCommit(state: CoreState): void {
   const { leadership, log } = state;
   if (leadership === undefined) return;
@@ -105,7 +105,10 @@ export function advanceLeaderCommit(state: CoreState): void {
   stepDownIfRemoved(state, leadership);
 }
 
-/** A leader that is no voter any more leads until that is committed, tells the others, and hands over (thesis, §4.2.2). */
+/**
+ * Once its own removal or demotion commits, the leader broadcasts the commit and transfers leadership
+ * (thesis, §4.2.2).
+ */
 function stepDownIfRemoved(state: CoreState, leadership: Leadership): void {
   const { index, peers } = state.configurations.current;
   if (index > state.commitIndex || isVoterIn(peers, state.options.id)) return;
@@ -115,7 +118,7 @@ function stepDownIfRemoved(state: CoreState, leadership: Leadership): void {
   becomeFollower(state, state.term, undefined);
 }
 
-/** Since when, on this clock, a quorum is known to have followed. */
+/** The latest local time at which a quorum is known to have followed this leader. */
 export function quorumContactMs(state: CoreState, leadership: Leadership): number {
   return quorumValue(state.configurations.current.peers, (id) =>
     id === state.options.id
@@ -124,11 +127,11 @@ export function quorumContactMs(state: CoreState, leadership: Leadership): numbe
   );
 }
 
-/** The passing of time, for a leader. */
+/** Runs the leader's timers: quorum check, transfer timeout and heartbeat. */
 export function tickLeader(state: CoreState, leadership: Leadership): void {
   const { timing } = state.options;
   const contact = Math.max(quorumContactMs(state, leadership), leadership.electedAtMs);
-  // When this process stood still, answers may wait unread: ask once more before giving up.
+  // After a process pause, replies may be unread. Send another heartbeat before stepping down.
   const stoodStill = state.nowMs - leadership.nextHeartbeatMs >= timing.electionMs / 2;
   if (!stoodStill && state.nowMs - contact >= timing.electionMs) {
     state.outbox.notice({ kind: 'lost-quorum', term: state.term });

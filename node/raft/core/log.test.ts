@@ -12,18 +12,21 @@ function logOf(count: number): RaftLog {
 const bytesOf = (entries: readonly LogEntry[]) => entries.reduce((sum, entry) => sum + entryBytes(entry), 0);
 
 describe('compaction', () => {
-  it.each([1, 3, 5, 8, 9, 10])('of ten entries up to %i leaves the rest and what they take', (index) => {
-    const log = logOf(10);
-    const rest = log.between(index + 1, 10);
-    log.compactTo(asIndex(index));
-    expect([log.baseIndex, log.firstIndex, log.lastIndex]).toEqual([index, index + 1, 10]);
-    expect(log.between(index + 1, 10)).toEqual(rest);
-    expect(log.bytes).toBe(bytesOf(rest));
-    expect(log.termAt(index)).toBe(1);
-    expect(log.entryAt(index)).toBeUndefined();
-  });
+  it.each([1, 3, 5, 8, 9, 10])(
+    'up to index %i of ten preserves the remaining entries and their byte count',
+    (index) => {
+      const log = logOf(10);
+      const rest = log.between(index + 1, 10);
+      log.compactTo(asIndex(index));
+      expect([log.baseIndex, log.firstIndex, log.lastIndex]).toEqual([index, index + 1, 10]);
+      expect(log.between(index + 1, 10)).toEqual(rest);
+      expect(log.bytes).toBe(bytesOf(rest));
+      expect(log.termAt(index)).toBe(1);
+      expect(log.entryAt(index)).toBeUndefined();
+    },
+  );
 
-  it('to what is compacted already changes nothing', () => {
+  it('is a no-op for an index that is already compacted', () => {
     const log = logOf(10);
     log.compactTo(asIndex(6));
     log.compactTo(asIndex(4));

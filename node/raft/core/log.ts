@@ -1,4 +1,4 @@
-/** The log as the core sees it: a base that stands for all that was compacted, and the entries after it. */
+/** The in-memory log: the index and term of the compacted prefix, and the entries after it. */
 
 import type { LogIndex, Term } from '../types.ts';
 import { asIndex, entryBytes, type LogEntry, RaftInvariantError, ZERO_INDEX, ZERO_TERM } from './entry.ts';
@@ -79,7 +79,7 @@ export class RaftLog {
     this.#bytes += entryBytes(entry);
   }
 
-  /** Cuts `index` and all after it. */
+  /** Removes the entries at and after `index`. */
   truncateFrom(index: number): void {
     if (index <= this.#baseIndex)
       throw new RaftInvariantError(`cut at ${index}, at or below the compacted ${this.#baseIndex}`);
@@ -87,14 +87,14 @@ export class RaftLog {
     for (const entry of removed) this.#bytes -= entryBytes(entry);
   }
 
-  /** Lets `index`, which must be held, stand for all up to it. */
+  /** Discards the entries up to and including `index`, which must be in the log. */
   compactTo(index: LogIndex): void {
     if (index <= this.#baseIndex) return;
     const term = this.termAt(index);
     if (term === undefined) throw new RaftInvariantError(`compaction to ${index}, which is not in the log`);
     const removed = index - this.#baseIndex;
     const kept = this.#entries.slice(removed);
-    // A snapshot lets hundreds of thousands go and keeps few: whichever are fewer are counted.
+    // Compaction can discard hundreds of thousands of entries and keep few, so sum the smaller side.
     if (kept.length < removed) this.#bytes = bytesOf(kept);
     else this.#bytes -= bytesOf(this.#entries.slice(0, removed));
     this.#entries = kept;
@@ -102,7 +102,7 @@ export class RaftLog {
     this.#baseTerm = term;
   }
 
-  /** Empties the log; a snapshot at `index` stands for all up to it. */
+  /** Empties the log and restarts it after a snapshot at `index`. */
   reset(index: LogIndex, term: Term): void {
     this.#baseIndex = index;
     this.#baseTerm = term;
@@ -110,7 +110,7 @@ export class RaftLog {
     this.#bytes = 0;
   }
 
-  /** Whether a log that ends at (`index`, `term`) has at least what this one has (Raft, §5.4.1). */
+  /** Whether a log ending at (`index`, `term`) is at least as up to date as this one (Raft, §5.4.1). */
   isUpToDate(index: LogIndex, term: Term): boolean {
     return term > this.lastTerm || (term === this.lastTerm && index >= this.lastIndex);
   }

@@ -1,12 +1,12 @@
-/** What servers say to each other, as values; the bytes are in ../transport/codec.ts. */
+/** Raft message types. The wire encoding is in ../transport/codec.ts. */
 
 import type { LogIndex, NodeId, Term } from '../types.ts';
 import type { LogEntry, SnapshotMeta } from './entry.ts';
 
 /**
- * Marks a message from the leader, and comes back with the answer: which quorum round it belongs to and when, on
- * the leader's own clock, it was made. The answer proves that the sender was still followed at that moment, which
- * confirms reads (`round`) and prolongs the lease (`sentAtMs`).
+ * The heartbeat round and send time (on the leader's clock) of a leader message, echoed in the reply. The
+ * reply proves that the peer still followed the leader at that time, which confirms reads (`round`) and
+ * extends the lease (`sentAtMs`).
  */
 export interface Stamp {
   readonly round: number;
@@ -18,7 +18,7 @@ export interface VoteRequest {
   /** The term the sender is in, or, for a pre-vote, the one it would enter. */
   readonly term: Term;
   readonly isPreVote: boolean;
-  /** Set after a leadership transfer: the receiver must not refuse because it still hears the old leader. */
+  /** Set during a leadership transfer: the receiver must vote despite recent leader contact. */
   readonly isForced: boolean;
   readonly lastIndex: LogIndex;
   readonly lastTerm: Term;
@@ -26,7 +26,7 @@ export interface VoteRequest {
 
 export interface VoteReply {
   readonly kind: 'vote-reply';
-  /** The term asked for when granted, else the replier's own. */
+  /** The requested term if granted, otherwise the voter's current term. */
   readonly term: Term;
   readonly isPreVote: boolean;
   readonly granted: boolean;
@@ -46,9 +46,11 @@ export interface AppendReply {
   readonly kind: 'append-reply';
   readonly term: Term;
   readonly accepted: boolean;
-  /** Accepted: all up to here is the leader's and on disk. Refused: the `prevIndex` that did not match. */
+  /**
+   * If accepted, the log matches and is durable up to this index. If rejected, the mismatched `prevIndex`.
+   */
   readonly index: LogIndex;
-  /** Refused: the last place where the logs may still agree. */
+  /** If rejected, the last index at which the logs may match. */
   readonly hintIndex: LogIndex;
   readonly hintTerm: Term;
   readonly stamp: Stamp;
@@ -57,7 +59,7 @@ export interface AppendReply {
 export interface Heartbeat {
   readonly kind: 'heartbeat';
   readonly term: Term;
-  /** Never beyond what the receiver is known to hold. */
+  /** Capped at the receiver's match index. */
   readonly commitIndex: LogIndex;
   readonly stamp: Stamp;
 }
@@ -68,28 +70,32 @@ export interface HeartbeatReply {
   readonly stamp: Stamp;
 }
 
-/** Asks the receiver to start an election at once. Void once the receiver has seen a later round of that leader. */
+/**
+ * Tells the receiver to start an election immediately. Ignored if it has seen a later round from this leader.
+ */
 export interface TimeoutNow {
   readonly kind: 'timeout-now';
   readonly term: Term;
   readonly round: number;
 }
 
-/** A whole snapshot. The driver sends the state in chunks and hands the core this message when all has arrived. */
+/** A complete snapshot. The driver transfers it in chunks and delivers this message after the last one. */
 export interface InstallSnapshot {
   readonly kind: 'install-snapshot';
   readonly term: Term;
   readonly meta: SnapshotMeta;
 }
 
-/** A server that does not lead asks for the index that its reads must see. `batch` is its own number for them. */
+/** A follower's request for a read index. `batch` is the follower's ID for a group of reads. */
 export interface ReadIndex {
   readonly kind: 'read-index';
   readonly term: Term;
   readonly batch: number;
 }
 
-/** A quorum has confirmed the sender's lead after it was asked: reads of `batch` may be served once `index` is applied. */
+/**
+ * Sent after a quorum has confirmed leadership. The reads of `batch` may be served once `index` is applied.
+ */
 export interface ReadIndexReply {
   readonly kind: 'read-index-reply';
   readonly term: Term;

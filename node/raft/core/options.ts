@@ -1,44 +1,43 @@
-/** What the core is configured with: times, bounds and its source of jitter. */
+/** Options of the Raft core: timing, limits and the source of jitter. */
 
 import type { NodeId } from '../types.ts';
 import type { InflightLimits } from './progress.ts';
 
 /** All in milliseconds of the local monotonic clock. */
 export interface CoreTiming {
-  /** Between two heartbeats of a leader. Shorter notices trouble sooner and costs messages. */
+  /** The heartbeat interval. A shorter one detects failures sooner and sends more messages. */
   readonly heartbeatMs: number;
   /**
-   * How long a follower hears nothing before it may ask for votes; it does so after a random time between once and
-   * twice this. Also how long a leader goes on without answers from a quorum. Must be several heartbeats, or load
-   * alone causes elections.
+   * The election timeout, randomized between one and two times this value. Also how long a leader continues
+   * without replies from a quorum. Must span several heartbeats, or load alone causes elections.
    */
   readonly electionMs: number;
   /**
-   * How long a server refuses its vote after it heard a leader, and the soonest that it asks for votes when it knows
-   * that the leader's stream was closed: a process that died. Default `electionMs`, which is the most it may be.
+   * How long a server withholds its vote after leader contact. Also the earliest it campaigns after the
+   * leader's stream closes, which suggests a crash. The default and maximum is `electionMs`.
    */
   readonly voteHoldMs?: number | undefined;
   /**
-   * How long after a quorum was last heard a leader may take it that no other leader exists. Followers keep their
-   * votes back for `voteHoldMs` by their clocks, so this is safe as long as no clock runs faster than the leader's
-   * by more than the factor `voteHoldMs / leaseMs`. At most `voteHoldMs × (1 − MIN_CLOCK_ERROR)`.
+   * The leader lease, measured from the last quorum contact. Followers withhold votes for `voteHoldMs` on
+   * their own clocks, so the lease is safe unless a clock runs faster than the leader's by more than the
+   * factor `voteHoldMs / leaseMs`. At most `voteHoldMs × (1 − MIN_CLOCK_ERROR)`.
    */
   readonly leaseMs: number;
   /**
-   * How long the news that an entry is committed waits for an append that takes it along to the followers. Shorter
-   * shows followers' readers a change sooner; 0, the default, costs two messages more for each batch under load.
+   * How long a commit index update waits to piggyback on an append. A shorter delay makes writes visible on
+   * followers sooner. The default, 0, costs two extra messages per batch under load.
    */
   readonly commitNoticeMs?: number | undefined;
 }
 
-/** The least relative error between two servers' clock rates that a lease must tolerate. */
+/** The minimum relative clock drift that a lease must tolerate. */
 export const MIN_CLOCK_ERROR = 0.1;
 
 export interface CoreLimits extends InflightLimits {
   readonly maxEntriesPerAppend: number;
-  /** Passed by at most one entry. */
+  /** May be exceeded by one entry. */
   readonly maxBytesPerAppend: number;
-  /** Bytes a leader holds that are not yet committed; proposals beyond are refused. */
+  /** The leader rejects proposals once its uncommitted entries would exceed this size. */
   readonly maxUncommittedBytes: number;
 }
 
@@ -50,7 +49,7 @@ export interface CoreOptions {
   readonly random: () => number;
 }
 
-/** @throws Error that names what is wrong */
+/** @throws Error describing the invalid setting */
 export function checkTiming(timing: CoreTiming): void {
   const { heartbeatMs, electionMs, leaseMs } = timing;
   const holdMs = voteHoldMs(timing);

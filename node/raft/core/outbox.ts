@@ -1,4 +1,7 @@
-/** What the core wants done: writes in order, and messages, each held back until what it depends on is durable. */
+/**
+ * Collects the core's effects: ordered writes, and messages deferred until the writes they depend on are
+ * durable.
+ */
 
 import type { LogIndex, NodeId, Term } from '../types.ts';
 import { asIndex, type HardState, type LogEntry, type SnapshotMeta } from './entry.ts';
@@ -8,15 +11,15 @@ import type { Envelope } from './messages.ts';
 /** One batch for the log file. Writes must reach the disk in order and be reported back by `sequence`. */
 export interface Write {
   readonly sequence: number;
-  /** Present when it changed since the write before. */
+  /** Present if it changed since the previous write. */
   readonly hardState: HardState | undefined;
-  /** Replace all that the log holds from the first one's index on. */
+  /** These replace any existing entries at or after the first one's index. */
   readonly entries: readonly LogEntry[];
-  /** A hint: what was known to be committed. A restart may apply that much at once. */
+  /** A lower bound on the commit index. After a restart, entries up to it can be applied immediately. */
   readonly commitIndex: LogIndex;
 }
 
-/** What happened, for logs, events and callers. */
+/** Events that the core reports to the driver for logging and for completing requests. */
 export type Notice =
   | { readonly kind: 'became-follower'; readonly term: Term; readonly leader: NodeId | undefined }
   | { readonly kind: 'heartbeat-timeout'; readonly lastLeader: NodeId | undefined }
@@ -27,13 +30,13 @@ export type Notice =
   | { readonly kind: 'not-a-voter' }
   | { readonly kind: 'configuration'; readonly index: LogIndex }
   | { readonly kind: 'transfer-aborted'; readonly to: NodeId }
-  /** The disk takes no more, so this leader gives up. */
+  /** The leader is stepping down because it cannot write its log. */
   | { readonly kind: 'storage-stuck'; readonly term: Term }
   /** The reads with these contexts are confirmed: serve them once `index` is applied. */
   | { readonly kind: 'reads-confirmed'; readonly index: LogIndex; readonly contexts: readonly number[] }
   | { readonly kind: 'reads-failed'; readonly contexts: readonly number[] };
 
-/** More held back than that means a disk that takes nothing for long; all messages may be lost, so the oldest go. */
+/** Reached only during a long disk stall. Raft tolerates message loss, so the oldest are dropped. */
 const MAX_DEFERRED = 4096;
 
 interface IssuedWrite {
@@ -43,9 +46,8 @@ interface IssuedWrite {
 }
 
 /**
- * Invariant: `persisted ≤ sequences in #issued < next`; a deferred envelope's sequence is > `persisted`.
- * A deferred envelope waits for the newest write that holds what it promises, so that no promise outlives a crash
- * unless what it promises does.
+ * Invariant: `persisted ≤ sequences in #issued < next`; a deferred envelope's sequence is > `persisted`. An
+ * envelope waits for the latest write that it acknowledges, so a crash never loses acknowledged state.
  */
 export class Outbox {
   #messages: Envelope[] = [];
@@ -56,7 +58,7 @@ export class Outbox {
   #persisted = 0;
   #hardStateSequence = 0;
   #isHardStateUnsaved = false;
-  /** First entry that no write holds yet; undefined when all are written. */
+  /** The first index not yet included in a write, if any. */
   #unsavedFrom: number | undefined;
   #entriesSequence = 0;
   #durableIndex: LogIndex;
@@ -66,7 +68,7 @@ export class Outbox {
     this.#durableIndex = durableIndex;
   }
 
-  /** The end of the log's part that is on this server's disk. */
+  /** The last index persisted locally. */
   get durableIndex(): LogIndex {
     return this.#durableIndex;
   }
@@ -92,12 +94,12 @@ export class Outbox {
     this.#durableIndex = index;
   }
 
-  /** Queues a message; it leaves once term and vote are durable. */
+  /** Queues a message to be sent once the term and vote are durable. */
   send(envelope: Envelope): void {
     this.#queue(envelope, this.#hardStateSequence);
   }
 
-  /** Queues a message that promises all entries up to `index`; it leaves once those are durable, too. */
+  /** Like `send`, but also waits until the entries up to `index` are durable. */
   sendOnceDurable(envelope: Envelope, index: LogIndex): void {
     const entries = index > this.#durableIndex ? this.#entriesSequence : 0;
     this.#queue(envelope, Math.max(this.#hardStateSequence, entries));
@@ -111,12 +113,12 @@ export class Outbox {
     this.#snapshot = meta;
   }
 
-  /** All up to the write `sequence` is on disk. */
+  /** Records that all writes up to `sequence` are durable. */
   persisted(sequence: number, log: RaftLog): void {
     this.#persisted = Math.max(this.#persisted, sequence);
     while (this.#issued[0] !== undefined && this.#issued[0].sequence <= sequence) {
       const write = this.#issued.shift() as IssuedWrite;
-      // An entry that was replaced meanwhile has another term: what is on disk is then not what the log holds.
+      // A different term means that the entry was replaced after this write, so the copy on disk is obsolete.
       const isStillThere = write.lastTerm !== undefined && log.termAt(write.lastIndex) === write.lastTerm;
       if (isStillThere && write.lastIndex > this.#durableIndex) this.#durableIndex = write.lastIndex;
     }

@@ -1,19 +1,21 @@
-/** What a leader knows of one peer: how far its log is known to match and what is under way to it. */
+/** The leader's replication state for one peer: match index, next index and in-flight appends. */
 
 import type { LogIndex } from '../types.ts';
 import { asIndex, ZERO_INDEX } from './entry.ts';
 
 /**
- * - `probe`: where the logs meet is unknown; one append at a time until the peer accepts one.
- * - `replicate`: appends are pipelined without waiting, within the bounds on what is in flight.
- * - `snapshot`: the entries the peer needs are compacted; nothing is appended until it has the snapshot.
+ * - `probe`: the match index is unknown; one append at a time until the peer accepts one.
+ * - `replicate`: appends are pipelined within the in-flight limits.
+ * - `snapshot`: the required entries are compacted; appends pause until the peer has the snapshot.
  */
 export type ProgressState = 'probe' | 'replicate' | 'snapshot';
 
 export interface InflightLimits {
-  /** Appends sent and not yet answered, ≥ 1. More hides latency, costs memory on a slow peer. */
+  /**
+   * Maximum unacknowledged appends, ≥ 1. A higher limit hides latency but uses more memory for a slow peer.
+   */
   readonly maxInflightAppends: number;
-  /** Their bytes, ≥ 1; passed by at most one append. */
+  /** Maximum unacknowledged bytes, ≥ 1. May be exceeded by one append. */
   readonly maxInflightBytes: number;
 }
 
@@ -22,21 +24,24 @@ export class Progress {
   state: ProgressState = 'probe';
   match: LogIndex = ZERO_INDEX;
   next: LogIndex;
-  /** A probe is out; no other until an answer or a heartbeat's answer comes. */
+  /** A probe is in flight. The next one waits for an append or heartbeat reply. */
   isProbeOut = false;
-  /** A reply is overdue: ask where the peer stands with an empty append. */
+  /** A reply is overdue, so an empty append should check the peer's position. */
   isCheckDue = false;
-  /** Index of the snapshot under way while `state` is `snapshot`. */
+  /** Index of the snapshot being sent while `state` is `snapshot`. */
   snapshotIndex: LogIndex = ZERO_INDEX;
-  /** The highest commit index the peer was told. */
+  /** The highest commit index sent to the peer. */
   toldCommit: LogIndex = ZERO_INDEX;
   ackedRound = 0;
-  /** When, on this clock, the newest message that the peer answered was made. */
+  /** Local send time of the latest message that the peer acknowledged. */
   ackedSentAtMs = Number.NEGATIVE_INFINITY;
   lastReplyAtMs: number;
-  /** When it last accepted something new, or was first sent something after it had all. */
+  /** When the match index last advanced, or an append was sent with no others in flight. */
   lastProgressAtMs: number;
-  /** Set once the peer was removed: it still gets the entry at `index`, so that it learns of it, until the deadline. */
+  /**
+   * Set for a removed peer. Replication continues until it has the removal entry at `index` or the deadline
+   * passes.
+   */
   departing: { readonly index: LogIndex; readonly deadlineMs: number } | undefined;
   readonly #inflight: { readonly index: LogIndex; readonly bytes: number }[] = [];
   #inflightBytes = 0;
@@ -62,7 +67,11 @@ export class Progress {
     this.next = asIndex(lastIndex + 1);
   }
 
-  /** The peer holds all up to `index`. @returns whether that is news */
+  /**
+   * Records that the peer's log matches up to `index`.
+   *
+   * @returns whether the match index advanced
+   */
   accepted(index: LogIndex, nowMs: number): boolean {
     let freed = 0;
     while (freed < this.#inflight.length && (this.#inflight[freed]?.index ?? 0) <= index) {

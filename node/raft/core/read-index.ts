@@ -1,11 +1,11 @@
-/** Reads that must see all that was committed before them: one quorum round confirms all of a turn (thesis, §6.4). */
+/** Linearizable reads with ReadIndex: one heartbeat round confirms all reads of a turn (thesis, §6.4). */
 
 import type { NodeId } from '../types.ts';
 import { quorumValue } from './configuration.ts';
 import type { ReadIndex, ReadIndexReply } from './messages.ts';
 import { type CoreState, hasCommittedInTerm, type Leadership, type ReadRound, send } from './state.ts';
 
-/** All reads that came up in this turn get one round. */
+/** Starts one heartbeat round for all waiting reads. */
 export function openReadRound(state: CoreState, leadership: Leadership): void {
   if (leadership.waitingReads.length === 0 || !hasCommittedInTerm(state)) return;
   leadership.isHeartbeatDue = true;
@@ -38,17 +38,17 @@ function answerReads(state: CoreState, { index, reads }: ReadRound): void {
   if (contexts.length > 0) state.outbox.notice({ kind: 'reads-confirmed', index, contexts });
 }
 
-/** Another server's reads join those of this one in the next round. */
+/** Adds a follower's read batch to the next round. */
 export function onReadIndex(state: CoreState, from: NodeId, message: ReadIndex): void {
   const { leadership } = state;
   if (leadership === undefined || leadership.waitingReads.length >= MAX_WAITING_READS) return;
   leadership.waitingReads.push({ from, context: message.batch });
 }
 
-/** They wait only until the end of the turn, or, for a new leader, until it has committed. */
+/** Reads wait only until the end of the turn, or until a new leader's first commit. */
 const MAX_WAITING_READS = 100_000;
 
-/** All reads that came up here in this turn ask the leader together. */
+/** Sends one ReadIndex request for all reads of this turn. */
 export function askForReadIndex(state: CoreState): void {
   if (state.leader === undefined || state.role !== 'follower') return;
   const batch = state.remoteReads.takeBatch(state.nowMs);
@@ -60,7 +60,7 @@ export function onReadIndexReply(state: CoreState, message: ReadIndexReply): voi
   if (contexts.length > 0) state.outbox.notice({ kind: 'reads-confirmed', index: message.index, contexts });
 }
 
-/** The leader is there but has not answered: request or answer were lost. */
+/** Fails reads whose request or reply was lost although the leader is reachable. */
 export function giveUpOverdueReads(state: CoreState): void {
   if (state.remoteReads.isEmpty) return;
   const overdue = state.remoteReads.takeOverdue(state.nowMs - state.options.timing.electionMs);

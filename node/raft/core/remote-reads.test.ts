@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { RemoteReads } from './remote-reads.ts';
 
-describe('reads that a leader elsewhere is to confirm', () => {
-  it('go out as one batch a turn and come back by its number', () => {
+describe('follower reads', () => {
+  it('are batched per turn and confirmed by batch ID', () => {
     const reads = new RemoteReads();
     expect(reads.takeBatch(0)).toBeUndefined();
     reads.add(1);
@@ -16,7 +16,7 @@ describe('reads that a leader elsewhere is to confirm', () => {
     expect(reads.isEmpty).toBe(true);
   });
 
-  it('are given up when overdue, or all at once', () => {
+  it('can be abandoned when overdue or all at once', () => {
     const reads = new RemoteReads();
     reads.add(1);
     reads.takeBatch(0);
@@ -28,7 +28,7 @@ describe('reads that a leader elsewhere is to confirm', () => {
     expect(reads.isEmpty).toBe(true);
   });
 
-  it('are bounded while the leader answers none', () => {
+  it('are bounded while the leader does not reply', () => {
     const reads = new RemoteReads();
     let taken = 0;
     while (reads.add(taken) && taken < 10_000) {

@@ -1,4 +1,4 @@
-/** Reads at a server that does not lead: the leader confirms all that came up in one turn by one message. */
+/** Batches a follower's linearizable reads into one ReadIndex request per turn. */
 
 interface Batch {
   readonly id: number;
@@ -6,7 +6,7 @@ interface Batch {
   readonly contexts: readonly number[];
 }
 
-/** Batches that the leader has not yet answered; more than that means that it does not answer at all. */
+/** Maximum unconfirmed batches. Reached only if the leader is unresponsive. */
 const MAX_BATCHES = 1024;
 
 /** Invariant: a context is in `#waiting` or in one of `#asked`, which ascends by id and by time. */
@@ -19,14 +19,14 @@ export class RemoteReads {
     return this.#waiting.length === 0 && this.#asked.length === 0;
   }
 
-  /** @returns false when too many are under way already */
+  /** @returns false if too many batches are in flight */
   add(context: number): boolean {
     if (this.#asked.length >= MAX_BATCHES) return false;
     this.#waiting.push(context);
     return true;
   }
 
-  /** All that wait become one batch. @returns its id, undefined when nothing waits */
+  /** Batches the waiting reads. Returns the batch ID, or undefined if no reads are waiting. */
   takeBatch(nowMs: number): number | undefined {
     if (this.#waiting.length === 0) return undefined;
     const id = this.#nextId++;
@@ -35,20 +35,20 @@ export class RemoteReads {
     return id;
   }
 
-  /** The leader has confirmed a batch. @returns its contexts, none when it was given up */
+  /** Removes a confirmed batch and returns its contexts, or none if it was abandoned. */
   confirmed(id: number): readonly number[] {
     const at = this.#asked.findIndex((batch) => batch.id === id);
     return at === -1 ? [] : (this.#asked.splice(at, 1)[0]?.contexts ?? []);
   }
 
-  /** Gives up what was asked before `beforeMs`: request or answer were lost. @returns its contexts */
+  /** Abandons the batches sent before `beforeMs` and returns their contexts. */
   takeOverdue(beforeMs: number): readonly number[] {
     const overdue = this.#asked.filter((batch) => batch.sentAtMs < beforeMs);
     if (overdue.length > 0) this.#asked = this.#asked.slice(overdue.length);
     return overdue.flatMap((batch) => batch.contexts);
   }
 
-  /** Gives up everything. @returns all contexts */
+  /** Abandons all reads and returns their contexts. */
   takeAll(): readonly number[] {
     const all = [...this.#asked.flatMap((batch) => batch.contexts), ...this.#waiting];
     this.#asked = [];

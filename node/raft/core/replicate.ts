@@ -1,4 +1,4 @@
-/** What a leader sends at the end of a turn: heartbeats, appends within each peer's window, news of what is committed. */
+/** Builds the leader's messages at the end of a turn: heartbeats, appends and commit index updates. */
 
 import type { LogIndex, NodeId } from '../types.ts';
 import { asIndex, entryBytes } from './entry.ts';
@@ -7,7 +7,7 @@ import type { Progress } from './progress.ts';
 import { confirmReads, openReadRound } from './read-index.ts';
 import { type CoreState, type Leadership, type MadeAppend, send } from './state.ts';
 
-/** Turns all that became due in this turn into messages: one heartbeat round, and appends to whoever can take them. */
+/** Sends a heartbeat round if one is due, and appends to each peer with room in its window. */
 export function flushLeader(state: CoreState, leadership: Leadership): void {
   openReadRound(state, leadership);
   if (leadership.isHeartbeatDue) broadcastHeartbeat(state, leadership);
@@ -18,7 +18,7 @@ export function flushLeader(state: CoreState, leadership: Leadership): void {
   confirmReads(state);
 }
 
-/** What is committed goes with the next append; if none leaves for a moment, by itself. */
+/** Sends the commit index in a heartbeat unless an append carries it within `commitNoticeMs`. */
 function tellCommitIndex(state: CoreState, leadership: Leadership): void {
   const delayMs = state.options.timing.commitNoticeMs ?? 0;
   let waits = false;
@@ -26,7 +26,7 @@ function tellCommitIndex(state: CoreState, leadership: Leadership): void {
     const known = Math.min(state.commitIndex, progress.match);
     if (known <= progress.toldCommit) continue;
     const isDue = delayMs === 0 || state.nowMs >= (leadership.commitNoticeAtMs ?? Number.POSITIVE_INFINITY);
-    // Who is to be dismissed learns it at once: it may be gone in a moment.
+    // Notify a removed peer immediately, since it may be about to shut down.
     if (isDue || progress.departing !== undefined) sendHeartbeat(state, leadership, id, progress);
     else waits = true;
   }
@@ -83,8 +83,8 @@ function sendAppend(
 }
 
 /**
- * The append of what follows `prevIndex`, the same object for all peers that stand there in this turn, so that it is
- * encoded once. Undefined when that part of the log is compacted.
+ * Builds the append that follows `prevIndex`. Peers at the same position in a turn share one object, so it is
+ * encoded once. Returns undefined if those entries are compacted.
  */
 function appendAfter(
   state: CoreState,
