@@ -147,7 +147,7 @@ describe('DNS over HTTPS', () => {
     const response = await gateway.app.request('/resolve?name=web.service.consul&type=A');
     expect(await response.json()).toMatchObject({
       Status: 0,
-      UpstreamResponse: [{ type: 1, data: '10.1.2.3' }],
+      Answer: [{ type: 1, data: '10.1.2.3' }],
     });
     const missing = await gateway.app.request('/resolve?name=none.service.consul');
     expect(await missing.json()).toMatchObject({ Status: 3 });

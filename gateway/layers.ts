@@ -6,11 +6,10 @@ import type { Logger } from '../shared/log.ts';
 import type { MetricFamily } from '../shared/telemetry-export.ts';
 import type { UiFiles } from '../shared/ui-bundle.ts';
 import { createCoalescer } from './cache/coalesce.ts';
-import { enforceMinIndex } from './cache/min-index.ts';
-import { staleIfError } from './cache/stale-if-error.ts';
+import { createReadCaches } from './cache/read-caches.ts';
 import type { SharedState } from './cache/store.ts';
-import { createTokenValidator, type TokenValidator } from './cache/token-validator.ts';
-import { createViews, type Views } from './cache/views.ts';
+import type { TokenValidator } from './cache/token-validator.ts';
+import type { Views } from './cache/views.ts';
 import { addressOf } from './http/caller.ts';
 import { CLIENT_ADDRESS_HEADER, requestHeaders } from './http/headers.ts';
 import {
@@ -41,14 +40,7 @@ import { idempotencyKeys } from './upstream/idempotency.ts';
 import { RecentLatencies } from './upstream/latencies.ts';
 import { NodePool } from './upstream/node-pool.ts';
 import { createPoolPoller, type PoolPoller } from './upstream/pool-poller.ts';
-import {
-  compose,
-  type Dispatch,
-  internalRead,
-  kindOf,
-  type Layer,
-  type RequestKind,
-} from './upstream/request.ts';
+import { compose, type Dispatch, kindOf, type Layer, type RequestKind } from './upstream/request.ts';
 import { retrying } from './upstream/retry.ts';
 import type { Transport } from './upstream/transport.ts';
 
@@ -139,38 +131,13 @@ export function buildLayers(options: GatewayOptions): Layers {
     idempotencyKeys(retrying(attempt, upstream), { ...upstream, token: settings.token }),
     sharing.layer,
   );
-  const views = createViews({
-    ...env,
-    ask: live,
-    // Half of the waits that agents take stay with those who wait themselves.
-    maxViews: () =>
-      sharesWork
-        ? Math.min(settings.maxViews, Math.floor(waitsOf(pool, settings, clock.monotonicMs()) / 2))
-        : 0,
-    maxBytes: settings.viewBytes,
-    onHit: () => counters.views.add('hit'),
-  });
-  const tokens = createTokenValidator({ ask: live, keepMs: settings.aclCacheTtlMs, sharesWork, clock });
-  /** What was made before the caller's rights changed is not for him: then an agent answers. */
-  const viewing: Layer = (ask) => (request) => {
-    const viewed = views.answer(request);
-    if (viewed === undefined) return ask(request);
-    const choose = (sinceMs = Number.POSITIVE_INFINITY) =>
-      viewed.confirmedMs >= sinceMs ? Promise.resolve(viewed) : ask(request);
-    const since = tokens.since(request);
-    return since instanceof Promise ? since.then(choose) : choose(since);
-  };
-  const recall = staleIfError({
-    state: sharedState,
-    keepMs: settings.staleIfErrorMs,
-    retryDeadlineMs,
-    onServed: () => counters.stale.add('served'),
+  const {
+    views,
     tokens,
-    aclCacheTtlMs: settings.aclCacheTtlMs,
-    clock,
-  });
-  const remembering = compose(live, recall);
-  const read = compose(remembering, viewing, enforceMinIndex);
+    withFallback: remembering,
+    cached: read,
+    readHeld,
+  } = createReadCaches(live, upstream, sharedState);
   const sendTo = sendingTo(live);
   const nowMs = () => clock.monotonicMs();
   const [byServers, bySearch] = [
@@ -225,15 +192,7 @@ export function buildLayers(options: GatewayOptions): Layers {
       async (exchange: Exchange) =>
         (await tokens.refusal(exchange)) ?? (sharesWork ? changes : openChanges()).open(exchange),
     ],
-    [
-      '/v1/prometheus/sd',
-      createServiceDiscovery(async (target, headers, idleMs) => {
-        const question = internalRead(target, headers);
-        const held = await views.hold(question, idleMs);
-        const sinceMs = held && (await tokens.since(question));
-        return held && sinceMs !== undefined && held.confirmedMs >= sinceMs ? held : remembering(question);
-      }),
-    ],
+    ['/v1/prometheus/sd', createServiceDiscovery(readHeld)],
   ]);
 
   /** By the headers that travel on, which are the same list for the same client. */
@@ -310,9 +269,4 @@ export function buildLayers(options: GatewayOptions): Layers {
 function asAnswer(error: unknown): UpstreamResponse {
   if (error instanceof ConsulError) return textResponse(error.status, error.message);
   throw error;
-}
-
-/** How many waits the pool takes, over a multiplexed connection or a connection each. */
-function waitsOf(pool: NodePool, { maxWaits }: GatewaySettings, nowMs: number): number {
-  return pool.usable(nowMs).reduce((sum, node) => sum + Math.max(maxWaits, node.multiplexedWaits), 0);
 }

@@ -117,8 +117,8 @@ function conclude(
   const where = [...tried].map(({ url }) => url).join(', ');
   if (last?.answer !== undefined) {
     // What the last agent says of its own attempt is not the whole story.
-    const isBuffered = last.failure === undefined || mayHaveApplied(last.failure);
-    if (isUnknown && replay === 'once' && !isBuffered) throw outcomeUnknown(where);
+    const isConclusive = last.failure === undefined || mayHaveApplied(last.failure);
+    if (isUnknown && replay === 'once' && !isConclusive) throw outcomeUnknown(where);
     return last.answer;
   }
   const cause = last?.error;

@@ -85,10 +85,10 @@ export function createWireTransport(options: WireTransportOptions): Transport {
   ): Promise<UpstreamResponse> =>
     new Promise((resolve, reject) => {
       const { body, delivery, headers, method, requestId, target, timeoutMs } = request;
-      const idempotencyKeys = requestId === undefined ? '' : `\n${REQUEST_ID_HEADER}\n${requestId}`;
+      const idHeader = requestId === undefined ? '' : `\n${REQUEST_ID_HEADER}\n${requestId}`;
       let head: string;
       try {
-        head = headText([method, target]) + headersText(headers) + idempotencyKeys + framing(body);
+        head = headText([method, target]) + headersText(headers) + idHeader + framing(body);
       } catch (error) {
         reject(upstreamError(error as WireError));
         return;
