@@ -1,4 +1,4 @@
-/** What three servers do when the disk of one is full or takes forever: nobody waits for it, and it loses nothing. */
+/** A full or stalled disk on one of three servers must neither block the cluster nor lose data. */
 
 import { describe, expect, it } from 'vitest';
 import type { LogRecord } from '../../shared/log.ts';
@@ -13,7 +13,7 @@ async function cluster(onLog?: (server: Server, record: LogRecord) => void, size
 
 const commandsOf = (server: Server) => server.recorder.journal.map((applied) => applied.command);
 
-/** The first other server, and the leader. */
+/** Returns the leader and the first follower. */
 async function leaderAndFollower(three: Cluster): Promise<{ leader: Server; follower: Server }> {
   const { server: leader } = await three.elected();
   const follower = three.servers.find((each) => each !== leader);
@@ -22,7 +22,7 @@ async function leaderAndFollower(three: Cluster): Promise<{ leader: Server; foll
 }
 
 describe('a leader', () => {
-  it('whose disk is full hands over at once, and follows when there is room again', async () => {
+  it('with a full disk transfers leadership immediately and catches up once space is freed', async () => {
     const lines: string[] = [];
     const three = await cluster((server, record) => lines.push(`${server.peer.id} ${record.message}`));
     const { leader } = await leaderAndFollower(three);
@@ -30,7 +30,7 @@ describe('a leader', () => {
     leader.disk.fillUpAfter(0);
     const sentAt = three.clock.monotonicMs();
     leader.node?.propose(new TextEncoder().encode('b')).catch(() => {
-      // Whether it was committed is for the next leader to say.
+      // The next leader determines whether the entry commits.
     });
     await three.until('another leads', () => {
       const next = three.leader();
@@ -52,12 +52,12 @@ describe('a leader', () => {
     await three.until('it still has all', () => commandsOf(leader).at(-1) === 'c');
   });
 
-  it('whose sync does not return gives up soon after a second', async () => {
+  it('with a stalled fsync steps down shortly after one second', async () => {
     const three = await cluster();
     const { leader } = await leaderAndFollower(three);
     leader.disk.stick();
     const pending = leader.node?.propose(new TextEncoder().encode('a'));
-    // The others have it on disk, so the caller is answered all the same.
+    // The followers have persisted the entry, so the proposal still succeeds.
     await three.settled(pending ?? Promise.reject(new Error('down')), TEST_TIMING.electionMs);
     const stuckAt = three.clock.monotonicMs();
     await three.until('another leads', () => three.leader() !== leader);
@@ -70,7 +70,7 @@ describe('a leader', () => {
     await three.until('it has all', () => commandsOf(leader).join() === 'a,b');
   });
 
-  it('whose syncs return late, but do, keeps the lead', async () => {
+  it('with slow fsyncs remains leader', async () => {
     const three = await cluster();
     const { leader } = await leaderAndFollower(three);
     for (let i = 0; i < 5; i++) {
@@ -83,7 +83,7 @@ describe('a leader', () => {
     expect(three.leader()).toBe(leader);
   });
 
-  it('that is alone waits for room', async () => {
+  it('that is the sole voter waits for disk space', async () => {
     const one = await cluster(undefined, 1);
     const { server, node } = await one.elected();
     server.disk.fillUpAfter(0);
@@ -101,7 +101,7 @@ describe('a leader', () => {
 });
 
 describe('a follower', () => {
-  it('whose disk is full acknowledges nothing, does not vote, and keeps nobody waiting', async () => {
+  it('with a full disk neither acknowledges nor votes, and does not block writes', async () => {
     const three = await cluster();
     const { leader, follower } = await leaderAndFollower(three);
     follower.disk.fillUpAfter(0);
@@ -110,7 +110,7 @@ describe('a follower', () => {
     await three.advance(1000);
     expect(leader.node?.status().progress.get(follower.peer.id)?.matchIndex).toBeLessThan(index);
     expect(commandsOf(follower)).toEqual(['a']);
-    // With the leader gone, two are left, of which one cannot store a vote.
+    // One of the two remaining servers cannot persist a vote.
     three.crash(leader);
     await three.advance(10_000);
     expect(three.leader()).toBeUndefined();
@@ -119,7 +119,7 @@ describe('a follower', () => {
     await three.until('both have it', () => commandsOf(follower).join() === 'a,b');
   });
 
-  it('may be told to stop while its disk is full', async () => {
+  it('can be stopped while its disk is full', async () => {
     const three = await cluster();
     const { follower } = await leaderAndFollower(three);
     follower.disk.fillUpAfter(0);
@@ -149,7 +149,7 @@ describe('at the default timing', () => {
     }
   });
 
-  it('a leader that is cut off, with its connections open, is replaced within its election time', async () => {
+  it('a partitioned leader with open connections is replaced within the election timeout', async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const three = new Cluster({ seed, size: 3, node });
       await three.bootstrap();
@@ -164,7 +164,7 @@ describe('at the default timing', () => {
     }
   });
 
-  it('pauses of 400 ms of any server depose nobody', async () => {
+  it('a 400 ms pause on any server causes no leader change', async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const three = new Cluster({ seed, size: 3, node });
       await three.bootstrap();

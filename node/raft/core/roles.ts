@@ -1,4 +1,4 @@
-/** Changes of role: what is set, what is forgotten and what is announced at each. */
+/** Transitions between follower, pre-candidate, candidate and leader. */
 
 import type { NodeId, Term } from '../types.ts';
 import { appendOwn } from './append-own.ts';
@@ -7,17 +7,20 @@ import { asIndex, asTerm, NO_BYTES } from './entry.ts';
 import { Progress } from './progress.ts';
 import type { CoreState } from './state.ts';
 
-/** A random moment between once and twice the election time from now, so that servers rarely ask at once. */
+/**
+ * Randomizes the deadline between one and two election timeouts, so that servers rarely campaign
+ * simultaneously.
+ */
 export function restartElectionTimer(state: CoreState): void {
   const { electionMs } = state.options.timing;
   const patience = state.nowMs < state.storage.ailingUntilMs ? AILING_PATIENCE : 1;
   state.electionDeadlineMs = state.nowMs + electionMs * (patience + state.options.random());
 }
 
-/** A server whose disk was stuck lets the others go first for a while. */
+/** Election timeout multiplier after a storage stall, which lets healthy servers campaign first. */
 const AILING_PATIENCE = 3;
 
-/** Enters `term` if it is news (the vote in it is then free) and follows `leader`. */
+/** Follows `leader`. A higher `term` replaces the current one and clears the vote. */
 export function becomeFollower(state: CoreState, term: Term, leader: NodeId | undefined): void {
   const wasFollower = state.role === 'follower';
   const isNews = !wasFollower || state.term !== term || state.leader !== leader;
@@ -30,7 +33,7 @@ export function becomeFollower(state: CoreState, term: Term, leader: NodeId | un
     state.leaderRound = 0;
     failRemoteReads(state);
   }
-  // Until this moment it heard from the leader all the time: from itself.
+  // A leader's last leader contact is the moment it steps down.
   if (state.role === 'leader') state.heardLeaderAtMs = state.nowMs;
   endLeadership(state);
   state.role = 'follower';
@@ -66,13 +69,13 @@ export function becomeCandidate(state: CoreState): void {
   state.vote = state.options.id;
   state.outbox.hardStateChanged();
   state.votes.clear();
-  // A split vote is found out within a round trip, so the next try need not wait as long as for a silent leader.
+  // A split vote is evident within one round trip, so retry sooner than the election timeout.
   state.electionDeadlineMs =
     state.nowMs + state.options.timing.electionMs * (0.25 + state.options.random() / 2);
   if (!isAnnounced) state.outbox.notice({ kind: 'became-candidate', term: state.term, isPreVote: false });
 }
 
-/** Takes the lead: opens the term with a no-op, whose commit commits all that earlier leaders left (Raft, §5.4.2). */
+/** Opens the term with a no-op, whose commit also commits the entries of earlier terms (Raft, §5.4.2). */
 export function becomeLeader(state: CoreState, tally: number): void {
   const { id, timing } = state.options;
   state.role = 'leader';
@@ -102,7 +105,7 @@ export function becomeLeader(state: CoreState, tally: number): void {
   publishRecoveredConfiguration(state);
 }
 
-/** A membership that an operator's recovery set is in no entry yet: without one, followers would not learn it. */
+/** Appends a configuration set by manual recovery to the log, so that followers learn it. */
 function publishRecoveredConfiguration(state: CoreState): void {
   const { index, peers } = state.configurations.current;
   if (index <= state.log.baseIndex) return;
@@ -112,19 +115,19 @@ function publishRecoveredConfiguration(state: CoreState): void {
   if (!isInLog) appendOwn(state, 'configuration', encoded);
 }
 
-/** The leader that was to confirm them is none any more, or not the same. */
+/** Fails follower reads after a leader change. */
 function failRemoteReads(state: CoreState): void {
   if (state.remoteReads.isEmpty) return;
   state.outbox.notice({ kind: 'reads-failed', contexts: state.remoteReads.takeAll() });
 }
 
-/** Lets go of what only a leader has. Reads that were not confirmed fail; the caller asks the next leader. */
+/** Discards the leader state. Unconfirmed reads fail, and their callers retry on the next leader. */
 function endLeadership(state: CoreState): void {
   const { leadership } = state;
   if (leadership === undefined) return;
   state.leadership = undefined;
   const reads = [...leadership.confirmingReads.flatMap((round) => round.reads), ...leadership.waitingReads];
-  // Other servers see for themselves that this one leads no more.
+  // Followers fail their own reads when they detect the leader change.
   const contexts = reads.filter((read) => read.from === undefined).map((read) => read.context);
   if (contexts.length > 0) state.outbox.notice({ kind: 'reads-failed', contexts });
 }

@@ -1,4 +1,4 @@
-/** Everything the core knows, as one record that the functions beside it work on. */
+/** The mutable state shared by the functions of the Raft core. */
 
 import type { LogIndex, NodeId, Term } from '../types.ts';
 import { type ConfigurationHistory, isVoterIn } from './configuration.ts';
@@ -10,10 +10,10 @@ import { Outbox } from './outbox.ts';
 import type { Progress } from './progress.ts';
 import { RemoteReads } from './remote-reads.ts';
 
-/** As `RaftRole`, but a candidate first asks whether it could win (`pre-candidate`) before it raises the term. */
+/** `RaftRole` plus `pre-candidate`, the pre-vote phase before the term is incremented. */
 export type CoreRole = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
 
-/** A read that waits for its round: one of this server's own, or a batch of another's. */
+/** A local read, or a follower's batch of reads, waiting for a heartbeat round. */
 export interface WaitingRead {
   readonly from: NodeId | undefined;
   readonly context: number;
@@ -25,7 +25,7 @@ export interface ReadRound {
   readonly reads: readonly WaitingRead[];
 }
 
-/** An append as it was last made, with what it was made from. */
+/** The most recently built append and its inputs, cached for reuse across peers. */
 export interface MadeAppend {
   readonly message: Append;
   readonly bytes: number;
@@ -33,16 +33,18 @@ export interface MadeAppend {
   readonly logEnd: LogIndex;
 }
 
-/** What exists only while this server leads. */
+/** Leader-only state. */
 export interface Leadership {
   readonly electedAtMs: number;
-  /** The no-op that opened the term. Nothing older is committed by counting, no read is served before it is. */
+  /**
+   * Index of the term's initial no-op. Older entries commit only with it, and reads wait until it commits.
+   */
   readonly firstIndex: LogIndex;
   readonly progress: Map<NodeId, Progress>;
   /** Number of the newest quorum round; every message to a peer carries it. */
   round: number;
   nextHeartbeatMs: number;
-  /** When followers are told of what is committed if no append does it sooner; undefined when all know. */
+  /** Deadline for sending the commit index if no append carries it. Undefined if all followers have it. */
   commitNoticeAtMs: number | undefined;
   isHeartbeatDue: boolean;
   waitingReads: WaitingRead[];
@@ -50,7 +52,9 @@ export interface Leadership {
   uncommittedBytes: number;
   lastAppend: MadeAppend | undefined;
   transfer: { readonly to: NodeId; readonly deadlineMs: number; isAsked: boolean } | undefined;
-  /** After an aborted transfer: no lease until this peer has answered that round (see transfer.ts). */
+  /**
+   * After an aborted transfer, suspends the lease until this peer acknowledges this round (see transfer.ts).
+   */
   transferFence: { readonly to: NodeId; readonly round: number } | undefined;
 }
 
@@ -67,31 +71,31 @@ export interface CoreState {
   commitIndex: LogIndex;
   /** The newest snapshot on disk. */
   snapshot: SnapshotMeta | undefined;
-  /** Asked of the driver, not yet reported back. */
+  /** The snapshot that the driver is installing. */
   installing: { readonly meta: SnapshotMeta; readonly from: NodeId } | undefined;
-  /** When a leader was last heard; −Infinity when this server cannot have promised any leader anything. */
+  /** Time of the last leader contact, or −Infinity if no lease can depend on this server. */
   lastContactMs: number;
-  /** The same for people to read: undefined when no leader was heard since the start. */
+  /** The last leader contact for status reports. Undefined if there has been none since startup. */
   heardLeaderAtMs: number | undefined;
   electionDeadlineMs: number;
   /** The highest round seen from the current leader. */
   leaderRound: number;
   readonly votes: Map<NodeId, boolean>;
-  /** The term in which this server last let another go first with its election. */
+  /** The last term in which this server yielded to another candidate. */
   gaveWayInTerm: Term | undefined;
-  /** The election under way was asked for by the leader. */
+  /** Whether the current election is part of a leadership transfer. */
   isForcedElection: boolean;
-  /** That this server cannot stand for election was said since the membership last changed. */
+  /** Whether ineligibility to campaign has been logged since the last membership change. */
   hasSaidIdle: boolean;
-  /** Whether this server's log can be written, and until when it is not to be trusted with the lead. */
+  /** Whether log writes are stuck, and until when this server delays its campaigns because of a stall. */
   readonly storage: { isStuck: boolean; ailingUntilMs: number };
-  /** Reads at this server, which does not lead, that the leader is to confirm. */
+  /** Follower reads awaiting the leader's confirmation. */
   readonly remoteReads: RemoteReads;
   leadership: Leadership | undefined;
   readonly outbox: Outbox;
 }
 
-/** What was read from disk at start. */
+/** The state loaded from disk at startup. */
 export interface RestoredState {
   readonly hardState: HardState;
   readonly log: RaftLog;
@@ -114,8 +118,8 @@ export function createState(options: CoreOptions, restored: RestoredState, nowMs
     commitIndex: restored.commitIndex,
     snapshot: restored.snapshot,
     installing: undefined,
-    // Before the restart this server may have answered a leader that now counts on its silence. Leaders' terms
-    // start at 2, so below that there was none.
+    // A leader's lease may depend on a reply sent before the restart. Leader terms start at 2, so no lease
+    // exists in earlier terms.
     lastContactMs: restored.hardState.term > 1 ? nowMs : Number.NEGATIVE_INFINITY,
     heardLeaderAtMs: undefined,
     electionDeadlineMs: nowMs,
@@ -135,7 +139,7 @@ export function send(state: CoreState, to: NodeId, message: Message): void {
   state.outbox.send({ to, message });
 }
 
-/** Whether a quorum knows that this server leads by what it committed in its own term. */
+/** Whether this server is the leader and has committed an entry in its own term. */
 export function hasCommittedInTerm(state: CoreState): boolean {
   return state.leadership !== undefined && state.commitIndex >= state.leadership.firstIndex;
 }
@@ -145,8 +149,8 @@ export function isVoter(state: CoreState): boolean {
 }
 
 /**
- * Whether this server may ask for votes. One that is about to be removed may, as long as it does not know that the
- * removal is committed: it can be the only one whose log is long enough to bring that about (thesis, §4.2.2).
+ * Whether this server may request votes. A removed server may until it knows that the removal is committed,
+ * because it can be the only one whose log is recent enough to commit it (thesis, §4.2.2).
  */
 export function mayCampaign(state: CoreState): boolean {
   if (isVoter(state)) return true;
@@ -155,7 +159,6 @@ export function mayCampaign(state: CoreState): boolean {
   return !isSettled && isVoterIn(state.configurations.at(state.commitIndex).peers, state.options.id);
 }
 
-/** Whether this server is the only voter, and so needs nobody's leave. */
 export function isSoleVoter(state: CoreState): boolean {
   const voters = state.configurations.current.peers.filter((peer) => peer.isVoter);
   return voters.length === 1 && voters[0]?.id === state.options.id;

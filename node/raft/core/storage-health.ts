@@ -1,17 +1,17 @@
-/** What a server does that cannot write its log: it neither leads nor asks to, until the disk works again. */
+/** Keeps a server that cannot write its log from leading or campaigning until the disk recovers. */
 
 import { becomeFollower, restartElectionTimer } from './roles.ts';
 import { type CoreState, isSoleVoter } from './state.ts';
 import { startTransfer } from './transfer.ts';
 
-/** How many election times a disk must work again before this server is as good a leader as any. */
+/** How long a server delays its campaigns after its disk recovers, in election timeouts. */
 const AILING_ELECTIONS = 20;
 
 /**
- * The disk takes no more (full, or a write that does not return), or it does so again.
+ * Handles storage becoming stuck (full disk or stalled write) or recovering.
  *
- * What a follower could not store it does not acknowledge in any case: its answers wait for the write. A leader hands
- * over, to a server that has all entries; if none takes over within an election time, it steps down (`tickLeader`).
+ * A follower's acknowledgements already wait for the write. A leader transfers leadership to an up-to-date
+ * peer, and steps down if that takes longer than an election timeout (`tickLeader`).
  */
 export function onStorage(state: CoreState, isStuck: boolean): void {
   const { storage } = state;
@@ -22,7 +22,7 @@ export function onStorage(state: CoreState, isStuck: boolean): void {
   else if (state.role === 'follower') restartElectionTimer(state);
 }
 
-/** Nobody gains when this is the only server that may lead. */
+/** A sole voter remains leader, since no other server could take over. */
 function giveUpLead(state: CoreState): void {
   const { leadership } = state;
   if (leadership === undefined) {
@@ -34,7 +34,7 @@ function giveUpLead(state: CoreState): void {
   if (startTransfer(state, leadership, undefined) !== undefined) becomeFollower(state, state.term, undefined);
 }
 
-/** The transfer of a leader that cannot store came to nothing: followers elect one by themselves. */
+/** Steps down after a failed transfer if storage is still stuck, so that the followers hold an election. */
 export function stepDownIfStuck(state: CoreState): void {
   if (!state.storage.isStuck || state.leadership === undefined || isSoleVoter(state)) return;
   becomeFollower(state, state.term, undefined);

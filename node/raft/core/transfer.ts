@@ -5,9 +5,9 @@ import { isVoterIn, voterIds } from './configuration.ts';
 import { type CoreState, type Leadership, send } from './state.ts';
 
 /**
- * Starts a transfer; no proposal is taken until it is done or aborted after one election time.
+ * Starts a transfer. Proposals are rejected until it completes or is aborted after one election timeout.
  *
- * @returns why not, or undefined when it is under way
+ * @returns an error message, or undefined if the transfer is in progress
  */
 export function startTransfer(
   state: CoreState,
@@ -45,8 +45,9 @@ export function askToTakeOver(state: CoreState, leadership: Leadership, to: Node
 }
 
 /**
- * Gives up. The request may still be under way and wins votes even of those who hear this leader, so the lease
- * stays off until the target has answered a later round: from then on it ignores the request.
+ * Aborts the transfer. A TimeoutNow may still be in flight, and its election bypasses the vote hold. The
+ * lease therefore stays suspended until the target acknowledges a later round, after which it ignores the
+ * message.
  */
 export function abortTransfer(state: CoreState, leadership: Leadership): void {
   const { transfer } = leadership;
@@ -59,7 +60,7 @@ export function abortTransfer(state: CoreState, leadership: Leadership): void {
   state.outbox.notice({ kind: 'transfer-aborted', to: transfer.to });
 }
 
-/** Whether a request to take over may be under way. */
+/** Whether a TimeoutNow message may be in flight. */
 export function isTransferPossible(leadership: Leadership): boolean {
   if (leadership.transfer !== undefined) return true;
   const fence = leadership.transferFence;
@@ -67,7 +68,7 @@ export function isTransferPossible(leadership: Leadership): boolean {
   return (leadership.progress.get(fence.to)?.ackedRound ?? 0) < fence.round;
 }
 
-/** The voter whose log is furthest, other than this server. */
+/** Returns the other voter with the highest match index. */
 export function bestSuccessor(state: CoreState, leadership: Leadership): NodeId | undefined {
   let best: NodeId | undefined;
   for (const id of voterIds(state.configurations.current.peers)) {

@@ -7,7 +7,7 @@ import type { StateMachine } from '../types.ts';
 import { Applier } from './applier.ts';
 import { Requests } from './requests.ts';
 
-it('gives way to others after some milliseconds, be it in the middle of an entry', () => {
+it('yields after its time slice, even in the middle of an entry', () => {
   const log = new RaftLog();
   const lengthsMs = [2, 2, 2, 13, 1];
   for (const [i, ms] of lengthsMs.entries())

@@ -1,4 +1,4 @@
-/** Feeds committed entries to the state machine, in order and in runs, and tells who waits. */
+/** Applies committed entries to the state machine in order, in time slices, and resolves their proposals. */
 
 import type { Clock } from '../../../shared/env.ts';
 import { isSteps, type Steps } from '../../../shared/steps.ts';
@@ -8,18 +8,20 @@ import { asIndex } from '../core/entry.ts';
 import type { LogIndex, StateMachine } from '../types.ts';
 import type { PendingEntries } from './requests.ts';
 
-/** One run holds the event loop for about so long. */
+/** Approximate time for which one run may block the event loop. */
 const RUN_MS = 5;
 const MAX_RUN_ENTRIES = 1024;
 
-/** Invariant: all up to `appliedIndex`, and nothing after it, is in the state machine, unless it is being replaced. */
+/**
+ * Invariant: except during a restore, the state machine reflects exactly the entries up to `appliedIndex`.
+ */
 export class Applier {
   readonly #stateMachine: StateMachine;
   readonly #pending: PendingEntries;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   #appliedIndex: LogIndex;
   #isReplacing = false;
-  /** Of the entry after `appliedIndex`, which takes long. */
+  /** The remaining steps of a partly applied entry at `appliedIndex + 1`. */
   #begun: Steps<unknown> | undefined;
 
   constructor(
@@ -43,10 +45,10 @@ export class Applier {
   }
 
   /**
-   * Applies one run.
+   * Applies entries for one time slice.
    *
-   * @returns whether more is left
-   * @throws what the state machine threw; the process must stop
+   * @returns whether entries remain
+   * @throws any state machine error; the process must stop
    */
   run(core: RaftCore): boolean {
     if (this.#isReplacing || core.applicableIndex <= this.#appliedIndex) return false;
@@ -57,7 +59,7 @@ export class Applier {
     return core.applicableIndex > this.#appliedIndex;
   }
 
-  /** Replaces the state by a snapshot's. When `restore` rejects, the old state stays. */
+  /** Restores the state from a snapshot. If `restore` rejects, the old state is preserved. */
   async replace(index: LogIndex, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     this.#isReplacing = true;
     try {
@@ -70,7 +72,7 @@ export class Applier {
     }
   }
 
-  /** @returns false when the time is over before the entry is applied */
+  /** @returns false if the time slice ends before the entry is fully applied */
   #apply(entry: LogEntry, endMs: number): boolean {
     let result = this.#begun ?? this.#begin(entry);
     while (isSteps(result)) {

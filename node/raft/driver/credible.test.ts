@@ -17,8 +17,8 @@ test.each<[role: 'leader' | 'follower', own: number, said: number, untruth: stri
   ['leader', 7, 6, undefined],
   ['follower', 7, 7, undefined],
   ['follower', 7, Number.MAX_SAFE_INTEGER, 'term 9007199254740991 is out of reach from 7'],
-  // A new server hears of whatever term the others have reached.
+  // A new server accepts any term.
   ['follower', 0, 100_000_000, undefined],
-])('a %s of term %i is told of term %i: %s', (role, own, said, untruth) => {
+])('a %s in term %i receives term %i: %s', (role, own, said, untruth) => {
   expect(untruthOf({ role, term: asTerm(own) }, heartbeat(said))).toBe(untruth);
 });

@@ -1,15 +1,15 @@
-/** What no correct server would say: it is refused before it can harm, whoever said it. */
+/** Rejects messages that no correct server could have sent, before they reach the core. */
 
 import type { CoreState } from '../core/state.ts';
 import type { WireMessage } from '../transport/codec.ts';
 
 /**
- * Terms grow by one with each election. A server that is so many elections behind has none of the log either; one that
- * is told more by mistake or malice could use up all terms there are.
+ * Each election increments the term by one, so a gap this large is implausible. Without a limit, a faulty or
+ * malicious message could exhaust the term range.
  */
 const MAX_TERMS_AHEAD = 2 ** 24;
 
-/** @returns why the message can't be true, undefined when it can */
+/** @returns the reason why the message is invalid, or undefined if it is valid */
 export function untruthOf(
   { role, term }: Pick<CoreState, 'role' | 'term'>,
   message: WireMessage,

@@ -2,11 +2,11 @@
 
 import { ConsulError } from '../../../shared/errors.ts';
 
-/** Nothing was appended; another server may take it. */
+/** Nothing was appended, so the request can be retried on another server. */
 export const notLeader = (text = 'node is not the leader'): ConsulError =>
   new ConsulError('not-leader', 500, text);
 
-/** Appended, but this server lost the lead before it knew that a quorum has it. */
+/** The entry was appended, but leadership was lost before it was known to be committed. */
 export const leadershipLost = (): ConsulError =>
   new ConsulError('outcome-unknown', 500, 'leadership lost while committing log');
 

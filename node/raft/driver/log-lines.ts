@@ -1,4 +1,4 @@
-/** What Raft logs, in Consul's words. */
+/** Raft log messages, worded as in Consul. */
 
 import type { Logger } from '../../../shared/log.ts';
 import type { Configuration } from '../core/configuration.ts';
@@ -25,8 +25,8 @@ export function logFollower(log: Logger, address: string, leader: string): void 
 }
 
 /**
- * @param address   this server's
- * @param addressOf of a server by id, empty when unknown
+ * @param address this server's address
+ * @param addressOf returns a server's address, or '' if it is unknown
  */
 export function logNotice(
   log: Logger,

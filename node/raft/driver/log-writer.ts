@@ -1,4 +1,4 @@
-/** Writes to the log one batch at a time: whatever came up during a sync goes into the next one together. */
+/** Group commit for the Raft log: writes that arrive during an fsync form the next batch. */
 
 import type { Clock } from '../../../shared/env.ts';
 import type { Write } from '../core/outbox.ts';
@@ -9,22 +9,22 @@ import type { WalItem } from '../wal/record.ts';
 export interface LogWriterOptions {
   readonly storage: LogStorage;
   readonly clock: Clock;
-  /** Gets the sequence of the newest write of each batch, once the batch is durable. */
+  /** Called with a batch's highest sequence number once the batch is durable. */
   readonly onPersisted: (sequence: number) => void;
-  /** Gets the time of each write and sync that succeeded. */
+  /** Called with the duration of each successful write and fsync. */
   readonly onStored?: ((elapsedMs: number) => void) | undefined;
-  /** The disk has become full, or has room again. Nothing is lost meanwhile: the batch is tried until it fits. */
+  /** Called when the disk fills up or has space again. The batch is retried until it succeeds. */
   readonly onDiskFull: (isFull: boolean) => void;
   /** The log cannot be used any more. */
   readonly onFailure: (error: Error) => void;
 }
 
-/** Between two tries on a full disk. */
+/** Retry interval on a full disk. */
 const FULL_RETRY_MS = 500;
 
 /**
- * Invariant: at most one `append` of the storage is under way; items are written in the order they came. `#sequence`
- * and `#waiting` belong to what is in `#items`.
+ * Invariant: at most one storage `append` is in flight, and items are written in arrival order. `#sequence`
+ * and `#waiting` refer to the batch in `#items`.
  */
 export class LogWriter {
   readonly #options: LogWriterOptions;
@@ -38,7 +38,7 @@ export class LogWriter {
   #hasFailed = false;
   #isFull = false;
   #isClosed = false;
-  /** When the oldest batch that is not yet durable was begun, and when that after it. */
+  /** Start times of the oldest unpersisted batch and of the one after it. */
   #busySinceMs = 0;
   #nextSinceMs = 0;
 
@@ -56,7 +56,7 @@ export class LogWriter {
     this.#start();
   }
 
-  /** Resolves when the item, and all before it, is durable; never when the log failed. */
+  /** Resolves when the item and all earlier ones are durable. Never settles if the log has failed. */
   writeItem(item: WalItem): Promise<void> {
     return new Promise((done) => {
       if (this.#hasFailed) return;
@@ -67,7 +67,7 @@ export class LogWriter {
     });
   }
 
-  /** Counts the batches that were begun, so that a caller sees whether it is still the same one. */
+  /** The number of batches started, which identifies the current batch. */
   get batch(): number {
     return this.#batch;
   }
@@ -76,7 +76,7 @@ export class LogWriter {
     return this.#isFull;
   }
 
-  /** For how long something has been waiting to become durable; 0 when nothing is. */
+  /** Age of the oldest unpersisted write, or 0 if there is none. */
   behindMs(): number {
     const isBehind = this.#isAppending || this.#items.length > 0;
     return isBehind ? this.#options.clock.monotonicMs() - this.#busySinceMs : 0;
@@ -87,7 +87,7 @@ export class LogWriter {
     return this.#isRunning ? new Promise((resolve) => this.#idle.push(resolve)) : Promise.resolve();
   }
 
-  /** As `drain`, but what does not fit on a full disk is given up. */
+  /** Like `drain`, but abandons pending writes if the disk is full. */
   close(): Promise<void> {
     this.#isClosed = true;
     return this.drain();
@@ -115,7 +115,8 @@ export class LogWriter {
         for (const done of waiting) done();
       }
     } catch (error) {
-      // After a failed write or sync nobody knows what is on the disk; trying again could lie.
+      // After a failed write or fsync the disk contents are unknown, and a retry could falsely report
+      // success.
       this.#hasFailed = true;
       this.#options.onFailure(error instanceof Error ? error : new Error(String(error)));
     } finally {
@@ -124,7 +125,7 @@ export class LogWriter {
     }
   }
 
-  /** @returns whether the items are durable; otherwise this server is stopping and its disk is full */
+  /** @returns true once the items are durable, or false if the writer closes while the disk is full */
   async #append(items: readonly WalItem[]): Promise<boolean> {
     this.#batch++;
     for (;;) {

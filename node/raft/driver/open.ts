@@ -1,4 +1,4 @@
-/** Opens what a server keeps on disk: recovery by an operator, newest snapshot, log. */
+/** Loads a server's Raft state from disk: the log, the latest snapshot and any manual recovery file. */
 
 import { messageOf } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
@@ -21,9 +21,9 @@ export interface Opened {
 }
 
 /**
- * Reads log and snapshots and fills the state machine from the newest sound snapshot.
+ * Reads the log and restores the state machine from the latest valid snapshot.
  *
- * @throws LogDamagedError, LogGapError, PeersFileError, or what the disk threw
+ * @throws LogDamagedError, LogGapError, PeersFileError or an I/O error
  */
 export async function openStorage(options: ResolvedOptions): Promise<Opened> {
   const { directory, env, log } = options;
@@ -52,7 +52,7 @@ export async function openStorage(options: ResolvedOptions): Promise<Opened> {
   return { storage, snapshots, restored };
 }
 
-/** Restores the newest snapshot that is sound; an older one serves if the log reaches back to it. */
+/** Restores the latest valid snapshot. An older one is usable if the log reaches back to it. */
 async function restoreNewest(
   found: readonly StoredSnapshot[],
   snapshots: SnapshotStore,
@@ -75,7 +75,7 @@ async function restoreNewest(
   return undefined;
 }
 
-/** Puts the membership of `peers.json` in force, if there is one, and deletes the file once that is durable. */
+/** Applies the membership in `peers.json`, if present, and deletes the file once the change is durable. */
 async function recover(
   disk: Disk,
   directory: string,

@@ -1,4 +1,4 @@
-/** What a server's consensus is made of, with the defaults and their reasons. */
+/** Options and defaults of a Raft node. */
 
 import type { Env } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
@@ -6,19 +6,18 @@ import type { CoreLimits, CoreTiming } from '../core/options.ts';
 import type { NodeId, PeerNetwork, StateMachine } from '../types.ts';
 import type { Disk } from '../wal/disk.ts';
 
-/** Below this, pauses that every process has now and then would end leaderships, whatever the network is like. */
+/** Below this value, ordinary process pauses would cause elections even on a fast network. */
 const LEAST_VOTE_HOLD_MS = 250;
 
 /**
- * The timing for Consul's `performance.raft_multiplier` (1–10, default 5).
+ * Derives the timing from Consul's `performance.raft_multiplier` (default 5).
  *
- * Votes are held back for 100 ms × multiplier, at least 250 ms, after a leader was heard; all else follows from that:
- * a heartbeat five times as often, a lease of four fifths of it (so clocks may differ in rate by a quarter), and an
- * election after one and a half to three times of it in silence. At 5: heartbeat 100 ms, lease 400 ms, and a leader
- * whose process died, which its closed connections show, is replaced after 500–625 ms and a round trip or two; one
- * that hangs or is cut off after 750 ms to 1.5 s. Consul waits for 5 to 10 s there, because it has no pre-votes: a
- * server that stalls and comes back disturbs nobody here. Raise the multiplier when pauses of the process or of the
- * network come near the election time.
+ * The vote hold time is 100 ms × multiplier, at least 250 ms. Relative to it, the heartbeat interval is 0.2,
+ * the lease 0.8 (tolerating 25% clock drift) and the election timeout 1.5 to 3. At multiplier 5, the
+ * heartbeat is 100 ms and the lease 400 ms. A crashed leader, detected by its closed connections, is replaced
+ * after 500–625 ms plus one or two round trips; a hung or partitioned one after 750 ms to 1.5 s. Consul waits
+ * 5 to 10 s because it lacks pre-vote, which keeps a stalled server from disrupting the cluster when it
+ * resumes. Raise the multiplier if process or network pauses approach the election timeout.
  *
  * @param multiplier 1–10
  */
@@ -33,7 +32,7 @@ export function raftTiming(multiplier: number): CoreTiming {
   };
 }
 
-/** Longer than the round of a loaded leader, shorter than what a reader elsewhere would notice. */
+/** Longer than a replication round under load, but too short for readers on followers to notice. */
 const COMMIT_NOTICE_MS = 5;
 
 export interface RaftNodeOptions {
@@ -42,7 +41,7 @@ export interface RaftNodeOptions {
   readonly address: string;
   /** Holds log, snapshots and `peers.info`; created when missing. Undefined keeps all in memory (`-dev`). */
   readonly directory: string | undefined;
-  /** The real disk unless given. */
+  /** Defaults to the real file system. */
   readonly disk?: Disk;
   readonly stateMachine: StateMachine;
   readonly network: PeerNetwork;
@@ -50,39 +49,43 @@ export interface RaftNodeOptions {
   /** Named `agent.server.raft`. */
   readonly log: Logger;
   readonly timing: CoreTiming;
-  /** New entries after which a snapshot is taken, looked at every `snapshotIntervalMs`. */
+  /** Number of new entries that triggers a snapshot, checked every `snapshotIntervalMs`. */
   readonly snapshotThreshold: number;
-  /** Entries kept behind a snapshot, so that a server that was away briefly need not get all. */
+  /** Entries retained after compaction, so that a slightly lagging follower needs no snapshot. */
   readonly trailingLogs: number;
-  /** Up to as much again is added at random. */
+  /** Jitter adds up to 100%. */
   readonly snapshotIntervalMs: number;
   /** Bytes of log held in memory before a snapshot is taken regardless of the interval. Default 64 MiB. */
   readonly snapshotThresholdBytes?: number;
-  /** Most entries in one message to a peer. Default 512. */
+  /** Maximum entries per append message. Default 512. */
   readonly maxEntriesPerAppend?: number;
-  /** Size after which a log file is followed by a new one. Default 16 MiB. */
+  /** Size at which a log segment is rotated. Default 16 MiB. */
   readonly segmentBytes?: number;
-  /** Calls back when all that arrived in this turn of the event loop was seen. Default `setImmediate`. */
+  /** Schedules a callback after the I/O of the current event loop turn. Default `setImmediate`. */
   readonly endOfTurn?: (run: () => void) => void;
   readonly replication?: ReplicationObserver;
-  /** Called before another server is asked to lead at once: from then on no lease holds that was told before. */
+  /** Called before TimeoutNow is sent, which invalidates all previously reported leases. */
   readonly onHandOver?: () => void;
 }
 
-/** Hears how long the log takes to the disk and to peers, for telemetry. */
+/** Receives disk and replication timings for telemetry. */
 export interface ReplicationObserver {
-  /** A batch is durable. @param elapsedMs ≥ 0, for writing and syncing it */
+  /**
+   * Called when a batch is durable.
+   *
+   * @param elapsedMs duration of the write and fsync, ≥ 0
+   */
   stored(elapsedMs: number): void;
-  /** @param entries in one message, ≥ 1 */
+  /** @param entries number of entries in the message, ≥ 1 */
   sent(peer: NodeId, entries: number): void;
-  /** @param elapsedMs ≥ 0, since what is answered was made */
+  /** @param elapsedMs round-trip time, ≥ 0 */
   answered(answer: 'append' | 'heartbeat', peer: NodeId, elapsedMs: number): void;
 }
 
 const MIB = 1024 * 1024;
-/** Of log in memory, after which a snapshot is taken. */
+/** The in-memory log size that triggers a snapshot. */
 export const USUAL_THRESHOLD_BYTES = 64 * MIB;
-/** Fits a message of the peer protocol. */
+/** A command must fit in one peer protocol message. */
 export const MAX_COMMAND_BYTES = 16 * MIB;
 
 export const DEFAULTS = {
@@ -94,13 +97,13 @@ export const DEFAULTS = {
 
 export type ResolvedOptions = RaftNodeOptions & typeof DEFAULTS;
 
-/** A leader's bounds: what it sends ahead of a peer's answers, and what it takes on before any of it is committed. */
+/** The leader's limits on in-flight appends and uncommitted entries. */
 export function coreLimits(maxEntriesPerAppend: number): CoreLimits {
   return {
     maxEntriesPerAppend,
     maxBytesPerAppend: MIB,
     maxInflightAppends: 32,
-    // A peer's stream keeps as much back when it is slow (see peer-link.ts).
+    // Matches the send buffer limit of a peer stream (see peer-link.ts).
     maxInflightBytes: 8 * MIB,
     maxUncommittedBytes: 64 * MIB,
   };

@@ -1,4 +1,4 @@
-/** All that goes to and comes from peers: links opened when there is something to say, speakers by what they say they are. */
+/** Manages peer connections: outbound links opened on demand, and inbound streams by announced server ID. */
 
 import type { Env } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
@@ -11,25 +11,25 @@ export interface PeersOptions {
   readonly network: PeerNetwork;
   readonly env: Env;
   readonly log: Logger;
-  /** The configured peer, undefined when it is in no configuration known here. */
+  /** Looks up a peer in the current configuration. */
   readonly peerById: (id: NodeId) => RaftPeer | undefined;
   readonly onMessage: (from: NodeId, message: WireMessage) => void;
-  /** The stream on which the peer spoke has ended. */
+  /** Called when the peer's inbound stream closes. */
   readonly onSpeakerGone: (from: NodeId) => void;
-  /** What was sent to the peer may be lost. */
+  /** Called when messages to the peer may have been lost. */
   readonly onLost: (id: NodeId) => void;
 }
 
-/** More than any cluster needs; keeps strangers from holding memory. */
+/** Far above any real cluster size. Bounds the memory that unknown peers can occupy. */
 const MAX_SPEAKERS = 1024;
-/** Soon after a failure messages are dropped: by the time of the next try they would be old. */
+/** Reconnect delay. Messages sent during it are dropped, since they would be stale by the next attempt. */
 const RETRY_MS = 50;
 
 export class Peers {
   readonly #options: PeersOptions;
-  /** Undefined for a moment after one has failed. */
+  /** The value is undefined during the reconnect delay. */
   readonly #links = new Map<NodeId, PeerLink | undefined>();
-  /** The newest stream of each peer, also after its end: the peer says there where it can be reached. */
+  /** Each peer's latest inbound stream, retained after it closes for the address that it advertised. */
   readonly #speakers = new Map<NodeId, Speaker>();
   #isClosed = false;
 
@@ -39,7 +39,7 @@ export class Peers {
     network.join({ from: id, address }, (speaker) => this.#greet(speaker));
   }
 
-  /** Sends to peers; lost without notice where one cannot be reached. What is the same for several is encoded once. */
+  /** Sends batches, silently dropping those for unreachable peers. Identical batches are encoded once. */
   send(batches: Iterable<readonly [NodeId, readonly WireMessage[]]>): void {
     let before: readonly WireMessage[] = [];
     let parts: readonly Uint8Array[] = [];
@@ -50,12 +50,12 @@ export class Peers {
     }
   }
 
-  /** Where the peer said it is, when it last connected. */
+  /** The address that the peer advertised when it last connected. */
   addressOf(id: NodeId): string | undefined {
     return this.#speakers.get(id)?.address;
   }
 
-  /** Closes the links to all but these. */
+  /** Closes the links that are no longer needed. */
   retain(isNeeded: (id: NodeId) => boolean | undefined): void {
     for (const [id, link] of this.#links) {
       if (isNeeded(id)) continue;
@@ -76,7 +76,7 @@ export class Peers {
     if (this.#links.get(to)?.send(...parts) === false) this.#options.onLost(to);
   }
 
-  /** Where the peer said it is goes before what the configuration says: servers may move between restarts. */
+  /** Prefers the advertised address to the configured one, because addresses can change across restarts. */
   #connect(id: NodeId): void {
     const { env, network, onLost, peerById } = this.#options;
     const known = peerById(id);
@@ -113,7 +113,7 @@ export class Peers {
     try {
       for (const message of decodeMessages(bytes)) onMessage(speaker.id, message);
     } catch (error) {
-      // Whatever sent this cannot be understood any further; Raft repairs what is lost.
+      // The stream is unusable after a decoding error. Raft retransmits the lost messages.
       const text = error instanceof Error ? error.message : String(error);
       log.warn('failed to decode incoming command', { from: speaker.id, error: text });
       speaker.close();
@@ -121,7 +121,7 @@ export class Peers {
   }
 }
 
-/** Whether these are the very same messages: the core gives peers that stand alike one message. */
+/** Compares by identity: the core shares one message object among peers at the same log position. */
 function isSameBatch(messages: readonly WireMessage[], others: readonly WireMessage[]): boolean {
   return messages.length === others.length && messages.every((message, i) => message === others[i]);
 }

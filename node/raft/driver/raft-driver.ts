@@ -1,4 +1,4 @@
-/** One server's part in the consensus: drives the pure core with time, disk and peers. */
+/** The Raft driver, which connects the pure core to the clock, disk and network. */
 
 import { refused } from '../../../shared/errors.ts';
 import { RaftCore } from '../core/core.ts';
@@ -36,10 +36,10 @@ import { SnapshotWork } from './snapshot-work.ts';
 import { NOT_STARTED, raftStatus } from './status.ts';
 import { Turns } from './turns.ts';
 
-/** Disks of healthy machines take nearly as long now and then. */
+/** Minimum stall before storage counts as stuck. Healthy disks occasionally come close to it. */
 const LEAST_STUCK_MS = 1000;
 
-/** What exists between `start` and `stop`. */
+/** The components that exist between `start` and `stop`. */
 interface Running {
   readonly core: RaftCore;
   readonly storage: Opened['storage'];
@@ -50,8 +50,8 @@ interface Running {
 }
 
 /**
- * Invariant: the core is stepped and flushed synchronously, never across an await; whatever it wants done is done in
- * the order `write, send, install, tell`. After `#end` nothing is stepped, sent or resolved any more.
+ * Invariant: the core is stepped and flushed synchronously, never across an await. Its effects run in the
+ * order write, send, notify, install. After `#end`, nothing is stepped, sent or resolved.
  */
 export class RaftDriver implements RaftNode {
   readonly #options: ResolvedOptions;
@@ -62,7 +62,7 @@ export class RaftDriver implements RaftNode {
   #isEnded = false;
   #failure: Error | undefined;
   #stopping: Promise<void> | undefined;
-  /** The batch that was late at the last look at the disk. */
+  /** The batch that was overdue at the previous storage check. */
   #lateBatch: number | undefined;
   #told: { readonly role: string; readonly term: number; readonly leader: string | undefined } | undefined;
 
@@ -81,7 +81,7 @@ export class RaftDriver implements RaftNode {
     });
   }
 
-  /** What the simulator's checks look at; undefined before `start`. Only to be read. */
+  /** Read-only access for the simulator's invariant checks. Undefined before `start`. */
   get core(): RaftCore | undefined {
     return this.#running?.core;
   }
@@ -99,7 +99,7 @@ export class RaftDriver implements RaftNode {
     const { address, log } = this.#options;
     logInitialConfiguration(log, running.core.state.configurations.current);
     logFollower(log, address, '');
-    // What was known to be committed before the restart, so that stale reads are served at once.
+    // Apply the entries known to be committed before the restart, so that stale reads work immediately.
     while (running.applier.run(running.core)) {
       await new Promise<void>((resolve) => this.#options.endOfTurn(resolve));
       if (this.#isEnded) throw shuttingDown();
@@ -232,14 +232,14 @@ export class RaftDriver implements RaftNode {
     return { core, storage, writer, peers, applier, snapshots };
   }
 
-  /** Everything that moves the core goes through here: an exception means that an invariant is broken. */
+  /** Steps the core. An exception indicates a violated invariant and is fatal. */
   #step(input: Parameters<RaftCore['step']>[0]): Outcome {
     const running = this.#running;
     if (running === undefined || this.#isEnded)
       return { kind: 'refused', reason: 'not-leader', text: 'raft is already shutdown' };
     try {
       const outcome = running.core.step(input, this.#nowMs());
-      // What a sync or the clock brings has waited enough; what others send is joined by the rest of this turn.
+      // Flush immediately after an fsync or a tick. Other inputs are batched until the end of the turn.
       if (input.kind === 'persisted' || input.kind === 'tick') this.#turns.flush();
       else this.#turns.schedule();
       return outcome;
@@ -249,7 +249,7 @@ export class RaftDriver implements RaftNode {
     }
   }
 
-  /** The end of a turn: everything that came up in it becomes one write, one message batch a peer, one run. */
+  /** Ends a turn with one log write, one message batch per peer and one apply run. */
   #pass(): void {
     const running = this.#running;
     if (running === undefined || this.#isEnded) return;
@@ -307,7 +307,7 @@ export class RaftDriver implements RaftNode {
   #observeAnswer(from: NodeId, message: Message): void {
     const { replication } = this.#options;
     const isAnswer = message.kind === 'append-reply' || message.kind === 'heartbeat-reply';
-    // Round 0 marks what answers no leader's message; the stamp is of our own clock.
+    // Round 0 marks a reply without a stamp. Other stamps carry this server's own clock.
     if (replication === undefined || !isAnswer || message.stamp.round === 0) return;
     const elapsedMs = Math.max(0, this.#nowMs() - message.stamp.sentAtMs);
     replication.answered(message.kind === 'append-reply' ? 'append' : 'heartbeat', from, elapsedMs);
@@ -333,9 +333,8 @@ export class RaftDriver implements RaftNode {
   }
 
   /**
-   * Whether a write has not returned for so long that it may never. Nobody waits for this disk meanwhile as long as a
-   * quorum of others works, so there is time to be sure: when it was this process that stood still, the write may have
-   * returned unnoticed, which the next look tells.
+   * Whether the same batch was overdue at two consecutive checks. The second check rules out a process pause
+   * during which the write completed unnoticed. The delay is harmless while the other servers form a quorum.
    */
   #isWriteStuck(writer: LogWriter): boolean {
     const isLate = writer.behindMs() >= Math.max(2 * this.#options.timing.electionMs, LEAST_STUCK_MS);
@@ -406,7 +405,7 @@ export class RaftDriver implements RaftNode {
     this.#emit({ kind: 'fatal', error: failure });
   }
 
-  /** Nothing goes in or out from here on. */
+  /** Stops all input and output. */
   #end(error: Error): void {
     this.#isEnded = true;
     this.#turns.end();

@@ -1,4 +1,6 @@
-/** What callers of a `RaftNode` wait for: commands, membership changes, transfers of leadership and confirmed reads. */
+/**
+ * Pending `RaftNode` requests: proposals, membership changes, leadership transfers and linearizable reads.
+ */
 
 import { ConsulError, refused } from '../../../shared/errors.ts';
 import { SlotMap } from '../../../shared/slots.ts';
@@ -13,7 +15,7 @@ interface Waiter {
   readonly reject: (error: Error) => void;
 }
 
-/** Callers of `changeMembership` that wait for the change before theirs. */
+/** Maximum membership changes queued behind an uncommitted one. */
 const MAX_WAITING_CHANGES = 16;
 
 interface Proposal extends Waiter {
@@ -35,8 +37,8 @@ interface Settler {
 }
 
 /**
- * Invariant: a caller is in exactly one of the collections until it is answered. `#proposals` and `#changes` are not
- * yet in the log; `pending` are.
+ * Invariant: each request is in exactly one collection until it settles. `#proposals` and `#changes` are not
+ * yet in the log; `pending` requests are.
  */
 export class Requests {
   readonly pending = new PendingEntries();
@@ -54,7 +56,7 @@ export class Requests {
     });
   }
 
-  /** @throws ConsulError when too many wait already */
+  /** @throws ConsulError if the queue is full */
   async changeMembership(change: MembershipChange): Promise<void> {
     if (this.#changes.length >= MAX_WAITING_CHANGES)
       throw overloaded('too many configuration changes are waiting');
@@ -63,7 +65,11 @@ export class Requests {
     });
   }
 
-  /** @param start asks the core. Resolves when this server has stepped down. */
+  /**
+   * Resolves when this server has stepped down.
+   *
+   * @param start starts the transfer in the core
+   */
   transfer(start: () => Outcome): Promise<void> {
     return new Promise<void>((resolve, reject) => {
       this.#transfers.push({ resolve, reject });
@@ -74,7 +80,7 @@ export class Requests {
     });
   }
 
-  /** @param start asks the core to confirm the read with this context */
+  /** @param start submits the read to the core under this context */
   read(start: (context: number) => Outcome): Promise<LogIndex> {
     const context = this.#nextReadContext++;
     return new Promise((resolve, reject) => {
@@ -86,7 +92,7 @@ export class Requests {
     });
   }
 
-  /** Gives the core what came up in this turn: all commands as one batch, and changes as far as it takes them. */
+  /** Submits this turn's proposals as one batch, and as many membership changes as the core accepts. */
   submit(core: RaftCore, nowMs: number): void {
     if (this.#proposals.length > 0) this.#submitProposals(core, nowMs);
     while (this.#changes.length > 0) {
@@ -114,7 +120,7 @@ export class Requests {
     }
   }
 
-  /** Answers the confirmed reads that what is applied covers. */
+  /** Resolves the confirmed reads whose index has been applied. */
   serveReads(appliedIndex: LogIndex): void {
     if (this.#confirmedReads.length === 0) return;
     const waiting = this.#confirmedReads;
@@ -134,12 +140,12 @@ export class Requests {
     this.#changes = [];
     for (const waiting of this.#transfers) waiting.resolve();
     this.#transfers = [];
-    // Confirmed, but what they must see may now be long in coming; asking the next leader is not.
+    // Their index may now take long to apply, so retrying on the next leader is faster.
     for (const { waiter } of this.#confirmedReads) waiter.reject(notLeader());
     this.#confirmedReads = [];
   }
 
-  /** Nothing is resolved any more. What was appended has an outcome that is not known here. */
+  /** Rejects all requests. Those already appended fail with an unknown outcome. */
   end(error: Error): void {
     this.pending.rejectAll(leadershipLost());
     for (const waiting of [...this.#proposals, ...this.#changes, ...this.#transfers]) waiting.reject(error);
@@ -185,10 +191,7 @@ interface PendingEntry {
   readonly waiter: Waiter;
 }
 
-/**
- * Callers that wait for an entry of theirs to be applied here. Bounded by what the leader may hold uncommitted (see
- * `maxUncommittedBytes`).
- */
+/** Requests waiting for their log entry to be applied locally. Bounded by `maxUncommittedBytes`. */
 export class PendingEntries {
   #waiting = new SlotMap<LogIndex, PendingEntry>();
 
@@ -196,7 +199,7 @@ export class PendingEntries {
     this.#waiting.set(index, { index, term, waiter });
   }
 
-  /** The entry at `index` was applied. If it is of another term, another leader's took the caller's place. */
+  /** Settles the request at `index`. A different term means that another leader overwrote its entry. */
   applied(index: LogIndex, term: Term, result: unknown): void {
     const found = this.#waiting.get(index);
     if (found === undefined) return;
@@ -205,7 +208,7 @@ export class PendingEntries {
     else found.waiter.reject(leadershipLost());
   }
 
-  /** This server no longer leads: what is not known to be committed may or may not ever be. */
+  /** Rejects the requests above `commitIndex`, which may or may not commit later. */
   leadershipLost(commitIndex: LogIndex): void {
     for (const { index, waiter } of this.#waiting.all()) {
       if (index <= commitIndex) continue;
@@ -214,7 +217,7 @@ export class PendingEntries {
     }
   }
 
-  /** All up to `index` came by a snapshot: what became of each is not known here. */
+  /** Rejects the requests covered by a snapshot at `index`, since their results are unknown. */
   skippedTo(index: LogIndex): void {
     for (const { index: at, waiter } of this.#waiting.all()) {
       if (at > index) continue;

@@ -1,4 +1,4 @@
-/** Takes in a snapshot that the leader sends in chunks: writes them in order, checks the whole, hands it on. */
+/** Receives a chunked snapshot from the leader, writes it in order and verifies its checksum. */
 
 import type { SnapshotSink, SnapshotStore, StoredSnapshot } from '../snapshots/snapshot-store.ts';
 import type { SnapshotChunk } from '../transport/codec.ts';
@@ -6,31 +6,31 @@ import type { NodeId } from '../types.ts';
 
 export interface SnapshotReceiverOptions {
   readonly store: SnapshotStore;
-  /** Tells the sender how far it got; beyond the size once all is done, −1 when it must give up. */
+  /** Acknowledges an offset. A value above the size means success, and −1 aborts the transfer. */
   readonly reply: (to: NodeId, transfer: number, offset: number) => void;
   readonly onReceived: (from: NodeId, chunk: SnapshotChunk, snapshot: StoredSnapshot) => void;
   readonly onFailure: (error: Error) => void;
 }
 
 interface Incoming {
-  /** Who sends it now, and under which number; a transfer that broke off is taken up by another. */
+  /** The current sender and transfer ID. They change when an interrupted transfer is resumed. */
   from: NodeId;
   transfer: number;
   readonly identity: string;
   readonly sink: Promise<SnapshotSink>;
-  /** End of what was taken, whether written yet or not. */
+  /** Bytes accepted, including those not yet written. */
   taken: number;
   written: number;
   queued: number;
   isDone: boolean;
 }
 
-/** A sender keeps fewer chunks under way; more means that it does not keep to the window. */
+/** Larger than the sender's window, so only a misbehaving sender reaches it. */
 const MAX_QUEUED_CHUNKS = 8;
 
 /**
- * Invariant: one snapshot is received at a time; one of another snapshot ends the one before. What has arrived is kept
- * when its transfer breaks off, so that the next one, be it from another leader with the same bytes, goes on there.
+ * Invariant: one snapshot is received at a time; a different snapshot aborts the previous one. Partial data
+ * survives an interruption, so any leader with the same snapshot can resume the transfer.
  */
 export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
@@ -69,14 +69,14 @@ export class SnapshotReceiver {
     else this.#take(incoming, chunk);
   }
 
-  /** From now on this transfer brings it, from where the one before has got. */
+  /** Resumes the partial snapshot under a new transfer. */
   #takeUp(incoming: Incoming, from: NodeId, chunk: SnapshotChunk): void {
     incoming.from = from;
     incoming.transfer = chunk.transfer;
     this.#options.reply(from, chunk.transfer, incoming.isDone ? chunk.size + 1 : incoming.written);
   }
 
-  /** Drops what has arrived so far. */
+  /** Discards the partial snapshot. */
   abort(): void {
     const incoming = this.#incoming;
     this.#incoming = undefined;
@@ -101,7 +101,7 @@ export class SnapshotReceiver {
     }
     const isNext = chunk.offset === incoming.taken && (chunk.bytes.length > 0 || chunk.size === 0);
     if (!isNext || incoming.queued >= MAX_QUEUED_CHUNKS) {
-      // Repeated, or after a gap: the sender goes on from what it is told here.
+      // A duplicate or out-of-order chunk. The sender resumes from the acknowledged offset.
       if (chunk.offset < incoming.written)
         this.#options.reply(incoming.from, incoming.transfer, incoming.written);
       return;
@@ -140,7 +140,7 @@ function isOffer(chunk: SnapshotChunk): boolean {
   return chunk.offset === 0 && chunk.bytes.length === 0 && chunk.size > 0;
 }
 
-/** Two snapshots of which this is the same hold the same bytes. */
+/** Snapshots with the same identity have the same contents. */
 function identityOf({ meta, size, checksum }: SnapshotChunk): string {
   return `${meta.term}-${meta.index}-${size}-${checksum}`;
 }

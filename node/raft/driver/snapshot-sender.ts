@@ -1,6 +1,6 @@
 /**
- * Streams a snapshot to a peer in chunks, never more than a window ahead of what the peer has written. It begins with
- * an empty chunk, an offer: the peer answers how much it has of this very snapshot from a transfer that broke off.
+ * Streams a snapshot to a peer in chunks, with a sliding window. The first chunk is an empty offer, to which
+ * the peer replies with the offset it reached in an interrupted transfer of the same snapshot.
  */
 
 import type { Env, Timer } from '../../../shared/env.ts';
@@ -14,12 +14,12 @@ export interface SnapshotSenderOptions {
   /** Unique among the transfers of this server. */
   readonly transfer: number;
   readonly snapshot: StoredSnapshot;
-  /** @param into memory, at least so long, that the result may lie in */
+  /** @param into a buffer of at least `length` bytes that may back the result */
   readonly readAt: (offset: number, length: number, into: Uint8Array) => Promise<Uint8Array>;
   readonly send: (chunk: SnapshotChunk) => void;
-  /** Without news for so long, what is not acknowledged is sent again. */
+  /** Unacknowledged chunks are retransmitted after this long without progress. */
   readonly retryMs: number;
-  /** The snapshot is not read any more; called exactly once, also after `cancel`. */
+  /** Called exactly once when the snapshot is no longer needed, including after `cancel`. */
   readonly onRelease: () => void;
   readonly onEnd: (ok: boolean) => void;
 }
@@ -29,8 +29,8 @@ const WINDOW_CHUNKS = 4;
 const MAX_RETRIES = 20;
 
 /**
- * Invariant: `#acknowledged ≤ #next ≤ #acknowledged + window`; nothing but the offer is sent before it was answered;
- * `onEnd` is called at most once.
+ * Invariant: `#acknowledged ≤ #next ≤ #acknowledged + window`; no data is sent until the offer is
+ * acknowledged; `onEnd` is called at most once.
  */
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
@@ -56,7 +56,7 @@ export class SnapshotSender {
     this.#offer();
   }
 
-  /** Ends without a word, because leadership or the peer's link was lost. */
+  /** Stops without calling `onEnd`, after losing leadership or the connection. */
   cancel(): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -95,7 +95,7 @@ export class SnapshotSender {
       )
         await this.#sendChunk(Math.min(CHUNK_BYTES, snapshot.size - this.#next));
     } catch {
-      // Removed or unreadable by now; the leader will choose again which snapshot to send.
+      // The snapshot was deleted or is unreadable. The leader will select one again.
       this.#end(false);
     } finally {
       this.#isReading = false;
@@ -141,7 +141,7 @@ export class SnapshotSender {
       this.#next = this.#acknowledged;
       this.#memory.keepAll();
       this.#armTimer();
-      // The answer to the last chunk may be what was lost: an offer is answered again, whatever the peer has.
+      // The final acknowledgement may have been lost. An offer always gets a reply.
       if (!this.#isOfferAnswered || this.#next === this.#options.snapshot.size) this.#offer();
       else void this.#pump();
     });
@@ -155,22 +155,22 @@ export class SnapshotSender {
 }
 
 /**
- * The memory of acknowledged chunks serves the next ones: new memory for each would have V8, which counts what lies
- * outside of its heap, collect all of it several times during a transfer. Invariant: `#out` ascends by end.
+ * Reuses the buffers of acknowledged chunks. V8 tracks external memory, so allocating a buffer per chunk
+ * would trigger several full GCs per transfer. Invariant: `#out` is sorted by end offset.
  */
 class ChunkMemory {
   readonly #free: Uint8Array[] = [];
   readonly #out: { readonly end: number; readonly bytes: Uint8Array }[] = [];
   #isReused = true;
 
-  /** @param end where the chunk ends that is to lie there */
+  /** @param end the end offset of the chunk that will use the buffer */
   take(end: number): Uint8Array {
     const bytes = this.#free.pop() ?? Buffer.allocUnsafeSlow(CHUNK_BYTES);
     if (this.#isReused) this.#out.push({ end, bytes });
     return bytes;
   }
 
-  /** The peer has all up to there, so that no stream holds those chunks any more. */
+  /** Frees the buffers of the chunks up to `offset`, which no stream references any longer. */
   acknowledged(offset: number): void {
     while ((this.#out[0]?.end ?? Number.POSITIVE_INFINITY) <= offset) {
       const first = this.#out.shift();
@@ -178,7 +178,10 @@ class ChunkMemory {
     }
   }
 
-  /** Chunks are sent again: what is acknowledged then may be the first of two, while the other still waits. */
+  /**
+   * Disables reuse after a retransmission: one copy of a chunk may be acknowledged while another is still
+   * queued.
+   */
   keepAll(): void {
     this.#isReused = false;
     this.#out.length = 0;
