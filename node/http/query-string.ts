@@ -72,10 +72,10 @@ export function maskTokens(rawQuery: string): string {
 
 function isToken(rawKey: string): boolean {
   try {
-    return unescapeComponent(rawKey) === 'token';
+    return /^(?:(?:x-consul-)?token|secret|secretid)$/i.test(unescapeComponent(rawKey).trim());
   } catch {
-    // A key that cannot be decoded is no key of ours; the request fails elsewhere.
-    return false;
+    // An undecodable key may be a mistyped `token`.
+    return true;
   }
 }
 

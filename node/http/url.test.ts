@@ -71,3 +71,10 @@ test('tokens do not reach the log', () => {
   expect(maskedUrl('/v1/acl/info/secret?dc=x')).toBe('/v1/acl/info/<hidden>?dc=x');
   expect(maskedUrl('/v1/kv/a')).toBe('/v1/kv/a');
 });
+
+test.each(['Token', 'TOKEN', '+token', 'SecretID', 'X-Consul-Token', 'token%'])(
+  'masks a secret sent as %s',
+  (key) => {
+    expect(maskTokens(`${key}=s3cret&dc=dc1`)).toBe(`${key}=<hidden>&dc=dc1`);
+  },
+);
