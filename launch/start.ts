@@ -33,6 +33,7 @@ function agentArgs(): string[] {
     `-dns-port=${DNS_PORT}`,
     '-log-level=INFO',
     '-ui',
+    '-hcl=http_config { block_cross_origin = true }',
   ];
   return keepsData ? ['-server', '-bootstrap', ...common, ...extra] : ['-dev', ...common, ...extra];
 }

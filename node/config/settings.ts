@@ -314,6 +314,10 @@ export const SETTINGS = struct('', {
       self: 'AllowWriteHTTPFrom',
       flag: 'allow-write-http-from',
     }),
+    blockCrossOrigin: bool(
+      'Refuses browser requests from other origins, unless `response_headers` allows them with `Access-Control-Allow-Origin`.',
+      { dev: true },
+    ),
     useCache: bool('Whether `?cached` means anything.', { self: 'HTTPUseCache', default: true }),
     maxHeaderBytes: orDefault(
       int('Most bytes of the headers of a request.', {

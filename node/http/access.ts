@@ -1,10 +1,13 @@
 /** Who may write, and what is blocked, by configuration. */
 
+import { isForeignBrowserRequest, isLoopbackHost } from '../../shared/cross-origin.ts';
 import { inNetworks } from '../config/addresses.ts';
+import { findHeader, type Incoming } from './message.ts';
 import type { HttpConfig } from './options.ts';
 
 export interface AccessRules {
   isBlocked(path: string): boolean;
+  isBlockedOrigin(incoming: Incoming): boolean;
   mayWrite(remoteAddress: string): boolean;
   /** Header names and values in turn for every registered endpoint. */
   readonly headers: readonly string[];
@@ -24,6 +27,7 @@ export function accessRules(config: HttpConfig): AccessRules {
   const translates = config.translateWanAddrs ? ['X-Consul-Translate-Addresses', 'true'] : [];
   return {
     isBlocked: (path) => blockEndpoints.some((prefix) => path.startsWith(prefix)),
+    isBlockedOrigin: config.blockCrossOrigin ? foreignOriginTest(config) : () => false,
     mayWrite: isWriter,
     configured,
     headers: [
@@ -35,6 +39,18 @@ export function accessRules(config: HttpConfig): AccessRules {
       ...translates,
     ],
   };
+}
+
+function foreignOriginTest(config: HttpConfig): (incoming: Incoming) => boolean {
+  const cors = Object.entries(config.responseHeaders).find(
+    ([name]) => name.toLowerCase() === 'access-control-allow-origin',
+  );
+  const isLoopback = config.httpAddresses.every(
+    (address) => isLoopbackHost(address) || address.startsWith('unix://'),
+  );
+  const policy = { allowedOrigin: cors?.[1], isLoopback };
+  return (incoming) =>
+    isForeignBrowserRequest(incoming.method ?? 'GET', (name) => findHeader(incoming, name), policy);
 }
 
 function canonicalHeader(name: string): string {

@@ -20,6 +20,10 @@ import { cleanPath, escapePath, parseTarget, type RequestTarget } from './url-pa
 
 const NO_HEADERS: readonly string[] = [];
 const EMPTY_FAILURE: Reply = { status: 500, headers: NO_HEADERS, body: '' };
+const FOREIGN_ORIGIN: Reply = textReply(
+  403,
+  'Cross-origin browser request refused. To allow it, set Access-Control-Allow-Origin in http_config.response_headers.',
+);
 const UNPRINTABLE: Reply = { status: 400, headers: NO_HEADERS, body: '' };
 /** What Go's server says before any handler sees the request. */
 const BAD_REQUEST: Reply = { ...textReply(400, '400 Bad Request'), closes: true };
@@ -75,6 +79,7 @@ export function createDispatcher(
   }
 
   function replyBeforeRouting(incoming: Incoming, target: RequestTarget): Reply | undefined {
+    if (rules.isBlockedOrigin(incoming)) return FOREIGN_ORIGIN;
     if (!target.isPrintable && !config.disableHttpUnprintableCharFilter) return UNPRINTABLE;
     if (!target.path.startsWith('/')) return NOT_FOUND;
     if (!target.mayBeUnclean) return undefined;
