@@ -1,4 +1,4 @@
-/** The form of a token, policy or role. What it doesn't show stays as it is. */
+/** The form for a token, policy or role. Fields that it does not show are preserved. */
 
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
@@ -13,14 +13,14 @@ export type AclKind = 'policy' | 'role' | 'token';
 
 export interface AclFormProps {
   readonly kind: AclKind;
-  /** As the API has it; without it a new one is made. */
+  /** The object to edit, as returned by the API. Omit it to create a new one. */
   readonly stored?: Fields;
-  /** Gets its ID, of tokens the accessor. */
+  /** Called with the object's ID, or the accessor ID for a token. */
   readonly onSaved: (id: string) => void;
   readonly onCancel: () => void;
 }
 
-/** What the API knows of one beside what the form changes; an identity may hold in some datacenters only. */
+/** Fields that the form does not edit and sends back unchanged. */
 const KEPT = [
   'AccessorID',
   'AuthMethod',
@@ -167,7 +167,7 @@ interface NamesProps {
   readonly change: (chosen: readonly string[]) => void;
 }
 
-/** Those that are chosen, and a list to choose more from. */
+/** A multi-select for policy or role names. */
 function Names({ of, chosen, change }: NamesProps): ComponentChildren {
   const { dc } = useScope();
   const known = useLive({ path: `/v1/acl/${of}`, query: { dc } }, (answer) =>

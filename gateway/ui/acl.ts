@@ -1,4 +1,4 @@
-/** Tokens, policies and roles as the pages show them, and whether there are any. */
+/** View models for tokens, policies and roles, and detection of whether ACLs are enabled. */
 
 import { byName } from './format.ts';
 import { type Fields, record, records, text, texts } from './model.ts';
@@ -9,20 +9,20 @@ export interface Link {
   readonly name: string;
 }
 
-/** What gives rights. */
+/** The sources of a token's or role's permissions. */
 export interface Grants {
   readonly policies: readonly Link[];
   readonly roles: readonly Link[];
-  /** `service web`, `node n1`. */
+  /** For example `service web` or `node n1`. */
   readonly identities: readonly string[];
 }
 
 export interface Token extends Grants {
   readonly accessor: string;
-  /** '' when it may not be seen. */
+  /** Empty if the secret is redacted. */
   readonly secret: string;
   readonly description: string;
-  /** The auth method by which it was made, '' for none. */
+  /** The auth method that created the token, or ''. */
   readonly method: string;
   /** Wall-clock times, milliseconds. */
   readonly createdMs: number | undefined;
@@ -31,9 +31,9 @@ export interface Token extends Grants {
 
 export interface Policy extends Link {
   readonly description: string;
-  /** '' in lists. */
+  /** Empty in list responses. */
   readonly rules: string;
-  /** Where it holds; none: everywhere. */
+  /** The datacenters in which the policy applies. Empty means all. */
   readonly datacenters: readonly string[];
 }
 
@@ -41,7 +41,7 @@ export interface Role extends Link, Grants {
   readonly description: string;
 }
 
-/** The newest first. */
+/** Parses a token list and sorts it newest first. */
 export function readTokens(json: unknown): Token[] {
   return records(json)
     .map(readToken)
@@ -106,7 +106,7 @@ function timeOf(json: unknown): number | undefined {
   return Date.parse(text(json)) || undefined;
 }
 
-/** Whether access control is on, by what the agent says of itself; it says nothing to who may not know. */
+/** Whether ACLs are enabled according to `/v1/agent/self`. A 403 implies that they are. */
 export function useHasAcls(): boolean {
   const agent = useLive({ path: '/v1/agent/self', answers: 403, everyMs: 600_000 }, ({ text: answer }) => {
     const isTold = answer.startsWith('{');

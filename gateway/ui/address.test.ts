@@ -8,11 +8,11 @@ test.each<[string, Address]>([
   ['dc1/services/', { dc: 'dc1', section: 'services', parts: [''] }],
   ['dc1/services/a%2Fb/instances', { dc: 'dc1', section: 'services', parts: ['a/b', 'instances'] }],
   ['dc1/kv/50%/edit', { dc: 'dc1', section: 'kv', parts: ['50%', 'edit'] }],
-])('%s names a page', (path, address) => {
+])('parses %s', (path, address) => {
   expect(parseAddress(path)).toEqual(address);
 });
 
-test('every name has an address that leads back to it', () => {
+test('names with special characters round-trip through a path', () => {
   const parts = ['a/b?c#d &é%', 'edit', ''];
   expect(parseAddress(addressPath('dc1', 'kv', ...parts))).toEqual({ dc: 'dc1', section: 'kv', parts });
 });
@@ -26,6 +26,6 @@ test.each<KvPlace>([
   { kind: 'key', key: 'edit' },
   { kind: 'new', folder: '' },
   { kind: 'new', folder: 'edit/create/' },
-])('every place among the keys has an address that leads back to it: %o', (place) => {
+])('a KV location round-trips through a path: %o', (place) => {
   expect(kvPlace(kvParts(place))).toEqual(place);
 });

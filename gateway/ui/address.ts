@@ -1,20 +1,20 @@
-/** Addresses of pages below the UI's root, both ways. Their form is Consul's, so that bookmarks stay. */
+/** Parses and formats page URLs below the UI root. They match Consul's, so bookmarks keep working. */
 
 export interface Address {
-  /** '' where none is named yet. */
+  /** Empty if the URL has no datacenter. */
   readonly dc: string;
-  /** `services`, `kv`; '' is the first page. */
+  /** For example `services` or `kv`. Empty for the home page. */
   readonly section: string;
   readonly parts: readonly string[];
 }
 
-/** @param path what follows the UI's root, escaped as in the address bar, without a leading slash: `dc1/kv/a/edit` */
+/** @param path percent-encoded path relative to the UI root, without a leading slash: `dc1/kv/a/edit` */
 export function parseAddress(path: string): Address {
   const [dc = '', section = '', ...parts] = path.split('/').map(unescapePart);
   return { dc, section, parts };
 }
 
-/** The inverse, escaped: `addressPath('dc1', 'kv', 'a', 'edit')`. */
+/** The inverse of `parseAddress`: `addressPath('dc1', 'kv', 'a', 'edit')`. */
 export function addressPath(...parts: readonly string[]): string {
   return parts.map(encodeURIComponent).join('/');
 }
@@ -23,7 +23,7 @@ function unescapePart(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch {
-    // A stray percent sign is one.
+    // Treat a stray percent sign as a literal.
     return part;
   }
 }

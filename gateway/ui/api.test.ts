@@ -29,7 +29,7 @@ afterAll(() => {
   server.close();
 });
 
-test('requests carry the token in use; answers their index', async () => {
+test('sends the current token and returns the response index', async () => {
   let token = '';
   const call = createApi(() => token, simulatedEnv(1).clock);
   expect(await call({ path: `${base}/ok` })).toEqual({
@@ -44,14 +44,14 @@ test('requests carry the token in use; answers their index', async () => {
   expect(tokens.slice(-2)).toEqual([undefined, 'secret']);
 });
 
-test('an answer says whether there may be more than the token sees', async () => {
+test('reports whether ACLs may have filtered a response', async () => {
   const isPartial = async (token: string, kind: string) =>
     (await createApi(() => token, simulatedEnv(1).clock)({ path: `${base}/${kind}` })).isPartial;
   expect([await isPartial('', 'deny'), await isPartial('secret', 'filtered')]).toEqual([true, true]);
   expect([await isPartial('secret', 'deny'), await isPartial('', 'ok')]).toEqual([false, false]);
 });
 
-test('404 is an answer, 403 an error with the server’s words, a redirect neither', async () => {
+test("returns a 404, throws a 403 with the server's message and rejects redirects", async () => {
   const call = createApi(() => '', simulatedEnv(1).clock);
   expect(await call({ path: `${base}/missing` })).toMatchObject({ isFound: false, index: 7 });
   await expect(call({ path: `${base}/denied` })).rejects.toMatchObject({
@@ -61,20 +61,20 @@ test('404 is an answer, 403 an error with the server’s words, a redirect neith
   await expect(call({ path: `${base}/moved` })).rejects.toMatchObject({ name: 'ApiError', status: 0 });
 });
 
-test('an answer that is longer than wanted is an error', async () => {
+test('rejects a response larger than maxBytes', async () => {
   const call = createApi(() => '', simulatedEnv(1).clock);
   expect(await call({ path: `${base}/ok`, maxBytes: 7 })).toMatchObject({ text: '{"a":1}' });
   await expect(call({ path: `${base}/ok`, maxBytes: 6 })).rejects.toMatchObject({ status: 413 });
 });
 
-test('a server that never answers is given up', async () => {
+test('times out if the server never responds', async () => {
   const { clock } = simulatedEnv(1);
   const answer = createApi(() => '', clock)({ path: `${base}/silent` });
   clock.advance(120_000);
   await expect(answer).rejects.toMatchObject({ name: 'ApiError', status: 0 });
 });
 
-test('a request that is no longer wanted ends as such', async () => {
+test('an aborted request rejects with an abort error', async () => {
   const controller = new AbortController();
   const answer = createApi(
     () => '',
@@ -84,20 +84,20 @@ test('a request that is no longer wanted ends as such', async () => {
   await expect(answer).rejects.toMatchObject({ name: 'AbortError' });
 });
 
-test('parameters', () => {
+test('encodes query parameters', () => {
   expect(queryText({ dc: 'd c', keys: true, cas: 0, none: undefined, of: ['a', 'b'] })).toBe(
     '?dc=d%20c&keys&cas=0&of=a&of=b',
   );
   expect(queryText({})).toBe('');
 });
 
-test('what is not JSON is an error, not a broken page', () => {
+test('throws ApiError for a body that is not JSON', () => {
   const answer = { isFound: true, text: '<html>', index: undefined, isLeaderKnown: true, isPartial: false };
   expect(() => parseJson(answer)).toThrow(ApiError);
   expect(parseJson({ ...answer, isFound: false })).toBeUndefined();
 });
 
-describe('errors in words', () => {
+describe('error explanations', () => {
   test.each([
     [0, 'fetch failed', 'No answer', false],
     [403, 'Permission denied', 'Permission denied', true],

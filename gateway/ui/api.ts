@@ -1,20 +1,20 @@
-/** Requests to the agent's API with the token in use, and its errors in words. */
+/** The UI's HTTP API client, and user-facing explanations of its errors. */
 
 import type { Clock } from '../../shared/env.ts';
 
-/** An answer with status 200 or 404: both say something about the thing asked for. */
+/** A response with status 200 or 404. Both describe the state of the requested resource. */
 export interface ApiAnswer {
   readonly isFound: boolean;
   readonly text: string;
   /** X-Consul-Index; undefined where the endpoint doesn't block. */
   readonly index: number | undefined;
-  /** False only when the agent says so. */
+  /** False only if X-Consul-KnownLeader is `false`. */
   readonly isLeaderKnown: boolean;
-  /** There may be more than the token may see. */
+  /** Whether ACLs may have filtered the result. */
   readonly isPartial: boolean;
 }
 
-/** What the API refused or failed to do. `message` is the server's own text, `status` 0 when there was no answer. */
+/** A failed API request. `message` is the server's error text; `status` is 0 if there was no response. */
 export class ApiError extends Error {
   override readonly name = 'ApiError';
   readonly status: number;
@@ -29,26 +29,29 @@ export type Query = Readonly<Record<string, string | number | true | readonly st
 
 export interface ApiRequest {
   readonly method?: 'GET' | 'POST' | 'PUT' | 'DELETE';
-  /** From the host's root, escaped: `/v1/kv/a%20b`. */
+  /** Absolute and percent-encoded: `/v1/kv/a%20b`. */
   readonly path: string;
-  /** Values are escaped; one that is true stands without a value, one for each of a list. */
+  /**
+   * Values are percent-encoded. `true` produces a parameter without a value, and an array repeats the
+   * parameter.
+   */
   readonly query?: Query;
   readonly body?: Uint8Array<ArrayBuffer>;
   readonly signal?: AbortSignal;
-  /** Between two looks at what doesn't block; default 10 s. */
+  /** Polling interval for endpoints without blocking queries. Default: 10 s. */
   readonly everyMs?: number;
-  /** How long an answer may take; default 90 s. */
+  /** Request timeout. Default: 90 s. */
   readonly patienceMs?: number;
-  /** A longer answer is an error 413. */
+  /** A larger response fails with status 413. */
   readonly maxBytes?: number;
-  /** Another status than 200 and 404 that comes with an answer. */
+  /** A status to accept as a result in addition to 200 and 404. */
   readonly answers?: number;
 }
 
 /** @throws ApiError; DOMException `AbortError` when the signal fired */
 export type CallApi = (request: ApiRequest) => Promise<ApiAnswer>;
 
-/** Longer than any wait asked for, so that a connection that died silently is noticed. */
+/** Detects dead connections. Must exceed the wait time of every blocking query. */
 const PATIENCE_MS = 90_000;
 
 export function createApi(token: () => string, clock: Clock): CallApi {
@@ -64,7 +67,7 @@ export function createApi(token: () => string, clock: Clock): CallApi {
         headers: token() === '' ? {} : { 'X-Consul-Token': token() },
         body: body ?? null,
         cache: 'no-store',
-        // A redirect means that the path named something else than what was asked for.
+        // Following a redirect would address a different resource than the requested one.
         redirect: 'error',
         signal: silence.signal,
       });
@@ -78,7 +81,7 @@ export function createApi(token: () => string, clock: Clock): CallApi {
         isLeaderKnown: response.headers.get('X-Consul-KnownLeader') !== 'false',
         isPartial:
           response.headers.get('X-Consul-Results-Filtered-By-ACLs') === 'true' ||
-          // Nobody is told what was left out for want of a token.
+          // The server omits the filtered-results header for anonymous requests.
           (token() === '' && response.headers.get('X-Consul-Default-ACL-Policy') === 'deny'),
       };
     } catch (error) {
@@ -91,7 +94,7 @@ export function createApi(token: () => string, clock: Clock): CallApi {
   };
 }
 
-/** @throws ApiError 413 as soon as there is too much of it */
+/** @throws ApiError 413 as soon as the body exceeds `maxBytes` */
 async function textOf(response: Response, maxBytes = Number.POSITIVE_INFINITY): Promise<string> {
   const decoder = new TextDecoder();
   let text = '';
@@ -104,7 +107,7 @@ async function textOf(response: Response, maxBytes = Number.POSITIVE_INFINITY): 
   return text + decoder.decode();
 }
 
-/** `?dc=dc1&keys`, empty without parameters. */
+/** Formats a query string such as `?dc=dc1&keys`. Returns '' if there are no parameters. */
 export function queryText(query: Query): string {
   const parts = Object.entries(query).flatMap(([name, value]) => {
     if (value === undefined) return [];
@@ -114,7 +117,7 @@ export function queryText(query: Query): string {
   return parts.length === 0 ? '' : `?${parts.join('&')}`;
 }
 
-/** @throws ApiError when the text isn't JSON, such as the page of some proxy in between */
+/** @throws ApiError if the body is not JSON, for example a proxy's error page */
 export function parseJson({ text, isFound }: ApiAnswer): unknown {
   if (!isFound) return undefined;
   try {
@@ -127,13 +130,13 @@ export function parseJson({ text, isFound }: ApiAnswer): unknown {
 export interface Explanation {
   readonly title: string;
   readonly advice: string;
-  /** A token with more rights may help. */
+  /** A token with more permissions may help. */
   readonly isAboutToken: boolean;
-  /** Of the connection or the cluster: no page gets new answers. */
+  /** The connection or the cluster has failed, so all pages are affected. */
   readonly isEverywhere: boolean;
 }
 
-/** A failure as a person can use it. */
+/** Turns an API error into a title and advice for the user. */
 export function explain(error: ApiError): Explanation {
   const { status, message } = error;
   if (status === 0)

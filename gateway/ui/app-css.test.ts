@@ -5,7 +5,7 @@ const css = readFileSync(new URL('app.css', import.meta.url), 'utf8');
 const COLOUR = /--([\w-]+): light-dark\(#([0-9a-f]{6}), #([0-9a-f]{6})\);/g;
 const colours = [...css.matchAll(COLOUR)].map(([, name = '', light, dark]) => ({ name, light, dark }));
 
-/** Text and what it stands on. */
+/** Pairs of text and background colours. */
 const PAIRS: readonly (readonly [text: string, ground: string])[] = [
   ...['page', 'panel', 'hover'].flatMap((ground) => ['text', 'quiet'].map((text) => [text, ground] as const)),
   ['accent', 'page'],
@@ -24,12 +24,12 @@ describe.each(['light', 'dark'] as const)('%s', (scheme) => {
     expect(contrast(palette[text], palette[ground])).toBeGreaterThanOrEqual(4.5);
   });
 
-  test('borders of fields have a contrast of at least 3', () => {
+  test('input borders have a contrast of at least 3', () => {
     expect(contrast(palette['field-line'], palette.page)).toBeGreaterThanOrEqual(3);
   });
 });
 
-/** WCAG 2, relative luminance of sRGB. */
+/** The WCAG 2 contrast ratio of two sRGB colours. */
 function contrast(a = '', b = ''): number {
   const [high = 0, low = 0] = [luminance(a), luminance(b)].sort((x, y) => y - x);
   return (high + 0.05) / (low + 0.05);

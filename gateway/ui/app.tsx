@@ -1,4 +1,4 @@
-/** Entry of the web UI's bundle. */
+/** Entry point of the web UI bundle. */
 
 import { render } from 'preact';
 import { realEnv } from '../../shared/env.ts';
@@ -7,5 +7,5 @@ import { applyTheme } from './theme.ts';
 
 applyTheme();
 const host = document.getElementById('app');
-// The page names its own root: agents may serve it elsewhere than at /ui/.
+// The root comes from the document's base URI, because agents can serve the UI at a path other than /ui/.
 if (host !== null) render(<Root root={new URL(document.baseURI).pathname} env={realEnv} />, host);

@@ -1,27 +1,27 @@
-/** What is wrong, by what causes it: a node that is gone says more than the hundred services that went with it. Pure. */
+/** Groups failing checks by root cause, so that a failed node appears once instead of once per service. */
 
 import { byName } from './format.ts';
 import type { FailingCheck, ServiceRow } from './model.ts';
 
 export interface Cause {
-  /** `alike`: several services whose checks say the same. */
+  /** `alike` groups several services whose checks fail with the same output. */
   readonly kind: 'node' | 'service' | 'alike';
-  /** Of the node or the service. */
+  /** The node or service name. */
   readonly name: string;
-  /** Those that suffer from it. */
+  /** The affected services. */
   readonly services: readonly ServiceRow[];
-  /** What most of its checks say, and their name. */
+  /** The most common check name and output among `checks`. */
   readonly check: string;
   readonly output: string;
   readonly checks: readonly FailingCheck[];
-  /** The agent itself doesn't answer. */
+  /** Whether the node's agent is unreachable. */
   readonly isDown: boolean;
 }
 
-/** So many services with the same trouble have one trouble. */
+/** The minimum number of services with the same failure that form one cause. */
 const ALIKE = 2;
 
-/** The widest first. */
+/** Returns the causes, sorted by the number of affected services, descending. */
 export function causesOf(checks: readonly FailingCheck[], services: readonly ServiceRow[]): Cause[] {
   const nodes = Map.groupBy(
     checks.filter(({ serviceId }) => serviceId === ''),
@@ -76,7 +76,7 @@ export function servicesOn(node: string, services: readonly ServiceRow[]): Servi
   return services.filter(({ nodes }) => nodes.includes(node));
 }
 
-/** The one first that has least left. */
+/** Sorts by the fraction of healthy instances, ascending. */
 function byShare(a: ServiceRow, b: ServiceRow): number {
   return a.healthy / a.instances - b.healthy / b.instances;
 }

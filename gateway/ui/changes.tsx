@@ -1,4 +1,4 @@
-/** What has changed, row by row, as the servers remember it. */
+/** Renders the servers' change history as a table. */
 
 import { historyWords } from '../../shared/history-words.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
@@ -8,7 +8,7 @@ import { checkStatus, StatusBadge, StatusIcon } from './parts.tsx';
 import { useLive, useScope } from './scope.ts';
 import { type Column, Table } from './table.tsx';
 
-/** The newest first; none where the servers remember nothing. */
+/** Parses history entries, newest first. Empty if the servers have no history. */
 export function readChanges(answer: ApiAnswer): HistoryEntry[] {
   const json = parseJson(answer);
   return Array.isArray(json) ? json : [];
@@ -16,7 +16,9 @@ export function readChanges(answer: ApiAnswer): HistoryEntry[] {
 
 const LAST = 8;
 
-/** The last changes of something, as `/v1/history` is asked for it: `{ service: 'web' }`. Nothing when none is known. */
+/**
+ * Shows the latest changes that match a `/v1/history` filter such as `{ service: 'web' }`, if there are any.
+ */
 export function LastChanges({ of }: { of: Readonly<Record<string, string>> }) {
   const { dc, href } = useScope();
   const changes =
@@ -65,7 +67,7 @@ export function Changes({ caption, items }: ChangesProps) {
   return <Table caption={caption} columns={columns} items={items} keyOf={keyOf} />;
 }
 
-/** Changes of one command share its index. */
+/** The index alone is not unique: all changes of one command share it. */
 function keyOf({ Action, CheckID, Index, Key, Kind, Node, ServiceID, Session }: HistoryEntry): string {
   return [Index, Kind, Action, Key, Node, ServiceID, CheckID, Session].join('\n');
 }
@@ -74,7 +76,7 @@ function statusOf({ Kind, To = 'passing' }: HistoryEntry) {
   return Kind === 'health' ? checkStatus(To) : 'none';
 }
 
-/** With the day when it isn't today. */
+/** A timestamp. Includes the date unless it is today. */
 function At({ time }: { time: string }) {
   const { clock } = useScope();
   const at = new Date(time);

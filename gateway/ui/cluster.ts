@@ -1,4 +1,4 @@
-/** The servers and members of the pool, as the page for them shows them. Pure. */
+/** View models for the servers and members on the cluster page. */
 
 import { byName, type Status } from './format.ts';
 import { type Fields, number, record, records, text } from './model.ts';
@@ -10,23 +10,23 @@ export interface ServerRow {
   readonly isLeader: boolean;
   readonly isVoter: boolean;
   readonly isHealthy: boolean;
-  /** Since when it is as healthy as now, milliseconds since 1970. */
+  /** When the server's health last changed, in Unix milliseconds. */
   readonly sinceMs: number;
   readonly lastIndex: number;
-  /** Entries that the leader has and it hasn't. */
+  /** Replication lag in log entries. */
   readonly behind: number;
-  /** Since the leader heard it, Go text; '' when it can't be reached. */
+  /** Time since the last contact with the leader, as a Go duration. Empty if the server is unreachable. */
   readonly heard: string;
 }
 
 export interface ServersHealth {
   readonly servers: readonly ServerRow[];
   readonly term: number;
-  /** How many may still fail without loss of the quorum. */
+  /** How many more servers can fail without losing quorum. */
   readonly tolerated: number;
 }
 
-/** The answer of `/v1/operator/autopilot/health`; the leader first. */
+/** Parses a `/v1/operator/autopilot/health` response. The leader comes first. */
 export function readServersHealth(json: unknown): ServersHealth {
   const report = record(json);
   const rows = records(report.Servers);
@@ -58,7 +58,7 @@ export interface Member {
   readonly name: string;
   readonly address: string;
   readonly port: number;
-  /** `alive`, `leaving`, `left`, `failed`, else `none`. */
+  /** `alive`, `leaving`, `left`, `failed` or `none`. */
   readonly state: string;
   readonly isServer: boolean;
   readonly version: string;
@@ -67,9 +67,10 @@ export interface Member {
 const STATES: Readonly<Record<number, string>> = { 1: 'alive', 2: 'leaving', 3: 'left', 4: 'failed' };
 
 /**
- * The answer of `/v1/agent/members`; those in trouble first, then servers.
+ * Parses a `/v1/agent/members` response. Failed members come first, then servers.
  *
- * @param pool that of `/v1/internal/proconsul/pool`, which has the releases; without it, they are Consul's
+ * @param pool the `/v1/internal/proconsul/pool` response, which has the Proconsul versions; without it, the
+ * Consul version from the `build` tag is shown
  */
 export function readMembers(json: unknown, pool: unknown): Member[] {
   const releases = new Map(records(pool).map((row) => [text(row.id), text(row.version)]));
@@ -98,7 +99,10 @@ export function memberStatus({ state }: Member): Status {
   return state === 'leaving' ? 'warning' : 'passing';
 }
 
-/** Seconds until the first certificate of an agent ends, by `/v1/agent/metrics`; undefined without any. */
+/**
+ * Seconds until the agent's earliest certificate expiry, from `/v1/agent/metrics`. Undefined without
+ * certificates.
+ */
 export function readCertificateLeft(json: unknown): number | undefined {
   const gauges = records(record(json).Gauges);
   const gauge = gauges.find(({ Name }) => text(Name).endsWith('.agent.tls.cert.expiry'));

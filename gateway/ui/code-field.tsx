@@ -1,8 +1,8 @@
-/** A text field for configuration: its lines have numbers, its parts are set apart. */
+/** A text area with line numbers and syntax highlighting. */
 
 import { partsOf } from './highlight.ts';
 
-/** Longer texts are shown plainly: each character typed draws all of them. */
+/** Longer texts are not highlighted, because every keystroke renders the whole text again. */
 const MOST_CHARACTERS = 100_000;
 const MOST_LINES = 1500;
 
@@ -13,8 +13,8 @@ export interface CodeFieldProps {
 }
 
 /**
- * The field lies on a drawing of the same text, and its own is invisible. Both wrap their lines alike, and the drawing gives
- * both their size.
+ * A text area with transparent text lies on top of a highlighted copy. Both wrap lines identically, and the
+ * copy determines their size.
  */
 export function CodeField({ id, text, change }: CodeFieldProps) {
   const lines = text.length > MOST_CHARACTERS ? [] : text.split('\n');

@@ -1,11 +1,11 @@
-/** Whether what is shown is what is: there is an answer, from a cluster with a leader. If not, how old it is. */
+/** A banner that shows the age of the displayed data while the agent is unreachable or there is no leader. */
 
 import { useRef } from 'preact/hooks';
 import { parseJson } from './api.ts';
 import { span } from './format.ts';
 import { useLive, useNow, useScope } from './scope.ts';
 
-/** Together less than 3 s: so soon everybody who looks at a page knows. */
+/** Interval plus timeout is under 3 s, which bounds the time until the banner appears. */
 const LOOK = { everyMs: 1000, patienceMs: 1900 };
 
 export function Connection() {

@@ -1,19 +1,19 @@
-/** Text that a click puts into the clipboard. */
+/** A button that copies text to the clipboard. */
 
 import type { ComponentChildren } from 'preact';
 import { useScope } from './scope.ts';
 
 export interface CopyProps {
   readonly text: string;
-  /** What is seen in place of the text. */
+  /** The button's label. Defaults to the text. */
   readonly children?: ComponentChildren;
-  /** The text is shown nowhere, unless the browser refuses to copy it. */
+  /** Hides the text unless the browser refuses to copy it. */
   readonly isSecret?: boolean;
 }
 
 export function Copy({ text: given, children = given, isSecret = false }: CopyProps) {
   const { announce } = useScope();
-  // In a terminal, a line break in somebody's address would run what follows it.
+  // Pasted into a terminal, a line break in an untrusted address would execute the text after it.
   const text = given.replace(/\p{Cc}/gu, ' ');
   const shown = isSecret ? 'the secret' : text;
   const onClick = async () => {
@@ -27,7 +27,7 @@ export function Copy({ text: given, children = given, isSecret = false }: CopyPr
 }
 
 async function copied(text: string): Promise<boolean> {
-  // Only pages that came by HTTPS or from this machine have a clipboard.
+  // The Clipboard API is only available in secure contexts (HTTPS or localhost).
   if (navigator.clipboard !== undefined)
     return navigator.clipboard.writeText(text).then(
       () => true,

@@ -1,4 +1,4 @@
-/** Dialogs: a frame for any, the ACL token, and “are you sure?”. */
+/** A generic modal dialog, the ACL token dialog and the confirmation dialog. */
 
 import type { ComponentChildren } from 'preact';
 import { useId, useLayoutEffect, useRef } from 'preact/hooks';
@@ -6,12 +6,12 @@ import type { Question } from './scope.ts';
 
 export interface DialogProps {
   readonly title: string;
-  /** Called once it is closed and the focus is back where it was, with the `value` of the button; '' after Escape. */
+  /** Called after the dialog has closed and restored focus, with the button's `value` ('' for Escape). */
   readonly onClose: (answer: string, form: FormData) => void;
   readonly children: ComponentChildren;
 }
 
-/** Open as long as it is there. Its content stands in a form: every submitting button closes it. */
+/** A modal dialog that is open while mounted. Any submit button in its content closes it. */
 export function Dialog({ title, onClose, children }: DialogProps) {
   const element = useRef<HTMLDialogElement>(null);
   const form = useRef<HTMLFormElement>(null);
@@ -35,7 +35,7 @@ export function Dialog({ title, onClose, children }: DialogProps) {
 
 export interface TokenDialogProps {
   readonly token: string;
-  /** Gets '' when the token is to be forgotten. */
+  /** Called with '' to clear the token. */
   readonly save: (token: string) => void;
   readonly close: () => void;
 }

@@ -1,4 +1,4 @@
-/** What changes from one text to another, line by line. */
+/** Renders a line diff of two texts. */
 
 import { useMemo } from 'preact/hooks';
 import { counted } from './format.ts';
@@ -6,7 +6,7 @@ import { Scroll } from './scroll.tsx';
 import { hunksBetween, type Line } from './text-difference.ts';
 
 const MOST_LINES = 400;
-/** Of a changed line so much is shown, from shortly before where it differs. */
+/** Longer lines are truncated to this length, starting shortly before the first difference. */
 const MOST_CHARACTERS = 240;
 const CHARACTERS_BEFORE = 60;
 

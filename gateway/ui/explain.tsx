@@ -1,10 +1,9 @@
-/** Asks what a token may do, and which rule says so. */
+/** A form that checks a token's permission and shows the deciding rule. */
 
 import { useState } from 'preact/hooks';
 import { useScope } from './scope.ts';
 import { reasonOf } from './why.tsx';
 
-/** With the kinds of access that there are beside reading and writing. */
 const RESOURCES = [
   'service',
   'node',
@@ -19,10 +18,10 @@ const RESOURCES = [
   'keyring',
   'mesh',
 ];
-/** They have no names. */
+/** Resources whose rules take no name. */
 const SINGLE = ['operator', 'acl', 'keyring', 'mesh'];
 
-/** @param accessor of the token that is meant; without it, the one in use */
+/** @param accessor accessor ID of the token to check; defaults to the current token */
 export function Explain({ accessor }: { accessor?: string }) {
   const { call } = useScope();
   const [right, setRight] = useState({ Resource: 'service', Access: 'read', Segment: '' });

@@ -1,11 +1,11 @@
-/** The filter box of a list: every word must be found somewhere in an item. Pure. */
+/** Text matching for list filters and search. */
 
-/** What an item can be found by; `tag:web` looks only at the field `tag`. */
+/** An item's searchable fields. `tag:web` searches only the field `tag`. */
 export type Searchable = Readonly<Record<string, readonly string[]>>;
 
 /**
- * Words are separated by blanks and compared without regard to case; a word with the name of a field and a colon before
- * it must occur in that field.
+ * Whether the item contains every whitespace-separated word of the filter, ignoring case. A word of the form
+ * `field:value` must match in that field.
  */
 export function matchesFilter(filter: string, item: Searchable): boolean {
   return filter
@@ -23,8 +23,8 @@ function isFound(word: string, item: Searchable): boolean {
 }
 
 /**
- * What has every word of the text in its name: first what is named so, then what begins so, then what has a part that begins
- * so; short names before long ones.
+ * Returns the items whose name contains every word of `text`. Exact matches rank first, then prefix matches,
+ * then matches at a word boundary. Shorter names break ties.
  */
 export function bestMatches<T extends { readonly name: string }>(
   text: string,

@@ -1,4 +1,4 @@
-/** A filter row above a list. What narrows the list stands in the address. */
+/** A list with filter controls. The filter state is stored in the URL. */
 
 import type { ComponentChildren } from 'preact';
 import { matchesFilter, type Searchable } from './filter.ts';
@@ -8,15 +8,15 @@ import { useScope } from './scope.ts';
 
 export interface FilteredListProps<T> {
   readonly items: readonly T[];
-  /** What the filter looks at. */
+  /** Returns the fields that the filter searches. */
   readonly search: (item: T) => Searchable;
-  /** Left out: no choice of status is offered. */
+  /** Omit it to hide the status filter. */
   readonly status?: (item: T) => Status;
-  /** What one and many of it are called. */
+  /** The singular and plural name of an item. */
   readonly noun: readonly [one: string, many: string];
-  /** Stands beside the filter. */
+  /** Rendered next to the filter. */
   readonly aside?: ComponentChildren;
-  /** Shows those that are left. */
+  /** Renders the matching items. */
   readonly children: (found: readonly T[]) => ComponentChildren;
 }
 

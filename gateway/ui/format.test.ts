@@ -12,7 +12,7 @@ import {
   worstStatus,
 } from './format.ts';
 
-test('the worst state wins, none is without checks', () => {
+test('returns the worst status, or none without checks', () => {
   expect(worstStatus({ passing: 9, warning: 1, critical: 1 })).toBe('critical');
   expect(worstStatus({ passing: 9, warning: 1, critical: 0 })).toBe('warning');
   expect(worstStatus({ passing: 1, warning: 0, critical: 0 })).toBe('passing');
@@ -27,7 +27,7 @@ test('an unknown state counts as critical', () => {
   });
 });
 
-test('numbers in words', () => {
+test('formats numbers with their units', () => {
   expect([counted(0, 'node'), counted(1, 'node'), counted(1200, 'node')]).toEqual([
     '0 nodes',
     '1 node',
@@ -46,22 +46,22 @@ test('numbers in words', () => {
   expect([seconds(1), seconds(1000), seconds(-5)]).toEqual(['1 s', '1 s', '0 s']);
 });
 
-test('addresses', () => {
+test('formats host and port', () => {
   expect(hostPort('10.0.0.1', 80)).toBe('10.0.0.1:80');
   expect(hostPort('::1', 80)).toBe('[::1]:80');
   expect(hostPort('10.0.0.1', 0)).toBe('10.0.0.1');
 });
 
-test('names are ordered as people count', () => {
+test('sorts names in natural order', () => {
   expect(['web-10', 'web-2', 'Api'].sort(byName)).toEqual(['Api', 'web-2', 'web-10']);
 });
 
-test('a command line survives any name', () => {
+test('quotes shell arguments', () => {
   expect(shellWord('http://h:1/v1/kv/a')).toBe('http://h:1/v1/kv/a');
   expect(shellWord("it's $HOME")).toBe("'it'\\''s $HOME'");
 });
 
-test('every word of a filter must be found, in its field if it names one', () => {
+test('a filter requires every word and honours field prefixes', () => {
   const item = { name: ['web-frontend'], tag: ['v2', 'Rails'] };
   expect(
     ['', '  ', 'WEB', 'rails web', 'tag:v2', 'name:web tag:rails'].map((f) => matchesFilter(f, item)),
@@ -72,7 +72,7 @@ test('every word of a filter must be found, in its field if it names one', () =>
   expect(matchesFilter('a:b', { name: ['a:b'] })).toBe(true);
 });
 
-test('what is looked for comes in the order in which it is probably meant', () => {
+test('ranks search results by relevance', () => {
   const items = ['my-webs', 'cobweb', 'web-api-2', 'web-api', 'db', 'web'].map((name) => ({ name }));
   const names = (text: string, limit = 9) => bestMatches(text, items, limit).map(({ name }) => name);
   expect(names('WEB')).toEqual(['web', 'web-api', 'web-api-2', 'my-webs', 'cobweb']);
@@ -80,7 +80,7 @@ test('what is looked for comes in the order in which it is probably meant', () =
   expect(names('x')).toEqual([]);
 });
 
-test('spans are told in their largest unit', () => {
+test('formats durations in their largest unit', () => {
   expect([0, 59_000, 60_000, 7_200_000, 90_000_000].map(span)).toEqual([
     '0 s',
     '59 s',

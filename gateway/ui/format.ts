@@ -1,10 +1,10 @@
-/** Numbers and states in words. Pure. */
+/** Formats numbers, durations and health statuses. */
 
-/** From best to worst; `none` is without any check. */
+/** Ordered from best to worst. `none` means that there are no checks. */
 export const STATUSES = ['none', 'passing', 'warning', 'critical'] as const;
 export type Status = (typeof STATUSES)[number];
 
-/** How many checks are in which state. */
+/** The number of checks per status. */
 export interface HealthCounts {
   readonly passing: number;
   readonly warning: number;
@@ -17,12 +17,12 @@ export function worstStatus({ passing, warning, critical }: HealthCounts): Statu
   return passing > 0 ? 'passing' : 'none';
 }
 
-/** Orders what needs somebody before what doesn't: without a check is as good as passing. */
+/** A sort key that grows with urgency. `none` ranks the same as `passing`. */
 export function severity(status: Status): number {
   return Math.max(1, STATUSES.indexOf(status));
 }
 
-/** Anything that isn't passing or warning counts as critical, as Consul does it. */
+/** As in Consul, any status other than passing or warning counts as critical. */
 export function countStatuses(statuses: readonly string[]): HealthCounts {
   const passing = statuses.filter((status) => status === 'passing').length;
   const warning = statuses.filter((status) => status === 'warning').length;
@@ -43,7 +43,7 @@ export function byteSize(bytes: number): string {
   return `${Number(size.toFixed(size < 10 ? 1 : 0))} ${unit}`;
 }
 
-/** `10.0.0.1:80`, `[::1]:80`, the address alone without a port (0). */
+/** Formats `10.0.0.1:80` or `[::1]:80`. Port 0 is omitted. */
 export function hostPort(address: string, port: number): string {
   if (port === 0) return address;
   return address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`;
@@ -61,7 +61,7 @@ const SPANS = [
   ['s', 1000],
 ] as const;
 
-/** How long something lasts, in its largest unit: `18 min`, `3 h`. */
+/** Formats a duration in its largest unit: `18 min`, `3 h`. */
 export function span(ms: number): string {
   const [unit, size] = SPANS.find(([, each]) => ms >= each) ?? ['s', 1000];
   return `${Math.max(0, Math.floor(ms / size))} ${unit}`;
@@ -74,7 +74,7 @@ export function byName(a: string, b: string): number {
   return natural.compare(a, b);
 }
 
-/** One word of a shell command line, in single quotes where it needs them. */
+/** Quotes a shell argument if necessary. */
 export function shellWord(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

@@ -1,4 +1,4 @@
-/** What gives a token or a role its rights, as links. */
+/** Lists the roles, policies and identities of a token or role. */
 
 import type { Grants } from './acl.ts';
 import { useScope } from './scope.ts';

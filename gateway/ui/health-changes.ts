@@ -1,31 +1,31 @@
-/** When the state of services, nodes and checks changed last, as far back as the servers remember. */
+/** Finds the last health change of services, nodes and checks in the servers' change history. */
 
 import { useEffect, useRef } from 'preact/hooks';
 import { parseJson } from './api.ts';
 import { type CatalogChange, type FailingCheck, readChanges, type ServiceRow } from './model.ts';
 import { useLive, useScope } from './scope.ts';
 
-/** Since when something is as it is. */
+/** The time at which the current status began. */
 export interface Onset {
   /** Wall-clock time. */
   readonly timeMs: number;
-  /** It is older than that, and nobody remembers how much. */
+  /** The status predates the retained history, so it began at an unknown time before `timeMs`. */
   readonly isBefore: boolean;
 }
 
 export interface HealthChanges {
-  /** Wall-clock time, milliseconds; undefined when it is older than what is remembered. */
+  /** The last change in Unix milliseconds, or undefined if it predates the retained history. */
   ofService(service: ServiceRow): number | undefined;
   ofCheck(check: Pick<FailingCheck, 'node' | 'id' | 'serviceId'>): Onset;
 }
 
-/** The most that may be asked for. */
+/** The largest limit that `/v1/history` accepts. */
 const LIMIT = 1000;
 
 /**
- * undefined while it isn't known, and where servers remember nothing.
+ * Returns undefined while loading and if the servers have no history.
  *
- * @param state of what the changes are shown with: they are asked for anew when it is another one
+ * @param state the displayed health state; the history is fetched again when it changes
  */
 export function useHealthChanges(state: unknown): HealthChanges | undefined {
   const { dc } = useScope();
@@ -41,7 +41,7 @@ export function useHealthChanges(state: unknown): HealthChanges | undefined {
   return live.value;
 }
 
-/** @param changes the newest first */
+/** @param changes sorted newest first */
 function healthChanges(changes: readonly CatalogChange[]): HealthChanges | undefined {
   const oldestMs = changes.at(-1)?.timeMs;
   if (oldestMs === undefined) return undefined;
@@ -50,12 +50,12 @@ function healthChanges(changes: readonly CatalogChange[]): HealthChanges | undef
   for (const { node, service, serviceId, checkId, isNew, timeMs } of changes) {
     if (checkId !== '') note(`check ${node}\n${checkId}`, timeMs);
     if (isNew) note(`instance ${node}\n${serviceId}`, timeMs);
-    // What changes a node changes all services on it.
+    // A node change affects all services on the node.
     note(service === '' ? `node ${node}` : `service ${service}`, timeMs);
   }
   return {
     ofCheck: ({ node, id, serviceId }) => {
-      // One that never changed is as it was when it came.
+      // A check that never changed has had its status since the instance was registered.
       const timeMs = latest.get(`check ${node}\n${id}`) ?? latest.get(`instance ${node}\n${serviceId}`);
       return { timeMs: timeMs ?? oldestMs, isBefore: timeMs === undefined };
     },

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { partsOf } from './highlight.ts';
 
-/** Marks the parts: `<key>`. */
+/** Wraps highlighted tokens in markers, for example `<key>`. */
 const marked = (line: string) =>
   partsOf(line)
     .map(({ kind, text }) => (kind === undefined ? text : `<${kind} ${text}>`))

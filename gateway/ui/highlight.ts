@@ -1,11 +1,11 @@
-/** Sets the parts of a configuration apart, whatever its format: JSON, YAML, TOML, HCL, properties. Pure. */
+/** A format-agnostic syntax highlighter for JSON, YAML, TOML, HCL and properties files. */
 
 export interface Part {
   readonly kind: 'key' | 'word' | 'comment' | undefined;
   readonly text: string;
 }
 
-/** A quoted text is found whole, so that nothing in it is taken for something else. */
+/** Quoted strings match as a whole, so that their content is not tokenized. */
 const PARTS = new RegExp(
   [
     /(?<comment>(?<!\S)(?:#|\/\/).*)/,
@@ -18,7 +18,7 @@ const PARTS = new RegExp(
   'g',
 );
 
-/** @param line without its end */
+/** @param line one line without its terminator */
 export function partsOf(line: string): Part[] {
   const parts: Part[] = [];
   let at = 0;

@@ -1,4 +1,4 @@
-/** Instances of services with their checks, as the service page and the node page show them: what fails is open. */
+/** The list of service instances on the service and node pages. Failing checks are expanded. */
 
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
@@ -13,7 +13,7 @@ import { Scroll } from './scroll.tsx';
 
 export interface InstancesProps {
   readonly instances: readonly Instance[];
-  /** What names one: on a service page its node, on a node page its service. */
+  /** Renders an instance's title: its node on the service page, its service on the node page. */
   readonly title: (instance: Instance) => ComponentChildren;
 }
 
@@ -84,7 +84,7 @@ function InstanceRow({ instance, changes, children }: InstanceRowProps) {
 
 export interface ChecksProps {
   readonly checks: readonly Check[];
-  /** ID of the instance that they are shown with, '' for the node: others say whose they are. */
+  /** ID of the enclosing instance, or '' for a node. Checks with a different owner are labelled with it. */
   readonly of: string;
   readonly changes: HealthChanges | undefined;
 }
@@ -110,7 +110,7 @@ interface CheckLineProps {
   readonly onset: Onset | undefined;
 }
 
-/** What passes takes one line. */
+/** Renders a check. A passing check takes a single line. */
 function CheckLine({ check, of, onset }: CheckLineProps) {
   const { id, name, node, status, type, interval, notes, output, serviceId } = check;
   const whose = serviceId === '' ? 'of the node' : 'of the sidecar';

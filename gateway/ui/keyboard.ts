@@ -1,4 +1,4 @@
-/** Keys that work on every page: `/` to the filter, `j` and `k` through a list, whose links Enter opens. */
+/** Global keyboard shortcuts: `/` focuses the filter, and `j` and `k` move through the links of a list. */
 
 /** Ctrl-K, or ⌘K. */
 export function isPaletteKey({ key, ctrlKey, metaKey }: KeyboardEvent): boolean {
@@ -21,7 +21,7 @@ function targetOf(key: string): HTMLElement | null {
   if (key !== 'j' && key !== 'k') return null;
   const rows = [...document.querySelectorAll('main tbody tr, main .row')];
   const focused = rows.findIndex((row) => row.contains(document.activeElement));
-  // Beside what is open of it, a list goes on from there.
+  // If no row has focus, start from the row whose details are open.
   const current = focused >= 0 ? focused : rows.findIndex((row) => row.querySelector('[aria-current]'));
   return rows[Math.max(0, key === 'j' ? current + 1 : current - 1)]?.querySelector('a') ?? null;
 }

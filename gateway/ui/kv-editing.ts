@@ -1,14 +1,16 @@
-/** A value being edited while the store goes on changing. Pure: nothing typed is lost, nothing stored is missed. */
+/**
+ * Editor state for a KV entry that can change concurrently. Neither local edits nor remote writes are lost.
+ */
 
 import { base64FromBytes, bytesFromForm, flagsProblem, formFromBytes, type ValueForm } from './kv-value.ts';
 import type { KvEntry } from './model.ts';
 import { combined } from './text-difference.ts';
 
-/** What the fields hold. */
+/** The contents of the form fields. */
 export interface Draft {
   readonly form: ValueForm;
   readonly text: string;
-  /** Digits. */
+  /** A decimal string. */
   readonly flags: string;
 }
 
@@ -17,24 +19,24 @@ export type CheckedDraft =
   | { readonly problem: string };
 
 export interface Stored {
-  /** Its ModifyIndex is what a write is checked against; 0: there is no such key. */
+  /** Its ModifyIndex is the check-and-set index for writes, and 0 if the key does not exist. */
   readonly entry: KvEntry;
   readonly bytes: Uint8Array;
-  /** The value as the fields show it. */
+  /** The stored value as form contents. */
   readonly draft: Draft;
 }
 
 export interface Editing {
-  /** What the fields were filled from. */
+  /** The version on which the draft is based. */
   readonly base: Stored;
   readonly draft: Draft;
-  /** What a write stored, until it comes back in an answer. */
+  /** The draft that was last written, until a read returns it. */
   readonly saved: Draft | undefined;
 }
 
 const NO_ENTRY: KvEntry = { key: '', value: '', modifyIndex: 0, createIndex: 0, lockIndex: 0, session: '' };
 
-/** In the first form that keeps every byte. */
+/** Represents a stored value in the first format that is lossless for it. */
 export function storedOf(entry: KvEntry, bytes: Uint8Array, flags: string): Stored {
   const inForm = (form: ValueForm): Draft | undefined => {
     const text = formFromBytes(form, bytes);
@@ -46,7 +48,7 @@ export function storedOf(entry: KvEntry, bytes: Uint8Array, flags: string): Stor
   return { entry, bytes, draft };
 }
 
-/** A key that isn't there. */
+/** The state of a key that does not exist. */
 export const NOTHING = storedOf(NO_ENTRY, new Uint8Array(), '0');
 
 export function checkDraft({ form, text, flags }: Draft): CheckedDraft {
@@ -59,29 +61,30 @@ export function checkDraft({ form, text, flags }: Draft): CheckedDraft {
   }
 }
 
-/** The same value in another form; undefined when it can't be shown in it without loss. */
+/** Converts a draft to another format. Returns undefined if the conversion would be lossy. */
 export function convertDraft(draft: Draft, form: ValueForm): Draft | undefined {
   const checked = checkDraft({ ...draft, flags: '0' });
   const text = 'problem' in checked ? undefined : formFromBytes(form, checked.bytes);
   return text === undefined ? undefined : { ...draft, form, text };
 }
 
-/** Whether both stand for the same bytes and flags. */
+/** Whether both drafts encode the same bytes and flags. */
 function isSameDraft(a: Draft, b: Draft): boolean {
   if (a.flags !== b.flags) return false;
-  // Indented otherwise, JSON is still the same.
+  // JSON is compared as stored bytes, so that indentation is ignored.
   if (a.form === b.form && a.form !== 'json') return a.text === b.text;
   return convertDraft(a, 'base64')?.text === convertDraft(b, 'base64')?.text;
 }
 
-/** Whether the user has something to save. */
+/** Whether there are unsaved changes. */
 export function isChanged({ base, draft }: Editing): boolean {
   return !isSameDraft(draft, base.draft);
 }
 
 /**
- * Takes in what the store holds now. Untouched fields follow it. Touched ones stay as they are, on their old base, so
- * that a write is refused — unless the new value is the one that was just saved from here, or the same as typed here.
+ * Applies the latest stored version to the editor. An unmodified draft is replaced. A modified draft keeps
+ * its old base, so that check-and-set rejects the next write, unless the new version equals the draft or this
+ * editor's last write.
  */
 export function follow(editing: Editing | undefined, latest: Stored): Editing {
   const { draft } = latest;
@@ -94,7 +97,10 @@ export function follow(editing: Editing | undefined, latest: Stored): Editing {
     : { base: latest, draft, saved: undefined };
 }
 
-/** What the fields hold with the changes of both; undefined when they meet, or when nothing of theirs is missing. */
+/**
+ * Merges local and remote changes. Returns undefined on a conflict or if the merge would not change the
+ * draft.
+ */
 export function combinedDraft({ base, draft }: Editing, latest: Stored): Draft | undefined {
   if (draft.form !== base.draft.form || draft.form !== latest.draft.form || draft.form === 'base64')
     return undefined;

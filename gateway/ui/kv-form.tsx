@@ -1,4 +1,4 @@
-/** The form of a key: its value, its flags, and what is wrong with them. */
+/** The form for a key's value and flags, with validation messages. */
 
 import type { ComponentChildren } from 'preact';
 import { CodeField } from './code-field.tsx';
@@ -19,13 +19,13 @@ export interface KvFormProps {
   readonly draft: Draft;
   readonly change: (draft: Draft) => void;
   readonly save: () => void;
-  /** It is JSON, or was until now: told when it isn't any more. */
+  /** Whether the value is expected to be JSON. If so, syntax errors show a warning. */
   readonly isJson: boolean;
   /** Fields before the value. */
   readonly above?: ComponentChildren;
   /** The buttons. */
   readonly actions: ComponentChildren;
-  /** What follows from saving. */
+  /** A preview of the effect of saving. */
   readonly children?: ComponentChildren;
 }
 
@@ -102,7 +102,7 @@ export function KvForm({ draft, change, save, isJson, above, actions, children }
   );
 }
 
-/** What no text can show. */
+/** A hex dump of a binary value. */
 function Bytes({ bytes }: { bytes: Uint8Array }) {
   return (
     <div>

@@ -1,4 +1,4 @@
-/** Keys as paths: folders, crumbs, and which keys a URL can name. Pure. */
+/** Treats keys as paths: folders, breadcrumbs and URL encoding. */
 
 export interface Crumb {
   readonly label: string;
@@ -6,17 +6,17 @@ export interface Crumb {
   readonly folder: string;
 }
 
-/** The folder that a key (or a folder) lies in: empty, or ends with a slash. */
+/** The parent of a key or folder. The result is empty or ends with a slash. */
 export function parentFolder(key: string): string {
   return key.slice(0, key.replace(/\/$/, '').lastIndexOf('/') + 1);
 }
 
-/** The last part of a key, or of a folder with its slash. */
+/** The last path segment, including a folder's trailing slash. */
 export function lastPart(key: string): string {
   return key.slice(parentFolder(key).length);
 }
 
-/** From the root down to the folder itself. */
+/** The breadcrumbs from the root to the folder, inclusive. */
 export function crumbsOf(folder: string): Crumb[] {
   const crumbs: Crumb[] = [{ label: 'Key/Value', folder: '' }];
   let path = '';
@@ -27,7 +27,7 @@ export function crumbsOf(folder: string): Crumb[] {
   return crumbs;
 }
 
-/** Folders first, each in natural order. */
+/** Splits a folder listing into subfolders and keys. */
 export function splitListing(keys: readonly string[], folder: string): { folders: string[]; keys: string[] } {
   const inside = keys.filter((key) => key.startsWith(folder) && key !== folder);
   return {
@@ -36,14 +36,14 @@ export function splitListing(keys: readonly string[], folder: string): { folders
   };
 }
 
-/** What an address below `kv` names. */
+/** The target of a URL below `kv`. */
 export type KvPlace =
   /** `folder` is empty or ends with a slash. */
   | { readonly kind: 'folder'; readonly folder: string }
   | { readonly kind: 'new'; readonly folder: string }
   | { readonly kind: 'key'; readonly key: string };
 
-/** The page of one key ends with `/edit`, whatever the key: only the last such part is taken off. */
+/** Parses a URL below `kv`. Only the final `/edit` is removed, because a key can itself end with `/edit`. */
 export function kvPlace(parts: readonly string[]): KvPlace {
   const rest = parts.join('/');
   if (rest === '' || rest.endsWith('/')) return { kind: 'folder', folder: rest };
@@ -60,15 +60,16 @@ export function kvParts(place: KvPlace): string[] {
   return place.kind === 'new' ? [...parts.slice(0, -1), 'create'] : parts;
 }
 
-/** The path of a key in a URL, each part escaped, slashes kept. */
+/** Percent-encodes a key for a URL, preserving slashes. */
 export function keyPath(key: string): string {
   return key.split('/').map(encodeURIComponent).join('/');
 }
 
 /**
- * Why a URL cannot name this key: browsers and agents clean paths, so that the request would reach another key.
+ * Checks that a key can be used in a URL. Browsers and agents normalize paths, so a request for some keys
+ * would reach a different key.
  *
- * @returns a sentence, or undefined when the key is fine
+ * @returns an error message, or undefined if the key is valid
  */
 export function keyProblem(key: string): string | undefined {
   if (key === '') return 'A key needs a name.';

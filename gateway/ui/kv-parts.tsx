@@ -1,11 +1,11 @@
-/** Pieces of the pages for keys. */
+/** Components shared by the KV pages. */
 
 import { ApiError, explain } from './api.ts';
 import { crumbsOf, kvParts } from './kv-key.ts';
 import { Note, ServerText } from './parts.tsx';
 import { useScope } from './scope.ts';
 
-/** Where a key or folder is, as links; nothing above the root. */
+/** The breadcrumbs of a key or folder. Empty at the root. */
 export function Crumbs({ folder, isRoot }: { folder: string; isRoot: boolean }) {
   const { href } = useScope();
   return (
@@ -21,7 +21,7 @@ export function Crumbs({ folder, isRoot }: { folder: string; isRoot: boolean }) 
   );
 }
 
-/** A failed write, in words; nothing while there is none. */
+/** Shows the error of a failed write, if any. */
 export function WriteFailure({ error }: { error: unknown }) {
   if (error === undefined) return null;
   if (!(error instanceof ApiError))

@@ -1,8 +1,8 @@
-/** Values between bytes, text and base64, without ever losing a byte. Pure. */
+/** Lossless conversion of KV values between bytes, text and base64. */
 
 /**
- * How a value is edited. `json`: shown indented, stored on one line. `crlf`: text whose lines all end as Windows ends
- * them, which a text field would not keep.
+ * The editing format of a value. `json` is shown indented and stored minified. `crlf` is text with Windows
+ * line endings, which a text area would normalize.
  */
 export type ValueForm = 'json' | 'text' | 'crlf' | 'base64';
 
@@ -10,7 +10,7 @@ const CHUNK_BYTES = 8192;
 const BYTES_A_ROW = 16;
 const strictText = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** @throws Error with a sentence for the user when it is no base64 */
+/** @throws Error with a user-facing message if the text is not valid base64 */
 export function bytesFromBase64(text: string): Uint8Array<ArrayBuffer> {
   const compact = text.replace(/\s+/g, '');
   try {
@@ -28,8 +28,9 @@ export function base64FromBytes(bytes: Uint8Array): string {
 }
 
 /**
- * The value in a form, if the form gives the same bytes back. Text is valid UTF-8 without control characters but tab and
- * line feed: the others do not survive a text field.
+ * Decodes a value for editing, or returns undefined if it would not round-trip in this format. Text must be
+ * valid UTF-8 without control characters other than tab and line feed, because a text area does not preserve
+ * them.
  */
 export function formFromBytes(form: ValueForm, bytes: Uint8Array): string | undefined {
   if (form === 'base64') return base64FromBytes(bytes);
@@ -46,7 +47,7 @@ export function formFromBytes(form: ValueForm, bytes: Uint8Array): string | unde
   }
 }
 
-/** @throws Error with a sentence for the user when the form does not allow the text */
+/** @throws Error with a user-facing message if the text is invalid in this format */
 export function bytesFromForm(form: ValueForm, text: string): Uint8Array<ArrayBuffer> {
   if (form === 'base64') return bytesFromBase64(text);
   if (form === 'json') {
@@ -57,7 +58,7 @@ export function bytesFromForm(form: ValueForm, text: string): Uint8Array<ArrayBu
   return new TextEncoder().encode(form === 'crlf' ? text.replaceAll('\n', '\r\n') : text);
 }
 
-/** What is wrong with it, in the browser's words. */
+/** Returns the browser's JSON syntax error message, or undefined for valid JSON. */
 export function jsonProblem(text: string): string | undefined {
   try {
     JSON.parse(text);
@@ -67,9 +68,12 @@ export function jsonProblem(text: string): string | undefined {
   }
 }
 
-/** Shorter ones can be read as they are, longer ones nobody reads. */
+/**
+ * Only JSON between these lengths is indented: shorter values are readable already, and longer ones are too
+ * large to read.
+ */
 const [SHORT_JSON, LONG_JSON] = [60, 100_000];
-/** What lies deeper is not moved further, so that a value of brackets alone doesn't fill the memory with blanks. */
+/** Caps the indentation, so that deeply nested JSON cannot exhaust memory with spaces. */
 const MOST_LEVELS = 20;
 
 function isOneLineJson(text: string): boolean {
@@ -82,12 +86,12 @@ function isOneLineJson(text: string): boolean {
   );
 }
 
-/** Only blanks between tokens change: a number that JavaScript would round stays as it is. */
+/** Minifies JSON without parsing it, which would round large numbers. */
 function onOneLine(json: string): string {
   return json.replace(/("(?:[^"\\]|\\.)*")|\s+/g, '$1');
 }
 
-/** @param json without blanks between its tokens */
+/** @param json minified JSON */
 function indented(json: string): string {
   let depth = 0;
   const lineStart = () => `\n${'  '.repeat(Math.min(depth, MOST_LEVELS))}`;
@@ -101,7 +105,7 @@ function indented(json: string): string {
   });
 }
 
-/** Offset, bytes and printable characters, sixteen a row; at most `limit` bytes. */
+/** Formats up to `limit` bytes as a hex dump with 16 bytes per row. */
 export function hexDump(bytes: Uint8Array, limit: number): string {
   const rows: string[] = [];
   const shown = bytes.subarray(0, limit);
@@ -116,15 +120,17 @@ export function hexDump(bytes: Uint8Array, limit: number): string {
   return rows.join('\n');
 }
 
-/** Flags are 64-bit numbers: kept as text, since a JavaScript number would round them. */
+/**
+ * Validates flags. They are 64-bit integers and stay strings, because a JavaScript number would round them.
+ */
 export function flagsProblem(text: string): string | undefined {
   const isFine = /^\d{1,20}$/.test(text) && BigInt(text) <= 0xffff_ffff_ffff_ffffn;
   return isFine ? undefined : 'Flags are a whole number from 0 to 18446744073709551615.';
 }
 
 /**
- * The flags of the first entry of a KV answer, digit for digit. Inside a JSON string a quote is always escaped, so only
- * a real member can match.
+ * Extracts the flags of the first entry in a KV response without rounding. Quotes inside JSON strings are
+ * always escaped, so only a real property can match.
  */
 export function exactFlags(json: string): string {
   return /[{,]\s*"Flags"\s*:\s*(\d+)/.exec(json)?.[1] ?? '0';
