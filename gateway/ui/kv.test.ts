@@ -33,7 +33,7 @@ const entry = (modifyIndex: number) => ({
 const JSON_LINE = '{"id":12345678901234567890,"empty":{},"list":[1,{"a, b":"c: {\\"}"}],"none":[],"e":1.50}';
 
 describe('keys', () => {
-  test('lie in folders', () => {
+  test('split into parent folder and last segment', () => {
     expect([parentFolder('a'), parentFolder('a/b'), parentFolder('a/b/')]).toEqual(['', 'a/', 'a/']);
     expect([lastPart('a'), lastPart('a/b'), lastPart('a/b/')]).toEqual(['a', 'b', 'b/']);
     expect(crumbsOf('a/b/').map(({ folder }) => folder)).toEqual(['', 'a/', 'a/b/']);
@@ -43,31 +43,31 @@ describe('keys', () => {
     expect(splitListing(['a/', 'a/x', 'a/y/', 'b'], 'a/')).toEqual({ folders: ['a/y/'], keys: ['a/x'] });
   });
 
-  test('are escaped part by part', () => {
+  test('are percent-encoded per segment', () => {
     expect(keyPath('a b/ü?#%/')).toBe('a%20b/%C3%BC%3F%23%25/');
   });
 
   test.each(['', '/a', 'a//b', '../a', 'a/./b', 'a/..', 'a\nb', 'a\0'])(
-    '%j cannot be named by a URL',
+    'rejects %j, which a URL cannot represent',
     (key) => {
       expect(keyProblem(key)).toMatch(/^\S.*\.$/);
     },
   );
 
-  test.each(['a', 'a/b', 'a/.b', '...', 'a b', 'ü', 'a/'])('%j can', (key) => {
+  test.each(['a', 'a/b', 'a/.b', '...', 'a b', 'ü', 'a/'])('accepts %j', (key) => {
     expect(keyProblem(key)).toBeUndefined();
   });
 });
 
 describe('values', () => {
-  test('come through base64 whole', () => {
+  test('round-trip through base64', () => {
     const all = Uint8Array.from({ length: 20_000 }, (_, i) => i * 7);
     expect(bytesFromBase64(base64FromBytes(all))).toEqual(all);
     expect(bytesFromBase64('YQ ==\n')).toEqual(bytes('a'));
     expect(() => bytesFromBase64('!')).toThrow('This is not valid base64.');
   });
 
-  test('are text only when a text field gives the same bytes back', () => {
+  test('are edited as text only if a text area preserves their bytes', () => {
     expect(formFromBytes('text', bytes('a\tb\nü€😀'))).toBe('a\tb\nü€😀');
     expect(formFromBytes('text', bytes('\ufeffa'))).toBe('\ufeffa');
     expect(formFromBytes('text', bytes('a\r\nb'))).toBeUndefined();
@@ -85,13 +85,13 @@ describe('values', () => {
     [JSON_LINE, 'json'],
     [`${JSON_LINE}\n`, 'text'],
     ['{"a":1}', 'text'],
-  ])('%j is shown in the first form that keeps every byte', (value, form) => {
+  ])('%j is shown in the first lossless format', (value, form) => {
     const { draft } = storedOf(entry(1), bytes(value), '0');
     expect(draft.form).toBe(form);
     expect(checkDraft(draft)).toEqual({ bytes: bytes(value), flags: '0' });
   });
 
-  test('of JSON on one line are indented, and stored on one line again', () => {
+  test('minified JSON is shown indented and stored minified', () => {
     const { draft } = storedOf(entry(1), bytes(JSON_LINE), '0');
     expect(draft.text.split('\n')).toEqual([
       '{',
@@ -115,21 +115,21 @@ describe('values', () => {
     });
   });
 
-  test('of nothing but brackets stay small', () => {
+  test('deeply nested JSON has bounded indentation', () => {
     const deep = '['.repeat(40_000) + ']'.repeat(40_000);
     const { draft } = storedOf(entry(1), bytes(deep), '0');
     expect(draft.text.length).toBeLessThan(100 * deep.length);
     expect(checkDraft(draft)).toMatchObject({ bytes: bytes(deep) });
   });
 
-  test('are dumped sixteen bytes a row, up to a limit', () => {
+  test('the hex dump has 16 bytes per row and respects its limit', () => {
     const dump = hexDump(bytes('0123456789abcdef<b>\n'), 1000).split('\n');
     expect(dump[0]).toBe('000000  30 31 32 33 34 35 36 37 38 39 61 62 63 64 65 66  0123456789abcdef');
     expect(dump[1]).toMatch(/^000010 {2}3c 62 3e 0a {38}<b>\.$/);
     expect(hexDump(new Uint8Array(1000), 32).split('\n')).toHaveLength(2);
   });
 
-  test('have flags of 64 bits, digit for digit', () => {
+  test('64-bit flags are not rounded', () => {
     expect(exactFlags('[{"Key":"\\"Flags\\":1","Flags":18446744073709551615,"Value":null}]')).toBe(
       '18446744073709551615',
     );
@@ -139,7 +139,7 @@ describe('values', () => {
       expect(flagsProblem(wrong)).toBeDefined();
   });
 
-  test('change form without changing', () => {
+  test('format conversion preserves the bytes', () => {
     const { draft } = storedOf(entry(1), bytes('hé'), '0');
     expect(draft).toEqual({ form: 'text', text: 'hé', flags: '0' });
     const other = convertDraft(draft, 'base64');
@@ -151,7 +151,7 @@ describe('values', () => {
   });
 });
 
-describe('editing while the store changes', () => {
+describe('concurrent edits', () => {
   const stored = (text: string, modifyIndex: number): Stored =>
     storedOf(entry(modifyIndex), bytes(text), '0');
   const typed = (editing: Editing, text: string): Editing => ({
@@ -159,12 +159,12 @@ describe('editing while the store changes', () => {
     draft: { ...editing.draft, text },
   });
 
-  test('untouched fields follow', () => {
+  test('an unmodified draft follows remote changes', () => {
     const editing = follow(follow(undefined, stored('a', 1)), stored('b', 2));
     expect([editing.draft.text, editing.base.entry.modifyIndex, isChanged(editing)]).toEqual(['b', 2, false]);
   });
 
-  test('touched fields stay on the index that they began with, so that saving is refused', () => {
+  test('a modified draft keeps its base index, so that check-and-set fails', () => {
     const editing = follow(typed(follow(undefined, stored('a', 1)), 'mine'), stored('b', 2));
     expect([editing.draft.text, editing.base.entry.modifyIndex, isChanged(editing)]).toEqual([
       'mine',
@@ -173,7 +173,7 @@ describe('editing while the store changes', () => {
     ]);
   });
 
-  test('what was saved from here moves the index on, and keeps what was typed since', () => {
+  test("the editor's own write advances the index and preserves later edits", () => {
     const edited = typed(follow(undefined, stored('a', 1)), 'mine');
     const saved = { ...edited, saved: edited.draft };
     expect(isChanged(follow(saved, stored('mine', 2)))).toBe(false);
@@ -185,18 +185,18 @@ describe('editing while the store changes', () => {
     ]);
   });
 
-  test('someone else’s value after ours was saved is not taken for ours', () => {
+  test('a remote write after a save is not mistaken for the saved value', () => {
     const edited = typed(follow(undefined, stored('a', 1)), 'mine');
     const after = follow({ ...edited, saved: edited.draft }, stored('theirs', 3));
     expect([after.draft.text, after.base.entry.modifyIndex]).toEqual(['mine', 1]);
   });
 
-  test('who writes what somebody else has just written has nothing to decide', () => {
+  test('a remote write equal to the draft is not a conflict', () => {
     const editing = follow(typed(follow(undefined, stored('a', 1)), 'b'), stored('b', 2));
     expect([editing.base.entry.modifyIndex, isChanged(editing)]).toEqual([2, false]);
   });
 
-  test('combined, flags are of whoever changed them', () => {
+  test('a merge takes the flags from the side that changed them', () => {
     const at = (text: string, flags: string, index: number) => storedOf(entry(index), bytes(text), flags);
     const edited = typed(follow(undefined, at('a\nb\nc\n', '1', 1)), 'A\nb\nc\n');
     expect(combinedDraft(edited, at('a\nb\nc\n', '2', 2))).toMatchObject({ text: 'A\nb\nc\n', flags: '2' });
@@ -205,7 +205,7 @@ describe('editing while the store changes', () => {
     expect(combinedDraft(edited, at('X\nb\nc\n', '1', 2))).toBeUndefined();
   });
 
-  test('the same bytes in the other form are no change', () => {
+  test('switching format does not count as a change', () => {
     const editing = follow(undefined, stored('a', 1));
     expect(isChanged({ ...editing, draft: { form: 'base64', text: 'YQ==', flags: '0' } })).toBe(false);
     expect(isChanged({ ...editing, draft: { ...editing.draft, flags: '1' } })).toBe(true);

@@ -16,7 +16,7 @@ const check = (status: string) => ({ id: 'up', node: 'n1', status });
 const between = (changes: readonly HistoryEntry[], ...checks: ReturnType<typeof check>[]) =>
   failuresOf(changes, checks, 0, NOW).map(({ fromMs, status, toMs }) => [status, fromMs, toMs]);
 
-test('a check has failed from one change to the next', () => {
+test('a failure lasts from one status change to the next', () => {
   const changes = [
     at(900, { From: 'passing', To: 'critical' }),
     at(500, { From: 'warning', To: 'passing' }),
@@ -29,12 +29,12 @@ test('a check has failed from one change to the next', () => {
   ]);
 });
 
-test('one that has not changed is as it was all the time', () => {
+test('a check without changes has its current status for the whole period', () => {
   expect(between([], check('critical'))).toEqual([['critical', 0, NOW]]);
   expect(between([], check('passing'))).toEqual([]);
 });
 
-test('an instance that was deregistered fails no longer', () => {
+test('deregistering an instance ends its failure', () => {
   const gone = at(700, { Kind: 'service', Action: 'deleted' });
   expect(between([gone, at(400, { From: 'passing', To: 'critical' })])).toEqual([['critical', 400, 700]]);
 });

@@ -1,4 +1,4 @@
-/** How a service did in the last day: a line that is coloured where a check failed, with marks where it was changed. */
+/** A bar that shows a service's check failures and configuration changes over the last 24 hours. */
 
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import { readChanges } from './changes.tsx';
@@ -21,7 +21,7 @@ export function LastDay({ service, instances }: LastDayProps) {
   if (changes === undefined) return null;
   const sinceMs = nowMs - DAY_MS;
   const place = (timeMs: number) => `${Math.max(0, (100 * (timeMs - sinceMs)) / DAY_MS)}%`;
-  // Changes of its nodes are not among those of the service.
+  // Skip node checks: the service's history does not include their changes.
   const checks = instances.flatMap((instance) => instance.checks.filter(({ serviceId }) => serviceId !== ''));
   const failures = failuresOf(changes, checks, sinceMs, nowMs);
   const marks = changes.filter(({ Kind }) => Kind !== 'health');
@@ -51,7 +51,11 @@ export interface Failure {
   readonly status: 'critical' | 'warning';
 }
 
-/** What is critical comes last, and is drawn over the others. @param changes the newest first */
+/**
+ * Returns the failure intervals. Critical ones come last, so that they are drawn on top.
+ *
+ * @param changes sorted newest first
+ */
 export function failuresOf(
   changes: readonly HistoryEntry[],
   checks: readonly Pick<Check, 'id' | 'node' | 'status'>[],
@@ -63,7 +67,10 @@ export function failuresOf(
     const worst = checkStatus(status);
     if (worst === 'critical' || worst === 'warning') failures.push({ fromMs, toMs, status: worst });
   };
-  /** By check: its state before the oldest change that was looked at, and when that was. By instance: when it went. */
+  /**
+   * Per check: the time of the oldest change visited so far and the status before it. `ends` has the
+   * deregistration time per instance.
+   */
   const before = new Map(checks.map(({ id, node, status }) => [`${node}\n${id}`, { status, toMs: nowMs }]));
   const ends = new Map<string, number>();
   for (const { Action, CheckID, From = '', Kind, Node, ServiceID, Time, To = '' } of changes) {

@@ -1,21 +1,21 @@
-/** Which server leads, for pages that mark it. */
+/** Hooks that track the Raft leader and peers. */
 
 import { parseJson } from './api.ts';
 import type { Live } from './live.ts';
 import { type RaftPeer, readPeers } from './model.ts';
 import { useLive, useScope } from './scope.ts';
 
-/** Between two looks at the servers: who leads changes within seconds. */
+/** Polling interval for server state. It is short because leadership can change within seconds. */
 export const SOON_MS = 3000;
 
-/** The servers with a vote or without. */
+/** The Raft peers, including non-voters. */
 export function usePeers(): Live<readonly RaftPeer[]> {
   const { dc } = useScope();
   const request = { path: '/v1/operator/raft/configuration', query: { dc }, everyMs: SOON_MS };
   return useLive(request, (answer) => readPeers(parseJson(answer)));
 }
 
-/** The leader's RPC address as far as known now, '' while it isn't. */
+/** The leader's RPC address, or '' while it is unknown. */
 export function useLeader(): string {
   const { dc } = useScope();
   const leader = useLive({ path: '/v1/status/leader', query: { dc } }, parseJson);

@@ -60,7 +60,7 @@ function watch(): Live<string> {
 const last = () => asked.at(-1) as Asked;
 
 describe('a watch', () => {
-  test('asks at once, then waits with the index of the answer', async () => {
+  test('sends a request immediately, then blocks on the response index', async () => {
     const live = watch();
     expect(last().request.query).toEqual({ dc: 'dc1' });
     await last().answer('one', 7);
@@ -71,7 +71,7 @@ describe('a watch', () => {
     expect(live.value).toBe('two');
   });
 
-  test('asks now and then where it may not wait', async () => {
+  test('polls if blocking is not allowed', async () => {
     mayWait = false;
     watch();
     await last().answer('one', 7);
@@ -81,7 +81,7 @@ describe('a watch', () => {
     expect([asked.length, last().request.query]).toEqual([2, { dc: 'dc1' }]);
   });
 
-  test('keeps its value through failures and says when it tries again', async () => {
+  test('keeps its value after a failure and reports the retry time', async () => {
     const live = watch();
     await last().answer('one', 7);
     await env.clock.advanceAsync(1000);
@@ -94,7 +94,7 @@ describe('a watch', () => {
     expect(live.error).toBeUndefined();
   });
 
-  test('is silent while nobody looks, and asks afresh when somebody does', async () => {
+  test('pauses while the tab is hidden and refreshes when it becomes visible', async () => {
     watch();
     await last().answer('one', 7);
     await env.clock.advanceAsync(1000);
@@ -109,7 +109,7 @@ describe('a watch', () => {
     expect(last().request.query).toEqual({ dc: 'dc1' });
   });
 
-  test('does not take the answer to an earlier question for the one to a later', async () => {
+  test('ignores the response to a superseded request', async () => {
     const live = watch();
     const first = last();
     live.refresh();
@@ -118,7 +118,7 @@ describe('a watch', () => {
     expect(live.value).toBe('new');
   });
 
-  test('ends', async () => {
+  test('stops when closed', async () => {
     const live = watch();
     live.close();
     await last().answer('late', 9);

@@ -1,35 +1,35 @@
-/** One thing kept up to date by blocking queries, or by asking now and then; silent while the tab is hidden. */
+/** Keeps a value current with blocking queries or polling. Pauses while the tab is hidden. */
 
 import type { Env, Timer } from '../../shared/env.ts';
 import { type ApiAnswer, ApiError, type ApiRequest, type CallApi } from './api.ts';
 import { nextStep, type Outcome, POLL_MS, START } from './pace.ts';
 
 export interface Live<T> {
-  /** The last answer; undefined before the first one. Kept while requests fail. */
+  /** The latest result, retained while requests fail. Undefined before the first response. */
   readonly value: T | undefined;
-  /** Why the last request failed; undefined when it did not. */
+  /** The error of the last request, if it failed. */
   readonly error: ApiError | undefined;
-  /** When a failed request is repeated, on the monotonic clock; undefined unless one is due. */
+  /** Monotonic time of the next retry, if one is scheduled. */
   readonly retryAtMs: number | undefined;
-  /** False when the answer came from an agent that knows of no leader. */
+  /** False if the responding agent knows no leader. */
   readonly isLeaderKnown: boolean;
-  /** Asks again at once, without an index. */
+  /** Sends a non-blocking request immediately. */
   refresh(): void;
   close(): void;
 }
 
 export interface LiveOptions<T> {
   readonly request: ApiRequest;
-  /** @throws ApiError when the answer makes no sense */
+  /** @throws ApiError if the response is malformed */
   readonly read: (answer: ApiAnswer) => T;
   readonly call: CallApi;
   readonly onChange: () => void;
-  /** Whether it may keep a connection until there is something new, rather than ask now and then. */
+  /** Whether the watch may occupy a connection with a blocking query. Otherwise it polls. */
   readonly mayWait: () => boolean;
   readonly env: Env;
-  /** What an earlier watch of the same knew last, until the first answer. */
+  /** A cached value to show until the first response. */
   readonly initial?: T | undefined;
-  /** Whether somebody can see it. `onVisibility` tells of changes. */
+  /** Whether the tab is visible. `onVisibility` subscribes to changes. */
   readonly isVisible: () => boolean;
   readonly onVisibility: (changed: () => void) => () => void;
 }
@@ -77,7 +77,7 @@ export function watchLive<T>(options: LiveOptions<T>): Live<T> {
         signal: attempt.signal,
       });
       if (current !== attempt) return;
-      // The same index after a full wait: nothing new to draw.
+      // An unchanged index means that the blocking query timed out, so there is nothing new to render.
       if (pace.index === 0 || answer.index !== pace.index || state.error !== undefined) {
         state.value = options.read(answer);
         state.isLeaderKnown = answer.isLeaderKnown;

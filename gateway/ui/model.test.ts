@@ -28,7 +28,7 @@ test('services are counted by node, not by instance', () => {
   ]);
 });
 
-test('an instance without an address has that of its node', () => {
+test("an instance without an address uses its node's address", () => {
   const entry = (Address: string) => ({
     Node: { Node: 'n1', Address: '10.0.0.1' },
     Service: { ID: 'web', Service: 'web', Address, Port: 80, Meta: { team: 'x' } },
@@ -40,7 +40,7 @@ test('an instance without an address has that of its node', () => {
   expect(own?.checks[0]?.name).toBe('c');
 });
 
-test('a node’s checks go to their services', () => {
+test("assigns a node's checks to their service instances", () => {
   const node = readNode({
     Node: 'n1',
     Address: '10.0.0.1',
@@ -62,7 +62,7 @@ test('a node’s checks go to their services', () => {
   expect(isLeaderNode(node, '')).toBe(false);
 });
 
-describe('answers of another shape never break a page', () => {
+describe('tolerates malformed responses', () => {
   const shapes: unknown[] = [undefined, null, 0, 'x', [], {}, [null, 1, 'x', []], { Servers: [null] }];
   test.each(shapes.map((shape) => [shape]))('%j', (shape) => {
     for (const read of [readServices, readInstances, readNodes, readPeers])

@@ -1,4 +1,7 @@
-/** Answers of the API as the pages use them. What is missing or of another type becomes empty: a page never breaks on it. */
+/**
+ * Converts API responses to view models. Missing or mistyped fields become empty values, so pages never throw
+ * on them.
+ */
 
 import type { Coordinate } from '../../shared/model/coordinate.ts';
 import { byName, countStatuses, type HealthCounts, type Status, severity, worstStatus } from './format.ts';
@@ -8,18 +11,18 @@ export interface ServiceRow {
   readonly kind: string;
   readonly tags: readonly string[];
   readonly instances: number;
-  /** How many of them have no failing check, and whose sidecar has none. */
+  /** The number of instances with no failing check, including their sidecar's checks. */
   readonly healthy: number;
-  /** The worst of all. */
+  /** The worst status of all checks. */
   readonly status: Status;
-  /** A failing check and the first line of what it says; '' when all is well. */
+  /** The name and first output line of one failing check. Empty if all checks pass. */
   readonly check: string;
   readonly output: string;
-  /** Their names. */
+  /** Names of the nodes that run an instance. */
   readonly nodes: readonly string[];
-  /** The service whose traffic it takes; '' when it is no sidecar. */
+  /** The destination service of a sidecar proxy, otherwise ''. */
   readonly proxyFor: string;
-  /** Names of services that are part of this one. */
+  /** Names of this service's sidecar services. */
   readonly sidecars: readonly string[];
 }
 
@@ -28,12 +31,12 @@ export interface Check {
   readonly name: string;
   readonly status: string;
   readonly type: string;
-  /** Between two looks; '' when it isn't looked at but told. */
+  /** Empty for checks that do not run periodically, such as TTL checks. */
   readonly interval: string;
   readonly notes: string;
   readonly output: string;
   readonly node: string;
-  /** '' for a check of the node itself. */
+  /** Empty for a node check. */
   readonly serviceId: string;
 }
 
@@ -42,20 +45,20 @@ export interface Instance {
   readonly service: string;
   readonly kind: string;
   readonly node: string;
-  /** Its own address, else that of its node. */
+  /** The service address, falling back to the node address. */
   readonly address: string;
-  /** 0: none. */
+  /** 0 if the instance has no port. */
   readonly port: number;
   readonly tags: readonly string[];
   readonly meta: readonly (readonly [name: string, value: string])[];
   readonly checks: readonly Check[];
-  /** Of a sidecar: ID of the instance, on the same node, whose traffic it takes. */
+  /** For a sidecar proxy, the ID of its destination instance on the same node. */
   readonly proxyFor: string;
 }
 
 export interface FailingCheck {
   readonly node: string;
-  /** '' for a check of the node. */
+  /** Empty for a node check. */
   readonly serviceId: string;
   readonly service: string;
   readonly id: string;
@@ -70,7 +73,7 @@ export interface NodeEntry {
   readonly taggedAddresses: readonly (readonly [name: string, value: string])[];
   readonly meta: readonly (readonly [name: string, value: string])[];
   readonly instances: readonly Instance[];
-  /** Of the node and of everything on it. */
+  /** Node checks and the checks of all services on the node. */
   readonly checks: readonly Check[];
   readonly ownChecks: readonly Check[];
 }
@@ -86,16 +89,16 @@ export interface RaftPeer {
 
 export interface KvEntry {
   readonly key: string;
-  /** base64. */
+  /** Base64-encoded. */
   readonly value: string;
   readonly modifyIndex: number;
   readonly createIndex: number;
   readonly lockIndex: number;
-  /** '' when it is not locked. */
+  /** The session that holds the lock, or ''. */
   readonly session: string;
 }
 
-/** The answer of `/v1/internal/ui/services`. Sidecars are part of their services. */
+/** Parses a `/v1/internal/ui/services` response and merges sidecars into their services. */
 export function readServices(json: unknown): ServiceRow[] {
   const rows = records(json).map(readService);
   const names = new Set(rows.map(({ name }) => name));
@@ -138,7 +141,7 @@ function withSidecar(service: ServiceRow, sidecar: ServiceRow): ServiceRow {
   };
 }
 
-/** The answer of `/v1/health/state/critical`. */
+/** Parses a `/v1/health/state/critical` response. */
 export function readFailingChecks(json: unknown): FailingCheck[] {
   return records(json).map((row) => ({
     node: text(row.Node),
@@ -153,16 +156,16 @@ export function readFailingChecks(json: unknown): FailingCheck[] {
 export interface CatalogChange {
   readonly timeMs: number;
   readonly node: string;
-  /** '' when it is about the node. */
+  /** Empty for a node change. */
   readonly service: string;
   readonly serviceId: string;
-  /** '' when it is about the service itself. */
+  /** Empty unless a check changed. */
   readonly checkId: string;
-  /** The service was registered. */
+  /** Whether the change is a service registration. */
   readonly isNew: boolean;
 }
 
-/** The answer of `/v1/history`. */
+/** Parses a `/v1/history` response. */
 export function readChanges(json: unknown): CatalogChange[] {
   return records(json).map((row) => ({
     timeMs: Date.parse(text(row.Time)) || 0,
@@ -174,12 +177,12 @@ export function readChanges(json: unknown): CatalogChange[] {
   }));
 }
 
-/** How many servers may be lost, by `/v1/operator/autopilot/health`. */
+/** Reads the failure tolerance from a `/v1/operator/autopilot/health` response. */
 export function readToleratedFailures(json: unknown): number {
   return number(record(json).FailureTolerance);
 }
 
-/** The answer of `/v1/health/service/:name`. */
+/** Parses a `/v1/health/service/:name` response. */
 export function readInstances(json: unknown): Instance[] {
   return records(json)
     .map((row) => {
@@ -189,12 +192,12 @@ export function readInstances(json: unknown): Instance[] {
     .sort((a, b) => byName(a.node, b.node) || byName(a.id, b.id));
 }
 
-/** The names of `/v1/catalog/nodes`. */
+/** Reads the node names from a `/v1/catalog/nodes` response. */
 export function readNodeNames(json: unknown): string[] {
   return records(json).map((row) => text(row.Node));
 }
 
-/** Sidecars become part of their instances: their checks are checks of those. */
+/** Merges each sidecar and its checks into its destination instance. */
 export function withSidecars(all: readonly Instance[]): Instance[] {
   const key = (node: string, id: string) => `${node}\n${id}`;
   const known = new Set(all.map(({ node, id }) => key(node, id)));
@@ -208,14 +211,14 @@ export function withSidecars(all: readonly Instance[]): Instance[] {
   });
 }
 
-/** The answer of `/v1/internal/ui/nodes`. */
+/** Parses a `/v1/internal/ui/nodes` response. */
 export function readNodes(json: unknown): NodeEntry[] {
   return records(json)
     .map(readNode)
     .sort((a, b) => byName(a.name, b.name));
 }
 
-/** The answer of `/v1/internal/ui/node/:node`. */
+/** Parses a `/v1/internal/ui/node/:node` response. */
 export function readNode(json: unknown): NodeEntry {
   const row = record(json);
   const name = text(row.Node);
@@ -241,7 +244,7 @@ export function readNode(json: unknown): NodeEntry {
   };
 }
 
-/** The answer of `/v1/coordinate/nodes`, by node. */
+/** Parses a `/v1/coordinate/nodes` response into a map keyed by node name. */
 export function readCoordinates(json: unknown): Map<string, Coordinate> {
   return new Map(
     records(json).map((row) => {
@@ -255,7 +258,7 @@ export function readCoordinates(json: unknown): Map<string, Coordinate> {
   );
 }
 
-/** Where `dig` asks, by `/v1/agent/self`. */
+/** Reads the DNS port and domain from a `/v1/agent/self` response. */
 export function readDns(json: unknown): { readonly port: number; readonly domain: string } {
   const { DNSPort, DNSDomain } = record(record(json).DebugConfig);
   return {
@@ -277,12 +280,12 @@ export function isLeaderNode(node: NodeEntry, leader: string): boolean {
   );
 }
 
-/** Of the answer of `/v1/internal/proconsul/pool`, nodes that may have failed just now. */
+/** Reads the names of suspect nodes from a `/v1/internal/proconsul/pool` response. */
 export function readSilentNodes(json: unknown): string[] {
   return records(json).flatMap(({ isSuspect, node }) => (isSuspect === true ? text(node) : []));
 }
 
-/** The answer of `/v1/operator/raft/configuration`. */
+/** Parses a `/v1/operator/raft/configuration` response. */
 export function readPeers(json: unknown): RaftPeer[] {
   return records(record(json).Servers)
     .map((row) => ({
@@ -296,7 +299,7 @@ export function readPeers(json: unknown): RaftPeer[] {
     .sort((a, b) => byName(a.node, b.node));
 }
 
-/** undefined when the answer holds no entry. */
+/** Returns undefined if the response has no entry. */
 export function readKvEntry(json: unknown): KvEntry | undefined {
   const row = records(json)[0];
   if (row === undefined) return undefined;
@@ -361,7 +364,7 @@ export function records(json: unknown): Fields[] {
   return Array.isArray(json) ? json.map(record) : [];
 }
 
-/** Numbers become text: some versions send the one, some the other. */
+/** Also accepts numbers, because the type of some fields differs between versions. */
 export function text(json: unknown): string {
   if (typeof json === 'number') return String(json);
   return typeof json === 'string' ? json : '';

@@ -1,9 +1,9 @@
-/** When a watched thing is asked for again and with which index. Pure. */
+/** Computes the delay and index of a watch's next request. */
 
 export interface Pace {
-  /** 0: ask without waiting. */
+  /** 0 sends a non-blocking request. */
   readonly index: number;
-  /** Failures since the last answer. */
+  /** The number of consecutive failures. */
   readonly failures: number;
 }
 
@@ -19,20 +19,23 @@ export interface Step {
 
 export const START: Pace = { index: 0, failures: 0 };
 
-/** What changes all the time is drawn a few times a second, not more; a long answer less often, by its length. */
+/**
+ * The minimum delay between requests, which limits the render rate. Larger responses add to it
+ * proportionally.
+ */
 const GAP_MS = 250;
 const CHARACTERS_A_MS = 500;
-/** Between two looks at what can't be waited for. */
+/** Polling interval when a blocking query is not possible. */
 export const POLL_MS = 10_000;
 const FIRST_RETRY_MS = 1000;
 const LAST_RETRY_MS = 30_000;
 
 /**
- * An index that goes backwards (a restored snapshot, another cluster) starts over. Failures double the delay from 1 s to
- * 30 s, of which a random half is left out, so that many browsers do not come back together.
+ * Resets an index that goes backwards (a restored snapshot, another cluster). Failures back off exponentially
+ * from 1 s to 30 s, with jitter of up to half the delay so that browsers do not retry in lockstep.
  *
  * @param random 0 ≤ random < 1
- * @param everyMs between two looks at what doesn't block, and at most after a failure
+ * @param everyMs polling interval for non-blocking endpoints; also caps the backoff
  */
 export function nextStep(pace: Pace, outcome: Outcome, random: number, everyMs?: number): Step {
   if (outcome.kind === 'failure') {

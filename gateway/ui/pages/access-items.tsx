@@ -1,4 +1,4 @@
-/** One token, policy or role: what it allows, and who has it. */
+/** The detail pages for a token, policy or role. */
 
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
@@ -122,7 +122,7 @@ const LISTS: Readonly<Record<AclKind, string>> = {
   role: 'roles',
 };
 
-/** A new one. */
+/** The page that creates a token, policy or role. */
 export function NewItem({ kind }: { kind: AclKind }) {
   const { go, href } = useScope();
   const list = LISTS[kind];
@@ -142,13 +142,13 @@ interface ItemProps {
   readonly kind: AclKind;
   readonly path: string;
   readonly title: string;
-  /** As the API has it, empty when there is none. */
+  /** The object as returned by the API. Empty if it does not exist. */
   readonly row: Fields;
   readonly refresh: () => void;
   readonly children: ComponentChildren;
 }
 
-/** What is said of one, or the form that changes it. */
+/** Shows an object's details or its edit form. */
 function Item({ kind, path, title, row, refresh, children }: ItemProps) {
   const [isEditing, setEditing] = useState(false);
   if (Object.keys(row).length === 0)
@@ -208,7 +208,7 @@ function Rules({ text }: { text: string }) {
 interface DeleteProps {
   readonly path: string;
   readonly what: string;
-  /** Where to go then. */
+  /** The list page to open after the deletion. */
   readonly list: string;
 }
 

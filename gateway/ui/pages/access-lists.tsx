@@ -1,4 +1,4 @@
-/** Lists of tokens, policies and roles: all, or those that link to something. */
+/** Lists of tokens, policies and roles, optionally filtered by a linked policy or role. */
 
 import { type Policy, type Role, readPolicies, readRoles, readTokens, type Token } from '../acl.ts';
 import { parseJson } from '../api.ts';
@@ -101,7 +101,7 @@ export function Roles() {
   );
 }
 
-/** Tokens, and perhaps roles, that link to a policy or a role. */
+/** Lists the tokens and roles that link to a policy, or the tokens that link to a role. */
 export function Holders({ of, id }: { of: 'policy' | 'role'; id: string }) {
   const { dc } = useScope();
   const query = { dc, [of]: id };
@@ -144,7 +144,7 @@ function TokenTable({ tokens }: { tokens: readonly Token[] }) {
       title: 'Accessor',
       width: '110px',
       class: 'aside',
-      // The beginning tells it from others, most of the time.
+      // The prefix is usually unique.
       cell: ({ accessor }) => <Copy text={accessor}>{accessor.slice(0, 8)}</Copy>,
     },
     {

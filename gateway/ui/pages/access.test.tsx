@@ -13,7 +13,7 @@ const token = {
   ServiceIdentities: [{ ServiceName: 'web' }],
 };
 
-test('tokens have what they link to, and no secret in sight', async () => {
+test('lists tokens with their links and without secrets', async () => {
   const page = await showPage(<Access parts={[]} />);
   await page.give('/v1/acl/tokens', [{ AccessorID: 'a-2', Roles: [{ ID: 'r-1', Name: 'dev' }] }, token]);
   expect(page.text()).toMatch(/Pipeline deploy service web .* never a-2 role dev/);
@@ -25,7 +25,7 @@ test('tokens have what they link to, and no secret in sight', async () => {
   expect(page.text()).toContain('1 of 2 tokens');
 });
 
-test('of one token it is told what it may do, and why', async () => {
+test("the token page explains the token's permissions", async () => {
   const page = await showPage(<Access parts={['tokens', 'a-1']} />);
   const rules = { Name: 'deploy', Rules: 'key_prefix "" { policy = "write" }' };
   await page.give('/v1/acl/token/a-1', { ...token, ExpandedPolicies: [rules] });
@@ -41,7 +41,7 @@ test('of one token it is told what it may do, and why', async () => {
   expect(page.text()).toContain('Not allowed. No rule decides: the default policy counts.');
 });
 
-test('a policy has its holders, and is deleted after a yes', async () => {
+test('the policy page lists linked tokens and deletes after confirmation', async () => {
   const page = await showPage(<Access parts={['policies', 'p-1']} />);
   await page.give('/v1/acl/policy/p-1', { ...policy, Rules: 'operator = "read"' });
   expect(page.watched('/v1/acl/tokens')).toEqual([{ dc: 'dc1', policy: 'p-1' }]);
@@ -60,7 +60,7 @@ const sent = (page: Awaited<ReturnType<typeof showPage>>) => {
   return [`${method} ${path}`, JSON.parse(new TextDecoder().decode(body))];
 };
 
-test('a token is changed in what is shown, and keeps the rest', async () => {
+test('editing a token preserves fields that the form does not show', async () => {
   const page = await showPage(<Access parts={['tokens', 'a-1']} />);
   const identities = [{ ServiceName: 'web', Datacenters: ['dc1'] }, { ServiceName: 'api' }];
   await page.give('/v1/acl/token/a-1', { ...token, Local: true, Hash: 'x', ServiceIdentities: identities });
@@ -84,7 +84,7 @@ test('a token is changed in what is shown, and keeps the rest', async () => {
   expect(page.text()).toContain('What may it do?');
 });
 
-test('a policy is made, or it is told why not', async () => {
+test('creates a policy or shows the error', async () => {
   const page = await showPage(<Access parts={['policies', 'create']} />);
   await page.type('.acl-form label input', 'keys');
   await page.type('textarea', 'key "a" { policy = "read" }');

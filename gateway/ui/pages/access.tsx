@@ -1,4 +1,4 @@
-/** Access control: tokens, policies and roles, and what they allow. Addresses are Consul's. */
+/** The ACL section: tokens, policies, roles and permission checks. URLs match Consul's. */
 
 import type { ComponentChildren } from 'preact';
 import type { AclKind } from '../acl-form.tsx';
@@ -32,7 +32,7 @@ export function Access({ parts: [section = '', id = ''] }: PageProps) {
 interface View {
   readonly section: string;
   readonly label: string;
-  /** Of what is in the list. */
+  /** The kind of the listed objects. */
   readonly kind?: AclKind;
   readonly list: () => ComponentChildren;
   readonly item?: (id: string) => ComponentChildren;

@@ -19,7 +19,7 @@ const server = (Name: string, rest: object) => ({
 
 const health = (FailureTolerance: number, ...Servers: object[]) => ({ FailureTolerance, Servers });
 
-test('servers: who leads, and how far the others are', async () => {
+test("shows the leader and the followers' replication lag", async () => {
   const page = await showPage(<Cluster />);
   const ill = { Healthy: false, LastIndex: 400, LastContact: '-1ns', Voter: false };
   const report = health(
@@ -39,13 +39,13 @@ test('servers: who leads, and how far the others are', async () => {
 test.each([
   [[server('s1', { Leader: true })], 'a single server, which may not fail'],
   [[server('s1', { Leader: true }), server('s2', {})], 'No further server may fail'],
-])('none may fail', async (servers, words) => {
+])('reports a failure tolerance of zero', async (servers, words) => {
   const page = await showPage(<Cluster />);
   await page.give('/v1/operator/autopilot/health', health(0, ...servers));
   expect(page.text()).toContain(words);
 });
 
-test('who may not see the servers is told so calmly, and sees the members', async () => {
+test('without operator:read, shows a hint instead of an error and still lists members', async () => {
   const page = await showPage(<Cluster />);
   await page.fail('/v1/operator/autopilot/health', new ApiError(403, 'Permission denied'));
   expect(page.text()).toContain('shown to tokens that may read operator');

@@ -1,4 +1,4 @@
-/** The servers with their progress, the members of the gossip pool, and the agent that answers. */
+/** The cluster page: server health and replication, gossip members and certificate expiry. */
 
 import { explain, parseJson } from '../api.ts';
 import {
@@ -18,15 +18,15 @@ import { useRoundTrips } from '../round-trips.ts';
 import { useLive, useScope } from '../scope.ts';
 import { type Column, Table } from '../table.tsx';
 
-/** Progress is looked at more often than other things that don't block. */
+/** Replication progress is polled more often than other non-blocking endpoints. */
 const EVERY_MS = 2000;
-/** `proconsul doctor` warns as early. */
+/** The same warning threshold as in `proconsul doctor`. */
 const CERTIFICATE_DAYS = 30;
 
 export function Cluster() {
   const { dc } = useScope();
   const health = useLive(
-    // 429: some server isn't well.
+    // The endpoint responds with 429 if a server is unhealthy.
     { path: '/v1/operator/autopilot/health', query: { dc }, answers: 429, everyMs: EVERY_MS },
     (answer) => readServersHealth(parseJson(answer)),
   );
@@ -57,7 +57,7 @@ export function Cluster() {
   );
 }
 
-/** Most people need no right for it: no error. */
+/** Names a missing permission. Most users do not need it, so it is not shown as an error. */
 function Hidden({ what, right }: { what: string; right: string }) {
   const { openTokenDialog } = useScope();
   return (
@@ -174,7 +174,7 @@ function Members({ leader }: { leader: string }) {
     <Loaded live={members}>
       {(json) => {
         const items = readMembers(json, pool.value);
-        // There is one at least: the agent that answers.
+        // The responding agent is always a member, so an empty list was filtered by ACLs.
         if (items.length === 0) return <Hidden what="Members are shown" right="node" />;
         return (
           <FilteredList
@@ -206,7 +206,10 @@ function Members({ leader }: { leader: string }) {
   );
 }
 
-/** Of the agent that answers: each knows its own. Nothing without any, and for who may not read its metrics. */
+/**
+ * Shows the certificate expiry of the responding agent, if it has certificates and the token can read its
+ * metrics.
+ */
 function Certificates() {
   const metrics = useLive({ path: '/v1/agent/metrics' }, (answer) => readCertificateLeft(parseJson(answer)));
   const leftMs = (metrics.value ?? Number.POSITIVE_INFINITY) * 1000;

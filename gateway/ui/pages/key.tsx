@@ -1,4 +1,7 @@
-/** One key: shown, changed and deleted with check-and-set, so that nobody's change is overwritten unseen. */
+/**
+ * The page for one key. Updates and deletions use check-and-set, so concurrent changes are never silently
+ * overwritten.
+ */
 
 import { useRef, useState } from 'preact/hooks';
 import { type ApiAnswer, ApiError, parseJson } from '../api.ts';
@@ -26,12 +29,12 @@ import { Ago, EmptyState, type Fact, Facts, Loaded, PageHead } from '../parts.ts
 import { useLive, useScope } from '../scope.ts';
 import { readSessions } from '../sessions.ts';
 
-/** What is larger is not loaded into a field. */
+/** Larger values are not loaded into the editor. */
 const MOST_BYTES = 2 * 1024 * 1024;
 
 export interface KeyProps {
   readonly name: string;
-  /** Called when a text that isn't saved comes or goes. */
+  /** Called when the key starts or stops having unsaved changes. */
   readonly onUnsaved: () => void;
 }
 
@@ -126,13 +129,13 @@ function Editor({ name, latest, refresh, onUnsaved, setFailure }: EditorProps) {
     if (unsaved.has(id) !== wasUnsaved) onUnsaved();
     redraw(next);
   };
-  /** Goes on from what is stored now. */
+  /** Continues editing with the latest stored version as the base. */
   const goOn = (next: Draft) => {
     setRefused(false);
     setFailure(undefined);
     set({ base: latest, draft: next, saved: undefined });
   };
-  /** @param seen what the user knows to be overwritten */
+  /** @param seen the version that the user intends to overwrite */
   const save = async (seen: Stored) => {
     const checked = checkDraft(draft);
     if (isBusy || !isTouched || 'problem' in checked) return;
@@ -247,7 +250,7 @@ function About({ name, stored: { entry } }: { name: string; stored: Stored }) {
   return <Facts class="meta" facts={facts} />;
 }
 
-/** The session by its name, and where it runs. */
+/** Shows the name and node of the session that holds the lock. */
 function Holder({ session }: { session: string }) {
   const { dc, href } = useScope();
   const path = `/v1/session/info/${session}`;

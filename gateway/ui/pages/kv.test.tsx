@@ -12,7 +12,7 @@ describe('keys', () => {
     await page.give('/v1/kv/a/b', entry('b25l', 7));
     return page;
   };
-  test('folder: folders first; names that no URL carries are shown without a link', async () => {
+  test('folder: lists subfolders first and does not link keys that a URL cannot represent', async () => {
     const page = await showPage(<KeyValue parts={['a', '']} />, 'filter=/');
     await page.give('/v1/kv/a/', ['a/k', 'a/f/', 'a//']);
     expect(page.links()).toEqual(['/ui/dc1/kv/', '/ui/dc1/kv/a/create', '/ui/dc1/kv/a/f/']);
@@ -21,7 +21,7 @@ describe('keys', () => {
     expect(page.links()).toContain('/ui/dc1/kv/a/k/edit?filter=k');
   });
 
-  test('folder: of thousands of keys those near the window are drawn, and the open one is marked', async () => {
+  test('folder: virtualizes long lists and marks the open key', async () => {
     const page = await showPage(<KeyValue parts={['a', '7', 'edit']} />);
     await page.give(
       '/v1/kv/a/',
@@ -32,7 +32,7 @@ describe('keys', () => {
     expect(page.links().length).toBeLessThan(200);
   });
 
-  test('folder: deleted only after a yes', async () => {
+  test('folder: deletion requires confirmation', async () => {
     const page = await showPage(<KeyValue parts={['a', '']} />);
     await page.press('Delete folder');
     expect(page.calls).toEqual([]);
@@ -40,7 +40,7 @@ describe('keys', () => {
     expect(page.calls[0]).toMatchObject({ method: 'DELETE', path: '/v1/kv/a/', query: { recurse: true } });
   });
 
-  test('saving checks the index that the fields came from', async () => {
+  test("saves with check-and-set on the draft's base index", async () => {
     const page = await opened();
     expect(page.button('Save').disabled).toBe(true);
     await page.type('#value', 'two');
@@ -52,7 +52,7 @@ describe('keys', () => {
     expect(page.button('Save').disabled).toBe(true);
   });
 
-  describe('changed by somebody else meanwhile', () => {
+  describe('concurrent changes', () => {
     const met = async (mine: string, theirs: string) => {
       const page = await showPage(<KeyValue parts={['a', 'b', 'edit']} />);
       await page.give('/v1/kv/a/b', entry(btoa('one\ntwo\nthree\nfour\n'), 7));
@@ -63,7 +63,7 @@ describe('keys', () => {
     };
     const value = (page: ShownPage) => (page.find('textarea') as HTMLTextAreaElement).value;
 
-    test('it shows what mine would change in theirs, and saves only over what was seen', async () => {
+    test('shows a diff against the stored value and overwrites only that version', async () => {
       const page = await met('mine', 'theirs');
       expect(page.text()).toMatch(/1 − old theirs.* 1 \+ new mine/);
       page.nextAnswer = answerOf(false);
@@ -74,14 +74,14 @@ describe('keys', () => {
       expect(value(page)).toBe('mine');
     });
 
-    test('theirs can be taken', async () => {
+    test('the stored value can replace the draft', async () => {
       const page = await met('mine', 'theirs');
       await page.press('Take theirs');
       expect(value(page)).toBe('theirs');
       expect(page.button('Save').disabled).toBe(true);
     });
 
-    test('changes of different places can be combined, and are saved after another look', async () => {
+    test('merges non-overlapping changes and saves them after review', async () => {
       const page = await met('ONE\ntwo\nthree\nfour\n', 'one\ntwo\nthree\nFOUR\n');
       await page.press('Combine both');
       expect(value(page)).toBe('ONE\ntwo\nthree\nFOUR\n');
@@ -90,7 +90,7 @@ describe('keys', () => {
       expect(page.calls[0]).toMatchObject({ query: { cas: 9 } });
     });
 
-    test('deleted: it can be written anew', async () => {
+    test('a deleted key can be recreated', async () => {
       const page = await opened();
       await page.type('#value', 'mine');
       await page.give('/v1/kv/a/b', undefined);
@@ -100,14 +100,14 @@ describe('keys', () => {
     });
   });
 
-  test('what was a JSON value and is none any more is told', async () => {
+  test('warns when an edit makes a JSON value invalid', async () => {
     const page = await showPage(<KeyValue parts={['a', 'b', 'edit']} />);
     await page.give('/v1/kv/a/b', entry(btoa('{"a": 1}'), 7));
     await page.type('#value', '{"a": 1');
     expect(page.text()).toContain('No valid JSON');
   });
 
-  test('a refusal is shown in the server’s words', async () => {
+  test("shows the server's error when a write is rejected", async () => {
     const page = await opened();
     await page.type('#value', 'two');
     page.nextAnswer = new ApiError(403, 'Permission denied: token lacks key:write');
@@ -116,7 +116,7 @@ describe('keys', () => {
     expect(page.journal).toEqual([]);
   });
 
-  test('deleting asks first and checks the index', async () => {
+  test('deletion requires confirmation and uses check-and-set', async () => {
     const page = await opened();
     await page.press('Delete key');
     expect(page.calls).toEqual([]);
@@ -124,7 +124,7 @@ describe('keys', () => {
     expect(page.calls[0]).toMatchObject({ method: 'DELETE', query: { cas: 7 } });
   });
 
-  test('bytes that are no text are edited as base64 and shown in hexadecimal', async () => {
+  test('binary values are edited as base64 and shown as a hex dump', async () => {
     const page = await showPage(<KeyValue parts={['a', 'b', 'edit']} />);
     await page.give('/v1/kv/a/b', entry('/wAB', 7));
     expect((page.find('textarea') as HTMLTextAreaElement).value).toBe('/wAB');
@@ -132,13 +132,13 @@ describe('keys', () => {
     expect(page.find('#form').textContent).toBe('Base64');
   });
 
-  test('none: the command that stores one', async () => {
+  test('a missing key shows the command that creates it', async () => {
     const page = await showPage(<KeyValue parts={['a', 'b', 'edit']} />);
     await page.give('/v1/kv/a/b', undefined);
     expect(page.text()).toContain("curl -X PUT --data 'hello' http://h:1/v1/kv/a/b");
   });
 
-  test('new: only where there is none yet', async () => {
+  test('creating a key never overwrites an existing one', async () => {
     const page = await showPage(<KeyValue parts={['a', 'create']} />);
     await page.type('#name', '../x');
     expect(page.text()).toContain('a URL cannot carry it');

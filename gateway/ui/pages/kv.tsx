@@ -1,4 +1,4 @@
-/** The key-value store in two panes: a folder, and beside it a key of it or a new one, as the address says. */
+/** The KV browser: a folder listing next to the key or creation form selected by the URL. */
 
 import { useLayoutEffect, useReducer, useRef, useState } from 'preact/hooks';
 import { type ApiAnswer, parseJson } from '../api.ts';
@@ -86,9 +86,9 @@ function FolderHead({ folder }: { folder: string }) {
 
 interface ListingProps {
   readonly folder: string;
-  /** The key that is shown beside it; '': none. */
+  /** The key open in the other pane, or ''. */
   readonly open: string;
-  /** Nothing is shown beside it. */
+  /** Whether the other pane shows neither a key nor the creation form. */
   readonly isAlone: boolean;
 }
 
@@ -136,7 +136,7 @@ function readListing(answer: ApiAnswer, folder: string): string[] {
   return [...folders, ...keys];
 }
 
-/** Any number of them: only those near the window are in the document. */
+/** A virtualized key list: only rows near the viewport are rendered. */
 function Entries({ keys, open }: { keys: readonly string[]; open: string }) {
   const place = useRef<HTMLDivElement>(null);
   const list = useRef<HTMLUListElement>(null);
@@ -180,7 +180,7 @@ function Entry({ name, isOpen, place, count }: EntryProps) {
   const problem = keyProblem(isFolder ? `${name}x` : name);
   const parts = kvParts(isFolder ? { kind: 'folder', folder: name } : { kind: 'key', key: name });
   const filter = query.get('filter') ?? '';
-  // What narrows the list stays while its keys are opened.
+  // Preserve the filter when a key is opened.
   const narrowed = isFolder || filter === '' ? '' : `?filter=${encodeURIComponent(filter)}`;
   return (
     <li class="row" aria-posinset={place} aria-setsize={count}>

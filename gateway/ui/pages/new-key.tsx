@@ -1,4 +1,4 @@
-/** A new key in a folder. */
+/** The form that creates a key in a folder. */
 
 import { useState } from 'preact/hooks';
 import { checkDraft, type Draft } from '../kv-editing.ts';
@@ -32,7 +32,7 @@ export function NewKey({ folder }: { folder: string }) {
     setFailure(undefined);
     setTaken('');
     try {
-      // 0: only if there is no such key.
+      // With cas=0, the write succeeds only if the key does not exist.
       const query = { dc, cas: 0, flags: checked.flags };
       const answer = await call({
         method: 'PUT',

@@ -1,4 +1,4 @@
-/** One node: its addresses, round trips, checks and services. */
+/** The page for one node: addresses, round-trip times, checks and services. */
 
 import { parseJson } from '../api.ts';
 import { Copy } from '../copy.tsx';

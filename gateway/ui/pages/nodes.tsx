@@ -1,4 +1,4 @@
-/** All nodes, worst first, with their round trips; the leader is marked. */
+/** The node list, sorted by health, with round-trip times to the leader. */
 
 import { parseJson } from '../api.ts';
 import { Copy } from '../copy.tsx';
@@ -78,7 +78,7 @@ export function Nodes() {
   );
 }
 
-/** That services on it fail is trouble of theirs, and comes second. */
+/** The sort key of a node. Node checks take precedence, and service checks break ties. */
 function troubleOf({ ownChecks, checks }: NodeEntry): number {
   return severity(worstStatus(healthOf(ownChecks))) + severity(worstStatus(healthOf(checks))) / 10;
 }

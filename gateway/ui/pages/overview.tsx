@@ -1,4 +1,4 @@
-/** The first page: what is wrong now, by cause. */
+/** The home page: current failures, grouped by cause. */
 
 import type { HistoryEntry } from '../../../shared/model/history.ts';
 import { parseJson } from '../api.ts';
@@ -45,7 +45,7 @@ export function Overview() {
   );
 }
 
-/** The cluster in one line. */
+/** A one-line cluster summary. */
 function Cluster({ services }: { services: readonly ServiceRow[] }) {
   const { dc, href } = useScope();
   const { value: peers } = usePeers();
@@ -76,7 +76,7 @@ function Cluster({ services }: { services: readonly ServiceRow[] }) {
 
 interface CausesProps {
   readonly checks: readonly FailingCheck[];
-  /** The token may not see all of them. */
+  /** Whether ACLs may have filtered the checks. */
   readonly isPartial: boolean;
   readonly services: readonly ServiceRow[];
 }
@@ -131,7 +131,7 @@ function Causes({ checks, isPartial, services }: CausesProps) {
   );
 }
 
-/** Nodes that still count as alive: gossip takes some seconds to be sure that one is not. */
+/** Nodes that gossip suspects but has not yet declared failed, which takes several seconds. */
 function useSilentNodes(): readonly string[] {
   const pool = useLive({ path: '/v1/internal/proconsul/pool', everyMs: MOMENT_MS }, (answer) =>
     readSilentNodes(parseJson(answer)),
@@ -141,7 +141,7 @@ function useSilentNodes(): readonly string[] {
 
 const MOMENT_MS = 1000;
 
-/** Who may not see everything isn't told that all is well. */
+/** Replaces the all-clear message when ACLs may hide failures. */
 function NothingSeen() {
   const { openTokenDialog } = useScope();
   return (
@@ -154,15 +154,15 @@ function NothingSeen() {
   );
 }
 
-/** The widest; below them stands what had changed. */
+/** Limits the causes shown at first, to leave room for the changes below them. */
 const SHOWN_CAUSES = 12;
 const SHOWN_CHANGES = 8;
-/** Among so many changes they are looked for. */
+/** The number of changes to fetch before filtering. */
 const ASKED_CHANGES = 200;
-/** Nobody changes a key by hand so often in a minute. */
+/** A key written this many times in a minute is assumed to be written by a program. */
 const BUSY = 3;
 
-/** What had been done when the latest of the failing checks began to fail. */
+/** Lists the changes that preceded the most recent check failure. */
 function JustBefore({ timeMs }: { timeMs: number }) {
   const { dc, href } = useScope();
   const until = new Date(timeMs).toISOString();
@@ -180,7 +180,10 @@ function JustBefore({ timeMs }: { timeMs: number }) {
   );
 }
 
-/** The last change of each thing. Locks and counters, which programs write all the time, would leave no room for others. */
+/**
+ * Keeps the last change per object. Drops frequently written keys such as locks and counters, which would
+ * crowd out the rest.
+ */
 function withoutBusy(changes: readonly HistoryEntry[]): HistoryEntry[] {
   const things = Map.groupBy(changes, ({ Key, Kind, Node, ServiceID }) =>
     [Kind, Key, Node, ServiceID].join('\n'),
@@ -190,14 +193,14 @@ function withoutBusy(changes: readonly HistoryEntry[]): HistoryEntry[] {
   );
 }
 
-/** The first of its checks began it; one of which only that it is older is known is the first. */
+/** The earliest onset among the cause's checks. An onset that predates the history counts as earliest. */
 function onsetOf({ checks }: Cause, changes: HealthChanges): Onset {
   return checks
     .map((check) => changes.ofCheck(check))
     .reduce((first, next) => (next.timeMs < first.timeMs || next.isBefore ? next : first));
 }
 
-/** Of many services with the same trouble. */
+/** The maximum number of services named in a group with the same failure. */
 const NAMED = 8;
 
 function Headline({ cause: { kind, name, services, isDown } }: { cause: Cause }) {
