@@ -1,4 +1,4 @@
-/** Finds any page, service, node or key by parts of its name. */
+/** A command palette that searches pages, services, nodes and keys by name. */
 
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { ApiError, parseJson } from './api.ts';
@@ -11,13 +11,13 @@ import { useLive, useScope } from './scope.ts';
 interface Target {
   readonly name: string;
   readonly kind: string;
-  /** Of its address. */
+  /** The section of the target's URL. */
   readonly section: string;
   readonly parts: readonly string[];
 }
 
 const SHOWN = 12;
-/** Of the names of all keys; who has more types a folder first. */
+/** Size limit of the key listing. In larger stores, the user must type a folder prefix first. */
 const MAX_KEYS_BYTES = 4_000_000;
 
 export function Palette({ close }: { close: () => void }) {
@@ -104,7 +104,7 @@ function Targets({ found, leave }: { found: readonly Target[]; leave: () => void
     <ul>
       {found.map(({ name, kind, section, parts }) => (
         <li key={`${kind} ${name}`}>
-          {/* The dialog is closed before the page changes, which could not have the focus otherwise. */}
+          {/* Close the dialog before navigating, or the new page cannot take focus. */}
           <a href={href(section, ...parts)} onClick={leave}>
             {name}
             <span class="quiet">{kind}</span>
@@ -115,13 +115,13 @@ function Targets({ found, leave }: { found: readonly Target[]; leave: () => void
   );
 }
 
-/** The arrows go from the field through the list and back. */
+/** Moves focus between the input and the results with the arrow keys. */
 function moveFocus(event: KeyboardEvent & { readonly currentTarget: HTMLElement }): void {
   const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
   if (step === undefined) return;
   event.preventDefault();
   const stops = [...event.currentTarget.querySelectorAll<HTMLElement>('input, a')];
   const current = stops.indexOf(document.activeElement as HTMLElement);
-  // The first of the list is chosen as long as the field has the focus.
+  // Skip the first result: it is already selected while the input has focus.
   stops[Math.max(0, current + step + (current === 0 && step > 0 ? 1 : 0))]?.focus();
 }

@@ -1,4 +1,4 @@
-/** Pieces that several pages show: health, tags, errors, empty states, tables. */
+/** Components shared by several pages: health indicators, tags, errors and empty states. */
 
 import type { ComponentChildren } from 'preact';
 import { useEffect } from 'preact/hooks';
@@ -12,7 +12,10 @@ import { Why } from './why.tsx';
 
 const GLYPHS: Readonly<Record<Status, string>> = { none: '', passing: '', warning: '!', critical: '✕' };
 
-/** Trouble has a sign with a shape of its own, as colour alone says nothing to some; what is well has none. */
+/**
+ * Each failing status has its own glyph, so that it does not rely on colour alone. Healthy statuses have
+ * none.
+ */
 export function StatusIcon({ status }: { status: Status }) {
   const words = status === 'none' ? 'no checks' : status;
   return (
@@ -29,12 +32,12 @@ export function StatusBadge({ status, children }: { status: Status; children: Co
   return <span class={`badge ${status}`}>{children}</span>;
 }
 
-/** A check's status as the API says it; an unknown one counts as critical. */
+/** Parses a check status from the API. An unknown status counts as critical. */
 export function checkStatus(status: string): Status {
   return status === 'passing' || status === 'warning' ? status : 'critical';
 }
 
-/** Each narrows the list that it is in to what has it, too. */
+/** A list of tags. Clicking one filters the enclosing list by it. */
 export function Tags({ tags }: { tags: readonly string[] }) {
   const { narrow } = useScope();
   if (tags.length === 0) return null;
@@ -51,7 +54,7 @@ export function Tags({ tags }: { tags: readonly string[] }) {
   );
 }
 
-/** How many of all work: `1/4`, and a bar. */
+/** The number of healthy instances as a fraction (`1/4`) and a bar. */
 export function Share({ part, all, status }: { part: number; all: number; status: Status }) {
   return (
     <span class={`share ${status}`}>
@@ -63,7 +66,7 @@ export function Share({ part, all, status }: { part: number; all: number; status
   );
 }
 
-/** How long ago: `18 min`; nothing for what isn't known. */
+/** The time elapsed since `timeMs`, such as `18 min`. Renders nothing for undefined. */
 export function Ago({ timeMs }: { timeMs: number | undefined }) {
   const nowMs = useNow();
   if (timeMs === undefined) return null;
@@ -95,7 +98,7 @@ export function Since({ onset }: { onset: Onset | undefined }) {
 
 export type Fact = readonly [name: string, value: ComponentChildren];
 
-/** Names above values, in columns; with `class="meta"` both in one line, as far as it fits. */
+/** A definition list with names above values. With `class="meta"`, each pair is on one line. */
 export function Facts({ facts, class: kind = 'facts' }: { facts: readonly Fact[]; class?: string }) {
   if (facts.length === 0) return null;
   return (
@@ -110,7 +113,7 @@ export function Facts({ facts, class: kind = 'facts' }: { facts: readonly Fact[]
   );
 }
 
-/** The heading of a page, which also names it in the browser's title. */
+/** The page heading. Also sets the document title. */
 export function PageHead({ title, children }: { title: string; children?: ComponentChildren }) {
   const { entitle } = useScope();
   useEffect(() => entitle(title), [entitle, title]);
@@ -123,8 +126,8 @@ export function PageHead({ title, children }: { title: string; children?: Compon
 }
 
 /**
- * What is watched, with its troubles above it: nothing yet, or an error. That there is no connection or no leader is told
- * for all of the page (`connection.tsx`), unless there is nothing else to show.
+ * Renders a watched value with its loading and error states. Connection and leader errors are left to the
+ * banner in `connection.tsx`, unless there is no value to show.
  */
 export function Loaded<T>({ live, children }: { live: Live<T>; children: (value: T) => ComponentChildren }) {
   const { value, error } = live;
@@ -143,7 +146,7 @@ export function Loaded<T>({ live, children }: { live: Live<T>; children: (value:
   );
 }
 
-/** Why something watched could not be read, and when it is tried again. */
+/** Shows a watch's error and the time until its next retry. */
 function Failure({ live }: { live: Live<unknown> }) {
   const { clock, openTokenDialog } = useScope();
   const { error, retryAtMs } = live;
@@ -190,7 +193,7 @@ export function Note({ status, title, children }: NoteProps) {
   );
 }
 
-/** The server's own words; pages of a proxy in between can be long. */
+/** The server's error text, truncated because a proxy's error page can be long. */
 export function ServerText({ text }: { text: string }) {
   return text === '' ? null : (
     <p>
@@ -202,11 +205,11 @@ export function ServerText({ text }: { text: string }) {
 export interface EmptyStateProps {
   readonly title: string;
   readonly children: ComponentChildren;
-  /** The command line that changes it. */
+  /** A command that creates the missing content. */
   readonly command?: string;
 }
 
-/** Nothing here yet. */
+/** A placeholder for a page without content. */
 export function EmptyState({ title, children, command }: EmptyStateProps) {
   return (
     <div class="empty">

@@ -1,4 +1,4 @@
-/** The running UI: address bar, token, watches, dialogs and notices around the page that is open. */
+/** The root component, which owns routing, the token, watches, dialogs and notices. */
 
 import { useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { Env } from '../../shared/env.ts';
@@ -14,23 +14,23 @@ import { keep, kept } from './storage.ts';
 
 const TOKEN_KEY = 'proconsul.token';
 const NOTICE_MS = 5000;
-/** Of the last answers so many are kept, so that who comes back finds the page as it was. */
+/** Size of the response cache, which lets a revisited page render immediately. */
 const MAX_KNOWN = 20;
 
 /**
- * A browser opens no more than six connections to a host, for all windows. Who waits takes one, and when all are taken,
- * nothing loads. What a page asks for first may wait, the rest is asked for now and then.
+ * Browsers open at most six connections per host across all tabs, and each blocking query occupies one. Only
+ * a page's first watches block; the others poll, so that connections remain for other requests.
  */
 const MAX_WAITING = 2;
 
-/** Where the reader was on a page that was left by a link; the history keeps it. */
+/** The scroll position and focus saved in the browser history when the user follows a link. */
 interface Left {
   readonly y: number;
-  /** The link. */
+  /** The URL of the followed link. */
   readonly address: string;
 }
 
-/** @param root path of the UI with slashes around it */
+/** @param root the UI's base path, with leading and trailing slashes */
 export function Root({ root, env }: { readonly root: string; readonly env: Env }) {
   const [place, setPlace] = useState(currentPlace);
   const [token, setToken] = useState(() => kept('sessionStorage', TOKEN_KEY));
@@ -73,7 +73,7 @@ export function Root({ root, env }: { readonly root: string; readonly env: Env }
     };
     document.addEventListener('keydown', onKeyDown);
     addEventListener('popstate', arrive);
-    // The browser asks before it throws away what isn't saved.
+    // Have the browser ask for confirmation before discarding unsaved changes.
     const onUnload = (event: Event) => unsaved.size > 0 && event.preventDefault();
     addEventListener('beforeunload', onUnload);
     return () => {
@@ -83,7 +83,7 @@ export function Root({ root, env }: { readonly root: string; readonly env: Env }
       removeEventListener('beforeunload', onUnload);
     };
   }, [root, go, arrive, unsaved]);
-  // Puts reader and keyboard where a newly loaded page would, or where they were.
+  // After navigation, restore the saved scroll position and focus, or reset them as a page load would.
   useLayoutEffect(() => {
     if (!isArriving.current) return;
     isArriving.current = false;
@@ -92,7 +92,7 @@ export function Root({ root, env }: { readonly root: string; readonly env: Env }
     const focus = (selector: string) =>
       document.querySelector<HTMLElement>(`main ${selector}`)?.focus({ preventScroll: true });
     focus('h1');
-    // Long lists draw what is seen now before the next frame.
+    // Wait one frame for virtualized lists to render the visible rows.
     if (left !== null) requestAnimationFrame(() => focus(`a[href="${CSS.escape(left.address)}"]`));
   }, [place]);
   useEffect(() => {
@@ -201,7 +201,7 @@ function currentPlace() {
   return { path: location.pathname, search: location.search };
 }
 
-/** The address that a plain click on a link of the UI leads to. */
+/** Returns the URL if the event is an unmodified click on an internal link. */
 function linkTarget(event: MouseEvent, root: string): string | undefined {
   const isPlain = event.button === 0 && !(event.metaKey || event.ctrlKey || event.shiftKey || event.altKey);
   if (!isPlain || event.defaultPrevented || !(event.target instanceof Element)) return undefined;

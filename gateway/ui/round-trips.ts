@@ -1,11 +1,11 @@
-/** How long it takes from one node to another and back, by their network coordinates. */
+/** Estimates round-trip times between nodes from their network coordinates. */
 
 import { distanceSeconds } from '../../shared/distance.ts';
 import { parseJson } from './api.ts';
 import { readCoordinates } from './model.ts';
 import { useLive, useScope } from './scope.ts';
 
-/** @returns in words: `1.2 ms`, '' while it isn't known, and from a node to itself */
+/** @returns a function that formats the RTT as `1.2 ms`, or '' if it is unknown or both nodes are the same */
 export function useRoundTrips(): (from: string, to: string) => string {
   const { dc } = useScope();
   const coordinates = useLive({ path: '/v1/coordinate/nodes', query: { dc } }, (answer) =>

@@ -1,4 +1,4 @@
-/** Which component shows which address. A new page is a file in `pages` and a line here. */
+/** The route table. To add a page, create a file in `pages` and list it here. */
 
 import type { ComponentType } from 'preact';
 import { useHasAcls } from './acl.ts';
@@ -15,16 +15,16 @@ import { Timeline } from './pages/timeline.tsx';
 import type { PageProps } from './scope.ts';
 
 export interface Route {
-  /** Second part of the address, after the datacenter. */
+  /** The path segment after the datacenter. */
   readonly section: string;
-  /** What the navigation says. */
+  /** The navigation label. */
   readonly label: string;
   readonly page: ComponentType<PageProps>;
-  /** Shown instead when something follows the section. */
+  /** Replaces `page` if the path continues after the section. */
   readonly item?: ComponentType<PageProps>;
-  /** It stays while something else is opened in it. */
+  /** The page stays mounted during navigation within its section. */
   readonly hasPanes?: true;
-  /** Left out of the navigation where access control is off. */
+  /** Hidden from the navigation if ACLs are disabled. */
   readonly needsAcls?: true;
 }
 
@@ -39,7 +39,7 @@ export const ROUTES: readonly Route[] = [
   { section: 'acls', label: 'Access', page: Access, needsAcls: true },
 ];
 
-/** Those that there are in this cluster. */
+/** The routes available in this cluster. */
 export function useRoutes(): readonly Route[] {
   const hasAcls = useHasAcls();
   return ROUTES.filter(({ needsAcls }) => hasAcls || needsAcls === undefined);

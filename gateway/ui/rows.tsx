@@ -1,4 +1,4 @@
-/** A list whose rows have more than one line; what nobody scrolls to isn't drawn. */
+/** A list of multi-line rows that renders more of them on demand. */
 
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
@@ -7,9 +7,9 @@ const STEP = 200;
 
 export interface RowsProps<T> {
   readonly items: readonly T[];
-  /** How many are shown at first, and as many more at a time. */
+  /** The number of rows shown initially and added per click. */
   readonly step?: number;
-  /** An `<li>` with a key. */
+  /** Renders an item as a keyed `<li>`. */
   readonly children: (item: T) => ComponentChildren;
 }
 

@@ -1,4 +1,4 @@
-/** What every page is given, and what is kept up to date for it. */
+/** The context available to every page, and hooks for live data. */
 
 import { createContext } from 'preact';
 import { useContext, useEffect, useLayoutEffect, useMemo, useReducer, useState } from 'preact/hooks';
@@ -12,37 +12,39 @@ export interface Scope {
   /** `http://127.0.0.1:8500`, for command lines that the user may copy. */
   readonly origin: string;
   readonly call: CallApi;
-  /** Pages use `useLive`. Another function when the token has changed. */
+  /** Starts a watch. Pages call it through `useLive`. Its identity changes with the token. */
   readonly watch: <T>(request: ApiRequest, read: (answer: ApiAnswer) => T, onChange: () => void) => Live<T>;
-  /** The address of a page in this datacenter, escaped: `href('services', name)`. */
+  /** Builds the encoded URL of a page in this datacenter: `href('services', name)`. */
   href(section: string, ...parts: readonly string[]): string;
-  /** Opens a page; one that replaces the present one is not returned from. */
+  /** Navigates to a page. `isReplacing` replaces the current history entry. */
   go(address: string, isReplacing?: boolean): void;
-  /** What narrows the page: the parameters of its address. */
+  /** The URL's query parameters, which hold the page's filters. */
   readonly query: URLSearchParams;
-  /** Puts parameters into the address, so that they survive a reload and Back, and can be shared; '' takes one out. */
+  /**
+   * Sets query parameters in the URL, so that they survive reloads and can be shared. '' removes a parameter.
+   */
   narrow(parameters: Readonly<Record<string, string>>): void;
-  /** Names the page in the browser's title. */
+  /** Sets the document title. */
   entitle(title: string): void;
-  /** Texts of keys that aren't saved yet, by datacenter and key: they stay while other pages are open. */
+  /** Unsaved KV drafts by datacenter and key. They survive navigation. */
   readonly unsaved: Map<string, Editing>;
   readonly clock: Clock;
   openTokenDialog(): void;
-  /** Asks before something that can't be undone; the action runs after a yes. */
+  /** Opens a confirmation dialog for an irreversible action and runs the action if the user confirms. */
   confirm(question: Question): void;
-  /** Says what was done, visibly and to screen readers. */
+  /** Shows a notice and announces it to screen readers. */
   announce(text: string): void;
 }
 
 export interface PageProps {
-  /** What follows the section in the address, unescaped: `['web']` of `/ui/dc1/services/web`. */
+  /** The decoded path segments after the section: `['web']` for `/ui/dc1/services/web`. */
   readonly parts: readonly string[];
 }
 
 export interface Question {
   readonly title: string;
   readonly text: string;
-  /** What the button says that does it. */
+  /** The label of the confirm button. */
   readonly verb: string;
   readonly act: () => void;
 }
@@ -55,7 +57,7 @@ export function useScope(): Scope {
   return scope;
 }
 
-/** The answer to a request, kept up to date while the component is shown, which is drawn again at each change. */
+/** Watches a request while the component is mounted, and re-renders it on every change. */
 export function useLive<T>(request: ApiRequest, read: (answer: ApiAnswer) => T): Live<T> {
   const { watch } = useScope();
   const [, redraw] = useReducer((count: number) => count + 1, 0);
@@ -63,12 +65,12 @@ export function useLive<T>(request: ApiRequest, read: (answer: ApiAnswer) => T):
     () => watch(request, read, () => redraw(undefined)),
     [watch, request.path, JSON.stringify(request.query)],
   );
-  // At once, as it may keep others from waiting.
+  // Close synchronously to free the blocking-query slot for other watches.
   useLayoutEffect(() => () => live.close(), [live]);
   return live;
 }
 
-/** Wall-clock time, milliseconds; the component is drawn again every so often. */
+/** Returns the time in Unix milliseconds and re-renders the component every `everyMs`. */
 export function useNow(everyMs = 10_000): number {
   const { clock } = useScope();
   const [nowMs, setNowMs] = useState(() => clock.nowMs());

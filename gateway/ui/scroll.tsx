@@ -1,4 +1,4 @@
-/** What may be larger than its place scrolls by itself, also with the keyboard. */
+/** A keyboard-accessible scroll container. */
 
 import type { ComponentChildren } from 'preact';
 

@@ -1,4 +1,4 @@
-/** What else had changed when a service began to fail. */
+/** Shows related changes that preceded a service's failure. */
 
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import { Changes, readChanges } from './changes.tsx';
@@ -11,7 +11,7 @@ export interface JustBeforeProps {
   readonly instances: readonly Instance[];
 }
 
-/** Nothing while the service is well. */
+/** Renders nothing unless the service has a critical instance. */
 export function JustBefore({ service, instances }: JustBeforeProps) {
   const { dc } = useScope();
   const isFailing = instances.some(({ checks }) => worstStatus(healthOf(checks)) === 'critical');
@@ -24,7 +24,7 @@ export function JustBefore({ service, instances }: JustBeforeProps) {
 
 const MOST_SUSPECTS = 5;
 const BEFORE_MS = 15 * 60_000;
-/** What people and programs do on purpose. */
+/** History kinds that result from deliberate actions, as opposed to health changes and sessions. */
 export const ON_PURPOSE = ['service', 'node', 'key', 'leader', 'config', 'acl'];
 
 function Suspects({ failure, instances }: { failure: HistoryEntry; instances: readonly Instance[] }) {

@@ -1,25 +1,25 @@
-/** Sessions with the keys that they hold, as the page for them shows them. Pure. */
+/** View models for sessions and their locks. */
 
 import { byName } from './format.ts';
 import { number, records, text, texts } from './model.ts';
 
 export interface SessionRow {
   readonly id: string;
-  /** '' if it has none. */
+  /** Empty if the session is unnamed. */
   readonly name: string;
-  /** '' for one that belongs to the whole cluster. */
+  /** Empty if the session is not bound to a node. */
   readonly node: string;
-  /** It ends when one of these fails. */
+  /** The session is invalidated when any of these checks fails. */
   readonly checks: readonly string[];
-  /** Go text; '' lives as long as its checks. */
+  /** A Go duration, or '' for no TTL. */
   readonly ttl: string;
-  /** Its keys are deleted with it; otherwise they fall free. */
+  /** Whether invalidation deletes the locked keys instead of releasing them. */
   readonly deletes: boolean;
-  /** For so long nobody can take its keys when it has ended. */
+  /** How long the keys cannot be locked again after invalidation. */
   readonly lockDelayMs: number;
 }
 
-/** The answer of `/v1/session/list`. */
+/** Parses a `/v1/session/list` response. */
 export function readSessions(json: unknown): SessionRow[] {
   return records(json)
     .map((row) => ({
@@ -38,7 +38,7 @@ export function readSessions(json: unknown): SessionRow[] {
     .sort((a, b) => byName(a.name, b.name) || byName(a.id, b.id));
 }
 
-/** The answer of `/v1/internal/ui/locks`: keys by session. */
+/** Parses a `/v1/internal/ui/locks` response into a map from session ID to keys. */
 export function readLocks(json: unknown): Map<string, string[]> {
   const locks = Map.groupBy(records(json), (row) => text(row.Session));
   return new Map([...locks].map(([session, rows]) => [session, rows.map((row) => text(row.Key))]));

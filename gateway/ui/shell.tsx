@@ -1,4 +1,4 @@
-/** What surrounds every page: brand, navigation, datacenter, connection, token, theme. */
+/** The layout around every page: navigation, datacenter selector, outage banner, token and theme buttons. */
 
 import { useEffect, useRef } from 'preact/hooks';
 import { addressPath } from './address.ts';
@@ -12,7 +12,7 @@ import { switchTheme } from './theme.ts';
 
 export interface ShellProps {
   readonly root: string;
-  /** Of the address, as it stands there: another path is another page. */
+  /** The raw URL path. The page remounts when it changes. */
   readonly path: string;
   readonly section: string;
   readonly parts: readonly string[];
@@ -27,7 +27,7 @@ export function Shell({ root, path, section, parts, hasToken, openPalette }: She
   const hasPanes = ROUTES.some((route) => route.section === section && route.hasPanes);
   const count = routes.length;
   const sections = useRef<HTMLElement>(null);
-  // A telephone has room for some of them only.
+  // Scroll the current section into view, because not all sections fit on a phone.
   useEffect(() => {
     const list = sections.current;
     const current = count > 0 && list?.querySelector<HTMLElement>('[aria-current]');
@@ -94,7 +94,10 @@ function Page({ section, parts }: Pick<ShellProps, 'section' | 'parts'>) {
   );
 }
 
-/** Choosing another one opens the same list there: names differ between datacenters. */
+/**
+ * The datacenter selector. It opens the section's list, because the current item may not exist in the other
+ * datacenter.
+ */
 function Datacenters({ root, section, known }: { root: string; section: string; known: readonly string[] }) {
   const { dc, go } = useScope();
   const choices = known.includes(dc) || dc === '' ? known : [dc, ...known];

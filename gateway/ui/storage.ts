@@ -1,23 +1,23 @@
-/** What the browser keeps. It may forbid that: then nothing is kept, and the page works all the same. */
+/** Web Storage access that keeps working, without persistence, if the browser blocks storage. */
 
 type Store = 'localStorage' | 'sessionStorage';
 
-/** '' when there is nothing. */
+/** Returns '' for a missing key. */
 export function kept(store: Store, key: string): string {
   try {
     return window[store].getItem(key) ?? '';
   } catch {
-    // Forbidden storage is empty storage.
+    // Treat blocked storage as empty.
     return '';
   }
 }
 
-/** '' removes it. */
+/** An empty value removes the key. */
 export function keep(store: Store, key: string, value: string): void {
   try {
     if (value === '') window[store].removeItem(key);
     else window[store].setItem(key, value);
   } catch {
-    // It lasts until the page is closed.
+    // Storage is blocked or full, so the value is not persisted.
   }
 }

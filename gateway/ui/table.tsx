@@ -1,4 +1,4 @@
-/** Tables of any length: only the rows near the window are in the document. */
+/** A virtualized table: only rows near the viewport are rendered. */
 
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
@@ -7,16 +7,22 @@ import { Scroll } from './scroll.tsx';
 export interface Column<T> {
   readonly title: string;
   readonly cell: (item: T) => ComponentChildren;
-  /** Of the column, in CSS: `12em`. As soon as one has it, the others share what is left, and long texts are cut. */
+  /**
+   * A CSS width such as `12em`. If any column has one, the others share the remaining space and long text is
+   * truncated.
+   */
   readonly width?: string;
-  /** Of its cells: `number` for what stands at the right; in a narrow window, `aside` is left out, `below` stands below the others. */
+  /**
+   * The cells' CSS class. `number` aligns right. In narrow viewports, `aside` is hidden and `below` moves to
+   * a second line.
+   */
   readonly class?: string;
 }
 
 export interface TableProps<T> {
-  /** Read to who can't see it. */
+  /** The caption for screen readers. */
   readonly caption: string;
-  /** The first one names the row. */
+  /** The first column is the row header. */
   readonly columns: readonly Column<T>[];
   readonly items: readonly T[];
   readonly keyOf: (item: T) => string;
@@ -66,10 +72,14 @@ export function Table<T>({ caption, columns, items, keyOf }: TableProps<T>) {
   );
 }
 
-/** Rows are drawn in steps of so many, and as many more on both sides of what is seen. */
+/** The rendered range moves in steps of this many rows, with one step of overscan on each side. */
 const STEP = 40;
 
-/** Which rows to draw, and how high one is: all are alike. @param place begins with the first row */
+/**
+ * Returns the range of rows to render and the row height. All rows must have the same height.
+ *
+ * @param place the element that starts with the first row
+ */
 export function useWindow(
   place: { readonly current: HTMLElement | null },
   count: number,
@@ -86,7 +96,7 @@ export function useWindow(
       setFirst(Math.max(0, Math.floor(-top / height / STEP)) * STEP);
     };
     look();
-    // Also of what scrolls by itself.
+    // Listen in the capture phase to include nested scroll containers.
     view.addEventListener('scroll', look, { capture: true, passive: true });
     view.addEventListener('resize', look);
     return () => {

@@ -1,4 +1,4 @@
-/** A page shown in a document without a browser; answers are given by hand. */
+/** Renders a page into a simulated DOM, with API responses supplied by the test. */
 
 import { Window } from 'happy-dom';
 import { type ComponentChildren, render } from 'preact';
@@ -18,16 +18,16 @@ interface Watch {
 }
 
 export interface ShownPage {
-  /** Gives the watches of this path an answer; undefined is a 404. */
+  /** Delivers a response to the watches of this path. Undefined produces a 404. */
   give(path: string, json: unknown, more?: Partial<ApiAnswer>): Promise<void>;
   /** The parameters of the watches of this path. */
   watched(path: string): ApiRequest['query'][];
   fail(path: string, error: Live<unknown>['error']): Promise<void>;
-  /** All text in document order, elements separated by a blank. */
+  /** All text in document order, with a space between elements. */
   text(): string;
-  /** Where its links lead. */
+  /** The `href` of every link. */
   links(): (string | null)[];
-  /** Of all such elements. */
+  /** The attribute's value for every matching element. */
   attributes(selector: string, name: string): (string | null)[];
   /** @throws Error when there is no such element */
   find(selector: string): HTMLElement;
@@ -35,16 +35,16 @@ export interface ShownPage {
   press(label: string): Promise<void>;
   type(selector: string, value: string): Promise<void>;
   submit(): Promise<void>;
-  /** Says yes to what was asked last. */
+  /** Accepts the most recent confirmation dialog. */
   confirm(): Promise<void>;
-  /** What the page told its scope to do. */
+  /** A log of the page's calls to its scope. */
   readonly journal: readonly string[];
   readonly calls: readonly ApiRequest[];
-  /** What the next calls answer. */
+  /** The result of subsequent API calls. */
   nextAnswer: ApiAnswer | Error;
 }
 
-/** Shows a page in datacenter `dc1`, at an address with these parameters. */
+/** Renders a page in datacenter `dc1` with the given query string. */
 export async function showPage(page: ComponentChildren, search = ''): Promise<ShownPage> {
   const host = new Window().document.body as unknown as HTMLElement;
   const watches = new Set<Watch>();
@@ -156,7 +156,7 @@ export function answerOf(json: unknown): ApiAnswer {
   return { isFound: json !== undefined, text, index: 1, isLeaderKnown: true, isPartial: false };
 }
 
-/** Everything drawn that follows from the action, also from calls that it makes. */
+/** Runs the action and waits for the resulting renders, including those after API calls. */
 function settled(action: () => void): Promise<void> {
   return act(async () => {
     action();
@@ -164,7 +164,7 @@ function settled(action: () => void): Promise<void> {
   });
 }
 
-/** As a reader sees it: elements are set apart, runs of text are not. */
+/** The text content, with spaces between elements but not between adjacent text nodes. */
 function textOf(node: Node): string {
   const pieces = (from: Node): string =>
     from.nodeType === from.TEXT_NODE

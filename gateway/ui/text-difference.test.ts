@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { combined, hunksBetween } from './text-difference.ts';
 
-/** `[]` around what is marked. */
+/** Renders a diff with `[]` around highlighted ranges. */
 const drawn = (before: string, after: string) =>
   hunksBetween(before, after)?.map((hunk) =>
     hunk.map(({ sign, number, text, from, to }) => {
@@ -10,7 +10,7 @@ const drawn = (before: string, after: string) =>
     }),
   );
 
-test('lines stand where they are in their own text, and show what differs in them', () => {
+test('numbers lines by their own side and highlights changed characters', () => {
   const before = 'a\nb\nport: 5432\nd\n';
   expect(drawn(before, 'new\na\nb\nport: 5433\nd\n')).toEqual([
     ['1+new', '2 a', '3 b', '3-port: 543[2]', '4+port: 543[3]', '5 d'],
@@ -18,24 +18,24 @@ test('lines stand where they are in their own text, and show what differs in the
   expect(drawn(before, before)).toEqual([]);
 });
 
-test('a text that lost its last line end differs visibly', () => {
+test('shows a removed trailing newline', () => {
   expect(drawn('a\n', 'a')).toEqual([['1-a', '1+a[ (no line end)]']]);
   expect(drawn('a', 'b')).toEqual([['1-[a]', '1+[b]']]);
 });
 
-test('texts that share nothing are not compared for ever', () => {
+test('gives up on texts with too many differences', () => {
   const lines = (word: string) => Array.from({ length: 5000 }, (_, i) => `${word}${i}\n`).join('');
   expect(hunksBetween(lines('a'), lines('b'))).toBeUndefined();
 });
 
-describe('two changes of a text', () => {
+describe('merging two changes', () => {
   const base = 'a\nb\nc\nd\n';
   test.each([
     ['of different lines', base, 'a\nb\nc\nD\n', 'A\nb\nc\nd\n', 'A\nb\nc\nD\n'],
     ['that insert and delete', base, 'new\na\nb\nc\nd\n', 'a\nb\nd\n', 'new\na\nb\nd\n'],
     ['of which one is at the end', 'a\nb\nc', 'A\nb\nc', 'a\nb\nc\nd', 'A\nb\nc\nd'],
     ['that leave nothing out of the other', base, base, 'x', 'x'],
-  ])('%s go together, whoever was first', (_, before, theirs, mine, both) => {
+  ])('changes %s merge in either order', (_, before, theirs, mine, both) => {
     expect(combined(before, theirs, mine)).toBe(both);
     expect(combined(before, mine, theirs)).toBe(both);
   });
@@ -51,7 +51,7 @@ describe('two changes of a text', () => {
       'x\nn: 1\ny\n',
       'x\nn: 1\ny\nx\nn: 2\ny\n',
     ],
-  ])('%s do not', (_, before, theirs, mine) => {
+  ])('changes %s conflict', (_, before, theirs, mine) => {
     expect(combined(before, theirs, mine)).toBeUndefined();
     expect(combined(before, mine, theirs)).toBeUndefined();
   });

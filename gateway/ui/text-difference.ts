@@ -1,29 +1,29 @@
-/** What differs between two texts, line by line, and whether two changes of one text go together. Pure. */
+/** Line diffs and three-way merges. */
 
 import { diffLines, structuredPatch } from 'diff';
 
 const CONTEXT_LINES = 2;
-/** Texts with more changes than that share too little to be compared. */
+/** The diff gives up beyond this edit distance. */
 const MOST_EDITS = 400;
 const SIGNS = ['+', '-', ' '] as const;
 
 export interface Line {
   readonly sign: (typeof SIGNS)[number];
-  /** Where it stands in the text that it is from. */
+  /** The line number in the old text for a removed line, otherwise in the new text. */
   readonly number: number;
   readonly text: string;
-  /** The part that differs from the line on the other side. */
+  /** The character range that differs from the corresponding line. */
   readonly from: number;
   readonly to: number;
 }
 
-/** With a few equal lines around each change. undefined: too much differs. */
+/** Returns hunks with context lines, or undefined if the texts differ too much. */
 export function hunksBetween(before: string, after: string): Line[][] | undefined {
   const options = { context: CONTEXT_LINES, maxEditLength: MOST_EDITS };
   return structuredPatch('', '', before, after, '', '', options)?.hunks.map(
     ({ oldStart, newStart, lines }) => {
       let [old, now] = [oldStart, newStart];
-      // After a line that ends with the text; both sides have one if neither text ends with a line feed.
+      // A `\` line marks a missing final newline. It is a change only if exactly one side has it.
       const isEndNews = lines.filter((line) => line[0] === '\\').length === 1;
       const numbered = lines.flatMap((line, i): Line[] => {
         const sign = SIGNS.find((each) => each === line[0]);
@@ -39,7 +39,7 @@ export function hunksBetween(before: string, after: string): Line[][] | undefine
   );
 }
 
-/** Marks what differs in lines that were replaced one for one. */
+/** Highlights the changed characters in lines that were replaced one for one. */
 function withMarks(lines: readonly Line[]): Line[] {
   const marked = [...lines];
   for (let start = 0; start < lines.length; ) {
@@ -73,15 +73,15 @@ function reversed(text: string): string {
   return text.split('').reverse().join('');
 }
 
-/** What takes the place of some lines. */
+/** The replacement for a range of lines. */
 interface Edit {
-  /** Lines of the text before, from 0; `to` is the first that stays. */
+  /** The zero-based line range in the old text. `to` is exclusive. */
   readonly from: number;
   readonly to: number;
   readonly text: string;
 }
 
-/** A text with the changes of both who started from `base`; undefined when they meet, or too much differs. */
+/** A three-way merge. Returns undefined if the changes conflict or the texts differ too much. */
 export function combined(base: string, theirs: string, mine: string): string | undefined {
   const [ofThem, own] = [editsOf(base, theirs), editsOf(base, mine)];
   if (ofThem === undefined || own === undefined) return undefined;
@@ -89,7 +89,7 @@ export function combined(base: string, theirs: string, mine: string): string | u
   let text = '';
   let end = -1;
   for (const edit of [...ofThem, ...own].sort((a, b) => a.from - b.from)) {
-    // Even side by side, one may have been made with the other in mind.
+    // Adjacent edits also conflict, because one may depend on the lines that the other changes.
     if (edit.from <= end) return undefined;
     text += lines.slice(Math.max(0, end), edit.from).join('') + edit.text;
     end = edit.to;

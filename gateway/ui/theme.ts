@@ -1,18 +1,18 @@
-/** Light or dark: as the system has it, until somebody chooses. */
+/** The light or dark theme. It follows the system setting unless the user overrides it. */
 
 import { keep, kept } from './storage.ts';
 
 const KEY = 'proconsul.theme';
 const THEMES = ['light', 'dark'] as const;
 
-/** Takes up the choice of an earlier visit. */
+/** Applies the stored preference. */
 export function applyTheme(): void {
   const chosen = THEMES.find((theme) => theme === kept('localStorage', KEY));
   if (chosen === undefined) delete document.documentElement.dataset.theme;
   else document.documentElement.dataset.theme = chosen;
 }
 
-/** What was light becomes dark, and the other way round; what the system has anyway is no choice. */
+/** Toggles the theme. Choosing the system's theme clears the override. */
 export function switchTheme(): void {
   const isSystemDark = matchMedia('(prefers-color-scheme: dark)').matches;
   const current = document.documentElement.dataset.theme ?? (isSystemDark ? 'dark' : 'light');

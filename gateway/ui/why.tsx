@@ -1,14 +1,14 @@
-/** Which rule decides about what was refused, and which would allow it. */
+/** Explains a permission error: the rule that denied the request and a rule that would allow it. */
 
 import { useState } from 'preact/hooks';
 import { type ApiError, type CallApi, parseJson } from './api.ts';
 import { useScope } from './scope.ts';
 import { Scroll } from './scroll.tsx';
 
-/** What a refusal names. */
+/** Extracts the missing permission from an error message. */
 const RIGHT = /lacks permission '(\w+):(\w+)'(?: on ("(?:[^"\\]|\\.)*"))?/;
 
-/** A button that asks, and then the answer. Nothing for refusals that name no right. */
+/** A button that fetches and shows the explanation. Renders nothing if the error names no permission. */
 export function Why({ error: { message } }: { error: ApiError }) {
   const { call } = useScope();
   const [known, setKnown] = useState({ message: '', text: '' });
@@ -37,7 +37,11 @@ export interface Right {
   readonly Segment: string;
 }
 
-/** Why it is allowed or not, in words. @param accessor of the token that is meant; without it, the one in use */
+/**
+ * Explains why a permission is granted or denied.
+ *
+ * @param accessor accessor ID of the token to check; defaults to the current token
+ */
 export function reasonOf(call: CallApi, right: Right, accessor?: string): Promise<string> {
   return call({
     method: 'POST',

@@ -8,7 +8,7 @@ import { Overview } from './overview.tsx';
 import { Service } from './service.tsx';
 import { Services } from './services.tsx';
 
-/** By the clock that pages have in tests. */
+/** Relative to the simulated clock that pages use in tests. */
 const minutesAgo = (minutes: number) =>
   new Date(simulatedEnv(1).clock.nowMs() - minutes * 60_000).toISOString();
 
@@ -24,7 +24,7 @@ describe('services', () => {
     ...more,
   });
 
-  test('are listed worst first, with what fails', async () => {
+  test('are listed worst first, with the failing check', async () => {
     const page = await showPage(<Services />);
     expect(page.text()).toContain('Loading');
     await page.give('/v1/internal/ui/services', [
@@ -36,7 +36,7 @@ describe('services', () => {
     expect(page.links()).toEqual(['/ui/dc1/services/web', '/ui/dc1/services/db', '/ui/dc1/services/a%2Fb']);
   });
 
-  test('say when they changed, where servers remember it', async () => {
+  test('show their last change if it is in the history', async () => {
     const page = await showPage(<Services />);
     await page.give('/v1/internal/ui/services', [summary('web'), summary('db', 0, { Nodes: ['n2'] })]);
     expect(page.text()).not.toContain('Changed');
@@ -48,7 +48,7 @@ describe('services', () => {
     expect(page.text()).toMatch(/db 4\/4 v1 <b> 3 min .*web 4\/4 v1 <b> 18 min/);
   });
 
-  test('have their sidecars in them', async () => {
+  test('include their sidecars', async () => {
     const page = await showPage(<Services />);
     const sidecar = { Kind: 'connect-proxy', ProxyFor: 'web', FailingOutput: 'not listening' };
     await page.give('/v1/internal/ui/services', [summary('web'), summary('web-proxy', 1, sidecar)]);
@@ -71,7 +71,7 @@ describe('services', () => {
     expect(page.links()).toEqual(['/ui/dc1/services/db']);
   });
 
-  test('by thousands: only those near the window are drawn', async () => {
+  test('long lists render only rows near the viewport', async () => {
     const page = await showPage(<Services />);
     await page.give(
       '/v1/internal/ui/services',
@@ -81,7 +81,7 @@ describe('services', () => {
     expect(page.find('table').getAttribute('aria-rowcount')).toBe('3001');
   });
 
-  test('none: the command that registers one', async () => {
+  test('an empty list shows the command that registers a service', async () => {
     const page = await showPage(<Services />);
     await page.give('/v1/internal/ui/services', []);
     expect(page.text()).toContain(`curl -X PUT --data '{"Name":"web"`);
@@ -89,7 +89,7 @@ describe('services', () => {
   });
 });
 
-test('what is wrong now: by cause, the widest first, with what the checks say', async () => {
+test('overview: groups failures by cause, largest impact first, with check output', async () => {
   const page = await showPage(<Overview />);
   const check = (node: string, service: string, output: string) => ({
     Node: node,
@@ -148,7 +148,7 @@ test('what is wrong now: by cause, the widest first, with what the checks say', 
   ];
   await page.give('/v1/history', registered);
   expect(page.text()).toMatch(/alive since [\d: APM]+\( 9 min \)/);
-  // Asked for anew, up to when that was.
+  // The history is fetched again, up to the time of the failure.
   await page.give('/v1/history', registered);
   expect(page.text()).toMatch(/Changed just before .*mail-1 registered on n2/);
   const changed = (Key: string, Count?: number) => ({
@@ -179,8 +179,8 @@ test('what is wrong now: by cause, the widest first, with what the checks say', 
   expect(page.text()).toContain('Nothing that you may see.');
 });
 
-describe('failures', () => {
-  test('keep what was known', async () => {
+describe('failed requests', () => {
+  test('the last result stays visible', async () => {
     const page = await showPage(<Nodes />);
     await page.give('/v1/internal/ui/nodes', [{ Node: 'n1', Address: '10.0.0.1' }]);
     await page.fail('/v1/internal/ui/nodes', new ApiError(500, 'No cluster leader'));
@@ -190,7 +190,7 @@ describe('failures', () => {
     expect(page.text()).toContain('n1');
   });
 
-  test('of rights offer the token and hide what was shown before', async () => {
+  test('a permission error hides the last result and offers the token dialog', async () => {
     const page = await showPage(<Nodes />);
     await page.give('/v1/internal/ui/nodes', [{ Node: 'n1', Address: '10.0.0.1' }]);
     await page.fail('/v1/internal/ui/nodes', new ApiError(403, 'Permission denied'));
@@ -200,7 +200,7 @@ describe('failures', () => {
   });
 });
 
-test('a service: failing instances first, what fails is open, what passes opens', async () => {
+test('service: lists failing instances first and collapses passing checks', async () => {
   const page = await showPage(<Service parts={['web']} />);
   await page.give('/v1/health/service/web', [
     {
@@ -239,7 +239,7 @@ test('a service: failing instances first, what fails is open, what passes opens'
   expect(page.text()).toMatch(/0\/2 healthy.*n0 web-0 .*Listening of the sidecar · critical/);
 });
 
-test('a service: what checks of the same name say has names of its own', async () => {
+test('service: outputs of checks with the same name have unique labels', async () => {
   const page = await showPage(<Service parts={['web']} />);
   const instance = (Node: string, ID: string) => ({
     Node: { Node, Address: '10.0.0.1' },
@@ -256,7 +256,7 @@ test('a service: what checks of the same name say has names of its own', async (
   expect(new Set(labels).size).toBe(instances.length);
 });
 
-test('a service: what is copied runs nothing else in a shell', async () => {
+test('service: copied commands are safe from shell injection', async () => {
   const page = await showPage(<Service parts={['$(id)']} />);
   const copies = () => page.attributes('.copy', 'title');
   expect(copies()).toEqual([
@@ -268,7 +268,7 @@ test('a service: what is copied runs nothing else in a shell', async () => {
   expect(copies()).toContain('Copy 10.0.0.1 id ');
 });
 
-test('nodes: the leader is marked, here and on its page', async () => {
+test('nodes: marks the leader in the list and on its page', async () => {
   const node = {
     Node: 'n1',
     Address: '10.0.0.1',

@@ -61,7 +61,7 @@ export function Service({ parts: [name = ''] }: PageProps) {
   );
 }
 
-/** How programs find the healthy instances, to try it by hand. */
+/** Copyable `dig` and `curl` commands that look up the healthy instances. */
 function Commands({ name, path }: { name: string; path: string }) {
   const { dc, origin } = useScope();
   const dns = useLive({ path: '/v1/agent/self' }, (answer) => readDns(parseJson(answer)));

@@ -80,7 +80,7 @@ export function Services() {
   );
 }
 
-/** Among those in the same state, the one first that has least left, then by name. */
+/** Sorts by severity, then by the fraction of healthy instances. Ties keep their order by name. */
 function worstFirst(a: ServiceRow, b: ServiceRow): number {
   return severity(b.status) - severity(a.status) || a.healthy / a.instances - b.healthy / b.instances;
 }

@@ -21,7 +21,7 @@ const opened = async (search = '') => {
     session('b2', { Name: 'export', Behavior: 'delete' }),
     session('c3', { Node: '', LockDelay: 0 }),
   ]);
-  // Nobody is asked about a session before it is known what it holds.
+  // A session cannot be released until its locks have loaded.
   expect(page.text()).not.toContain('Release');
   await page.give('/v1/internal/ui/locks', [
     { Key: 'k/1', Session: 'b2' },
@@ -31,18 +31,18 @@ const opened = async (search = '') => {
   return page;
 };
 
-test('those that hold keys come first, with the keys', async () => {
+test('lists sessions that hold locks first, with their keys', async () => {
   const page = await opened();
   expect(page.text()).toMatch(/c3 leader the cluster .* export k\/1 and 1 more n1 .* idle – n1/);
   expect(page.links()).toContain('/ui/dc1/kv/k/1/edit');
 });
 
-test('one alone is shown with everything', async () => {
+test('shows details if exactly one session matches', async () => {
   const page = await opened('filter=id:b2');
   expect(page.text()).toMatch(/2 keys k\/1 k\/2 .*serfHealth.*15 s/);
 });
 
-test('one is ended only after its consequences were told', async () => {
+test('destroys a session only after its consequences are confirmed', async () => {
   const page = await opened('filter=id:b2');
   await page.press('Release');
   expect(page.journal).toEqual([

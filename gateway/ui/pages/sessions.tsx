@@ -1,4 +1,4 @@
-/** Sessions: what each holds, what it lives by, and how to end one. */
+/** The session list, with each session's locks, checks and TTL, and a button that destroys it. */
 
 import { useState } from 'preact/hooks';
 import { parseJson } from '../api.ts';
@@ -14,12 +14,12 @@ import { useLive, useScope } from '../scope.ts';
 import { readLocks, readSessions, type SessionRow } from '../sessions.ts';
 import { type Column, Table } from '../table.tsx';
 
-/** So many keys of a session are named in its question. */
+/** The maximum number of keys named in the confirmation dialog. */
 const SHOWN_KEYS = 4;
 
 interface Row extends SessionRow {
   readonly keys: readonly string[];
-  /** Wall-clock time, milliseconds; undefined: longer ago than servers remember. */
+  /** Creation time in Unix milliseconds, or undefined if it predates the retained history. */
   readonly beganMs: number | undefined;
 }
 
@@ -44,7 +44,7 @@ export function Sessions() {
               Nothing is locked, or the token may not see it. Programs lock keys by sessions, such as:
             </EmptyState>
           ) : (
-            // Without it, a question would say too little of what is lost.
+            // Wait for the locks, or the confirmation dialog would omit affected keys.
             <Loaded live={locks}>
               {(held) => (
                 <FilteredList
@@ -118,7 +118,7 @@ function columns(setFailure: (error: unknown) => void): readonly Column<Row>[] {
   ];
 }
 
-/** Narrows the list to one, which is then shown with everything. */
+/** Filters the list to this session, which reveals its details. */
 function SessionLink({ id, name }: Row) {
   const { href } = useScope();
   return <a href={`${href('sessions')}?filter=id:${id}`}>{name || id}</a>;
@@ -198,7 +198,7 @@ function Release({ session, setFailure }: { session: Row; setFailure: (error: un
   );
 }
 
-/** What ending it does. */
+/** Describes the effect of destroying the session. */
 function consequences({ deletes, keys, lockDelayMs }: Row): string {
   if (keys.length === 0) return 'It holds no key that you may see.';
   const more = keys.length > SHOWN_KEYS ? ` and ${keys.length - SHOWN_KEYS} more` : '';

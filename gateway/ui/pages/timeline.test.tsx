@@ -11,7 +11,7 @@ const failed = {
 const changed = { Index: 8, Time, Kind: 'key', Action: 'changed', Key: 'config/web/db', By: 'Deployer' };
 const other = { Index: 7, Time, Kind: 'key', Action: 'changed', Key: 'jobs/7', Count: 3 };
 
-test('the timeline says what has changed, and leads there', async () => {
+test('the timeline lists changes and links to their subjects', async () => {
   const page = await showPage(<Timeline />);
   await page.give('/v1/history', [failed, changed, { Index: 1, Time, Kind: 'leader', Node: 'n1', To: 'n1' }]);
   expect(page.text()).toContain('web-1 passing → critical connection refused');
@@ -21,7 +21,7 @@ test('the timeline says what has changed, and leads there', async () => {
   expect(page.text()).toContain('1 of 3 changes');
 });
 
-test('the timeline asks servers for a kind and for names, until they are taken out', async () => {
+test('the timeline sends kind and name filters to the server until they are removed', async () => {
   const page = await showPage(<Timeline />, 'service=web&limit=5');
   expect(page.watched('/v1/history')).toEqual([{ dc: 'dc1', service: 'web', limit: 1000 }]);
   await page.give('/v1/history', [failed]);
@@ -31,7 +31,7 @@ test('the timeline asks servers for a kind and for names, until they are taken o
   expect(page.text()).toContain('Nothing has changed');
 });
 
-test('the timeline leads to what is older than it shows, also of a name that isn’t among it', async () => {
+test('the timeline can load older changes and search for names outside the loaded page', async () => {
   const page = await showPage(<Timeline />);
   const newest = Array.from({ length: 999 }, (_, i) => ({ ...other, Key: `jobs/${i}` }));
   await page.give('/v1/history', [...newest, { ...other, Time: '2020-01-02T12:00:00Z' }]);
@@ -49,7 +49,7 @@ test('the timeline leads to what is older than it shows, also of a name that isn
   expect(page.text()).toContain('1 change ');
 });
 
-test('of a failing service it is told what had changed before, as far as it may have to do with it', async () => {
+test('a failing service shows related changes that preceded the failure', async () => {
   const checks = [{ status: 'critical' }];
   const page = await showPage(<JustBefore service="web" instances={[{ node: 'n1', checks }] as never} />);
   await page.give('/v1/history', [failed, changed, other]);

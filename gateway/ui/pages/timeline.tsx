@@ -1,4 +1,4 @@
-/** The latest changes of everything, and who made them. What is asked of the servers stands in the address. */
+/** The timeline of recent changes and their authors. The query is stored in the URL. */
 
 import { HISTORY_KINDS, type HistoryEntry } from '../../../shared/model/history.ts';
 import { Changes, readChanges } from '../changes.tsx';
@@ -7,9 +7,9 @@ import { numbers } from '../format.ts';
 import { EmptyState, Loaded, PageHead } from '../parts.tsx';
 import { useLive, useScope } from '../scope.ts';
 
-/** The most that may be asked for. */
+/** The largest limit that `/v1/history` accepts. */
 const LIMIT = 1000;
-/** What servers look for, however long ago it was. */
+/** Filters that the servers apply to the whole history. */
 const NAMED = ['service', 'node', 'key', 'since', 'until'] as const;
 
 export function Timeline() {
@@ -53,12 +53,12 @@ export function Timeline() {
   );
 }
 
-/** The filter looks only at what was loaded: leads to the rest. */
+/** Controls that query beyond the loaded changes, which are all that the text filter searches. */
 function More({ entries }: { entries: readonly HistoryEntry[] }) {
   const { narrow, query } = useScope();
   const name = (query.get('filter') ?? '').trim().replace(/^\w+:/, '');
   const [newest, oldest] = [entries[0]?.Time ?? '', entries.at(-1)?.Time ?? ''];
-  // More may have changed at once than is shown.
+  // If the whole page has one timestamp, step past it so that paging advances.
   const until = new Date(Date.parse(oldest) - (oldest === newest ? 1 : 0)).toISOString();
   return (
     <div class="controls">
