@@ -1,14 +1,14 @@
-/** What an offline look at a data directory says about one file. */
+/** The per-file report of an offline data directory inspection. */
 
 /**
- * `repairable`: the next start puts it right by itself and loses nothing that was acknowledged.
- * `damaged`: something that was durable is gone or changed.
+ * - `repairable`: the next startup repairs the file without losing acknowledged data.
+ * - `damaged`: durable data is missing or corrupt.
  */
 export type Soundness = 'sound' | 'repairable' | 'damaged';
 
 export interface Defect {
   readonly severity: Exclude<Soundness, 'sound'>;
-  /** Byte from which on it is wrong; undefined when the file as a whole is. */
+  /** Byte offset of the defect, or undefined if it concerns the whole file. */
   readonly offset: number | undefined;
   readonly what: string;
 }
@@ -19,12 +19,12 @@ export interface FileReport {
   /** `raft log segment`, `node id` and so on. */
   readonly kind: string;
   readonly bytes: number;
-  /** What it holds, in a few words; empty when nothing could be read. */
+  /** A short summary of the contents. Empty if the file is unreadable. */
   readonly detail: string;
   readonly defects: readonly Defect[];
 }
 
-/** The worst of the defects. */
+/** Returns the highest severity among the defects. */
 export function soundnessOf(defects: readonly Defect[]): Soundness {
   if (defects.some(({ severity }) => severity === 'damaged')) return 'damaged';
   return defects.length > 0 ? 'repairable' : 'sound';

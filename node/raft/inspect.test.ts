@@ -1,4 +1,4 @@
-/** The offline look at a raft directory comes to the same start as opening it. */
+/** Offline inspection of a Raft directory must yield the same state as opening it. */
 
 import { describe, expect, it } from 'vitest';
 import { encodePeers } from './core/configuration.ts';
@@ -75,7 +75,7 @@ async function look(disk: Disk) {
   };
 }
 
-/** What opening puts together of the same files. */
+/** The state restored by opening the same files. */
 async function restored(disk: Disk) {
   const stored = await new Wal(disk, 'raft', 10_000).load();
   return restoreState(stored, (await snapshotsOf(disk).list())[0]?.meta);
@@ -138,7 +138,7 @@ describe('inspectRaft', () => {
     });
   });
 
-  it('takes the older snapshot when the newest is damaged', async () => {
+  it('falls back to the older snapshot if the latest is corrupt', async () => {
     const disk = await write(
       [range(1, 9, 1)],
       [
@@ -153,7 +153,7 @@ describe('inspectRaft', () => {
     expect([outline.snapshot?.meta.index, outline.lastIndex]).toEqual([4, 9]);
   });
 
-  it('says when entries are missing between snapshot and log', async () => {
+  it('reports a gap between snapshot and log', async () => {
     const { defects } = await look(await write([range(7, 9, 1)], [[4, 1]]));
     expect(soundnessOf(defects)).toBe('damaged');
     expect(defects[0]?.what).toContain('raft log begins at entry 7, but the newest sound snapshot ends at 4');

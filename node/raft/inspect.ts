@@ -1,4 +1,6 @@
-/** An offline look at a server's `raft` directory: log, snapshots, whether the two fit together, and files of recovery. */
+/**
+ * Offline inspection of a server's `raft` directory: log, snapshots, their consistency and recovery files.
+ */
 
 import { messageOf } from '../../shared/errors.ts';
 import type { Configuration } from './core/configuration.ts';
@@ -14,11 +16,11 @@ import { Replay } from './wal/replay.ts';
 import { LogGapError, restoreState } from './wal/restore.ts';
 import { listSegments, piecesOf, type SegmentFile } from './wal/segments.ts';
 
-/** What the server would start from. */
+/** The state that the server would start from. */
 export interface RaftOutline {
   readonly lastIndex: LogIndex;
   readonly lastTerm: Term;
-  /** At least this much was committed. */
+  /** A lower bound on the commit index. */
   readonly commitIndex: LogIndex;
   readonly snapshot: StoredSnapshot | undefined;
   readonly configuration: Configuration;
@@ -33,11 +35,11 @@ export interface RaftInspectionOptions {
   readonly disk: Disk;
   readonly directory: string;
   readonly checkState: StateCheck;
-  /** Hears of bytes that were read, for a progress display. */
+  /** Reports bytes read, for a progress display. */
   readonly onBytes?: (bytes: number) => void;
 }
 
-/** Changes nothing. Rejects only with what the disk threw. */
+/** Read-only. Rejects only on I/O errors. */
 export async function inspectRaft(options: RaftInspectionOptions): Promise<RaftInspection> {
   const { checkState, directory, disk, onBytes } = options;
   const log = await inspectLog(disk, directory, (report) => onBytes?.(report.bytes));
@@ -51,7 +53,7 @@ export async function inspectRaft(options: RaftInspectionOptions): Promise<RaftI
   return { files, outline };
 }
 
-/** What opening the two would make of them; after a gap, of the snapshot alone. */
+/** Restores the state as startup would. If the log has a gap, uses the snapshot alone. */
 function outlineOf(
   stored: StoredLog,
   snapshot: StoredSnapshot | undefined,
@@ -72,12 +74,12 @@ function gapReport(directory: string, gap: LogGapError): FileReport {
   return { path: directory, kind: 'raft log and snapshots', bytes: 0, detail: '', defects: [defect] };
 }
 
-/** Enough to see the extent; a file of noise must not fill the screen. */
+/** Keeps a file of garbage from flooding the report. */
 const MAX_DEFECTS_A_FILE = 16;
 
 export interface LogInspection {
   readonly segments: readonly FileReport[];
-  /** What the log amounts to, without its commands; up to the first damage if there is any. */
+  /** The replayed log without command payloads, up to the first defect. */
   readonly stored: StoredLog;
 }
 
@@ -93,7 +95,7 @@ export async function inspectLog(
   let isWhole = true;
   for (const file of files) {
     const bytes = (await disk.read(file.path)) ?? new Uint8Array(0);
-    // After damage, what follows follows from nothing: then only checksums are looked at.
+    // Replay is meaningless after a defect, so later segments get only a checksum check.
     const report = inspectSegment(file, bytes, file === files.at(-1), isWhole ? replay : undefined);
     isWhole &&= report.defects.length === 0;
     segments.push(report);
@@ -132,7 +134,7 @@ function inspectSegment(
   return { path, kind: 'raft log segment', bytes: bytes.length, detail, defects };
 }
 
-/** @returns what is wrong with the batch, if anything */
+/** @returns the error from replaying the batch, if any */
 function problemOf(items: readonly WalItem[], replay: Replay | undefined): string | undefined {
   try {
     for (const item of items) replay?.add(withoutCommands(item));

@@ -29,7 +29,7 @@ async function failureOf(promise: Promise<unknown>): Promise<ConsulError> {
   throw new Error(`not a ConsulError: ${String(error)}`);
 }
 
-it('the log is observed on its way to the disk and to each peer: entries, and answers with their time', async () => {
+it('reports disk writes, entries sent and reply latencies to the observer', async () => {
   const entries = new Map<string, number>();
   const answers = new Set<string>();
   const stored: number[] = [];
@@ -54,7 +54,7 @@ it('the log is observed on its way to the disk and to each peer: entries, and an
 });
 
 describe('a single server', () => {
-  it('elects itself at once and keeps what it acknowledged over a crash', async () => {
+  it('elects itself immediately and retains acknowledged writes across a crash', async () => {
     const one = await cluster({ size: 1 });
     const [server] = one.servers;
     if (server === undefined) throw new Error('no server');
@@ -73,7 +73,7 @@ describe('a single server', () => {
     expect(commandsOf(server)).toEqual(['a']);
   });
 
-  it('keeps nothing without a directory', async () => {
+  it('persists nothing without a directory', async () => {
     const one = await cluster({ size: 1, inMemory: true });
     const { server, node } = await one.elected();
     await one.propose(node, 'a');
@@ -83,7 +83,7 @@ describe('a single server', () => {
     expect(server.recorder.openViews).toBe(0);
   });
 
-  it('logs in the words of Consul', async () => {
+  it('logs the same messages as Consul', async () => {
     const lines: string[] = [];
     const one = new Cluster({
       seed: 1,
@@ -107,7 +107,7 @@ describe('a single server', () => {
     ]);
   });
 
-  it('turns many proposals of a turn into one batch and one run', async () => {
+  it('batches the proposals of one turn into one write and one apply run', async () => {
     const one = await cluster({ size: 1 });
     const { server, node } = await one.elected();
     const before = server.recorder.journal.length;
@@ -120,7 +120,7 @@ describe('a single server', () => {
     );
   });
 
-  it('refuses what is too large, a second bootstrap, and anything after the end', async () => {
+  it('rejects oversized commands, a second bootstrap and calls after stop', async () => {
     const one = await cluster({ size: 1 });
     const { server, node } = await one.elected();
     expect((await failureOf(node.propose(new Uint8Array(16 * 1024 * 1024 + 1)))).code).toBe('too-large');
@@ -133,7 +133,7 @@ describe('a single server', () => {
     await node.stop();
   });
 
-  it('ends with a fatal event when a sync fails, and promises nothing', async () => {
+  it('emits a fatal event and acknowledges nothing when fsync fails', async () => {
     const one = await cluster({ size: 1 });
     const { server, node } = await one.elected();
     server.disk.failSyncAfter(0);
@@ -159,7 +159,7 @@ describe('three servers', () => {
     expect(follower.status().lastContactMs).toBeLessThan(100);
   });
 
-  it('let followers serve reads that see all that was committed before, whoever asked', async () => {
+  it('serve linearizable reads on followers', async () => {
     const three = await cluster();
     const { node } = await three.elected();
     for (let i = 0; i < 10; i++) {
@@ -169,7 +169,7 @@ describe('three servers', () => {
     }
   });
 
-  it('replace a dead leader within twice the election time', async () => {
+  it('replace a dead leader within two election timeouts', async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const three = await cluster({ seed });
       const { server } = await three.elected();
@@ -181,7 +181,7 @@ describe('three servers', () => {
     }
   });
 
-  it('let a cut-off leader step down, tell its callers, and follow the new one', async () => {
+  it('make a partitioned leader step down, fail its pending requests and follow the new leader', async () => {
     const three = await cluster();
     const { server, node } = await three.elected();
     for (const other of three.servers) {
@@ -198,7 +198,7 @@ describe('three servers', () => {
     });
     expect((await unread).code).toBe('not-leader');
     expect(node.leaseLeftMs()).toBe(0);
-    // It heard from a leader until now, from itself: stale reads go on.
+    // Its own leadership counts as recent leader contact, so stale reads still work.
     expect(node.status().lastContactMs).toBeLessThan(1000);
     const next = await three.elected();
     expect(next.server).not.toBe(server);
@@ -225,7 +225,7 @@ describe('three servers', () => {
     }
   });
 
-  it('hand over leadership on request', async () => {
+  it('transfer leadership on request', async () => {
     const three = await cluster();
     const { server, node } = await three.elected();
     const target = three.servers.find((each) => each !== server);
@@ -236,7 +236,7 @@ describe('three servers', () => {
     expect((await failureOf(node.transferLeadership())).code).toBe('not-leader');
   });
 
-  it('give up a transfer to a server that does not answer, and lead on', async () => {
+  it('abort a transfer to an unresponsive server and keep the leader', async () => {
     const three = await cluster();
     const { server, node } = await three.elected();
     const target = three.servers.find((each) => each !== server);
@@ -250,7 +250,7 @@ describe('three servers', () => {
 });
 
 describe('membership', () => {
-  it('brings a new server in as a learner by a snapshot, promotes it, and lets the leader remove itself', async () => {
+  it('adds a learner through a snapshot, promotes it and lets the leader remove itself', async () => {
     const three = await cluster({ node: { trailingLogs: 0 } });
     const { server, node } = await three.elected();
     for (let i = 0; i < 30; i++) await three.propose(node, `c${i} ${'x'.repeat(100)}`);
@@ -273,7 +273,7 @@ describe('membership', () => {
     expect((await three.propose(next.node, 'after')).result).toBe('done after');
   });
 
-  it('tells a removed follower, queues changes, and refuses impossible ones', async () => {
+  it('notifies a removed follower, queues changes and rejects invalid ones', async () => {
     const three = await cluster();
     const { server, node } = await three.elected();
     const [first, second] = three.servers.filter((each) => each !== server);
@@ -298,7 +298,7 @@ describe('membership', () => {
 });
 
 describe('files', () => {
-  it('restores snapshot and log after a crash of all', async () => {
+  it('restores snapshot and log after all servers crash', async () => {
     const three = await cluster({ node: { trailingLogs: 5, segmentBytes: 2000 }, maxDiskDelayMs: 2 });
     const { node } = await three.elected();
     for (let i = 0; i < 50; i++) await three.propose(node, `c${i}`);
@@ -339,7 +339,7 @@ describe('files', () => {
     }
   });
 
-  it('does not start on a recovery file that it cannot use, and leaves it there', async () => {
+  it('fails to start on an invalid recovery file and leaves it in place', async () => {
     const one = await cluster({ size: 1 });
     const { server } = await one.elected();
     await one.stop(server);
@@ -358,7 +358,7 @@ describe('files', () => {
 });
 
 describe('over time', () => {
-  it('bounds the log in memory and on disk, whatever the interval', async () => {
+  it('bounds the log in memory and on disk regardless of the snapshot interval', async () => {
     const three = await cluster({ node: { snapshotThresholdBytes: 4000, segmentBytes: 2000 } });
     const { server, node } = await three.elected();
     for (let i = 0; i < 100; i++) await three.propose(node, `c${i} ${'x'.repeat(200)}`);
@@ -371,7 +371,7 @@ describe('over time', () => {
     expect(server.recorder.openViews).toBe(0);
   });
 
-  it('finds a server again that came back under another address', async () => {
+  it('reconnects to a server that restarted with a new address', async () => {
     const three = await cluster();
     const { server, node } = await three.elected();
     const moved = three.servers.find((each) => each !== server);
@@ -384,7 +384,7 @@ describe('over time', () => {
     expect(node.status().role).toBe('leader');
   });
 
-  it('tells subscribers of leadership and membership, until they leave', async () => {
+  it('emits leadership and membership events until unsubscribed', async () => {
     const three = await cluster();
     const { server, node } = await three.elected();
     const term = node.status().term;
@@ -406,8 +406,8 @@ describe('over time', () => {
   });
 });
 
-describe('strangers', () => {
-  it('closes a stream that carries garbage, and lives on', async () => {
+describe('unknown peers', () => {
+  it('closes a stream with malformed data and keeps running', async () => {
     const three = await cluster();
     const { server, node } = await three.elected();
     const stranger = three.network.join('10.9.9.9:1');
@@ -424,7 +424,7 @@ describe('strangers', () => {
 });
 
 describe('options', () => {
-  it('refuses a lease that the election time does not cover', () => {
+  it('rejects a lease that is too long for the election timeout', () => {
     const timing = { ...raftTiming(1), leaseMs: 240 };
     expect(() => checkTiming(timing)).toThrow('raft: leaseMs must be between 0 and 225, is 240');
   });

@@ -1,4 +1,6 @@
-/** Recovery by an operator after a quorum was lost for good: `peers.json`, and the note `peers.info` that explains it. */
+/**
+ * Manual recovery from permanent quorum loss with `peers.json`, and the `peers.info` file that documents it.
+ */
 
 import { messageOf } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
@@ -37,7 +39,7 @@ Raft protocol 2: a list of the addresses alone; each must be one that the server
 ]
 `;
 
-/** The recovery file cannot be used; the server does not start, and the file stays where it is. */
+/** The recovery file is invalid. Startup fails and leaves the file in place. */
 export class PeersFileError extends Error {
   override readonly name = 'PeersFileError';
 
@@ -47,8 +49,8 @@ export class PeersFileError extends Error {
 }
 
 /**
- * The text of `peers.json`, if an operator put one there for this start. Writes `peers.info` at the first start; a
- * file that was there before it is of an old kind and is deleted.
+ * Returns the contents of `peers.json`, if present. The first startup writes `peers.info`; a `peers.json`
+ * that predates it is a legacy file and is deleted.
  */
 export async function findPeersFile(disk: Disk, directory: string, log: Logger): Promise<string | undefined> {
   const bytes = await disk.read(`${directory}/peers.json`);
@@ -121,15 +123,15 @@ function checkPeers(peers: readonly RaftPeer[]): void {
   if (!peers.some((peer) => peer.isVoter)) throw new PeersFileError('it names no voter');
 }
 
-/** The text of a `peers.json` that says the same. */
+/** Serializes peers in the `peers.json` format. */
 function peersFileText(peers: readonly RaftPeer[]): string {
   const rows = peers.map(({ id, address, isVoter }) => ({ id, address, non_voter: !isVoter }));
   return `${JSON.stringify(rows, null, 2)}\n`;
 }
 
 /**
- * Leaves a `peers.json` for the next start, whole and durable or not at all, and `peers.info`, without which it would
- * be ignored.
+ * Atomically and durably writes `peers.json` for the next startup, along with `peers.info`, without which it
+ * would be ignored.
  */
 export async function writePeersFile(
   disk: Disk,

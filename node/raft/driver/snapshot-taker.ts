@@ -1,4 +1,4 @@
-/** Takes snapshots of this server's own state and says how much of the log may go. */
+/** Takes local snapshots and computes how far the log can be compacted. */
 
 import type { RaftCore } from '../core/core.ts';
 import { asIndex, entryBytes, type SnapshotMeta } from '../core/entry.ts';
@@ -7,9 +7,9 @@ import type { SnapshotStore } from '../snapshots/snapshot-store.ts';
 import type { LogIndex, StateMachine } from '../types.ts';
 
 /**
- * Writes the state as it is now; entries may be applied meanwhile.
+ * Writes a point-in-time snapshot. Entries may be applied concurrently.
  *
- * @param appliedIndex up to where the state machine is
+ * @param appliedIndex the last index applied to the state machine
  */
 export async function writeSnapshot(
   core: RaftCore,
@@ -46,7 +46,7 @@ export async function writeSnapshot(
   return { meta, bytes };
 }
 
-/** The index up to which entries may go after a snapshot at `snapshotIndex`: `trailing` stay, within `maxBytes`. */
+/** The index to compact to after a snapshot. Retains up to `trailing` entries, within `maxBytes`. */
 export function compactionIndex(
   log: RaftLog,
   snapshotIndex: LogIndex,

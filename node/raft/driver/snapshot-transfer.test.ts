@@ -10,7 +10,7 @@ import { SnapshotSender } from './snapshot-sender.ts';
 const MIB = 1024 * 1024;
 const META: SnapshotMeta = { index: asIndex(7), term: asTerm(2), peers: [], configurationIndex: asIndex(1) };
 
-/** A sender's and a receiver's disk, and a link between them that can be cut after so many chunks. */
+/** Creates a sender and a receiver, with a link that can be cut after a given number of chunks. */
 async function pair(bytes: Uint8Array, meta = META) {
   const env = simulatedEnv(1);
   const stores = ['from', 'to'].map((directory) =>
@@ -77,7 +77,7 @@ async function pair(bytes: Uint8Array, meta = META) {
 const lengthOf = (chunks: readonly SnapshotChunk[]) =>
   chunks.reduce((sum, chunk) => sum + chunk.bytes.length, 0);
 
-/** Lets what is under way arrive, and time go by in between. */
+/** Advances time while delivering in-flight messages. */
 async function pass(env: SimulatedEnv, ms: number): Promise<void> {
   for (let passed = 0; ; passed += 50) {
     for (let turn = 0; turn < 50; turn++) await new Promise((resolve) => setImmediate(resolve));
@@ -88,8 +88,8 @@ async function pass(env: SimulatedEnv, ms: number): Promise<void> {
 
 const patterned = (length: number) => Uint8Array.from({ length }, (_, i) => (i * 7 + (i >> 12)) & 0xff);
 
-describe('a snapshot on its way', () => {
-  it.each([0, 1, 256 * 1024, 3 * MIB + 5])('of %i bytes arrives whole', async (size) => {
+describe('snapshot transfer', () => {
+  it.each([0, 1, 256 * 1024, 3 * MIB + 5])('delivers %i bytes intact', async (size) => {
     const { env, received, sent, start, to } = await pair(patterned(size));
     const { ends, releases } = start(1);
     await pass(env, 0);
@@ -102,7 +102,7 @@ describe('a snapshot on its way', () => {
     expect(lengthOf(sent)).toBe(size);
   });
 
-  it('goes on where it broke off, be it from another leader', async () => {
+  it('resumes after an interruption, even from another leader', async () => {
     const size = 4 * MIB;
     const { cutAfter, env, received, sent, start } = await pair(patterned(size));
     cutAfter(9);
@@ -120,7 +120,7 @@ describe('a snapshot on its way', () => {
     expect(lengthOf(sent)).toBe(size - 2 * MIB);
   });
 
-  it('is never more than four chunks ahead of what is written', async () => {
+  it('has at most four unacknowledged chunks', async () => {
     const { cutAfter, env, sent, start } = await pair(patterned(4 * MIB));
     cutAfter(1);
     start(1);
@@ -128,7 +128,7 @@ describe('a snapshot on its way', () => {
     expect(lengthOf(sent)).toBe(MIB);
   });
 
-  it('passes through the memory of its window', async () => {
+  it('reuses the buffers of its window', async () => {
     const { env, memory, start } = await pair(patterned(4 * MIB));
     const { ends } = start(1);
     await pass(env, 0);
@@ -136,7 +136,7 @@ describe('a snapshot on its way', () => {
     expect(memory.size).toBeLessThanOrEqual(5);
   });
 
-  it('survives lost chunks and lost answers', async () => {
+  it('survives lost chunks and lost replies', async () => {
     const { cutAfter, env, received, start } = await pair(patterned(3 * MIB));
     cutAfter(0);
     const { ends } = start(1);
@@ -149,7 +149,7 @@ describe('a snapshot on its way', () => {
     expect(received).toHaveLength(1);
   });
 
-  it('ends after many tries without an answer', async () => {
+  it('fails after too many retries without a reply', async () => {
     const { cutAfter, env, start } = await pair(patterned(MIB));
     cutAfter(0);
     const { ends, releases } = start(1);

@@ -1,4 +1,4 @@
-/** Everything a server does with snapshots: takes its own, sends them, receives and installs the leader's. */
+/** Coordinates taking, sending, receiving and installing snapshots. */
 
 import type { Timer } from '../../../shared/env.ts';
 import { messageOf, refused } from '../../../shared/errors.ts';
@@ -29,26 +29,29 @@ export interface SnapshotWorkContext {
   readonly isEnded: () => boolean;
 }
 
-/** Bytes of log that stay behind a snapshot at most, however many entries these are. */
+/** Byte limit on the trailing entries retained after a snapshot. */
 const TRAILING_BYTES = 32 * 1024 * 1024;
 
-/** Times `snapshotThresholdBytes`: a longer log is compacted although a peer that is being sent a snapshot needs it. */
+/**
+ * Above this multiple of `snapshotThresholdBytes`, the log is compacted even if a peer receiving a snapshot
+ * needs it.
+ */
 const MAX_HELD_BACK = 2;
 
-/** After a snapshot failed, for want of disk as a rule, the next one waits at least so long. */
+/** Minimum backoff after a failed snapshot, usually caused by a full disk. */
 const RETRY_AFTER_FAILURE_MS = 10_000;
 
-/** Invariant: at most one snapshot of this server's own is being taken, and at most one sent to each peer. */
+/** Invariant: at most one local snapshot is in progress, and at most one transfer per peer. */
 export class SnapshotWork {
   readonly #context: SnapshotWorkContext;
   readonly #receiver: SnapshotReceiver;
   readonly #senders = new Map<NodeId, SnapshotSender>();
-  /** Arrived whole, until the core says what becomes of it. */
+  /** A fully received snapshot, held until the core decides whether to install it. */
   #received: StoredSnapshot | undefined;
   #taking: Promise<SnapshotMeta> | undefined;
   #timer: Timer | undefined;
   #nextTransfer = 1;
-  /** Of the newest snapshot that was taken here. */
+  /** Size of the latest local snapshot. */
   #lastBytes = 0;
   #notBeforeMs = Number.NEGATIVE_INFINITY;
 
@@ -62,7 +65,7 @@ export class SnapshotWork {
     });
   }
 
-  /** Starts to look at intervals whether a snapshot is due. */
+  /** Starts the periodic check for whether a snapshot is due. */
   start(): void {
     const { options, core, applier, isEnded } = this.#context;
     const delayMs = options.snapshotIntervalMs * (1 + options.env.random.next());
@@ -74,28 +77,28 @@ export class SnapshotWork {
     });
   }
 
-  /** Stops sending and looking; what is being written goes on until `idle`. */
+  /** Cancels transfers and the periodic check. Use `idle` to wait for writes in progress. */
   end(): void {
     this.#timer?.cancel();
     for (const sender of this.#senders.values()) sender.cancel();
     this.#senders.clear();
   }
 
-  /** Resolves when nothing touches the disk any more. Call after `end`. */
+  /** Resolves when all disk I/O has finished. Call after `end`. */
   async idle(): Promise<void> {
     this.#receiver.abort();
     await this.#receiver.idle();
     await this.#taking?.catch(() => {
-      // Whoever asked for it was told.
+      // The error was reported to the caller that requested the snapshot.
     });
   }
 
-  /** A snapshot of all that is applied: the newest one if nothing was since. */
+  /** Takes a snapshot of the applied state, or returns the latest one if it is current. */
   async take(): Promise<SnapshotMeta> {
     const { core, applier, isEnded } = this.#context;
     while (this.#taking !== undefined)
       await this.#taking.catch(() => {
-        // The one before failed; this one may not.
+        // This attempt may succeed although the previous one failed.
       });
     if (isEnded()) throw shuttingDown();
     const last = core.state.snapshot;
@@ -104,7 +107,9 @@ export class SnapshotWork {
     return this.#take();
   }
 
-  /** Takes one at once when the log in memory has grown past its bound and a good part of it could go. */
+  /**
+   * Takes a snapshot if the in-memory log exceeds its size limit and at least half of it can be compacted.
+   */
   considerLogSize(): void {
     const { options, core, applier } = this.#context;
     const { log, snapshot } = core.state;
@@ -114,13 +119,16 @@ export class SnapshotWork {
     if (since >= (log.lastIndex - log.baseIndex) / 2) this.#takeInBackground();
   }
 
-  /** A small bound grows with the state, up to the usual one: or a large state would be written again and again. */
+  /**
+   * A small threshold grows with the snapshot size, up to the default, to avoid rewriting a large state
+   * constantly.
+   */
   #sizeLimitBytes(): number {
     const { snapshotThresholdBytes } = this.#context.options;
     return Math.max(snapshotThresholdBytes, Math.min(this.#lastBytes, USUAL_THRESHOLD_BYTES));
   }
 
-  /** The core wants the peer to have a snapshot: streams the newest. */
+  /** Streams the latest snapshot to a peer. */
   async send(to: NodeId, term: Term): Promise<void> {
     const { options, core, store, isEnded, step } = this.#context;
     this.#senders.get(to)?.cancel();
@@ -173,7 +181,7 @@ export class SnapshotWork {
     this.#senders.get(from)?.acknowledged(reply);
   }
 
-  /** Replaces the state by the snapshot that arrived, then starts the log file anew after it. */
+  /** Restores the state from the received snapshot, then resets the log to follow it. */
   async install(meta: SnapshotMeta): Promise<void> {
     const { options, applier, store, writer, step } = this.#context;
     const received = this.#received;
@@ -236,8 +244,8 @@ export class SnapshotWork {
   }
 
   /**
-   * Entries after this one are needed by a peer that is being sent a snapshot: without them it would need the next one
-   * as soon as it has this one. Within bounds: a peer that is too slow must not cost the memory of all.
+   * The index after which entries are retained for peers receiving a snapshot, which would otherwise need
+   * another one immediately. Capped so that a slow peer cannot exhaust the leader's memory.
    */
   #neededFrom(): number {
     const { core, options } = this.#context;
@@ -253,7 +261,7 @@ export class SnapshotWork {
   #compact(index: LogIndex): void {
     if (this.#context.isEnded()) return;
     this.#context.storage.compact(index).catch((error: unknown) => {
-      // What could not be removed is only in the way; the next compaction starts with it again.
+      // Leftover segments only waste space, and the next compaction retries them.
       this.#context.options.log.warn('failed to compact logs', { error: messageOf(error) });
     });
   }

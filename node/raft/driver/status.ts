@@ -1,10 +1,10 @@
-/** The `RaftStatus` that a core's state amounts to. */
+/** Derives `RaftStatus` from the core's state. */
 
 import type { RaftCore } from '../core/core.ts';
 import { ZERO_INDEX, ZERO_TERM } from '../core/entry.ts';
 import type { LogIndex, NodeId, RaftRole, RaftStatus } from '../types.ts';
 
-/** What a server says of itself before it has read its log. */
+/** The status before the log has been loaded. */
 export const NOT_STARTED: RaftStatus = {
   role: 'follower',
   term: ZERO_TERM,
@@ -23,8 +23,8 @@ export const NOT_STARTED: RaftStatus = {
 };
 
 /**
- * @param nowMs     monotonic
- * @param addressOf where a peer said it is, if it did
+ * @param nowMs monotonic time
+ * @param addressOf returns a peer's advertised address, if known
  */
 export function raftStatus(
   core: RaftCore,

@@ -1,18 +1,21 @@
-/** When a driver's core is looked at: at the end of a turn of the event loop, and when its next deadline is due. */
+/**
+ * Schedules the driver's work: a flush at the end of an event loop turn, and a tick at the core's next
+ * deadline.
+ */
 
 import type { Clock, Timer } from '../../../shared/env.ts';
 
 export interface TurnsOptions {
   readonly clock: Clock;
   readonly endOfTurn: (run: () => void) => void;
-  /** One pass; called again for as long as `again` was said during it. */
+  /** Runs one pass. Repeated if another flush is requested during it. */
   readonly flush: () => void;
   readonly tick: () => void;
-  /** When the next tick is due; undefined when none ever is. */
+  /** The time of the next tick, or undefined if there is none. */
   readonly nextDeadlineMs: () => number | undefined;
 }
 
-/** Invariant: at most one end of turn is awaited and one timer runs; passes never nest. */
+/** Invariant: at most one end-of-turn callback and one timer are pending, and flushes never nest. */
 export class Turns {
   readonly #options: TurnsOptions;
   #isScheduled = false;
@@ -24,7 +27,7 @@ export class Turns {
     this.#options = options;
   }
 
-  /** Flushes once all that arrived in this turn was seen. */
+  /** Flushes at the end of the current event loop turn. */
   schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
@@ -34,7 +37,7 @@ export class Turns {
     });
   }
 
-  /** Flushes now; during a flush, once more after it. */
+  /** Flushes now, or after the current flush if one is running. */
   flush(): void {
     this.#isAgain = true;
     if (this.#isFlushing) return;
@@ -59,7 +62,7 @@ export class Turns {
   #arm(): void {
     const { clock, nextDeadlineMs, tick } = this.#options;
     const atMs = nextDeadlineMs();
-    // A deadline that moved back is looked at when the old one fires: most are moved long before they are due.
+    // Deadlines are postponed frequently, so keep the earlier timer and re-arm when it fires.
     if (atMs === undefined || (this.#deadline !== undefined && this.#deadline.atMs <= atMs)) return;
     this.#deadline?.timer.cancel();
     const delayMs = Math.max(0, atMs - clock.monotonicMs());

@@ -1,4 +1,4 @@
-/** Reads snapshots without changing them: description, size, checksum, and the state itself from end to end. */
+/** Read-only verification of snapshots: metadata, size, checksum and a full decode of the state. */
 
 import { messageOf } from '../../../shared/errors.ts';
 import type { Defect, FileReport } from '../inspect-report.ts';
@@ -12,16 +12,16 @@ import {
   TEMPORARY_SUFFIX,
 } from './snapshot-store.ts';
 
-/** Decodes a state, keeping nothing of it; rejects with what is wrong. @returns what it holds, in a few words */
+/** Decodes a state without retaining it. Resolves to a short summary, or rejects if the state is corrupt. */
 export type StateCheck = (chunks: AsyncIterable<Uint8Array>) => Promise<string>;
 
 export interface SnapshotsInspection {
   readonly reports: readonly FileReport[];
-  /** The sound ones, newest first. */
+  /** The valid snapshots, newest first. */
   readonly sound: readonly StoredSnapshot[];
 }
 
-/** @param onBytes hears of every piece of a state that was read, for a progress display */
+/** @param onBytes reports the size of each chunk read, for a progress display */
 export async function inspectSnapshots(
   disk: Disk,
   directory: string,
@@ -97,7 +97,7 @@ async function inspectState(
     const detail = await checkState(counted());
     return { ...report, bytes, detail, defects: [] };
   } catch (error) {
-    // Where the error lies is not known exactly: a checksum tells only at the end.
+    // The exact offset is unknown, because a checksum mismatch shows only at the end.
     const { severity, what } = damage(error);
     const found = `${what} (found after reading ${bytes} of ${snapshot.size} bytes)`;
     return { ...report, bytes, detail: '', defects: [{ severity, offset: undefined, what: found }] };

@@ -1,4 +1,4 @@
-/** Snapshots on disk: kept, replaced, checked. */
+/** Retention, replacement and verification of snapshots on disk. */
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -52,7 +52,7 @@ describe.each(disks)('on %s', (name, make) => {
   const open = (): SnapshotStore =>
     createSnapshotStore({ disk: make(), directory: join(directory, name), nowMs: () => 1000 });
 
-  it('keeps the two newest under term, index and time, and gives back what was written', async () => {
+  it('retains the two newest, names them by term, index and time, and reads them back', async () => {
     const store = open();
     for (const index of [3, 5, 9]) await save(store, index, `state at ${index}`);
     const found = await store.list();
@@ -62,7 +62,7 @@ describe.each(disks)('on %s', (name, make) => {
     expect(Buffer.from(await store.readAt(found[0] as StoredSnapshot, 6, 2)).toString()).toBe('at');
   });
 
-  it('keeps two of the same index apart, written at the same time', async () => {
+  it('separates two concurrent snapshots of the same index', async () => {
     const store = open();
     const [a, b] = await Promise.all([store.create(meta(20)), store.create(meta(20))]);
     await a.write(new Uint8Array([1]));
@@ -74,7 +74,7 @@ describe.each(disks)('on %s', (name, make) => {
   });
 });
 
-describe('damage', () => {
+describe('corruption', () => {
   async function stored(): Promise<{ disk: SimulatedDisk; store: SnapshotStore; path: string }> {
     const disk = new SimulatedDisk(simulatedEnv(1));
     const store = createSnapshotStore({ disk: disk.connect(), directory: 's', nowMs: () => 1000 });
@@ -83,7 +83,7 @@ describe('damage', () => {
     return { disk, store, path };
   }
 
-  it('of the description hides the snapshot, so that the one before serves', async () => {
+  it('of the metadata hides the snapshot, so that the previous one is used', async () => {
     const { disk, store, path } = await stored();
     const description = new TextDecoder().decode(disk.contents(`${path}/meta.json`));
     disk.plant(
@@ -95,7 +95,7 @@ describe('damage', () => {
     expect((await store.list()).length).toBe(1);
   });
 
-  it('of the state is found when it is read', async () => {
+  it('of the state is detected on read', async () => {
     const { disk, store, path } = await stored();
     const [snapshot] = await store.list();
     disk.plant(`${path}/state.bin`, new TextEncoder().encode('some stale'));
@@ -104,7 +104,7 @@ describe('damage', () => {
     await expect(textOf(store, snapshot as StoredSnapshot)).rejects.toThrow(`${path} is damaged: ends at 4`);
   });
 
-  it('by a crash half way leaves the older ones, and nothing else after a clean-up', async () => {
+  it('from a crash mid-write spares older snapshots and is removed by cleanup', async () => {
     for (let seed = 1; seed <= 50; seed++) {
       const disk = new SimulatedDisk(simulatedEnv(seed));
       await save(

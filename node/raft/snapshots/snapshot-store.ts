@@ -1,6 +1,6 @@
 /**
- * Snapshots on disk: `<term>-<index>-<ms>/{meta.json,state.bin}`, written beside under a `.tmp` name and renamed
- * when whole and durable; the newest ones are kept.
+ * Stores snapshots as `<term>-<index>-<ms>/{meta.json,state.bin}`. Each is written to a `.tmp` directory and
+ * renamed once durable. Only the newest are retained.
  */
 
 import { crc32 } from 'node:zlib';
@@ -8,7 +8,6 @@ import { decodePeers, encodePeers } from '../core/configuration.ts';
 import { asIndex, asTerm, type SnapshotMeta } from '../core/entry.ts';
 import { type AppendFile, type Disk, writeFile } from '../wal/disk.ts';
 
-/** A snapshot on disk. */
 export interface StoredSnapshot {
   readonly path: string;
   readonly meta: SnapshotMeta;
@@ -23,22 +22,22 @@ export interface SnapshotSink {
   write(bytes: Uint8Array): Promise<void>;
   readonly size: number;
   readonly checksum: number;
-  /** Makes it durable and visible, and drops those too old to keep. */
+  /** Makes the snapshot durable and visible, and deletes those beyond the retention count. */
   finish(): Promise<StoredSnapshot>;
   abort(): Promise<void>;
 }
 
 export interface SnapshotStore {
-  /** Removes what a crash left half written. Only before anything else is done with the store. */
+  /** Removes partial snapshots left by a crash. Call before any other method. */
   cleanUp(): Promise<void>;
-  /** The sound ones, newest first. */
+  /** Lists the snapshots with valid metadata, newest first. */
   list(): Promise<readonly StoredSnapshot[]>;
   create(meta: SnapshotMeta): Promise<SnapshotSink>;
-  /** The state in pieces; throws at the end when size or checksum do not match. */
+  /** Streams the state. Throws at the end on a size or checksum mismatch. */
   read(snapshot: StoredSnapshot): AsyncIterable<Uint8Array>;
-  /** @param into memory, at least so long, that the result may lie in */
+  /** @param into a buffer of at least `length` bytes that may back the result */
   readAt(snapshot: StoredSnapshot, offset: number, length: number, into?: Uint8Array): Promise<Uint8Array>;
-  /** Keeps the snapshot, however many newer ones there will be. @returns ends that */
+  /** Protects the snapshot from deletion until the returned function is called. */
   hold(snapshot: StoredSnapshot): () => void;
 }
 
@@ -46,11 +45,11 @@ export interface SnapshotStoreOptions {
   readonly disk: Disk;
   readonly directory: string;
   readonly nowMs: () => number;
-  /** How many to keep, ≥ 1. */
+  /** Number of snapshots to retain, ≥ 1. */
   readonly retain?: number;
 }
 
-/** A snapshot's files do not hold what its description says. */
+/** A snapshot's files do not match its metadata. */
 export class SnapshotDamagedError extends Error {
   override readonly name = 'SnapshotDamagedError';
 
@@ -60,7 +59,7 @@ export class SnapshotDamagedError extends Error {
 }
 
 const FORMAT_VERSION = 1;
-/** To take so much of a state in takes some 5 ms; then others have their turn. */
+/** Restoring a chunk of this size blocks the event loop for about 5 ms. */
 const READ_BYTES = 128 * 1024;
 const DEFAULT_RETAIN = 2;
 export const TEMPORARY_SUFFIX = '.tmp';
@@ -81,7 +80,7 @@ export function createSnapshotStore(options: SnapshotStoreOptions): SnapshotStor
     return found.sort((a, b) => b.meta.index - a.meta.index || b.meta.term - a.meta.term);
   };
 
-  // One of the server's own and one from the leader may be written at the same time, for the same index.
+  // A local snapshot and one from the leader may be written concurrently for the same index.
   let lastMs = 0;
   const unusedMs = (names: readonly string[]): number => {
     const taken = names.map((name) => Number(SNAPSHOT_NAME.exec(name)?.[3] ?? 0));
@@ -177,7 +176,7 @@ function openSink(
   };
 }
 
-/** The description as JSON, with a checksum over all its other fields. */
+/** Encodes the metadata as JSON, with a checksum over the other fields. */
 function encodeMeta(meta: SnapshotMeta, size: number, checksum: number): Uint8Array {
   const fields = {
     Version: FORMAT_VERSION,
@@ -192,23 +191,23 @@ function encodeMeta(meta: SnapshotMeta, size: number, checksum: number): Uint8Ar
   return new TextEncoder().encode(`${JSON.stringify({ ...fields, MetaCRC }, null, 2)}\n`);
 }
 
-/** @returns undefined when there is no sound description, so that an older snapshot can serve */
+/** @returns undefined if the metadata is missing or invalid, so that an older snapshot is used */
 async function readMeta(disk: Disk, path: string): Promise<StoredSnapshot | undefined> {
   const bytes = await disk.read(`${path}/meta.json`);
   if (bytes === undefined) return undefined;
   try {
     return decodeMeta(path, bytes);
   } catch {
-    // Not JSON, or not of this form: as good as absent. If the log cannot do without it, opening the log says so.
+    // Treat invalid metadata as absent. If the log depends on this snapshot, opening the log reports the gap.
     return undefined;
   }
 }
 
 /**
- * What a snapshot's `meta.json` says.
+ * Parses a snapshot's `meta.json`.
  *
- * @param path of the snapshot's directory
- * @throws Error that says what is wrong with it
+ * @param path the snapshot's directory
+ * @throws Error describing the defect
  */
 export function decodeMeta(path: string, bytes: Uint8Array): StoredSnapshot {
   const value: unknown = JSON.parse(new TextDecoder().decode(bytes));

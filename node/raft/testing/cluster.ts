@@ -26,7 +26,7 @@ export interface ClusterOptions {
   readonly onLog?: (server: Server, record: LogRecord) => void;
 }
 
-/** One server over all its lives. */
+/** A simulated server, which persists across restarts. */
 export interface Server {
   /** A server may come back under another address. */
   peer: RaftPeer;
@@ -36,14 +36,14 @@ export interface Server {
   recorder: Recorder;
   events: RaftEvent[];
   life: number;
-  /** Until then its process stands still. */
+  /** The process is paused until this time. */
   pausedUntilMs: number;
 }
 
-/** Quick, and without anything that is put off: what follows from what is then seen best. */
+/** Short timeouts and no delayed commit updates, which makes cause and effect easy to follow. */
 export const TEST_TIMING: CoreTiming = { heartbeatMs: 50, electionMs: 250, leaseMs: 200 };
 
-/** What a node's core holds, for the simulator's checks; undefined before `start`. */
+/** A node's core, for the simulator's checks. Undefined before `start`. */
 export function coreOf(node: RaftNode): RaftCore | undefined {
   return node instanceof RaftDriver ? node.core : undefined;
 }
@@ -84,14 +84,18 @@ export class Cluster {
     return server;
   }
 
-  /** Starts all servers and bootstraps each with all of them. */
+  /** Starts all servers and bootstraps each with the full membership. */
   async bootstrap(): Promise<void> {
     for (const server of this.servers) await this.start(server);
     const peers = this.servers.map((server) => server.peer);
     await this.settled(Promise.all(this.servers.map((server) => server.node?.bootstrap(peers))));
   }
 
-  /** Starts a server, moving time as far as that takes. @throws what `RaftNode.start` threw */
+  /**
+   * Starts a server, advancing time as needed.
+   *
+   * @throws any error from `RaftNode.start`
+   */
   async start(server: Server): Promise<RaftNode> {
     const node = this.launch(server);
     let failure: unknown;
@@ -109,7 +113,7 @@ export class Cluster {
     return node;
   }
 
-  /** Makes a new life of the server; the caller starts it. */
+  /** Creates a new incarnation of the server without starting it. */
   launch(server: Server): RaftNode {
     server.life++;
     server.recorder = createRecorder((applied) => this.#options.onApply?.(server, applied));
@@ -140,7 +144,7 @@ export class Cluster {
     return node;
   }
 
-  /** The process dies at once; what was not synced is lost or torn. */
+  /** Kills the process. Unsynced writes are lost or torn. */
   crash(server: Server): void {
     server.life++;
     server.node = undefined;
@@ -148,13 +152,13 @@ export class Cluster {
     server.disk.crash();
   }
 
-  /** The process stands still for a while: no timer fires and nothing is read, but its connections stay open. */
+  /** Pauses the process: no timers fire and no messages are read, but connections stay open. */
   pause(server: Server, ms: number): void {
     server.pausedUntilMs = this.clock.monotonicMs() + ms;
     this.network.pause(server.peer.address, server.pausedUntilMs);
   }
 
-  /** The process ends in good order. */
+  /** Shuts the server down gracefully. */
   async stop(server: Server): Promise<void> {
     const stopped = server.node?.stop();
     await this.advance(200);
@@ -168,7 +172,11 @@ export class Cluster {
     return this.clock.advanceAsync(ms);
   }
 
-  /** Moves time until the condition holds. @throws Error when it does not within `limitMs` */
+  /**
+   * Advances time until the condition holds.
+   *
+   * @throws Error after `limitMs`
+   */
   async until(what: string, condition: () => boolean, limitMs = 20_000): Promise<void> {
     const end = this.clock.monotonicMs() + limitMs;
     while (!condition()) {
@@ -177,7 +185,7 @@ export class Cluster {
     }
   }
 
-  /** Moves time until the promise is settled. */
+  /** Advances time until the promise settles. */
   async settled<T>(promise: Promise<T>, limitMs = 20_000): Promise<T> {
     let isSettled = false;
     const mark = () => {
@@ -188,7 +196,7 @@ export class Cluster {
     return promise;
   }
 
-  /** The server that leads in the highest term, if it has committed in it. */
+  /** The leader with the highest term, if any. */
   leader(): Server | undefined {
     let best: Server | undefined;
     let bestTerm = 0;

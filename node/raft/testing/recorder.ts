@@ -1,4 +1,4 @@
-/** A state machine for tests: a journal of what was applied, which snapshots carry whole. */
+/** A test state machine that journals applied commands. Its snapshots contain the whole journal. */
 
 import type { LogIndex, SnapshotView, StateMachine, Term } from '../types.ts';
 

@@ -1,4 +1,4 @@
-/** A network for tests: links whose messages may be late, lost, repeated, overtaken, or cut in one direction. */
+/** A simulated network with delay, loss, duplication, reordering and one-way partitions. */
 
 import type { Clock, Random } from '../../../shared/env.ts';
 import type { Hearer, PeerLink, PeerNetwork, RaftPeer } from '../types.ts';
@@ -6,7 +6,7 @@ import type { Hearer, PeerLink, PeerNetwork, RaftPeer } from '../types.ts';
 export interface NetworkFaults {
   readonly minDelayMs: number;
   readonly maxDelayMs: number;
-  /** Each 0–1, of single messages. */
+  /** Per-message probabilities, 0–1. */
   readonly loss: number;
   readonly duplication: number;
   /** Whether a message may arrive before an earlier one. */
@@ -40,7 +40,7 @@ export class SimulatedNetwork {
     this.random = random;
   }
 
-  /** Joins a host under its address; what was there under it is forgotten. */
+  /** Adds a host, replacing any previous one at that address. */
   join(address: string): PeerNetwork {
     const host: Host = { joined: undefined, links: new Set() };
     this.#hosts.set(address, host);
@@ -52,14 +52,14 @@ export class SimulatedNetwork {
     };
   }
 
-  /** The host's process dies: its streams end, and what it had under way is gone. */
+  /** Simulates a process crash: closes the host's streams and drops its in-flight messages. */
   leave(address: string): void {
     const host = this.#hosts.get(address);
     this.#hosts.delete(address);
     for (const link of [...(host?.links ?? [])]) link.end();
   }
 
-  /** Nothing gets from one address to another any more; streams stay open, as on a real network. */
+  /** Drops all traffic in one direction. Streams stay open, as in a real partition. */
   cut(from: string, to: string): void {
     this.#cuts.add(`${from} ${to}`);
   }
@@ -72,12 +72,12 @@ export class SimulatedNetwork {
     this.#cuts.clear();
   }
 
-  /** What arrives at the address is not looked at until then: its process stands still. */
+  /** Simulates a process pause by delaying delivery to the address. */
   pause(address: string, untilMs: number): void {
     this.#pausedUntilMs.set(address, untilMs);
   }
 
-  /** Calls back now, or once the process there goes on; a little later than its timers, as an event loop does. */
+  /** Runs now, or when the paused process resumes, just after its timers as in a real event loop. */
   whenAwake(address: string, run: () => void): void {
     const leftMs = (this.#pausedUntilMs.get(address) ?? 0) - this.clock.monotonicMs();
     if (leftMs <= 0) run();
@@ -109,7 +109,7 @@ export class SimulatedNetwork {
   }
 }
 
-/** One direction from a host to another. Invariant: nothing is delivered after its end. */
+/** A one-way link between two hosts. Invariant: nothing is delivered after it ends. */
 class Link implements PeerLink {
   readonly #network: SimulatedNetwork;
   readonly #from: string;
@@ -148,12 +148,12 @@ class Link implements PeerLink {
     return true;
   }
 
-  /** One side closes it; both hear of it a little later. */
+  /** Closes the link. Both sides are notified after a network delay. */
   close(): void {
     this.#network.clock.setTimer(this.#network.delayMs(), () => this.end());
   }
 
-  /** Ends for both at once. */
+  /** Closes both sides immediately. */
   end(): void {
     if (this.#isOver) return;
     this.#isOver = true;

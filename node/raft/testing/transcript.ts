@@ -1,9 +1,8 @@
 /**
- * Runs transcripts: text files of commands to a few cores, each with the full trace that it must give.
+ * Runs transcripts: text files of commands for a group of Raft cores, with the expected traces.
  *
- * A file is blocks separated by blank lines: `#` comments, one or more commands, `----`, the trace. Time stands still
- * but for `advance` and `timeout`; every random draw is 0.5 unless `random` says otherwise. The commands are
- * listed at `COMMANDS`.
+ * Blank lines separate blocks. A block has `#` comments, one or more commands, `----` and the trace. Only
+ * `advance` and `timeout` move time, and random numbers are 0.5 unless set with `random`. See `COMMANDS`.
  */
 
 import { ConfigurationHistory, encodePeers } from '../core/configuration.ts';
@@ -35,27 +34,27 @@ const TIMING: CoreTiming = { heartbeatMs: 10, electionMs: 100, leaseMs: 80 };
 const MAX_STABILIZE_ROUNDS = 100;
 
 const COMMANDS: Readonly<Record<string, Command>> = {
-  /** `timing voteHoldMs=60 leaseMs=50 commitNoticeMs=5`: for the clusters made after it. */
+  /** `timing voteHoldMs=60 leaseMs=50 commitNoticeMs=5`: applies to clusters created afterwards. */
   timing: (t, fields) => {
     const changed = [...parseFields(fields)].map(([name, value]) => [name, Number(value)]);
     t.timing = { ...TIMING, ...Object.fromEntries(changed) };
   },
-  /** `cluster n1 n2 n3 n4?`: servers bootstrapped with these; `?` marks a learner. */
+  /** `cluster n1 n2 n3 n4?`: bootstraps these servers; `?` marks a learner. */
   cluster: (t, args) => t.cluster(args),
-  /** `server n4`: one more, without any state. */
+  /** `server n4`: adds a server without state. */
   server: (t, [id = '']) => t.addEmpty(asNodeId(id)),
   /**
-   * `restart n1 term=3 vote=n2 commit=1 terms=1,1,2 max=1`: as after a start, with entries of these terms from 2 on,
-   * sending at most `max` (4 unless given) entries at a time.
+   * `restart n1 term=3 vote=n2 commit=1 terms=1,1,2 max=1`: restarts with this state. `terms` lists the
+   * entries from index 2, and `max` limits the entries per append (default 4).
    */
   restart: (t, [id = '', ...fields]) => t.restart(asNodeId(id), parseFields(fields)),
   /** `random n1 0.2` */
   random: (t, [id = '', value = '0.5']) => {
     t.actor(id).random.value = Number(value);
   },
-  /** `advance 50`: time passes; whose deadline is due gets its tick. */
+  /** `advance 50`: advances time and ticks the servers whose deadline has passed. */
   advance: (t, [ms = '0']) => t.advance(Number(ms)),
-  /** `timeout n1`: time passes until the deadline of this one; only it gets a tick. */
+  /** `timeout n1`: advances time to this server's deadline and ticks only it. */
   timeout: (t, [id = '']) => t.timeout(t.actor(id)),
   /** `propose n1 a b` */
   propose: (t, [id = '', ...texts]) =>
@@ -70,15 +69,15 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   /** `transfer n1 n2` */
   transfer: (t, [id = '', to]) =>
     t.step(id, { kind: 'transfer', to: to === undefined ? undefined : asNodeId(to) }),
-  /** `snapshot n1 5`: taken at 5, all up to it compacted. */
+  /** `snapshot n1 5`: takes a snapshot at index 5 and compacts the log up to it. */
   snapshot: (t, [id = '', index = '0']) => t.snapshot(t.actor(id), Number(index)),
-  /** `installed n3`: the driver has the snapshot that the core asked for. */
+  /** `installed n3`: completes the pending snapshot installation. */
   installed: (t, [id = '']) => t.installed(t.actor(id)),
   /** `disk n1 stuck` or `disk n1 works` */
   disk: (t, [id = '', what]) => t.step(id, { kind: 'storage', isStuck: what === 'stuck' }),
   unreachable: (t, [id = '', peer = '']) => t.step(id, { kind: 'unreachable', id: asNodeId(peer) }),
   'stream-closed': (t, [id = '', peer = '']) => t.step(id, { kind: 'stream-closed', id: asNodeId(peer) }),
-  /** `ready n1`: takes what it wants done; messages are under way then. */
+  /** `ready n1`: drains the server's effects and puts its messages in flight. */
   ready: (t, ids) => {
     for (const id of ids) t.ready(t.actor(id));
   },
@@ -86,24 +85,24 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   persist: (t, ids) => {
     for (const id of ids) t.persist(t.actor(id));
   },
-  /** `deliver n2`: what is under way to it arrives. */
+  /** `deliver n2`: delivers the messages in flight to this server. */
   deliver: (t, ids) => {
     for (const id of ids) t.deliver(t.actor(id));
   },
-  /** `drop n2`: what is under way to it is lost. */
+  /** `drop n2`: drops the messages in flight to this server. */
   drop: (t, ids) => {
     for (const id of ids) t.drop(asNodeId(id));
   },
-  /** `cut n1 n2`: nothing gets to or from these until `heal`. */
+  /** `cut n1 n2`: isolates these servers until `heal`. */
   cut: (t, ids) => {
     for (const id of ids) t.isCut.add(asNodeId(id));
   },
   heal: (t) => t.isCut.clear(),
   /** `stabilize`: ready, persist and deliver, everywhere, until nothing more happens. */
   stabilize: (t, ids) => t.stabilize(ids.map(asNodeId)),
-  /** Role, term, log and commit of each. */
+  /** Prints each server's role, term, log and commit index. */
   status: (t) => t.status(),
-  /** What a leader knows of its peers. */
+  /** Prints the leader's replication state for each peer. */
   progress: (t, [id = '']) => t.progress(t.actor(id)),
   lease: (t, [id = '']) =>
     t.say(`${id} ${t.actor(id).core.leaseLeftMs(t.nowMs) > 0 ? 'holds' : 'has no'} lease`),
