@@ -22,6 +22,7 @@ test('a server announces what Consul servers do, and where its HTTP API is', () 
     pc_http: '10.0.0.1:8500',
     pc_version: PRODUCT_VERSION,
     port: '8300',
+    pc_level: '3',
     raft_vsn: '3',
     role: 'consul',
     segment: '',

@@ -3,8 +3,9 @@
 import { formatDurationMs } from '../../shared/durations.ts';
 import { joinHostPort } from '../../shared/go-errors.ts';
 import { CONSUL_API_VERSION } from '../../shared/model/agent.ts';
+import { SUPPORTED_LEVEL } from '../../shared/wire/protocol-level.ts';
 import type { Config } from '../config/config.ts';
-import { HTTP_ADDRESS_TAG, HTTPS_ADDRESS_TAG, VERSION_TAG } from '../rpc/server-members.ts';
+import { HTTP_ADDRESS_TAG, HTTPS_ADDRESS_TAG, LEVEL_TAG, VERSION_TAG } from '../rpc/server-members.ts';
 import { PRODUCT_VERSION } from './product-version.ts';
 
 export function lanTags(config: Config, nodeId: string): Record<string, string> {
@@ -15,6 +16,7 @@ export function lanTags(config: Config, nodeId: string): Record<string, string> 
     id: nodeId,
     segment: '',
     [VERSION_TAG]: PRODUCT_VERSION,
+    [LEVEL_TAG]: String(SUPPORTED_LEVEL),
     vsn: '2',
     vsn_max: '3',
     vsn_min: '2',
@@ -46,6 +48,7 @@ export function visibleTags(tags: Readonly<Record<string, string>>): Record<stri
     [HTTP_ADDRESS_TAG]: _http,
     [HTTPS_ADDRESS_TAG]: _https,
     [VERSION_TAG]: _version,
+    [LEVEL_TAG]: _level,
     ...visible
   } = tags;
   return visible;

@@ -6,6 +6,7 @@ import { ConsulError, messageOf } from '../../shared/errors.ts';
 import { dialError, splitHostPort, systemText } from '../../shared/go-errors.ts';
 import { Connection } from '../../shared/wire/connection.ts';
 import type { Stream, StreamListener } from '../../shared/wire/stream.ts';
+import { levelOfCall, upgradeRequired } from './call-level.ts';
 import { textFrom } from './long-text.ts';
 import {
   jsonReply,
@@ -18,6 +19,7 @@ import {
 } from './messages.ts';
 import { RPC_WINDOW_BYTES, type RpcNetwork, tcpNetwork } from './network.ts';
 import { connectionLost, unreachable } from './rpc-errors.ts';
+import { type MemberView, serverMember } from './server-members.ts';
 
 /** Whole lists, as values. */
 const MAX_REPLY_BYTES = 64 * 1024 * 1024;
@@ -34,12 +36,15 @@ export interface RpcAnswer {
 
 export class ConnectionPool {
   readonly #env: Env;
+  readonly #lan: MemberView | undefined;
   readonly #network: RpcNetwork;
   /** By `host:port`; why one could not be reached, for as long as it is not tried again. */
   readonly #peers = new Map<string, Connection | ConsulError>();
   #isClosed = false;
 
-  constructor(env: Env, network: RpcNetwork = tcpNetwork) {
+  /** @param lan supplies server names for error messages */
+  constructor(env: Env, network: RpcNetwork = tcpNetwork, lan?: MemberView) {
+    this.#lan = lan;
     this.#env = env;
     this.#network = network;
   }
@@ -49,7 +54,9 @@ export class ConnectionPool {
     const bytes = packRequest(request);
     if (bytes.length > MAX_REQUEST_BYTES)
       throw new ConsulError('too-large', 413, `request of ${bytes.length} bytes is too large`);
-    const { body, head } = await this.ask(address, '', bytes, signal);
+    const { body, head } = await this.ask(address, '', bytes, signal).catch((error: unknown) => {
+      throw this.#levelError(address, request) ?? error;
+    });
     if (body instanceof Uint8Array) return readReply(request.kind, head, body);
     const isText = request.kind === 'json';
     const most = isText ? LONG_TEXT_BYTES : MAX_REPLY_BYTES;
@@ -111,6 +118,16 @@ export class ConnectionPool {
   close(): void {
     this.#isClosed = true;
     for (const peer of [...this.#peers.values()]) if (peer instanceof Connection) peer.close();
+  }
+
+  /** An older server rejects an unknown endpoint or field without applying it, but cannot name the cause. */
+  #levelError(address: string, { args, name }: RpcRequest): ConsulError | undefined {
+    const peer = this.#peers.get(address);
+    if (!(peer instanceof Connection) || peer.peerLevel === undefined) return undefined;
+    const level = levelOfCall(name, args);
+    if (level <= peer.peerLevel) return undefined;
+    const server = this.#lan?.members().find((member) => serverMember(member)?.address === address);
+    return upgradeRequired(`this ${name} request`, level, [server?.name ?? address]);
   }
 
   /** @throws ConsulError when the peer can't be reached */

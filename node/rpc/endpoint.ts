@@ -5,6 +5,7 @@
 
 import { badRequest } from '../../shared/errors.ts';
 import { type Fields, problemOf, type Shape, type StaticFields, struct } from '../../shared/model/shape.ts';
+import { BASE_LEVEL, type ProtocolLevel } from '../../shared/wire/protocol-level.ts';
 
 declare const types: unique symbol;
 
@@ -15,6 +16,8 @@ interface Endpoint<Args, Result> {
   readonly args: Shape;
   /** What handlers answer; tests hold them to it. */
   readonly result: Shape;
+  /** The protocol level that introduced the endpoint. A test fails when a new one claims an old level. */
+  readonly level: ProtocolLevel;
   readonly [types]?: { args: Args; result: Result };
 }
 
@@ -33,16 +36,18 @@ export function readEndpoint<Args extends Fields | Shape, Result>(
   name: string,
   args: Args,
   result: Shape<Result>,
+  level: ProtocolLevel = BASE_LEVEL,
 ): ReadEndpoint<ArgsOf<Args>, Result> {
-  return { kind: 'read', name, args: shapeOf(args), result };
+  return { kind: 'read', name, args: shapeOf(args), result, level };
 }
 
 export function writeEndpoint<Args extends Fields | Shape, Result>(
   name: string,
   args: Args,
   result: Shape<Result>,
+  level: ProtocolLevel = BASE_LEVEL,
 ): WriteEndpoint<ArgsOf<Args>, Result> {
-  return { kind: 'write', name, args: shapeOf(args), result };
+  return { kind: 'write', name, args: shapeOf(args), result, level };
 }
 
 type ArgsOf<Args> =

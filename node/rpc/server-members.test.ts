@@ -32,6 +32,7 @@ describe('serverMember', () => {
       raftVersion: '3',
       build: '1.16.4',
       version: '0.1.0',
+      protocolLevel: 2,
       isNonVoter: true,
     });
     expect(server === undefined ? '' : describeServer(server)).toBe('n1 (Addr: tcp/10.0.0.1:8300) (DC: dc1)');

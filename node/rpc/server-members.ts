@@ -1,6 +1,7 @@
 /** Which members of a gossip pool are servers, and where their RPC listeners are (reference: pools, names, tags). */
 
 import { joinHostPort } from '../../shared/go-errors.ts';
+import { BASE_LEVEL } from '../../shared/wire/protocol-level.ts';
 
 /**
  * Where the agent's HTTP API listens, `ip:port`: gateways follow the pool by it. It is no Consul tag, so member lists
@@ -11,6 +12,13 @@ export const HTTP_ADDRESS_TAG = 'pc_http';
 export const HTTPS_ADDRESS_TAG = 'pc_https';
 /** The version of the program, where Consul's `build` has that of the API. */
 export const VERSION_TAG = 'pc_version';
+/** The highest protocol level that the agent supports. */
+export const LEVEL_TAG = 'pc_level';
+
+/** The protocol level of any member, server or client. */
+export function memberLevel({ tags }: Pick<PoolMember, 'tags'>): number {
+  return isInteger(tags[LEVEL_TAG]) ? Number(tags[LEVEL_TAG]) : BASE_LEVEL;
+}
 
 /** Whether gateways can reach the member's API. */
 export function hasHttpApi({ tags }: Pick<PoolMember, 'tags'>): boolean {
@@ -50,6 +58,7 @@ export interface ServerMember {
   readonly build: string;
   /** Of the program, `0.1.0`; '' when another one runs there. */
   readonly version: string;
+  readonly protocolLevel: number;
   readonly isNonVoter: boolean;
 }
 
@@ -74,6 +83,7 @@ export function serverMember(member: PoolMember): ServerMember | undefined {
     raftVersion: tags.raft_vsn ?? '',
     build,
     version: tags[VERSION_TAG] ?? '',
+    protocolLevel: memberLevel(member),
     isNonVoter: tags.nonvoter === '1' || tags.read_replica === '1',
   };
 }

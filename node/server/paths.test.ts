@@ -12,6 +12,7 @@ import { rememberWrite } from '../state/write-sessions.ts';
 import { Datacenters } from './datacenters.ts';
 import type { AnyReadHandler, AnyWriteHandler } from './handlers.ts';
 import { Leadership } from './leader/leadership.ts';
+import { LevelGate } from './level-gate.ts';
 import { Answers } from './reads/answers.ts';
 import { type ReadCall, ReadPath } from './reads/read-path.ts';
 import { Routing } from './routing.ts';
@@ -83,6 +84,7 @@ beforeEach(() => {
   writes = new WritePath({
     ...shared,
     store,
+    levels: new LevelGate({ nodeId: 'n1', raft, tables: () => store.tables, servers: () => [] }),
     holdMs: 7000,
     context: { env, datacenter, nodeName: 'n1', sessionTtlMinMs: 0 },
     handlers: new Map([['Test.Write', WRITE]]),

@@ -3,7 +3,9 @@
 import type { Env } from '../../shared/env.ts';
 import { splitHostPort } from '../../shared/go-errors.ts';
 import { Connection, type Hello, type Service } from '../../shared/wire/connection.ts';
+import { BASE_LEVEL } from '../../shared/wire/protocol-level.ts';
 import type { NodeId, PeerNetwork } from '../raft/types.ts';
+import { PeerRefused } from '../rpc/listener.ts';
 import { type RpcNetwork, tcpNetwork } from '../rpc/network.ts';
 
 export interface RaftNetwork extends PeerNetwork {
@@ -20,6 +22,8 @@ export interface RaftNetworkOptions {
   readonly addressOf: (id: string) => string | undefined;
   /** After so long without a sign of life a peer counts as gone. */
   readonly silenceMs: number;
+  /** Why a server of this protocol level must neither vote nor receive entries; undefined when it may. */
+  readonly refusalOf?: (id: string, level: number) => string | undefined;
   /** TCP unless given. */
   readonly network?: RpcNetwork | undefined;
 }
@@ -29,6 +33,10 @@ export function createRaftNetwork(options: RaftNetworkOptions): RaftNetwork {
   let joined: Parameters<PeerNetwork['join']> | undefined;
   /** Where gossip shows a server and nobody answered: gossip may be behind. */
   const deserted = new Map<NodeId, string>();
+  const verifyLevel = (id: string, level: number): void => {
+    const refusal = options.refusalOf?.(id, level);
+    if (refusal !== undefined) throw new PeerRefused(refusal);
+  };
   return {
     join: (...given) => {
       joined = given;
@@ -40,6 +48,7 @@ export function createRaftNetwork(options: RaftNetworkOptions): RaftNetwork {
       const connection: Connection = new Connection({
         clock: env.clock,
         hello: { service: 'raft', to: peer.id, ...self },
+        verifyLevel: (level) => verifyLevel(peer.id, level),
         helloLimitMs: silenceMs,
         silenceMs,
         closed() {
@@ -54,11 +63,12 @@ export function createRaftNetwork(options: RaftNetworkOptions): RaftNetwork {
       );
       return { send: (...parts) => connection.message(...parts), close: () => connection.close() };
     },
-    admit({ address, from, to }, connection) {
+    admit({ address, from, level = BASE_LEVEL, to }, connection) {
       if (joined === undefined) throw new Error('raft is not open yet');
       const [self, hear] = joined;
       if (to !== self.from) throw new Error(`message for server ${to} reached ${self.from}`);
       if (from === undefined || address === undefined) throw new Error('a server without a name');
+      verifyLevel(from, level);
       return hear({ id: from as NodeId, address, close: () => connection.close() });
     },
   };

@@ -1,16 +1,12 @@
 /** Calls of other agents, answered by the paths that serve this agent's own requests. */
 
 import { traced } from '../../shared/telemetry.ts';
-import { checkArguments, isEndpoint } from '../rpc/endpoint.ts';
-import * as declared from '../rpc/endpoints.ts';
+import { ENDPOINTS } from '../rpc/call-level.ts';
+import { checkArguments } from '../rpc/endpoint.ts';
 import type { RpcService } from '../rpc/serve.ts';
 import { type ReadPath, unknownEndpoint } from './reads/read-path.ts';
 import type { ServerMetrics } from './server-metrics.ts';
 import type { WritePath } from './writes/write-path.ts';
-
-const ENDPOINTS = new Map(
-  Object.values(declared).flatMap((each) => (isEndpoint(each) ? [[each.name, each]] : [])),
-);
 
 export function createRpcService(
   reads: ReadPath,

@@ -30,6 +30,7 @@ import { DepartedLeader } from './leader/departed-leader.ts';
 import { LeaderDuties } from './leader/leader-duties.ts';
 import { Leadership } from './leader/leadership.ts';
 import type { LeaderParts, LocalState } from './leader/parts.ts';
+import { LevelGate } from './level-gate.ts';
 import { localOperations, localReads, operation, type ServerOperation } from './local-endpoints.ts';
 import type { ServerOptions } from './options.ts';
 import { Answers } from './reads/answers.ts';
@@ -48,6 +49,7 @@ const RECONCILE_INTERVAL_MS = 60_000;
 export class ServerCore {
   readonly raft: RaftNode;
   readonly leadership: Leadership;
+  readonly levels: LevelGate;
   readonly reads: ReadPath;
   readonly writes: WritePath;
   readonly datacenters: Datacenters;
@@ -84,12 +86,22 @@ export class ServerCore {
     this.leadership = leadership;
     const datacenters = new Datacenters(datacenter, lan, wan, env);
     this.datacenters = datacenters;
+    const levels = new LevelGate({
+      nodeId: options.nodeId,
+      raft,
+      tables: () => store.tables,
+      servers: () => datacenters.localServers(),
+    });
+    this.levels = levels;
     const routing = new Routing({ datacenter, leadership, datacenters, pool, env, holdMs });
     const local = { datacenter, raft, lan, wan, datacenters, duties: () => this.#duties };
     const liveReads = byName(localReads(local), (read) => read.name);
     // What this server answers by itself is never taken from the state.
     const stored = READ_HANDLERS.filter(({ endpoint }) => !liveReads.has(endpoint.name));
-    this.#readHandlers = byName(stored, ({ endpoint }) => endpoint.name);
+    this.#readHandlers = byName(
+      stored.map((handler) => gated(handler, levels)),
+      ({ endpoint }) => endpoint.name,
+    );
     const guard = options.acl.enabled ? this.#createGuard() : undefined;
     this.#guard = guard;
     const home = aclHomes(options, () => store.tables);
@@ -102,6 +114,7 @@ export class ServerCore {
       ...shared,
       holdMs,
       store,
+      levels,
       context: { env, datacenter, nodeName, sessionTtlMinMs },
       handlers: byName(WRITE_HANDLERS, ({ endpoint }) => endpoint.name),
       operations: byName(
@@ -119,6 +132,7 @@ export class ServerCore {
       onApplied: (name, args, result) => this.#duties?.applied(name, args, result),
     });
     this.#restoreRun = new RestoreRun({
+      levels,
       env,
       log: options.log.named('snapshot'),
       propose: (command) => this.writes.propose(command),
@@ -288,6 +302,16 @@ export class ServerCore {
       log.named('connect').error('Failed to initialize Connect CA', { error: toConsulError(error).message });
     }
   }
+}
+
+function gated(handler: AnyReadHandler, levels: LevelGate): AnyReadHandler {
+  return {
+    ...handler,
+    ask(tables, args) {
+      levels.requireCall(handler.endpoint.name, args);
+      return handler.ask(tables, args);
+    },
+  };
 }
 
 function byName<T>(items: readonly T[], nameOf: (item: T) => string): ReadonlyMap<string, T> {

@@ -64,7 +64,7 @@ class RunningServer implements Server {
     this.#count = createRequestLimits({ ...options, isLeader: () => this.isLeader() });
     const { platform, security } = options;
     this.#network = platform?.network ?? (security ? secureNetwork(security) : tcpNetwork);
-    this.#pool = new ConnectionPool(options.env, this.#network);
+    this.#pool = new ConnectionPool(options.env, this.#network, options.lan);
   }
 
   get raft(): RaftNode {
@@ -75,6 +75,7 @@ class RunningServer implements Server {
     const { advertiseAddress, bindAddress, env, lan, log, ports, security } = this.#o;
     const network = createRaftNetwork({
       env,
+      refusalOf: (id, level) => this.#running?.core.levels.refusalOf(id, level),
       addressOf: (id) => liveAddress(lan, id),
       silenceMs: Math.max(3 * this.#o.raftTiming.electionMs, 1000),
       network: this.#network,

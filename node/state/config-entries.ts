@@ -68,6 +68,12 @@ function remember(
   record(change, 'config', action, { Key: own(`${kind}/${name}`), Service });
 }
 
+/** Gives an entry from a 0.1.0 snapshot the `Hash` that replaying its log command would give it. */
+export function withHash(entry: ConfigEntry): ConfigEntry {
+  const { CreateIndex, Hash, ModifyIndex, ...definition } = entry;
+  return Hash === undefined ? { ...definition, Hash: hashOf(definition), CreateIndex, ModifyIndex } : entry;
+}
+
 export function storeConfigEntry(tables: Tables, entry: ConfigEntry): void {
   tables.configEntries.set(entryKey(entry.Kind, entry.Name), entry);
 }

@@ -12,6 +12,7 @@ import { inflateRawSync } from 'node:zlib';
 import { messageOf } from '../../shared/errors.ts';
 import type { Steps } from '../../shared/steps.ts';
 import { Refusal } from './change.ts';
+import { clusterLevel, raiseClusterLevel } from './cluster-level.ts';
 import { keepHistory } from './history.ts';
 import { SnapshotReader } from './snapshot.ts';
 import { highestIndex, indexOffset, markRestored } from './table-indexes.ts';
@@ -83,6 +84,7 @@ export class Restore {
     restored.restorePieces.clear();
     keepWriteSessions(tables, restored);
     keepHistory(tables, restored);
+    raiseClusterLevel(restored, clusterLevel(tables));
     this.#follow('');
     return restored;
   }

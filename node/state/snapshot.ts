@@ -8,6 +8,7 @@ import type { ConfigEntry } from '../../shared/model/config-entry.ts';
 import type { Authority } from '../../shared/model/connect.ts';
 import type { PreparedQuery } from '../../shared/model/prepared-query.ts';
 import type { Uint64 } from '../../shared/model/shape.ts';
+import { BASE_LEVEL, type ProtocolLevel } from '../../shared/wire/protocol-level.ts';
 import { POLICIES, ROLES, storeNamed, storeToken } from './acl.ts';
 import { storeAuthority } from './authority.ts';
 import { byteText, compoundKey, nameKey } from './byte-text.ts';
@@ -15,7 +16,8 @@ import { nodeOf } from './catalog-queries.ts';
 import { restoredCheck, restoredNode, restoredService, terse } from './catalog-records.ts';
 import { storeNode } from './catalog-writes.ts';
 import { indexCheck } from './checks.ts';
-import { storeConfigEntry } from './config-entries.ts';
+import { clusterLevel, raiseClusterLevel } from './cluster-level.ts';
+import { storeConfigEntry, withHash } from './config-entries.ts';
 import { indexFloating } from './floating-records.ts';
 import { FrameReader, writeFrames } from './frames.ts';
 import { historyRows, loadHistory } from './history.ts';
@@ -60,6 +62,8 @@ type GeneralKvRow = readonly [
 /** How one table is written, row by row in key order, and how a row comes back. Rows must not depend on later tables. */
 interface Section {
   readonly name: string;
+  /** The protocol level that introduced the table. Below that level it must stay empty. */
+  readonly level: ProtocolLevel;
   /** Takes the view at once; the rows are made while they are read. */
   rows(tables: Tables): Generator<unknown>;
   /** The bytes of a row, which the next call may overwrite; without it the general encoder makes them. */
@@ -69,15 +73,24 @@ interface Section {
   loadBytes?(tables: Tables, bytes: Buffer, start: number, end: number): boolean;
 }
 
-const SECTIONS: readonly Section[] = [
+export const SECTIONS: readonly Section[] = [
+  // First, so that `levelOfSnapshot` needs only the start of the stream.
+  {
+    name: 'protocol',
+    level: 3,
+    rows: (tables) => valuesOf(tables.protocol.snapshot(), (level) => ({ level })),
+    load: (tables, { level }: { level: number }) => raiseClusterLevel(tables, level),
+  },
   {
     name: 'indexes',
+    level: 2,
     rows: (tables) => entriesOf(tables.indexes.snapshot()),
     load: (tables, [name, index]: readonly [string, number]) =>
       void tables.indexes.set(byteCopy(name), index),
   },
   {
     name: 'nodes',
+    level: 2,
     rows: (tables) => valuesOf(tables.nodes.snapshot(), ({ node }) => node),
     load: (tables, row: Node) => {
       const node = restoredNode(row);
@@ -86,6 +99,7 @@ const SECTIONS: readonly Section[] = [
   },
   {
     name: 'services',
+    level: 2,
     rows: (tables) =>
       valuesOf(tables.instances.snapshot(), ({ nodeKey, service }) => [nodeKey, terse(service)]),
     load: (tables, [nodeKey, row]: readonly [string, Service]) => {
@@ -96,6 +110,7 @@ const SECTIONS: readonly Section[] = [
   },
   {
     name: 'checks',
+    level: 2,
     rows: (tables) => valuesOf(tables.checks.snapshot(), terse),
     load: (tables, row: HealthCheck) => {
       const { key, node } = nodeOf(tables, nameKey(row.Node));
@@ -105,56 +120,67 @@ const SECTIONS: readonly Section[] = [
   },
   {
     name: 'floating',
+    level: 2,
     rows: (tables) => valuesOf(tables.floating.snapshot(), (record) => record),
     load: (tables, row: FloatingRecord) => indexFloating(tables, ownData(row)),
   },
   {
     name: 'sessions',
+    level: 2,
     rows: (tables) => valuesOf(tables.sessions.snapshot(), (session) => session),
     load: (tables, row: SessionRecord) => storeSession(tables, ownData(row)),
   },
   {
     name: 'prepared-queries',
+    level: 2,
     rows: (tables) => valuesOf(tables.preparedQueries.snapshot(), ({ query }) => query),
     load: (tables, row: PreparedQuery) => storeQuery(tables, recordOf(row)),
   },
   {
     name: 'config-entries',
+    level: 2,
     rows: (tables) => valuesOf(tables.configEntries.snapshot(), (entry) => entry),
-    load: (tables, row: ConfigEntry) => storeConfigEntry(tables, ownData(row)),
+    load: (tables, row: ConfigEntry) => storeConfigEntry(tables, withHash(ownData(row))),
   },
   {
     name: 'authority',
+    level: 2,
     rows: (tables) => valuesOf(tables.authority.snapshot(), (authority) => authority),
     load: (tables, row: Authority) => storeAuthority(tables, row),
   },
   {
     name: 'acl-tokens',
+    level: 2,
     rows: (tables) => valuesOf(tables.aclTokens.snapshot(), (token) => token),
     load: (tables, row: AclToken) => storeToken(tables, ownData(row)),
   },
   {
     name: 'acl-policies',
+    level: 2,
     rows: (tables) => valuesOf(tables.aclPolicies.snapshot(), (policy) => policy),
     load: (tables, row: AclPolicy) => storeNamed(tables, POLICIES, ownData(row)),
   },
   {
     name: 'acl-roles',
+    level: 2,
     rows: (tables) => valuesOf(tables.aclRoles.snapshot(), (role) => role),
     load: (tables, row: AclRole) => storeNamed(tables, ROLES, ownData(row)),
   },
   {
     name: 'acl-auth-methods',
+    level: 2,
     rows: (tables) => valuesOf(tables.authMethods.snapshot(), (method) => method),
     load: (tables, row: AuthMethod) => void tables.authMethods.set(nameKey(row.Name), ownData(row)),
   },
   {
     name: 'acl-binding-rules',
+    level: 2,
     rows: (tables) => valuesOf(tables.bindingRules.snapshot(), (rule) => rule),
     load: (tables, row: BindingRule) => void tables.bindingRules.set(row.ID.toLowerCase(), ownData(row)),
   },
   {
     name: 'kv',
+    level: 2,
     rows: (tables) => entriesOf(tables.kv.snapshot()),
     encode: ([key, record]: readonly [string, KvRecord]) =>
       encodeKvRow(key, record) ?? packr.pack(generalKvRow(record)),
@@ -179,34 +205,40 @@ const SECTIONS: readonly Section[] = [
   },
   {
     name: 'tombstones',
+    level: 2,
     rows: (tables) => entriesOf(tables.tombstones.snapshot()),
     load: (tables, [key, index]: readonly [string, number]) =>
       void tables.tombstones.set(byteCopy(key), index),
   },
   {
     name: 'lock-delays',
+    level: 2,
     rows: (tables) => entriesOf(tables.lockDelays.snapshot()),
     load: (tables, [key, delay]: readonly [string, { untilMs: number }]) =>
       void tables.lockDelays.set(byteCopy(key), { untilMs: delay.untilMs }),
   },
   {
     name: 'coordinates',
+    level: 2,
     rows: (tables) => valuesOf(tables.coordinates.snapshot(), (record) => record),
     load: (tables, row: CoordinateRecord) => void tables.coordinates.set(nameKey(row.Node), ownData(row)),
   },
   {
     name: 'autopilot',
+    level: 2,
     rows: (tables) => entriesOf(tables.autopilot.snapshot()),
     load: (tables, [key, config]: readonly [string, AutopilotConfig]) =>
       void tables.autopilot.set(byteCopy(key), ownData(config)),
   },
   {
     name: 'write-sessions',
+    level: 2,
     rows: (tables) => valuesOf(tables.writeSessions.snapshot(), (session) => session),
     load: (tables, row: WriteSession) => void tables.writeSessions.set(byteCopy(row.id), ownData(row)),
   },
   {
     name: 'remembered-writes',
+    level: 2,
     rows: (tables) => entriesOf(tables.rememberedWrites.snapshot()),
     load: (tables, [key, write]: readonly [string, RememberedWrite]) => {
       const { bytes, result } = write;
@@ -216,17 +248,20 @@ const SECTIONS: readonly Section[] = [
   },
   {
     name: 'history-limit',
+    level: 2,
     rows: (tables) => entriesOf(tables.historyLimit.snapshot()),
     load: (tables, [key, limitBytes]: readonly [string, number]) =>
       void tables.historyLimit.set(byteCopy(key), limitBytes),
   },
   {
     name: 'history',
+    level: 2,
     rows: (tables) => historyRows(tables.history.snapshot()),
     load: loadHistory,
   },
   {
     name: 'restore-pieces',
+    level: 2,
     rows: (tables) => entriesOf(tables.restorePieces.snapshot()),
     load: (tables, [key, piece]: readonly [string, RestorePiece]) =>
       void tables.restorePieces.set(byteCopy(key), { id: piece.id, bytes: Uint8Array.from(piece.bytes) }),
@@ -238,9 +273,10 @@ export function snapshotChunks(tables: Tables): {
   chunks(): AsyncIterable<Uint8Array>;
   release(): void;
 } {
+  const level = clusterLevel(tables);
   let sections = SECTIONS.map((section) => ({ section, rows: section.rows(tables) }));
   async function* chunks(): AsyncGenerator<Uint8Array> {
-    yield* writeFrames(frames(sections));
+    yield* writeFrames(frames(sections, level));
   }
   return {
     chunks,
@@ -257,6 +293,20 @@ export async function readSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<T
   const reader = new SnapshotReader();
   for await (const chunk of chunks) reader.push(chunk);
   return reader.finish();
+}
+
+/** The protocol level that a snapshot needs, given its first bytes. */
+export function levelOfSnapshot(start: Uint8Array): number {
+  try {
+    const [, table, row] = new FrameReader()
+      .push(start)
+      .slice(0, 3)
+      .map((frame) => packr.unpack(frame));
+    return table === 'protocol' ? Number(row.level) : BASE_LEVEL;
+  } catch {
+    // `SnapshotReader` reports the damage, identically on every release.
+    return BASE_LEVEL;
+  }
 }
 
 /** Builds the tables of a snapshot while its chunks come. After an exception it must not be used any more. */
@@ -302,13 +352,18 @@ export class SnapshotReader {
 }
 
 /** The header, then per table that has any its name and rows, then null. */
-function* frames(sections: readonly { section: Section; rows: Generator<unknown> }[]): Generator<Uint8Array> {
+function* frames(
+  sections: readonly { section: Section; rows: Generator<unknown> }[],
+  level: number,
+): Generator<Uint8Array> {
   yield packr.pack({ format: FORMAT, version: VERSION });
   for (const { section, rows } of sections) {
     // A section's own rows are what it encodes.
     const encode = section.encode ?? ((row: unknown) => packr.pack(row));
     let isNamed = false;
     for (const row of rows) {
+      if (section.level > level)
+        throw new Error(`table "${section.name}" has rows at protocol level ${level}`);
       // A release that doesn't know a table can do without it as long as it is empty.
       if (!isNamed) yield packr.pack(section.name);
       isNamed = true;

@@ -28,6 +28,9 @@ import type {
  * Invariant: a secondary index holds exactly the records of its table that its comment says, the same objects.
  */
 export class Tables {
+  /** One record, see `cluster-level`. Empty at the base level. */
+  readonly protocol = new OrderedMap<number>();
+
   /** (node) */
   readonly nodes = new OrderedMap<NodeRecord>();
   /** (node ID), nodes that have one. */

@@ -8,6 +8,7 @@
  */
 
 import { isEmptyJson } from '../json.ts';
+import type { ProtocolLevel } from '../wire/protocol-level.ts';
 
 /** An unsigned 64-bit number: a plain number while it is a safe integer, a bigint above. */
 export type Uint64 = number | bigint;
@@ -40,6 +41,8 @@ export interface Notes {
   readonly withoutEffect?: string;
   /** The first API level that has it; without it 1.8. Agents of an older one may leave it out among themselves. */
   readonly since?: string;
+  /** The protocol level that added this optional field. An RPC that carries it is refused below that level. */
+  readonly level?: ProtocolLevel;
   /** The name in JSON bodies, where it isn't that of the field. */
   readonly json?: string;
   /** Of a text in the OpenAPI description. */

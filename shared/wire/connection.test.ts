@@ -95,7 +95,7 @@ describe('requests', () => {
     expect(dialler.connection.isGreeted).toBe(false);
     acceptor.connection.start(far);
     expect(await early).toMatchObject({ status: 200, head: 'early' });
-    expect(heard).toEqual(HELLO);
+    expect(heard).toEqual({ ...HELLO, level: 3 });
   });
 
   test('of all lengths travel side by side, and so do answers', async () => {

@@ -17,6 +17,7 @@ import {
   WINDOW_BYTES,
   WireError,
 } from './frames.ts';
+import { BASE_LEVEL, SUPPORTED_LEVEL } from './protocol-level.ts';
 import { type Carrier, Stream, type StreamListener } from './stream.ts';
 
 /** What a side says of itself before anything else. Proofs of it belong here as well. */
@@ -29,6 +30,8 @@ export interface Hello {
   readonly to?: string;
   /** `host:port` where the speaker takes connections. */
   readonly address?: string;
+  /** The sender's protocol level, filled in by `Connection`. 0.2.0 neither sends nor reads it. */
+  readonly level?: number;
 }
 
 /** What a peer may open here: what is missing, it may not. */
@@ -65,6 +68,8 @@ export interface ConnectionOptions {
    * The one place where that is decided. Throws to refuse, which the peer is not told the reason of.
    */
   readonly admit?: (peer: Hello, connection: Connection) => Service;
+  /** Called with the peer's protocol level before any message is exchanged. Throws to refuse the peer. */
+  readonly verifyLevel?: (level: number) => void;
   /** Until the other end must have said who it is, milliseconds. */
   readonly helloLimitMs: number;
   /** An end that owes something and is silent for so long counts as dead, milliseconds; default 9000. */
@@ -103,6 +108,8 @@ const FIRST_STREAM = MAX_STREAM - 1000;
  * than fits a frame and are allowed to, in the order of their turns. Nothing happens once `#isClosed`.
  */
 export class Connection implements Carrier {
+  /** The peer's protocol level; undefined before the handshake. */
+  peerLevel: number | undefined;
   readonly windowBytes: number;
   readonly #options: ConnectionOptions;
   readonly #silenceMs: number;
@@ -298,14 +305,17 @@ export class Connection implements Carrier {
 
   #sayHello(socket: WireSocket): void {
     const first = new FrameWriter();
-    first.frame(KIND.hello, Buffer.from(JSON.stringify(this.#options.hello)));
+    first.frame(KIND.hello, Buffer.from(JSON.stringify({ level: SUPPORTED_LEVEL, ...this.#options.hello })));
     for (const piece of first.take()) socket.write(piece);
   }
 
   #greet(kind: number, payload: Buffer): void {
     if (kind !== KIND.hello) throw violation(`a frame of kind ${kind} before its hello`);
     const { admit } = this.#options;
-    const service = admit?.(readHello(payload), this) ?? {};
+    const peer = readHello(payload);
+    this.peerLevel = peer.level ?? BASE_LEVEL;
+    this.#options.verifyLevel?.(this.peerLevel);
+    const service = admit?.(peer, this) ?? {};
     if (this.#isClosed || this.#socket === undefined) return;
     if (admit !== undefined) this.#sayHello(this.#socket);
     this.#service = service;
@@ -384,10 +394,14 @@ const SERVICES: readonly unknown[] = ['http', 'rpc', 'raft'] satisfies Hello['se
 
 /** @throws Error when it is none */
 function readHello(payload: Buffer): Hello {
-  const { address, from, service, to } = JSON.parse(payload.toString()) as Record<keyof Hello, unknown>;
+  const { address, from, level, service, to } = JSON.parse(payload.toString()) as Record<
+    keyof Hello,
+    unknown
+  >;
   const isText = [address, from, to].every((value) => value === undefined || typeof value === 'string');
-  if (!isText || !SERVICES.includes(service)) throw violation('a hello that is none');
-  return { address, from, service, to } as Hello;
+  const isLevel = level === undefined || Number.isSafeInteger(level);
+  if (!isText || !isLevel || !SERVICES.includes(service)) throw violation('a hello that is none');
+  return { address, from, level, service, to } as Hello;
 }
 
 function resetError(reason: number): WireError {

@@ -17,6 +17,7 @@ const NOT_STORED: AutopilotConfig = { ...DEFAULT_AUTOPILOT, CreateIndex: 0, Modi
 /** Whether it took effect: false when `ifModifyIndex` is given and not the current one. */
 export const setAutopilot = logCommand(
   'autopilot-set',
+  2,
   (change, { config, ifModifyIndex }: { config: AutopilotSettings; ifModifyIndex?: Uint64 }) =>
     setAutopilotConfig(change, config, ifModifyIndex),
 );

@@ -29,6 +29,7 @@ import { narrowed, readFromTables, writeByCommand } from './define.ts';
 
 const registered = logCommand(
   'register',
+  2,
   function* (change, { request }: { request: RegisterRequest; nowMs: number }): Steps<true> {
     yield* register(change, request);
     return true;
@@ -38,6 +39,7 @@ const registered = logCommand(
 
 const deregistered = logCommand(
   'deregister',
+  2,
   function* (
     change,
     { request }: { request: Omit<DeregisterRequest, 'Datacenter'>; nowMs: number },

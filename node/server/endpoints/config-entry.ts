@@ -31,12 +31,14 @@ import { readFromTables, summedUp, writeByCommand } from './define.ts';
 
 const setEntry = logCommand(
   'config-entry-set',
+  2,
   (change, { entry, ifModifyIndex }: { entry: ConfigEntryDefinition; ifModifyIndex?: Uint64 }) =>
     setConfigEntry(change, entry, ifModifyIndex),
 );
 
 const deleteEntry = logCommand(
   'config-entry-delete',
+  2,
   (change, { kind, name }: { kind: string; name: string }): true => {
     deleteConfigEntry(change, kind, name);
     return true;
@@ -46,6 +48,7 @@ const deleteEntry = logCommand(
 /** Of a kind of its own: a server that doesn't know the condition stops instead of deleting what others keep. */
 const deleteUnchangedEntry = logCommand(
   'config-entry-delete-cas',
+  2,
   (change, { kind, name, ifModifyIndex }: { kind: string; name: string; ifModifyIndex: Uint64 }) =>
     deleteConfigEntry(change, kind, name, ifModifyIndex),
 );

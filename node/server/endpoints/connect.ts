@@ -18,6 +18,7 @@ import { readFromTables, writeByCommand } from './define.ts';
 
 export const authorityMade = logCommand(
   'authority-made',
+  2,
   (change, { authority }: { authority: Authority }): true => {
     keepAuthority(change, authority);
     return true;
@@ -26,6 +27,7 @@ export const authorityMade = logCommand(
 
 const authorityConfigured = logCommand(
   'authority-configured',
+  2,
   (change, { configuration }: { configuration: CaConfigurationUpdate }) =>
     configureAuthority(change, configuration),
 );

@@ -33,20 +33,24 @@ export const MAX_MOVES = 256;
 
 const registered = logCommand(
   'floating-register',
+  2,
   (change, { registration }: { registration: FloatingRegistration; nowMs: number }) =>
     registerFloating(change, registration),
 );
 const checksChanged = logCommand(
   'floating-checks',
+  2,
   (change, { wanted }: { wanted: FloatingCheckChange; nowMs: number }) =>
     changeFloatingChecks(change, wanted),
 );
 const assigned = logCommand(
   'floating-assign',
+  2,
   (change, { moves }: { moves: readonly FloatingMove[]; nowMs: number }) => assignFloating(change, moves),
 );
 const deregistered = logCommand(
   'floating-deregister',
+  2,
   (change, { request }: { request: FloatingDeregistration; nowMs: number }) =>
     deregisterFloating(change, request),
 );

@@ -7,11 +7,13 @@ import type { SimulatedEnv } from '../../../shared/simulated-env.ts';
 import { simulatedEnv } from '../../../shared/simulated-env.ts';
 import { atOnce } from '../../../shared/steps.ts';
 import { here } from '../../../shared/testing/here.ts';
+import { SUPPORTED_LEVEL } from '../../../shared/wire/protocol-level.ts';
 import type { LogIndex, StateMachine, Term } from '../../raft/types.ts';
 import type { AnyEndpoint, ReadEndpoint, WriteEndpoint } from '../../rpc/endpoint.ts';
 import { Store } from '../../state/store.ts';
 import type { Topic } from '../../state/topics.ts';
 import type { AnyReadHandler, HandlerContext, WriteHandler } from '../handlers.ts';
+import { levelRaised } from '../level-gate.ts';
 import { Answers } from '../reads/answers.ts';
 import { type Command, encodeCommand, resultOf } from '../writes/commands.ts';
 import { createStateMachine } from '../writes/fsm.ts';
@@ -43,6 +45,12 @@ export class Harness {
     this.env = simulatedEnv(seed);
     this.answers = new Answers(this.store, this.env);
     this.context = { env: this.env, datacenter: 'dc1', nodeName: 'n1', sessionTtlMinMs: 10_000 };
+  }
+
+  /** A harness starts at the base level, like a cluster that still has a 0.2.0 server. */
+  raiseLevel(): this {
+    this.apply(levelRaised({ level: SUPPORTED_LEVEL }));
+    return this;
   }
 
   get index(): number {

@@ -10,6 +10,7 @@ import { readFromTables, summedUp } from './define.ts';
 /** A server has begun to lead, and says how much history there is to be. */
 export const leaderRecorded = logCommand(
   'leader',
+  2,
   (change, { node, historyBytes }: { node: string; historyBytes: number }): true => {
     recordLeader(change, node, historyBytes);
     return true;

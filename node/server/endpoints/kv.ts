@@ -20,7 +20,7 @@ import { readFromTables, summedUp, writeByCommand } from './define.ts';
 /** With the fields that the verb needs, since this is the most frequent entry of the log. */
 type KvFields = Pick<KvApplyArgs, 'verb' | 'key'> & Partial<KvApplyArgs> & { readonly nowMs?: number };
 
-const kv = logCommand('kv', (change, fields: KvFields) =>
+const kv = logCommand('kv', 2, (change, fields: KvFields) =>
   prefixed('raft apply failed: ', () => applyKv(change, fields)),
 );
 

@@ -37,11 +37,11 @@ const REDACTED_TOKEN = '<hidden>';
 /** Distances are for the datacenter that was asked first. */
 const NOT_NEAR = { near: '', agentNode: '', sourceAddress: '' };
 
-const querySet = logCommand('query-set', (change, { query }: { query: PreparedQueryDefinition }) => {
+const querySet = logCommand('query-set', 2, (change, { query }: { query: PreparedQueryDefinition }) => {
   prefixed('raft apply failed: ', () => setQuery(change, query));
   return query.ID;
 });
-const queryDeleted = logCommand('query-delete', (change, { id }: { id: string }) => {
+const queryDeleted = logCommand('query-delete', 2, (change, { id }: { id: string }) => {
   deleteQuery(change, id);
   return id;
 });

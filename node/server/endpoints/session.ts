@@ -42,6 +42,7 @@ const LONGEST_TTL_MS = 24 * 3600_000;
 
 const sessionCreated = logCommand(
   'session-create',
+  2,
   (change, { session }: { session: NewSession; nowMs?: number }) => {
     prefixed('apply failed: ', () => createSession(change, session));
     return session.ID;
@@ -51,6 +52,7 @@ const sessionCreated = logCommand(
 /** Of a kind of its own: a server that doesn't know such sessions stops instead of refusing what others apply. */
 const clusterSessionCreated = logCommand(
   'cluster-session-create',
+  2,
   (change, { session }: { session: NewSession }) => {
     prefixed('apply failed: ', () => createSession(change, session));
     return session.ID;
@@ -59,6 +61,7 @@ const clusterSessionCreated = logCommand(
 
 export const sessionEnded = logCommand(
   'session-destroy',
+  2,
   function* (change, { id }: { id: string; nowMs: number }): Steps<true> {
     yield* endSession(change, id);
     return true;

@@ -12,6 +12,7 @@ import { readFromTables, writeByCommand } from './define.ts';
 
 const transaction = logCommand(
   'txn',
+  2,
   (change, { ops }: { ops: readonly TxnOp[]; nowMs: number }) => applyTransaction(change, ops),
   (tables, { ops }) => takesLong(tables, ops),
 );

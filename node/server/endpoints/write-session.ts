@@ -10,6 +10,7 @@ const DIGIT_GROUPS = [0, 1, 2, 3];
 
 export const opened = logCommand(
   'write-session-open',
+  2,
   ({ tables, index, nowMs }, { id }: { id: string; nowMs: number }) => {
     openWriteSession(tables, id, index, nowMs);
     return id;

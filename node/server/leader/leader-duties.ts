@@ -93,6 +93,7 @@ export class LeaderDuties {
     this.#membership.start();
     this.#health.start();
     this.#deadServers.start();
+    await this.#membership.raiseLevel();
     await initializeAcls(this.#o);
     if (this.#isStopped) return;
     void recordLeadership(this.#o, () => this.#isStopped);

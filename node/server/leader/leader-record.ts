@@ -7,19 +7,13 @@ import type { LeaderParts } from './parts.ts';
 
 const RETRY_MS = 10_000;
 
-/**
- * Nothing is remembered before the first such entry. It waits until all servers run the same release: an older one would
- * stop at it, and lack what was remembered before it was replaced.
- */
+/** The history starts with the first such entry. Retries until the term is over. */
 export async function recordLeadership(parts: LeaderParts, isOver: () => boolean): Promise<void> {
-  const { env, historyBytes, log, nodeName: node, propose, servers } = parts;
+  const { env, historyBytes, log, nodeName: node, propose } = parts;
   while (!isOver()) {
-    const versions = new Set(servers().flatMap(({ status, version }) => (status === 'alive' ? version : [])));
     try {
-      if (versions.size <= 1) {
-        await propose(leaderRecorded({ node, historyBytes }));
-        return;
-      }
+      await propose(leaderRecorded({ node, historyBytes }));
+      return;
     } catch (error) {
       if (!isOver()) log.error('failed to record the new leader', { error: toConsulError(error).message });
     }

@@ -3,9 +3,11 @@
 import { NS_PER_MS } from '../../../shared/durations.ts';
 import { repeat, type Timer } from '../../../shared/env.ts';
 import { refused, toConsulError } from '../../../shared/errors.ts';
+import { SUPPORTED_LEVEL } from '../../../shared/wire/protocol-level.ts';
 import { quorumOf } from '../../raft/core/configuration.ts';
 import type { MembershipChange, NodeId, RaftPeer } from '../../raft/types.ts';
 import type { ServerMember } from '../../rpc/server-members.ts';
+import { LevelGate, levelRaised } from '../level-gate.ts';
 import type { LeaderParts } from './parts.ts';
 
 const PROMOTION_CHECK_MS = 1000;
@@ -15,6 +17,7 @@ const MAX_SILENCE_MS = 2000;
 /** Invariant: one change is under way at a time; `#caughtUpSinceMs` holds learners only. */
 export class RaftMembership {
   readonly #o: LeaderParts;
+  readonly #levels: LevelGate;
   readonly #caughtUpSinceMs = new Map<NodeId, number>();
   #last: Promise<void> = Promise.resolve();
   #isStopped = false;
@@ -22,10 +25,31 @@ export class RaftMembership {
 
   constructor(parts: LeaderParts) {
     this.#o = parts;
+    this.#levels = new LevelGate(parts);
   }
 
   start(): void {
-    this.#timer = repeat(this.#o.env.clock, PROMOTION_CHECK_MS, () => this.#settleVotes());
+    this.#timer = repeat(this.#o.env.clock, PROMOTION_CHECK_MS, async () => {
+      await this.#settleVotes();
+      await this.raiseLevel();
+    });
+  }
+
+  /** Raises the cluster's protocol level once every Raft member supports a higher one. Never rejects. */
+  async raiseLevel(): Promise<void> {
+    if (this.#levels.level >= SUPPORTED_LEVEL) return;
+    const { log, propose } = this.#o;
+    try {
+      await this.#serialized(async () => {
+        const level = this.#levels.commonLevel();
+        if (this.#isStopped || level <= this.#levels.level) return;
+        await propose(levelRaised({ level }));
+        log.info('raised the protocol level of the cluster', { level });
+      });
+    } catch (error) {
+      if (!this.#isStopped)
+        log.error('failed to raise the protocol level', { error: toConsulError(error).message });
+    }
   }
 
   stop(): void {
@@ -38,7 +62,7 @@ export class RaftMembership {
     const { log, nodeId: ownId, raft } = this.#o;
     if (server.id === '') return;
     if (server.id === ownId) return this.#moveSelf(server.address);
-    if (this.#o.isLeaving(server.id)) return;
+    if (this.#o.isLeaving(server.id) || this.#refuses(server)) return;
     if (server.bootstrap && this.#o.servers().some((other) => other.bootstrap && other.id !== server.id)) {
       log.error(
         'Two nodes are in bootstrap mode. Only one node should be in bootstrap mode, not adding Raft peer.',
@@ -51,11 +75,21 @@ export class RaftMembership {
     if (holder !== undefined) await this.#vacate(holder);
     // Making room may have taken this server out: then it comes back as a learner.
     const isVoter = raft.status().peers.find((peer) => peer.id === server.id)?.isVoter ?? false;
-    await this.#change({
-      kind: 'add',
-      peer: { id: server.id as NodeId, address: server.address, isVoter },
+    await this.#serialized(async () => {
+      // The level may have risen while this change was queued.
+      if (this.#refuses(server)) return;
+      await raft.changeMembership({
+        kind: 'add',
+        peer: { id: server.id as NodeId, address: server.address, isVoter },
+      });
+      log.info('added raft peer', { server: server.name, address: server.address, voter: isVoter });
     });
-    log.info('added raft peer', { server: server.name, address: server.address, voter: isVoter });
+  }
+
+  #refuses({ id, protocolLevel }: ServerMember): boolean {
+    const refusal = this.#levels.refusalOf(id, protocolLevel);
+    if (refusal !== undefined) this.#o.log.error(refusal);
+    return refusal !== undefined;
   }
 
   /** The leader itself has come back at another address. */
@@ -104,7 +138,12 @@ export class RaftMembership {
   }
 
   #change(change: MembershipChange): Promise<void> {
-    const done = this.#last.then(() => this.#o.raft.changeMembership(change));
+    return this.#serialized(() => this.#o.raft.changeMembership(change));
+  }
+
+  /** Membership and level changes never overlap, so no server is added below the level. */
+  #serialized(work: () => Promise<void>): Promise<void> {
+    const done = this.#last.then(work);
     this.#last = done.catch(() => {});
     return done;
   }

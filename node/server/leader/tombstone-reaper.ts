@@ -13,6 +13,7 @@ const KEEP_MS = 15 * 60_000;
 /** Forgets deletions up to and including a log index, and lock delays that are over. */
 export const tombstonesReaped = logCommand(
   'tombstone-reap',
+  2,
   (change, { upToIndex }: { upToIndex: number; nowMs: number }): true => {
     reapTombstones(change, upToIndex);
     return true;

@@ -5,6 +5,8 @@ import { deflateRaw } from 'node:zlib';
 import { type Env, randomUuid } from '../../../shared/env.ts';
 import { ConsulError, refused, toConsulError } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
+import { levelOfSnapshot } from '../../state/snapshot.ts';
+import type { LevelGate } from '../level-gate.ts';
 import { type Command, isRefused } from '../writes/commands.ts';
 import { abortRestore, beginRestore, finishRestore, restorePiece } from '../writes/restore-commands.ts';
 import { readArchive } from './archive-reader.ts';
@@ -21,6 +23,7 @@ const MARK_WITHIN_BYTES = 64;
 export interface RestoreRunOptions {
   readonly env: Env;
   readonly log: Logger;
+  readonly levels: LevelGate;
   /** Logs a command. @returns what `apply` returned */
   readonly propose: (command: Command) => Promise<unknown>;
   /** Told when a snapshot has replaced the state. */
@@ -40,7 +43,9 @@ export class RestoreRun {
   async restore(archive: AsyncIterable<Uint8Array>): Promise<void> {
     if (this.#isBusy) throw new ConsulError('conflict', 500, 'another snapshot is being restored');
     this.#isBusy = true;
-    const upload = new PieceUpload(randomUuid(this.#o.env.random), (command) => this.#apply(command));
+    const upload = new PieceUpload(randomUuid(this.#o.env.random), this.#o.levels, (command) =>
+      this.#apply(command),
+    );
     try {
       const meta = await readArchive(archive, (chunk) => upload.take(chunk));
       await upload.finish(meta.Index);
@@ -78,6 +83,7 @@ export class RestoreRun {
 /** Cuts the state into pieces. Nothing is logged before the first bytes have shown that it is one of ours. */
 class PieceUpload {
   readonly id: string;
+  readonly #levels: LevelGate;
   readonly #apply: (command: Command) => Promise<void>;
   isBegun = false;
   /** The piece before: it is agreed upon while the next one is read and packed. */
@@ -86,8 +92,9 @@ class PieceUpload {
   #held: Uint8Array[] = [];
   #heldBytes = 0;
 
-  constructor(id: string, apply: (command: Command) => Promise<void>) {
+  constructor(id: string, levels: LevelGate, apply: (command: Command) => Promise<void>) {
     this.id = id;
+    this.#levels = levels;
     this.#apply = apply;
   }
 
@@ -128,6 +135,7 @@ class PieceUpload {
       throw refused(
         'failed to read snapshot file: the state in it was not written by this program (a snapshot of HashiCorp Consul cannot be restored)',
       );
+    this.#levels.require(levelOfSnapshot(bytes), 'this snapshot');
     this.isBegun = true;
     await this.#apply(beginRestore({ id: this.id }));
   }

@@ -1,6 +1,8 @@
 /** A gossip pool without a network, for tests: all pools of one `FakeLan` see the same members at once. */
 
+import { SUPPORTED_LEVEL } from '../../../shared/wire/protocol-level.ts';
 import type { GossipEvent, GossipMember, GossipPool, MemberStatus } from '../../gossip/types.ts';
+import { LEVEL_TAG } from '../../rpc/server-members.ts';
 
 export class FakeLan {
   readonly #members = new Map<string, GossipMember>();
@@ -84,6 +86,7 @@ export function serverTags(id: string, port: number, expect = 0): Record<string,
     role: 'consul',
     dc: 'dc1',
     id,
+    [LEVEL_TAG]: String(SUPPORTED_LEVEL),
     vsn: '2',
     raft_vsn: '3',
     build: '1.16.4:',
@@ -94,5 +97,5 @@ export function serverTags(id: string, port: number, expect = 0): Record<string,
 
 /** Tags of a client agent of datacenter dc1. */
 export function clientTags(id: string): Record<string, string> {
-  return { role: 'node', dc: 'dc1', id, vsn: '2', build: '1.16.4:' };
+  return { role: 'node', dc: 'dc1', id, [LEVEL_TAG]: String(SUPPORTED_LEVEL), vsn: '2', build: '1.16.4:' };
 }

@@ -16,12 +16,14 @@ import { type Command, logCommand } from './commands.ts';
 
 const objectsSet = logCommand(
   'acl-set',
+  2,
   (change, { table, objects }: { table: AclTable; objects: Unindexed<AclObjects[AclTable]>[] }) =>
     objects.map((object) => setAclObject(change, table, object)).at(-1),
 );
 
 const objectsDeleted = logCommand(
   'acl-delete',
+  2,
   function* (change, { table, ids }: { table: AclTable; ids: string[] }): Steps<true> {
     for (const id of ids) yield* deleteAclObject(change, table, id);
     return true;
@@ -31,11 +33,12 @@ const objectsDeleted = logCommand(
 
 export const bootstrapped = logCommand(
   'acl-bootstrap',
+  2,
   (change, { token, resetIndex }: { token: Unindexed<AclToken>; resetIndex: number }) =>
     bootstrap(change, token, resetIndex),
 );
 
-export const loggedIn = logCommand('acl-login', (change, { token }: { token: Unindexed<AclToken> }) =>
+export const loggedIn = logCommand('acl-login', 2, (change, { token }: { token: Unindexed<AclToken> }) =>
   setLoginToken(change, token),
 );
 

@@ -3,6 +3,7 @@
 import { Packr } from 'msgpackr';
 import { refused } from '../../../shared/errors.ts';
 import { atOnce, inSteps, type Steps } from '../../../shared/steps.ts';
+import type { ProtocolLevel } from '../../../shared/wire/protocol-level.ts';
 import type { Change } from '../../state/change.ts';
 import type { Store } from '../../state/store.ts';
 import type { Tables } from '../../state/tables.ts';
@@ -85,6 +86,8 @@ export function resultOf(applied: unknown): unknown {
 export interface LogCommand<Fields, Result> {
   (fields: Fields): Command<Result>;
   readonly type: string;
+  /** The protocol level that introduced the command. The leader does not log it below that level. */
+  readonly level: ProtocolLevel;
   /**
    * What it does on every server. Pure: nothing but the fields, the index and the state decides.
    *
@@ -99,9 +102,10 @@ export type AnyLogCommand = LogCommand<never, unknown>;
 
 export function storeCommand<Fields extends object, Result>(
   type: string,
+  level: ProtocolLevel,
   run: LogCommand<Fields, Result>['run'],
 ): LogCommand<Fields, Result> {
-  return Object.assign((fields: Fields): Command<Result> => ({ type, ...fields }), { type, run });
+  return Object.assign((fields: Fields): Command<Result> => ({ type, ...fields }), { type, level, run });
 }
 
 /** The proposer's wall clock, and the accessor of who asked for the command: see `WritePath.propose`. */
@@ -116,10 +120,11 @@ export interface Stamp {
  */
 export function logCommand<Fields extends object, Result>(
   type: string,
+  level: ProtocolLevel,
   apply: (change: Change, fields: Fields) => Result | Steps<Result>,
   isLong?: (tables: Tables, fields: Fields) => boolean,
 ): LogCommand<Fields, Result> {
-  return storeCommand(type, (store, fields: Fields & Stamp, index) => {
+  return storeCommand(type, level, (store, fields: Fields & Stamp, index) => {
     const { by, nowMs = 0 } = fields;
     if (isLong?.(store.tables, fields) !== true)
       return store.change(index, nowMs, (change) => atOnce(apply(change, fields)), by);

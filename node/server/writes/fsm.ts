@@ -5,19 +5,25 @@ import type { Logger } from '../../../shared/log.ts';
 import { inSteps, type Steps } from '../../../shared/steps.ts';
 import type { StateMachine } from '../../raft/types.ts';
 import { Refusal, Undone } from '../../state/change.ts';
+import { UnsupportedLevel } from '../../state/cluster-level.ts';
 import type { Store } from '../../state/store.ts';
 import { WRITE_HANDLERS } from '../endpoints/all.ts';
 import { leaderRecorded } from '../endpoints/history.ts';
 import { tombstonesReaped } from '../leader/tombstone-reaper.ts';
+import { levelRaised } from '../level-gate.ts';
 import type { ServerMetrics } from '../server-metrics.ts';
 import { type AnyLogCommand, type Command, decodeCommand, type Refused } from './commands.ts';
 import { applyOnce } from './once.ts';
 import { RESTORE_COMMANDS } from './restore-commands.ts';
 
-const COMMANDS = new Map<string, AnyLogCommand>(
-  [...WRITE_HANDLERS.flatMap(({ logs }) => logs), ...RESTORE_COMMANDS, leaderRecorded, tombstonesReaped].map(
-    (each) => [each.type, each],
-  ),
+export const COMMANDS: ReadonlyMap<string, AnyLogCommand> = new Map<string, AnyLogCommand>(
+  [
+    ...WRITE_HANDLERS.flatMap(({ logs }) => logs),
+    ...RESTORE_COMMANDS,
+    leaderRecorded,
+    levelRaised,
+    tombstonesReaped,
+  ].map((each) => [each.type, each]),
 );
 
 /**
@@ -37,6 +43,7 @@ function* applyCommand(store: Store, command: Command, index: number, log?: Logg
     try {
       return yield* inSteps(known.run(store, command as never, index));
     } catch (thrown) {
+      if (thrown instanceof UnsupportedLevel) throw thrown;
       if (thrown instanceof Undone) return thrown.result;
       if (thrown instanceof Refusal) return { refused: thrown.message } satisfies Refused;
       const error = thrown instanceof Error ? thrown.message : String(thrown);

@@ -5,7 +5,7 @@ import { record } from '../../state/history.ts';
 import { type Stamp, storeCommand } from './commands.ts';
 
 /** Ends whatever restore was under way. `id`: UUID chosen by the leader. */
-export const beginRestore = storeCommand('restore-begin', (store, { id }: { id: string }): true => {
+export const beginRestore = storeCommand('restore-begin', 2, (store, { id }: { id: string }): true => {
   store.beginRestore(id);
   return true;
 });
@@ -13,6 +13,7 @@ export const beginRestore = storeCommand('restore-begin', (store, { id }: { id: 
 /** `sequence` counts from 0. */
 export const restorePiece = storeCommand(
   'restore-piece',
+  2,
   function* (
     store,
     { id, sequence, bytes }: { id: string; sequence: number; bytes: Uint8Array },
@@ -25,6 +26,7 @@ export const restorePiece = storeCommand(
 /** Replaces the state. `snapshotIndex`: what the snapshot says of itself. @returns the change index of that */
 export const finishRestore = storeCommand(
   'restore-finish',
+  2,
   function* (
     store,
     fields: { id: string; pieces: number; snapshotIndex: number } & Stamp,
@@ -39,7 +41,7 @@ export const finishRestore = storeCommand(
 );
 
 /** Forgets the pieces, unless another restore has begun. */
-export const abortRestore = storeCommand('restore-abort', (store, { id }: { id: string }): true => {
+export const abortRestore = storeCommand('restore-abort', 2, (store, { id }: { id: string }): true => {
   store.abortRestore(id);
   return true;
 });

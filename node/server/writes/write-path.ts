@@ -11,17 +11,20 @@ import type { Guard } from '../access/guard.ts';
 import type { AclHome } from '../acl-home.ts';
 import type { AnyWriteHandler, HandlerContext } from '../handlers.ts';
 import { type Leadership, notLeader } from '../leader/leadership.ts';
+import { type LevelGate, levelRaised } from '../level-gate.ts';
 import type { ServerOperation } from '../local-endpoints.ts';
 import { unknownEndpoint } from '../reads/read-path.ts';
 import type { Routing } from '../routing.ts';
 import type { ServerMetrics } from '../server-metrics.ts';
 import { type Command, encodeCommand, resultOf } from './commands.ts';
+import { COMMANDS } from './fsm.ts';
 import { checkApplied, onceCommand, recalled, requestIdOf } from './once.ts';
 
 export interface WritePathOptions {
   readonly handlers: ReadonlyMap<string, AnyWriteHandler>;
   readonly operations: ReadonlyMap<string, ServerOperation>;
   readonly store: Store;
+  readonly levels: LevelGate;
   readonly context: HandlerContext;
   readonly leadership: Leadership;
   readonly routing: Routing;
@@ -58,6 +61,7 @@ export class WritePath {
     const operation = operations.get(call.name);
     if (operation?.needsLeader === false) {
       await this.#o.guard?.admit(call.name, call.args, call.token);
+      this.#o.levels.requireCall(call.name, call.args);
       return operation.run(call.args as never);
     }
     if (call.isForwarded) return this.asLeader(call);
@@ -75,6 +79,8 @@ export class WritePath {
    * @returns what `apply` returned @throws ConsulError by rejection
    */
   async propose(command: Command, by = ''): Promise<unknown> {
+    const kind = COMMANDS.get(command.type);
+    if (kind !== undefined && kind !== levelRaised) this.#o.levels.require(kind.level, kind.type);
     const stamp = { nowMs: this.#o.env.clock.nowMs(), ...(by !== '' && { by }) };
     const data = encodeCommand({ ...stamp, ...command });
     const attributes = { 'consul.command': command.type, 'consul.command.bytes': data.length };
@@ -99,6 +105,7 @@ export class WritePath {
     if (!leadership.isReady) throw notLeader();
     const isUnjudged = guard === undefined || token === undefined || isOpen(name);
     const caller = isUnjudged ? undefined : await guard.callers(token);
+    this.#o.levels.requireCall(name, args);
     const operation = this.#o.operations.get(name);
     if (operation !== undefined) {
       if (caller !== undefined) guard?.judge(name, args, caller);

@@ -1,0 +1,51 @@
+/** The protocol level that an RPC needs, and the error for servers that lack it. */
+
+import { ConsulError, refused } from '../../shared/errors.ts';
+import { isList, isMap, isStruct, isUnion, problemOf, type Shape } from '../../shared/model/shape.ts';
+import { BASE_LEVEL, FIRST_RELEASE } from '../../shared/wire/protocol-level.ts';
+import { type AnyEndpoint, isEndpoint } from './endpoint.ts';
+import * as declared from './endpoints.ts';
+
+export const ENDPOINTS: ReadonlyMap<string, AnyEndpoint> = new Map(
+  Object.values(declared).flatMap((each) => (isEndpoint(each) ? [[each.name, each]] : [])),
+);
+
+/** Identifies the error by its text, because 0.2.0 agents relay only the error codes that they know. */
+const UPGRADE_REQUIRED = 'Upgrade required: ';
+
+/** The highest level among the endpoint and the argument fields that are present. */
+export function levelOfCall(name: string, args: unknown): number {
+  const endpoint = ENDPOINTS.get(name);
+  return endpoint === undefined ? BASE_LEVEL : Math.max(endpoint.level, levelOfValue(endpoint.args, args));
+}
+
+/** @param servers names of the servers below `level`; empty while the leader has yet to raise the level */
+export function upgradeRequired(feature: string, level: number, servers: readonly string[]): ConsulError {
+  const releases: Readonly<Record<number, string>> = FIRST_RELEASE;
+  const release = level in releases ? `Proconsul ${releases[level]} or later` : 'a newer release';
+  const remedy = servers.length === 0 ? 'retry once the upgrade completes' : `upgrade ${servers.join(', ')}`;
+  return refused(`${UPGRADE_REQUIRED}${feature} needs ${release} on every server; ${remedy}`);
+}
+
+/** Nothing was applied, so the caller may fall back to the previous release's request. */
+export function isUpgradeRequired(error: unknown): boolean {
+  return error instanceof ConsulError && error.message.startsWith(UPGRADE_REQUIRED);
+}
+
+export function levelOfValue(schema: Shape, value: unknown): number {
+  if (value === undefined) return BASE_LEVEL;
+  let level: number = schema.notes.level ?? BASE_LEVEL;
+  for (const [part, item] of partsOf(schema, value)) level = Math.max(level, levelOfValue(part, item));
+  return level;
+}
+
+function partsOf(schema: Shape, value: unknown): readonly (readonly [Shape, unknown])[] {
+  if (isUnion(schema)) {
+    const member = schema.of.find((each) => problemOf(each, value) === undefined);
+    return member === undefined ? [] : [[member, value]];
+  }
+  if (typeof value !== 'object' || value === null) return [];
+  if (isList(schema) || isMap(schema)) return Object.values(value).map((item) => [schema.of, item]);
+  if (!isStruct(schema)) return [];
+  return Object.entries(schema.fields).map(([name, field]) => [field, Reflect.get(value, name)]);
+}

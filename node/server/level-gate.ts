@@ -1,0 +1,71 @@
+/** Withholds everything above the cluster's protocol level, and refuses Raft peers below it. */
+
+import { BASE_LEVEL, SUPPORTED_LEVEL } from '../../shared/wire/protocol-level.ts';
+import type { RaftNode } from '../raft/types.ts';
+import { levelOfCall, upgradeRequired } from '../rpc/call-level.ts';
+import type { ServerMember } from '../rpc/server-members.ts';
+import { clusterLevel, raiseClusterLevel } from '../state/cluster-level.ts';
+import type { Tables } from '../state/tables.ts';
+import { logCommand } from './writes/commands.ts';
+
+/** The only command that is logged above the cluster's level: `LevelGate.commonLevel` gates it. */
+export const levelRaised = logCommand('protocol-level', 3, ({ tables }, { level }: { level: number }) =>
+  raiseClusterLevel(tables, level),
+);
+
+export interface LevelGateOptions {
+  readonly nodeId: string;
+  readonly raft: Pick<RaftNode, 'status'>;
+  readonly tables: () => Tables;
+  /** The datacenter's servers according to gossip, in any status. */
+  readonly servers: () => readonly ServerMember[];
+}
+
+export class LevelGate {
+  readonly #o: LevelGateOptions;
+
+  constructor(options: LevelGateOptions) {
+    this.#o = options;
+  }
+
+  get level(): number {
+    return clusterLevel(this.#o.tables());
+  }
+
+  /** The highest level that all Raft members support, including non-voters and members that are down. */
+  commonLevel(): number {
+    return Math.min(SUPPORTED_LEVEL, ...this.#members().map(({ level }) => level));
+  }
+
+  /** @throws ConsulError naming the servers to upgrade, when the cluster is below `level` */
+  require(level: number, feature: string): void {
+    if (level <= BASE_LEVEL || level <= this.level) return;
+    const outdated = this.#members().flatMap((member) => (member.level < level ? [member.name] : []));
+    throw upgradeRequired(feature, level, outdated);
+  }
+
+  /** `require` for an RPC and its arguments, which a fully upgraded cluster need not inspect. */
+  requireCall(name: string, args: unknown): void {
+    if (this.level < SUPPORTED_LEVEL) this.require(levelOfCall(name, args), `this ${name} request`);
+  }
+
+  /** @returns why a server of this level cannot take part in Raft; undefined when it can */
+  refusalOf(id: string, level: number): string | undefined {
+    if (level >= this.level) return undefined;
+    const name = this.#o.servers().find((server) => server.id === id)?.name ?? id;
+    return `Refusing server ${name}: it supports protocol level ${level} and the cluster uses level ${this.level}. Upgrade it to the release of the other servers.`;
+  }
+
+  /** A member that gossip does not know counts as the oldest release. */
+  #members(): readonly { readonly name: string; readonly level: number }[] {
+    const { nodeId, raft, servers } = this.#o;
+    const known = servers();
+    return raft.status().peers.map(({ address, id }) => {
+      // A renamed server is listed under both names.
+      const records = known.filter((server) => server.id === id);
+      const server = records.find(({ status }) => status === 'alive') ?? records[0];
+      const level = id === nodeId ? SUPPORTED_LEVEL : (server?.protocolLevel ?? BASE_LEVEL);
+      return { name: server?.name ?? address, level };
+    });
+  }
+}

@@ -1,0 +1,12 @@
+/** Protocol levels: which log commands, fields, snapshot tables and RPCs a release supports. */
+
+/** The first release of each level. Level 1 (0.1.0) had another wire protocol and cannot be a peer. */
+export const FIRST_RELEASE = { 2: '0.2.0', 3: '0.3.0' } as const;
+
+export type ProtocolLevel = keyof typeof FIRST_RELEASE;
+
+/** The level of a peer, field or stored state that declares none. */
+export const BASE_LEVEL: ProtocolLevel = 2;
+
+/** The highest level that this release supports. */
+export const SUPPORTED_LEVEL: ProtocolLevel = 3;

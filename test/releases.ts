@@ -1,0 +1,42 @@
+/** Builds earlier releases from the git history, for compatibility tests and benchmarks. */
+
+import { execFileSync } from 'node:child_process';
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+
+export const RELEASES = { '0.1.0': 'f958578', '0.2.0': 'ebab94b' } as const;
+
+export interface ReleaseBuild {
+  readonly root: string;
+  /** Entry points to run with Node. */
+  readonly agent: string;
+  readonly gateway: string;
+}
+
+const ROOT = join(import.meta.dirname, '..');
+const CACHE = join(ROOT, '.cache/releases');
+
+/** Builds the release with its own locked dependencies, unless it is cached. Needs the full git history. */
+export function releaseBuild(version: keyof typeof RELEASES): ReleaseBuild {
+  const root = join(CACHE, version);
+  if (!existsSync(root)) build(RELEASES[version], root);
+  return { root, agent: join(root, 'dist/node/main.js'), gateway: join(root, 'dist/gateway/server.js') };
+}
+
+function build(commit: string, target: string): void {
+  mkdirSync(CACHE, { recursive: true });
+  const cwd = mkdtempSync(`${target}-`);
+  try {
+    const input = execFileSync('git', ['archive', commit], { cwd: ROOT, maxBuffer: 2 ** 28 });
+    execFileSync('tar', ['-x'], { cwd, input });
+    execFileSync('npm', ['ci', '--no-audit', '--no-fund', '--loglevel=error'], { cwd });
+    execFileSync('npm', ['run', '--silent', 'build'], { cwd });
+    // A parallel test may have finished the same build first.
+    if (!existsSync(target)) renameSync(cwd, target);
+  } finally {
+    rmSync(cwd, { recursive: true, force: true });
+  }
+}
+
+if (import.meta.main)
+  for (const version of Object.keys(RELEASES)) releaseBuild(version as keyof typeof RELEASES);
