@@ -8,7 +8,7 @@ COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts --no-audit --no-fund
 COPY . .
 # What is published, into the folder `package`.
-RUN npm run build && npm prune --omit=dev --no-audit --no-fund && tar -xf "$(npm pack --silent)"
+RUN npm run build && npm prune --omit=dev --no-audit --no-fund && tar -xf "$(npm pack --silent --ignore-scripts)"
 
 FROM ${BASE_IMAGE}
 ENV NODE_ENV=production

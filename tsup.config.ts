@@ -1,3 +1,4 @@
+import { mkdir, writeFile } from 'node:fs/promises';
 import { defineConfig } from 'tsup';
 
 const shared = {
@@ -52,6 +53,12 @@ export default defineConfig([
     outDir: 'dist/client',
     platform: 'neutral',
     target: 'es2022',
+    format: ['esm', 'cjs'],
+    // TypeScript lets both module systems import CommonJS declarations, but only ES modules import ES ones.
+    async onSuccess() {
+      await mkdir('dist/client/types', { recursive: true });
+      await writeFile('dist/client/types/package.json', '{ "type": "commonjs" }\n');
+    },
   },
   {
     ...shared,

@@ -1,14 +1,16 @@
 /**
- * `npm run package [-- x64 arm64]`: what people install, into `dist/packages`: a single executable and, where there is
- * `dpkg-deb`, a Debian package for each processor, and a package for npm.
+ * `npm run package [-- x64 arm64]`: writes the release artifacts to `dist/packages`: the npm tarball, a single executable
+ * and a Debian package (if `dpkg-deb` is installed) per architecture, and their checksums.
  */
 
 import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import {
   chmodSync,
   cpSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   rmSync,
   symlinkSync,
@@ -22,10 +24,10 @@ import { UI_FILE_TYPES } from '../shared/ui-bundle.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 const OUT = join(ROOT, 'dist/packages');
-/** Debian's names of processors by Node's. */
+/** Debian architecture names, keyed by `process.arch`. */
 const DEBIAN_NAMES: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64' };
 
-/** Programs of threads, which `node/threads.ts` starts. */
+/** Worker thread entry points; see `node/threads.ts`. */
 const THREADS = ['front-thread', 'dns-thread', 'authority-thread'];
 
 const given = process.argv.slice(2);
@@ -33,18 +35,19 @@ const work = mkdtempSync(join(tmpdir(), 'proconsul-package-'));
 try {
   rmSync(OUT, { recursive: true, force: true });
   mkdirSync(OUT, { recursive: true });
-  run('npm', ['pack', '--silent', `--pack-destination=${OUT}`]);
+  run('npm', ['pack', '--silent', '--ignore-scripts', `--pack-destination=${OUT}`]);
   await bundle();
   for (const arch of given.length > 0 ? given : Object.keys(DEBIAN_NAMES)) {
     const debianName = DEBIAN_NAMES[arch];
     if (debianName === undefined) throw new Error(`${arch} is none of ${Object.keys(DEBIAN_NAMES)}`);
     makeDebianPackage(makeExecutable(arch), debianName);
   }
+  writeChecksums();
 } finally {
   rmSync(work, { recursive: true });
 }
 
-/** Everything in one script, as a single executable wants it. CommonJS loads what Node brings only when it is used. */
+/** A single executable needs one script. CommonJS lets it load built-in modules lazily. */
 async function bundle(): Promise<void> {
   await build({
     config: false,
@@ -60,7 +63,7 @@ async function bundle(): Promise<void> {
     shims: true,
     removeNodeProtocol: false,
     noExternal: [/.*/],
-    // Native; Node's own `node:ffi` is in its place.
+    // A native addon; the executable uses `node:ffi` instead.
     external: ['koffi'],
   });
 }
@@ -79,7 +82,7 @@ function makeExecutable(arch: string): string {
       executable: isOwn ? process.execPath : foreignNode(arch),
       output,
       disableExperimentalSEAWarning: true,
-      // What was compiled for one processor is nothing for another.
+      // V8's code cache is specific to an architecture.
       useCodeCache: isOwn,
       execArgv: ['--experimental-ffi', '--disable-warning=ExperimentalWarning'],
       assets: Object.fromEntries([...ui, ...threads]),
@@ -89,7 +92,7 @@ function makeExecutable(arch: string): string {
   return output;
 }
 
-/** The same Node for another processor, from the registry. @returns its path */
+/** Downloads this Node version for another architecture. @returns its path */
 function foreignNode(arch: string): string {
   const name = `node-linux-${arch}`;
   const flags = ['--no-save', '--no-audit', '--no-fund', '--force', '--os=linux', `--cpu=${arch}`];
@@ -131,8 +134,20 @@ Description: ${manifest.description}
     run('dpkg-deb', ['--root-owner-group', '-Zzstd', '--build', root, OUT]);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
-    process.stderr.write('no Debian package, as there is no dpkg-deb here\n');
+    process.stderr.write('Skipping the Debian package: dpkg-deb is not installed.\n');
   }
+}
+
+/** In the format of `sha256sum --check`. */
+function writeChecksums(): void {
+  const sha256 = (name: string): string =>
+    createHash('sha256')
+      .update(readFileSync(join(OUT, name)))
+      .digest('hex');
+  const lines = readdirSync(OUT)
+    .sort()
+    .map((name) => `${sha256(name)}  ${name}\n`);
+  writeFileSync(join(OUT, 'SHA256SUMS'), lines.join(''));
 }
 
 function run(program: string, args: readonly string[]): void {

@@ -1,28 +1,27 @@
 #!/usr/bin/env node
 /**
- * What `proconsul` and `proconsul-gateway` run, from npm and as the single executable: the gateway when the first word is
- * `gateway`, or when that is the name it was called by. Old Nodes can read this file too, and are told what they lack.
+ * Entry point of the npm package and the single executable. Runs the gateway when the first argument is `gateway` or the
+ * program is named `proconsul-gateway`, and the CLI otherwise. Uses old syntax so that any Node reaches the version check.
  */
 
 const { basename, join, resolve } = require('node:path');
 
-const OLDEST_NODE = 26;
-
-if (parseInt(process.versions.node, 10) < OLDEST_NODE) {
-  process.stderr.write(`Proconsul needs Node.js ${OLDEST_NODE} or newer, and this is ${process.version}.\n`);
+const [major, minor] = process.versions.node.split('.').map(Number);
+if (major < 22 || (major === 22 && minor < 19)) {
+  process.stderr.write(`Proconsul needs Node.js 22.19 or newer, and this is ${process.version}.\n`);
   process.exit(1);
 }
 
 const [, calledAs, word] = process.argv;
 if (word === 'gateway' || basename(calledAs) === 'proconsul-gateway') {
   const isSingle = require('node:sea').isSea();
-  // What a gateway starts its other processes with: a script, or the word above.
+  // The gateway forks its worker processes with argv[1].
   const program = isSingle ? 'gateway' : join(__dirname, '../dist/gateway/server.js');
   process.argv.splice(1, word === 'gateway' ? 2 : 1, program);
   if (isSingle) process.execArgv = [];
   import('../dist/gateway/server.js');
 } else {
-  // As for a script: what is more than a name is the whole path, for it may be written into files.
+  // Commands write this path into files, so it must be absolute.
   if (calledAs.includes('/')) process.argv[1] = resolve(calledAs);
   import('../dist/node/main.js');
 }
