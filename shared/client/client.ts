@@ -1,5 +1,7 @@
 /** A typed client of the API for programs: one object with the endpoint groups, on anything that has `fetch`. */
 
+/// <reference lib="es2022" preserve="true" />
+
 import { type Env, realEnv } from '../env.ts';
 import { renderJson } from '../json.ts';
 import type { TxnOperation } from '../model/requests.ts';
@@ -27,13 +29,23 @@ import type { WatchOptions } from './watch.ts';
 
 export type * from '../model/agent.ts';
 export type {
+  AutopilotConfiguration,
+  AutopilotHealth,
+  AutopilotServer as AutopilotServerHealth,
+} from '../model/autopilot.ts';
+export type {
   CheckStatus,
+  DeregisterRequest,
+  EMPTY_PROXY,
+  FloatingFence,
   HealthCheck,
+  HealthCheckDefinition as CheckDefinition,
   HealthCheckDefinition,
   HealthEntry,
   Node,
   NodeWithServiceList,
   NodeWithServices,
+  RegisterRequest,
   Service,
   ServiceAddress,
   ServiceConnect,
@@ -63,6 +75,11 @@ export { type KvClient, type PutOptions, valueBytes, valueText } from './kv.ts';
 export type { SessionClient } from './session.ts';
 export { type Answer, type Query, type ReadOptions, RequestError, type WriteOptions } from './transport.ts';
 export type { WatchOptions } from './watch.ts';
+
+/** The response to creating a session or a prepared query. */
+export interface CreatedId {
+  ID: string;
+}
 
 export interface ClientOptions {
   /** Base URL of an agent or a gateway; `http://127.0.0.1:8500` if not given. */

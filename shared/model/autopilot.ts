@@ -60,6 +60,7 @@ export const AutopilotConfiguration = struct(
   { ...settings(durationText), ...INDEXES },
   { name: 'AutopilotConfiguration' },
 );
+export type AutopilotConfiguration = Static<typeof AutopilotConfiguration>;
 
 const server = <Contact extends Fields, Stable extends Fields>(contact: Contact, stable: Stable) => ({
   ID: text(),
@@ -111,3 +112,4 @@ export type AutopilotServer = Static<typeof AutopilotServer>;
 export const AutopilotHealth = struct('How the servers are.', report(orNull(listOf(AutopilotServer))), {
   name: 'AutopilotHealth',
 });
+export type AutopilotHealth = Static<typeof AutopilotHealth>;

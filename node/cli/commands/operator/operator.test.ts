@@ -60,6 +60,7 @@ test('list-peers is a table that says how far each server is', async () => {
       '',
     ],
   ]);
+  expect(await run(['raft', 'list-peers', '-lag'], answer(servers))).toMatchObject({ code, out });
   const leaderless = await run(['raft', 'list-peers'], answer([server('a', { LastIndex: 7 })]));
   expect(leaderless.out).toContain('7             unknown\n');
 });

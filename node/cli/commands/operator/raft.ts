@@ -3,7 +3,7 @@
 import { messageOf } from '../../../../shared/errors.ts';
 import type { RaftServer } from '../../../../shared/model/agent.ts';
 import { clientCommand } from '../../client-command.ts';
-import { type CommandGroup, failingAs, text } from '../../command.ts';
+import { bool, type CommandGroup, failingAs, text } from '../../command.ts';
 import { table } from '../../table.ts';
 
 const COLUMNS = [
@@ -22,6 +22,7 @@ const listPeers = clientCommand({
   synopsis: 'Display the current Raft peer configuration',
   usage:
     'Usage: proconsul operator raft list-peers [options]\n\n  Displays the current Raft peer configuration.',
+  flags: { lag: bool('Show replication lag. Kept for compatibility: the lag columns are always shown.') },
   failure: 'Error getting peers: Failed to retrieve raft configuration',
   async run({ client }) {
     const { Servers } = await client.get<{ Servers: RaftServer[] }>('/v1/operator/raft/configuration');
