@@ -134,6 +134,17 @@ export function leavesOf({ fields }: StructShape, at = '', names: readonly strin
   });
 }
 
+/** Every dotted key that files may use, including aliases and the keys of list items. */
+export function acceptedKeys(shape: Shape): string[] {
+  if (isList(shape) || isMap(shape)) return acceptedKeys(shape.of);
+  const keysIn = (block: Block): string[] =>
+    [...block].flatMap(([key, place]) => {
+      const inner = place instanceof Map ? keysIn(place) : acceptedKeys(place.shape);
+      return [key, ...inner.map((each) => joined(key, each))];
+    });
+  return isStruct(shape) ? keysIn(blockOf(shape)) : [];
+}
+
 const joined = (...keys: string[]) => keys.filter(Boolean).join('.');
 
 /** Where a key leads: to a field, by its dotted key, or into a block that only dotted keys make. */

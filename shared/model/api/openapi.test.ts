@@ -21,6 +21,11 @@ function resolve(reference: string): unknown {
 }
 
 describe('the OpenAPI document', () => {
+  test('keeps a published operation ID when its table key is renamed', () => {
+    const renamed = openApiDocument({ anotherName: OPERATIONS.catalogRegister });
+    expect(valuesOf('operationId', renamed)).toEqual(['catalogRegister']);
+  });
+
   test('has no reference to nothing', () => {
     const references = valuesOf('$ref', document) as string[];
     expect(references.length).toBeGreaterThan(200);

@@ -4,7 +4,14 @@ import { CONSUL_API_VERSION } from '../agent.ts';
 import type { Shape } from '../shape.ts';
 import { type Direction, SchemaCollection } from './json-schema.ts';
 import type { Content, Operation, Operations } from './operation.ts';
+import operationIds from './operation-ids.json' with { type: 'json' };
 import { PATH_PARAMETERS, QUERY_PARAMETERS } from './parameters.ts';
+
+/**
+ * Published operation IDs by route. Generated clients name their methods after them, so they must survive renames in
+ * the operation tables. A new operation uses its table key until `npm run surface -- --update` pins it.
+ */
+const PINNED_IDS: Readonly<Record<string, string>> = operationIds;
 
 const DESCRIPTION = [
   "Consul's HTTP API.",
@@ -48,7 +55,7 @@ function operationObject(collection: SchemaCollection, id: string, operation: Op
     ...names.map((name) => ({ $ref: `#/components/parameters/${name}` })),
   ];
   return {
-    operationId: id,
+    operationId: PINNED_IDS[`${operation.method} ${operation.path}`] ?? id,
     tags: [tagOf(operation)],
     summary,
     ...(parameters.length > 0 && { parameters }),
