@@ -8,7 +8,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: No server leads, nothing can be written.
-          description: Start servers until a majority is back. docs/operations.md has a way for each loss, under Recovery.
+          description: Start servers until a majority is back. See docs/recovery.md if servers are permanently lost.
 
       - alert: ProconsulAgentGone
         expr: up{job="proconsul-agents"} == 0

@@ -1,4 +1,4 @@
-# Scrapes a cluster that `proconsul init` made. docs/operations.md says where monitoring.token comes from.
+# Scrapes a cluster that `proconsul init` made. docs/monitoring.md says where monitoring.token comes from.
 global:
   scrape_interval: 15s
 

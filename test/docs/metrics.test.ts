@@ -14,7 +14,7 @@ test('docs/metrics.md lists every metric', async () => {
   expect(new Set(agent.map(({ name }) => name)).size).toBe(agent.length);
   const page = `# Metrics
 
-What agents and gateways count. How agents hand them out is in [operations.md](operations.md#metrics).
+What agents and gateways count. How agents hand them out is in [monitoring.md](monitoring.md#metrics).
 
 ## Agents
 

@@ -19,7 +19,7 @@ import { eventually } from '../../shared/testing/eventually.ts';
 import { cli, temporaryFolder } from './agent-process.ts';
 
 const page = readFileSync(join(import.meta.dirname, '../../docs/security.md'), 'utf8');
-const section = /^## Closing a running cluster\n(.*?)^## /ms.exec(page)?.[1] ?? '';
+const section = /^## Securing a running cluster\n(.*?)^## /ms.exec(page)?.[1] ?? '';
 const [makeTokens = '', giveToken = ''] = [...section.matchAll(/^```sh\n(.*?)^```/gms)].map(
   ([, text]) => text,
 );

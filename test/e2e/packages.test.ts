@@ -35,7 +35,7 @@ const here = (text: string) =>
     .replaceAll('10.0.0.$n', address(0).replace(/0$/, '$n'));
 
 const [init = '', toServers = '', firstLook = ''] = documentedCommands('operations.md', 'Day one').map(here);
-const [cron = '', rehearsal = ''] = documentedCommands('operations.md', 'Backups').map(here);
+const [cron = '', rehearsal = ''] = documentedCommands('backups.md').map(here);
 const [install = '', restarts = ''] = documentedCommands('operations.md', 'Upgrade').map(here);
 const [, backup = ''] = /^[\d*/ ]+ root (.*)$/m.exec(cron) ?? [];
 const forClient = (text: string) => text.replace('1 2 3', `${CLIENT}`).replaceAll('server$n', 'client');

@@ -1,4 +1,4 @@
-/** What docs/operations.md says about monitoring, done by its words: every machine is a network namespace. */
+/** Runs the commands of docs/monitoring.md, with one network namespace per machine. */
 
 import { execFile } from 'node:child_process';
 import {
@@ -27,7 +27,7 @@ const prometheus = findPrometheus();
 
 // The second one is for machines with systemd: see packages.test.ts.
 const [init = '', , firstLook = ''] = documentedCommands('operations.md', 'Day one');
-const [monitoring = ''] = documentedCommands('operations.md', 'What to watch');
+const [monitoring = ''] = documentedCommands('monitoring.md', 'Alerts and dashboard');
 
 describe.runIf(canCutNetworks() && prometheus !== undefined)('the runbook', () => {
   const folder = temporaryFolder();

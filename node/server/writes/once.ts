@@ -27,7 +27,7 @@ export function requestIdOf(text: string): RequestId {
   const id = parseRequestId(text);
   if (id === undefined)
     throw badRequest(
-      `${REQUEST_ID_HEADER} must be SESSION.SEQUENCE.SETTLED, as docs/gateway.md describes it`,
+      `${REQUEST_ID_HEADER} must be SESSION.SEQUENCE.SETTLED, as described in docs/gateway-routing.md`,
     );
   return id;
 }
