@@ -23,7 +23,7 @@ export function historyWords(entry: HistoryEntry): HistoryWords {
     case 'session':
       return {
         subject: Detail || (entry.Session ?? ''),
-        change: Action === 'created' ? 'session begun' : 'session ended',
+        change: Action === 'created' ? 'session created' : 'session ended',
         detail: Node === '' ? '' : `on ${Node}`,
       };
     case 'leader':
@@ -36,7 +36,7 @@ export function historyWords(entry: HistoryEntry): HistoryWords {
 const REGISTERED = { created: 'registered', changed: 'changed', deleted: 'deregistered' } as const;
 
 function arrow(from = '', to = ''): string {
-  if (to === '') return `${from} → gone`;
+  if (to === '') return `${from} → removed`;
   return from === '' ? `→ ${to}` : `${from} → ${to}`;
 }
 

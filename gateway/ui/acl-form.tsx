@@ -85,13 +85,13 @@ export function AclForm({ kind, stored = {}, onSaved, onCancel }: AclFormProps) 
           <Names of="policies" chosen={draft.policies} change={(policies) => set({ policies })} />
           {kind === 'token' && <Names of="roles" chosen={draft.roles} change={(roles) => set({ roles })} />}
           <Line
-            label="Services that it runs, separated by commas"
+            label="Service identities, comma-separated"
             value={draft.services}
             change={(services) => set({ services })}
           />
           {kind === 'token' && id === '' && (
             <Line
-              label="Ends after, such as 8h; empty: never"
+              label="Expires after, such as 8h (empty for no expiry)"
               value={draft.ttl}
               change={(ttl) => set({ ttl })}
             />
@@ -182,7 +182,7 @@ function Names({ of, chosen, change }: NamesProps): ComponentChildren {
           <button
             key={name}
             type="button"
-            title={`Take out ${name}`}
+            title={`Remove ${name}`}
             onClick={() => change(chosen.filter((each) => each !== name))}
           >
             {name} <span aria-hidden="true">✕</span>

@@ -99,13 +99,13 @@ test('throws ApiError for a body that is not JSON', () => {
 
 describe('error explanations', () => {
   test.each([
-    [0, 'fetch failed', 'No answer', false],
+    [0, 'fetch failed', 'No response', false],
     [403, 'Permission denied', 'Permission denied', true],
-    [403, 'ACL not found', 'The token is not known', true],
+    [403, 'ACL not found', 'Token not found', true],
     [500, 'No cluster leader', 'No cluster leader', false],
     [429, '', 'The agent is busy', false],
     [413, 'too large', 'Too large', false],
-    [500, 'boom', 'The agent answered with an error (500)', false],
+    [500, 'boom', 'The agent returned an error (500)', false],
   ])('%i %s', (status, message, title, isAboutToken) => {
     expect(explain(new ApiError(status, message))).toMatchObject({ title, isAboutToken });
   });

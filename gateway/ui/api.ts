@@ -101,7 +101,7 @@ async function textOf(response: Response, maxBytes = Number.POSITIVE_INFINITY): 
   let bytes = 0;
   for await (const chunk of response.body ?? []) {
     bytes += chunk.length;
-    if (bytes > maxBytes) throw new ApiError(413, 'The answer is too long.');
+    if (bytes > maxBytes) throw new ApiError(413, 'The response is too large.');
     text += decoder.decode(chunk, { stream: true });
   }
   return text + decoder.decode();
@@ -123,7 +123,7 @@ export function parseJson({ text, isFound }: ApiAnswer): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    throw new ApiError(502, 'The answer is not JSON.');
+    throw new ApiError(502, 'The response is not JSON.');
   }
 }
 
@@ -140,18 +140,18 @@ export interface Explanation {
 export function explain(error: ApiError): Explanation {
   const { status, message } = error;
   if (status === 0)
-    return everywhere('No answer', 'The agent cannot be reached from this browser. Is it running?');
-  if (/ACL support disabled/i.test(message))
-    return plain('Access control is off', 'Everybody may see and do everything.');
+    return everywhere('No response', 'The agent cannot be reached from this browser. Is it running?');
+  if (/ACL support disabled/i.test(message)) return plain('ACLs are disabled', 'All requests are allowed.');
   if (/ACL not found/i.test(message))
-    return aboutToken('The token is not known', 'It may have been deleted or mistyped.');
+    return aboutToken('Token not found', 'It may have been deleted or mistyped.');
   if (status === 403 || status === 401)
-    return aboutToken('Permission denied', 'Set a token that may see or do this.');
+    return aboutToken('Permission denied', 'Set a token with the required permission.');
   if (/no cluster leader/i.test(message))
     return everywhere('No cluster leader', 'The servers have not elected a leader.');
-  if (status === 429 || status === 503) return plain('The agent is busy', 'It refuses requests for now.');
-  if (status === 413) return plain('Too large', 'The agent does not take values of this size.');
-  return plain(`The agent answered with an error (${status})`, '');
+  if (status === 429 || status === 503)
+    return plain('The agent is busy', 'It is temporarily rejecting requests.');
+  if (status === 413) return plain('Too large', 'The agent does not accept values of this size.');
+  return plain(`The agent returned an error (${status})`, '');
 }
 
 function plain(title: string, advice: string): Explanation {

@@ -26,8 +26,8 @@ export function LastChanges({ of }: { of: Readonly<Record<string, string>> }) {
   if (changes.length === 0) return null;
   return (
     <>
-      <h2>Last changes</h2>
-      <Changes caption="Last changes" items={changes} />
+      <h2>Recent changes</h2>
+      <Changes caption="Recent changes" items={changes} />
       <p class="more">
         <a href={`${href('timeline')}?${new URLSearchParams(of)}`}>All changes</a>
       </p>
@@ -43,7 +43,7 @@ export interface ChangesProps {
 export function Changes({ caption, items }: ChangesProps) {
   const columns: readonly Column<HistoryEntry>[] = [
     { title: 'Time', width: '120px', cell: ({ Time }) => <At time={Time} /> },
-    { title: 'What', width: '28%', class: 'what', cell: (entry) => <Subject {...entry} /> },
+    { title: 'Subject', width: '28%', class: 'what', cell: (entry) => <Subject {...entry} /> },
     {
       title: 'Change',
       class: 'change below',

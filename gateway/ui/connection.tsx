@@ -16,7 +16,7 @@ export function Connection() {
   if (isGood) goodAtMs.current = clock.nowMs();
   return isGood ? null : (
     <Trouble sinceMs={goodAtMs.current}>
-      {leader.error === undefined ? 'The cluster has no leader.' : 'No answer from the agent.'}
+      {leader.error === undefined ? 'The cluster has no leader.' : 'No response from the agent.'}
     </Trouble>
   );
 }
@@ -25,7 +25,7 @@ function Trouble({ sinceMs, children }: { sinceMs: number; children: string }) {
   const nowMs = useNow(1000);
   return (
     <p class="trouble" role="alert">
-      <strong>{children}</strong> What you see is from {new Date(sinceMs).toLocaleTimeString('en-GB')},{' '}
+      <strong>{children}</strong> Showing data from {new Date(sinceMs).toLocaleTimeString('en-GB')},{' '}
       {span(nowMs - sinceMs)} ago.
     </p>
   );

@@ -62,7 +62,7 @@ export function TokenDialog({ token, save, close }: TokenDialogProps) {
           aria-describedby="token-hint"
         />
         <p class="quiet" id="token-hint">
-          Sent as X-Consul-Token with every request. Kept in this tab until it is closed.
+          Sent as X-Consul-Token with every request. Stored in this tab until it is closed.
         </p>
       </div>
       <div class="actions">
@@ -71,7 +71,7 @@ export function TokenDialog({ token, save, close }: TokenDialogProps) {
         </button>
         {token !== '' && (
           <button type="submit" value="forget">
-            Forget it
+            Clear token
           </button>
         )}
         <button type="submit" value="cancel">

@@ -12,7 +12,7 @@ const CHARACTERS_BEFORE = 60;
 
 export function Difference({ label, before, after }: { label: string; before: string; after: string }) {
   const hunks = useMemo(() => hunksBetween(before, after), [before, after]);
-  if (hunks === undefined) return <p class="quiet">Nearly everything changes.</p>;
+  if (hunks === undefined) return <p class="quiet">Too many changes to show.</p>;
   if (hunks.length === 0) return null;
   const lines = hunks.flat().length;
   let room = MOST_LINES;

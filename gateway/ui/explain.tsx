@@ -47,7 +47,7 @@ export function Explain({ accessor }: { accessor?: string }) {
           </select>
         </label>
         <label>
-          <span class="unseen">Of what</span>
+          <span class="unseen">Resource</span>
           <select
             value={right.Resource}
             onChange={(event) => change({ Resource: event.currentTarget.value, Access: 'read' })}
@@ -70,7 +70,7 @@ export function Explain({ accessor }: { accessor?: string }) {
             />
           </label>
         )}
-        <button type="submit">{accessor === undefined ? 'May I?' : 'May it?'}</button>
+        <button type="submit">Check</button>
       </div>
       {answer !== '' && (
         <div role="status">

@@ -113,7 +113,7 @@ interface CheckLineProps {
 /** Renders a check. A passing check takes a single line. */
 function CheckLine({ check, of, onset }: CheckLineProps) {
   const { id, name, node, status, type, interval, notes, output, serviceId } = check;
-  const whose = serviceId === '' ? 'of the node' : 'of the sidecar';
+  const whose = serviceId === '' ? 'node check' : 'sidecar check';
   const isFailing = status !== 'passing';
   const facts = [
     serviceId !== of && whose,

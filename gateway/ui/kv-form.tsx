@@ -9,7 +9,7 @@ import { Scroll } from './scroll.tsx';
 
 const DUMP_BYTES = 4096;
 const FORMS: Readonly<Record<ValueForm, string>> = {
-  json: 'JSON on one line',
+  json: 'Minified JSON',
   text: 'Text',
   crlf: 'Text with CRLF',
   base64: 'Base64',
@@ -61,7 +61,7 @@ export function KvForm({ draft, change, save, isJson, above, actions, children }
         <span class="quiet size">{'bytes' in checked && byteSize(checked.bytes.length)}</span>
         {problem !== undefined && (
           <span class="warning" role="status">
-            No valid JSON: {problem}
+            Invalid JSON: {problem}
           </span>
         )}
         <label>
@@ -107,8 +107,7 @@ function Bytes({ bytes }: { bytes: Uint8Array }) {
   return (
     <div>
       <p class="quiet">
-        Binary{bytes.length > DUMP_BYTES && `; this is the beginning`}. Below, the same can be changed as
-        base64.
+        Binary value{bytes.length > DUMP_BYTES && ' (preview truncated)'}. Edit it as base64 below.
       </p>
       <Scroll label="Value in hexadecimal">
         <pre class="dump">{hexDump(bytes, DUMP_BYTES)}</pre>

@@ -26,7 +26,7 @@ export function WriteFailure({ error }: { error: unknown }) {
   if (error === undefined) return null;
   if (!(error instanceof ApiError))
     return (
-      <Note status="critical" title="Not done">
+      <Note status="critical" title="Write failed">
         {String(error)}
       </Note>
     );

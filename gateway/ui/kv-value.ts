@@ -52,7 +52,7 @@ export function bytesFromForm(form: ValueForm, text: string): Uint8Array<ArrayBu
   if (form === 'base64') return bytesFromBase64(text);
   if (form === 'json') {
     const problem = jsonProblem(text);
-    if (problem !== undefined) throw new Error(`No valid JSON: ${problem}`);
+    if (problem !== undefined) throw new Error(`Invalid JSON: ${problem}`);
     return new TextEncoder().encode(onOneLine(text));
   }
   return new TextEncoder().encode(form === 'crlf' ? text.replaceAll('\n', '\r\n') : text);
@@ -125,7 +125,7 @@ export function hexDump(bytes: Uint8Array, limit: number): string {
  */
 export function flagsProblem(text: string): string | undefined {
   const isFine = /^\d{1,20}$/.test(text) && BigInt(text) <= 0xffff_ffff_ffff_ffffn;
-  return isFine ? undefined : 'Flags are a whole number from 0 to 18446744073709551615.';
+  return isFine ? undefined : 'Flags must be an integer from 0 to 18446744073709551615.';
 }
 
 /**

@@ -111,7 +111,7 @@ describe('values', () => {
       bytes: bytes('{"a":"b c","d":1}'),
     });
     expect(checkDraft({ ...draft, text: '{"a": "b c' })).toEqual({
-      problem: expect.stringMatching(/^No valid JSON: /),
+      problem: expect.stringMatching(/^Invalid JSON: /),
     });
   });
 

@@ -25,7 +25,7 @@ export function LastDay({ service, instances }: LastDayProps) {
   const checks = instances.flatMap((instance) => instance.checks.filter(({ serviceId }) => serviceId !== ''));
   const failures = failuresOf(changes, checks, sinceMs, nowMs);
   const marks = changes.filter(({ Kind }) => Kind !== 'health');
-  const words = failures.length === 0 ? 'No check failed' : 'Checks failed at times';
+  const words = failures.length === 0 ? 'No check failed' : 'Some checks failed';
   return (
     <div class="last-day">
       <div role="img" aria-label={`${words} in the last 24 hours`}>

@@ -89,10 +89,10 @@ function Found({ typed, pages, leave }: FoundProps) {
     <>
       <Targets found={found} leave={leave} />
       <p class="quiet" role="status">
-        {found.length === 0 && (isWaiting ? 'Looking…' : 'Nothing has such a name.')}
+        {found.length === 0 && (isWaiting ? 'Searching…' : 'No results.')}
         {keys.error instanceof ApiError &&
           keys.error.status === 413 &&
-          ' There are too many keys to look at all: begin with a folder, such as config/.'}
+          ' There are too many keys to search. Start with a folder, such as config/.'}
       </p>
     </>
   );

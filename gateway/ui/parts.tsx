@@ -153,7 +153,7 @@ function Failure({ live }: { live: Live<unknown> }) {
   if (error === undefined) return null;
   const { title, advice, isAboutToken } = explain(error);
   const wait =
-    retryAtMs === undefined ? '' : ` Trying again in about ${seconds(retryAtMs - clock.monotonicMs())}.`;
+    retryAtMs === undefined ? '' : ` Retrying in about ${seconds(retryAtMs - clock.monotonicMs())}.`;
   return (
     <div class="note critical" role="alert">
       <div>
@@ -169,7 +169,7 @@ function Failure({ live }: { live: Live<unknown> }) {
           </button>
         )}
         <button type="button" onClick={() => live.refresh()}>
-          Try now
+          Retry now
         </button>
       </div>
     </div>

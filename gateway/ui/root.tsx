@@ -173,7 +173,7 @@ export function Root({ root, env }: { readonly root: string; readonly env: Env }
   const chooseToken = (chosen: string) => {
     keep('sessionStorage', TOKEN_KEY, chosen);
     setToken(chosen);
-    setNotice(chosen === '' ? 'The token is forgotten' : 'The token is in use');
+    setNotice(chosen === '' ? 'Token cleared' : 'Token applied');
   };
   return (
     <ScopeContext.Provider value={scope}>

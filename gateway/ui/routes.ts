@@ -29,7 +29,7 @@ export interface Route {
 }
 
 export const ROUTES: readonly Route[] = [
-  { section: '', label: 'Now', page: Overview },
+  { section: '', label: 'Overview', page: Overview },
   { section: 'services', label: 'Services', page: Services, item: Service },
   { section: 'nodes', label: 'Nodes', page: Nodes, item: NodePage },
   { section: 'kv', label: 'Key/Value', page: KeyValue, hasPanes: true },

@@ -40,8 +40,8 @@ function Suspects({ failure, instances }: { failure: HistoryEntry; instances: re
   if (related.length === 0) return null;
   return (
     <section class="changes">
-      <h2>Changed before it failed</h2>
-      <Changes caption="Changed before it failed" items={related.slice(0, MOST_SUSPECTS)} />
+      <h2>Changes before the failure</h2>
+      <Changes caption="Changes before the failure" items={related.slice(0, MOST_SUSPECTS)} />
     </section>
   );
 }

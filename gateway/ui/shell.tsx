@@ -62,9 +62,9 @@ export function Shell({ root, path, section, parts, hasToken, openPalette }: She
           <button type="button" onClick={openTokenDialog}>
             {hasToken ? 'Token set' : 'Token'}
           </button>
-          <button class="plain" type="button" onClick={switchTheme} title="Light or dark">
+          <button class="plain" type="button" onClick={switchTheme} title="Toggle theme">
             <span aria-hidden="true">◐</span>
-            <span class="unseen">Light or dark</span>
+            <span class="unseen">Toggle theme</span>
           </button>
         </div>
         <Connection />

@@ -54,7 +54,7 @@ export async function showPage(page: ComponentChildren, search = ''): Promise<Sh
 
   const change = async (path: string, alter: (watch: Watch) => void) => {
     const found = [...watches].filter(({ request }) => request.path === path);
-    if (found.length === 0) throw new Error(`nobody watches ${path}`);
+    if (found.length === 0) throw new Error(`no watch for ${path}`);
     await settled(() => {
       for (const watch of found) {
         alter(watch);

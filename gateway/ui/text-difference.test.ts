@@ -19,7 +19,7 @@ test('numbers lines by their own side and highlights changed characters', () => 
 });
 
 test('shows a removed trailing newline', () => {
-  expect(drawn('a\n', 'a')).toEqual([['1-a', '1+a[ (no line end)]']]);
+  expect(drawn('a\n', 'a')).toEqual([['1-a', '1+a[ (no final newline)]']]);
   expect(drawn('a', 'b')).toEqual([['1-[a]', '1+[b]']]);
 });
 
@@ -34,7 +34,7 @@ describe('merging two changes', () => {
     ['of different lines', base, 'a\nb\nc\nD\n', 'A\nb\nc\nd\n', 'A\nb\nc\nD\n'],
     ['that insert and delete', base, 'new\na\nb\nc\nd\n', 'a\nb\nd\n', 'new\na\nb\nd\n'],
     ['of which one is at the end', 'a\nb\nc', 'A\nb\nc', 'a\nb\nc\nd', 'A\nb\nc\nd'],
-    ['that leave nothing out of the other', base, base, 'x', 'x'],
+    ['of which one is empty', base, base, 'x', 'x'],
   ])('changes %s merge in either order', (_, before, theirs, mine, both) => {
     expect(combined(before, theirs, mine)).toBe(both);
     expect(combined(before, mine, theirs)).toBe(both);
@@ -42,7 +42,7 @@ describe('merging two changes', () => {
 
   test.each([
     ['of the same line', base, 'x\nb\nc\nd\n', 'y\nb\nc\nd\n'],
-    ['of neighbours', base, 'x\nb\nc\nd\n', 'a\ny\nc\nd\n'],
+    ['of adjacent lines', base, 'x\nb\nc\nd\n', 'a\ny\nc\nd\n'],
     ['that insert at the same place', base, 'x\na\nb\nc\nd\n', 'y\na\nb\nc\nd\n'],
     // A change must not move to another block that looks alike.
     [

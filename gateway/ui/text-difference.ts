@@ -32,7 +32,7 @@ export function hunksBetween(before: string, after: string): Line[][] | undefine
         if (sign !== '+') old++;
         if (sign !== '-') now++;
         const isCut = isEndNews && sign !== ' ' && lines[i + 1]?.[0] === '\\';
-        return [{ sign, number, text: line.slice(1) + (isCut ? ' (no line end)' : ''), from: 0, to: 0 }];
+        return [{ sign, number, text: line.slice(1) + (isCut ? ' (no final newline)' : ''), from: 0, to: 0 }];
       });
       return withMarks(numbered);
     },

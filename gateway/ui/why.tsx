@@ -57,10 +57,10 @@ function inWords(answer: unknown): string {
   const [{ Allow = false, Missing = '', Policies = [], Rule = '' } = {}] = answer as Partial<Explanation>[];
   const decides =
     Rule === ''
-      ? 'No rule decides: the default policy counts.'
-      : `${Rule}\nof ${Policies.join(', ')} decides.`;
+      ? 'No rule matches, so the default policy applies.'
+      : `Matching rule in ${Policies.join(', ')}:\n${Rule}`;
   if (Allow) return `Allowed. ${decides}`;
-  return `Not allowed. ${decides}\n${Missing === '' ? 'It must change.' : `This rule would allow it:\n${Missing}`}`;
+  return `Denied. ${decides}\n${Missing === '' ? 'Change that rule to allow access.' : `This rule would allow it:\n${Missing}`}`;
 }
 
 interface Explanation {

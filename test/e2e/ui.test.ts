@@ -52,7 +52,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
       `{"ID":"web-1","Name":"web","Port":80,"Tags":["<b>v1</b>"],${check}}`,
     );
     await page.open(`${agent.url}/`);
-    await shows('Nothing: no check is critical.');
+    await shows('No check is critical.');
     expect(await path()).toBe('/ui/dc1/');
     await page.click('a[href="/ui/dc1/services"]');
     await shows('web');
@@ -80,7 +80,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     await shows('<i>down</i>');
     // Asks the same as the page before it, for something else.
     await page.click('a[href="/ui/dc1/cluster"]');
-    await shows('dev1 leads in term');
+    await shows('dev1 is the leader in term');
   });
 
   const key = (name: string, init = {}) =>
@@ -155,14 +155,14 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
   test('light or dark is a choice that stays', async () => {
     const ground = () => page.evaluate('getComputedStyle(document.documentElement).backgroundColor');
     const before = await ground();
-    await page.click('button[title="Light or dark"]');
+    await page.click('button[title="Toggle theme"]');
     const after = await ground();
     expect(after).not.toBe(before);
     expect(await violations(page)).toEqual([]);
     await page.open(`${agent.url}/ui/dc1/services`);
     await shows('redis');
     expect(await ground()).toBe(after);
-    await page.click('button[title="Light or dark"]');
+    await page.click('button[title="Toggle theme"]');
     expect(await ground()).toBe(before);
   });
 
@@ -176,7 +176,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     await shows('Serf Health Status');
     await page.open(`${gateway.url}/ui/dc1/cluster`);
     await shows('alive');
-    await shows('dev1 leads in term');
+    await shows('dev1 is the leader in term');
   });
 
   test('a key is created, changed and deleted through the gateway', async () => {
@@ -215,9 +215,9 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     await page.open(`${gateway.url}/ui/dc1/kv/shared/edit`);
     await page.type('#value', config(2, 1));
     await put('kv/shared', config(1, 9));
-    await shows('somebody else has changed it');
+    await shows('the key was changed while you were editing');
     expect(await stored('shared')).toBe(config(1, 9));
-    await press('Combine both');
+    await press('Merge changes');
     await press('Save');
     // The button is disabled while it saves, too.
     await page.until('the notice', `document.querySelector('.notice').innerText.includes('Saved')`);
@@ -233,7 +233,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     await press('Release');
     await page.until(
       'the question',
-      `document.querySelector('dialog[open]')?.innerText.includes('This frees it')`,
+      `document.querySelector('dialog[open]')?.innerText.includes('This releases it')`,
     );
     await page.evaluate(`document.querySelector('dialog .danger').click()`);
     await shows('Nothing matches');
@@ -249,7 +249,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     expect(await page.evaluate('sessionStorage.getItem("proconsul.token")')).toBe('no-such-token');
     expect(await page.evaluate('document.activeElement.innerText')).toBe('Token set');
     await press('Token set');
-    await press('Forget it');
+    await press('Clear token');
     await page.until('the token to be forgotten', button('Token'));
     expect(await page.evaluate('sessionStorage.length')).toBe(0);
   });
@@ -297,7 +297,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
       process.kill(other.process.pid, 'SIGSTOP');
       await page.until(
         'the page to say so',
-        `/No answer from the agent.*What you see is from .* ago/s.test(document.querySelector('.trouble')?.innerText)`,
+        `/No response from the agent.*Showing data from .* ago/s.test(document.querySelector('.trouble')?.innerText)`,
       );
       await shows('consul');
       process.kill(other.process.pid, 'SIGCONT');
@@ -356,7 +356,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
       await page.open(`${closed.url}/ui/dc1/kv/secret/edit`);
       await shows('Permission denied');
       await press('Why?');
-      await shows('of no-keys decides');
+      await shows('Matching rule in no-keys');
       await shows('key "secret" {');
 
       await page.click('a[href="/ui/dc1/acls"]');
@@ -367,11 +367,11 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
       expect(await violations(page)).toEqual([]);
       await page.click('a[href="/ui/dc1/acls/tokens/00000000-0000-0000-0000-000000000002"]');
       await page.type('.explain [name=name]', 'web');
-      await press('May it?');
-      await shows('The default policy counts'.toLowerCase());
+      await press('Check');
+      await shows('the default policy applies');
       await page.click('.tags a');
       await shows('key_prefix "" { policy = "deny" }');
-      await shows('Tokens that have it');
+      await shows('Linked tokens');
       expect(await violations(page)).toEqual([]);
 
       await page.click('a[href="/ui/dc1/acls"]');

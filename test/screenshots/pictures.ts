@@ -18,9 +18,9 @@ interface Shot {
 }
 
 const SHOTS: readonly Shot[] = [
-  { name: 'now', address: '', shows: 'Changed just before' },
+  { name: 'now', address: '', shows: 'Preceding changes' },
   { name: 'services', address: 'services', shows: 'payments' },
-  { name: 'service', address: 'services/payments', shows: 'Changed before it failed' },
+  { name: 'service', address: 'services/payments', shows: 'Changes before the failure' },
   { name: 'nodes', address: 'nodes', shows: 'app-7' },
   { name: 'node', address: 'nodes/app-5', shows: 'since 02:38' },
   {

@@ -52,14 +52,14 @@ export function TokenPage({ accessor }: { accessor: string }) {
                     <Ago timeMs={token.createdMs} /> ago{token.method && `, by ${token.method}`}
                   </span>,
                 ],
-                ['Ends', <Ends key="ends" timeMs={token.endsMs} />],
+                ['Expires', <Ends key="ends" timeMs={token.endsMs} />],
               ]}
             />
-            <h2>What may it do?</h2>
+            <h2>Check permissions</h2>
             <Explain accessor={token.accessor} />
             {policies.map(({ name, rules }) => (
               <section key={name}>
-                <h2>{name.startsWith('synthetic-policy-') ? 'Of its identity' : name}</h2>
+                <h2>{name.startsWith('synthetic-policy-') ? 'Identity policy' : name}</h2>
                 <Rules text={rules} />
               </section>
             ))}
@@ -221,7 +221,10 @@ function Delete({ path, what, list }: DeleteProps) {
       go(href('acls', list), true);
     }, setFailure);
   };
-  const question = { title: `Delete the ${what}?`, text: 'Whoever relies on it loses its rights at once.' };
+  const question = {
+    title: `Delete the ${what}?`,
+    text: 'Clients that depend on it lose its permissions immediately.',
+  };
   return (
     <>
       <WriteFailure error={failure} />

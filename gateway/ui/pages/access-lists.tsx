@@ -113,11 +113,11 @@ export function Holders({ of, id }: { of: 'policy' | 'role'; id: string }) {
     <Loaded live={tokens}>
       {(found) => (
         <>
-          <h2>{found.length === 0 ? `No token has this ${of} itself` : 'Tokens that have it'}</h2>
+          <h2>{found.length === 0 ? `No token links directly to this ${of}` : 'Linked tokens'}</h2>
           {found.length > 0 && <TokenTable tokens={found} />}
           {roles.value !== undefined && roles.value.length > 0 && (
             <>
-              <h2>Roles that have it</h2>
+              <h2>Linked roles</h2>
               <RoleTable roles={roles.value} />
             </>
           )}
@@ -153,7 +153,12 @@ function TokenTable({ tokens }: { tokens: readonly Token[] }) {
       class: 'number aside',
       cell: ({ createdMs }) => <Ago timeMs={createdMs} />,
     },
-    { title: 'Ends', width: '160px', class: 'number aside', cell: ({ endsMs }) => <Ends timeMs={endsMs} /> },
+    {
+      title: 'Expires',
+      width: '160px',
+      class: 'number aside',
+      cell: ({ endsMs }) => <Ends timeMs={endsMs} />,
+    },
   ];
   return <Table caption="Tokens" columns={columns} items={tokens} keyOf={({ accessor }) => accessor} />;
 }

@@ -38,7 +38,7 @@ test("the token page explains the token's permissions", async () => {
   expect(new TextDecoder().decode(page.calls[0]?.body)).toBe(
     '[{"Resource":"service","Access":"read","Segment":"db"}]',
   );
-  expect(page.text()).toContain('Not allowed. No rule decides: the default policy counts.');
+  expect(page.text()).toContain('Denied. No rule matches, so the default policy applies.');
 });
 
 test('the policy page lists linked tokens and deletes after confirmation', async () => {
@@ -47,7 +47,7 @@ test('the policy page lists linked tokens and deletes after confirmation', async
   expect(page.watched('/v1/acl/tokens')).toEqual([{ dc: 'dc1', policy: 'p-1' }]);
   await page.give('/v1/acl/tokens', []);
   await page.give('/v1/acl/roles', [{ ID: 'r-1', Name: 'dev', Policies: [policy] }]);
-  expect(page.text()).toMatch(/operator = "read" No token has this policy itself Roles that have it .* dev/);
+  expect(page.text()).toMatch(/operator = "read" No token links directly to this policy Linked roles .* dev/);
   await page.press('Delete');
   expect(page.calls).toEqual([]);
   await page.confirm();
@@ -81,7 +81,7 @@ test('editing a token preserves fields that the form does not show', async () =>
     },
   ]);
   expect(page.journal).toEqual(['Saved Builds', 'refresh /v1/acl/token/a-1']);
-  expect(page.text()).toContain('What may it do?');
+  expect(page.text()).toContain('Check permissions');
 });
 
 test('creates a policy or shows the error', async () => {

@@ -62,7 +62,7 @@ const VIEWS: readonly View[] = [
     list: () => <Roles />,
     item: (id) => <RolePage id={id} />,
   },
-  { section: 'explain', label: 'What may I do?', list: () => <Explain /> },
+  { section: 'explain', label: 'Check permissions', list: () => <Explain /> },
 ];
 
 function Tabs({ current }: { current: View }) {

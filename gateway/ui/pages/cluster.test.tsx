@@ -30,15 +30,15 @@ test("shows the leader and the followers' replication lag", async () => {
     server('s4', {}),
   );
   await page.give('/v1/operator/autopilot/health', report);
-  expect(page.text()).toContain('s1 leads in term 7 1 of 3 servers with a vote may fail');
+  expect(page.text()).toContain('s1 is the leader in term 7 Failure tolerance: 1 of 3 voters');
   expect(page.text()).toMatch(
-    /s1 leader s1:8300 yes 1,000 healthy for .*s2 s2:8300 yes 1,000 0 52ms healthy .*critical s3 s3:8300 no 400 600 not now down or too far behind/,
+    /s1 leader s1:8300 yes 1,000 healthy for .*s2 s2:8300 yes 1,000 0 52ms healthy .*critical s3 s3:8300 no 400 600 unreachable down or too far behind/,
   );
 });
 
 test.each([
-  [[server('s1', { Leader: true })], 'a single server, which may not fail'],
-  [[server('s1', { Leader: true }), server('s2', {})], 'No further server may fail'],
+  [[server('s1', { Leader: true })], 'A single server cannot tolerate a failure'],
+  [[server('s1', { Leader: true }), server('s2', {})], 'Another server failure will lose quorum'],
 ])('reports a failure tolerance of zero', async (servers, words) => {
   const page = await showPage(<Cluster />);
   await page.give('/v1/operator/autopilot/health', health(0, ...servers));
@@ -48,10 +48,10 @@ test.each([
 test('without operator:read, shows a hint instead of an error and still lists members', async () => {
   const page = await showPage(<Cluster />);
   await page.fail('/v1/operator/autopilot/health', new ApiError(403, 'Permission denied'));
-  expect(page.text()).toContain('shown to tokens that may read operator');
+  expect(page.text()).toContain('Viewing server health requires a token with operator:read');
   expect(page.text()).not.toContain('Permission denied');
   await page.give('/v1/agent/members', []);
-  expect(page.text()).toContain('Members are shown to tokens that may read node');
+  expect(page.text()).toContain('Viewing members requires a token with node:read');
   const member = (Name: string, Status: number, role: string) => ({
     Name,
     Addr: '10.0.0.1',
@@ -71,8 +71,8 @@ test('without operator:read, shows a hint instead of an error and still lists me
 });
 
 test.each([
-  [86_400 * 90, 'are good for 90 d'],
-  [-5, 'has ended'],
+  [86_400 * 90, 'are valid for 90 d'],
+  [-5, 'has expired'],
 ])('certificates with %i s left', async (Value, words) => {
   const page = await showPage(<Cluster />);
   await page.give('/v1/agent/members', [{ Name: 'n1' }]);

@@ -35,7 +35,7 @@ export function Cluster() {
     <>
       <PageHead title="Cluster" />
       {health.error !== undefined && explain(health.error).isAboutToken ? (
-        <Hidden what="How the servers do is shown" right="operator" />
+        <Hidden subject="server health" resource="operator" />
       ) : (
         <Loaded live={health}>
           {(found) => (
@@ -58,11 +58,11 @@ export function Cluster() {
 }
 
 /** Names a missing permission. Most users do not need it, so it is not shown as an error. */
-function Hidden({ what, right }: { what: string; right: string }) {
+function Hidden({ subject, resource }: { subject: string; resource: string }) {
   const { openTokenDialog } = useScope();
   return (
     <p class="quiet">
-      {what} to tokens that may read <code>{right}</code>.{' '}
+      Viewing {subject} requires a token with <code>{resource}:read</code>.{' '}
       <button class="plain" type="button" onClick={openTokenDialog}>
         Set token
       </button>
@@ -77,16 +77,18 @@ function Quorum({ health: { servers, term, tolerated } }: { health: ServersHealt
     <p class="summary quiet">
       {leader !== undefined && (
         <span>
-          {leader.name} leads in term {numbers.format(term)}
+          {leader.name} is the leader in term {numbers.format(term)}
         </span>
       )}
       {tolerated > 0 && (
         <span>
-          {tolerated} of {voters} servers with a vote may fail
+          Failure tolerance: {tolerated} of {voters} voters
         </span>
       )}
-      {tolerated === 0 && voters === 1 && <span>a single server, which may not fail</span>}
-      {tolerated === 0 && voters > 1 && <strong class="badge critical">No further server may fail</strong>}
+      {tolerated === 0 && voters === 1 && <span>A single server cannot tolerate a failure</span>}
+      {tolerated === 0 && voters > 1 && (
+        <strong class="badge critical">Another server failure will lose quorum</strong>
+      )}
     </p>
   );
 }
@@ -94,7 +96,7 @@ function Quorum({ health: { servers, term, tolerated } }: { health: ServersHealt
 const SERVER_COLUMNS: readonly Column<ServerRow>[] = [
   { title: 'Server', width: '26%', cell: (server) => <ServerName {...server} /> },
   { title: 'RPC address', width: '180px', class: 'aside', cell: ({ address }) => <Copy text={address} /> },
-  { title: 'Vote', width: '60px', class: 'aside', cell: ({ isVoter }) => (isVoter ? 'yes' : 'no') },
+  { title: 'Voter', width: '60px', class: 'aside', cell: ({ isVoter }) => (isVoter ? 'yes' : 'no') },
   {
     title: 'Last index',
     width: '110px',
@@ -102,7 +104,7 @@ const SERVER_COLUMNS: readonly Column<ServerRow>[] = [
     cell: ({ lastIndex }) => numbers.format(lastIndex),
   },
   {
-    title: 'Behind',
+    title: 'Lag',
     width: '90px',
     class: 'number aside',
     cell: ({ behind, isLeader }) => (isLeader ? '' : numbers.format(behind)),
@@ -111,7 +113,7 @@ const SERVER_COLUMNS: readonly Column<ServerRow>[] = [
     title: 'Last contact',
     width: '100px',
     class: 'number aside',
-    cell: ({ heard, isLeader }) => (isLeader ? '' : heard || 'not now'),
+    cell: ({ heard, isLeader }) => (isLeader ? '' : heard || 'unreachable'),
   },
   {
     title: 'State',
@@ -159,7 +161,7 @@ function Members({ leader }: { leader: string }) {
     { title: 'Role', width: '60px', cell: ({ isServer }) => (isServer ? 'server' : 'client') },
     { title: 'Version', width: '110px', class: 'number aside', cell: ({ version }) => version },
     {
-      title: 'To leader',
+      title: 'Leader RTT',
       width: '190px',
       class: 'number aside',
       cell: ({ name }) => roundTrip(leader, name),
@@ -175,7 +177,7 @@ function Members({ leader }: { leader: string }) {
       {(json) => {
         const items = readMembers(json, pool.value);
         // The responding agent is always a member, so an empty list was filtered by ACLs.
-        if (items.length === 0) return <Hidden what="Members are shown" right="node" />;
+        if (items.length === 0) return <Hidden subject="members" resource="node" />;
         return (
           <FilteredList
             items={items}
@@ -218,8 +220,8 @@ function Certificates() {
   return (
     <p class={isSoon ? 'badge critical' : 'quiet'}>
       {leftMs <= 0
-        ? 'A certificate of the agent that answers has ended.'
-        : `The certificates of the agent that answers are good for ${span(leftMs)}.`}
+        ? 'A certificate of this agent has expired.'
+        : `This agent’s certificates are valid for ${span(leftMs)}.`}
     </p>
   );
 }

@@ -48,7 +48,7 @@ export function Key({ name, onUnsaved }: KeyProps) {
   const remove = async ({ entry }: Stored) => {
     setFailure(undefined);
     const answer = await call({ method: 'DELETE', path, query: { dc, cas: entry.modifyIndex } });
-    if (answer.text.trim() !== 'true') return announce(`Not deleted: somebody has just changed ${name}`);
+    if (answer.text.trim() !== 'true') return announce(`Not deleted: ${name} was modified concurrently`);
     unsaved.delete(id);
     announce(`Deleted ${name}`);
     go(href('kv', ...kvParts({ kind: 'folder', folder: parentFolder(name) })));
@@ -56,7 +56,7 @@ export function Key({ name, onUnsaved }: KeyProps) {
   const askToRemove = (stored: Stored) =>
     confirm({
       title: 'Delete this key?',
-      text: `“${name}” and its value are deleted. This cannot be undone.`,
+      text: `“${name}” and its value will be deleted. This cannot be undone.`,
       verb: 'Delete key',
       act: () => void remove(stored).catch(setFailure),
     });
@@ -77,14 +77,14 @@ export function Key({ name, onUnsaved }: KeyProps) {
         {(latest) =>
           latest === NOTHING && !unsaved.has(id) ? (
             <EmptyState title="No such key" command={`curl -X PUT --data 'hello' ${url}`}>
-              It was deleted, was never there, or the token may not see it. Store a value:
+              It was deleted, never existed, or the token cannot read it. Store a value:
             </EmptyState>
           ) : latest.bytes.length > MOST_BYTES ? (
             <EmptyState
-              title={`${byteSize(latest.bytes.length)} are too much for this page`}
+              title={`${byteSize(latest.bytes.length)} is too large to edit here`}
               command={`curl -o value ${shellWord(`${origin}${path}?raw`)}`}
             >
-              Load the value into a file:
+              Download the value to a file:
             </EmptyState>
           ) : (
             <Editor
@@ -183,15 +183,15 @@ function Editor({ name, latest, refresh, onUnsaved, setFailure }: EditorProps) {
           <div class="note warning" role="alert">
             <div>
               <strong>
-                Not saved: somebody else has {latest === NOTHING ? 'deleted' : 'changed'} it meanwhile
+                Not saved: the key was {latest === NOTHING ? 'deleted' : 'changed'} while you were editing
               </strong>
-              <p>Below is what your text would change in what is stored now.</p>
+              <p>The diff below compares the stored value with your version.</p>
             </div>
             {isOutdated && (
               <div class="actions">
                 {both !== undefined && (
                   <button class="primary" type="button" onClick={() => goOn(both)}>
-                    Combine both
+                    Merge changes
                   </button>
                 )}
                 <button type="button" onClick={() => void save(latest)}>
@@ -211,7 +211,7 @@ function Editor({ name, latest, refresh, onUnsaved, setFailure }: EditorProps) {
         )}
         {isTouched && (
           <Difference
-            label="What saving changes"
+            label="Unsaved changes"
             before={latest.draft.form === draft.form ? latest.draft.text : ''}
             after={draft.text}
           />
@@ -227,7 +227,7 @@ function readStored(answer: ApiAnswer): Stored {
   try {
     return storedOf(entry, bytesFromBase64(entry.value), exactFlags(answer.text));
   } catch {
-    throw new ApiError(502, 'The value in the answer is not base64.');
+    throw new ApiError(502, 'The value in the response is not base64.');
   }
 }
 

@@ -58,7 +58,7 @@ describe('keys', () => {
       await page.give('/v1/kv/a/b', entry(btoa('one\ntwo\nthree\nfour\n'), 7));
       await page.type('#value', mine);
       await page.give('/v1/kv/a/b', entry(btoa(theirs), 9));
-      expect(page.text()).toContain('somebody else has changed it');
+      expect(page.text()).toContain('the key was changed while you were editing');
       return page;
     };
     const value = (page: ShownPage) => (page.find('textarea') as HTMLTextAreaElement).value;
@@ -83,7 +83,7 @@ describe('keys', () => {
 
     test('merges non-overlapping changes and saves them after review', async () => {
       const page = await met('ONE\ntwo\nthree\nfour\n', 'one\ntwo\nthree\nFOUR\n');
-      await page.press('Combine both');
+      await page.press('Merge changes');
       expect(value(page)).toBe('ONE\ntwo\nthree\nFOUR\n');
       expect(page.calls).toEqual([]);
       await page.submit();
@@ -94,7 +94,7 @@ describe('keys', () => {
       const page = await opened();
       await page.type('#value', 'mine');
       await page.give('/v1/kv/a/b', undefined);
-      expect(page.text()).toContain('somebody else has deleted it');
+      expect(page.text()).toContain('the key was deleted while you were editing');
       await page.press('Overwrite with mine');
       expect(page.calls[0]).toMatchObject({ query: { cas: 0 } });
     });
@@ -104,7 +104,7 @@ describe('keys', () => {
     const page = await showPage(<KeyValue parts={['a', 'b', 'edit']} />);
     await page.give('/v1/kv/a/b', entry(btoa('{"a": 1}'), 7));
     await page.type('#value', '{"a": 1');
-    expect(page.text()).toContain('No valid JSON');
+    expect(page.text()).toContain('Invalid JSON');
   });
 
   test("shows the server's error when a write is rejected", async () => {
@@ -148,7 +148,7 @@ describe('keys', () => {
     page.nextAnswer = answerOf(false);
     await page.submit();
     expect(page.calls[0]).toMatchObject({ path: '/v1/kv/a/x', query: { cas: 0, flags: '0' } });
-    expect(page.text()).toContain('There is already such a key');
+    expect(page.text()).toContain('The key already exists');
     page.nextAnswer = answerOf(true);
     await page.submit();
     expect(page.journal).toEqual(['Created a/x', 'go /ui/dc1/kv/a/x/edit']);

@@ -66,7 +66,7 @@ function FolderHead({ folder }: { folder: string }) {
   const askToRemove = () =>
     confirm({
       title: 'Delete this folder?',
-      text: `Every key that begins with “${folder}” is deleted. This cannot be undone.`,
+      text: `Every key that begins with “${folder}” will be deleted. This cannot be undone.`,
       verb: 'Delete folder',
       act: removeAll,
     });
@@ -113,7 +113,7 @@ function Listing({ folder, open, isAlone }: ListingProps) {
             title={folder === '' ? 'No keys' : 'This folder is empty'}
             command={`curl -X PUT --data 'hello' ${shellWord(`${origin}${path}greeting`)}`}
           >
-            Nothing is stored here, or the token may not see it. Store a value: {newKey}
+            Nothing is stored here, or the token cannot read it. Store a value: {newKey}
           </EmptyState>
         ) : (
           <FilteredList

@@ -55,7 +55,7 @@ export function NewKey({ folder }: { folder: string }) {
       <PageHead title="New key" />
       <WriteFailure error={failure} />
       {taken !== '' && (
-        <Note status="warning" title="There is already such a key">
+        <Note status="warning" title="The key already exists">
           Nothing was changed. <a href={taken}>Open it</a>
         </Note>
       )}
@@ -78,7 +78,7 @@ export function NewKey({ folder }: { folder: string }) {
             />
             {problem === undefined ? (
               <p class="quiet" id="name-hint">
-                Slashes make folders.
+                Use slashes to create folders.
               </p>
             ) : (
               <p class="problem" id="name-hint" role="alert">

@@ -27,7 +27,7 @@ export function NodePage({ parts: [name = ''] }: PageProps) {
         {(found) =>
           found === 'none' ? (
             <EmptyState title="No such node">
-              The catalog has no node of this name, or the token may not see it.
+              The catalog has no node of this name, or the token cannot read it.
             </EmptyState>
           ) : (
             <NodeBody node={found} />
@@ -55,7 +55,7 @@ function NodeBody({ node }: { node: NodeEntry }) {
       <Facts facts={[...roundTrips, ...sessions, ...node.meta, ...addresses, ['Node ID', node.id]]} />
       <h2>Services</h2>
       {node.instances.length === 0 ? (
-        <p class="quiet">None is registered here.</p>
+        <p class="quiet">No services are registered on this node.</p>
       ) : (
         <Instances
           instances={withSidecars(node.instances)}

@@ -36,12 +36,12 @@ export function Nodes() {
     { title: 'Address', width: '150px', cell: ({ address }) => <Copy text={address} /> },
     { title: 'Services', width: '80px', class: 'number aside', cell: ({ instances }) => instances.length },
     {
-      title: 'To leader',
+      title: 'Leader RTT',
       width: '90px',
       class: 'number aside',
       cell: ({ name }) => roundTrip(leading, name),
     },
-    { title: 'What fails', class: 'below', cell: (node) => <Failing {...node} /> },
+    { title: 'Failures', class: 'below', cell: (node) => <Failing {...node} /> },
   ];
   return (
     <>
@@ -53,7 +53,7 @@ export function Nodes() {
               title="No nodes"
               command="proconsul agent -data-dir=/var/lib/proconsul -retry-join=ADDRESS"
             >
-              The catalog has no nodes, or the token may not see them. Add an agent to the pool:
+              The catalog has no nodes, or the token cannot read them. Add an agent to the cluster:
             </EmptyState>
           ) : (
             <FilteredList

@@ -32,7 +32,7 @@ export function Overview() {
   );
   return (
     <>
-      <PageHead title="What is wrong now" />
+      <PageHead title="Current problems" />
       <Loaded live={services}>
         {(rows) => (
           <>
@@ -57,7 +57,7 @@ function Cluster({ services }: { services: readonly ServiceRow[] }) {
   const facts = [
     peers && counted(peers.length, 'server'),
     leader && `leader ${leader.node}`,
-    tolerated.value !== undefined && `can lose ${tolerated.value}`,
+    tolerated.value !== undefined && `failure tolerance ${tolerated.value}`,
     counted(services.length - critical, 'healthy', 'healthy'),
     critical > 0 && `${critical} failing`,
   ];
@@ -66,7 +66,7 @@ function Cluster({ services }: { services: readonly ServiceRow[] }) {
       {facts.filter(Boolean).join(' · ')}
       {tolerated.value === 0 && peers && peers.length > 1 && (
         <a href={href('cluster')}>
-          <StatusBadge status="warning">the cluster stops with the next server that fails</StatusBadge>
+          <StatusBadge status="warning">another server failure will lose quorum</StatusBadge>
         </a>
       )}
       {warning > 0 && <a href={`${href('services')}?status=warning`}>{counted(warning, 'warning')}</a>}
@@ -92,7 +92,7 @@ function Causes({ checks, isPartial, services }: CausesProps) {
     return (
       <p class="calm" role="status">
         <span aria-hidden="true">✓</span>
-        Nothing: no check is critical.
+        No check is critical.
       </p>
     );
   const onsets = changes ? checks.map(changes.ofCheck) : [];
@@ -105,8 +105,8 @@ function Causes({ checks, isPartial, services }: CausesProps) {
             <li class="row" key={node}>
               <StatusIcon status="warning" />
               <div class="main">
-                <NodeTrouble name={node} says="does not answer" services={servicesOn(node, services)} />
-                <code class="quiet">In some seconds it will count as down</code>
+                <NodeTrouble name={node} says="is not responding" services={servicesOn(node, services)} />
+                <code class="quiet">It will be marked as failed in a few seconds</code>
               </div>
             </li>
           )}
@@ -146,7 +146,7 @@ function NothingSeen() {
   const { openTokenDialog } = useScope();
   return (
     <div class="note">
-      <p role="status">Nothing that you may see. There may be trouble that needs a token with more rights.</p>
+      <p role="status">No visible problems. A token with more permissions may show others.</p>
       <button type="button" onClick={openTokenDialog}>
         Set token
       </button>
@@ -171,10 +171,10 @@ function JustBefore({ timeMs }: { timeMs: number }) {
   if (changes.length === 0) return null;
   return (
     <>
-      <h2>Changed just before</h2>
-      <Changes caption="Changed just before" items={changes.slice(0, SHOWN_CHANGES)} />
+      <h2>Preceding changes</h2>
+      <Changes caption="Preceding changes" items={changes.slice(0, SHOWN_CHANGES)} />
       <p class="more">
-        <a href={`${href('timeline')}?${new URLSearchParams({ until })}`}>All changes until then</a>
+        <a href={`${href('timeline')}?${new URLSearchParams({ until })}`}>All earlier changes</a>
       </p>
     </>
   );
@@ -208,7 +208,7 @@ function Headline({ cause: { kind, name, services, isDown } }: { cause: Cause })
   if (kind === 'alike')
     return (
       <p>
-        <strong>{counted(services.length, 'service')}</strong> with the same trouble:{' '}
+        <strong>{counted(services.length, 'service')}</strong> with the same failure:{' '}
         {services.slice(0, NAMED).map((service, i) => (
           <span key={service.name}>
             {i > 0 && ', '}
@@ -224,7 +224,7 @@ function Headline({ cause: { kind, name, services, isDown } }: { cause: Cause })
       </p>
     );
   if (kind === 'node')
-    return <NodeTrouble name={name} says={isDown ? 'is down' : 'is in trouble'} services={services} />;
+    return <NodeTrouble name={name} says={isDown ? 'is down' : 'is unhealthy'} services={services} />;
   const [service] = services;
   return (
     <p>

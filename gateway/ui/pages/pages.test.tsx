@@ -126,9 +126,9 @@ test('overview: groups failures by cause, largest impact first, with check outpu
     check('n3', 'ledger', 'connection to postgres refused'),
     check('n2', 'mail', ''),
   ]);
-  expect(page.text()).toContain('2 servers · leader s2 · can lose 1 · 1 healthy · 6 failing');
+  expect(page.text()).toContain('2 servers · leader s2 · failure tolerance 1 · 1 healthy · 6 failing');
   expect(page.text()).toMatch(
-    /n1 is down: 3 services Agent not live or unreachable .*2 services with the same trouble: payments 1\/3 , ledger 1\/2 connection to postgres refused .*mail 0 of 1 healthy alive$/,
+    /n1 is down: 3 services Agent not live or unreachable .*2 services with the same failure: payments 1\/3 , ledger 1\/2 connection to postgres refused .*mail 0 of 1 healthy alive$/,
   );
   await page.give('/v1/history', [
     { Time: minutesAgo(3), Node: 'n3', Service: 'payments', CheckID: 'payments-alive' },
@@ -150,7 +150,7 @@ test('overview: groups failures by cause, largest impact first, with check outpu
   expect(page.text()).toMatch(/alive since [\d: APM]+\( 9 min \)/);
   // The history is fetched again, up to the time of the failure.
   await page.give('/v1/history', registered);
-  expect(page.text()).toMatch(/Changed just before .*mail-1 registered on n2/);
+  expect(page.text()).toMatch(/Preceding changes .*mail-1 registered on n2/);
   const changed = (Key: string, Count?: number) => ({
     Time: minutesAgo(9),
     Kind: 'key',
@@ -161,22 +161,22 @@ test('overview: groups failures by cause, largest impact first, with check outpu
   const busy = Array.from({ length: 20 }, (_, i) => [changed('lock'), changed('lock', 30 + i)]).flat();
   await page.give('/v1/history', [...busy, changed('limits'), changed('limits'), ...registered]);
   expect(page.text()).toMatch(/Change By [\d:]+ limits changed [\d:]+ mail-1 registered/);
-  expect(page.text()).not.toContain('the cluster stops');
+  expect(page.text()).not.toContain('will lose quorum');
   await page.give('/v1/operator/autopilot/health', { FailureTolerance: 0 });
-  expect(page.text()).toContain('the cluster stops with the next server that fails');
+  expect(page.text()).toContain('another server failure will lose quorum');
   const pool = (isSuspect: boolean) => [
     { node: 'n2', isSuspect },
     { node: 'n1', isSuspect: true },
     { node: 'n3' },
   ];
   await page.give('/v1/internal/proconsul/pool', pool(true));
-  expect(page.text()).toMatch(/warning n2 does not answer: 5 services .*n1 is down/);
+  expect(page.text()).toMatch(/warning n2 is not responding: 5 services .*n1 is down/);
   await page.give('/v1/health/state/critical', []);
-  expect(page.text()).toMatch(/n2 does not answer: 5 services .*n1 does not answer: 3 services/);
+  expect(page.text()).toMatch(/n2 is not responding: 5 services .*n1 is not responding: 3 services/);
   await page.give('/v1/internal/proconsul/pool', []);
-  expect(page.text()).toContain('Nothing: no check is critical.');
+  expect(page.text()).toContain('No check is critical.');
   await page.give('/v1/health/state/critical', [], { isPartial: true });
-  expect(page.text()).toContain('Nothing that you may see.');
+  expect(page.text()).toContain('No visible problems.');
 });
 
 describe('failed requests', () => {
@@ -236,7 +236,7 @@ test('service: lists failing instances first and collapses passing checks', asyn
       Checks: [{ CheckID: 'p', Name: 'Listening', Node: 'n0', ServiceID: 'proxy', Status: 'critical' }],
     },
   ]);
-  expect(page.text()).toMatch(/0\/2 healthy.*n0 web-0 .*Listening of the sidecar · critical/);
+  expect(page.text()).toMatch(/0\/2 healthy.*n0 web-0 .*Listening sidecar check · critical/);
 });
 
 test('service: outputs of checks with the same name have unique labels', async () => {

@@ -35,7 +35,7 @@ export function Service({ parts: [name = ''] }: PageProps) {
               title="No instances"
               command={`curl -X PUT --data ${body} ${origin}/v1/agent/service/register`}
             >
-              Nothing of this name is registered, or the token may not see it. Register one:
+              No service with this name is registered, or the token cannot read it. Register one:
             </EmptyState>
           ) : (
             <>

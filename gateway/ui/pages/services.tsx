@@ -35,7 +35,7 @@ export function Services() {
       cell: ({ healthy, instances, status }) => <Share part={healthy} all={instances} status={status} />,
     },
     {
-      title: 'What fails',
+      title: 'Failures',
       class: 'below',
       cell: ({ check, output }) => (
         <span class="mono" title={`${check}: ${output}`}>
@@ -93,7 +93,7 @@ function NoServices() {
       title="No services"
       command={`curl -X PUT --data ${body} ${origin}/v1/agent/service/register`}
     >
-      Nothing is registered, or the token may not see it. Register one:
+      Nothing is registered, or the token cannot read it. Register one:
     </EmptyState>
   );
 }

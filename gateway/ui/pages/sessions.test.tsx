@@ -46,7 +46,7 @@ test('destroys a session only after its consequences are confirmed', async () =>
   const page = await opened('filter=id:b2');
   await page.press('Release');
   expect(page.journal).toEqual([
-    'End export? It holds k/1, k/2. This deletes them, with the stored values. Nobody can lock them again for 15 s.',
+    'Destroy export? It holds k/1, k/2. This deletes them, with the stored values. No session can lock them again for 15 s.',
   ]);
   expect(page.calls).toEqual([]);
   page.nextAnswer = new ApiError(403, 'Permission denied: session:write');

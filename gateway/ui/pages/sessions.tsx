@@ -41,7 +41,8 @@ export function Sessions() {
         {(found) =>
           found.length === 0 ? (
             <EmptyState title="No sessions" command={`proconsul lock -http-addr=${origin} my/lock sleep 60`}>
-              Nothing is locked, or the token may not see it. Programs lock keys by sessions, such as:
+              No sessions exist, or the token cannot read them. Clients use sessions to lock keys, for
+              example:
             </EmptyState>
           ) : (
             // Wait for the locks, or the confirmation dialog would omit affected keys.
@@ -88,10 +89,10 @@ function columns(setFailure: (error: unknown) => void): readonly Column<Row>[] {
       width: '20%',
       cell: (row) => <SessionLink {...row} />,
     },
-    { title: 'Holds', class: 'below', cell: (row) => <Keys {...row} /> },
+    { title: 'Locks', class: 'below', cell: (row) => <Keys {...row} /> },
     { title: 'Node', width: '14%', class: 'aside', cell: ({ node }) => <NodeLink node={node} /> },
     {
-      title: 'Ends with',
+      title: 'Checks',
       width: '14%',
       class: 'aside',
       cell: ({ checks }) => <span class="quiet">{checks.join(', ')}</span>,
@@ -104,10 +105,10 @@ function columns(setFailure: (error: unknown) => void): readonly Column<Row>[] {
       cell: ({ beganMs }) => <Ago timeMs={beganMs} />,
     },
     {
-      title: 'At its end',
+      title: 'Behavior',
       width: '110px',
       class: 'aside',
-      cell: ({ deletes }) => (deletes ? 'deletes keys' : 'frees keys'),
+      cell: ({ deletes }) => (deletes ? 'deletes keys' : 'releases keys'),
     },
     {
       title: 'Action',
@@ -135,11 +136,11 @@ function Details({ session: { checks, id, keys, lockDelayMs } }: { session: Row 
           </li>
         )}
       </Rows>
-      <h2>More</h2>
+      <h2>Details</h2>
       <Facts
         facts={[
           ['ID', <Copy key="id" text={id} />],
-          ['Ends when one of these fails', checks.join(', ')],
+          ['Health checks', checks.join(', ')],
           ['Lock delay', seconds(lockDelayMs)],
         ]}
       />
@@ -175,7 +176,7 @@ function Release({ session, setFailure }: { session: Row; setFailure: (error: un
   const release = () => {
     setFailure(undefined);
     call({ method: 'PUT', path: `/v1/session/destroy/${encodeURIComponent(id)}`, query: { dc } }).then(
-      () => announce(`Ended ${name || id}`),
+      () => announce(`Destroyed ${name || id}`),
       setFailure,
     );
   };
@@ -186,7 +187,7 @@ function Release({ session, setFailure }: { session: Row; setFailure: (error: un
       aria-label={`Release ${name || id}`}
       onClick={() =>
         confirm({
-          title: `End ${name || 'this session'}?`,
+          title: `Destroy ${name || 'this session'}?`,
           text: consequences(session),
           verb: session.deletes && session.keys.length > 0 ? 'Release and delete' : 'Release',
           act: release,
@@ -200,10 +201,10 @@ function Release({ session, setFailure }: { session: Row; setFailure: (error: un
 
 /** Describes the effect of destroying the session. */
 function consequences({ deletes, keys, lockDelayMs }: Row): string {
-  if (keys.length === 0) return 'It holds no key that you may see.';
+  if (keys.length === 0) return 'It holds no key that your token can read.';
   const more = keys.length > SHOWN_KEYS ? ` and ${keys.length - SHOWN_KEYS} more` : '';
   const them = keys.length === 1 ? 'it' : 'them';
-  const fate = deletes ? `This deletes ${them}, with the stored values.` : `This frees ${them}.`;
-  const delay = lockDelayMs > 0 ? ` Nobody can lock ${them} again for ${seconds(lockDelayMs)}.` : '';
+  const fate = deletes ? `This deletes ${them}, with the stored values.` : `This releases ${them}.`;
+  const delay = lockDelayMs > 0 ? ` No session can lock ${them} again for ${seconds(lockDelayMs)}.` : '';
   return `It holds ${keys.slice(0, SHOWN_KEYS).join(', ')}${more}. ${fate}${delay}`;
 }

@@ -28,22 +28,22 @@ test('the timeline sends kind and name filters to the server until they are remo
   await page.press('Health');
   expect(page.watched('/v1/history')).toEqual([{ dc: 'dc1', service: 'web', kind: 'health', limit: 1000 }]);
   await page.give('/v1/history', []);
-  expect(page.text()).toContain('Nothing has changed');
+  expect(page.text()).toContain('No changes');
 });
 
 test('the timeline can load older changes and search for names outside the loaded page', async () => {
   const page = await showPage(<Timeline />);
   const newest = Array.from({ length: 999 }, (_, i) => ({ ...other, Key: `jobs/${i}` }));
   await page.give('/v1/history', [...newest, { ...other, Time: '2020-01-02T12:00:00Z' }]);
-  await page.press('Older ones');
+  await page.press('Older changes');
   expect(page.watched('/v1/history')).toMatchObject([{ until: '2020-01-02T12:00:00.000Z' }]);
   await page.give('/v1/history', [...newest, { ...other, Key: 'last' }]);
-  await page.press('Older ones');
+  await page.press('Older changes');
   expect(page.watched('/v1/history')).toMatchObject([{ until: '2020-01-02T12:00:11.122Z' }]);
   await page.give('/v1/history', [...newest, other]);
   await page.type('[type=search]', 'web');
   expect(page.text()).toContain('Nothing matches');
-  await page.press('All of service web');
+  await page.press('All changes to service web');
   expect(page.watched('/v1/history')).toMatchObject([{ service: 'web' }]);
   await page.give('/v1/history', [failed]);
   expect(page.text()).toContain('1 change ');

@@ -29,15 +29,15 @@ export function Timeline() {
         {named.map(([name, value]) => (
           <button key={name} type="button" onClick={() => narrow({ [name]: '' })}>
             {name} {value} <span aria-hidden="true">✕</span>
-            <span class="unseen">, no longer</span>
+            <span class="unseen">, remove filter</span>
           </button>
         ))}
       </search>
       <Loaded live={changes}>
         {(entries) =>
           entries.length === 0 ? (
-            <EmptyState title="Nothing has changed">
-              That is as far back as the servers remember, and as much as the token may see.
+            <EmptyState title="No changes">
+              The retained history has no matching changes that the token can read.
             </EmptyState>
           ) : (
             <>
@@ -64,12 +64,12 @@ function More({ entries }: { entries: readonly HistoryEntry[] }) {
     <div class="controls">
       <span class="quiet">Only {numbers.format(LIMIT)} changes are shown.</span>
       <button type="button" onClick={() => narrow({ until })}>
-        Older ones
+        Older changes
       </button>
       {name !== '' &&
         (['service', 'node', 'key'] as const).map((kind) => (
           <button key={kind} type="button" onClick={() => narrow({ [kind]: name, filter: '' })}>
-            All of {kind} {name}
+            All changes to {kind} {name}
           </button>
         ))}
     </div>

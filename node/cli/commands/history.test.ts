@@ -38,7 +38,7 @@ test('history has the newest last, in words', async () => {
   ]);
   const lines = out.split('\n').map((line) => line.replace(/^2020-01-\d\d \d\d:\d\d:11 {2}/, ''));
   expect(lines.map((line) => line.split(/ {2,}/))).toEqual([
-    ['s-1', 'session begun', 'by a-1'],
+    ['s-1', 'session created', 'by a-1'],
     ['leader', '→ n2'],
     ['web-1', 'deregistered', 'on n1'],
     ['app/a', 'changed ×7', 'by Deployer'],
