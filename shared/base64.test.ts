@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { badBase64At } from './base64.ts';
 
-// What Go's encoding/base64 says to each.
+// The expected results are those of Go's encoding/base64.
 test.each([
   ['', ''],
   ['YQ==', 'a'],

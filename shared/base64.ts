@@ -1,13 +1,13 @@
-/** What is wrong with standard base64, as Go sees it: padding is required, and line breaks are skipped. */
+/** Validates standard base64 as Go does: padding is required and line breaks are ignored. */
 
-/** @returns the first byte that does not fit; undefined when the text is right */
+/** @returns the offset of the first invalid byte, or undefined if the text is valid */
 export function badBase64At(text: string): number | undefined {
-  // Whole groups of the alphabet without line breaks need no closer look.
+  // Fast path for complete groups without line breaks.
   const isPlain = text.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(text);
   return isPlain ? undefined : firstBadByte(text);
 }
 
-/** Positions count bytes; up to the first bad one all are ASCII, so characters do as well. */
+/** All characters before the first invalid one are ASCII, so the character offset equals the byte offset. */
 function firstBadByte(text: string): number | undefined {
   let at = 0;
   const skipLineBreaks = () => {
@@ -24,7 +24,7 @@ function firstBadByte(text: string): number | undefined {
       if (inGroup === 2) {
         skipLineBreaks();
         if (text[at] === undefined) return text.length;
-        // Go counts from what it has read, not from the byte that it has just looked at.
+        // Go reports the last consumed byte here, not the offending one.
         if (text[at] !== '=') return at - 1;
         at++;
       }

@@ -1,8 +1,12 @@
-/** Bodies that are whole where they are short and streams where they are long. Web APIs only. */
+/** HTTP bodies that are buffered when small and streamed when large. Uses only Web APIs. */
 
 export type Body = Uint8Array | ReadableStream<Uint8Array>;
 
-/** Reads up to a limit. @returns the bytes, or a stream of all of them when there are more. Rejects when it breaks off */
+/**
+ * Buffers a body of up to `limitBytes`. Rejects if the stream fails.
+ *
+ * @returns the bytes, or a stream of the whole body if it exceeds the limit
+ */
 export async function collect(body: Body, limitBytes: number): Promise<Body> {
   if (body instanceof Uint8Array) return body;
   const reader = body.getReader();
@@ -26,7 +30,7 @@ export async function collect(body: Body, limitBytes: number): Promise<Body> {
   });
 }
 
-/** @param size the sum of their lengths */
+/** Concatenates chunks whose lengths add up to `size`. */
 export function joined(chunks: readonly Uint8Array[], size: number): Uint8Array {
   const only = chunks[0];
   if (chunks.length === 1 && only !== undefined) return only;

@@ -1,6 +1,6 @@
-/** When an entry of a list last changed, by the index that it carries. */
+/** Finds the Raft index at which a list entry last changed. */
 
-/** The newest index that an entry carries, to tell changes of one answer in the order in which they happened. */
+/** The entry's highest ModifyIndex. Used to order the changes within one response. */
 export function changedAt(value: unknown): number {
   if (!isObject(value)) return 0;
   const { ModifyIndex: own, Node: node, Service: service, Checks: checks } = value;

@@ -1,4 +1,4 @@
-/** Pending deadlines in due order. */
+/** A priority queue of deadlines. */
 
 interface Entry<T> {
   readonly dueMs: number;
@@ -11,7 +11,7 @@ export class DeadlineQueue<T> {
   readonly #heap: Entry<T>[] = [];
   #order = 0;
 
-  /** When the next one is due; undefined when there is none. */
+  /** The earliest deadline, or undefined if the queue is empty. */
   get nextDueMs(): number | undefined {
     return this.#heap[0]?.dueMs;
   }
@@ -31,7 +31,7 @@ export class DeadlineQueue<T> {
     heap[at] = entry;
   }
 
-  /** Removes those due by `nowMs`, one by one; more may be set meanwhile. */
+  /** Removes and yields the entries due by `nowMs`. Entries may be added during iteration. */
   *takeDue(nowMs: number): Iterable<{ readonly dueMs: number; readonly item: T }> {
     for (let first = this.#heap[0]; first !== undefined && first.dueMs <= nowMs; first = this.#heap[0]) {
       this.#removeFirst();
@@ -39,7 +39,7 @@ export class DeadlineQueue<T> {
     }
   }
 
-  /** As `nextDueMs`, without the items that are not wanted any more. */
+  /** Like `nextDueMs`, but first discards obsolete items from the front of the queue. */
   nextWantedMs(isWanted: (item: T) => boolean): number | undefined {
     for (let first = this.#heap[0]; first !== undefined; first = this.#heap[0]) {
       if (isWanted(first.item)) return first.dueMs;
@@ -48,7 +48,7 @@ export class DeadlineQueue<T> {
     return undefined;
   }
 
-  /** Drops all items that are not wanted any more, once they are the greater part, so that they stay bounded. */
+  /** Removes obsolete items once they are the majority, which bounds the heap's size. */
   tidy(wanted: number, isWanted: (item: T) => boolean): void {
     if (this.#heap.length <= 2 * wanted + 64) return;
     for (const { dueMs, item } of this.#heap.splice(0)) if (isWanted(item)) this.set(dueMs, item);
@@ -59,7 +59,7 @@ export class DeadlineQueue<T> {
     if (last !== undefined && this.#heap.length > 0) this.#sink(last);
   }
 
-  /** Puts an entry at the top and lets it sink to its place. */
+  /** Places an entry at the root and sifts it down. */
   #sink(entry: Entry<T>): void {
     const heap = this.#heap;
     let at = 0;

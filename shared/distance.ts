@@ -1,8 +1,10 @@
-/** Round trips by network coordinates (Vivaldi). */
+/** Round-trip time estimates from Vivaldi network coordinates. */
 
 import type { Coordinate } from './model/coordinate.ts';
 
-/** Estimated round trip between two nodes, seconds. Adjustments that would make it negative don't count. */
+/**
+ * The estimated round-trip time between two nodes. Adjustments are ignored if they would make it negative.
+ */
 export function distanceSeconds(a: Coordinate, b: Coordinate): number {
   const distance = unadjustedSeconds(a, b);
   const adjusted = distance + a.Adjustment + b.Adjustment;

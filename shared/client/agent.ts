@@ -1,4 +1,4 @@
-/** `/v1/agent`: services and checks of an agent, or of all agents as one when a gateway is asked. */
+/** `/v1/agent`: the services and checks of one agent, or of all agents when called through a gateway. */
 
 import type { AgentSelf, AgentService, Member } from '../model/agent.ts';
 import type { HealthCheck } from '../model/catalog.ts';
@@ -9,9 +9,12 @@ import type { WriteOptions } from './transport.ts';
 type Signal = Pick<WriteOptions, 'signal'>;
 
 export interface AgentServices {
-  /** By ID. */
+  /** Returns the services keyed by ID. */
   list(filter?: string, options?: Signal): Promise<Record<string, AgentService>>;
-  /** The same ID again replaces the service. With `replacesChecks`, checks that it doesn't name go. */
+  /**
+   * Registers a service, replacing any with the same ID. `replacesChecks` removes existing checks that the
+   * registration omits.
+   */
   register(
     registration: ServiceRegistration,
     options?: Signal & { readonly replacesChecks?: boolean },
@@ -22,7 +25,7 @@ export interface AgentServices {
 
 /** `pass`, `warn`, `fail` and `update` are for TTL checks; a note becomes the check's output. */
 export interface AgentChecks {
-  /** By ID. */
+  /** Returns the checks keyed by ID. */
   list(filter?: string, options?: Signal): Promise<Record<string, HealthCheck>>;
   register(registration: CheckRegistration, options?: Signal): Promise<void>;
   deregister(id: string, options?: Signal): Promise<void>;

@@ -1,4 +1,4 @@
-/** The few ways of calling from which all methods of the client are made. */
+/** The request primitives on which all client methods are built. */
 
 import type { Env } from '../env.ts';
 import { renderJson } from '../json.ts';
@@ -15,11 +15,11 @@ import {
 import { type WatchOptions, watch } from './watch.ts';
 
 export interface Calls {
-  /** A read with its index. */
+  /** Sends a GET request and returns the result with its index. */
   read<T>(path: string, query?: Query, options?: ReadOptions): Promise<Answer<T>>;
-  /** A read that is followed. */
+  /** Watches an endpoint with blocking queries. */
   watch<T>(path: string, query?: Query, options?: WatchOptions): AsyncGenerator<Answer<T>, void, void>;
-  /** Sends JSON, or nothing, and decodes what comes back. */
+  /** Sends a request with an optional JSON body and decodes the response. */
   write<T>(
     method: 'PUT' | 'POST' | 'DELETE',
     path: string,
@@ -55,7 +55,11 @@ export function createCalls(transport: Transport, env: Env): Calls {
   };
 }
 
-/** One part of a path. @throws RangeError when it is empty or cannot be written as a part of a path */
+/**
+ * Encodes one path segment.
+ *
+ * @throws RangeError if the text is empty, `.` or `..`
+ */
 export function part(text: string): string {
   if (text === '' || text === '.' || text === '..')
     throw new RangeError(`not a name: ${JSON.stringify(text)}`);

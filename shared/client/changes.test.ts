@@ -3,7 +3,7 @@ import { simulatedEnv } from '../simulated-env.ts';
 import type { ChangesOptions, Topics } from './changes.ts';
 import { createClient } from './client.ts';
 
-/** Streams in the order in which they are asked for: text that comes, then the end, or nothing more. */
+/** A scripted stream: it sends its text, then ends or stays open. Streams are served in request order. */
 interface Scripted {
   readonly status?: number;
   readonly text: string;
@@ -24,7 +24,7 @@ function setUp(
     if (scripted instanceof Error) throw scripted;
     const body = new ReadableStream<Uint8Array>({
       start: (sink) => {
-        // Cut where no border of an event or of a character is.
+        // Split into chunks that ignore event and character boundaries.
         const bytes = new TextEncoder().encode(scripted.text);
         for (let at = 0; at < bytes.length; at += 7) sink.enqueue(bytes.subarray(at, at + 7));
         init?.signal?.addEventListener('abort', () => sink.error(init.signal?.reason));
@@ -46,7 +46,7 @@ function setUp(
       failure = error;
     }
   })();
-  /** Time passes, and everything that can be read is. */
+  /** Advances the clock in small steps, so that all available data is read. */
   const pass = async (ms: number) => {
     for (let step = 0; step < 200; step++) await env.clock.advanceAsync(ms / 200);
   };
@@ -56,7 +56,7 @@ function setUp(
 const event = (kind: string, data: object, id?: string) =>
   `event: ${kind}\n${id === undefined ? '' : `id: ${id}\n`}data: ${JSON.stringify({ topic: 'kv:', index: 1, ...data })}\n\n`;
 
-test('a snapshot, then changes; comments and unknown events pass', async () => {
+test('yields a snapshot, then changes, and ignores comments and unknown events', async () => {
   const text = `retry: 1000\n\n${event('snapshot', { entries: [{ key: 'a', value: 1 }] }, 'x.1')}: alive\n\n${event('put', { key: 'ü', value: 2 })}${event('later', {})}${event('delete', { key: 'a' }, 'x.2')}`;
   const { pass, told, asked } = setUp([{ text, staysOpen: true }], {
     keys: ['a/', 'b'],
@@ -72,7 +72,7 @@ test('a snapshot, then changes; comments and unknown events pass', async () => {
   expect(asked).toEqual(['/v1/watch?health=web&kv=a%2F&kv=b&passing']);
 });
 
-test('a lost connection is made again from the last id, and what comes twice is told once', async () => {
+test('reconnects from the last event ID and drops duplicates', async () => {
   const first =
     event('snapshot', { entries: [] }, 'x.1') +
     event('put', { key: 'a', value: 1 }) +
@@ -96,7 +96,7 @@ test('a lost connection is made again from the last id, and what comes twice is 
   expect(asked).toEqual(['/v1/watch?kv=', '/v1/watch?index=x.1&kv=', '/v1/watch?index=x.1&kv=']);
 });
 
-test('a second snapshot is told as what changed, deletions included', async () => {
+test('converts a second snapshot to changes, including deletions', async () => {
   const first = event(
     'snapshot',
     {
@@ -128,7 +128,7 @@ test('a second snapshot is told as what changed, deletions included', async () =
   ]);
 });
 
-test('what a second snapshot differs in is told in the order in which it happened', async () => {
+test('orders the changes of a second snapshot by index', async () => {
   const at = (key: string, ModifyIndex: number) => ({ key, value: { ModifyIndex } });
   const first = event('snapshot', { entries: [] }, 'x.1');
   const second = event('snapshot', { entries: [at('10', 7), at('11', 8), at('8', 5), at('9', 6)] }, 'y.9');
@@ -137,7 +137,7 @@ test('what a second snapshot differs in is told in the order in which it happene
   expect(told.slice(1).map((change) => (change as unknown[])[1])).toEqual(['8', '9', '10', '11']);
 });
 
-test('refusals end it with their reason', async () => {
+test('throws non-retryable errors with their reason', async () => {
   for (const answer of [
     { status: 404, text: 'no such page' },
     { text: event('refused', { status: 403, reason: 'Permission denied' }) },
@@ -148,7 +148,7 @@ test('refusals end it with their reason', async () => {
   }
 });
 
-test('a connection that falls silent is given up', async () => {
+test('reconnects after the idle timeout', async () => {
   const { pass, asked, retries } = setUp([{ text: ': alive\n\n', staysOpen: true }]);
   await pass(39_000);
   expect(asked.length).toBe(1);
@@ -156,7 +156,7 @@ test('a connection that falls silent is given up', async () => {
   expect([asked.length, String(retries[0])]).toEqual([2, 'TimeoutError: the stream fell silent']);
 });
 
-test('ends quietly when its caller does', async () => {
+test('ends without an error when aborted', async () => {
   const caller = new AbortController();
   const { pass, over, failure } = setUp([{ text: '', staysOpen: true }], {}, { signal: caller.signal });
   await pass(10);

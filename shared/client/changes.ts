@@ -1,4 +1,4 @@
-/** Following changes: a gateway's stream of events, joined over lost connections so that each change is told once. */
+/** Consumes a gateway's change stream, resuming after disconnects without yielding duplicates. */
 
 import { changedAt } from '../changed-at.ts';
 import { pause } from '../env.ts';
@@ -9,13 +9,13 @@ import { readEvents, type ServerSentEvent } from './server-sent-events.ts';
 import { RequestError } from './transport.ts';
 import { mayPass, type WatchOptions } from './watch.ts';
 
-/** What is followed; at least one topic. */
+/** The topics to subscribe to. At least one is required. */
 export interface Topics {
-  /** Services whose instances are followed. Values are of type `ServiceNode`. */
+  /** Services whose instances are watched. Values are of type `ServiceNode`. */
   readonly services?: readonly string[];
-  /** The same with their checks. Values are of type `HealthEntry`. */
+  /** Services whose instances and checks are watched. Values are of type `HealthEntry`. */
   readonly health?: readonly string[];
-  /** Prefixes of keys. Values are of type `KvEntry`. */
+  /** Key prefixes. Values are of type `KvEntry`. */
   readonly keys?: readonly string[];
   /** The names of all services. Values are their tags. */
   readonly serviceNames?: boolean;
@@ -23,21 +23,21 @@ export interface Topics {
   readonly passing?: boolean;
   /** With `services` and `health`: a filter expression. */
   readonly filter?: string;
-  /** With `services` and `health`: only instances with all of these. */
+  /** With `services` and `health`: only instances that have all of these tags. */
   readonly tags?: readonly string[];
 }
 
 export type ChangesOptions = Pick<WatchOptions, 'signal' | 'datacenter' | 'consistency' | 'onRetry'>;
 
 export interface ChangedEntry {
-  /** `node/ID` of an instance, a key, the name of a service. */
+  /** An instance's `node/ID`, a KV key or a service name. */
   readonly key: string;
   readonly value: unknown;
 }
 
 /** `topic` is `service:NAME`, `health:NAME`, `kv:PREFIX` or `services`. `index` is that of the state after the change. */
 export type Change =
-  /** What there is at the beginning: once for each topic. */
+  /** The initial state, yielded once per topic. */
   | {
       readonly kind: 'snapshot';
       readonly topic: string;
@@ -55,15 +55,15 @@ export type Change =
 
 const FIRST_DELAY_MS = 250;
 const MAX_DELAY_MS = 30_000;
-/** Gateways say every 15 s that they are there. */
+/** Gateways send a keepalive every 15 s. */
 const SILENCE_MS = 40_000;
 
 /**
- * First a snapshot of each topic, then each change, in the order of each topic, until the loop is left or `signal` is
- * aborted. Lost connections are made again, and what was missed follows. Between two changes of one entry others that
- * came in quick succession may be left out; the last state is never missed.
+ * Yields a snapshot of each topic, then its changes in order, until the caller leaves the loop or aborts
+ * `signal`. Reconnects automatically and catches up on missed changes. Rapid changes to one entry may be
+ * coalesced, but the final state is always delivered.
  *
- * @throws RequestError for refusals that would only come again
+ * @throws RequestError for non-retryable errors
  */
 export async function* changes(
   calls: Calls,
@@ -82,7 +82,7 @@ export async function* changes(
       const body = await calls.stream({ path: '/v1/watch', query, options: read });
       for await (const event of readEvents(body, silence.heard)) {
         delayMs = FIRST_DELAY_MS;
-        // Whoever takes long over a change isn't a gateway that fell silent.
+        // Pause the idle timeout, so that a slow consumer does not trigger it.
         silence.rest();
         yield* known.changesOf(event);
         lastId = event.lastId;
@@ -107,7 +107,7 @@ function queryOf({ services, health, keys, serviceNames, passing, filter, tags }
   return { service: services, health, kv: keys, services: serviceNames, passing, filter, tag: tags };
 }
 
-/** A connection that is silent for too long is given up: its other end may be gone without a word. */
+/** Aborts an idle connection, whose peer may have disappeared without closing it. */
 function watchSilence({ env: { clock } }: Calls, outer: AbortSignal | undefined) {
   const controller = new AbortController();
   const give = () => controller.abort(new DOMException('the stream fell silent', 'TimeoutError'));
@@ -126,7 +126,7 @@ function watchSilence({ env: { clock } }: Calls, outer: AbortSignal | undefined)
   };
 }
 
-/** What was told of each topic: with it a later snapshot becomes changes, and what comes twice is told once. */
+/** The state yielded so far per topic. Used to diff later snapshots and to drop duplicates. */
 class Known {
   readonly #topics = new Map<string, Map<string, string>>();
 
@@ -178,7 +178,7 @@ interface Told {
   readonly reason: string;
 }
 
-/** What gateways send is described by their documents; they are held to it by their own tests. */
+/** The payload is not validated here: the gateway's tests enforce its documented format. */
 function parseData(data: string): Told {
   const empty = { topic: '', index: 0, key: '', value: undefined, entries: [], status: 0, reason: '' };
   return { ...empty, ...(parseUint64Json(data) as Partial<Told>) };

@@ -27,7 +27,7 @@ describe('a request', () => {
     expect(asked[0]?.headers.get('x-consul-token')).toBe('secret');
   });
 
-  test('keeps digits that a double would lose, both ways', async () => {
+  test('preserves 64-bit integers in both directions', async () => {
     const entry = '{"LockIndex":0,"Key":"k","Flags":18446744073709551615,"Value":"w6k="}';
     const { client, targets } = clientOf([{ body: `[${entry}]` }, { body: true }]);
     const found = await client.kv.get('k');
@@ -37,7 +37,7 @@ describe('a request', () => {
     expect(targets()[1]).toBe('/v1/kv/k?flags=18446744073709551615&cas=3');
   });
 
-  test('says what was refused and why', async () => {
+  test('fails with an error that names the request and the reason', async () => {
     const { client } = clientOf([{ status: 500, body: 'No cluster leader' }]);
     const error = await client.kv.put('k', 'v').catch((reason: unknown) => reason);
     expect(error).toBeInstanceOf(RequestError);
@@ -48,7 +48,7 @@ describe('a request', () => {
     });
   });
 
-  test('ends when no answer comes in time, waits added to the time', async () => {
+  test('times out, allowing extra time for a blocking query', async () => {
     const { client, env } = clientOf([{ hangs: true }], { timeoutMs: 1000 });
     const ends: string[] = [];
     const end = (name: string) => (error: unknown) => ends.push(`${name} ${(error as Error).name}`);
@@ -64,7 +64,7 @@ describe('a request', () => {
     expect(ends).toEqual(['plain TimeoutError', 'waiting TimeoutError']);
   });
 
-  test('ends with the caller', async () => {
+  test("is aborted by the caller's signal", async () => {
     const { client } = clientOf([{ hangs: true }]);
     const caller = new AbortController();
     const reading = client.catalog.nodes({ signal: caller.signal });
@@ -72,7 +72,7 @@ describe('a request', () => {
     await expect(reading).rejects.toThrow('enough');
   });
 
-  test.each(['ftp://x', 'nonsense'])('is not made to %s', (address) => {
+  test.each(['ftp://x', 'nonsense'])('is not sent to the invalid address %s', (address) => {
     expect(() => createClient({ address })).toThrow(TypeError);
   });
 });
@@ -86,7 +86,7 @@ describe('keys', () => {
     expect(await client.kv.keys('none', '/')).toEqual([]);
   });
 
-  test('are escaped part by part', async () => {
+  test('are percent-encoded per segment', async () => {
     const { client, targets } = clientOf([{ body: true }]);
     await client.kv.put('a/b c/ü?#%', new Uint8Array([0, 255]));
     await client.kv.deleteAll('a/');
@@ -94,33 +94,36 @@ describe('keys', () => {
     expect(targets()).toEqual(['/v1/kv/a/b%20c/%C3%BC%3F%23%25', '/v1/kv/a/?recurse', '/v1/kv/a/b?cas=7']);
   });
 
-  test.each(['', '/a', 'a//b', 'a/../b', '.'])('%j is refused before it changes another one', async (key) => {
-    const { client, asked } = clientOf([{ body: true }]);
-    await expect(async () => client.kv.put(key, 'v')).rejects.toThrow(RangeError);
-    await expect(async () => client.kv.delete(key)).rejects.toThrow(RangeError);
-    expect(asked).toEqual([]);
-  });
+  test.each(['', '/a', 'a//b', 'a/../b', '.'])(
+    '%j is rejected, because it would address another key',
+    async (key) => {
+      const { client, asked } = clientOf([{ body: true }]);
+      await expect(async () => client.kv.put(key, 'v')).rejects.toThrow(RangeError);
+      await expect(async () => client.kv.delete(key)).rejects.toThrow(RangeError);
+      expect(asked).toEqual([]);
+    },
+  );
 
-  test('have values of any bytes', () => {
+  test('can have binary values', () => {
     expect(valueBytes({ Value: 'AP8=' })).toEqual(new Uint8Array([0, 255]));
     expect(valueBytes({ Value: null })).toEqual(new Uint8Array(0));
   });
 });
 
-test.each(['', '.', '..'])('the name %j is no part of a path', async (name) => {
+test.each(['', '.', '..'])('rejects %j as a path segment', async (name) => {
   const { client, asked } = clientOf([{ body: [] }]);
   await expect(async () => client.agent.services.deregister(name)).rejects.toThrow(RangeError);
   expect(asked).toEqual([]);
 });
 
-test('a transaction that fails says so in its answer', async () => {
+test('a failed transaction returns its errors', async () => {
   const outcome = { Results: null, Errors: [{ OpIndex: 0, What: 'key "k" doesn\'t exist' }] };
   const { client, asked } = clientOf([{ status: 409, body: outcome }]);
   expect(await client.txn([{ KV: { Verb: 'get', Key: 'k' } }])).toEqual(outcome);
   expect(asked[0]?.body).toBe('[{"KV":{"Verb":"get","Key":"k"}}]');
 });
 
-test('a session that has ended is not renewed', async () => {
+test('renewing an invalidated session returns undefined', async () => {
   const { client } = clientOf([{ body: { ID: 's' } }, { status: 404, body: "Session id 's' not found" }]);
   const id = await client.session.create({ TTL: '10s' });
   expect(await client.session.renew(id)).toBeUndefined();
@@ -178,7 +181,7 @@ describe('every method', () => {
   ];
 
   test.each(CALLS.map((call) => [String(call).replace('(c)=>', ''), call] as const))(
-    '%s asks for what the API has',
+    '%s calls a documented API operation',
     async (_, call) => {
       const { client, asked } = clientOf([{ index: '5', body: [] }], { datacenter: 'dc1' });
       await call(client);

@@ -1,4 +1,4 @@
-/** A typed client of the API for programs: one object with the endpoint groups, on anything that has `fetch`. */
+/** A typed HTTP API client for any runtime that has `fetch`. */
 
 /// <reference lib="es2022" preserve="true" />
 
@@ -82,21 +82,24 @@ export interface CreatedId {
 }
 
 export interface ClientOptions {
-  /** Base URL of an agent or a gateway; `http://127.0.0.1:8500` if not given. */
+  /** Base URL of an agent or gateway. Default: `http://127.0.0.1:8500`. */
   readonly address?: string;
   readonly token?: string;
-  /** The agent's own if not given. */
+  /** Default: the agent's datacenter. */
   readonly datacenter?: string;
-  /** How long a request may take, the time that a read asked to wait not counted; 30 s if not given. */
+  /** Request timeout, excluding the wait time of a blocking query. Default: 30 s. */
   readonly timeoutMs?: number;
-  /** The global one if not given: another one to bring connections, certificates or a proxy of its own. */
+  /**
+   * A custom `fetch`, for example to configure connections, certificates or a proxy. Default: the global
+   * `fetch`.
+   */
   readonly fetch?: typeof fetch;
-  /** Time and randomness; the real ones if not given. */
+  /** The clock and random source. Default: the system's. */
   readonly env?: Env;
 }
 
 export interface EventFilters extends WriteOptions {
-  /** Regular expressions; who doesn't fit doesn't hear it. `tag` only with `service`. */
+  /** Regular expressions that select the recipients. `tag` requires `service`. */
   readonly node?: string;
   readonly service?: string;
   readonly tag?: string;
@@ -104,7 +107,7 @@ export interface EventFilters extends WriteOptions {
 
 export interface EventClient {
   fire(name: string, payload?: string | Uint8Array, filters?: EventFilters): Promise<EventEntry>;
-  /** What the agent asked has heard, oldest first. */
+  /** The events that the agent has received, oldest first. */
   list(name?: string, options?: ReadOptions): Promise<EventEntry[]>;
 }
 
@@ -115,13 +118,13 @@ export interface Client {
   readonly kv: KvClient;
   readonly session: SessionClient;
   readonly event: EventClient;
-  /** All or nothing: with `Errors` in the answer nothing was applied. */
+  /** Runs an atomic transaction. If the result has `Errors`, no operation was applied. */
   txn(operations: readonly TxnOperation[], options?: WriteOptions): Promise<TxnAnswer>;
-  /** Any read of the API, with its index. */
+  /** Reads any endpoint and returns the result with its index. */
   read: Calls['read'];
-  /** Any read of the API that can wait, followed. */
+  /** Watches any endpoint that supports blocking queries. */
   watch<T>(path: string, options?: WatchOptions): AsyncGenerator<Answer<T>, void, void>;
-  /** Each change of many things by one connection, deletions included. Only gateways have it. */
+  /** Streams the changes of several topics, including deletions, over one connection. Requires a gateway. */
   changes(topics: Topics, options?: ChangesOptions): AsyncGenerator<Change, void, void>;
 }
 
@@ -129,9 +132,9 @@ const DEFAULT_ADDRESS = 'http://127.0.0.1:8500';
 const DEFAULT_TIMEOUT_MS = 30_000;
 
 /**
- * Makes no request itself.
+ * Creates a client without sending a request.
  *
- * @throws TypeError when `address` is not an HTTP URL
+ * @throws TypeError if `address` is not an HTTP URL
  */
 export function createClient(options: ClientOptions = {}): Client {
   const { env = realEnv, token, datacenter, timeoutMs = DEFAULT_TIMEOUT_MS } = options;

@@ -1,4 +1,4 @@
-/** `/v1/catalog` and `/v1/health`: which services there are, where, and how they are. */
+/** `/v1/catalog` and `/v1/health`: service discovery and health queries. */
 
 import type { HealthCheck, HealthEntry, Node, NodeWithServices, ServiceNode } from '../model/catalog.ts';
 import type { CatalogDeregistration, CatalogRegistration } from '../model/requests.ts';
@@ -6,18 +6,18 @@ import { type Calls, part } from './calls.ts';
 import type { Answer, Query, ReadOptions, WriteOptions } from './transport.ts';
 import type { WatchOptions } from './watch.ts';
 
-/** Which entries of a list. */
+/** Options that filter and sort a list. */
 export interface Selection {
   /** A filter expression such as `Service.Meta.team == core`. */
   readonly filter?: string;
-  /** Sorts by distance from this node; `_agent`: from the agent asked. */
+  /** Sorts by round-trip time from this node. `_agent` means the agent that receives the request. */
   readonly near?: string;
   /** Nodes with all of this metadata. */
   readonly nodeMeta?: Readonly<Record<string, string>>;
 }
 
 export interface InstanceSelection extends Selection {
-  /** All of these. */
+  /** Only instances that have all of these tags. */
   readonly tags?: readonly string[];
 }
 
@@ -32,7 +32,7 @@ export interface CatalogClient {
   /** Tags by service name. */
   services(options?: ReadOptions): Promise<Record<string, string[]>>;
   service(name: string, selection?: InstanceSelection & ReadOptions): Promise<ServiceNode[]>;
-  /** undefined when there is no such node. */
+  /** Returns undefined if the node does not exist. */
   node(name: string, options?: ReadOptions): Promise<NodeWithServices | undefined>;
   register(registration: CatalogRegistration, options?: WriteOptions): Promise<void>;
   deregister(deregistration: CatalogDeregistration, options?: WriteOptions): Promise<void>;
@@ -50,7 +50,7 @@ export interface HealthClient {
     state: 'any' | 'passing' | 'warning' | 'critical',
     selection?: Selection & ReadOptions,
   ): Promise<HealthCheck[]>;
-  /** Follows the instances of a service. */
+  /** Watches the instances of a service. */
   watch(
     service: string,
     selection?: HealthSelection & WatchOptions,

@@ -7,32 +7,34 @@ import { type Answer, jsonAnswer, type Query, type ReadOptions, type WriteOption
 import { type WatchOptions, watch } from './watch.ts';
 
 export interface PutOptions extends WriteOptions {
-  /** Kept with the value, 0 to 2⁶⁴ − 1. */
+  /** An opaque number stored with the value, 0 to 2⁶⁴ − 1. */
   readonly flags?: Uint64 | undefined;
-  /** Only if this is still the key's ModifyIndex; 0: only if there is no such key. */
+  /** Check-and-set: writes only if this is the key's ModifyIndex. 0 writes only if the key does not exist. */
   readonly cas?: Uint64 | undefined;
-  /** Takes the lock on the key for this session. */
+  /** Acquires the key's lock for this session. */
   readonly acquire?: string | undefined;
-  /** Gives the lock back, if this session holds it. */
+  /** Releases the lock if this session holds it. */
   readonly release?: string | undefined;
 }
 
 export interface KvClient {
-  /** undefined when there is none. */
+  /** Returns undefined if the key does not exist. */
   get(key: string, options?: ReadOptions): Promise<KvEntry | undefined>;
   /** The value as text; undefined when there is no such key. */
   text(key: string, options?: ReadOptions): Promise<string | undefined>;
-  /** All entries whose key begins with `prefix`, in order of their bytes. */
+  /** All entries whose key begins with `prefix`, sorted bytewise by key. */
   list(prefix: string, options?: ReadOptions): Promise<KvEntry[]>;
-  /** Their keys; with a separator cut behind its first occurrence after the prefix. */
+  /**
+   * The keys that begin with `prefix`, each truncated after the first `separator` that follows the prefix.
+   */
   keys(prefix: string, separator?: string, options?: ReadOptions): Promise<string[]>;
-  /** @returns false when the condition of `options` did not hold */
+  /** @returns false if the `cas`, `acquire` or `release` condition failed */
   put(key: string, value: string | Uint8Array, options?: PutOptions): Promise<boolean>;
   /** @returns false when `cas` is not the key's ModifyIndex any more */
   delete(key: string, options?: WriteOptions & { readonly cas?: Uint64 | undefined }): Promise<boolean>;
   /** Deletes every key that begins with `prefix`. */
   deleteAll(prefix: string, options?: WriteOptions): Promise<void>;
-  /** undefined as value while there is no such key. */
+  /** Watches a key. The value is undefined while the key does not exist. */
   watch(key: string, options?: WatchOptions): AsyncGenerator<Answer<KvEntry | undefined>, void, void>;
   watchAll(prefix: string, options?: WatchOptions): AsyncGenerator<Answer<KvEntry[]>, void, void>;
 }
@@ -70,7 +72,7 @@ export function createKvClient(calls: Calls): KvClient {
   };
 }
 
-/** [] when there is nothing, which Consul says by 404. */
+/** Reads a list of entries. Consul responds to an empty result with 404, which becomes []. */
 export async function readEntries<T>(
   calls: Pick<Calls, 'send'>,
   path: string,
@@ -82,7 +84,7 @@ export async function readEntries<T>(
   return { ...answer, value: answer.value ?? [] };
 }
 
-/** The bytes of a value; none for an empty one. */
+/** Decodes an entry's value. A null value becomes an empty array. */
 export function valueBytes({ Value }: Pick<KvEntry, 'Value'>): Uint8Array {
   return Uint8Array.from(atob(Value ?? ''), (char) => char.charCodeAt(0));
 }
@@ -102,7 +104,10 @@ function keyPath(key: string): string {
   return prefixPath(key);
 }
 
-/** Slashes stay, so that logs and balancers see the parts. `//`, `.` and `..` would be cleaned away on the way. */
+/**
+ * Slashes are not encoded, so that logs and load balancers see the segments. Rejects `//`, `.` and `..`,
+ * which path normalization would remove.
+ */
 export function prefixPath(prefix: string): string {
   const parts = prefix.split('/');
   const isClean = parts.every((each, i) =>

@@ -1,18 +1,21 @@
-/** Server-sent events out of bytes (HTML Living Standard §9.2.6), with lines ended as gateways end them, by LF alone. */
+/**
+ * A parser for server-sent events (HTML Living Standard §9.2.6). Supports only LF line endings, which
+ * gateways use.
+ */
 
 export interface ServerSentEvent {
   readonly event: string;
   readonly data: string;
-  /** As of this event; '' before the first. */
+  /** The most recent event ID, or '' if there has been none. */
   readonly lastId: string;
 }
 
-/** An event longer than this is refused, characters. */
+/** Maximum event length in characters. */
 const MAX_EVENT = 256 * 1024 * 1024;
 
 /**
- * @param onBytes called for everything that comes, comments included
- * @throws what reading throws; RangeError for an event beyond all measure
+ * @param onBytes called for every received chunk, including comments
+ * @throws the stream's error, or RangeError if an event exceeds the maximum length
  */
 export async function* readEvents(
   body: ReadableStream<Uint8Array>,

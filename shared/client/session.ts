@@ -6,13 +6,13 @@ import { type Calls, part } from './calls.ts';
 import { type ReadOptions, RequestError, type WriteOptions } from './transport.ts';
 
 export interface SessionClient {
-  /** @returns its ID */
+  /** @returns the session ID */
   create(request?: SessionRequest, options?: WriteOptions): Promise<string>;
-  /** Ends it; its locks fall free. */
+  /** Destroys the session and releases its locks. */
   destroy(id: string, options?: WriteOptions): Promise<void>;
-  /** Keeps a session with a TTL alive. undefined when it has ended already. */
+  /** Resets the session's TTL. Returns undefined if the session no longer exists. */
   renew(id: string, options?: WriteOptions): Promise<Session | undefined>;
-  /** undefined when there is none. */
+  /** Returns undefined if the session does not exist. */
   info(id: string, options?: ReadOptions): Promise<Session | undefined>;
   list(options?: ReadOptions): Promise<Session[]>;
   ofNode(node: string, options?: ReadOptions): Promise<Session[]>;

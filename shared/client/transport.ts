@@ -1,4 +1,4 @@
-/** One request of the client: its URL, its deadline, its answer with what Consul says about it, its refusal as an error. */
+/** The client's HTTP layer: URLs, timeouts, response metadata and errors. */
 
 import type { Clock } from '../env.ts';
 import { parseUint64Json } from '../uint64-json.ts';
@@ -7,17 +7,19 @@ import { parseUint64Json } from '../uint64-json.ts';
 export type QueryValue = string | number | bigint | boolean | readonly string[] | undefined;
 export type Query = Readonly<Record<string, QueryValue>>;
 
-/** How a read may be answered. */
+/** Options of a read. */
 export interface ReadOptions {
-  /** `stale`: any server answers. `consistent`: the leader makes sure that it still leads. */
+  /** `stale` lets any server respond. `consistent` makes the leader verify its leadership first. */
   readonly consistency?: 'default' | 'stale' | 'consistent';
-  /** Another datacenter than that of the client. */
+  /** Overrides the client's datacenter. */
   readonly datacenter?: string;
-  /** `index` of the last answer: waits until there is something newer. 0 and undefined don't wait. */
+  /**
+   * The `index` of the previous response, which makes this a blocking query. 0 and undefined do not block.
+   */
   readonly index?: bigint | undefined;
-  /** How long to wait for news, > 0; 5 minutes if not given, and at most 10. */
+  /** Maximum wait time of a blocking query, > 0. Default: 5 minutes. Limit: 10 minutes. */
   readonly waitMs?: number | undefined;
-  /** Ends the request. */
+  /** Aborts the request. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -26,19 +28,22 @@ export type WriteOptions = Pick<ReadOptions, 'datacenter' | 'signal'>;
 
 export interface Answer<T> {
   readonly value: T;
-  /** For `index` of the next read; 0n where the endpoint gives none. May be smaller than that of an earlier answer. */
+  /**
+   * Pass it as `index` to the next read. 0n if the endpoint has no index. It can be lower than in an earlier
+   * response.
+   */
   readonly index: bigint;
-  /** Whether the server that answered knows a leader; true where the endpoint doesn't say. */
+  /** Whether the responding server knows a leader. True if the endpoint does not report it. */
   readonly hasLeader: boolean;
-  /** Milliseconds since that server heard from the leader. */
+  /** Milliseconds since the responding server's last contact with the leader. */
   readonly lastContactMs: number;
 }
 
-/** An answer that says no. `message` names the request and holds the text of the answer. */
+/** An error response. `message` contains the request, the status and the response body. */
 export class RequestError extends Error {
   /** HTTP status; 0 for a redirect in browsers, which don't show it. */
   readonly status: number;
-  /** The text that Consul gave as its reason. */
+  /** The response body. */
   readonly reason: string;
 
   constructor(request: string, status: number, reason: string) {
@@ -50,7 +55,7 @@ export class RequestError extends Error {
 }
 
 export interface TransportOptions {
-  /** Without a slash at the end. */
+  /** The base URL without a trailing slash. */
   readonly address: string;
   readonly token: string | undefined;
   readonly datacenter: string | undefined;
@@ -61,16 +66,16 @@ export interface TransportOptions {
 
 export interface RequestInput {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
-  /** From `/v1/` on, parts already escaped. */
+  /** The percent-encoded path, starting with `/v1/`. */
   readonly path: string;
   readonly query?: Query;
   readonly body?: string | Uint8Array | undefined;
   readonly options?: ReadOptions | undefined;
-  /** Statuses besides 200 that are an answer too. */
+  /** Statuses to accept in addition to 200. */
   readonly accept?: readonly number[];
 }
 
-/** The body as text with its status, or as bytes. */
+/** A response with an undecoded body. */
 export interface RawAnswer {
   readonly status: number;
   readonly headers: Pick<Headers, 'get'>;
@@ -78,9 +83,14 @@ export interface RawAnswer {
 }
 
 export interface Transport {
-  /** @throws RequestError when the answer says no, TimeoutError (DOMException) when none came in time, what `fetch` throws otherwise */
+  /**
+   * @throws RequestError for an error response, DOMException `TimeoutError` on timeout, or any error from
+   * `fetch`
+   */
   send(input: RequestInput): Promise<RawAnswer>;
-  /** A GET whose body is read as it comes; its headers must come in time, the rest may take forever. @throws as `send` */
+  /**
+   * Sends a GET request and streams the body. The timeout applies only to the headers. Throws like `send`.
+   */
   stream(input: Pick<RequestInput, 'path' | 'query' | 'options'>): Promise<ReadableStream<Uint8Array>>;
 }
 
@@ -94,7 +104,7 @@ export function createTransport(settings: TransportOptions): Transport {
       try {
         const response = await settings.fetch(urlOf(settings, input), {
           method,
-          // A redirect means that the path can't be written so. Followed, a write would change another key.
+          // The server redirects non-canonical paths. Following the redirect would write to a different key.
           redirect: 'manual',
           headers: settings.token === undefined ? {} : { 'X-Consul-Token': settings.token },
           signal: deadline.signal,
@@ -134,11 +144,11 @@ async function get(
   return { status, body };
 }
 
-/** Decodes JSON; whole numbers that a double can't hold come as bigint. */
+/** Decodes a JSON response. Integers outside the safe range become bigints. */
 export function jsonAnswer<T>({ headers, bytes }: RawAnswer): Answer<T> {
   const index = headers.get('x-consul-index') ?? '';
   return {
-    // What the API answers is described by the types; agents are held to them by their own tests.
+    // The body is not validated here: the agent's tests enforce the response types.
     value: (bytes.length === 0 ? undefined : parseUint64Json(textOf(bytes))) as T,
     index: /^\d+$/.test(index) ? BigInt(index) : 0n,
     hasLeader: headers.get('x-consul-knownleader') !== 'false',
@@ -157,7 +167,7 @@ function urlOf({ address, datacenter }: TransportOptions, input: RequestInput): 
   return `${address}${input.path}${pairs.length === 0 ? '' : `?${pairs.join('&')}`}`;
 }
 
-/** The parameters of a request, with what its options mean. */
+/** Merges a request's query with the parameters derived from its options. */
 export function parametersOf(
   datacenter: string | undefined,
   { query = {}, options = {} }: Pick<RequestInput, 'query' | 'options'>,
@@ -181,7 +191,7 @@ function pairsOf(name: string, value: QueryValue): string[] {
   return values.map((each) => `${name}=${encodeURIComponent(each)}`);
 }
 
-/** Waits get their time on top, with the sixteenth that servers add to spread them. */
+/** A blocking query extends the timeout by its wait time plus the server's jitter of up to 1/16. */
 function startDeadline({ timeoutMs, clock }: TransportOptions, { index = 0n, waitMs, signal }: ReadOptions) {
   const waitsMs = index > 0n ? (waitMs ?? DEFAULT_WAIT_MS) * (17 / 16) : 0;
   const controller = new AbortController();

@@ -14,7 +14,7 @@ function watching(answers: readonly (ScriptedAnswer | Error)[], options: WatchOp
 }
 
 describe('a watch', () => {
-  test('gives the first answer and then what has another index', async () => {
+  test('yields the first response and each one with a different index', async () => {
     const { server, changes } = watching(
       [
         { status: 404, index: '3', body: '' },
@@ -36,7 +36,7 @@ describe('a watch', () => {
     ]);
   });
 
-  test('shows the state after an index that went back, and waits from there', async () => {
+  test('yields the state after the index goes backwards and blocks on the new index', async () => {
     const { server, changes } = watching([
       { index: '90', body: entry('old') },
       { index: '4', body: entry('restored') },
@@ -47,7 +47,7 @@ describe('a watch', () => {
     expect(server.asked[2]?.target).toBe('/v1/kv/k?index=4');
   });
 
-  test('tries again what may pass, later each time, and starts quick after a success', async () => {
+  test('retries transient errors with backoff, which resets after a success', async () => {
     const delays: number[] = [];
     const failures = [new TypeError('fetch failed'), { status: 500, body: 'No cluster leader' }] as const;
     const answers = [
@@ -71,7 +71,7 @@ describe('a watch', () => {
     });
   });
 
-  test('never waits longer than 36 seconds between tries', async () => {
+  test('caps the backoff at 36 seconds', async () => {
     const delays: number[] = [];
     const { env, changes } = watching([new TypeError('fetch failed')], {
       onRetry: (_, delayMs) => delays.push(delayMs),
@@ -82,7 +82,7 @@ describe('a watch', () => {
     expect(Math.max(...delays)).toBeLessThanOrEqual(36_000);
   });
 
-  test('ends with an error for what would be refused again', async () => {
+  test('throws non-retryable errors', async () => {
     const { changes } = watching([{ status: 403, body: 'Permission denied' }]);
     await expect(changes.next()).rejects.toThrow('GET /v1/kv/k: 403 Permission denied');
   });
@@ -92,7 +92,7 @@ describe('a watch', () => {
     await expect(changes.next()).rejects.toThrow('this endpoint gives no index');
   });
 
-  test('ends quietly when its caller does, while waiting and while pausing', async () => {
+  test('ends without an error when aborted during a request or a backoff', async () => {
     for (const answer of [{ hangs: true }, new TypeError('fetch failed')]) {
       const caller = new AbortController();
       const { env, changes } = watching([{ index: '1', body: entry('a') }, answer], {

@@ -1,10 +1,10 @@
-/** Following a read: asks again with the index of the last answer, and gives on what is new. */
+/** Turns repeated blocking queries into an async generator. */
 
 import { type Env, pause } from '../env.ts';
 import { type Answer, type ReadOptions, RequestError } from './transport.ts';
 
 export interface WatchOptions extends Omit<ReadOptions, 'index'> {
-  /** Hears of each failure before it is tried again. */
+  /** Called before each retry. */
   readonly onRetry?: (error: unknown, delayMs: number) => void;
 }
 
@@ -12,11 +12,13 @@ const FIRST_DELAY_MS = 250;
 const MAX_DELAY_MS = 30_000;
 
 /**
- * The first answer, then each that differs in index, until the loop is left or `signal` is aborted.
+ * Yields the first response and each later one with a different index, until the caller leaves the loop or
+ * aborts `signal`.
  *
- * What may pass (no connection, no leader, status 429 and 500 up) is tried again after 0.25 s, doubling to 30 s, ± 20 %.
+ * Transient errors (connection failures, 429 and 5xx) are retried with exponential backoff from 0.25 s to 30
+ * s and ± 20 % jitter.
  *
- * @throws RequestError for other refusals, which would only come again
+ * @throws RequestError for non-retryable errors
  */
 export async function* watch<T>(
   read: (options: ReadOptions) => Promise<Answer<T>>,
@@ -42,13 +44,13 @@ export async function* watch<T>(
     delayMs = FIRST_DELAY_MS;
     if (answer.index === 0n) throw new Error('this endpoint gives no index, so it cannot be watched');
     const isNew = answer.index !== index;
-    // Also when it went back, because the servers' state was replaced: what is newer than this answer is wanted.
+    // Also adopt a lower index, which means that the servers' state was replaced.
     index = answer.index;
     if (isNew) yield answer;
   }
 }
 
-/** Whether a failure may be over when it is tried again. */
+/** Whether a retry may succeed. */
 export function mayPass(error: unknown): boolean {
   return !(error instanceof RequestError) || error.status === 429 || error.status >= 500;
 }

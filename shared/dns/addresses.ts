@@ -1,15 +1,15 @@
-/** Addresses as DNS writes them: digits of bytes, reverse names, and upstream servers. */
+/** Address formats used in DNS: hex labels, reverse names and recursor addresses. */
 
 import { formatIp, parseIp, parseIpv4 } from '../ip.ts';
 
-/** Lower-case hexadecimal digits, two a byte. */
+/** Encodes bytes as lower-case hex. */
 export function hexOf(bytes: Uint8Array): string {
   let text = '';
   for (const byte of bytes) text += byte.toString(16).padStart(2, '0');
   return text;
 }
 
-/** Bytes of an even number of hexadecimal digits; undefined otherwise. */
+/** Decodes hex. Returns undefined for invalid digits or an odd length. */
 export function bytesOfHex(text: string): Uint8Array | undefined {
   if (text.length % 2 !== 0 || !/^[0-9a-f]*$/i.test(text)) return undefined;
   return Uint8Array.from({ length: text.length / 2 }, (_, i) =>

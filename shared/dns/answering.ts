@@ -1,4 +1,4 @@
-/** What all lookups of the resolver share: configuration, zone, lookups, and resolving the host name behind a CNAME. */
+/** The context shared by all resolver lookups, and the cache of rendered records. */
 
 import type { Env } from '../env.ts';
 import type { Logger } from '../log.ts';
@@ -16,10 +16,10 @@ import type { Sections } from './sections.ts';
 import type { ServiceDeck } from './service-instances.ts';
 import type { SizeLimits } from './trimming.ts';
 
-/** CNAMEs that stay inside the zones are followed this many steps. */
+/** The maximum length of a CNAME chain within the served zones. */
 export const MAX_CNAME_DEPTH = 3;
 
-/** Lives as long as one configuration does. */
+/** The resolver context. It is rebuilt when the configuration changes. */
 export interface Answering {
   readonly config: DnsConfig;
   readonly zones: Zones;
@@ -27,27 +27,27 @@ export interface Answering {
   readonly lookups: DnsLookups;
   readonly env: Env;
   readonly log: Logger;
-  /** undefined: no upstream is configured, or the runtime has no way to reach one. */
+  /** Undefined if no recursor is configured or the runtime cannot reach one. */
   readonly recursion: Recursion | undefined;
   readonly rendered: RenderedCache;
   /**
-   * Records at a host name, from the zones or from upstream; empty when there are none.
+   * Resolves a host name in the served zones or through a recursor. Returns [] if it has no records.
    *
-   * @param type of the question about the name that led here
+   * @param type the query type of the original question
    */
   resolveHost(host: Name, type: number, depth: number): MaybePromise<readonly ResourceRecord[]>;
 }
 
-/** A question about something in the zones. */
+/** A question for a name in a served zone. */
 export interface ZoneQuestion {
   readonly name: Name;
   readonly type: number;
   readonly asked: Asked;
-  /** The zone that the name lies in, as it spells it; undefined when the zone is the root. */
+  /** The zone apex in the question's letter case. Undefined for the root zone. */
   readonly apex: Name | undefined;
   readonly limits: SizeLimits;
   readonly hasEdns: boolean;
-  /** For queries that sort by distance from who asks. */
+  /** Used by prepared queries that sort by distance from the client. */
   readonly clientAddress: string;
   /** CNAME steps left, ≥ 0. */
   readonly depth: number;
@@ -57,12 +57,12 @@ export function soaOf(answering: Answering): ResourceRecord {
   return soaRecord(answering.zone, answering.config, answering.env.clock.nowMs());
 }
 
-/** Values built from one lookup result; most results are asked for in a few ways only. */
+/** Limits the cached variants per lookup result. Most results need only a few. */
 const MAX_FORMS_A_RESULT = 32;
 
 /**
- * What was built from lookup results, kept for as long as the result itself lives. Results are told apart by
- * identity, which the lookups keep while nothing changed.
+ * Caches rendered records for the lifetime of their lookup result. Results are keyed by identity: lookups
+ * return the same object until the data changes.
  */
 export class RenderedCache {
   readonly #nodes = new WeakMap<Node, Map<number, Sections>>();
@@ -78,7 +78,7 @@ export class RenderedCache {
     else if (forms.size < MAX_FORMS_A_RESULT) forms.set(type, sections);
   }
 
-  /** @param form everything that the deck depends on besides the result */
+  /** @param form a cache key covering every input other than the result */
   deck(result: object, form: string, render: () => ServiceDeck): ServiceDeck {
     const forms = this.#decks.get(result) ?? new Map<string, ServiceDeck>();
     const kept = forms.get(form);

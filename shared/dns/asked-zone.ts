@@ -1,4 +1,4 @@
-/** Names in an answer lie in the zone that was asked, and spell it as the question does. */
+/** Rewrites the names in an answer to the queried zone, in the question's letter case. */
 
 import type { ResourceRecord } from './message.ts';
 import { type Name, nameFromWire } from './name.ts';
@@ -8,11 +8,11 @@ import type { Sections } from './sections.ts';
 const MAX_NAME_BYTES = 255;
 
 /**
- * Answers are built with the names of one zone, so that they can be kept; here they move to the asked one.
+ * Answers are rendered and cached for one zone. This moves their names to the queried zone.
  *
- * @param own   apex that the names have, not the root
- * @param asked apex as the question spells it
- * @param isAboutZone the question is for SOA or NS: names of servers are in lower case
+ * @param own the apex used in `sections`; must not be the root
+ * @param asked the apex in the question's letter case
+ * @param isAboutZone true for SOA and NS questions, whose server names are lower case
  */
 export function inAskedZone(sections: Sections, own: Name, asked: Name, isAboutZone: boolean): Sections {
   if (asked.suffixes[0] === own.suffixes[0]) return sections;
@@ -30,7 +30,10 @@ export function inAskedZone(sections: Sections, own: Name, asked: Name, isAboutZ
   };
 }
 
-/** `name` below `to` where it is below `from`; a name that would grow too long stays. */
+/**
+ * Replaces the suffix `from` with `to`. Returns the name unchanged if it is not below `from` or would become
+ * too long.
+ */
 export function inZone(name: Name, from: Name, to: Name): Name {
   const start = name.starts[name.suffixes.length - from.suffixes.length];
   if (start === undefined || name.folded.slice(start) !== from.folded) return name;

@@ -20,7 +20,7 @@ describe('TTL of services', () => {
     expect(serviceTtlSeconds(config, service)).toBe(seconds);
   });
 
-  it('is 0 without a key that fits', () => {
+  it('is 0 if no key matches', () => {
     expect(serviceTtlSeconds(DEFAULT_DNS_CONFIG, 'toString')).toBe(0);
   });
 });
@@ -54,7 +54,7 @@ describe('addresses', () => {
     'fe80::1%eth0',
     '1.2.3.4:53',
     '::1.2.3',
-  ])('%j is none', (text) => {
+  ])('%j is invalid', (text) => {
     expect(parseIp(text)).toBeUndefined();
   });
 

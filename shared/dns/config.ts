@@ -1,4 +1,4 @@
-/** What the DNS resolver is told by configuration (`dns_config` and its neighbours), with Consul's defaults. */
+/** The DNS resolver's configuration (`dns_config` and related keys), with Consul's defaults. */
 
 import { fromTree } from '../model/read-tree.ts';
 import { bool, durationMs, int, mapOf, type Static, struct, text, unused } from '../model/shape.ts';
@@ -47,19 +47,21 @@ export const DNS_SETTINGS = struct(
 
 export type DnsSettings = Static<typeof DNS_SETTINGS>;
 
-/** What the resolver is told beside them. */
+/** `dns_config` plus the top-level agent settings that the resolver needs. */
 export interface DnsConfig extends DnsSettings {
   /** Zone, any case, with or without the final dot. */
   readonly domain: string;
-  /** Second zone, answered equally; '' for none. Names inside an answer lie in the zone that was asked. */
+  /** An alternative zone, or ''. Names in an answer use the zone that was queried. */
   readonly altDomain: string;
-  /** The agent's own datacenter, lower case: asked when the name gives none, and the home of reverse lookups. */
+  /** The local datacenter in lower case. Used for reverse lookups and for names without a datacenter. */
   readonly datacenter: string;
-  /** For labels of telemetry. */
+  /** Used in telemetry labels. */
   readonly nodeName: string;
-  /** Upstream servers `ip[:port]` in the order in which they are tried; none turns recursion off. */
+  /**
+   * Upstream servers (`ip[:port]`) in the order in which they are tried. An empty list disables recursion.
+   */
   readonly recursors: readonly string[];
-  /** Answer with `wan` addresses for what belongs to another datacenter. */
+  /** Answer with `wan` addresses for nodes and services in other datacenters. */
   readonly translateWanAddrs: boolean;
 }
 
@@ -80,7 +82,7 @@ export function ttlSeconds(ms: number): number {
   return Math.min(MAX_TTL_SECONDS, Math.max(0, Math.floor(ms / 1000)));
 }
 
-/** TTL of a service's answers in seconds; `service` in the spelling that was asked, lower case. */
+/** The TTL of a service's records. `service` is the queried name in lower case. */
 export function serviceTtlSeconds(config: DnsConfig, service: string): number {
   const ttls = config.serviceTtlMs;
   if (Object.hasOwn(ttls, service)) return ttlSeconds(ttls[service] ?? 0);

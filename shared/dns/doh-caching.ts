@@ -1,11 +1,11 @@
-/** How long an answer over HTTPS may be kept (RFC 8484 §5.1). */
+/** The HTTP cache lifetime of a DoH response (RFC 8484 §5.1). */
 
 import { type DnsMessage, FLAG_TC } from './message.ts';
 import { RCODE_NOERROR, RCODE_NXDOMAIN, TYPE_SOA } from './record-types.ts';
 
 /**
- * Seconds: the smallest TTL of the answers, or for an answer without any how long the absence holds
- * (RFC 2308 §5: the SOA's TTL or its minimum, whichever is less). Undefined: not to be kept at all.
+ * Returns `max-age` in seconds: the smallest answer TTL or, without answers, the negative-caching TTL (RFC
+ * 2308 §5: the lesser of the SOA's TTL and minimum). Undefined if the response must not be cached.
  */
 export function dohMaxAge(message: DnsMessage): number | undefined {
   const rcode = message.flags & 0xf;

@@ -1,6 +1,6 @@
-/** Refusals of DNS over HTTPS. */
+/** Errors of DNS over HTTPS requests. */
 
-/** The request is answered with this status instead. `message` is for a person and shown to the client. */
+/** An HTTP error response. `message` is sent to the client. */
 export class DohError extends Error {
   override readonly name = 'DohError';
   /** 400–599. */

@@ -1,4 +1,4 @@
-/** The JSON form of DNS over HTTPS: parameters → query, message → the object that public resolvers answer with. */
+/** The JSON format of DNS over HTTPS, as used by public resolvers. */
 
 import { formatIp, parseIp } from '../ip.ts';
 import { DohError } from './doh-error.ts';
@@ -17,14 +17,14 @@ import { presentData } from './presentation.ts';
 import { encodeQuery } from './query.ts';
 import { parseRecordType, TYPE_A } from './record-types.ts';
 
-/** HTTP has no size to announce; this is what resolvers commonly send. */
+/** HTTP has no UDP payload size, so advertise the value that resolvers commonly use. */
 const UDP_SIZE = 1232;
 
 /**
- * A query with id 0 and RD from `name`, `type`, `cd`, `do` and `edns_client_subnet`. Of repeated parameters the first
- * counts; others are ignored.
+ * Builds a query with ID 0 and RD set from `name`, `type`, `cd`, `do` and `edns_client_subnet`. A repeated
+ * parameter uses its first value.
  *
- * @throws DohError 400 that names the parameter
+ * @throws DohError 400 that names the invalid parameter
  */
 export function queryFromParameters(parameters: URLSearchParams): Uint8Array {
   const subnet = parseSubnet(parameters.get('edns_client_subnet'));
@@ -81,14 +81,14 @@ function parseType(text: string | null): number {
   return type;
 }
 
-/** A bare parameter switches on. */
+/** A parameter without a value means true. */
 function parseBoolean(parameter: string, text: string | null): boolean {
   if (text === null || text === '0' || text === 'false') return false;
   if (text === '' || text === '1' || text === 'true') return true;
   throw new DohError(400, `parameter "${parameter}" is neither true nor false`);
 }
 
-/** Without a length the whole address counts. */
+/** The prefix length defaults to the full address. */
 function parseSubnet(text: string | null): ClientSubnet | undefined {
   if (text === null || text === '') return undefined;
   const [address = '', length] = text.split('/', 2);

@@ -1,4 +1,4 @@
-/** A `fetch` without a network: keeps what was asked and answers from a script. */
+/** A fake `fetch` that records requests and returns scripted responses. */
 
 export interface Asked {
   readonly method: string;
@@ -12,7 +12,7 @@ export interface ScriptedAnswer {
   readonly status?: number;
   readonly index?: string;
   readonly body?: unknown;
-  /** Answers only when the request is aborted, by failing as `fetch` does. */
+  /** Never responds. Rejects like `fetch` when the request is aborted. */
   readonly hangs?: boolean;
 }
 
@@ -21,7 +21,7 @@ export interface FakeServer {
   readonly fetch: typeof fetch;
 }
 
-/** @param answers in order; the last one is given again and again */
+/** Returns the scripted responses in order and repeats the last one. */
 export function fakeServer(...answers: readonly (ScriptedAnswer | Error)[]): FakeServer {
   const asked: Asked[] = [];
   const answer: typeof fetch = async (input, init = {}) => {
