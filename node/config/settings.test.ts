@@ -35,42 +35,65 @@ test('docs/configuration.md lists every key', async () => {
   const rows = (of: Leaf[], row: (leaf: Leaf) => string[]) =>
     of.map((leaf) => `| ${row(leaf).join(' | ')} |\n`).join('');
   const used = leaves.filter((leaf) => notesOf(leaf).withoutEffect === undefined);
-  const refused = leaves.filter((leaf) => notesOf(leaf).promises !== undefined);
-  const idle = leaves.filter((leaf) => !used.includes(leaf) && !refused.includes(leaf));
+  const refused = leaves.filter((leaf) => whyRejected(notesOf(leaf)) !== undefined);
+  const aliases = leaves.filter((leaf) => !used.includes(leaf) && replacementOf(leaf) !== undefined);
+  const ignored = leaves.filter((leaf) => ![...used, ...refused, ...aliases].includes(leaf));
   const page = `# Configuration
 
-Files in HCL or JSON, given by \`-config-file\` and \`-config-dir\`, hold these keys; many have a flag. Later ones win: flags
-that make lists, files in their order, other flags, \`-hcl\`. A dotted key lies in a block: \`ports.dns\` is
-\`ports { dns = 8600 }\`. Durations are text such as \`10s\`. \`proconsul validate FILE\` says what is wrong, and where.
+The agent reads HCL and JSON files given with \`-config-file\` and \`-config-dir\`. Many keys also have a flag. Sources are
+merged in increasing order of precedence: list-valued flags, files in command-line order, other flags, \`-hcl\` fragments.
 
-| Key | Type | Default | Flag | |
+A dotted key is nested in a block: \`ports.dns\` is written \`ports { dns = 8600 }\`. Durations are strings such as \`10s\`.
+\`proconsul validate FILE\` checks a configuration and reports the location of each error.
+
+## Settings
+
+| Key | Type | Default | Flag | Description |
 | --- | --- | --- | --- | --- |
 ${rows(used, (leaf) => [`\`${leaf.key}\``, typeOf(leaf.shape), defaultsOf(leaf), flagOf(leaf), leaf.shape.doc])}
-## Refused
+## Deprecated aliases
 
-These promise a protection that is not built. An agent does not start with them, so that nobody relies on it; a block with
-\`enabled = false\` is fine.
+These keys **still take effect**. Migrate them to their replacements: deleting one can disable TLS or ACLs.
+\`acl_datacenter\` also implies \`acl.enabled = true\`, and \`acl_replication_token\` implies
+\`acl.enable_token_replication = true\`. Set those explicitly when you migrate.
 
-| Key | |
+| Key | Flag | Replacement |
+| --- | --- | --- |
+${rows(aliases, (leaf) => [`\`${leaf.key}\``, flagOf(leaf), `\`${replacementOf(leaf)}\``])}
+## Rejected settings
+
+The agent refuses to start with these keys. Each enables an unsupported security feature or belongs in another block.
+An \`auto_config\` block with \`enabled = false\` is accepted.
+
+| Key | Reason |
 | --- | --- |
-${rows(refused, (leaf) => [`\`${leaf.key}\``, notesOf(leaf).promises ?? ''])}
-## Without effect
+${rows(refused, (leaf) => [`\`${leaf.key}\``, whyRejected(notesOf(leaf)) ?? ''])}
+## Ignored settings
 
-Files and scripts written for Consul may have these. The log says so when one is set to another value than the default.
+These keys are accepted so that configurations written for Consul load. The agent logs a warning when one differs from its
+default.
 
-| Key | Default | Flag | |
+| Key | Default | Flag | Reason |
 | --- | --- | --- | --- |
-${rows(idle, (leaf) => [`\`${leaf.key}\``, defaultsOf(leaf), flagOf(leaf), whyIdle(notesOf(leaf))])}`;
+${rows(ignored, (leaf) => [`\`${leaf.key}\``, defaultsOf(leaf), flagOf(leaf), whyIgnored(notesOf(leaf))])}`;
   await expect(page).toMatchFileSnapshot(join(ROOT, 'docs/configuration.md'));
 });
 
-const whyIdle = ({ withoutEffect, warning }: SettingNotes) => withoutEffect || (warning ?? '');
+const replacementOf = (leaf: Leaf) => /Use the '(.+)' field instead/.exec(notesOf(leaf).warning ?? '')?.[1];
+
+/** Covers unsupported security settings and TLS keys in the wrong stanza. */
+const whyRejected = ({ promises, withoutEffect }: SettingNotes) =>
+  promises ?? (withoutEffect?.endsWith(' stanza') ? withoutEffect : undefined);
+
+const whyIgnored = ({ withoutEffect, warning }: SettingNotes) => withoutEffect || (warning ?? '');
 
 function typeOf(shape: Shape): string {
-  if (isList(shape)) return shape.of.is === 'text' ? 'texts' : 'blocks';
-  if (isMap(shape)) return `${shape.of.is.replace(/-.*/, '')} by name`;
-  return shape.is.replace(/-.*/, '');
+  if (isList(shape)) return shape.of.is === 'text' ? 'string list' : 'block list';
+  if (isMap(shape)) return `${typeName(shape.of)} map`;
+  return typeName(shape);
 }
+
+const typeName = ({ is }: Shape) => (is === 'text' ? 'string' : is.replace(/-.*/, ''));
 
 function defaultsOf({ shape: { is, notes } }: Leaf): string {
   const { default: usual, server, dev }: SettingNotes = notes;
