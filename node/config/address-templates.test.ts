@@ -81,15 +81,12 @@ test.each([
     /^address template {{ GetPrivatIP }}: there is no GetPrivatIP, only GetAllInterfaces, /,
   ],
   ['{{ GetAllInterfaces | attr "nix" }}', /there is no attribute nix: use address, /],
-  [
-    '{{ GetAllInterfaces | include "constructor" "x" | attr "name" }}',
-    /there is nothing to select by constructor/,
-  ],
+  ['{{ GetAllInterfaces | include "constructor" "x" | attr "name" }}', /unknown selector constructor/],
   ['{{ GetAllInterfaces | include "network" "10" | attr "name" }}', 'invalid CIDR address: 10'],
   ['{{ GetAllInterfaces | offset 9 | attr "name" }}', 'offset 9 is past the 8 addresses'],
   ['{{ GetInterfaceIP }}', 'GetInterfaceIP takes 1 word'],
   ['{{ attr "name" }}', 'attr takes 1 word and a list'],
-  ['{{ }}', 'something is missing'],
+  ['{{ }}', 'missing function or value'],
   ['{{ (GetPrivateIP }}', 'a ) is missing'],
   ['{{ GetPrivateIP ; }}', 'unexpected ;'],
 ])('rejects %s', (template, reason) => {

@@ -39,7 +39,7 @@ export function expandTemplates(text: string, host: HostNetwork): string {
       if (!whole.trimEnd().endsWith('}}')) throw new Error('}} is missing');
       const value = evaluate(tokensOf(expression), host);
       if (typeof value === 'string') return value;
-      throw new Error('it finds a list: end it with attr "address" or join "address" " "');
+      throw new Error('the result is a list: end it with attr "address" or join "address" " "');
     } catch (error) {
       throw new ShapeError(`address template {{${expression}}}: ${messageOf(error)}`);
     }
@@ -77,7 +77,7 @@ function evaluate(tokens: Token[], host: HostNetwork): Value {
       } else values.push(kind === 'text' || /^[+-]?\d+$/.test(text) ? text : call(text, [], host));
     }
     const result = name === undefined ? values[0] : call(name, [...values, ...piped], host);
-    if (result === undefined) throw new Error('something is missing');
+    if (result === undefined) throw new Error('missing function or value');
     if (tokens[0]?.kind !== '|') return result;
     tokens.shift();
     piped = [result];
@@ -87,7 +87,7 @@ function evaluate(tokens: Token[], host: HostNetwork): Value {
 function call(name: string, given: readonly Value[], host: HostNetwork): Value {
   const called = FUNCTIONS[name];
   if (called === undefined)
-    throw new Error(`there is no ${name}, only ${Object.keys(FUNCTIONS).slice(1).join(', ')}`);
+    throw new Error(`unknown function ${name}: use ${Object.keys(FUNCTIONS).slice(1).join(', ')}`);
   const list = typeof given.at(-1) === 'object' ? (given.at(-1) as readonly Found[]) : undefined;
   const words = given.filter((value) => typeof value === 'string');
   const { takes, isFilter } = called;
@@ -96,7 +96,9 @@ function call(name: string, given: readonly Value[], host: HostNetwork): Value {
     (list !== undefined) !== isFilter ||
     given.length !== takes + Number(isFilter)
   )
-    throw new Error(`${name} takes ${takes} word${takes === 1 ? '' : 's'}${isFilter ? ' and a list' : ''}`);
+    throw new Error(
+      `${name} takes ${takes} argument${takes === 1 ? '' : 's'}${isFilter ? ' and a list' : ''}`,
+    );
   return called.run(list ?? allOf(host), host, ...words);
 }
 
@@ -248,9 +250,7 @@ function selector(by: string, what: string): (found: Found) => boolean {
       return (found) => flags.some((holds) => holds(found));
     }
     default:
-      throw new Error(
-        `there is nothing to select by ${by}: use address, flags, name, network, rfc, size or type`,
-      );
+      throw new Error(`unknown selector ${by}: use address, flags, name, network, rfc, size or type`);
   }
 }
 
@@ -304,7 +304,7 @@ function calculated(found: Found, operation: string, text: string): Found {
       return { ...masked, value: firstOf(masked), prefixBits: Math.min(found.prefixBits, masked.prefixBits) };
     }
     default:
-      throw new Error(`there is no math with ${operation}: use address, network or mask`);
+      throw new Error(`unknown math operation ${operation}: use address, network or mask`);
   }
 }
 
@@ -323,13 +323,12 @@ function addressOf(found: Found): string {
 const numberOf = (bytes: Uint8Array) => BigInt(`0x${Buffer.from(bytes).toString('hex')}`);
 
 function wholeNumber(text = ''): number {
-  if (!/^[+-]?\d{1,9}$/.test(text)) throw new Error(`${JSON.stringify(text)} is no whole number`);
+  if (!/^[+-]?\d{1,9}$/.test(text)) throw new Error(`${JSON.stringify(text)} is not an integer`);
   return Number(text);
 }
 
 function known<T>(table: Readonly<Record<string, T>>, name: string, what: string): T {
   const found = Object.hasOwn(table, name) ? table[name] : undefined;
-  if (found === undefined)
-    throw new Error(`there is no ${what} ${name}: use ${Object.keys(table).join(', ')}`);
+  if (found === undefined) throw new Error(`unknown ${what} ${name}: use ${Object.keys(table).join(', ')}`);
   return found;
 }

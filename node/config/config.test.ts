@@ -362,7 +362,7 @@ test('deprecated keys also enable ACLs', () => {
 test.each<[Tree, string]>([[{ auto_config: { enabled: true } }, 'auto_config']])(
   'rejects the unsupported security setting %j',
   (tree, key) => {
-    expect(() => build({ ...valid, ...tree })).toThrow(`${key} promises a protection that is not built: `);
+    expect(() => build({ ...valid, ...tree })).toThrow(`${key} enables an unsupported security feature: `);
   },
 );
 
@@ -392,9 +392,9 @@ test('warns about an ignored setting and gives the reason', () => {
   };
   expect(build({ ...valid, ...tree }).warnings).toEqual([
     'connect.enable_mesh_gateway_wan_federation has no effect: there is no service mesh',
-    'raft_protocol has no effect: there is one version',
+    'raft_protocol has no effect: the protocol version is not configurable',
     'enable_syslog has no effect: logs go to standard output and to log_file',
-    'cache.entry_fetch_rate has no effect: nothing limits how often cached answers are refreshed',
+    'cache.entry_fetch_rate has no effect: cache refreshes are not rate-limited',
   ]);
 });
 

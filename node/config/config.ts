@@ -177,7 +177,7 @@ function refuseContradictions(config: Config, tree: Tree, host: HostFacts): void
     [config.readReplica && !isServer, "'read_replica = true' requires 'server = true'", 'read_replica'],
     [
       config.readReplica && (isDev || config.bootstrap),
-      'read_replica: a server that begins a cluster alone has to vote',
+      'read_replica: a server in bootstrap or dev mode must be a voter',
       'read_replica',
     ],
     [
@@ -256,7 +256,7 @@ function refuseFalseProtection(tree: Tree): void {
     const { promises }: SettingNotes = shape.notes;
     if (promises !== undefined && isMeant(tree, key, shape))
       throw new ShapeError(
-        `${key} promises a protection that is not built: ${promises}. Take it out to start without.`,
+        `${key} enables an unsupported security feature: ${promises}. Remove it to start the agent.`,
         [key],
       );
   }
@@ -289,7 +289,7 @@ function warningsFor(config: Config, tree: Tree): string[] {
   warnings.push(...oldVersionWarning(tree));
   if (config.ports.https > 0 && config.tls.https.certFile === '' && !config.autoEncrypt.tls)
     warnings.push(
-      'nobody can connect to ports.https: it has no certificate. Set tls.https.cert_file and tls.https.key_file, or cert_file and key_file in tls.defaults',
+      'ports.https cannot accept connections without a certificate. Set tls.https.cert_file and tls.https.key_file, or cert_file and key_file in tls.defaults',
     );
   const { awsStorage, localStorage } = config.snapshotAgent;
   if (!config.isServer && (awsStorage.s3Bucket !== '' || localStorage.path !== ''))

@@ -44,7 +44,7 @@ export function readDiscovery(text: string): Discovery | undefined {
   ];
   const given = new Map<string, string>();
   for (const [, key = '', value = '', odd] of pairs) {
-    if (odd !== undefined) throw new Error(`${odd} in "${text}" is no key=value`);
+    if (odd !== undefined) throw new Error(`${odd} in "${text}" is not a key=value pair`);
     if (given.has(unquoted(key))) throw new Error(`${unquoted(key)}: duplicate key`);
     given.set(unquoted(key), unquoted(value));
   }

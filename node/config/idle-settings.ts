@@ -20,15 +20,15 @@ export const IDLE_SETTINGS = {
     }),
   }),
   ...unused('', {
-    nonVotingServer: bool('Old name of `-read-replica`.', {
+    nonVotingServer: bool('Deprecated alias of `-read-replica`.', {
       flag: 'non-voting-server',
       warning: "The 'non_voting_server' field is deprecated. Use the 'read_replica' field instead.",
     }),
   }),
-  ...promised('the servers sign certificates themselves', {
+  ...promised('only the built-in CA is supported', {
     caProvider: text('', { file: 'connect.ca_provider', default: 'consul' }),
   }),
-  ...promised('there is no auto_config; auto_encrypt gives agents their certificates', {
+  ...promised('use auto_encrypt instead of auto_config to distribute agent certificates', {
     autoConfig: anything(''),
   }),
   ...OLD_TLS_SETTINGS,
@@ -58,36 +58,36 @@ export const IDLE_SETTINGS = {
     licensePath: text(''),
     partition: text(''),
     reporting: anything(''),
-    segment: text('Only in Consul Enterprise, not here.', { flag: 'segment' }),
+    segment: text('Ignored: network segments are a Consul Enterprise feature.', { flag: 'segment' }),
     segments: anything(''),
   }),
   ...unused('there is no peering', {
     peeringEnabled: bool('', { file: 'peering.enabled', default: true }),
     testAllowPeerRegistrations: bool('', { file: 'peering.test_allow_peer_registrations' }),
   }),
-  ...unused('the web UI shows no metrics of the mesh', {
+  ...unused('the web UI has no service mesh metrics', {
     metricsProvider: text('', { file: 'ui_config.metrics_provider' }),
     metricsProviderFiles: texts('', { file: 'ui_config.metrics_provider_files' }),
     metricsProviderOptions: text('', { file: 'ui_config.metrics_provider_options_json' }),
     metricsProxy: anything('', { file: 'ui_config.metrics_proxy' }),
     dashboardUrlTemplates: textMap('', { file: 'ui_config.dashboard_url_templates' }),
   }),
-  ...unused('the log has a format of its own, with checksums in every record', {
+  ...unused('the Raft log always uses the built-in WAL, which checksums every record', {
     raftLogstore: anything('', { old: ['raft_boltdb'] }),
   }),
-  ...unused('every agent hears of changes at once', {
+  ...unused('agents always receive changes immediately', {
     enableStreaming: bool('', { file: 'rpc.enable_streaming', default: true }),
     useStreamingBackend: bool('', { default: true }),
   }),
-  ...unused('there are none', { experiments: texts('') }),
-  ...unused('the program knows it', {
+  ...unused('there are no experimental features', { experiments: texts('') }),
+  ...unused('version information is set at build time', {
     version: text(''),
     versionPrerelease: text(''),
     versionMetadata: text(''),
     revision: text(''),
     buildDate: text(''),
   }),
-  ...unused('nothing is sent to anybody outside', {
+  ...unused('the agent never checks for updates or reports usage', {
     disableAnonymousSignature: bool('', { default: true }),
     disableUpdateCheck: bool('', { default: true }),
   }),
@@ -97,10 +97,10 @@ export const IDLE_SETTINGS = {
       default: true,
     }),
   }),
-  ...unused('servers always ask before they stand for election', {
+  ...unused('Raft pre-vote is always enabled', {
     raftPrevoteDisabled: bool(''),
   }),
-  ...unused('there is one version', {
+  ...unused('the protocol version is not configurable', {
     protocol: int('Sets the protocol version. Defaults to latest.', { flag: 'protocol', default: 2 }),
     raftProtocol: int('Sets the Raft protocol version. Defaults to latest.', {
       flag: 'raft-protocol',
@@ -111,14 +111,14 @@ export const IDLE_SETTINGS = {
     enableSyslog: bool('Enables logging to syslog.', { flag: 'syslog' }),
     syslogFacility: text('', { default: 'LOCAL0' }),
   }),
-  ...unused('advertise_addr and tagged_addresses say it', {
+  ...unused('use advertise_addr and tagged_addresses instead', {
     advertiseAddrIpv4: text(''),
     advertiseAddrIpv6: text(''),
     advertiseAddrWanIpv4: text(''),
     advertiseAddrWanIpv6: text(''),
   }),
   ...unused('entries are written with `config write`', { configEntries: anything('') }),
-  ...unused('nothing limits how often cached answers are refreshed', {
+  ...unused('cache refreshes are not rate-limited', {
     cacheEntryFetchRate: float('', { file: 'cache.entry_fetch_rate' }),
     cacheEntryFetchMaxBurst: int('', { file: 'cache.entry_fetch_max_burst', default: 2 }),
   }),

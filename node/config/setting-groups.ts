@@ -18,18 +18,21 @@ import {
 
 const HOUR_MS = 3_600_000;
 
-export const PORTS = struct('Ports. 0 and below: off.', {
+export const PORTS = struct('Listener ports. A value of 0 or less disables the listener.', {
   dns: port('DNS port to use.', 8600, { flag: 'dns-port', self: 'DNSPort' }),
   http: port('Sets the HTTP API port to listen on.', 8500, { flag: 'http-port', self: 'HTTPPort' }),
   https: port('Sets the HTTPS API port to listen on.', -1, { flag: 'https-port', self: 'HTTPSPort' }),
   server: port('Sets the server port to listen on.', 8300, { flag: 'server-port', self: 'ServerPort' }),
   serfLan: port('Sets the Serf LAN port to listen on.', 8301, { flag: 'serf-lan-port', self: 'SerfPortLAN' }),
   serfWan: port('Sets the Serf WAN port to listen on.', 8302, { flag: 'serf-wan-port', self: 'SerfPortWAN' }),
-  sidecarMin: port('First port for sidecars that name none.', 21_000, {
+  sidecarMin: port('Lowest port assigned to sidecars that do not specify one.', 21_000, {
     self: 'ConnectSidecarMinPort',
     file: 'sidecar_min_port',
   }),
-  sidecarMax: port('Last one.', 21_255, { self: 'ConnectSidecarMaxPort', file: 'sidecar_max_port' }),
+  sidecarMax: port('Highest port assigned to sidecars that do not specify one.', 21_255, {
+    self: 'ConnectSidecarMaxPort',
+    file: 'sidecar_max_port',
+  }),
   ...unused('there is no gRPC and no service mesh', {
     grpc: port('Sets the gRPC API port to listen on.', -1, { flag: 'grpc-port' }),
     grpcTls: port('Sets the gRPC-TLS API port to listen on.', -1, { flag: 'grpc-tls-port' }),
@@ -50,7 +53,7 @@ export function joining(wan: '' | '-wan') {
   return struct(
     '',
     {
-      startJoin: joinAddresses(`Old name of \`${named('retry_join').file}\`.`, {
+      startJoin: joinAddresses(`Deprecated alias of \`${named('retry_join').file}\`.`, {
         ...named('start_join'),
         flag: `join${wan}`,
         warning: `The '${named('start_join').file}' field is deprecated. Use the '${named('retry_join').file}' field instead.`,
@@ -74,12 +77,20 @@ export function joining(wan: '' | '-wan') {
 
 export function gossip(gossipMs: number, probeMs: number, timeoutMs: number, suspicionMult: number) {
   return struct('Timers of a gossip pool.', {
-    gossipNodes: int('Members that news goes to at a time.', { default: 3 }),
-    gossipIntervalMs: durationMs('Time between two such rounds.', { default: gossipMs, dev: 100 }),
-    probeIntervalMs: durationMs('Time between two probes.', { default: probeMs, dev: 100 }),
-    probeTimeoutMs: durationMs('Time until others probe it too.', { default: timeoutMs, dev: 100 }),
-    suspicionMult: int('Stretches the time that a suspected member has.', { default: suspicionMult, dev: 3 }),
-    retransmitMult: int('Stretches how often news is passed on.', { default: 4 }),
+    gossipNodes: int('Number of members to send gossip to in each round.', { default: 3 }),
+    gossipIntervalMs: durationMs('Interval between gossip rounds.', { default: gossipMs, dev: 100 }),
+    probeIntervalMs: durationMs('Interval between failure detection probes.', { default: probeMs, dev: 100 }),
+    probeTimeoutMs: durationMs('Time to wait for a probe acknowledgement before probing indirectly.', {
+      default: timeoutMs,
+      dev: 100,
+    }),
+    suspicionMult: int('Multiplier for the time a suspected member has to refute the suspicion.', {
+      default: suspicionMult,
+      dev: 3,
+    }),
+    retransmitMult: int('Multiplier for the number of times a gossip message is retransmitted.', {
+      default: 4,
+    }),
   });
 }
 
@@ -129,98 +140,111 @@ export const LOGGING = struct(
   { file: '' },
 );
 
-export const SNAPSHOT_AGENT = struct('The leader saves snapshots by itself, into a folder or a bucket.', {
-  snapshot: struct('', {
-    intervalMs: checked(
-      durationMs('Time between two.', { default: HOUR_MS }),
-      (given, key) => given < 1000 && `${key} must be at least 1s`,
-    ),
-    retain: int('How many are kept; 0: all.', { default: 30, min: 0 }),
-    localScratchPath: text('Folder for one that is on its way to a bucket; without it the `data_dir`.'),
-    ...unused('the leader saves, and nobody else', {
-      deregisterAfter: text('', { default: '72h' }),
-      lockKey: text('', { default: 'consul-snapshot/lock' }),
-      maxFailures: int('', { default: 3 }),
-      service: text('', { default: 'consul-snapshot' }),
-      stale: bool(''),
+export const SNAPSHOT_AGENT = struct(
+  'Scheduled snapshots, which the leader saves to a directory or an S3 bucket.',
+  {
+    snapshot: struct('', {
+      intervalMs: checked(
+        durationMs('Interval between scheduled snapshots.', { default: HOUR_MS }),
+        (given, key) => given < 1000 && `${key} must be at least 1s`,
+      ),
+      retain: int('Number of snapshots to retain. 0 retains all.', { default: 30, min: 0 }),
+      localScratchPath: text('Directory for staging a snapshot before upload. Defaults to `data_dir`.'),
+      ...unused('the leader takes scheduled snapshots; there is no separate snapshot agent', {
+        deregisterAfter: text('', { default: '72h' }),
+        lockKey: text('', { default: 'consul-snapshot/lock' }),
+        maxFailures: int('', { default: 3 }),
+        service: text('', { default: 'consul-snapshot' }),
+        stale: bool(''),
+      }),
     }),
-  }),
-  localStorage: struct('', {
-    path: text('Folder, on each server: a snapshot is where the leader was.'),
-  }),
-  awsStorage: struct('', {
-    s3Bucket: text('Bucket of Amazon S3 or of a store that is compatible with it.'),
-    s3Endpoint: text('Address of such a store; `http://` if it has no TLS.'),
-    s3Region: text('Region of the bucket; without it that of the machine.'),
-    s3KeyPrefix: text('Folder in the bucket.', { default: 'consul-snapshot' }),
-    s3ForcePathStyle: bool('Puts the name of the bucket into the path and not before the host.'),
-    s3ServerSideEncryption: bool('Has the store encrypt them.'),
-    accessKeyId: text('Without it what `retry_join` finds for `provider=aws`.'),
-    secretAccessKey: text('Belongs to it.'),
-  }),
-  ...unused('the leader saves, and nobody else', {
-    datacenter: text(''),
-    httpAddr: text(''),
-    token: text(''),
-  }),
-});
+    localStorage: struct('', {
+      path: text(
+        'Snapshot directory. Each snapshot is stored on the server that was the leader at the time.',
+      ),
+    }),
+    awsStorage: struct('', {
+      s3Bucket: text('Bucket in Amazon S3 or an S3-compatible store.'),
+      s3Endpoint: text('Endpoint of an S3-compatible store. Use `http://` to connect without TLS.'),
+      s3Region: text('Region of the bucket. Defaults to the region of the host.'),
+      s3KeyPrefix: text('Key prefix for snapshots in the bucket.', { default: 'consul-snapshot' }),
+      s3ForcePathStyle: bool('Uses path-style instead of virtual-hosted-style bucket URLs.'),
+      s3ServerSideEncryption: bool('Requests server-side encryption of snapshots.'),
+      accessKeyId: text(
+        'AWS access key ID. Defaults to the credential chain that `retry_join` uses for `provider=aws`.',
+      ),
+      secretAccessKey: text('AWS secret access key for `access_key_id`.'),
+    }),
+    ...unused('the leader takes scheduled snapshots; there is no separate snapshot agent', {
+      datacenter: text(''),
+      httpAddr: text(''),
+      token: text(''),
+    }),
+  },
+);
 
 const AUDIT_SINK = struct('A file of the audit log.', {
   type: word('Kind of sink.', 'invalid audit sink type', { default: 'file', known: ['file'] }),
-  format: word('Form of a line.', 'invalid audit sink format', { default: 'json', known: ['json'] }),
-  path: checked(text('The file.'), (given, key) => given === '' && `${key} cannot be empty`),
+  format: word('Format of each entry.', 'invalid audit sink format', { default: 'json', known: ['json'] }),
+  path: checked(
+    text('Path of the audit log file.'),
+    (given, key) => given === '' && `${key} cannot be empty`,
+  ),
   deliveryGuarantee: word(
-    'What a disk that is too slow does not take is lost, and told.',
+    'Entries are dropped when the disk cannot keep up, and the loss is logged.',
     'invalid audit delivery guarantee',
     { default: 'best-effort', known: ['best-effort'] },
   ),
-  mode: made(text('Rights of the file in octal.', { default: '0600' }), (given, _, key) => {
+  mode: made(text('File permissions in octal.', { default: '0600' }), (given, _, key) => {
     if (!/^[0-7]{3,4}$/.test(given)) throw new Error(`${key}: invalid mode specified: ${given}`);
     return Number.parseInt(given, 8);
   }),
-  rotateDurationMs: durationMs('Age at which a new file is begun.', { default: 24 * HOUR_MS }),
-  rotateBytes: int('Size at which one is begun.', { default: 25_165_824, min: 0 }),
-  rotateMaxFiles: int('How many old ones are kept; 0: all.', { min: 0 }),
+  rotateDurationMs: durationMs('Age at which the file is rotated.', { default: 24 * HOUR_MS }),
+  rotateBytes: int('Size in bytes at which the file is rotated.', { default: 25_165_824, min: 0 }),
+  rotateMaxFiles: int('Number of rotated files to retain. 0 retains all.', { min: 0 }),
 });
 
-export const AUDIT = struct('Who asked the API for what, and with what result.', {
-  enabled: bool('Writes the audit log.'),
+export const AUDIT = struct('Audit log of API requests, their callers and their results.', {
+  enabled: bool('Enables the audit log.'),
   sink: mapOf(
     AUDIT_SINK,
-    'Files, by a name of your own: `path`, `mode`, `rotate_duration`, `rotate_bytes`, `rotate_max_files`.',
+    'Named file sinks. Each accepts `path`, `mode`, `rotate_duration`, `rotate_bytes`, `rotate_max_files`.',
   ),
 });
 
-export const TELEMETRY = struct('Where metrics go, and which.', {
-  prefix: text('First word of every name.', {
+export const TELEMETRY = struct('Metrics sinks and filters.', {
+  prefix: text('Prefix of every metric name.', {
     file: 'metrics_prefix',
     default: 'consul',
     self: 'Telemetry.MetricsPrefix',
   }),
-  disableHostname: bool('Leaves the host out of the names of gauges.', {
+  disableHostname: bool('Omits the hostname from gauge names.', {
     dev: true,
     self: 'Telemetry.DisableHostname',
   }),
-  filterDefault: bool('Whether metrics that no prefix names are kept.', {
+  filterDefault: bool('Whether to emit metrics that match no `prefix_filter` rule.', {
     default: true,
     self: 'Telemetry.FilterDefault',
   }),
   prefixFilter: texts('`+prefix` keeps metrics, `-prefix` drops them.'),
-  prometheusRetentionMs: durationMs('More than 0 opens `/v1/agent/metrics?format=prometheus`.', {
+  prometheusRetentionMs: durationMs('A positive value enables `/v1/agent/metrics?format=prometheus`.', {
     file: 'prometheus_retention_time',
     self: 'Telemetry.PrometheusRetentionTime',
   }),
-  statsd: collector('A statsd server, by UDP.', { file: 'statsd_address', self: 'Telemetry.StatsdAddr' }),
-  statsite: collector('A statsite server, by TCP.', {
+  statsd: collector('Address of a statsd server (UDP).', {
+    file: 'statsd_address',
+    self: 'Telemetry.StatsdAddr',
+  }),
+  statsite: collector('Address of a statsite server (TCP).', {
     file: 'statsite_address',
     self: 'Telemetry.StatsiteAddr',
   }),
-  dogstatsd: collector('A DogStatsD server, by UDP.', {
+  dogstatsd: collector('Address of a DogStatsD server (UDP).', {
     file: 'dogstatsd_addr',
     self: 'Telemetry.DogstatsdAddr',
   }),
-  dogstatsdTags: texts('Sent to it with every metric.', { self: 'Telemetry.DogstatsdTags' }),
-  ...unused('the service is gone', {
+  dogstatsdTags: texts('Tags added to every DogStatsD metric.', { self: 'Telemetry.DogstatsdTags' }),
+  ...unused('Circonus is not supported', {
     circonusApiApp: text(''),
     circonusApiToken: text(''),
     circonusApiUrl: text(''),
@@ -235,7 +259,7 @@ export const TELEMETRY = struct('Where metrics go, and which.', {
     circonusSubmissionInterval: text(''),
     circonusSubmissionUrl: text(''),
   }),
-  ...unused('a collector that is away is tried again', {
+  ...unused('connections to collectors are always retried', {
     retryFailedConnection: bool('', { default: true }),
   }),
   ...unused('these metrics do not exist here', {
@@ -249,9 +273,9 @@ export const ACL = struct(
   'Access control.',
   {
     ...inBlock('acl', {
-      enabled: bool('Asks everybody for a token. The same on all agents.'),
+      enabled: bool('Enables ACLs. Must be the same on all agents.'),
       defaultPolicy: word(
-        'What is allowed where no rule says anything: `allow` or `deny`.',
+        'Policy that applies when no rule matches: `allow` or `deny`.',
         'invalid default ACL policy',
         {
           old: ['acl_default_policy'],
@@ -260,7 +284,7 @@ export const ACL = struct(
         },
       ),
       downPolicy: word(
-        'What holds while tokens cannot be looked up: `extend-cache`, `async-cache`, `allow` or `deny`.',
+        'Policy that applies while tokens cannot be resolved: `extend-cache`, `async-cache`, `allow` or `deny`.',
         'invalid ACL down policy',
         {
           old: ['acl_down_policy'],
@@ -268,41 +292,46 @@ export const ACL = struct(
           known: ['allow', 'deny', 'extend-cache', 'async-cache'],
         },
       ),
-      tokenTtlMs: durationMs('How long an agent may go by a token that it has looked up.', {
+      tokenTtlMs: durationMs('How long an agent caches a resolved token.', {
         old: ['acl_ttl'],
         default: 30_000,
       }),
-      policyTtlMs: durationMs('The same for policies.', {
+      policyTtlMs: durationMs('How long an agent caches a policy.', {
         default: 30_000,
       }),
-      roleTtlMs: durationMs('The same for roles.'),
-      enableKeyListPolicy: bool('Whether reading keys by prefix takes the right `list`.', {
+      roleTtlMs: durationMs('How long an agent caches a role.'),
+      enableKeyListPolicy: bool('Requires the `list` permission to read keys by prefix.', {
         old: ['acl_enable_key_list_policy'],
       }),
-      enableTokenPersistence: bool('Keeps tokens of this agent that the API has set.'),
-      enableTokenReplication: bool('Servers outside the primary datacenter copy its tokens too.', {
-        old: ['enable_acl_replication'],
-      }),
+      enableTokenPersistence: bool('Persists agent tokens that are set through the API.'),
+      enableTokenReplication: bool(
+        'Replicates tokens from the primary datacenter to this secondary datacenter.',
+        {
+          old: ['enable_acl_replication'],
+        },
+      ),
     }),
     tokens: struct(
-      'Secrets of this agent.',
+      'Token secrets used by this agent.',
       inBlock('acl.tokens', {
-        initialManagement: text('Made at the first start, with all rights.', {
+        initialManagement: text('Secret of a management token to create at first start.', {
           old: ['acl.tokens.master', 'acl_master_token'],
         }),
         initialAgent: text(
-          'Made before there is a management token, with what agents need for their own work.',
+          'Secret of a token with the permissions agents need, created before ACLs are bootstrapped.',
         ),
-        initialGateway: text('The same with what gateways need.'),
-        initialDiscovery: text('The same with what it takes to find services and nodes.'),
-        agentRecovery: text('Opens this agent while no server can be reached.', {
+        initialGateway: text('Like `initial_agent`, with the permissions gateways need.'),
+        initialDiscovery: text('Like `initial_agent`, with permission to discover services and nodes.'),
+        agentRecovery: text('Token that grants access to this agent even when no server is reachable.', {
           old: ['acl.tokens.agent_master', 'acl_agent_master_token'],
         }),
-        default: text('For requests that bring none.', { old: ['acl_token'] }),
-        dns: text('For DNS queries.'),
-        agent: text("For the agent's own work.", { old: ['acl_agent_token'] }),
-        replication: text('For copying from the primary datacenter.'),
-        configFileServiceRegistration: text('For services and checks of files.'),
+        default: text('Token for requests that carry no token.', { old: ['acl_token'] }),
+        dns: text('Token for DNS queries.'),
+        agent: text("Token for the agent's internal operations.", { old: ['acl_agent_token'] }),
+        replication: text('Token for replication from the primary datacenter.'),
+        configFileServiceRegistration: text(
+          'Token for registering services and checks defined in config files.',
+        ),
       }),
       { file: '' },
     ),

@@ -179,7 +179,9 @@ export const caConfig = (doc: string) =>
     const entries = Object.entries(given).map(([name, value]) => {
       const known = CA_KEYS.find((each) => plain(each) === plain(name));
       if (known === undefined)
-        throw new Error(`${key}.${name} is not built: the servers make their own key of one kind`);
+        throw new Error(
+          `${key}.${name} is not supported: the built-in CA generates its own key of a fixed type`,
+        );
       return [known, value];
     });
     return Object.fromEntries(entries) as Record<string, unknown>;

@@ -70,7 +70,9 @@ export const SETTINGS = struct('', {
     },
   ),
   primaryDatacenter: lowerCase(
-    text('The datacenter that owns what all share; without it the own one.', { self: 'PrimaryDatacenter' }),
+    text('Datacenter that is authoritative for replicated data such as ACLs. Defaults to `datacenter`.', {
+      self: 'PrimaryDatacenter',
+    }),
   ),
   dataDir: made(
     text('Path to a data directory to store agent state.', { flag: 'data-dir', self: 'DataDir' }),
@@ -102,7 +104,7 @@ export const SETTINGS = struct('', {
     self: 'BootstrapExpect',
   }),
   readReplica: bool(
-    'A server that answers reads, and neither votes nor counts for the quorum: more readers without slower writes.',
+    'Runs a non-voting server, which serves reads but does not count toward the quorum. Adds read capacity without slowing writes.',
     { flag: 'read-replica', self: 'ReadReplica' },
   ),
 
@@ -140,11 +142,17 @@ export const SETTINGS = struct('', {
     }),
     (given) => isAnyAddress(given) && 'Advertise WAN address cannot be 0.0.0.0, :: or [::]',
   ),
-  locality: struct('', { region: text('Region that the node is in.'), zone: text('Zone of it.') }),
-  taggedAddresses: textMap('Further addresses of this node, by name; `lan` and `wan` are there already.', {
-    self: 'TaggedAddresses',
+  locality: struct('', {
+    region: text('Region that the node is in.'),
+    zone: text('Zone that the node is in.'),
   }),
-  translateWanAddrs: bool('Tells `wan` addresses of what is in other datacenters.', {
+  taggedAddresses: textMap(
+    'Additional named addresses of this node. `lan` and `wan` are set automatically.',
+    {
+      self: 'TaggedAddresses',
+    },
+  ),
+  translateWanAddrs: bool('Returns `wan` addresses for nodes and services in other datacenters.', {
     self: 'TranslateWANAddrs',
   }),
   serfLanBind: checked(
@@ -164,9 +172,14 @@ export const SETTINGS = struct('', {
     }),
     'client_addr',
   ),
-  httpAddresses: addresses('For HTTP alone; `unix://path` is a socket.', { file: 'addresses.http' }),
-  httpsAddresses: addresses('For HTTPS alone.', { file: 'addresses.https' }),
-  dnsAddresses: noSockets(addresses('For DNS alone.', { file: 'addresses.dns' }), 'DNS address'),
+  httpAddresses: addresses('Overrides `client_addr` for HTTP. Use `unix://path` for a Unix socket.', {
+    file: 'addresses.http',
+  }),
+  httpsAddresses: addresses('Overrides `client_addr` for HTTPS.', { file: 'addresses.https' }),
+  dnsAddresses: noSockets(
+    addresses('Overrides `client_addr` for DNS.', { file: 'addresses.dns' }),
+    'DNS address',
+  ),
   ports: PORTS,
 
   // The pools of agents.
@@ -176,7 +189,7 @@ export const SETTINGS = struct('', {
     self: 'RejoinAfterLeave',
     flag: 'rejoin',
   }),
-  leaveOnTerminate: bool('Leaves the cluster when the process is asked to end (SIGTERM).', {
+  leaveOnTerminate: bool('Leaves the cluster gracefully on SIGTERM.', {
     default: true,
     server: false,
     self: 'LeaveOnTerm',
@@ -204,31 +217,40 @@ export const SETTINGS = struct('', {
   gossipLan: gossip(200, 1000, 500, 4),
   gossipWan: gossip(500, 5000, 3000, 6),
   advertiseReconnectTimeoutMs: durationMs(
-    'Time after which others forget this client when it has failed; 0: as they see fit.',
+    'Time after which other agents reap this client once it has failed. 0 uses their `reconnect_timeout`.',
     { self: 'AdvertiseReconnectTimeout' },
   ),
-  reconnectTimeoutMs: durationMs('Time after which a failed member is forgotten.', {
+  reconnectTimeoutMs: durationMs('Time after which a failed LAN member is reaped.', {
     self: 'ReconnectTimeoutLAN',
     default: 72 * HOUR_MS,
   }),
-  reconnectTimeoutWanMs: durationMs('The same in the WAN pool.', {
+  reconnectTimeoutWanMs: durationMs('Time after which a failed WAN member is reaped.', {
     self: 'ReconnectTimeoutWAN',
     default: 72 * HOUR_MS,
   }),
-  disableCoordinates: bool('Keeps no network coordinates.', { self: 'DisableCoordinates' }),
+  disableCoordinates: bool('Disables network coordinates.', { self: 'DisableCoordinates' }),
 
   // Encryption and identity of connections.
   tls: TLS_SETTINGS,
   autoEncrypt: struct('Certificates that agents get from the servers.', {
-    tls: bool('A client agent asks the servers for its certificate.', { self: 'AutoEncryptTLS' }),
-    allowTls: bool('The servers give certificates to client agents.', { self: 'AutoEncryptAllowTLS' }),
-    dnsSan: texts('Further DNS names in the certificate.'),
-    ipSan: texts('Further addresses in it.'),
+    tls: bool('Makes a client agent request its TLS certificate from the servers.', {
+      self: 'AutoEncryptTLS',
+    }),
+    allowTls: bool('Allows servers to issue TLS certificates to client agents.', {
+      self: 'AutoEncryptAllowTLS',
+    }),
+    dnsSan: texts('Additional DNS SANs for the requested certificate.'),
+    ipSan: texts('Additional IP SANs for the requested certificate.'),
   }),
-  enableAgentTlsForChecks: bool("Checks over TLS show the agent's certificate and believe its authorities.", {
-    self: 'EnableAgentTLSForChecks',
+  enableAgentTlsForChecks: bool(
+    "Makes TLS health checks present the agent's certificate and trust its CAs.",
+    {
+      self: 'EnableAgentTLSForChecks',
+    },
+  ),
+  serverName: text('Default TLS server name for health checks when `enable_agent_tls_for_checks` is set.', {
+    self: 'ServerName',
   }),
-  serverName: text('Name that such checks expect where they name none.', { self: 'ServerName' }),
   autoReloadConfig: bool('Watches configuration, certificates and keys, and reloads them when they change.', {
     self: 'AutoReloadConfig',
     flag: 'auto-reload-config',
@@ -236,28 +258,33 @@ export const SETTINGS = struct('', {
 
   // Servers.
   serverRejoinAgeMaxMs: durationMs(
-    'A server that was down for longer does not start: others may have gone on without it.',
+    'Maximum downtime after which a server refuses to start, because its state may be obsolete.',
     { self: 'ServerRejoinAgeMax', default: 168 * HOUR_MS },
   ),
   raftSnapshotThreshold: orDefault(
     int('Log entries between two snapshots.', { self: 'RaftSnapshotThreshold', default: 16_384 }),
   ),
   raftSnapshotIntervalMs: orDefault(
-    durationMs('Time between two looks whether one is due.', {
+    durationMs('How often to check whether a Raft snapshot is due.', {
       self: 'RaftSnapshotInterval',
       default: 30_000,
     }),
   ),
   raftTrailingLogs: orDefault(
-    int('Log entries that a snapshot leaves behind.', { self: 'RaftTrailingLogs', default: 10_240 }),
+    int('Log entries retained after a snapshot.', { self: 'RaftTrailingLogs', default: 10_240 }),
   ),
   ...inBlock('performance', {
-    raftMultiplier: int('Stretches the timings of Raft.', { default: 5, dev: 1, min: 1, max: 10 }),
+    raftMultiplier: int('Multiplier for Raft heartbeat and election timeouts.', {
+      default: 5,
+      dev: 1,
+      min: 1,
+      max: 10,
+    }),
     httpThreads: int(
-      'Threads that take HTTP connections, and on servers up to four more that answer DNS over UDP, so that the one with the state has more time. 0: none. -1: on servers under Linux one for each core beyond the second, at most eight, elsewhere none.',
+      'Number of HTTP worker threads that offload the main thread. Servers add up to four threads for DNS over UDP. 0 disables them. -1 uses one per core beyond the second, at most eight, on Linux servers, and none elsewhere.',
       { default: -1, dev: 0, min: -1, max: 64 },
     ),
-    leaveDrainTimeMs: durationMs('Time for requests under way when a server leaves.', {
+    leaveDrainTimeMs: durationMs('Time a leaving server waits for in-flight requests.', {
       self: 'LeaveDrainTime',
       default: 5000,
     }),
@@ -269,45 +296,45 @@ export const SETTINGS = struct('', {
   snapshotAgent: SNAPSHOT_AGENT,
   autopilot: withDefaults(AutopilotSettings, DEFAULT_AUTOPILOT),
   historyBytes: int(
-    'Memory of each server for what `proconsul history` shows. What the leader has counts. 0: none.',
+    "Memory limit in bytes, per server, for `proconsul history`. The leader's value applies. 0 disables history.",
     {
       default: 8 * 1024 * 1024,
       min: 0,
     },
   ),
-  sessionTtlMinMs: durationMs('Least TTL of a session.', { default: 10_000, self: 'SessionTTLMin' }),
-  floatingMoveAfterMs: durationMs('How long a failed agent keeps the floating services.'),
+  sessionTtlMinMs: durationMs('Minimum session TTL.', { default: 10_000, self: 'SessionTTLMin' }),
+  floatingMoveAfterMs: durationMs('Delay before the floating services of a failed agent are reassigned.'),
 
   ...inBlock('connect', {
-    connectEnabled: bool("Answers what is asked of the servers' certificate authority and of intentions.", {
+    connectEnabled: bool('Enables the CA and intentions endpoints.', {
       file: 'enabled',
       default: true,
       self: 'ConnectEnabled',
     }),
-    caConfig: caConfig('Of a new authority: `cluster_id` and how long certificates hold.'),
+    caConfig: caConfig('Initial CA configuration: `cluster_id` and certificate TTLs.'),
   }),
   defaultIntentionPolicy: word(
-    'What holds where no intention says anything, `allow` or `deny`; without it what `acl` says.',
+    'Policy that applies when no intention matches: `allow` or `deny`. Defaults to the ACL default policy.',
     'invalid default intention policy',
     { default: '', known: ['', 'allow', 'deny'] },
   ),
 
   // HTTP and DNS.
-  unixSockets: struct('Whose the sockets at `unix://` addresses are; without it the system decides.', {
-    user: text('Name or number of the user.', { self: 'UnixSocketUser' }),
+  unixSockets: struct('Ownership and permissions of Unix sockets. Unset values use the system defaults.', {
+    user: text('Name or ID of the user that owns the sockets.', { self: 'UnixSocketUser' }),
     group: checked(
-      text('Number of the group.', { self: 'UnixSocketGroup' }),
+      text('Numeric ID of the group that owns the sockets.', { self: 'UnixSocketGroup' }),
       (given) => !/^\d*$/.test(given) && `invalid group specified: ${given}`,
     ),
     mode: checked(
-      text('Rights in octal, such as `0660`.', { self: 'UnixSocketMode' }),
+      text('Socket permissions in octal, such as `0660`.', { self: 'UnixSocketMode' }),
       (given) => !/^[0-7]{0,4}$/.test(given) && `invalid mode specified: ${given}`,
     ),
   }),
   ...inBlock('http_config', {
-    blockEndpoints: texts('Paths that begin so are refused.', { self: 'HTTPBlockEndpoints' }),
+    blockEndpoints: texts('Path prefixes of API endpoints to block.', { self: 'HTTPBlockEndpoints' }),
     responseHeaders: checked(
-      textMap('Headers added to every answer.', { self: 'HTTPResponseHeaders' }),
+      textMap('Headers added to every response.', { self: 'HTTPResponseHeaders' }),
       headerProblem,
     ),
     allowWriteHttpFrom: networks('Only allow write endpoint calls from given network, in CIDR format.', {
@@ -318,9 +345,12 @@ export const SETTINGS = struct('', {
       'Refuses browser requests from other origins, unless `response_headers` allows them with `Access-Control-Allow-Origin`.',
       { dev: true },
     ),
-    useCache: bool('Whether `?cached` means anything.', { self: 'HTTPUseCache', default: true }),
+    useCache: bool('Enables the agent cache for `?cached` requests.', {
+      self: 'HTTPUseCache',
+      default: true,
+    }),
     maxHeaderBytes: orDefault(
-      int('Most bytes of the headers of a request.', {
+      int('Maximum size of request headers in bytes.', {
         self: 'HTTPMaxHeaderBytes',
         default: 65_536,
         min: 0,
@@ -328,39 +358,53 @@ export const SETTINGS = struct('', {
     ),
   }),
   ...inBlock('limits', {
-    requestLimits: struct('Calls a second that a server answers, whoever makes them.', {
+    requestLimits: struct('Per-server rate limits, shared by all callers.', {
       mode: made(
         text('`disabled`, `permissive` (counts and logs) or `enforcing`.', { default: 'disabled' }),
         requestLimitMode,
       ),
-      readRate: float('Reads; below 0: no limit.', { default: -1 }),
-      writeRate: float('Writes; below 0: no limit.', { default: -1 }),
+      readRate: float('Reads per second per server. A negative value disables the limit.', { default: -1 }),
+      writeRate: float('Writes per second per server. A negative value disables the limit.', { default: -1 }),
     }),
-    maxConnectionsPerClient: int('Open HTTP connections of one address; 0: no limit.', {
-      self: 'HTTPMaxConnsPerClient',
-      file: 'http_max_conns_per_client',
-      default: 200,
+    maxConnectionsPerClient: int(
+      'Maximum concurrent HTTP connections per client address. 0 disables the limit.',
+      {
+        self: 'HTTPMaxConnsPerClient',
+        file: 'http_max_conns_per_client',
+        default: 200,
+      },
+    ),
+    kvMaxValueSize: int('Maximum size of a KV value in bytes.', { default: 524_288, self: 'KVMaxValueSize' }),
+    txnMaxReqLen: int('Maximum size of a transaction request in bytes.', {
+      default: 524_288,
+      self: 'TxnMaxReqLen',
     }),
-    kvMaxValueSize: int('Most bytes of a KV value.', { default: 524_288, self: 'KVMaxValueSize' }),
-    txnMaxReqLen: int('Most bytes of a transaction.', { default: 524_288, self: 'TxnMaxReqLen' }),
-    rpcRate: float('Requests that a client sends the servers in a second; 0 and below: no limit.', {
-      self: 'RPCRateLimit',
-      default: -1,
-    }),
-    rpcMaxBurst: int('How many of them may come at once.', { self: 'RPCMaxBurst', default: 1000 }),
-    httpsHandshakeTimeoutMs: durationMs('Time for the handshake of an HTTPS connection.', { default: 5000 }),
-    rpcHandshakeTimeoutMs: durationMs('Time until a peer at the port of servers has said who it is.', {
+    rpcRate: float(
+      'Maximum RPCs per second from a client agent to the servers. 0 or less disables the limit.',
+      {
+        self: 'RPCRateLimit',
+        default: -1,
+      },
+    ),
+    rpcMaxBurst: int('Burst size for `rpc_rate`.', { self: 'RPCMaxBurst', default: 1000 }),
+    httpsHandshakeTimeoutMs: durationMs('Timeout for the TLS handshake of an HTTPS connection.', {
       default: 5000,
     }),
-    rpcMaxConnsPerClient: int('Open connections of one address to the port of servers; 0: no limit.', {
-      self: 'RPCMaxConnsPerClient',
-      default: 100,
+    rpcHandshakeTimeoutMs: durationMs('Timeout for the handshake on the server RPC port.', {
+      default: 5000,
     }),
-    ...unused('these connections have limits of their own', {
+    rpcMaxConnsPerClient: int(
+      'Maximum concurrent RPC connections per client address. 0 disables the limit.',
+      {
+        self: 'RPCMaxConnsPerClient',
+        default: 100,
+      },
+    ),
+    ...unused('RPC connections use built-in timeouts', {
       rpcClientTimeout: durationMs('', { default: 60_000 }),
     }),
   }),
-  defaultQueryTimeMs: durationMs('The amount of time a blocking query waits when the request names none.', {
+  defaultQueryTimeMs: durationMs('Wait time of a blocking query that does not specify `wait`.', {
     self: 'DefaultQueryTime',
     flag: 'default-query-time',
     default: 300_000,
@@ -370,10 +414,13 @@ export const SETTINGS = struct('', {
     flag: 'max-query-time',
     default: 600_000,
   }),
-  discoveryMaxStaleMs: durationMs('More than 0 lets any server answer what is asked of catalog and health.', {
-    self: 'DiscoveryMaxStale',
-  }),
-  disableHttpUnprintableCharFilter: bool('Takes paths with characters that cannot be printed.', {
+  discoveryMaxStaleMs: durationMs(
+    'A positive value allows stale catalog and health reads up to this age by default.',
+    {
+      self: 'DiscoveryMaxStale',
+    },
+  ),
+  disableHttpUnprintableCharFilter: bool('Accepts URL paths that contain non-printable characters.', {
     self: 'DisableHTTPUnprintableCharFilter',
   }),
   domain: zone(
@@ -429,10 +476,13 @@ export const SETTINGS = struct('', {
     self: 'EnableLocalScriptChecks',
     flag: 'enable-local-script-checks',
   }),
-  checkUpdateIntervalMs: durationMs('Time until a check whose output alone changed is told to the servers.', {
-    default: 300_000,
-    self: 'CheckUpdateInterval',
-  }),
+  checkUpdateIntervalMs: durationMs(
+    'Delay before a check is synced to the servers when only its output has changed.',
+    {
+      default: 300_000,
+      self: 'CheckUpdateInterval',
+    },
+  ),
   checkOutputMaxSize: checked(
     int('Sets the maximum output size for checks on this agent.', {
       flag: 'check_output_max_size',
@@ -443,26 +493,27 @@ export const SETTINGS = struct('', {
       given < 1 &&
       'check_output_max_size must be positive, to discard check output use the discard_check_output flag',
   ),
-  discardCheckOutput: bool('Keeps no output of checks.', { self: 'DiscardCheckOutput' }),
+  discardCheckOutput: bool('Discards health check output.', { self: 'DiscardCheckOutput' }),
   checkDeniedNetworks: made(
     networks(
-      `Networks that checks never connect to, in CIDR format, because anybody could read there what the check did. Without any those where clouds keep credentials: ${CREDENTIAL_SERVERS.join(', ')}.`,
+      `Networks (CIDR) that health checks may not connect to, since check output would expose their responses. Defaults to the cloud metadata services: ${CREDENTIAL_SERVERS.join(', ')}.`,
     ),
     (given) => networkList(given.length === 0 ? CREDENTIAL_SERVERS : given),
   ),
-  disableRemoteExec: bool('Runs no commands that come from `exec`.', {
+  disableRemoteExec: bool('Ignores remote commands sent with `exec`.', {
     self: 'DisableRemoteExec',
     default: true,
   }),
-  watches: made(listOf(anything(), 'What handlers are called for, as `watch` takes it.'), (given) =>
-    given.filter(isTree),
+  watches: made(
+    listOf(anything(), 'Watch definitions, with the same parameters as the `watch` command.'),
+    (given) => given.filter(isTree),
   ),
 
   // The process.
   logging: LOGGING,
   audit: AUDIT,
   telemetry: TELEMETRY,
-  enableDebug: bool('Opens `/debug/pprof`.', { dev: true, self: 'EnableDebug' }),
+  enableDebug: bool('Enables `/debug/pprof`.', { dev: true, self: 'EnableDebug' }),
   pidFile: text('Path to file to store agent PID.', { self: 'PidFile', flag: 'pid-file' }),
 
   acl: ACL,

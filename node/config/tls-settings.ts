@@ -53,24 +53,24 @@ function suitesProblem(given: readonly string[], key: string): string | false {
 function shared(self?: string) {
   const named = (name: string): SettingNotes => (self === undefined ? {} : { self: `TLS.${self}.${name}` });
   return {
-    caFile: text('PEM file with the authorities whose certificates are believed.', named('CAFile')),
-    caPath: text('Folder of such files, for when there is no `ca_file`.', named('CAPath')),
-    certFile: text("PEM file with the agent's certificate and what leads from it to the authority.", {
+    caFile: text('PEM file with the trusted CA certificates.', named('CAFile')),
+    caPath: text('Directory of PEM CA certificates, used when `ca_file` is unset.', named('CAPath')),
+    certFile: text("PEM file with the agent's certificate and any intermediates.", {
       ...named('CertFile'),
     }),
     keyFile: text('PEM file with the private key of the certificate.'),
-    verifyIncoming: bool('Whoever connects must show a certificate that the authorities have signed.', {
+    verifyIncoming: bool('Requires clients to present a certificate signed by a trusted CA.', {
       ...named('VerifyIncoming'),
     }),
     tlsMinVersion: checked(
-      text('Oldest version of TLS: `TLSv1_2`, `TLSv1_3` …', {
+      text('Minimum TLS version, such as `TLSv1_2` or `TLSv1_3`.', {
         default: 'TLSv1_2',
         ...named('TLSMinVersion'),
       }),
       versionProblem,
     ),
     tlsCipherSuites: checked(
-      made(text('Suites of TLS 1.2 that may be used, separated by commas.', named('CipherSuites')), (given) =>
+      made(text('Comma-separated list of allowed TLS 1.2 cipher suites.', named('CipherSuites')), (given) =>
         given.split(',').flatMap((name) => name.trim() || []),
       ),
       suitesProblem,
@@ -79,7 +79,7 @@ function shared(self?: string) {
 }
 
 const verifyOutgoing = (notes?: SettingNotes) =>
-  bool('The agent connects by TLS only, and checks who signed the other certificate.', notes);
+  bool('Requires TLS for outgoing connections and verifies the peer against the trusted CAs.', notes);
 
 /** Keys that other blocks have. */
 function misplaced(problem: string, fields: Fields): object {
@@ -102,20 +102,20 @@ const autoCertElsewhere = misplaced('use_auto_cert is only valid in the tls.grpc
   useAutoCert: bool(''),
 });
 
-export const TLS_SETTINGS = struct('Encryption of connections, and who is believed.', {
-  defaults: struct('For all kinds of connections that do not say otherwise.', {
+export const TLS_SETTINGS = struct('TLS encryption and certificate verification.', {
+  defaults: struct('Defaults for all listeners.', {
     ...shared(),
     verifyOutgoing: verifyOutgoing(),
     ...hostnameElsewhere,
     ...autoCertElsewhere,
   }),
-  https: struct('The API.', {
+  https: struct('The HTTPS API.', {
     ...shared('HTTPS'),
     verifyOutgoing: verifyOutgoing({ self: 'TLS.HTTPS.VerifyOutgoing' }),
     ...hostnameElsewhere,
     ...autoCertElsewhere,
   }),
-  internalRpc: struct('The port of servers.', {
+  internalRpc: struct('The server RPC port.', {
     ...shared('InternalRPC'),
     verifyOutgoing: verifyOutgoing({ self: 'TLS.InternalRPC.VerifyOutgoing' }),
     verifyServerHostname: bool(

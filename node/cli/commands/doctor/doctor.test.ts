@@ -93,36 +93,42 @@ const OPEN = { ACLsEnabled: false, HTTPAddrs: ['tcp://0.0.0.0:8500'], HTTPSAddrs
 
 /** Each with the findings that it brings, and no others. */
 const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, string>>])[] = [
-  [{ leader: '', autopilot: undefined }, { 'no-leader': 'no server leads, nothing can be written' }],
+  [
+    { leader: '', autopilot: undefined },
+    { 'no-leader': 'the cluster has no leader and cannot accept writes' },
+  ],
   [second({ disk: { usedPercent: 97.4 } }), { 'disk-full': 'n2: the disk of /data is 97 % full' }],
   [second({ disk: { inodesUsedPercent: 90 } }), { 'disk-filling': 'n2: the disk of /data is 90 % full' }],
   [
     second({ gauges: { 'agent.tls.cert.expiry': -5 } }),
-    { 'certificate-ended': 'n2: a certificate has ended' },
+    { 'certificate-ended': 'n2: a certificate has expired' },
   ],
   [
     second({ gauges: { 'agent.tls.cert.expiry': 3.5 * 86_400 } }),
-    { 'certificate-ends': 'n2: a certificate ends in 3 days' },
+    { 'certificate-ends': 'n2: a certificate expires in 3 days' },
   ],
   [
     { autopilot: quorum(3, 1) },
     {
       'server-unhealthy': 's0 is down or far behind',
-      'no-spare-server': 'none of the 3 servers with a vote may fail',
+      'no-spare-server': 'the cluster has 3 voters and cannot tolerate a failure',
     },
   ],
-  [{ autopilot: quorum(1) }, { 'no-spare-server': 'the only server may not fail' }],
-  [{ autopilot: quorum(4) }, { 'even-servers': '4 servers with a vote are no safer than 3' }],
+  [
+    { autopilot: quorum(1) },
+    { 'no-spare-server': 'the cluster has one server and cannot tolerate a failure' },
+  ],
+  [{ autopilot: quorum(4) }, { 'even-servers': '4 voters tolerate no more failures than 3' }],
   [
     second({ settings: { ...OPEN, EnableRemoteScriptChecks: true, AllowWriteHTTPFrom: ['10.0.0.0/8'] } }),
     {
-      'scripts-for-everybody': 'n2: whoever reaches its port 8500 can run programs there',
-      'open-api': 'n2: whoever reaches its port 8500 can read everything',
+      'scripts-for-everybody': 'n2: unauthenticated clients on port 8500 can execute commands',
+      'open-api': 'n2: unauthenticated clients on port 8500 can read everything',
     },
   ],
   [
     second({ settings: { ...OPEN, HTTPAddrs: [], HTTPSAddrs: ['tcp://[::]:8501'] } }),
-    { 'open-api': 'n2: whoever reaches its port 8501 can read and change everything' },
+    { 'open-api': 'n2: unauthenticated clients on port 8501 can read and change everything' },
   ],
   [
     second({
@@ -130,19 +136,19 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
       gossip: { encrypted: 'false' },
     }),
     {
-      'open-servers': 'n2: whoever reaches its port 8300 can read and change everything',
-      'open-gossip': 'n2: gossip has no key, whoever reaches it can join',
+      'open-servers': 'n2: unauthenticated clients on port 8300 can read and change everything',
+      'open-gossip': 'n2: gossip is not encrypted, so any host can join',
     },
   ],
   [
     second({ settings: { ACLDefaultPolicy: 'allow' } }),
-    { 'allowed-by-default': 'n2: who brings no token may do everything' },
+    { 'allowed-by-default': 'n2: requests without a token are allowed by default' },
   ],
   [
     second({ settings: { HTTPAddrs: ['tcp://10.0.0.2:8500'] } }),
-    { 'readable-tokens': 'n2: tokens travel readable to its port 8500' },
+    { 'readable-tokens': 'n2: tokens are sent unencrypted to port 8500' },
   ],
-  [second({ storeMs: 80.2 }), { 'slow-disk': 'n2: a write takes the disk 80 ms' }],
+  [second({ storeMs: 80.2 }), { 'slow-disk': 'n2: disk write latency is 80 ms' }],
   [
     { agents: [server('n1', { aheadMs: 400 }), server('n2', { aheadMs: -2100 }), server('n3')] },
     { 'clocks-differ': 'the clock of n1 is 2.5 s ahead of that of n2' },
@@ -153,13 +159,13 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
   ],
   [
     second({ gossip: { health_score: '3' } }),
-    { 'late-gossip': 'n2: gossip is late, with a health score of 3' },
+    { 'late-gossip': 'n2: gossip is degraded, with a health score of 3' },
   ],
   [
     { versions: ['0.3.0', '', '0.2.0', '0.3.0'] },
-    { 'versions-differ': 'agents have the versions another, 0.2.0, 0.3.0' },
+    { 'versions-differ': 'agents have the versions unknown, 0.2.0, 0.3.0' },
   ],
-  [second({ settings: { DevMode: true } }), { 'dev-mode': 'n2: keeps nothing on disk' }],
+  [second({ settings: { DevMode: true } }), { 'dev-mode': 'n2: state is not persisted' }],
   [second({ settings: { Bootstrap: true } }), { 'bootstrap-left-on': 'n2: `bootstrap` is still on' }],
   [
     second({ settings: { LeaveOnTerm: true } }),
@@ -167,7 +173,7 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
   ],
   [
     second({ settings: { Telemetry: { DisableHostname: false, PrometheusRetentionTime: '60s' } } }),
-    { 'hostnames-in-metrics': 'n2: Prometheus sees its name in that of each gauge' },
+    { 'hostnames-in-metrics': 'n2: Prometheus gauge names include the hostname' },
   ],
 ];
 
@@ -234,9 +240,9 @@ describe('doctor', () => {
       out:
         'disk-full: n1: the disk of /data is 95 % full\n' +
         'disk-full: n2: the disk of /data is 99 % full\n' +
-        '    Make room now: a server whose disk is full acknowledges nothing.\n' +
-        `Not seen: n3 itself (http://${n2.address} is another agent here)\n` +
-        'Not seen: n4 itself (it offers no API)\n',
+        '    Free disk space now: a server with a full disk cannot acknowledge writes.\n' +
+        `Not checked: n3 itself (http://${n2.address} reaches a different agent from this host)\n` +
+        'Not checked: n4 itself (no HTTP address advertised)\n',
       err: '',
     });
     expect(JSON.parse((await runCli(['doctor', '-format=json'], asked)).out)).toMatchObject({
@@ -259,7 +265,7 @@ describe('doctor', () => {
     expect(await runCli(['doctor'], old)).toEqual({
       code: 1,
       out: '',
-      err: 'n1 tells too little of itself, like a Consul before 1.12\n',
+      err: 'n1 does not report its TLS configuration; Consul before 1.12 is not supported\n',
     });
     expect(await runCli(['doctor', '-format=xml'], asked)).toMatchObject({
       code: 1,
@@ -271,14 +277,15 @@ describe('doctor', () => {
 /** Written anew by `vitest run node/cli/commands/doctor -u`. */
 test('docs/doctor.md lists every finding', async () => {
   const rows = FINDINGS.map(({ name, remedy, when }) => `| \`${name}\` | ${when} | ${remedy} |\n`);
-  const page = `# What \`proconsul doctor\` finds
+  const page = `# \`proconsul doctor\` findings
 
-\`proconsul doctor\` asks a running agent, and the servers that it knows, for what they tell by their HTTP API, and changes
-nothing. It exits with 0 when all is well and with 1 when something needs attention, worst first; \`-format=json\` is for
-programs. With ACLs its token needs \`agent:read\`, \`node:read\` and \`operator:read\`. A server whose API can't be reached from where it runs
-is named: run it there, too.
+\`proconsul doctor\` checks a running agent and its servers through their HTTP APIs. It is read-only and lists findings by
+severity. It exits with 0 if there are no findings and with 1 otherwise. Use \`-format=json\` for machine-readable output.
 
-| Finding | | What to do |
+With ACLs enabled, the token needs \`agent:read\`, \`node:read\` and \`operator:read\`. If a server's API is unreachable, the
+report lists the server as not checked. Run the command on that server as well.
+
+| Finding | Condition | Remedy |
 | --- | --- | --- |
 ${rows.join('')}`;
   await expect(page).toMatchFileSnapshot(join(import.meta.dirname, '../../../../docs/doctor.md'));

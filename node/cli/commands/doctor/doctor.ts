@@ -27,15 +27,15 @@ interface PoolAgent {
 }
 
 export const command = defineCommand({
-  synopsis: 'Says what is wrong with an agent and its cluster',
+  synopsis: 'Diagnoses problems with an agent and its cluster',
   usage: `Usage: proconsul doctor [options]
 
-  Looks at a running agent, at the servers that it knows, and at their
-  machines: quorum, disks, clocks, certificates, gossip, versions, open doors
-  and settings. Says what to do, worst first. Changes nothing.
+  Checks a running agent, its servers and their hosts: quorum, disks, clocks,
+  certificates, gossip, versions, unprotected listeners and settings. Lists
+  problems by severity, each with a remedy. The command is read-only.
 
-  Exits with 0 when all is well, and with 1 when something needs attention or
-  the agent could not be asked. With ACLs the token needs 'agent:read',
+  Exits with 0 if there are no findings, and with 1 if there are findings or
+  the agent could not be queried. With ACLs the token needs 'agent:read',
   'node:read' and 'operator:read'.
 
       $ proconsul doctor -http-addr=https://10.0.0.1:8501 -token-file=management.token`,
@@ -65,7 +65,7 @@ function report(findings: readonly Finding[], unseen: readonly string[], { agent
   });
   if (lines.length === 0)
     lines.push(`All is well with ${agents.map(({ self }) => self.Config.NodeName).join(', ')}.\n`);
-  return [...lines, ...unseen.map((what) => `Not seen: ${what}\n`)].join('');
+  return [...lines, ...unseen.map((what) => `Not checked: ${what}\n`)].join('');
 }
 
 /** @returns also what could not be seen, and why */
@@ -108,12 +108,12 @@ async function serverFacts(
     try {
       const facts = await factsOf(await clientAt(address), io);
       if (facts.self.Config.NodeID === id) return facts;
-      reasons.push(`${address} is another agent here`);
+      reasons.push(`${address} reaches a different agent from this host`);
     } catch (error) {
       reasons.push(messageOf(error));
     }
   }
-  throw new Error(reasons.join('; ') || 'it offers no API');
+  throw new Error(reasons.join('; ') || 'no HTTP address advertised');
 }
 
 async function factsOf(client: ApiClient, io: CliIo): Promise<AgentFacts> {
@@ -121,7 +121,9 @@ async function factsOf(client: ApiClient, io: CliIo): Promise<AgentFacts> {
     (await client.read<T>(path, {}, { signal: AbortSignal.timeout(TIMEOUT_MS) })).value;
   const self = await get<AgentFacts['self']>('/v1/agent/self');
   if (self.DebugConfig?.TLS === undefined)
-    throw new Error(`${self.Config.NodeName} tells too little of itself, like a Consul before 1.12`);
+    throw new Error(
+      `${self.Config.NodeName} does not report its TLS configuration; Consul before 1.12 is not supported`,
+    );
   const metrics = await get<AgentFacts['metrics']>('/v1/agent/metrics');
   const sentMs = io.clock.nowMs();
   const host = await get<AgentFacts['host']>('/v1/agent/host');

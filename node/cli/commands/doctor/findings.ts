@@ -81,45 +81,44 @@ const inEach =
 export const FINDINGS: readonly FindingKind[] = [
   {
     name: 'no-leader',
-    when: 'No server leads: nothing can be written.',
-    remedy:
-      'Start servers until a majority of them is back; docs/operations.md says what to do when they are lost.',
-    find: ({ leader }) => (leader === '' ? ['no server leads, nothing can be written'] : []),
+    when: 'The cluster has no leader and cannot accept writes.',
+    remedy: 'Restart servers until a quorum is available. If they are lost, see docs/operations.md.',
+    find: ({ leader }) => (leader === '' ? ['the cluster has no leader and cannot accept writes'] : []),
   },
   {
     name: 'disk-full',
-    when: 'The disk of the data directory is 95 % full, in bytes or files.',
-    remedy: 'Make room now: a server whose disk is full acknowledges nothing.',
+    when: 'The disk of the data directory is 95 % full, by bytes or inodes.',
+    remedy: 'Free disk space now: a server with a full disk cannot acknowledge writes.',
     find: inEach((agent) => diskUse(agent, 95, 101)),
   },
   {
     name: 'certificate-ended',
-    when: 'A certificate that the agent uses has ended.',
-    remedy: 'Replace it, and `proconsul reload`; docs/security.md has the commands.',
-    find: inEach((agent) => (certificateLeftS(agent) <= 0 ? 'a certificate has ended' : undefined)),
+    when: 'A certificate that the agent uses has expired.',
+    remedy: 'Replace the certificate and run `proconsul reload`. See docs/security.md.',
+    find: inEach((agent) => (certificateLeftS(agent) <= 0 ? 'a certificate has expired' : undefined)),
   },
   {
     name: 'server-unhealthy',
     when: 'A server is down, or too far behind the leader.',
-    remedy: 'Look at its log, and start it again; `proconsul operator raft list-peers` shows how far it is.',
+    remedy: 'Check its log and restart it. `proconsul operator raft list-peers` shows its replication lag.',
     find: ({ autopilot }) =>
       Object.values(autopilot?.Servers ?? {}).flatMap(({ Healthy, Name }) =>
-        Healthy ? [] : `${Name || 'a server that gossip does not know'} is down or far behind`,
+        Healthy ? [] : `${Name || 'a server missing from the gossip pool'} is down or far behind`,
       ),
   },
   {
     name: 'scripts-for-everybody',
-    when: 'Whoever reaches the API of an agent can have it run programs: it takes checks that are scripts, and asks for no token.',
-    remedy: 'Set `enable_script_checks = false`, or switch access control on.',
+    when: 'The API accepts script checks without authentication, which allows remote code execution.',
+    remedy: 'Set `enable_script_checks = false`, or enable ACLs.',
     find: inEach(
       (agent) =>
         agent.self.DebugConfig.EnableRemoteScriptChecks &&
-        openDoors(agent).map((port) => `whoever reaches its port ${port} can run programs there`)[0],
+        openDoors(agent).map((port) => `unauthenticated clients on port ${port} can execute commands`)[0],
     ),
   },
   {
     name: 'open-servers',
-    when: "Other machines reach a server's port for agents, and it believes all of them.",
+    when: "A server's RPC port is exposed to the network without authentication.",
     remedy: 'Set `encrypt`, or `tls.internal_rpc.verify_incoming` with certificates.',
     find: inEach(({ self: { Config, DebugConfig, Stats } }) => {
       const { RPCBindAddr, TLS } = DebugConfig;
@@ -128,95 +127,97 @@ export const FINDINGS: readonly FindingKind[] = [
         Config.Server &&
         !isProtected &&
         !isLocal(RPCBindAddr) &&
-        `whoever reaches its port ${portOf(RPCBindAddr)} can read and change everything`
+        `unauthenticated clients on port ${portOf(RPCBindAddr)} can read and change everything`
       );
     }),
   },
   {
     name: 'open-api',
-    when: 'Other machines reach the API of an agent, and it asks for no token.',
-    remedy: 'Switch access control on, or have the API listen on 127.0.0.1 alone (`client_addr`).',
+    when: "An agent's API is exposed to the network without authentication.",
+    remedy: 'Enable ACLs, or bind the API to 127.0.0.1 (`client_addr`).',
     find: inEach((agent) => {
       const { AllowWriteHTTPFrom } = agent.self.DebugConfig;
       const what = AllowWriteHTTPFrom.length === 0 ? 'read and change' : 'read';
-      return openDoors(agent).map((port) => `whoever reaches its port ${port} can ${what} everything`)[0];
+      return openDoors(agent).map(
+        (port) => `unauthenticated clients on port ${port} can ${what} everything`,
+      )[0];
     }),
   },
   {
     name: 'no-spare-server',
-    when: 'The next server that fails takes the cluster down.',
-    remedy: 'Have three servers, or five, and all of them healthy.',
+    when: 'The cluster cannot tolerate a server failure.',
+    remedy: 'Run three or five healthy servers.',
     find({ autopilot }) {
       const voters = autopilot?.Voters?.length ?? 0;
       if (voters === 0 || (autopilot?.FailureTolerance ?? 0) > 0) return [];
       return [
-        voters === 1 ? 'the only server may not fail' : `none of the ${voters} servers with a vote may fail`,
+        voters === 1
+          ? 'the cluster has one server and cannot tolerate a failure'
+          : `the cluster has ${voters} voters and cannot tolerate a failure`,
       ];
     },
   },
   {
     name: 'open-gossip',
-    when: 'Other machines reach an agent, and gossip has no key: whoever finds it can join and listen.',
-    remedy:
-      'Set `encrypt` to what `proconsul keygen` says; docs/security.md has the steps for a running cluster.',
+    when: 'Gossip is exposed to the network without encryption, so any host can join or eavesdrop.',
+    remedy: 'Set `encrypt` to a key from `proconsul keygen`. For a running cluster, see docs/security.md.',
     find: inEach(
       ({ self: { DebugConfig, Stats } }) =>
         Stats.serf_lan?.encrypted === 'false' &&
         !isLocal(DebugConfig.RPCBindAddr) &&
-        'gossip has no key, whoever reaches it can join',
+        'gossip is not encrypted, so any host can join',
     ),
   },
   {
     name: 'allowed-by-default',
-    when: 'Access control is on, and allows whatever no rule forbids.',
-    remedy: 'Set `acl.default_policy = "deny"` once everybody has a token.',
+    when: 'ACLs are enabled, but the default policy is `allow`.',
+    remedy: 'Set `acl.default_policy = "deny"` once all clients have tokens.',
     find: inEach(
       ({ self: { DebugConfig } }) =>
         DebugConfig.ACLsEnabled &&
         DebugConfig.ACLDefaultPolicy === 'allow' &&
-        'who brings no token may do everything',
+        'requests without a token are allowed by default',
     ),
   },
   {
     name: 'readable-tokens',
-    when: 'Other machines reach the API of an agent by plain HTTP, and show it their tokens.',
-    remedy: 'Offer HTTPS (`ports.https`) and keep HTTP to 127.0.0.1 (`addresses.http`).',
+    when: "An agent's API is exposed over plain HTTP, so tokens cross the network unencrypted.",
+    remedy: 'Enable HTTPS (`ports.https`) and bind HTTP to 127.0.0.1 (`addresses.http`).',
     find: inEach(({ self: { DebugConfig } }) => {
       const open = DebugConfig.HTTPAddrs.find((address) => !isLocal(address));
       return (
-        DebugConfig.ACLsEnabled && open !== undefined && `tokens travel readable to its port ${portOf(open)}`
+        DebugConfig.ACLsEnabled && open !== undefined && `tokens are sent unencrypted to port ${portOf(open)}`
       );
     }),
   },
   {
     name: 'certificate-ends',
-    when: 'A certificate that the agent uses ends within 30 days.',
-    remedy: 'Replace it, and `proconsul reload`; docs/security.md has the commands.',
+    when: 'A certificate that the agent uses expires within 30 days.',
+    remedy: 'Replace the certificate and run `proconsul reload`. See docs/security.md.',
     find: inEach((agent) => {
       const leftS = certificateLeftS(agent);
-      return leftS > 0 && leftS < 30 * DAY_S && `a certificate ends in ${Math.floor(leftS / DAY_S)} days`;
+      return leftS > 0 && leftS < 30 * DAY_S && `a certificate expires in ${Math.floor(leftS / DAY_S)} days`;
     }),
   },
   {
     name: 'disk-filling',
-    when: 'The disk of the data directory is 85 % full, in bytes or files.',
-    remedy: 'Make room, or give it a larger disk.',
+    when: 'The disk of the data directory is 85 % full, by bytes or inodes.',
+    remedy: 'Free disk space or enlarge the disk.',
     find: inEach((agent) => diskUse(agent, 85, 95)),
   },
   {
     name: 'slow-disk',
-    when: 'The disk took 50 ms or longer for a write and its sync, on average of the last ten seconds.',
-    remedy:
-      'Give the data directory a disk of its own, local and without moving parts: every write waits for it.',
+    when: 'Raft log writes, including fsync, averaged 50 ms or more over the last ten seconds.',
+    remedy: 'Put the data directory on a dedicated local SSD: every write waits for the disk.',
     find: inEach(({ metrics }) => {
       const took = metrics.Samples.find(({ Name }) => Name.endsWith('.raft.boltdb.storeLogs'));
-      return took !== undefined && took.Mean >= 50 && `a write takes the disk ${Math.round(took.Mean)} ms`;
+      return took !== undefined && took.Mean >= 50 && `disk write latency is ${Math.round(took.Mean)} ms`;
     }),
   },
   {
     name: 'clocks-differ',
-    when: 'Clocks of servers are more than a second apart.',
-    remedy: 'Set them by NTP everywhere: tokens and certificates end by the clock.',
+    when: 'Server clocks differ by more than one second.',
+    remedy: 'Synchronize all clocks with NTP: token and certificate expiry depend on them.',
     find({ agents }) {
       const servers = agents.filter(({ self }) => self.Config.Server);
       const [first, ...others] = servers.sort((a, b) => a.clock.aheadMs - b.clock.aheadMs);
@@ -231,7 +232,7 @@ export const FINDINGS: readonly FindingKind[] = [
   {
     name: 'agents-failed',
     when: 'Agents have failed and have not come back.',
-    remedy: 'Start them again, or forget them by `proconsul force-leave NAME`.',
+    remedy: 'Restart them, or remove them with `proconsul force-leave NAME`.',
     find({ members }) {
       const failed = members.filter(({ Status }) => Status === FAILED).map(({ Name }) => Name);
       const more = failed.length > 5 ? ` and ${failed.length - 5} more` : '';
@@ -240,43 +241,43 @@ export const FINDINGS: readonly FindingKind[] = [
   },
   {
     name: 'late-gossip',
-    when: 'An agent is late with its own gossip, and may take others for dead.',
-    remedy: 'Look whether its machine is busy, and whether UDP gets through to port 8301.',
+    when: 'An agent is missing gossip deadlines and may wrongly mark other members as failed.',
+    remedy: 'Check the host for overload, and check that UDP traffic reaches port 8301.',
     find: inEach(({ self }) => {
       const score = Number(self.Stats.serf_lan?.health_score ?? 0);
-      return score >= 2 && `gossip is late, with a health score of ${score}`;
+      return score >= 2 && `gossip is degraded, with a health score of ${score}`;
     }),
   },
   {
     name: 'versions-differ',
     when: 'Agents have different versions, as during an upgrade.',
-    remedy: 'Finish the upgrade, servers first: `proconsul upgrade check` says when and which.',
+    remedy: 'Finish the upgrade, servers first: `proconsul upgrade check` shows which agent to upgrade next.',
     find({ versions }) {
-      const all = [...new Set(versions)].sort().map((version) => version || 'another');
+      const all = [...new Set(versions)].sort().map((version) => version || 'unknown');
       return all.length < 2 ? [] : [`agents have the versions ${all.join(', ')}`];
     },
   },
   {
     name: 'even-servers',
-    when: 'An even number of servers has a vote: one more than is of use.',
-    remedy: 'Add a server, or take one out.',
+    when: 'The number of voters is even, so one of them adds no fault tolerance.',
+    remedy: 'Add or remove one server.',
     find({ autopilot }) {
       const voters = autopilot?.Voters?.length ?? 0;
       return voters > 2 && voters % 2 === 0
-        ? [`${voters} servers with a vote are no safer than ${voters - 1}`]
+        ? [`${voters} voters tolerate no more failures than ${voters - 1}`]
         : [];
     },
   },
   {
     name: 'dev-mode',
-    when: 'An agent runs with `-dev`: what it knows is gone when it stops.',
+    when: 'An agent runs with `-dev` and loses its state when it stops.',
     remedy: 'Start it with `-data-dir`.',
-    find: inEach(({ self }) => self.DebugConfig.DevMode && 'keeps nothing on disk'),
+    find: inEach(({ self }) => self.DebugConfig.DevMode && 'state is not persisted'),
   },
   {
     name: 'bootstrap-left-on',
-    when: 'A server has `bootstrap = true` beside others: started with an empty disk it would found a cluster of its own.',
-    remedy: 'Take it out of the configuration, or `bootstrap_expect = 1`, which is the same.',
+    when: 'A server in a multi-server cluster has `bootstrap = true`. With an empty data directory it would form a separate cluster.',
+    remedy: 'Remove `bootstrap = true`, or the equivalent `bootstrap_expect = 1`, from the configuration.',
     find: (facts) =>
       (facts.autopilot?.Voters?.length ?? 0) < 2
         ? []
@@ -284,7 +285,7 @@ export const FINDINGS: readonly FindingKind[] = [
   },
   {
     name: 'leaves-on-stop',
-    when: 'A server leaves the cluster whenever it is stopped, and a restart of several takes the quorum along.',
+    when: 'A server leaves the cluster whenever it is stopped, so restarting several can cause a loss of quorum.',
     remedy: 'Set `leave_on_terminate = false` on servers.',
     find: inEach(
       ({ self: { Config, DebugConfig } }) =>
@@ -293,15 +294,13 @@ export const FINDINGS: readonly FindingKind[] = [
   },
   {
     name: 'hostnames-in-metrics',
-    when: 'Names of gauges hold that of the machine, so that dashboards and alerts find none.',
+    when: 'Gauge names include the hostname, so dashboards and alerts do not match them.',
     remedy: 'Set `telemetry.disable_hostname = true`.',
     find: inEach(({ self }) => {
       // Consul has it elsewhere.
       const { DisableHostname, PrometheusRetentionTime = '0s' } = self.DebugConfig.Telemetry;
       return (
-        PrometheusRetentionTime !== '0s' &&
-        !DisableHostname &&
-        'Prometheus sees its name in that of each gauge'
+        PrometheusRetentionTime !== '0s' && !DisableHostname && 'Prometheus gauge names include the hostname'
       );
     }),
   },
