@@ -1,4 +1,4 @@
-/** The kinds of settings: what may be said of one, and what is made of the texts and numbers that users write. */
+/** Setting types: their annotations, and how configured values are validated and converted. */
 
 import { isIP } from 'node:net';
 import { nameFromText } from '../../shared/dns/name.ts';
@@ -17,25 +17,27 @@ import { expandTemplates, type HostNetwork } from './address-templates.ts';
 import { inNetworks } from './addresses.ts';
 import { readDiscovery } from './discovery.ts';
 
-/** What is said of a setting beside what every field may say. */
+/** Annotations specific to settings. */
 export interface SettingNotes extends Notes {
-  /** The flag of `agent` that sets it; its help is the description. */
+  /** The `agent` flag for this setting. The description is its help text. */
   readonly flag?: string;
-  /** The default of servers, and that of `-dev`, where they differ. */
+  /** Overrides of the default for servers and for `-dev`. */
   readonly server?: string | number | boolean;
   readonly dev?: string | number | boolean;
-  /** Its name in `DebugConfig` of `/v1/agent/self`. */
+  /** The field name in `DebugConfig` of `/v1/agent/self`. */
   readonly self?: string;
-  /** Shown to whoever sets it. */
+  /** Logged when the key is set. */
   readonly warning?: string;
-  /** What it would protect if it were built. As it isn't, an agent that is told to do so does not start. */
+  /**
+   * Marks an unsupported security feature and gives the reason. The agent refuses to start if it is enabled.
+   */
   readonly promises?: string;
 }
 
-/** What settings are made from beside what the user wrote. */
+/** Host properties that settings depend on. */
 export interface HostFacts extends HostNetwork {
   readonly hostname: string;
-  /** Why the path cannot be a data directory, in Consul's sentence; one that does not exist yet is fine. */
+  /** Returns Consul's error message if the path cannot be a data directory. A missing path is valid. */
   readonly dataDirProblem?: (path: string) => string | undefined;
 }
 
@@ -49,7 +51,7 @@ export const listOf: <T>(of: Shape<T>, doc: string, notes?: SettingNotes) => Sha
 export const texts: Kind<string[]> = (doc, notes) => listOf(shape.text(), doc, notes);
 export const textMap: Kind<Record<string, string>> = (doc, notes) => shape.mapOf(shape.text(), doc, notes);
 
-/** Refuses what `problem` finds wrong, in its words. */
+/** Adds validation: a string returned by `problem` becomes the error message. */
 export function checked<T>(
   field: Shape<T>,
   problem: (given: T, key: string) => string | false | undefined,
@@ -61,16 +63,16 @@ export function checked<T>(
   });
 }
 
-/** A domain, brought into the form in which names are compared. */
+/** A DNS domain, normalized for comparison. */
 export const zone = (field: Shape<string>, settled: (given: string) => string): Shape<string> =>
   checked(made(field, settled), (given, key) => {
     const isName = ['', '.'].includes(given) || nameFromText(`hostmaster.${given}`) !== undefined;
     return !isName && `${key}: ${JSON.stringify(given)} is not a valid DNS domain`;
   });
 
-/** One header that HTTP does not allow, and no request could be answered. */
+/** Validates response headers at startup, since an invalid one would fail every response. */
 export function headerProblem(given: Readonly<Record<string, string>>, key: string): string | undefined {
-  // An import would load all that the module passes on.
+  // An ESM import would eagerly load everything that the module re-exports.
   const { validateHeaderName, validateHeaderValue } = process.getBuiltinModule('node:http');
   try {
     for (const [name, value] of Object.entries(given)) {
@@ -83,7 +85,7 @@ export function headerProblem(given: Readonly<Record<string, string>>, key: stri
   }
 }
 
-/** One of the `known` words, which others are refused with. */
+/** An enum of the `known` values. `refusal` starts the error message for any other value. */
 export const word = <const Word extends string>(
   doc: string,
   refusal: string,
@@ -96,11 +98,11 @@ export const word = <const Word extends string>(
 
 export const lowerCase = (field: Shape<string>) => made(field, (given) => given.toLowerCase());
 
-/** 0 stands for the default too. */
+/** Treats 0 as the default value. */
 export const orDefault = (field: Shape<number>) =>
   made(field, (given) => given || Number(field.notes.default));
 
-/** Several addresses, separated by blanks; each may be a template. */
+/** Space-separated addresses or address templates. */
 export const addresses: Kind<string[]> = (doc, notes) =>
   made(text(doc, notes), (given, host: HostFacts, key) => {
     const found = expandTemplates(given, host).split(/\s+/).filter(Boolean);
@@ -118,7 +120,7 @@ export const noSockets = (field: Shape<string[]>, name: string) =>
 export const address: Kind<string> = (doc, notes) =>
   made(text(doc, notes), (given, host: HostFacts) => expandTemplates(given, host));
 
-/** Whom to join. What a template finds may be several. */
+/** Join addresses. One template may expand to several addresses. */
 export const joinAddresses: Kind<string[]> = (doc, notes) =>
   made(texts(doc, notes), (given, host: HostFacts, key) =>
     given.flatMap((each) => {
@@ -132,14 +134,14 @@ export const joinAddresses: Kind<string[]> = (doc, notes) =>
     }),
   );
 
-/** Of this machine, or −1 for off. */
+/** A local port, or -1 if disabled. */
 export const port = (doc: string, fallback: number, notes: SettingNotes = {}) =>
   made(int(doc, { default: fallback, ...notes }), (given, _, key) => {
     if (given > 65_535) throw new Error(`${key}: invalid port: ${given}`);
     return given <= 0 ? -1 : given;
   });
 
-/** In CIDR notation. */
+/** A list of CIDR blocks. */
 export const networks: Kind<string[]> = (doc, notes) =>
   checked(texts(doc, notes), (given, key) => {
     try {
@@ -150,7 +152,7 @@ export const networks: Kind<string[]> = (doc, notes) =>
     }
   });
 
-/** Where metrics go: `host:port`, `[v6]:port` or `:port` of this machine; undefined for nowhere. */
+/** A metrics collector address: `host:port`, `[v6]:port`, or `:port` for localhost. Undefined if unset. */
 export const collector = (doc: string, notes: SettingNotes) =>
   made(text(doc, notes), (given, _, key) => {
     if (given === '') return undefined;
@@ -160,7 +162,7 @@ export const collector = (doc: string, notes: SettingNotes) =>
     return { host: host === '' ? 'localhost' : host, port: Number(port) };
   });
 
-/** The address that the pools listen on. */
+/** Validates `bind_addr`. */
 export function bindProblem(given: string): string | undefined {
   if (given === '') return 'bind_addr cannot be empty';
   if (given.startsWith('unix://')) return 'bind_addr cannot be a unix socket';
@@ -169,10 +171,10 @@ export function bindProblem(given: string): string | undefined {
   return isIP(given) === 0 ? 'bind_addr must be an ip address' : undefined;
 }
 
-/** As `CaConfiguration.Config` has them. */
+/** Key names as in `CaConfiguration.Config`. */
 const CA_KEYS = ['ClusterID', 'IntermediateCertTTL', 'LeafCertTTL', 'RootCertTTL'];
 
-/** What an authority is made with, under the names of the API. */
+/** The initial CA configuration, with keys normalized to the API's names. */
 export const caConfig = (doc: string) =>
   made(shape.mapOf(shape.anything(), doc), (given, _, key) => {
     const plain = (name: string) => name.replaceAll('_', '').toLowerCase();
@@ -187,7 +189,7 @@ export const caConfig = (doc: string) =>
     return Object.fromEntries(entries) as Record<string, unknown>;
   });
 
-/** @throws Error in Consul's words */
+/** @throws Error with Consul's message */
 export function requestLimitMode(given: string): 'disabled' | 'permissive' | 'enforcing' {
   if (given === 'disabled' || given === 'permissive' || given === 'enforcing') return given;
   throw new Error(`limits.request_limits.mode: invalid mode: ${JSON.stringify(given)}`);
@@ -200,17 +202,17 @@ export function gossipKeyProblem(given: string): string | undefined {
   return isLongEnough ? undefined : 'encrypt has invalid key: key size must be 16, 24 or 32 bytes';
 }
 
-/** Keys that lie in a block of the file, and beside all others in code. */
+/** Nests the keys in a config file block while they stay flat in `Config`. */
 export function inBlock<F extends Fields>(block: string, fields: F): F {
   return changed(fields, (field, name) => ({ file: `${block}.${keyOf(name, field)}` })) as F;
 }
 
-/** Keys that promise a protection which isn't built. Who builds it takes them out of here. */
+/** Marks keys as unsupported security features. Remove the wrapper when implementing one. */
 export function promised(promises: string, fields: Fields): object {
   return changed(unused('', fields), () => ({ promises }));
 }
 
-/** An object of the API as a block of the file. */
+/** Adds defaults to an API schema so that it can serve as a config file block. */
 export function withDefaults<T, I, F extends Fields>(
   block: StructShape<T, I, F>,
   defaults: { readonly [K in keyof F]: string | number | boolean },

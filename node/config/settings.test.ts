@@ -11,7 +11,7 @@ const ROOT = join(import.meta.dirname, '../..');
 const leaves = leavesOf(SETTINGS);
 const notesOf = ({ shape }: Leaf): SettingNotes => shape.notes;
 
-test('every setting is read somewhere, or says why it has no effect', () => {
+test('every setting is used or documents why it is ignored', () => {
   const code = globSync('{node,shared}/**/*.ts', { cwd: ROOT })
     .filter((file) => !/^node\/config\/|\.test\.ts$|\/testing/.test(file))
     .map((file) => readFileSync(join(ROOT, file), 'utf8').replace(/^\s*(?:\/?\*|\/\/).*$/gm, ''))
@@ -30,7 +30,7 @@ test('no two settings share a key, a flag, or a name in DebugConfig', () => {
     expect(new Set(name).size).toBe(name.length);
 });
 
-/** Written anew by `vitest run node/config/settings -u`. */
+/** Regenerate with `vitest run node/config/settings -u`. */
 test('docs/configuration.md lists every key', async () => {
   const rows = (of: Leaf[], row: (leaf: Leaf) => string[]) =>
     of.map((leaf) => `| ${row(leaf).join(' | ')} |\n`).join('');

@@ -1,8 +1,8 @@
 /**
- * Every key of the agent's configuration, described once. From here come the reader of files, flags with their help,
- * defaults and checks, the type `Config`, `DebugConfig` of `/v1/agent/self`, and docs/configuration.md.
+ * The schema of the agent's configuration. The file parser, flags and their help, defaults, validation, the
+ * `Config` type, `DebugConfig` in `/v1/agent/self` and docs/configuration.md all derive from it.
  *
- * To add a key, describe it here and read it where it is needed. A test fails while nobody reads it.
+ * To add a key, declare it here and read it where it is needed. A test fails if a key is never read.
  */
 
 import { isIP } from 'node:net';
@@ -47,7 +47,7 @@ import { TLS_SETTINGS } from './tls-settings.ts';
 const oddAddress = (given: string, key: string) =>
   given !== '' && isIP(given) === 0 && `${key}: invalid ip address: ${given}`;
 const HOUR_MS = 3_600_000;
-/** Metadata services of AWS, GCE, Azure and OpenStack; of AWS over IPv6; of its containers; of Alibaba; of Oracle. */
+/** Metadata services, in order: AWS/GCE/Azure/OpenStack, AWS IPv6, AWS ECS, Alibaba, Oracle. */
 const CREDENTIAL_SERVERS = [
   '169.254.169.254/32',
   'fd00:ec2::254/128',
@@ -58,7 +58,7 @@ const CREDENTIAL_SERVERS = [
 const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
 export const SETTINGS = struct('', {
-  // Who the agent is.
+  // Identity and role.
   datacenter: checked(
     lowerCase(text('Datacenter of the agent.', { flag: 'datacenter', default: 'dc1', self: 'Datacenter' })),
     (given) => {
@@ -108,7 +108,7 @@ export const SETTINGS = struct('', {
     { flag: 'read-replica', self: 'ReadReplica' },
   ),
 
-  // Where it listens and how others reach it.
+  // Bind and advertise addresses.
   bindAddress: checked(
     address('Sets the bind address for cluster communication.', {
       file: 'bind_addr',
@@ -182,7 +182,7 @@ export const SETTINGS = struct('', {
   ),
   ports: PORTS,
 
-  // The pools of agents.
+  // Gossip pools.
   lanJoin: joining(''),
   wanJoin: joining('-wan'),
   rejoinAfterLeave: bool('Ignores a previous leave and attempts to rejoin the cluster.', {
@@ -230,7 +230,7 @@ export const SETTINGS = struct('', {
   }),
   disableCoordinates: bool('Disables network coordinates.', { self: 'DisableCoordinates' }),
 
-  // Encryption and identity of connections.
+  // TLS.
   tls: TLS_SETTINGS,
   autoEncrypt: struct('Certificates that agents get from the servers.', {
     tls: bool('Makes a client agent request its TLS certificate from the servers.', {

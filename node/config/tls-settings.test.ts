@@ -1,4 +1,4 @@
-/** What the `tls` block and the older keys come to. */
+/** How the `tls` block and the deprecated TLS keys are resolved. */
 
 import { expect, test } from 'vitest';
 import { readTree, type Tree } from '../../shared/model/read-tree.ts';
@@ -11,7 +11,7 @@ function build(given: Tree) {
   return buildConfig(loaded, { ...realHostFacts(), dataDirProblem: () => undefined });
 }
 
-test('a kind of connections takes from the defaults what it does not say itself', () => {
+test('a listener inherits unset keys from tls.defaults', () => {
   const { tls } = build({
     tls: {
       defaults: { ca_file: 'ca', cert_file: 'cert', verify_incoming: true, tls_min_version: 'TLSv1_3' },
@@ -26,11 +26,11 @@ test('a kind of connections takes from the defaults what it does not say itself'
     tlsMinVersion: 'TLSv1_3',
   });
   expect(tls.internalRpc).toMatchObject({ caFile: 'ca', certFile: 'cert', verifyIncoming: true });
-  // Who checks the name has to look at the certificate.
+  // verify_server_hostname implies verify_outgoing.
   expect(tls.internalRpc.verifyOutgoing).toBe(true);
 });
 
-test('older keys mean the same, are warned about, and lose against the new ones', () => {
+test('deprecated keys work, log a warning and yield to their replacements', () => {
   const { tls, warnings } = build({
     ca_file: 'old',
     key_file: 'key',
@@ -80,6 +80,6 @@ test.each<[Tree, string]>([
     { defaults: { tls_cipher_suites: 'TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,X' } },
     '1 error occurred:\n\t* tls.defaults.tls_cipher_suites: invalid TLS cipher suites: no matching Consul Agent TLS cipher suite found for X\n\n',
   ],
-])('tls %j is refused', (tls, text) => {
+])('rejects tls %j', (tls, text) => {
   expect(() => build({ tls })).toThrow(expect.objectContaining({ message: text }));
 });

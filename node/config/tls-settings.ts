@@ -1,11 +1,11 @@
-/** Keys of the `tls` block: one set for each kind of connection, what is said of all, and the older spellings. */
+/** The `tls` block: per-listener settings, shared defaults and deprecated aliases. */
 
 import { listErrors } from '../../shared/errors.ts';
 import { isTree, mergeTrees, setIn, type Tree, valueIn } from '../../shared/model/read-tree.ts';
 import { type Fields, made, type Shape, type Static, struct, unused } from '../../shared/model/shape.ts';
 import { bool, checked, type SettingNotes, text } from './setting-kinds.ts';
 
-/** Consul's names of versions, and OpenSSL's. */
+/** Maps Consul's TLS version names to OpenSSL's. */
 export const TLS_VERSIONS = {
   TLS_AUTO: 'TLSv1.2',
   TLSv1_0: 'TLSv1',
@@ -14,7 +14,7 @@ export const TLS_VERSIONS = {
   TLSv1_3: 'TLSv1.3',
 } as const;
 
-/** Go's names of the suites that may be chosen, and OpenSSL's. */
+/** Maps Go's names of the configurable cipher suites to OpenSSL's. */
 export const CIPHER_SUITES: Readonly<Record<string, string>> = Object.fromEntries(
   ['ECDSA', 'RSA'].flatMap((key) =>
     [
@@ -81,7 +81,7 @@ function shared(self?: string) {
 const verifyOutgoing = (notes?: SettingNotes) =>
   bool('Requires TLS for outgoing connections and verifies the peer against the trusted CAs.', notes);
 
-/** Keys that other blocks have. */
+/** Rejects keys that are only valid in another block. */
 function misplaced(problem: string, fields: Fields): object {
   const refused = Object.entries(unused(problem, fields)).map(([name, field]: [string, Shape]) => [
     name,
@@ -133,7 +133,7 @@ export const TLS_SETTINGS = struct('TLS encryption and certificate verification.
 
 export type ListenerTls = Static<typeof TLS_SETTINGS>['https'];
 
-/** Where older keys are now. */
+/** Maps deprecated keys to their replacements. */
 const MOVED = {
   ca_file: 'tls.defaults.ca_file',
   ca_path: 'tls.defaults.ca_path',
@@ -148,7 +148,7 @@ const MOVED = {
   verify_server_hostname: 'tls.internal_rpc.verify_server_hostname',
 };
 
-/** They are read by `impliedTls` alone. */
+/** Marked as unused because only `impliedTls` reads them. */
 export const OLD_TLS_SETTINGS = unused(
   '',
   Object.fromEntries(
@@ -169,7 +169,7 @@ const OLD_VERSIONS: Readonly<Record<string, string>> = {
   tls13: 'TLSv1_3',
 };
 
-/** What the `tls` block says without saying it: by older keys, and by its defaults for all kinds of connections. */
+/** Expands deprecated keys and `tls.defaults` into per-listener settings. */
 export function impliedTls(tree: Tree): Tree {
   const old: Tree = {};
   for (const [key, now] of Object.entries(MOVED)) {
@@ -182,7 +182,7 @@ export function impliedTls(tree: Tree): Tree {
   return mergeTrees({ tls: inherited }, said);
 }
 
-/** @returns a sentence for the log when a version has its older spelling */
+/** @returns a warning if `tls_min_version` uses a deprecated value */
 export function oldVersionWarning({ tls_min_version: given }: Tree): string[] {
   const now = OLD_VERSIONS[String(given)];
   return now === undefined

@@ -28,7 +28,7 @@ interface Changes {
   readonly aheadMs?: number;
 }
 
-/** A server with which all is well, but for the changes. */
+/** Returns the facts of a healthy server with the given overrides. */
 function server(name: string, changes: Changes = {}): AgentFacts {
   const { aheadMs = 0, disk, gauges = {}, gossip, settings, storeMs = 2 } = changes;
   const sample = { Count: 1, Rate: 0, Sum: storeMs, Min: storeMs, Max: storeMs, Mean: storeMs, Stddev: 0 };
@@ -87,11 +87,11 @@ const WELL: ClusterFacts = {
   autopilot: quorum(3),
 };
 
-/** What is found when the second of three servers is so. */
+/** A three-server cluster with overrides applied to the second server. */
 const second = (changes: Changes) => ({ agents: [server('n1'), server('n2', changes), server('n3')] });
 const OPEN = { ACLsEnabled: false, HTTPAddrs: ['tcp://0.0.0.0:8500'], HTTPSAddrs: [] };
 
-/** Each with the findings that it brings, and no others. */
+/** Each case lists exactly the findings it produces. */
 const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, string>>])[] = [
   [
     { leader: '', autopilot: undefined },
@@ -181,7 +181,7 @@ const found = (facts: ClusterFacts) =>
   FINDINGS.flatMap(({ find, name }) => find(facts).map((text) => [name, text]));
 
 describe('findings', () => {
-  test('there are none when all is well', () => {
+  test('a healthy cluster has no findings', () => {
     expect(found(WELL)).toEqual([]);
   });
 
@@ -192,7 +192,7 @@ describe('findings', () => {
     },
   );
 
-  test('each has a case here', () => {
+  test('every finding has a test case', () => {
     expect(new Set(CASES.flatMap(([, expected]) => Object.keys(expected)))).toEqual(
       new Set(FINDINGS.map(({ name }) => name)),
     );
@@ -227,7 +227,7 @@ describe('doctor', () => {
     httpsAddress: '',
   });
 
-  test('asks the servers that the agent knows, and says whom it could not ask', async () => {
+  test("queries the agent's servers and reports the unreachable ones", async () => {
     const n2 = await start(server('n2', { disk: { usedPercent: 99 } }));
     const others = [pooled('n2', n2.address), pooled('n3', n2.address), pooled('n4')];
     const asked = await start(server('n1', { disk: { usedPercent: 95 } }), [
@@ -255,7 +255,7 @@ describe('doctor', () => {
     });
   });
 
-  test('exits with 0 when all is well, and with 1 when nobody answers', async () => {
+  test('exits with 0 when healthy and with 1 when the agent is unreachable', async () => {
     const asked = await start(server('n1'));
     expect(await runCli(['doctor'], asked)).toEqual({ code: 0, out: 'All is well with n1.\n', err: '' });
     await asked.close();
@@ -274,7 +274,7 @@ describe('doctor', () => {
   });
 });
 
-/** Written anew by `vitest run node/cli/commands/doctor -u`. */
+/** Regenerate with `vitest run node/cli/commands/doctor -u`. */
 test('docs/doctor.md lists every finding', async () => {
   const rows = FINDINGS.map(({ name, remedy, when }) => `| \`${name}\` | ${when} | ${remedy} |\n`);
   const page = `# \`proconsul doctor\` findings

@@ -1,4 +1,4 @@
-/** `doctor`: looks at a running agent and its servers, and says what to do. */
+/** `doctor`: diagnoses a running agent and its servers and suggests remedies. */
 
 import { messageOf } from '../../../../shared/errors.ts';
 import { renderJson } from '../../../../shared/json.ts';
@@ -7,7 +7,7 @@ import { type ApiClient, CLIENT_FLAGS, createApiClient } from '../../api-client.
 import { type CliIo, command as defineCommand, text } from '../../command.ts';
 import { type AgentFacts, type ClusterFacts, FINDINGS } from './findings.ts';
 
-/** A server that can't be asked from here must not hold up what the others say. */
+/** Keeps an unreachable server from blocking the report. */
 const TIMEOUT_MS = 5000;
 
 interface Finding {
@@ -68,7 +68,7 @@ function report(findings: readonly Finding[], unseen: readonly string[], { agent
   return [...lines, ...unseen.map((what) => `Not checked: ${what}\n`)].join('');
 }
 
-/** @returns also what could not be seen, and why */
+/** @returns the facts, and the checks that were skipped with their reasons */
 async function look(
   client: ApiClient,
   clientAt: (address: string) => Promise<ApiClient>,
@@ -97,7 +97,10 @@ async function look(
   return { facts: { agents, leader, members: members ?? [], versions, autopilot }, unseen: unseen.sort() };
 }
 
-/** By the first of its addresses where it answers itself: one of 127.0.0.1 leads to whoever is on this machine. */
+/**
+ * Uses the first address that responds with the server's node ID. A loopback address may reach a different,
+ * local agent.
+ */
 async function serverFacts(
   { httpAddress, httpsAddress, id }: PoolAgent,
   clientAt: (address: string) => Promise<ApiClient>,

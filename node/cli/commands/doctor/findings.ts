@@ -1,4 +1,4 @@
-/** What `doctor` may find, worst first: docs/doctor.md is made of this. */
+/** The findings of `doctor`, most severe first. docs/doctor.md is generated from this list. */
 
 import type { MetricsReport } from '../../../../shared/metrics.ts';
 import type { Member } from '../../../../shared/model/agent.ts';
@@ -6,7 +6,7 @@ import type { Member } from '../../../../shared/model/agent.ts';
 const DAY_S = 86_400;
 const FAILED = 4;
 
-/** What one agent told about itself. */
+/** The state that one agent reports about itself. */
 export interface AgentFacts {
   readonly self: {
     readonly Config: { readonly NodeName: string; readonly NodeID: string; readonly Server: boolean };
@@ -22,7 +22,7 @@ export interface AgentFacts {
       readonly inodesUsedPercent: number;
     };
   };
-  /** How far its clock is ahead of this machine's, more or less. */
+  /** Estimated offset of the agent's clock from the local clock, and its error bound. */
   readonly clock: { readonly aheadMs: number; readonly errorMs: number };
 }
 
@@ -42,14 +42,14 @@ interface Settings {
 }
 
 export interface ClusterFacts {
-  /** The one that was asked, and the servers that it knows and that could be asked. */
+  /** The queried agent and all reachable servers. */
   readonly agents: readonly AgentFacts[];
-  /** '' while there is none. */
+  /** Empty if there is no leader. */
   readonly leader: string;
   readonly members: readonly Member[];
-  /** Releases of those that are alive; '' for one that doesn't say. */
+  /** Versions of the alive agents; '' for an agent that reports none. */
   readonly versions: readonly string[];
-  /** undefined when nobody could tell. */
+  /** Undefined if the autopilot state could not be read. */
   readonly autopilot:
     | {
         readonly FailureTolerance: number;
@@ -60,16 +60,16 @@ export interface ClusterFacts {
 }
 
 export interface FindingKind {
-  /** Stays the same in later releases. */
+  /** Stable across releases. */
   readonly name: string;
-  /** A sentence for the page. */
+  /** The condition as described in docs/doctor.md. */
   readonly when: string;
   readonly remedy: string;
-  /** What is wrong, once for each case. */
+  /** Returns one message per occurrence. */
   readonly find: (facts: ClusterFacts) => readonly string[];
 }
 
-/** `find` for what each agent may have; the text follows its name. */
+/** Builds a `find` that checks every agent and prefixes each message with the node name. */
 const inEach =
   (find: (agent: AgentFacts) => string | false | undefined): FindingKind['find'] =>
   ({ agents }) =>
@@ -297,7 +297,7 @@ export const FINDINGS: readonly FindingKind[] = [
     when: 'Gauge names include the hostname, so dashboards and alerts do not match them.',
     remedy: 'Set `telemetry.disable_hostname = true`.',
     find: inEach(({ self }) => {
-      // Consul has it elsewhere.
+      // Consul reports the retention time in a different field.
       const { DisableHostname, PrometheusRetentionTime = '0s' } = self.DebugConfig.Telemetry;
       return (
         PrometheusRetentionTime !== '0s' && !DisableHostname && 'Prometheus gauge names include the hostname'
@@ -313,13 +313,13 @@ function diskUse({ host }: AgentFacts, from: number, below: number): string | un
   return `the disk of ${path} is ${Math.floor(percent)} % full`;
 }
 
-/** Infinity without certificates. */
+/** Returns Infinity if the agent has no certificate. */
 function certificateLeftS({ metrics }: AgentFacts): number {
   const gauge = metrics.Gauges.find(({ Name }) => Name.endsWith('.agent.tls.cert.expiry'));
   return gauge?.Value ?? Number.POSITIVE_INFINITY;
 }
 
-/** Ports of the API for other machines where nothing asks who calls. */
+/** Returns the API ports that are exposed to the network without authentication. */
 function openDoors({ self: { DebugConfig } }: AgentFacts): string[] {
   const { ACLsEnabled, HTTPAddrs, HTTPSAddrs, TLS } = DebugConfig;
   if (ACLsEnabled) return [];
@@ -330,7 +330,7 @@ function openDoors({ self: { DebugConfig } }: AgentFacts): string[] {
 
 const portOf = (address: string) => address.slice(address.lastIndexOf(':') + 1);
 
-/** @param address `tcp://host:port` or a socket's */
+/** @param address `tcp://host:port` or `unix://path` */
 function isLocal(address: string): boolean {
   return /^(?:unix:\/\/|tcp:\/\/(?:127\.|\[::1\]))/.test(address);
 }
