@@ -23,20 +23,22 @@ export const CLIENT_FLAGS = {
     'The `address` and port of the agent: host:port, http://…, https://… or unix:///path. Also CONSUL_HTTP_ADDR. Default 127.0.0.1:8500.',
   ),
   token: text('ACL token to use in the request. Also CONSUL_HTTP_TOKEN.'),
-  'token-file': text('File containing the ACL token to use. Also CONSUL_HTTP_TOKEN_FILE. Wins over -token.'),
+  'token-file': text(
+    'File containing the ACL token to use. Also CONSUL_HTTP_TOKEN_FILE. Takes precedence over -token.',
+  ),
   'ca-file': text('Path to a CA file to use for TLS. Also CONSUL_CACERT.'),
   'ca-path': text('Path to a directory of CA certificates. Also CONSUL_CAPATH.'),
   'client-cert': text('Path to a client certificate file. Also CONSUL_CLIENT_CERT.'),
   'client-key': text('Path to a client key file. Also CONSUL_CLIENT_KEY.'),
   'tls-server-name': text('The server name to use for TLS. Also CONSUL_TLS_SERVER_NAME.'),
-  namespace: text('Only in Consul Enterprise, not here. Also CONSUL_NAMESPACE.'),
-  partition: text('Only in Consul Enterprise, not here. Also CONSUL_PARTITION.'),
+  namespace: text('Unsupported Consul Enterprise feature. Also CONSUL_NAMESPACE.'),
+  partition: text('Unsupported Consul Enterprise feature. Also CONSUL_PARTITION.'),
 };
 
 /** In addition, for commands that servers answer. */
 export const SERVER_FLAGS = {
   datacenter: text("Name of the datacenter to query. Default: the agent's own."),
-  stale: bool('Permit any server to answer, with possibly older data.'),
+  stale: bool('Allow any server to respond, possibly with stale data.'),
 };
 
 /** What fails is a `RequestError`: `Unexpected response code: 500 (text)`, or with status 0 why there was no answer. */

@@ -74,18 +74,18 @@ test.each([
 });
 
 test.each([
-  ['{{ GetAllInterfaces }}', 'it finds a list: end it with attr "address" or join "address" " "'],
+  ['{{ GetAllInterfaces }}', 'the result is a list: end it with attr "address" or join "address" " "'],
   ['{{ GetPrivateIP', '}} is missing'],
   [
     '{{ GetPrivatIP }}',
-    /^address template {{ GetPrivatIP }}: there is no GetPrivatIP, only GetAllInterfaces, /,
+    /^address template {{ GetPrivatIP }}: unknown function GetPrivatIP: use GetAllInterfaces, /,
   ],
-  ['{{ GetAllInterfaces | attr "nix" }}', /there is no attribute nix: use address, /],
+  ['{{ GetAllInterfaces | attr "nix" }}', /unknown attribute nix: use address, /],
   ['{{ GetAllInterfaces | include "constructor" "x" | attr "name" }}', /unknown selector constructor/],
   ['{{ GetAllInterfaces | include "network" "10" | attr "name" }}', 'invalid CIDR address: 10'],
   ['{{ GetAllInterfaces | offset 9 | attr "name" }}', 'offset 9 is past the 8 addresses'],
-  ['{{ GetInterfaceIP }}', 'GetInterfaceIP takes 1 word'],
-  ['{{ attr "name" }}', 'attr takes 1 word and a list'],
+  ['{{ GetInterfaceIP }}', 'GetInterfaceIP takes 1 argument'],
+  ['{{ attr "name" }}', 'attr takes 1 argument and a list'],
   ['{{ }}', 'missing function or value'],
   ['{{ (GetPrivateIP }}', 'a ) is missing'],
   ['{{ GetPrivateIP ; }}', 'unexpected ;'],

@@ -63,7 +63,7 @@ test('a read replica must be a server and cannot bootstrap alone', () => {
   expect([old.readReplica, old.warnings]).toEqual([true, [expect.stringContaining('read_replica')]]);
   expect(() => build({ ...valid, read_replica: true })).toThrow("requires 'server = true'");
   for (const alone of [{ bootstrap: true }, { bootstrap_expect: 1 }])
-    expect(() => build({ ...server, ...alone, read_replica: true })).toThrow('has to vote');
+    expect(() => build({ ...server, ...alone, read_replica: true })).toThrow('must be a voter');
 });
 
 test('scheduled snapshots need a server and a single destination', () => {
@@ -402,6 +402,6 @@ test("reads the CA's cluster ID and leaf TTL in either key style", () => {
   const connect = { ca_config: { cluster_id: 'c1', LeafCertTTL: '2h' } };
   expect(build({ ...valid, connect }).caConfig).toEqual({ ClusterID: 'c1', LeafCertTTL: '2h' });
   const key = { ca_config: { private_key: 'mine' } };
-  expect(() => build({ ...valid, connect: key })).toThrow('connect.ca_config.private_key is not built');
-  expect(() => build({ ...valid, connect: { ca_provider: 'vault' } })).toThrow('the servers sign');
+  expect(() => build({ ...valid, connect: key })).toThrow('connect.ca_config.private_key is not supported');
+  expect(() => build({ ...valid, connect: { ca_provider: 'vault' } })).toThrow('only the built-in CA');
 });

@@ -21,7 +21,7 @@ test.each([
   ['provider=aws tag_key=a', 'provider=aws needs tag_value'],
   ['provider=gce tag_value=a tag_key=b', 'provider=gce has no key tag_key'],
   ['provider=k8s namespace=a namespace=b', 'namespace: duplicate key'],
-  ['provider=k8s a b', 'a in "provider=k8s a b" is no key=value'],
+  ['provider=k8s a b', 'a in "provider=k8s a b" is not a key=value pair'],
 ])('rejects %s', (text, reason) => {
   expect(() => readDiscovery(text)).toThrow(reason);
 });

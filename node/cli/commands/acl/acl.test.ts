@@ -397,7 +397,7 @@ test('explain says which rule decides, and which one is missing', async () => {
   );
   const open = { Allow: true, Rule: '', Policies: [], Missing: '' };
   expect(await acl(['explain', 'key:read', 'a'], answer(open))).toEqual(
-    done('Allowed.\nNo rule decides: the default policy counts.\n'),
+    done('Allowed.\nNo rule matches: the default policy applies.\n'),
   );
   expect((await acl(['explain', 'web'])).err).toContain('Expected RESOURCE:ACCESS');
 });

@@ -10,8 +10,8 @@ const bootstrap = clientCommand({
   synopsis: "Bootstrap Consul's ACL system",
   usage: `Usage: proconsul acl bootstrap [options]
 
-  Creates the first management token. This works once. An argument is its
-  secret, a UUID: as it stands, @file, or - for standard input.`,
+  Creates the first management token. This succeeds only once. The optional
+  argument sets its secret, a UUID: a literal, @file, or - for standard input.`,
   flags: SHOW_FLAGS,
   failure: 'Failed ACL bootstrapping',
   async run({ args, client, flags, io }) {
@@ -38,16 +38,16 @@ const setAgentToken = clientCommand({
   synopsis: 'Assign tokens for the Consul Agent to use',
   usage: `Usage: proconsul acl set-agent-token [options] TYPE TOKEN
 
-  Sets the token that the agent uses from now on, until it is started again
-  unless the agent keeps tokens. TYPE is one of
+  Sets one of the agent's tokens. The token is lost on restart unless
+  acl.enable_token_persistence is set. TYPE is one of
 
       default      for requests that come without a token
       dns          for DNS queries
-      agent        for what the agent itself does in the catalog
+      agent        for the agent's own catalog updates
       recovery     for the agent's own API when no server can be reached
       replication  for replication of ACLs from the primary datacenter
       config_file_service_registration
-                   for services and checks of files that have none`,
+                   for services and checks in config files that set no token`,
   async run({ args, client }) {
     const [type, token] = args;
     if (type === undefined) throw new Error('Error! Missing TYPE and TOKEN arguments');

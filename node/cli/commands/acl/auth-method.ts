@@ -55,9 +55,9 @@ const SETTING_FLAGS = {
   'display-name': text('Name to show instead of the auth method name.'),
   'kubernetes-ca-cert': text('PEM encoded CA certificate of the Kubernetes API. May be @file.'),
   'kubernetes-host': text('Address of the Kubernetes API server.'),
-  'kubernetes-service-account-jwt': text('JWT with which Consul asks Kubernetes.'),
+  'kubernetes-service-account-jwt': text('Service account JWT for authenticating to the Kubernetes API.'),
   'max-token-ttl': durationText('How long tokens of this auth method are valid.'),
-  'token-locality': text('Kind of the tokens: local or global.'),
+  'token-locality': text('Locality of the issued tokens: local or global.'),
 };
 
 const create = clientCommand({
@@ -86,12 +86,12 @@ const update = clientCommand({
   synopsis: 'Update an ACL auth method',
   usage: `Usage: proconsul acl auth-method update -name NAME [options]
 
-  Changes an auth method. What is not given stays as it is, unless -no-merge
+  Changes an auth method. Omitted fields keep their values unless -no-merge
   is used.`,
   flags: {
     ...NAME,
     ...SETTING_FLAGS,
-    'no-merge': bool('Do not keep anything of the current auth method.'),
+    'no-merge': bool('Replace the auth method instead of merging with its current fields.'),
     ...SHOW_FLAGS,
   },
   async run(call) {
@@ -153,7 +153,7 @@ function parsedConfig(text: string): Record<string, unknown> {
   } catch (error) {
     throw new Error(`Error parsing JSON for '-config' flag: ${messageOf(error)}`);
   }
-  throw new Error("Error parsing JSON for '-config' flag: an object is wanted");
+  throw new Error("Error parsing JSON for '-config' flag: expected an object");
 }
 
 function given(texts: Readonly<Record<string, string>>): Record<string, string> {

@@ -36,10 +36,10 @@ const RULE: AclKind<BindingRule> = {
     return `${lines({ ID: isListed ? undefined : ID, ...rows })}${isListed ? '' : '\n'}`;
   },
 };
-const ID = { id: text('ID of the binding rule, or its beginning.') };
+const ID = { id: text('ID of the binding rule, or a unique prefix.') };
 const SETTING_FLAGS = {
   'bind-name': text('Name to bind on match, with placeholders for fields of the credential.'),
-  'bind-type': text('What is bound: service, node or role. Default service.'),
+  'bind-type': text('Type of binding: service, node or role. Default service.'),
   description: text('Description of the binding rule.'),
   selector: text('Expression that decides which credentials this rule is for.'),
 };
@@ -79,12 +79,12 @@ const update = clientCommand({
   synopsis: 'Update an ACL binding rule',
   usage: `Usage: proconsul acl binding-rule update -id ID [options]
 
-  Changes a binding rule. What is not given stays as it is, unless -no-merge
+  Changes a binding rule. Omitted fields keep their values unless -no-merge
   is used.`,
   flags: {
     ...ID,
     ...SETTING_FLAGS,
-    'no-merge': bool('Do not keep anything of the current binding rule.'),
+    'no-merge': bool('Replace the binding rule instead of merging with its current fields.'),
     ...SHOW_FLAGS,
   },
   async run({ client, flags }) {

@@ -7,7 +7,7 @@ import { text } from '../../command.ts';
 import { format } from './objects.ts';
 
 export const command = clientCommand({
-  synopsis: 'Explain why a token may do something or not',
+  synopsis: 'Explain why a token is allowed or denied a permission',
   usage: `Usage: proconsul acl explain [options] RESOURCE:ACCESS [NAME]
 
   Says which rule of which policy decides, and the smallest rule that would
@@ -16,9 +16,9 @@ export const command = clientCommand({
 
       $ proconsul acl explain service:write web
 
-  The question is about the token that the command uses, or the anonymous one.`,
+  By default it explains the command's own token, or the anonymous token.`,
   flags: {
-    'accessor-id': text('About the token of this accessor ID, which takes the right acl:read.'),
+    'accessor-id': text('Explain the token with this accessor ID. Requires acl:read.'),
     format,
   },
   failure: 'Failed to explain',
@@ -26,7 +26,7 @@ export const command = clientCommand({
     const [right = '', Segment = ''] = args;
     const [, Resource, Access] = /^([^:]+):([^:]+)$/.exec(right) ?? [];
     if (Resource === undefined || args.length > 2)
-      throw new Error('Error! Expected RESOURCE:ACCESS and perhaps a name, such as key:read app/x');
+      throw new Error('Error! Expected RESOURCE:ACCESS and an optional name, such as key:read app/x');
     const query = flags['accessor-id'] === '' ? {} : { accessor: flags['accessor-id'] };
     const [answer] = await client.write<AuthorizationExplanation[]>(
       'POST',
@@ -34,7 +34,7 @@ export const command = clientCommand({
       query,
       [{ Resource, Segment, Access }],
     );
-    if (answer === undefined) throw new Error('the agent did not answer the question');
+    if (answer === undefined) throw new Error('the agent returned an empty response');
     return flags.format === 'json' ? renderJson(answer, true) : inWords(answer);
   },
 });
@@ -42,12 +42,12 @@ export const command = clientCommand({
 function inWords({ Allow, Missing, Policies, Rule }: AuthorizationExplanation): string {
   const why =
     Rule === ''
-      ? 'No rule decides: the default policy counts.'
+      ? 'No rule matches: the default policy applies.'
       : `${Rule}\n  of ${listed(Policies)} decides.`;
   if (Allow) return `Allowed.\n${why}\n`;
   const remedy =
     Missing === ''
-      ? 'No further rule can allow it: this one must change.'
+      ? 'An additional rule cannot override this one. Change it to allow access.'
       : `This rule would allow it:\n${Missing}`;
   return `Not allowed.\n${why}\n${remedy}\n`;
 }

@@ -19,7 +19,7 @@ interface Grant {
 
 /** Of roles, which have no roles themselves. */
 export const ROLE_GRANT_FLAGS = {
-  'policy-id': list('ID of a policy to use, or its beginning. Can be specified multiple times.'),
+  'policy-id': list('ID of a policy to use, or a unique prefix. Can be specified multiple times.'),
   'policy-name': list('Name of a policy to use. Can be specified multiple times.'),
   'service-identity': list(
     'Name of a service identity to use, in the form name or name:datacenter,datacenter. Can be specified multiple times.',
@@ -30,7 +30,7 @@ export const ROLE_GRANT_FLAGS = {
 };
 export const GRANT_FLAGS = {
   ...ROLE_GRANT_FLAGS,
-  'role-id': list('ID of a role to use, or its beginning. Can be specified multiple times.'),
+  'role-id': list('ID of a role to use, or a unique prefix. Can be specified multiple times.'),
   'role-name': list('Name of a role to use. Can be specified multiple times.'),
 };
 

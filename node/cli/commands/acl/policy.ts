@@ -46,12 +46,12 @@ const POLICY: AclKind<Policy> = {
     return { ID, Name, Description, ...(Rules !== undefined && { Rules }), Datacenters, ...rest };
   },
 };
-const NAMING_FLAGS = { id: text('ID of the policy, or its beginning.'), name: text('Name of the policy.') };
+const NAMING_FLAGS = { id: text('ID of the policy, or a unique prefix.'), name: text('Name of the policy.') };
 const SETTING_FLAGS = {
   description: text('Description of the policy.'),
   rules: text('The rules. "@file" reads them from a file, "-" from standard input.'),
   'valid-datacenter': list(
-    'Datacenter that the policy counts in. Can be specified multiple times. Default: all.',
+    'Datacenter in which the policy is valid. Can be specified multiple times. Default: all.',
   ),
 };
 const UNNAMED = 'Must specify either the -id or -name parameters';
@@ -110,14 +110,14 @@ const update = clientCommand({
   synopsis: 'Update an ACL policy',
   usage: `Usage: proconsul acl policy update [options] -id POLICY
 
-  Changes a policy. What is not given stays as it is, unless -no-merge is
-  used. With -id, -name gives the policy another name.
+  Changes a policy. Omitted fields keep their values unless -no-merge is
+  used. With -id, -name renames the policy.
 
       $ proconsul acl policy update -name "other-policy" -rules @rules.hcl`,
   flags: {
     ...NAMING_FLAGS,
     ...SETTING_FLAGS,
-    'no-merge': bool('Do not keep anything of the current policy.'),
+    'no-merge': bool('Replace the policy instead of merging with its current fields.'),
     ...SHOW_FLAGS,
   },
   async run({ client, flags, io, isGiven }) {

@@ -35,7 +35,7 @@ const ROLE: AclKind<Role> = {
     return `${lines(rows)}${grantsText(role)}${isListed ? '' : '\n'}`;
   },
 };
-const NAMING_FLAGS = { id: text('ID of the role, or its beginning.'), name: text('Name of the role.') };
+const NAMING_FLAGS = { id: text('ID of the role, or a unique prefix.'), name: text('Name of the role.') };
 const description = text('Description of the role.');
 
 const create = clientCommand({
@@ -86,13 +86,13 @@ const update = clientCommand({
   synopsis: 'Update an ACL role',
   usage: `Usage: proconsul acl role update [options] -id ROLE
 
-  Changes a role. What is not given stays as it is and lists are added to,
-  unless -no-merge is used. -name gives the role another name.`,
+  Changes a role. Omitted fields keep their values and lists are appended to,
+  unless -no-merge is used. -name renames the role.`,
   flags: {
     ...NAMING_FLAGS,
     description,
     ...ROLE_GRANT_FLAGS,
-    'no-merge': bool('Do not keep anything of the current role.'),
+    'no-merge': bool('Replace the role instead of merging with its current fields.'),
     ...SHOW_FLAGS,
   },
   async run({ client, flags }) {

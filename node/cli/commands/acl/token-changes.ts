@@ -28,10 +28,10 @@ type Appending = { [N in GrantFlag as `append-${N}`]: (typeof GRANT_FLAGS)[N] };
 const appending = Object.fromEntries(
   Object.entries(GRANT_FLAGS).map(([name, flag]) => [
     `append-${name}`,
-    { ...flag, usage: `${flag.usage} Added to what the token has.` },
+    { ...flag, usage: `${flag.usage} Appends to the token's current list.` },
   ]),
 ) as Appending;
-const merging = bool('The old way to say -append-….');
+const merging = bool('Deprecated. Use the -append-* flags instead.');
 
 export const UPDATE_FLAGS = {
   ...GRANT_FLAGS,

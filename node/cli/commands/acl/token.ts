@@ -54,8 +54,8 @@ function headOf(token: Token, showsMeta: boolean): string {
 }
 
 const ID = {
-  'accessor-id': text('Accessor ID of the token, or its beginning. "anonymous" is the anonymous token.'),
-  id: text('The old name of -accessor-id.'),
+  'accessor-id': text('Accessor ID of the token, or a unique prefix. "anonymous" is the anonymous token.'),
+  id: text('Deprecated alias of -accessor-id.'),
 };
 type IdFlags = Readonly<Record<keyof typeof ID, string>>;
 const description = text('Description of the token.');
@@ -67,7 +67,7 @@ const create = clientCommand({
   synopsis: 'Create an ACL token',
   usage: `Usage: proconsul acl token create [options]
 
-  Creates a token that may do what its policies, roles and identities allow.
+  Creates a token with the given policies, roles and identities.
 
       $ proconsul acl token create -description "replication" -policy-name "token-replication"`,
   flags: {
@@ -108,8 +108,8 @@ const read = clientCommand({
       $ proconsul acl token read -self`,
   flags: {
     ...ID,
-    self: bool('Read the token that the request comes with.'),
-    expanded: bool('Show the rules of all that the token links to, and the defaults of the agent.'),
+    self: bool('Read the token used for this request.'),
+    expanded: bool("Show the rules of all linked policies, roles and identities, and the agent's defaults."),
     ...SHOW_FLAGS,
   },
   async run({ client, flags, io }) {
@@ -151,7 +151,7 @@ const clone = clientCommand({
   synopsis: 'Clone an ACL token',
   usage: `Usage: proconsul acl token clone [options] -accessor-id TOKENID
 
-  Makes a token that may do the same as another, and shows it.
+  Creates and prints a token with the same permissions as an existing one.
 
       $ proconsul acl token clone -accessor-id abcd -description "the copy"`,
   flags: { ...ID, description, ...SHOW_FLAGS },
