@@ -1,4 +1,4 @@
-/** How flags and variables become requests, and failures become Consul's sentences. */
+/** How flags and environment variables map to requests, and failures to Consul's error messages. */
 
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import http from 'node:http';
@@ -22,7 +22,7 @@ afterEach(async () => {
 
 const leaders = { 'GET /v1/catalog/datacenters': { body: ['dc1'] } };
 
-test('flags win over variables, and the token file over the token', async () => {
+test('flags override environment variables, and the token file overrides the token', async () => {
   agent = await startFakeAgent(leaders);
   const tokenFile = join(folder, 'token');
   writeFileSync(tokenFile, '  from-file\n');
@@ -43,13 +43,13 @@ test('flags win over variables, and the token file over the token', async () => 
   expect(agent.requests[0]?.headers.authorization).toBe(`Basic ${btoa('me:secret')}`);
 });
 
-test('datacenter, staleness and namespace travel in the query', async () => {
+test('sends datacenter, stale and namespace as query parameters', async () => {
   agent = await startFakeAgent(leaders);
   await runCli(['catalog', 'datacenters', '-datacenter=dc2', '-stale', '-namespace=a b'], agent);
   expect(agent.requests[0]?.query.toString()).toBe('dc=dc2&ns=a+b&stale=');
 });
 
-test('a unix socket is an address too', async () => {
+test('connects to a Unix socket', async () => {
   const path = join(folder, 'agent.sock');
   const server = http.createServer((_request, response) => response.end('["by-socket"]'));
   await new Promise<void>((resolve) => server.listen(path, resolve));
@@ -62,12 +62,12 @@ test('a unix socket is an address too', async () => {
 test.each([
   ['nonsense://x', 'Unknown protocol scheme: nonsense'],
   ['a b', 'invalid address "a b": use host:port'],
-])('the address %s is refused', async (address, text) => {
+])('rejects the address %s', async (address, text) => {
   const run = await runCli(['catalog', 'datacenters', `-http-addr=${address}`]);
   expect(run).toEqual({ code: 1, out: '', err: `Error connecting to Consul agent: ${text}\n` });
 });
 
-test('files that cannot be read are named', async () => {
+test('reports the path of an unreadable file', async () => {
   const missing = join(folder, 'missing');
   const run = await runCli(['catalog', 'datacenters', `-token-file=${missing}`]);
   expect(run.code).toBe(1);
@@ -91,7 +91,7 @@ test('files that cannot be read are named', async () => {
   );
 });
 
-test('an address may have a path, which goes before every other', async () => {
+test('uses the path of the address as a prefix', async () => {
   agent = await startFakeAgent({ 'GET /consul/v1/catalog/datacenters': { body: ['behind-a-proxy'] } });
   const run = await runCli(['catalog', 'datacenters', `-http-addr=http://${agent.address}/consul/`]);
   expect(run.out).toBe('behind-a-proxy\n');
@@ -123,7 +123,7 @@ describe('over TLS', async () => {
     server.close();
   });
 
-  test('flags and variables name the same files', async () => {
+  test('reads certificate paths from flags or environment variables', async () => {
     const byFlags = await runCli([...ask, ...certified, `-http-addr=https://${address}`]);
     const env = {
       CONSUL_HTTP_SSL: 'true',
@@ -151,7 +151,7 @@ describe('over TLS', async () => {
       [...ask, ...certified, '-tls-server-name=consul.example'],
       'tls: failed to verify certificate: x509: certificate is valid for server.dc1.consul, localhost, not consul.example',
     ],
-  ])('%s: the reason is told', async (_, args, reason) => {
+  ])('reports the cause for: %s', async (_, args, reason) => {
     const { err } = await runCli([...args, `-http-addr=https://${address}`]);
     expect(err).toBe(
       `Error listing datacenters: Get "https://${address}/v1/catalog/datacenters": ${reason}\n`,
@@ -170,13 +170,13 @@ describe('over TLS', async () => {
       [`-ca-file=${keyFile}`],
       `Error loading CA File: Couldn't parse PEM in: ${keyFile}`,
     ],
-  ])('%s is refused', async (_, args, reason) => {
+  ])('rejects %s', async (_, args, reason) => {
     const { err } = await runCli(['catalog', 'datacenters', ...args, `-http-addr=https://${address}`]);
     expect(err).toBe(`Error connecting to Consul agent: ${reason}\n`);
   });
 });
 
-test('a variable that is no boolean is named and ignored', async () => {
+test('warns about and ignores an invalid boolean variable', async () => {
   agent = await startFakeAgent(leaders);
   const run = await runCli(['catalog', 'datacenters'], {
     address: agent.address,
@@ -191,7 +191,7 @@ test('a variable that is no boolean is named and ignored', async () => {
   });
 });
 
-test('failures read as those of Consul’s client', async () => {
+test("error messages match those of Consul's client", async () => {
   const refused = await runCli(['catalog', 'datacenters', '-http-addr=127.0.0.1:1']);
   expect(refused.err).toBe(
     'Error listing datacenters: Get "http://127.0.0.1:1/v1/catalog/datacenters": dial tcp 127.0.0.1:1: connect: connection refused\n',
@@ -209,7 +209,7 @@ test('failures read as those of Consul’s client', async () => {
   );
 });
 
-test('an answer that breaks off is an error', async () => {
+test('a truncated response is an error', async () => {
   agent = await startFakeAgent({
     'GET /v1/catalog/datacenters': { headers: { 'Content-Length': '100' }, body: '["dc', staysOpen: true },
   });
@@ -220,7 +220,7 @@ test('an answer that breaks off is an error', async () => {
   expect((await running).err).toMatch(/^Error listing datacenters: .*EOF\n$/);
 });
 
-test('paths are encoded as Go does it', () => {
+test('encodes paths like Go', () => {
   expect(encodePath('a/b c/d:e@f+g=h&i$j')).toBe('a/b%20c/d:e@f+g=h&i$j');
   expect(encodePath("(x)!'*?%;,ä")).toBe('%28x%29%21%27%2A%3F%25%3B%2C%C3%A4');
 });

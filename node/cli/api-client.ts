@@ -1,4 +1,6 @@
-/** The client behind the commands: set up by flags and `CONSUL_*` variables, its errors in the words of Consul's own. */
+/**
+ * The CLI's HTTP client. It is configured by flags and `CONSUL_*` variables and uses Consul's error messages.
+ */
 
 import { readdirSync, readFileSync } from 'node:fs';
 import type http from 'node:http';
@@ -35,39 +37,44 @@ export const CLIENT_FLAGS = {
   partition: text('Unsupported Consul Enterprise feature. Also CONSUL_PARTITION.'),
 };
 
-/** In addition, for commands that servers answer. */
+/** Additional flags for commands whose requests go to the servers. */
 export const SERVER_FLAGS = {
   datacenter: text("Name of the datacenter to query. Default: the agent's own."),
   stale: bool('Allow any server to respond, possibly with stale data.'),
 };
 
-/** What fails is a `RequestError`: `Unexpected response code: 500 (text)`, or with status 0 why there was no answer. */
+/**
+ * Failures are `RequestError`s: `Unexpected response code: 500 (text)`, or status 0 for a transport error.
+ */
 export interface ApiClient extends Calls {
   readonly kv: KvClient;
   readonly session: SessionClient;
-  /** A read without its index. */
+  /** Reads a value and discards its index. */
   get<T>(path: string, query?: Query): Promise<T>;
-  /** An answer of status 200 as soon as its head is there; its body is the caller's to read. A stream is sent as it comes. */
+  /**
+   * Resolves once the headers of a 200 response arrive. The caller must consume the body. A `Readable`
+   * request body is streamed.
+   */
   open(input: OpenInput): Promise<http.IncomingMessage>;
 }
 
 type OpenInput = Omit<RequestInput, 'body'> & { readonly body?: RequestInput['body'] | Readable };
 
 /**
- * @param flags values of the flags above; others are passed over
- * @throws Error about flags or variables that make no sense
+ * @param flags values of the flags above; others are ignored
+ * @throws Error for an invalid flag or environment variable
  */
 export async function createApiClient(flags: ReadonlyMap<string, FlagValue>, io: CliIo): Promise<ApiClient> {
   const setting: Setting = (flag, variable) => String(flags.get(flag) ?? io.env[variable] ?? '');
   const target = resolveTarget(setting, io);
   const token = tokenOf(setting);
   if (target.isTls && target.options.ca === undefined) (await import('../tls/system-trust.ts')).trustSystem();
-  // An import would also load the whole of undici, for names that node:http passes on: ten times the work.
+  // An ESM import would load all of undici for the names that node:http re-exports, at ten times the cost.
   const { request } = process.getBuiltinModule(target.isTls ? 'node:https' : 'node:http');
 
   function exchange(input: OpenInput): Promise<http.IncomingMessage> {
     const { body, method, options } = input;
-    // Node would leave the length out of a DELETE.
+    // Node omits Content-Length from a DELETE unless it is set explicitly.
     const length = body === undefined || body instanceof Readable ? undefined : Buffer.byteLength(body);
     const parameters = parametersOf(setting('datacenter', '') || undefined, input);
     const query = encodeQuery({
@@ -143,13 +150,15 @@ interface Target {
   readonly isTls: boolean;
   /** `host:port` as given, or the path of a socket, for messages. */
   readonly authority: string;
-  /** Before every path, for an agent behind a proxy. */
+  /** Path prefix for an agent behind a reverse proxy. */
   readonly prefix: string;
   readonly headers: http.OutgoingHttpHeaders;
   readonly options: http.RequestOptions & https.RequestOptions;
 }
 
-/** `Get "http://h:p/path": dial tcp h:p: connect: connection refused`, as Go's HTTP client has it. */
+/**
+ * Formats an error like Go's HTTP client: `Get "http://h:p/path": dial tcp h:p: connect: connection refused`.
+ */
 function failureText(
   { authority, isTls, options }: Target,
   method: string,
@@ -175,7 +184,7 @@ function resolveTarget(setting: Setting, io: CliIo): Target {
   const headers = basicAuth === '' ? {} : { Authorization: `Basic ${credentials}` };
   if (address.startsWith('unix://')) {
     const socketPath = address.slice(7);
-    // As Go shows a host that is a path.
+    // Go percent-encodes a socket path in the host position.
     const authority = encodeURIComponent(socketPath);
     return { isTls: false, authority, prefix: '', headers, options: { socketPath } };
   }
@@ -211,7 +220,7 @@ function tlsOptions(setting: Setting, io: CliIo): https.RequestOptions {
   };
 }
 
-/** @throws Error when the key is another one's */
+/** @throws Error if the key does not match the certificate */
 function requireFit(cert: Buffer | undefined, key: Buffer | undefined): void {
   try {
     if (cert !== undefined && key !== undefined)
@@ -222,7 +231,7 @@ function requireFit(cert: Buffer | undefined, key: Buffer | undefined): void {
   }
 }
 
-/** Certificates of the file, or else of every file in the folder. */
+/** Reads the CA file or, if none is given, every file in the CA directory. */
 function authorities(file: string, folder: string): Buffer[] {
   if (file !== '') {
     const pem = readSetupFile(file, 'Error loading CA File: ');
@@ -239,7 +248,7 @@ function authorities(file: string, folder: string): Buffer[] {
   return names.map((name) => readSetupFile(join(folder, name), 'Error loading CA Path: '));
 }
 
-/** Flags win over variables, and a file over a token beside it. */
+/** Flags override environment variables. At the same level, a token file overrides a token. */
 function tokenOf(setting: Setting): string {
   const isTokenFlag = setting('token', '') !== '';
   const file = setting('token-file', isTokenFlag ? '' : 'CONSUL_HTTP_TOKEN_FILE');
@@ -247,7 +256,7 @@ function tokenOf(setting: Setting): string {
   return setting('token', 'CONSUL_HTTP_TOKEN');
 }
 
-/** @param what precedes the system's words */
+/** @param what prefix for the system error message */
 function readSetupFile(path: string, what: string): Buffer {
   try {
     return readFileSync(path);
@@ -256,7 +265,7 @@ function readSetupFile(path: string, what: string): Buffer {
   }
 }
 
-/** What is none counts as false, whatever it is without. */
+/** An unparsable value yields false, regardless of `fallback`. */
 function boolVariable(name: string, fallback: boolean, io: CliIo): boolean {
   const value = io.env[name] || String(fallback);
   const parsed = parseBool(value);
@@ -267,7 +276,7 @@ function boolVariable(name: string, fallback: boolean, io: CliIo): boolean {
   return parsed ?? false;
 }
 
-/** In Go's form: sorted by name, and `name=` for what has no value. */
+/** Encodes like Go: sorted by name, with `name=` for valueless parameters. */
 function encodeQuery(query: Query): string {
   const pairs = Object.entries(query)
     .sort(([a], [b]) => (a < b ? -1 : 1))
@@ -279,7 +288,7 @@ function encodeQuery(query: Query): string {
   return pairs.length === 0 ? '' : `?${pairs.join('&')}`;
 }
 
-/** Percent-encoded as Go does it in a path. */
+/** Percent-encodes a path like Go. */
 export function encodePath(path: string): string {
   return encodeURI(path).replace(
     /[!'()*;,?#]/g,

@@ -1,4 +1,4 @@
-/** Runs what `lock` and `watch` are given, through the user's shell or directly. */
+/** Runs the child commands of `lock` and `watch`, directly or through the user's shell. */
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -6,22 +6,24 @@ import { startError } from '../../shared/go-errors.ts';
 import type { CliIo } from './command.ts';
 
 export interface ChildSpec {
-  /** Not empty. Joined by blanks for the shell. */
+  /** Program and arguments; never empty. Joined with spaces for the shell. */
   readonly words: readonly string[];
   readonly isShell: boolean;
   /** Added to this process's environment. */
   readonly env: Readonly<Record<string, string>>;
-  /** What the child reads: nothing, this process's input, or a text. */
+  /** The child's standard input. */
   readonly input: 'nothing' | 'inherited' | { readonly text: string };
-  /** Gets what the child writes; this process's output when absent. */
+  /** Receives the child's stdout and stderr. If omitted, the child inherits both. */
   readonly onOutput?: (chunk: Buffer) => void;
 }
 
 export interface Child {
   readonly pid: number;
-  /** Go's words for a failed end, `exit status 3` or `signal: killed`; undefined after success. */
+  /**
+   * Resolves on exit: undefined on success, else Go's message, such as `exit status 3` or `signal: killed`.
+   */
   readonly ended: Promise<string | undefined>;
-  /** Does nothing once the child has ended. */
+  /** Does nothing after the child has exited. */
   readonly signal: (name: NodeJS.Signals) => void;
 }
 
@@ -39,7 +41,7 @@ export async function startChild(spec: ChildSpec, io: CliIo): Promise<Child> {
   await once(child, 'spawn').catch((error: unknown) => {
     throw new Error(startError(program, error));
   });
-  // A child that doesn't read its input is within its rights.
+  // Ignore EPIPE: the child need not read its input.
   child.stdin?.on('error', () => undefined);
   child.stdin?.end(typeof input === 'object' ? input.text : undefined);
   return { pid: child.pid ?? 0, ended, signal: (name) => void child.kill(name) };

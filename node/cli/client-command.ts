@@ -17,11 +17,11 @@ export interface ClientCall<F extends Flags> extends Call<F> {
 }
 
 interface ClientCommandSpec<F extends Flags> extends CommandSpec<F, ClientCall<F>> {
-  /** The agent answers by itself: `-datacenter` and `-stale` would mean nothing. */
+  /** The local agent handles the request, so `-datacenter` and `-stale` are not offered. */
   readonly isLocal?: boolean;
-  /** What stands before the text of a failed request, and a colon. */
+  /** Message prefix for failed requests. */
   readonly failure?: string;
-  /** The same for flags about the agent that make no sense. */
+  /** Message prefix for invalid connection flags. */
   readonly setupFailure?: string;
 }
 
@@ -46,7 +46,7 @@ export function clientCommand<F extends Flags = Record<never, never>>(spec: Clie
   };
 }
 
-/** Asks the agent who it is, as some commands do before anything else. @throws Error `Error querying Consul agent: …` */
+/** Fetches the agent's node name and datacenter. @throws Error `Error querying Consul agent: …` */
 export async function ownNode(client: ApiClient): Promise<{ NodeName: string; Datacenter: string }> {
   type Self = { Config: { NodeName: string; Datacenter: string } };
   return (await failingAs('Error querying Consul agent', client.get<Self>('/v1/agent/self'))).Config;

@@ -1,4 +1,4 @@
-/** How command lines are dispatched, and what help and completion say. */
+/** Command dispatch, help and shell completion. */
 
 import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -53,7 +53,7 @@ test.each<[string[], number, 'out' | 'err', RegExp]>([
     'err',
     /^Invalid flags before the subcommand\.[\s\S]*\n\nUsage: consul kv <sub/,
   ],
-])('%j: help counts wherever it stands before two dashes', async (args, code, stream, text) => {
+])('%j: recognizes a help flag anywhere before --', async (args, code, stream, text) => {
   const run = await runCli(args);
   expect(run.code).toBe(code);
   expect(run[stream]).toMatch(text);
@@ -65,7 +65,7 @@ test('the version is a command and a flag', async () => {
     expect(await runCli([flag])).toEqual({ code: 0, out, err: '' });
 });
 
-test('bad flags print Go’s sentence and the flags', async () => {
+test("an invalid flag prints Go's message and the flag list", async () => {
   const run = await runCli(['kv', 'get', '-nope', 'x']);
   expect(run.code).toBe(1);
   expect(run.err).toMatch(/^flag provided but not defined: -nope\n {2}-base64\n/);
@@ -80,7 +80,7 @@ test('bad flags print Go’s sentence and the flags', async () => {
   );
 });
 
-test('every command has a synopsis, a usage that names it, and flags with texts, none twice', async () => {
+test('every command has a synopsis, a usage line and unique, documented flags', async () => {
   const visit = async (entry: Command | CommandGroup, words: readonly string[]): Promise<void> => {
     expect(entry.synopsis, words.join(' ')).not.toBe('');
     expect(entry.usage.startsWith(`Usage: ${words.join(' ')}`), words.join(' ')).toBe(true);
@@ -96,7 +96,7 @@ test('every command has a synopsis, a usage that names it, and flags with texts,
   await visit(rootCommand, ['proconsul']);
 });
 
-test('help keeps within the width of a terminal', async () => {
+test('wraps help to the terminal width', async () => {
   const long = 'word '.repeat(40).trim().concat('.');
   const command: Command = {
     kind: 'command',
@@ -140,12 +140,12 @@ test.each([
   else expect(found.join(' ')).toBe(expected);
 });
 
-test('a shell asks by COMP_LINE, up to the cursor', async () => {
+test('completes COMP_LINE up to the cursor', async () => {
   const env = { COMP_LINE: 'proconsul snapshot sa XYZ', COMP_POINT: '21' };
   expect(await runCli(['proconsul', 'sa', 'snapshot'], { env })).toEqual({ code: 0, out: 'save\n', err: '' });
 });
 
-test('scripts name the program as it was started', () => {
+test('completion scripts use the path the program was invoked with', () => {
   const link = programCall(['/usr/bin/node', '/usr/local/bin/proconsul']);
   expect(completionScript('bash', link)).toBe('complete -C /usr/local/bin/proconsul proconsul\n');
   const file = programCall(['/usr/bin/node', '/opt/my app/main.js']);
@@ -160,7 +160,7 @@ test('the script is printed on request', async () => {
   expect((await runCli(['completion', 'tcsh'])).code).toBe(1);
 });
 
-test('installing adds to the start files there are, once, and uninstalling takes it out again', () => {
+test('install edits existing shell startup files once, and uninstall reverts it', () => {
   const home = mkdtempSync(join(tmpdir(), 'completion-test-'));
   const bashrc = join(home, '.bashrc');
   const zshrc = join(home, '.zshrc');

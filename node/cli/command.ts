@@ -1,4 +1,4 @@
-/** What a command is: one value that says its texts, its flags with their types, and what it does. */
+/** Declarative commands: help text, typed flags and a handler. */
 
 import { parseDurationMs } from '../../shared/durations.ts';
 import type { Clock } from '../../shared/env.ts';
@@ -6,29 +6,29 @@ import { messageOf } from '../../shared/errors.ts';
 import type { Uint64 } from '../../shared/model/shape.ts';
 import type { FlagSpec, FlagValue, ParsedFlags } from '../config/flags.ts';
 
-/** Everything a command may touch outside itself. */
+/** A command's access to its environment. */
 export interface CliIo {
-  /** Writes text, or bytes as they are, to standard output. Line ends are the caller's. */
+  /** Writes text or raw bytes to standard output without adding a newline. */
   readonly out: (text: string | Uint8Array) => void;
-  /** Writes text to standard error. Line ends are the caller's. */
+  /** Writes text to standard error without adding a newline. */
   readonly err: (text: string) => void;
-  /** Standard error is read by a person. */
+  /** Whether standard error is a TTY. */
   readonly isErrTerminal?: boolean;
-  /** All of standard input. */
+  /** Reads standard input to the end. */
   readonly readStdin: () => Promise<Uint8Array>;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly clock: Clock;
   /**
-   * Aborted by SIGINT or SIGTERM, with the signal's name as the reason. Only long-running commands look at it: signals
-   * end the others at once.
+   * Aborted by SIGINT or SIGTERM, with the signal name as the reason. Only long-running commands observe it;
+   * a signal terminates the others immediately.
    */
   readonly interrupted: AbortSignal;
 }
 
-/** Text for standard output, or an exit code for what was printed already. */
+/** Text for standard output, or an exit code if the command printed its own output. */
 export type Outcome = string | number;
 
-/** What is known of a command when a line is taken apart. */
+/** A command as seen by the dispatcher. */
 export interface Command {
   readonly kind: 'command';
   /** One line for the list of commands. */
@@ -36,9 +36,9 @@ export interface Command {
   /** First block of the help, from `Usage: ` on; flags are listed after it. */
   readonly usage: string;
   readonly flags: readonly FlagSpec[];
-  /** Those of `flags` that say how to reach the agent; the help lists them apart. */
+  /** The connection flags among `flags`, which the help lists separately. */
   readonly clientFlags?: readonly FlagSpec[];
-  /** @throws UsageError; any other Error has the whole text to show, exit code 1 */
+  /** @throws UsageError, or any other Error, whose message is printed before exiting with 1 */
   run(flags: ParsedFlags, io: CliIo): Promise<Outcome>;
 }
 
@@ -48,13 +48,13 @@ export interface CommandGroup {
   /** First line of the help, `Usage: proconsul kv <subcommand> [options] [args]`, and a paragraph. */
   readonly usage: string;
   readonly commands: Readonly<Record<string, Command | CommandGroup | LazyCommand>>;
-  /** Below the list of commands in the help. */
+  /** Printed below the command list in the help. */
   readonly footer?: string;
-  /** Above it. */
+  /** Printed above the command list in the help. */
   readonly heading?: string;
 }
 
-/** Loaded when its name or the list of commands is asked for: a start costs what the one command needs. */
+/** Imported only when invoked or listed, so that startup loads just one command. */
 export type LazyCommand = () => Promise<{ readonly command: Command | CommandGroup }>;
 
 export async function loaded(
@@ -63,7 +63,10 @@ export async function loaded(
   return typeof entry === 'function' ? (await entry()).command : entry;
 }
 
-/** Goes down the tree as far as the words are names. @returns where that leads, and the other words */
+/**
+ * Descends the command tree while the arguments name subcommands. @returns the entry and the remaining
+ * arguments
+ */
 export async function follow(
   root: CommandGroup,
   words: readonly string[],
@@ -80,18 +83,18 @@ export async function follow(
   return { entry, rest: [] };
 }
 
-/** The arguments make no sense; the help follows the message. */
+/** Invalid arguments. The help is printed after the message. */
 export class UsageError extends Error {
   override readonly name = 'UsageError';
 }
 
-/** A flag as commands declare it: what it may hold, what `-h` says, and what the command gets. */
+/** A flag declaration: its type, help text and value conversion. */
 export interface Flag<T> extends Omit<FlagSpec, 'name'> {
-  /** @param given undefined when the flag is not on the line */
+  /** @param given undefined if the flag was omitted */
   readonly read: (given: FlagValue | undefined) => T;
 }
 
-/** By name. */
+/** Keyed by flag name. */
 export type Flags = Readonly<Record<string, Flag<unknown>>>;
 
 export const bool = (usage: string, fallback = false): Flag<boolean> => ({
@@ -117,13 +120,13 @@ export const uint = (usage: string): Flag<Uint64> => ({
     return value <= Number.MAX_SAFE_INTEGER ? Number(value) : value;
   },
 });
-/** Becomes milliseconds. */
+/** A duration parsed to milliseconds. */
 export const duration = (usage: string, fallback: string): Flag<number> => ({
   kind: 'duration',
   usage,
   read: (given = fallback) => parseDurationMs(String(given)),
 });
-/** Stays as it was written, for the servers to read. */
+/** A duration passed to the servers unchanged. */
 export const durationText = (usage: string): Flag<string> => ({ ...text(usage), kind: 'duration' });
 export const list = (usage: string): Flag<readonly string[]> => ({
   kind: 'strings',
@@ -143,20 +146,20 @@ export const pairs = (usage: string): Flag<Readonly<Record<string, string>>> => 
     ),
 });
 
-/** One use of a command. */
+/** One invocation of a command. */
 export interface Call<F extends Flags> {
   readonly flags: { readonly [N in keyof F]: F[N] extends Flag<infer T> ? T : never };
   readonly isGiven: (flag: string) => boolean;
-  /** The words behind the flags. */
+  /** Positional arguments. */
   readonly args: readonly string[];
   readonly io: CliIo;
 }
 
 export interface CommandSpec<F extends Flags, C> extends Pick<Command, 'synopsis' | 'usage'> {
   readonly flags?: F;
-  /** More words behind the flags are refused. */
+  /** Maximum number of positional arguments. */
   readonly mostArgs?: number;
-  /** As `Command.run`. */
+  /** See `Command.run`. */
   run(call: C): Promise<Outcome> | Outcome;
 }
 

@@ -61,7 +61,7 @@ const ROLE = {
   ModifyIndex: 11,
 };
 
-test('a token is shown with everything it may do', async () => {
+test('prints a token with all its grants', async () => {
   const routes: Record<string, Route> = { [`GET /v1/acl/token/${TOKEN_ID}`]: { body: TOKEN } };
   expect(await acl(['token', 'read', '-meta', `-accessor-id=${TOKEN_ID}`], routes)).toEqual(
     done(`AccessorID:       ${TOKEN_ID}
@@ -174,7 +174,7 @@ test('updating a token replaces what is given, adds what is appended, and keeps 
   );
 });
 
-test('tokens are found by the beginning of their ID', async () => {
+test('finds tokens by ID prefix', async () => {
   const tokens: Route = { body: [TOKEN, { ...TOKEN, AccessorID: '3ae8ffff-b607-959b-a6bc-e68a85bdc00a' }] };
   const routes: Record<string, Route> = {
     'GET /v1/acl/tokens': tokens,
@@ -256,7 +256,7 @@ test('policies are created from text, a file or input', async () => {
   expect(sentBody()).toEqual({ Name: 'p1', Description: '', Datacenters: [], Rules: 'from input' });
 });
 
-test('updating a policy keeps what is not given, unless told otherwise', async () => {
+test('updating a policy keeps omitted fields unless -no-merge is set', async () => {
   const routes: Record<string, Route> = {
     [`GET /v1/acl/policy/${POLICY_ID}`]: { body: POLICY },
     [`PUT /v1/acl/policy/${POLICY_ID}`]: { body: POLICY },
@@ -375,14 +375,14 @@ test.each([
   [['set-agent-token', 'agent'], 'Error! Missing TOKEN argument\n'],
   [['set-agent-token', 'a', 'b', 'c'], 'Error! Too many arguments: expected 2 got 3\n'],
   [['set-agent-token', 'other', 'b'], 'Unknown token type\n'],
-])('acl %j is refused', async (args, text) => {
+])('rejects acl %j', async (args, text) => {
   const run = await acl(args);
   expect(run.code).toBe(1);
   expect(run.out).toBe('');
   expect(run.err.slice(0, text.length)).toBe(text);
 });
 
-test('explain says which rule decides, and which one is missing', async () => {
+test('explain shows the deciding rule and the missing rule', async () => {
   const asked = { Resource: 'service', Segment: 'web', Access: 'write' };
   const rule = 'service "web" { policy = "read" }';
   const missing = 'service "web" { policy = "write" }';

@@ -1,4 +1,4 @@
-/** `acl`: who may do what. */
+/** `acl`: the command group, `bootstrap` and `set-agent-token`. */
 
 import { clientCommand } from '../../client-command.ts';
 import { type CommandGroup, failingAs } from '../../command.ts';

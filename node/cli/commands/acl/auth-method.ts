@@ -1,4 +1,4 @@
-/** `acl auth-method`: where credentials of other systems are exchanged for tokens. */
+/** `acl auth-method`: manages auth methods, which exchange external credentials for tokens. */
 
 import { messageOf } from '../../../../shared/errors.ts';
 import { type ClientCall, clientCommand } from '../../client-command.ts';
@@ -25,7 +25,7 @@ interface AuthMethod extends Indexed {
   /** Go duration text. */
   readonly MaxTokenTTL?: string;
   readonly TokenLocality?: string;
-  /** Missing in lists. */
+  /** Omitted from list responses. */
   readonly Config?: Readonly<Record<string, unknown>> | null;
 }
 
@@ -127,7 +127,7 @@ function nameOf({ flags }: { readonly flags: { readonly name: string } }): strin
   return flags.name;
 }
 
-/** Only what is given. @throws Error */
+/** Returns only the fields that flags set. @throws Error */
 async function settingsOf({ flags, io }: Pick<ClientCall<typeof SETTING_FLAGS>, 'flags' | 'io'>) {
   const config = await failingAs("Error loading '-config' flag", readText(flags.config, io));
   const certificate = readText(flags['kubernetes-ca-cert'], io);

@@ -1,4 +1,4 @@
-/** `acl binding-rule`: what the tokens of an auth method may do. */
+/** `acl binding-rule`: manages the rules that grant roles and identities to an auth method's tokens. */
 
 import { clientCommand } from '../../client-command.ts';
 import { bool, type CommandGroup, failingAs, text, UsageError } from '../../command.ts';

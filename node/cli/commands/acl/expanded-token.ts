@@ -1,4 +1,4 @@
-/** `acl token read -expanded`: every rule that a token stands for, and what decides where none does. */
+/** `acl token read -expanded`: prints a token's effective rules and the agent's default policies. */
 
 import type { Grants } from './grants.ts';
 
@@ -73,7 +73,7 @@ function grantedText(grants: Grants, policies: readonly Policy[]): string {
 
 const indented = (rules: string) => rules.replaceAll('\n', '\n\t\t');
 
-/** Every line of the items a tab further in. */
+/** Prints a title and the items, indented by one tab. */
 function section(title: string, items: readonly string[]): string {
   return items.length === 0 ? '' : `${title}:\n${items.join('').replace(/^(?=.)/gm, '\t')}`;
 }

@@ -1,4 +1,4 @@
-/** `acl explain`: which rule decides what a token may do, and which one is missing. */
+/** `acl explain`: shows the rule that allows or denies a permission, and the rule needed to grant it. */
 
 import { renderJson } from '../../../../shared/json.ts';
 import type { AuthorizationExplanation } from '../../../../shared/model/acl.ts';

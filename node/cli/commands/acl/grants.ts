@@ -1,4 +1,4 @@
-/** What a token or role may do: the flags that say it, how they change what is there, and how it is shown. */
+/** Flags, merging and formatting for the policies, roles and identities granted to a token or role. */
 
 import type { ApiClient } from '../../api-client.ts';
 import { type Call, failingAs, list } from '../../command.ts';
@@ -7,7 +7,7 @@ import { findId } from './objects.ts';
 const PARTS = ['Policies', 'Roles', 'ServiceIdentities', 'NodeIdentities'] as const;
 export type Grants = { readonly [P in (typeof PARTS)[number]]?: readonly Grant[] | null };
 
-/** A link has an ID or a name, a service identity perhaps datacenters, a node identity one. */
+/** A link (ID or name), a service identity (optional datacenters) or a node identity (one datacenter). */
 interface Grant {
   readonly ID?: string;
   readonly Name?: string;
@@ -17,7 +17,7 @@ interface Grant {
   readonly Datacenter?: string;
 }
 
-/** Of roles, which have no roles themselves. */
+/** Flags for roles, which cannot link to other roles. */
 export const ROLE_GRANT_FLAGS = {
   'policy-id': list('ID of a policy to use, or a unique prefix. Can be specified multiple times.'),
   'policy-name': list('Name of a policy to use. Can be specified multiple times.'),
@@ -34,7 +34,7 @@ export const GRANT_FLAGS = {
   'role-name': list('Name of a role to use. Can be specified multiple times.'),
 };
 
-/** What the flags say. Lists that are not named are empty. @throws Error */
+/** Builds the grants from the flags. Unspecified lists are empty. @throws Error */
 export async function grantsOf(
   client: ApiClient,
   flags: Partial<Call<typeof GRANT_FLAGS>['flags']>,
@@ -59,7 +59,7 @@ export function isEmptyGrants(grants: Grants): boolean {
   return PARTS.every((part) => (grants[part] ?? []).length === 0);
 }
 
-/** What is there, and of `given` what isn't. */
+/** Appends the grants of `given` that are not already in `current`. */
 export function addedGrants(current: readonly Grant[], given: readonly Grant[]): readonly Grant[] {
   return [...current, ...given.filter((grant) => !current.some((other) => isSame(other, grant)))];
 }

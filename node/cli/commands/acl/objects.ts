@@ -1,4 +1,4 @@
-/** What the commands for all kinds of ACL objects share: how one is found, shown and deleted. */
+/** Lookup, formatting and deletion shared by the commands for all ACL object types. */
 
 import { RequestError } from '../../../../shared/client/transport.ts';
 import { renderJson } from '../../../../shared/json.ts';
@@ -7,16 +7,16 @@ import { type ClientCall, clientCommand } from '../../client-command.ts';
 import { bool, type Call, type Command, type Flag, type Flags, failingAs } from '../../command.ts';
 
 export interface AclKind<T> {
-  /** As sentences call it: `auth method`. */
+  /** The name used in messages, such as `auth method`. */
   readonly noun: string;
-  /** Of one and of all, without the ID. */
+  /** API path of a single object, without the ID. */
   readonly path: string;
   readonly listPath: string;
-  /** For people, whole lines; `isListed` leaves out what stands above the block in a list. */
+  /** Human-readable format. With `isListed`, omits the field that serves as the heading. */
   readonly text: (object: T, showsMeta: boolean, isListed: boolean) => string;
-  /** For programs, where it isn't as the API has it. */
+  /** JSON format, if it differs from the API's. */
   readonly json?: (object: T) => unknown;
-  /** Stands above its block in a list. */
+  /** The heading above the object in a list. */
   readonly heading?: (object: T) => string;
 }
 
@@ -30,11 +30,11 @@ export const format: Flag<'pretty' | 'json'> = {
     throw new Error(`Unknown format: ${given}`);
   },
 };
-/** Of every command that shows objects. */
+/** Flags of every command that prints objects. */
 export const SHOW_FLAGS = { meta: bool('Show hash and indexes as well.'), format };
 type ShowFlags = Call<typeof SHOW_FLAGS>['flags'];
 
-/** Of the one with this ID or name. */
+/** API path of the object with this ID or name. */
 export function pathOf({ path }: Pick<AclKind<never>, 'path'>, id: string): string {
   return `${path}/${encodeURIComponent(id)}`;
 }
@@ -44,7 +44,7 @@ export function shown<T>(kind: AclKind<T>, object: T, { format, meta }: ShowFlag
   return format === 'json' ? renderJson(json(object), true) : text(object, meta, false);
 }
 
-/** All of a kind. @param query chooses */
+/** Lists the objects of one type. @param query filter parameters */
 export async function list<T>(
   { heading, json = (same) => same, listPath, noun, text }: AclKind<T>,
   client: ApiClient,
@@ -72,7 +72,7 @@ export function listCommand<T>(kind: AclKind<T>): Command {
   });
 }
 
-/** @param find the ID or name, by the flags */
+/** @param find resolves the ID or name from the flags */
 export function deleteCommand<F extends Flags>(
   kind: AclKind<never>,
   usage: string,
@@ -93,7 +93,9 @@ export function deleteCommand<F extends Flags>(
   });
 }
 
-/** The ID that begins with `id`, or that of the object called `name`. @throws Error, `missing` when neither is given */
+/**
+ * Resolves an ID prefix or a name to a full ID. @throws Error, with the message `missing` if neither is given
+ */
 export async function findId(
   { listPath, noun, path }: Pick<AclKind<never>, 'listPath' | 'noun' | 'path'>,
   client: ApiClient,
@@ -117,7 +119,7 @@ export async function findId(
   return ids[0];
 }
 
-/** undefined: there is none. */
+/** Returns undefined if the object does not exist. */
 export function readByName<T>(
   { path }: Pick<AclKind<never>, 'path'>,
   client: ApiClient,
@@ -126,7 +128,7 @@ export function readByName<T>(
   return readIfThere(client, `${path}/name/${encodeURIComponent(name)}`);
 }
 
-/** @throws Error that says whether it is not there or could not be read */
+/** @throws Error that distinguishes a missing object from a failed read */
 export async function readObject<T>(kind: AclKind<T>, client: ApiClient, id: string, by = 'ID'): Promise<T> {
   const { noun } = kind;
   const found = await failingAs(`Error reading ${noun} "${id}"`, readIfThere<T>(client, pathOf(kind, id)));
@@ -134,7 +136,7 @@ export async function readObject<T>(kind: AclKind<T>, client: ApiClient, id: str
   return found;
 }
 
-/** Not being there is a 404, or a 403 with this text. */
+/** The API reports a missing object as 404, or as 403 with `ACL not found`. */
 async function readIfThere<T = { readonly ID: string }>(
   client: ApiClient,
   path: string,
@@ -159,14 +161,14 @@ export interface Indexed {
   readonly Hash?: string | null;
 }
 
-/** `Name:` padded to `width`, then the value, one a line; undefined ones are left out. */
+/** Formats one `Name: value` line per defined row, with the label padded to `width`. */
 export function lines(rows: Readonly<Record<string, string | undefined>>, width = 14): string {
   return Object.entries(rows)
     .map(([name, value]) => (value === undefined ? '' : `${`${name}:`.padEnd(width)}${value}\n`))
     .join('');
 }
 
-/** What `-meta` adds to the lines of an object. */
+/** The additional rows printed with `-meta`. */
 export function metaRows(
   { CreateIndex, Hash, ModifyIndex }: Indexed,
   showsMeta: boolean,

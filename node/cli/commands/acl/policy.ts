@@ -21,7 +21,7 @@ interface Policy extends Indexed {
   readonly ID: string;
   readonly Name: string;
   readonly Description: string;
-  /** Missing in lists. */
+  /** Omitted from list responses. */
   readonly Rules?: string;
   readonly Datacenters?: readonly string[] | null;
 }

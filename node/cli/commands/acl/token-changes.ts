@@ -1,10 +1,10 @@
-/** `acl token update`: which flags replace what a token has, and which add to it. */
+/** `acl token update`: flags that replace or append to a token's grants. */
 
 import type { ApiClient } from '../../api-client.ts';
 import { bool, type Call, type CliIo } from '../../command.ts';
 import { addedGrants, GRANT_FLAGS, type Grants, grantsOf } from './grants.ts';
 
-/** What stands in the flags for one list of grants. */
+/** The flag names for each list of grants. */
 const KINDS = [
   { part: 'Policies', names: ['policy-id', 'policy-name'], old: 'merge-policies', plural: 'policies' },
   { part: 'Roles', names: ['role-id', 'role-name'], old: 'merge-roles', plural: 'roles' },
@@ -49,7 +49,7 @@ function instead(names: readonly string[]): string {
     .join(' or ')} instead.`;
 }
 
-/** @throws Error when flags contradict each other */
+/** @throws Error if flags conflict */
 export async function changedToken(
   client: ApiClient,
   current: Grants,

@@ -1,4 +1,4 @@
-/** `acl token`: the secrets that requests come with. */
+/** `acl token`: manages the tokens that authenticate requests. */
 
 import type { ApiClient } from '../../api-client.ts';
 import { clientCommand } from '../../client-command.ts';
