@@ -27,16 +27,16 @@ import type {
 } from './types.ts';
 
 const BROADCAST_TIMEOUT_MS = 5000;
-/** A query times out by itself much sooner; this only guards against never hearing of it. */
+/** A fallback only: the query's own timeout is much shorter. */
 const KEY_OPERATION_TIMEOUT_MS = 120_000;
-/** Addresses joined at a time. */
+/** Maximum concurrent join attempts. */
 const JOIN_PARALLELISM = 8;
 
 export interface GossipDeps {
   readonly env: Env;
   /** Lines appear under `….serf.lan` and `….memberlist.lan` (or `wan`). */
   readonly log: Logger;
-  /** Real sockets when left out. */
+  /** Defaults to real sockets. */
   readonly transport?: GossipTransport;
 }
 
@@ -235,7 +235,7 @@ class Pool implements GossipPool {
     return 0;
   }
 
-  /** @throws Error that lists every failure when nobody answered */
+  /** @throws Error listing every failure if no address was reached */
   async #contact(addresses: readonly string[], ignoreOldEvents: boolean): Promise<number> {
     const failures: string[] = [];
     const targets = (await Promise.all(addresses.map((address) => this.#resolve(address, failures)))).flat();
@@ -318,13 +318,13 @@ class Pool implements GossipPool {
       try {
         listener(event);
       } catch (thrown) {
-        // A listener's trouble must not stop the pool, nor keep the event from the others.
+        // A failing listener must not stop the pool or delivery to other listeners.
         this.#serfLog.error('serf: event listener failed', { event: event.kind, error: messageOf(thrown) });
       }
     }
   }
 
-  /** The keyring file wins over the configured keys; without one it is written from them. */
+  /** The keyring file overrides the configured keys. If it is missing, it is created from them. */
   async #initialKeys(): Promise<readonly Uint8Array[]> {
     const { keyringPath, keys, pool } = this.#config;
     if (keyringPath === undefined) return keys;
@@ -368,14 +368,14 @@ class Pool implements GossipPool {
 }
 
 interface JoinAddress {
-  /** The node expected there, empty when none is named. */
+  /** The expected node name, or '' if unspecified. */
   readonly name: string;
   /** IP or DNS name, without brackets. */
   readonly host: string;
   readonly port: number;
 }
 
-/** @throws Error when the port is not a number from 1 to 65535 or nothing is left as host */
+/** @throws Error if the host is empty or the port is not in 1–65535 */
 function parseJoinAddress(text: string, defaultPort: number): JoinAddress {
   const slash = text.indexOf('/');
   const name = slash < 0 ? '' : text.slice(0, slash);

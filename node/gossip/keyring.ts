@@ -9,7 +9,7 @@ export const KEY_ERROR = {
   primary: 'Removing the primary key is not allowed',
 } as const;
 
-/** More keys than this are refused: each one costs a decryption attempt per foreign packet. */
+/** Bounded because every undecryptable packet costs one attempt per key. */
 const MAX_KEYS = 64;
 
 /** Invariant: every key has a valid length, no key occurs twice, at most `MAX_KEYS` are held. */
@@ -37,7 +37,7 @@ export class Keyring {
     return this.#keys[0];
   }
 
-  /** Adds a key behind the others; a known one changes nothing. @returns an error text or undefined */
+  /** Appends a key unless it is already installed. Returns an error message on failure. */
   install(key: Uint8Array): string | undefined {
     if (key.length !== 16 && key.length !== 24 && key.length !== 32) return KEY_ERROR.size;
     if (this.#has(key)) return undefined;
@@ -46,14 +46,14 @@ export class Keyring {
     return undefined;
   }
 
-  /** Makes an installed key the primary one. @returns an error text or undefined */
+  /** Makes an installed key the primary. Returns an error message on failure. */
   use(key: Uint8Array): string | undefined {
     if (!this.#has(key)) return KEY_ERROR.unknown;
     this.#keys = [key, ...this.#keys.filter((held) => !isSameKey(held, key))];
     return undefined;
   }
 
-  /** Removing an unknown key succeeds. @returns an error text or undefined */
+  /** Removing an unknown key succeeds. Returns an error message on failure. */
   remove(key: Uint8Array): string | undefined {
     if (this.primary !== undefined && isSameKey(this.primary, key)) return KEY_ERROR.primary;
     this.#keys = this.#keys.filter((held) => !isSameKey(held, key));
@@ -73,8 +73,8 @@ const MODE = 0o600;
 const toBase64 = (key: Uint8Array): string => Buffer.from(key).toString('base64');
 
 /**
- * @returns undefined when there is no file
- * @throws Error when the file is not an array of base64 texts
+ * @returns undefined if the file does not exist
+ * @throws Error if the file is not an array of base64 strings
  */
 export async function readKeyringFile(path: string): Promise<Uint8Array[] | undefined> {
   let text: string;
@@ -90,7 +90,7 @@ export async function readKeyringFile(path: string): Promise<Uint8Array[] | unde
   return parsed.map((key) => new Uint8Array(Buffer.from(key, 'base64')));
 }
 
-/** Written beside and renamed, so that a crash leaves the old or the new keys, never half of them. */
+/** Writes a temporary file and renames it, so that a crash leaves either the old or the new keys. */
 export async function writeKeyringFile(
   path: string,
   keys: readonly Uint8Array[],

@@ -1,4 +1,4 @@
-/** Runs the two cores of a pool: packets and timers in, effects out. */
+/** Drives a pool's SWIM and Serf cores: feeds them packets and timers, and executes their effects. */
 
 import type { Env, Timer } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
@@ -17,9 +17,9 @@ import { Swim } from './swim/swim.ts';
 import type { Endpoint, GossipTransport } from './transport.ts';
 import type { GossipConfig, GossipEvent } from './types.ts';
 
-/** What a datagram may carry before checksum and encryption. */
+/** Maximum datagram size before checksum and encryption. */
 const PACKET_BYTES = 1400;
-/** A timer this late means that the process stood still: packets that waited meanwhile are heard before time is. */
+/** A timer this late indicates a process pause. Queued packets are then processed before timeouts. */
 const LATE_MS = 50;
 const NONCE_BYTES = 12;
 
@@ -47,7 +47,7 @@ export interface DriverSetup {
   readonly hooks: DriverHooks;
 }
 
-/** Something to happen once; the answers of a query are the only ones that carry anything. */
+/** A one-shot completion callback. Only queries pass responses to it. */
 type Waiter = (answers: ReadonlyMap<string, Uint8Array>) => void;
 
 const NO_ANSWERS: ReadonlyMap<string, Uint8Array> = new Map();
@@ -88,7 +88,7 @@ export class PoolDriver {
     this.feedSerf({ kind: 'start' });
   }
 
-  /** Nothing happens any more; whoever still waits is let go. */
+  /** Stops processing and resolves all pending waiters. */
   stop(): void {
     this.#isRunning = false;
     this.#timer?.cancel();
@@ -126,13 +126,13 @@ export class PoolDriver {
     );
   }
 
-  /** A number that names one pending request. */
+  /** Returns a unique ID for a pending request. */
   nextToken(): number {
     this.#token += 1;
     return this.#token;
   }
 
-  /** Resolves when the named thing happens, or after `timeoutMs` with no answers. */
+  /** Resolves when the operation `key` completes, or with no responses after `timeoutMs`. */
   waitFor(key: string, timeoutMs: number): Promise<ReadonlyMap<string, Uint8Array>> {
     return new Promise((resolve) => {
       const timer = this.#setup.env.clock.setTimer(timeoutMs, () => this.#fulfil(key, NO_ANSWERS));
@@ -245,7 +245,7 @@ export class PoolDriver {
 
   #schedule(): void {
     const dueMs = Math.min(this.swim.nextDueMs ?? Infinity, this.serf.nextDueMs ?? Infinity);
-    // A timer that is early enough stays; when it fires, it is set anew.
+    // Keep an earlier timer; it is re-armed when it fires.
     if (!this.#isRunning || dueMs === Infinity || dueMs >= this.#timerDueMs) return;
     this.#setTimer(dueMs);
   }
@@ -256,7 +256,7 @@ export class PoolDriver {
     this.#timerDueMs = dueMs;
     this.#timer = clock.setTimer(Math.max(0, dueMs - clock.monotonicMs()), () => {
       const isLate = clock.monotonicMs() - dueMs > LATE_MS;
-      // One more turn of the event loop delivers the packets that the kernel held back, answers among them.
+      // Another event loop turn delivers the packets buffered by the kernel, including acks.
       if (isLate) this.#timer = clock.setTimer(1, () => this.#tick());
       else this.#tick();
     });

@@ -1,4 +1,4 @@
-/** A whole pool under fire: mutated packets and streams must neither throw nor take over. */
+/** Fuzzes a whole pool. Mutated packets and streams must neither throw nor override the local member. */
 
 import { describe, expect, it } from 'vitest';
 import type { Env } from '../../shared/env.ts';
@@ -64,8 +64,8 @@ function mutated(random: SeededRandom, original: Uint8Array): Uint8Array {
   return random.next() < 0.2 ? bytes.subarray(0, Math.floor(random.next() * bytes.length)) : bytes;
 }
 
-describe('a pool under fire', { tags: 'long' }, () => {
-  it('stays itself, alive and bounded', async () => {
+describe('a fuzzed pool', { tags: 'long' }, () => {
+  it('retains its identity, stays alive and bounds its state', async () => {
     const clock = new SimulatedClock();
     const random = new SeededRandom(77);
     const env: Env = { clock, random: new SeededRandom(78) };

@@ -1,4 +1,4 @@
-/** Against a real Serf agent (Debian's `serf`, or `SERF_BIN`); skipped where none is installed. */
+/** Interoperability with a real Serf agent (Debian's `serf`, or `SERF_BIN`). Skipped if none is installed. */
 
 import { afterEach, describe, expect, it } from 'vitest';
 import { realEnv } from '../../shared/env.ts';
@@ -40,7 +40,7 @@ describe.skipIf(binary === undefined)('with a real Serf agent', { timeout: 60_00
   it.each([
     ['in the clear', []],
     ['encrypted', [KEY]],
-  ])('both ways of joining, %s', async (_, keys) => {
+  ])('joins in both directions, %s', async (_, keys) => {
     const flags = keys.map((key) => `-encrypt=${key.toString('base64')}`);
     const s1 = await theirs('s1', '127.0.0.11', [...flags, '-tag', 'role=serf']);
     const p1 = await ours('p1', '127.0.0.12', { keys });
@@ -124,10 +124,10 @@ describe.skipIf(binary === undefined)('with a real Serf agent', { timeout: 60_00
     await eventuallyHolds(async () => expect((await s1.statuses()).p1).toBe('left'));
   });
 
-  it('a Serf agent that leaves has left', async () => {
+  it('a Serf agent that leaves gracefully is marked as left', async () => {
     const s1 = await theirs('s1', '127.0.0.11');
-    // Serf's own state, exchanged while it leaves, makes peers deaf to its leave intent (ours is stated so that it does
-    // not). At the real interval that is rare; at a second it is not, and it is not what this test is about.
+    // A push/pull while a Serf agent leaves makes peers ignore its leave intent (Proconsul's state avoids
+    // this). That race is rare at the real interval but common at one second, and is not under test here.
     const timers = { ...SHORT_TIMERS, pushPullIntervalMs: 600_000 };
     const p1 = await ours('p1', '127.0.0.12', { timers });
     await p1.pool.join([s1.address], true);

@@ -1,4 +1,4 @@
-/** What the rest of the agent knows of consensus: the replicated log as a service. */
+/** The interface between Raft and the rest of the agent. */
 
 declare const brand: unique symbol;
 type Branded<T, Name extends string> = T & { readonly [brand]: Name };
@@ -18,13 +18,14 @@ export interface RaftPeer {
   readonly isVoter: boolean;
 }
 
-/** The state that the log drives. Calls never overlap. */
+/** The replicated state machine. Calls never overlap. */
 export interface StateMachine {
   /**
-   * Applies one committed command. Must depend on nothing but its arguments and earlier calls.
-   * @returns what the proposer's `propose` resolves to; a refusal is a returned value, not an exception. Or steps that make
-   *   it: until the last one the state is as before, and others run in between
-   * @throws only when an invariant is broken: the process then stops, because going on would corrupt
+   * Applies one committed command. Must be deterministic given its arguments and earlier calls.
+   *
+   * @returns the result for `propose` (a rejected command is a result, not an exception), or steps that
+   * compute it. Other work runs between steps, and the state is unchanged until the last one.
+   * @throws only on a violated invariant; the process then stops to avoid corrupting data
    */
   apply(data: Uint8Array, index: LogIndex, term: Term): unknown;
   /** A point-in-time view, taken without a pause, read while later entries are applied. */
@@ -34,28 +35,33 @@ export interface StateMachine {
 }
 
 export interface SnapshotView {
-  /** The state in pieces of at most 1 MiB, each good only until the next is asked for: they may share memory. */
+  /**
+   * Streams the state in chunks of at most 1 MiB. Chunks may share memory, so each is valid only until the
+   * next.
+   */
   chunks(): AsyncIterable<Uint8Array>;
-  /** Lets go of the view; called exactly once. */
+  /** Must be called exactly once. */
   release(): void;
 }
 
-/** The way to a peer: what is sent arrives whole and in order, or is lost. What is sent before it is open waits. */
+/**
+ * An outbound connection. Messages arrive intact and in order, or are lost. They are buffered until it opens.
+ */
 export interface PeerLink {
-  /** One message in parts, whose bytes must not change any more. False when it is lost for certain. */
+  /** Sends one message from buffers that must not be modified afterwards. Returns false if it was dropped. */
   send(...parts: readonly Uint8Array[]): boolean;
   close(): void;
 }
 
-/** Another server that speaks here. */
+/** An inbound connection from another server. */
 export interface Speaker {
   readonly id: NodeId;
-  /** Where it says that it can be reached. */
+  /** The address that the peer advertises. */
   readonly address: string;
   close(): void;
 }
 
-/** Hears what a speaker sends. */
+/** Receives the messages of an inbound connection. */
 export interface Hearer {
   message(bytes: Uint8Array): void;
   closed(): void;
@@ -63,9 +69,9 @@ export interface Hearer {
 
 /** How the Raft driver reaches its peers. Implemented over the RPC port; in the simulator over a simulated network. */
 export interface PeerNetwork {
-  /** From now on this server can connect, and others can speak to it. `hear` throws to refuse one. */
+  /** Enables outbound and inbound connections. `hear` throws to reject a peer. */
   join(self: { readonly from: NodeId; readonly address: string }, hear: (speaker: Speaker) => Hearer): void;
-  /** Opens the way to a peer. `closed` is called once, later, also when it was never open. */
+  /** Opens a link. `closed` is called once, asynchronously, even if the connection attempt fails. */
   connect(peer: RaftPeer, closed: () => void): PeerLink;
 }
 
@@ -81,13 +87,13 @@ export interface RaftStatus {
   readonly appliedIndex: LogIndex;
   readonly lastSnapshotIndex: LogIndex;
   readonly lastSnapshotTerm: Term;
-  /** Entries accepted from the log but not yet applied. */
+  /** Entries committed but not yet applied. */
   readonly fsmPending: number;
   readonly peers: readonly RaftPeer[];
   readonly configurationIndex: LogIndex;
-  /** Since this server last heard from a leader: 0 on the leader, undefined when it never did. */
+  /** Time since the last leader contact: 0 on the leader, undefined if there has been none. */
   readonly lastContactMs: number | undefined;
-  /** On the leader, per peer: how far it is and when it last answered. Empty elsewhere. */
+  /** Each peer's match index and time since its last reply. Empty except on the leader. */
   readonly progress: ReadonlyMap<NodeId, { readonly matchIndex: LogIndex; readonly lastContactMs: number }>;
 }
 
@@ -109,24 +115,27 @@ export type MembershipChange =
   | { readonly kind: 'remove'; readonly id: NodeId };
 
 /**
- * One server's part in the consensus. Failures are `ConsulError`s from shared/errors:
- * `not-leader` (nothing was appended), `outcome-unknown` (leadership was lost after the append; text
- * "leadership lost while committing log"), `shutting-down`, `too-large`.
+ * One Raft server. Failures are `ConsulError`s: `not-leader` (nothing was appended), `outcome-unknown`
+ * (leadership was lost after the append; message "leadership lost while committing log"), `shutting-down` and
+ * `too-large`.
  */
 export interface RaftNode {
-  /** Opens the log, replays the newest snapshot and what follows it into the state machine, starts timers. */
+  /** Opens the log, restores the latest snapshot, replays the entries after it and starts the timers. */
   start(): Promise<void>;
-  /** Stops timers and I/O after what was accepted is on disk. Idempotent. */
+  /** Flushes accepted writes, then stops timers and I/O. Idempotent. */
   stop(): Promise<void>;
-  /** Appends a command; resolves with what `StateMachine.apply` returned here once it is committed and applied. */
+  /**
+   * Appends a command. Resolves with the local `StateMachine.apply` result once it is committed and applied.
+   */
   propose(data: Uint8Array): Promise<{ readonly index: LogIndex; readonly result: unknown }>;
   /**
-   * Confirms by a quorum round, shared by all who ask in the meantime, that this server still leads; one that does not
-   * lead has its leader do so, with one message for all who ask in a turn.
-   * @returns the applied index here, at least the leader's commit index at the time of the call
+   * Waits until a linearizable read is safe. The leader confirms its leadership with one quorum round, shared
+   * by concurrent callers. A follower sends the leader one ReadIndex request per turn.
+   *
+   * @returns the local applied index, at least the leader's commit index at the time of the call
    */
   readBarrier(): Promise<LogIndex>;
-  /** How long the leader's lease still holds: no other leader can exist within the stated clock error. 0: there is none. */
+  /** The remaining leader lease, or 0. During it no other leader can exist, given bounded clock drift. */
   leaseLeftMs(): number;
   /** Whether there is any log entry, snapshot or vote on disk. */
   hasState(): boolean;

@@ -1,4 +1,4 @@
-/** The membership messages (memberlist): what is in them, and the bytes by which they are told apart. */
+/** The memberlist messages: type bytes and field layouts. */
 
 import { DecodeError, MsgpackReader, tryDecode } from './msgpack-reader.ts';
 import { encodeWith } from './msgpack-writer.ts';
@@ -34,7 +34,7 @@ export const MessageType = {
   hasLabel: 244,
 } as const;
 
-/** What a stream may carry in one direction, before and after decompression. */
+/** Maximum stream size per direction, both before and after decompression. */
 export const MAX_STREAM_BYTES = 20 * 1024 * 1024;
 
 /** Protocol min, max, current, then delegate min, max, current. */
@@ -68,7 +68,7 @@ const accusation = record({
 
 /** Bytes are views on the packet. */
 const swimMessage = oneOf({
-  /** `node` is who should answer; empty means whoever gets it. */
+  /** `node` is the intended recipient; empty matches any. */
   ping: [MessageType.ping, record({ node: ['Node', text], seqNo: ['SeqNo', uint32], ...source })],
   'indirect-ping': [
     MessageType.indirectPing,
@@ -97,7 +97,7 @@ const swimMessage = oneOf({
       versions: ['Vsn', versions],
     }),
   ],
-  /** `from` equals `node` when it left on purpose. */
+  /** `from` equals `node` for a graceful leave. */
   dead: [MessageType.dead, accusation],
 });
 
@@ -110,10 +110,10 @@ export type Suspect = Extract<SwimMessage, { type: 'suspect' }>;
 export type Alive = Extract<SwimMessage, { type: 'alive' }>;
 export type Dead = Extract<SwimMessage, { type: 'dead' }>;
 
-/** What a stream says when it could not be read. */
+/** The reply to a stream that could not be decoded. */
 export const errorMessage = message(MessageType.error, record({ text: ['Error', text] }));
 
-/** Goes before a user message on a stream. */
+/** Precedes a user message on a stream. */
 export const userMessageHeader = record({ length: ['UserMsgLen', uint(MAX_STREAM_BYTES)] });
 
 export type RemoteState = 'alive' | 'suspect' | 'dead' | 'left';
@@ -171,7 +171,7 @@ export function decodePushPull(given: Uint8Array): PushPull | undefined {
   return tryDecode(() => {
     const reader = new MsgpackReader(given, 1);
     const { isJoin, nodes: count, userStateBytes } = pushPullHeader.read(reader);
-    // A node takes at least one byte, so a larger claim cannot be true.
+    // Each node takes at least one byte, so a larger count is invalid.
     if (count > reader.left) throw new DecodeError('more nodes than bytes');
     const nodes = Array.from({ length: count }, () => pushNodeState.read(reader));
     return { isJoin, nodes, userState: reader.verbatim(userStateBytes) };

@@ -1,13 +1,15 @@
-/** Reads the old msgpack dialect from untrusted bytes: every length is checked against what is there before anything is allocated. */
+/**
+ * Decodes legacy msgpack from untrusted input. Every length is checked against the input before allocating.
+ */
 
-/** The bytes are not what the protocol allows. Never leaves the codec: the `decode…` functions turn it into undefined. */
+/** Malformed input. Internal to the codec: the `decode…` functions return undefined instead. */
 export class DecodeError extends Error {
   override readonly name: string = 'DecodeError';
 }
 
-/** The message goes on beyond what is there. */
+/** The input ends in the middle of a message. */
 export class EndOfInput extends DecodeError {
-  /** Length of input that is surely needed, counted from its start. */
+  /** A lower bound on the total input length required. */
   readonly needed: number;
 
   constructor(needed: number) {
@@ -28,7 +30,7 @@ export function tryDecode<T>(decode: () => T): T | undefined {
 }
 
 const EMPTY = new Uint8Array(0);
-/** Of values that are read whatever they are. */
+/** Nesting limit for `any`. */
 const MAX_DEPTH = 100;
 const MAX_UINT64 = 0xffff_ffff_ffff_ffffn;
 
@@ -56,7 +58,7 @@ export class MsgpackReader {
     return this.#bytes.length - this.#at;
   }
 
-  /** The next `length` bytes as they are, a view on the input. */
+  /** Returns the next `length` raw bytes as a view of the input. */
   verbatim(length: number): Uint8Array {
     return this.#take(length);
   }
@@ -68,7 +70,9 @@ export class MsgpackReader {
     return true;
   }
 
-  /** Number of entries of a map; an entry takes at least two bytes, so a larger claim is refused. */
+  /**
+   * Reads a map's size. Each entry takes at least two bytes, so a size that exceeds the input is rejected.
+   */
   map(): number {
     if (this.nil()) return 0;
     const code = this.#byte();
@@ -149,7 +153,10 @@ export class MsgpackReader {
     return size === 4 ? this.#view.getFloat32(at) : this.#view.getFloat64(at);
   }
 
-  /** Whatever comes: maps by their keys as text; byte strings, of which nobody says whether they are text, as views on the input. */
+  /**
+   * Reads a value of any type. Map keys become strings. Raw strings may be binary, so they are returned as
+   * views of the input.
+   */
   any(depth = 0): unknown {
     if (depth > MAX_DEPTH) throw new DecodeError('nested too deeply');
     const code = this.#peek();
@@ -167,12 +174,12 @@ export class MsgpackReader {
     return Number.isSafeInteger(Number(value)) ? Number(value) : value;
   }
 
-  /** Steps over one value of any kind. Takes time linear in its length and constant memory, however deep it nests. */
+  /** Skips one value in linear time and constant memory, at any nesting depth. */
   skip(): void {
     for (let pending = 1; pending > 0; pending--) pending += this.#skipOne();
   }
 
-  /** Steps over a header and its scalar content; returns how many values are nested in it. */
+  /** Skips a header and its scalar content, and returns the number of nested values. */
   #skipOne(): number {
     const code = this.#byte();
     if (code <= 0x7f || code >= 0xe0 || code === 0xc0 || code === 0xc2 || code === 0xc3) return 0;

@@ -1,13 +1,13 @@
 /** Writes the old msgpack dialect that gossip peers speak: raw strings only (no str8, no bin), shortest unsigned integers. */
 
 const INITIAL_CAPACITY = 1024;
-/** A scratch buffer that grew beyond this is let go after use. */
+/** A scratch buffer larger than this is released after use. */
 const KEPT_CAPACITY = 1 << 16;
 
 /**
  * Appends values to one growing buffer.
  *
- * Invariant: `#bytes[0 .. #length)` is what was written so far and `#view` covers the whole of `#bytes`.
+ * Invariant: `#bytes[0 .. #length)` is the output so far, and `#view` covers all of `#bytes`.
  */
 export class MsgpackWriter {
   #bytes = Buffer.allocUnsafe(INITIAL_CAPACITY);
@@ -21,19 +21,19 @@ export class MsgpackWriter {
     return result;
   }
 
-  /** Forgets what was written. */
+  /** Discards the output. */
   reset(): void {
     this.#length = 0;
     if (this.#bytes.length > KEPT_CAPACITY) this.#replace(Buffer.allocUnsafe(INITIAL_CAPACITY));
   }
 
-  /** One byte as it is: a message type or a version. */
+  /** Writes a raw byte, such as a message type or version. */
   byte(value: number): void {
     this.#reserve(1);
     this.#bytes[this.#length++] = value;
   }
 
-  /** Bytes as they are, without a msgpack header. */
+  /** Writes raw bytes without a msgpack header. */
   verbatim(bytes: Uint8Array): void {
     this.#reserve(bytes.length);
     this.#bytes.set(bytes, this.#length);
@@ -162,7 +162,7 @@ export class MsgpackWriter {
 const shared = new MsgpackWriter();
 let isSharedBusy = false;
 
-/** What `write` wrote, as bytes of its own. Encodings may nest. */
+/** Runs `write` and returns a copy of its output. Reentrant. */
 export function encodeWith(write: (out: MsgpackWriter) => void): Uint8Array {
   if (isSharedBusy) return encodeAlone(write);
   isSharedBusy = true;

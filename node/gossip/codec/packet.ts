@@ -1,4 +1,4 @@
-/** The UDP envelope: compound, compression, checksum and encryption around messages, and all of it undone. */
+/** Encodes and decodes the UDP envelope: compound messages, compression, checksum and encryption. */
 
 import { crc32 } from 'node:zlib';
 import type { Keyring } from '../keyring.ts';
@@ -12,7 +12,7 @@ const NO_BYTES = new Uint8Array(0);
 
 /** Envelopes may nest this deep; peers send compress(compound(…)), which is two. */
 const MAX_NESTING = 4;
-/** All that one packet may decompress to. A peer packs at most one datagram before compressing. */
+/** Total decompression limit per packet. Peers compress at most one datagram's worth of data. */
 const MAX_DECOMPRESSED_BYTES = 128 * 1024;
 
 export interface PacketSecurity {
@@ -38,8 +38,8 @@ export function sealPacket(
 }
 
 /**
- * Opens a datagram and calls `onMessage` with each plain message in it, type byte first, in order.
- * Malformed parts are reported to `onProblem` (text in memberlist's words) and dropped; never throws.
+ * Decodes a datagram and calls `onMessage` with each message in order, including its type byte. Malformed
+ * parts are dropped and reported to `onProblem` with memberlist's error text. Never throws.
  */
 export function openPacket(
   packet: Uint8Array,
@@ -47,7 +47,7 @@ export function openPacket(
   onMessage: (message: Uint8Array) => void,
   onProblem: (text: string) => void,
 ): void {
-  // Consul sets no label, so a labelled packet is meant for someone else.
+  // Consul sets no label, so a labelled packet belongs to another cluster.
   if (packet[0] === MessageType.hasLabel) return;
   const opened = decrypted(packet, security);
   if (opened === undefined) {
@@ -110,7 +110,7 @@ function withChecksum(message: Uint8Array): Uint8Array {
   return result;
 }
 
-/** The packet without its checksum, if it has one; undefined when that is wrong. */
+/** Strips the checksum, if present. Returns undefined on a mismatch. */
 function withoutChecksum(packet: Uint8Array): Uint8Array | undefined {
   if (packet[0] !== MessageType.hasCrc || packet.length < CRC_HEADER_BYTES) return packet;
   const stated = new DataView(packet.buffer, packet.byteOffset).getUint32(1);

@@ -1,11 +1,11 @@
-/** Msgpack values by description: one list of fields says how a map is written, how it is read, and what its type is. */
+/** Declarative msgpack codecs: one field list defines a map's encoder, decoder and type. */
 
 import { DecodeError, MsgpackReader, tryDecode } from './msgpack-reader.ts';
 import { encodeWith, type MsgpackWriter } from './msgpack-writer.ts';
 
-/** How a value goes on the wire. */
+/** Encodes and decodes one type of value. */
 export interface Kind<T> {
-  /** What a field that is missing reads as. */
+  /** The value of a missing field. */
   readonly zero: T;
   write(out: MsgpackWriter, value: T): void;
   /** @throws DecodeError */
@@ -26,7 +26,7 @@ export const bool: Kind<boolean> = {
   read: (reader) => reader.bool(),
 };
 
-/** Read as a view on the packet: for what is used at once. */
+/** Decodes to a view of the packet, for values that are not retained. */
 export const view: Kind<Uint8Array> = {
   zero: new Uint8Array(0),
   write: (out, value) => out.bytes(value),
@@ -62,7 +62,7 @@ export function uint(max: number): Kind<number> {
 export const uint16 = uint(0xffff);
 export const uint32 = uint(0xffff_ffff);
 
-/** @param max longer ones are refused */
+/** @param max maximum length accepted when decoding */
 export function list<T>(item: Kind<T>, max = Number.POSITIVE_INFINITY): Kind<readonly T[]> {
   return {
     zero: [],
@@ -80,12 +80,12 @@ export function list<T>(item: Kind<T>, max = Number.POSITIVE_INFINITY): Kind<rea
   };
 }
 
-/** Where peers write nil for an empty list. */
+/** Encodes an empty list as nil, as peers do for some fields. */
 export function nilWhenEmpty<T>(items: Kind<readonly T[]>): Kind<readonly T[]> {
   return { ...items, write: (out, value) => (value.length === 0 ? out.nil() : items.write(out, value)) };
 }
 
-/** Nil stands for undefined. */
+/** Maps nil to undefined. */
 export function optional<T>(kind: Kind<T>): Kind<T | undefined> {
   return {
     zero: undefined,
@@ -94,7 +94,7 @@ export function optional<T>(kind: Kind<T>): Kind<T | undefined> {
   };
 }
 
-/** A map with keys of the sender's choice. */
+/** A map with arbitrary string keys. */
 export function dictionary<T>(kind: Kind<T>): Kind<ReadonlyMap<string, T>> {
   return {
     zero: new Map(),
@@ -113,11 +113,11 @@ export function dictionary<T>(kind: Kind<T>): Kind<ReadonlyMap<string, T>> {
   };
 }
 
-/** By our names: the key on the wire and the kind. Marked `omitted`, an empty value is left out. */
+/** Maps property names to their wire key and codec. `omitted` skips an empty value when encoding. */
 type Fields = Readonly<Record<string, readonly [key: string, kind: Kind<unknown>, whenEmpty?: 'omitted']>>;
 type MapOf<F extends Fields> = { readonly [Name in keyof F]: Valued<F[Name][1]> };
 
-/** A map with these fields, in the order in which peers write them. Unknown ones are passed over when it is read. */
+/** A map with fixed fields, listed in the order that peers write them. Decoding skips unknown fields. */
 export function record<const F extends Fields>(fields: F): Kind<MapOf<F>> {
   const entries = Object.entries(fields).map(([name, [key, kind, whenEmpty]]) => ({
     name,
@@ -155,10 +155,10 @@ function isEmpty(value: unknown): boolean {
   return value === 0 || value === '' || (value instanceof Uint8Array && value.length === 0);
 }
 
-/** What is sent as a whole: a byte that says what it is, then the value. */
+/** The codec of a complete message: a type byte followed by the value. */
 export interface Message<T> {
   encode(value: T): Uint8Array;
-  /** undefined when malformed or something else */
+  /** Returns undefined for malformed input or another message type. */
   decode(bytes: Uint8Array): T | undefined;
 }
 
@@ -179,7 +179,7 @@ type ChoiceOf<C extends Choices> = {
   [Name in keyof C]: { readonly type: Name } & Valued<C[Name][1]>;
 }[keyof C];
 
-/** One of several messages, told apart by `type`. */
+/** A union of messages, discriminated by `type`. */
 export function oneOf<const C extends Choices>(choices: C): Message<ChoiceOf<C>> {
   const byByte = new Map(Object.entries(choices).map(([type, [byte, body]]) => [byte, { type, body }]));
   return {

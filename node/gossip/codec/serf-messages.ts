@@ -1,4 +1,4 @@
-/** What serf says: messages that travel as membership user messages, its part of a push/pull, and what rides on acks. */
+/** Serf's wire formats: messages carried as memberlist user messages, push/pull state and ack payloads. */
 
 import type { MsgpackReader } from './msgpack-reader.ts';
 import {
@@ -49,7 +49,7 @@ interface Relayed {
   readonly address: Uint8Array;
   readonly port: number;
   readonly name: string;
-  /** The serf message to pass on, type byte first. */
+  /** The Serf message to forward, including its type byte. */
   readonly inner: Uint8Array;
 }
 
@@ -81,7 +81,7 @@ const serfMessage = oneOf({
   query: [
     SerfType.query,
     record({
-      /** Where answers go. */
+      /** The address for responses. */
       address: ['Addr', bytes],
       filters: ['Filters', nilWhenEmpty(list(bytes, MAX_FILTERS))],
       flags: ['Flags', uint32],
@@ -123,14 +123,14 @@ const recentEvents = record({
 
 export type RecentEvents = (typeof recentEvents)['zero'];
 
-/** Free slots go out as nil and are dropped when read. */
+/** Empty slots are encoded as nil and dropped when decoding. */
 const eventRing = list(optional(recentEvents));
 const events = {
   ...eventRing,
   read: (reader: MsgpackReader) => eventRing.read(reader).filter((slot) => slot !== undefined),
 };
 
-/** Clocks, the status time of every member, who left, and recent user events. */
+/** Lamport clocks, each member's status time, left members and recent user events. */
 export const serfState = message(
   SerfType.pushPull,
   record({
@@ -145,7 +145,7 @@ export const serfState = message(
 
 export type SerfState = Parameters<typeof serfState.encode>[0];
 
-/** The coordinate that rides on direct acks, behind the number of its version. */
+/** The coordinate piggybacked on direct acks, prefixed with its version. */
 export const coordinatePayload = message(
   1,
   record({
@@ -164,7 +164,7 @@ const nodeNames: Kind<{ readonly names: readonly string[] }> = {
   read: (reader) => ({ names: names.read(reader) }),
 };
 
-/** Whom a query is for. */
+/** Selects the members that a query targets. */
 export const queryFilter = oneOf({
   nodes: [0, nodeNames],
   tag: [1, record({ expression: ['Expr', text], tag: ['Tag', text] })],
@@ -176,7 +176,7 @@ export const keyRequest = message(SerfType.keyRequest, record({ key: ['Key', byt
 export const keyResponse = message(
   SerfType.keyResponse,
   record({
-    /** Base64, only in answers to a list request. */
+    /** Base64 keys, present only in responses to a list request. */
     keys: ['Keys', nilWhenEmpty(list(text))],
     message: ['Message', text],
     primaryKey: ['PrimaryKey', text],
@@ -186,7 +186,7 @@ export const keyResponse = message(
 
 export type KeyResponse = Parameters<typeof keyResponse.encode>[0];
 
-/** What a member knows of another whose name is claimed twice; undefined when nothing. */
+/** The responder's record of the member with the conflicting name, or undefined if it has none. */
 export const conflictResponse = message(
   SerfType.conflictResponse,
   optional(
@@ -213,7 +213,11 @@ const memberTags = message(TAGS_MARKER, dictionary(text));
 
 export type Tags = Readonly<Record<string, string>>;
 
-/** Member tags as node meta. @throws Error when they take more than 512 bytes */
+/**
+ * Encodes member tags as node meta.
+ *
+ * @throws Error if they exceed 512 bytes
+ */
 export function encodeTags(tags: Tags): Uint8Array {
   const meta = memberTags.encode(new Map(Object.entries(tags).sort(([a], [b]) => (a < b ? -1 : 1))));
   if (meta.length > MAX_META_BYTES)

@@ -1,4 +1,4 @@
-/** The TCP envelope: compression and encryption around one message, and where that message ends in a byte stream. */
+/** The TCP envelope: compression, encryption and framing of one message. */
 
 import { compressMessage, decompressMessage } from './compression.ts';
 import { decryptBlob, ENCRYPTION_OVERHEAD, encryptBlob } from './encryption.ts';
@@ -6,12 +6,12 @@ import { MAX_STREAM_BYTES, MessageType, pushPullHeader, userMessageHeader } from
 import { DecodeError, EndOfInput, MsgpackReader } from './msgpack-reader.ts';
 import type { PacketSecurity } from './packet.ts';
 
-/** Type byte and length of the encrypted form; also what the encryption authenticates. */
+/** The type byte and length of an encrypted message, which are also its additional authenticated data. */
 const ENCRYPT_HEADER_BYTES = 5;
-/** Largest bytes of encryption and compression framing around a full-size message. */
+/** Maximum overhead of encryption and compression framing. */
 const FRAMING_BYTES = 64;
 
-/** First bytes of what may travel on a stream, in either direction. */
+/** The message types allowed on a stream, in either direction. */
 const STREAM_TYPES: ReadonlySet<number | undefined> = new Set([
   MessageType.ping,
   MessageType.ack,
@@ -24,10 +24,10 @@ const STREAM_TYPES: ReadonlySet<number | undefined> = new Set([
 
 export type StreamResult =
   | { readonly kind: 'message'; readonly message: Uint8Array }
-  /** The text is what the peer is told and the log says. */
+  /** `problem` is logged and sent to the peer. */
   | { readonly kind: 'refused'; readonly problem: string };
 
-/** Compresses always (as peers do, even when that grows) and encrypts when a key is at hand. */
+/** Always compresses, as peers do, even if the result is larger. Encrypts if a key is available. */
 export function sealStream(
   message: Uint8Array,
   security: PacketSecurity,
@@ -42,7 +42,7 @@ export function sealStream(
 export function encryptForStream(key: Uint8Array, nonce: Uint8Array, message: Uint8Array): Uint8Array {
   const header = new Uint8Array(ENCRYPT_HEADER_BYTES);
   header[0] = MessageType.encrypt;
-  // The length is authenticated, so it is known before encrypting: version, nonce and tag come on top.
+  // The length is authenticated, so it must be computed before encrypting.
   const blobLength = message.length + ENCRYPTION_OVERHEAD;
   new DataView(header.buffer).setUint32(1, blobLength);
   const blob = encryptBlob(key, nonce, message, header);
@@ -71,10 +71,10 @@ export function openStream(bytes: Uint8Array, security: PacketSecurity): StreamR
 }
 
 /**
- * Collects chunks until one whole message (still sealed) is there, never holding more than the stream limit.
+ * Buffers chunks until one sealed message is complete, up to the stream limit.
  *
- * Invariant: `#length` bytes are held in `#buffer`, no complete message has been seen among them yet, and at least
- * `#needed` bytes are needed for one, so that a message is not scanned again for every chunk.
+ * Invariant: `#buffer` holds `#length` bytes without a complete message. `#needed` is a lower bound on the
+ * message size, which avoids rescanning on every chunk.
  */
 export class StreamAssembler {
   #buffer = Buffer.allocUnsafe(4096);
@@ -93,7 +93,7 @@ export class StreamAssembler {
       return refused(`Remote node state is larger than limit (${this.#length + chunk.length})`);
     this.#append(chunk);
     const type = this.#buffer[0];
-    // Anything else, a labelled stream or a lost web browser, will never become a message.
+    // Reject other traffic, such as a labelled stream or an HTTP request, immediately.
     if (this.#length > 0 && !STREAM_TYPES.has(type)) return refused(`Received invalid msgType (${type})`);
     if (this.#length < this.#needed) return undefined;
     try {
@@ -117,7 +117,7 @@ export class StreamAssembler {
     this.#length = total;
   }
 
-  /** Where the message ends; undefined while that is beyond what is there. */
+  /** Returns the end offset of the message, or undefined if it is incomplete. */
   #messageEnd(): number | undefined {
     if (this.#buffer[0] === MessageType.encrypt) return this.#encryptedEnd();
     this.#plainScan ??= new PlainScan();
@@ -142,17 +142,17 @@ export class StreamAssembler {
 }
 
 /**
- * Finds the end of a message that is not encrypted, resuming at the last value it could not step over, so that all
- * chunks together are scanned about once.
+ * Finds the end of an unencrypted message incrementally. It resumes at the last incomplete value, so the
+ * input is scanned about once.
  *
- * Invariant: everything before `#at` has been stepped over; `#values` whole values and then `#tail` raw bytes remain.
+ * Invariant: the input before `#at` has been scanned; `#values` values and then `#tail` raw bytes remain.
  */
 class PlainScan {
   #at = 1;
   #values = 1;
   #tail = 0;
   #isHeaderRead = false;
-  /** Length of input to wait for before scanning on. */
+  /** The input length required to continue scanning. */
   needed = 2;
 
   advance(bytes: Uint8Array): number | undefined {
@@ -175,7 +175,7 @@ class PlainScan {
     this.#at = reader.position;
   }
 
-  /** Learns from the first value what follows it. */
+  /** Reads the header to determine how many values and bytes follow. */
   #readHeader(bytes: Uint8Array): void {
     this.#isHeaderRead = true;
     this.#values = 0;

@@ -1,4 +1,4 @@
-/** Byte-exact vectors of the gossip reference, encoded and decoded. */
+/** Byte-exact test vectors for the memberlist and Serf wire formats. */
 
 import { describe, expect, it } from 'vitest';
 import { Keyring } from '../keyring.ts';
@@ -211,7 +211,7 @@ describe('envelopes', () => {
     expect(opened.kind === 'message' && hex(opened.message)).toBe(PING);
   });
 
-  it('a label is for someone else: dropped without a word', () => {
+  it('silently drops labelled packets', () => {
     const vector =
       'f403666f6f01000102030405060708090a0b93ee0380097f92f625e3c4d953d23e67996bd1c9e0c67c040eb89a3b70f9208fcf';
     expect(messagesIn(unhex(vector), keyed)).toEqual([]);

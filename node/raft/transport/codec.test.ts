@@ -1,4 +1,4 @@
-/** The peer protocol: what is written is read back, and nothing that is not of it gets through. */
+/** The peer protocol round-trips every message and rejects malformed input. */
 
 import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
@@ -65,7 +65,7 @@ const MESSAGES: readonly WireMessage[] = [
 const encoded = (...messages: readonly WireMessage[]): Uint8Array =>
   new Uint8Array(Buffer.concat(encodeMessages(messages)));
 
-/** With a checksum that fits, so that the rest is looked at. */
+/** Fixes up the checksum so that the payload gets decoded. */
 function checked(payload: Uint8Array): Buffer {
   const bytes = Buffer.from(payload);
   bytes.writeUInt32BE(crc32(bytes.subarray(4)));
@@ -73,18 +73,15 @@ function checked(payload: Uint8Array): Buffer {
 }
 
 describe('messages', () => {
-  it.each(MESSAGES.map((message) => [message.kind, message] as const))(
-    '%s survives the trip',
-    (_kind, message) => {
-      expect(decodeMessages(encoded(message))).toEqual([message]);
-    },
-  );
+  it.each(MESSAGES.map((message) => [message.kind, message] as const))('%s round-trips', (_kind, message) => {
+    expect(decodeMessages(encoded(message))).toEqual([message]);
+  });
 
-  it('travel together', () => {
+  it('round-trip as a batch', () => {
     expect(decodeMessages(encoded(...MESSAGES))).toEqual(MESSAGES);
   });
 
-  it.each([0, 1, 300_000])('a piece of a snapshot is not copied, %i bytes', (size) => {
+  it.each([0, 1, 300_000])('does not copy a snapshot chunk of %i bytes', (size) => {
     const found = MESSAGES.find((message) => message.kind === 'snapshot-chunk');
     if (found?.kind !== 'snapshot-chunk') throw new Error('no piece of a snapshot');
     const chunk = { ...found, bytes: new SeededRandom(2).bytes(size) };
@@ -92,7 +89,7 @@ describe('messages', () => {
     expect(decodeMessages(encoded(chunk))).toEqual([chunk]);
   });
 
-  it('refuses each of them cut anywhere, or with a byte too many', () => {
+  it('rejects truncation at any offset, and trailing bytes', () => {
     for (const message of MESSAGES) {
       const payload = encoded(message);
       for (let size = 5; size < payload.length; size++)
@@ -101,13 +98,13 @@ describe('messages', () => {
     }
   });
 
-  it('refuses what was changed on the way', () => {
+  it('rejects corrupted bytes', () => {
     const changed = encoded(MESSAGES[4] as WireMessage);
     changed[12] = (changed[12] ?? 0) ^ 1;
     expect(() => decodeMessages(changed)).toThrow('checksum does not match');
   });
 
-  it('throws nothing but FormatError on noise', () => {
+  it('throws only FormatError on random input', () => {
     const random = new SeededRandom(1);
     for (let i = 0; i < 20_000; i++) {
       const noise = i % 2 === 0 ? random.bytes(4 + (i % 60)) : mutated(random, i);
@@ -119,7 +116,7 @@ describe('messages', () => {
     }
   });
 
-  it('refuses entries whose terms fall or pass the sender’s', () => {
+  it("rejects entries whose terms decrease or exceed the sender's", () => {
     const append = MESSAGES[2] as WireMessage & { readonly kind: 'append' };
     const entry = { index: asIndex(5), term: asTerm(2), kind: 'noop', data: NO_BYTES } as const;
     expect(() => decodeMessages(encoded({ ...append, entries: [entry] }))).toThrow('entry of term 2');

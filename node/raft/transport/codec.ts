@@ -1,6 +1,6 @@
 /**
- * Raft's messages as bytes: the CRC-32 of all that follows (u32), then messages one after another, each its kind (u8)
- * and its fields in the order in which they are described here. Who speaks to whom is the connection's matter.
+ * The wire encoding of Raft messages. A batch is a CRC-32 (u32) of the remaining bytes, followed by messages:
+ * each a kind (u8) and its fields in the order listed here. The connection identifies sender and receiver.
  */
 
 import { crc32 } from 'node:zlib';
@@ -15,7 +15,7 @@ const MAX_PEERS_BYTES = 1024 * 1024;
 const MAX_ENTRIES = 1 << 20;
 const CHECKSUM_BYTES = 4;
 
-/** A piece of a snapshot. Pieces of one `transfer` come in order; the last one may be empty. */
+/** A chunk of a snapshot. The chunks of a `transfer` arrive in order; the last one may be empty. */
 export interface SnapshotChunk {
   readonly kind: 'snapshot-chunk';
   readonly term: Term;
@@ -27,7 +27,7 @@ export interface SnapshotChunk {
   readonly bytes: Uint8Array;
 }
 
-/** How far the receiver has written; `offset` −1 ends the transfer. Keeps the sender from running ahead. */
+/** Acknowledges the bytes written, for flow control. An `offset` of −1 aborts the transfer. */
 export interface SnapshotChunkReply {
   readonly kind: 'snapshot-chunk-reply';
   readonly term: Term;
@@ -40,21 +40,21 @@ export type WireMessage =
   | SnapshotChunk
   | SnapshotChunkReply;
 
-/** How a field is written, and read back behind those before it. */
+/** The codec of one field. `read` also receives the fields decoded so far. */
 interface Field<T> {
   write(writer: ByteWriter, value: T): void;
   /** @throws FormatError */
   read(reader: ByteReader, before: object): T;
 }
 
-/** Everything of a message but its kind. */
+/** The field codecs of a message, excluding `kind`. */
 type Form<M> = { readonly [Name in Exclude<keyof M, 'kind'>]: Field<M[Name]> };
 
 const natural: Field<number> = {
   write: (writer, value) => writer.number(value),
   read: (reader) => reader.integer(),
 };
-/** They are branded where they are checked to be natural numbers. */
+/** The casts are safe because `natural` validates the range. */
 const term = natural as Field<Term>;
 const index = natural as Field<LogIndex>;
 const truth: Field<boolean> = {
@@ -73,7 +73,7 @@ const entries: Field<readonly LogEntry[]> = {
     writer.u32(list.length);
     for (const entry of list) encodeEntry(writer, entry);
   },
-  /** Entries must be of terms that do not fall, from the one before them up to the sender's. */
+  /** Entry terms must be non-decreasing, between `prevTerm` and the sender's term. */
   read(reader, before) {
     const append = before as Append;
     const count = reader.u32();
@@ -137,10 +137,10 @@ const FORMS: { readonly [Kind in WireMessage['kind']]: Form<Extract<WireMessage,
 };
 
 const KINDS = Object.keys(FORMS) as readonly WireMessage['kind'][];
-/** The table as loops see it: a field is only ever given what stands under its name. */
+/** A type-erased view of the table for iteration. Each codec only receives the value of its own field. */
 const FIELDS = KINDS.map((kind) => Object.entries(FORMS[kind]) as [string, Field<unknown>][]);
 
-/** @returns the parts of what is sent as one; the bytes of a lone piece of a snapshot are not copied */
+/** @returns the buffers of one batch; the payload of a lone snapshot chunk is not copied */
 export function encodeMessages(messages: readonly WireMessage[]): readonly Uint8Array[] {
   const [first] = messages;
   const chunk = messages.length === 1 && first?.kind === 'snapshot-chunk' ? first : undefined;
@@ -154,7 +154,10 @@ export function encodeMessages(messages: readonly WireMessage[]): readonly Uint8
   return chunk === undefined ? [writer.finish()] : [writer.finish(), chunk.bytes];
 }
 
-/** @param payload what was sent as one, its parts joined @throws FormatError */
+/**
+ * @param payload one complete batch
+ * @throws FormatError
+ */
 export function decodeMessages(payload: Uint8Array): readonly WireMessage[] {
   const reader = new ByteReader(payload);
   if (reader.u32() !== crc32(payload.subarray(CHECKSUM_BYTES)))
@@ -179,7 +182,7 @@ function decode(reader: ByteReader): WireMessage {
   return message as unknown as WireMessage;
 }
 
-/** At least what the message takes, as a rule, so that the buffer need not grow. */
+/** Estimates an upper bound on the encoded size, so that the buffer rarely has to grow. */
 function roughBytes(message: WireMessage): number {
   if (message.kind === 'append')
     return message.entries.reduce((sum, entry) => sum + entry.data.length + 13, SMALL_MESSAGE_BYTES);

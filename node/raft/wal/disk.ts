@@ -1,12 +1,15 @@
-/** What consensus needs of a file system: small enough that a simulator can tear, lose, fail and fill it. */
+/**
+ * The file system interface used by Raft, kept small so that tests can simulate torn writes, errors and a
+ * full disk.
+ */
 
 /** A file open for appending. Calls must not overlap. */
 export interface AppendFile {
   /** Adds the bytes at the end. Not durable before `sync`. */
   append(bytes: Uint8Array): Promise<void>;
-  /** As `append` and then `sync`, where the system can in one step. */
+  /** Equivalent to `append` then `sync`, in one system call where possible. */
   appendDurably(bytes: Uint8Array): Promise<void>;
-  /** Makes all that was appended durable. After a failure nothing may be assumed of the file. */
+  /** Makes the appended bytes durable. After a failure the file's contents are undefined. */
   sync(): Promise<void>;
   close(): Promise<void>;
 }
@@ -15,26 +18,26 @@ export interface AppendFile {
 export interface Disk {
   /** Names in the directory, sorted; empty when it does not exist. */
   list(directory: string): Promise<readonly string[]>;
-  /** Creates the directory and those above it. */
+  /** Creates the directory and its parents. */
   makeDirectory(directory: string): Promise<void>;
   /** The whole file, or undefined when it does not exist. */
   read(path: string): Promise<Uint8Array | undefined>;
-  /** Up to `length` bytes from `offset`; fewer at the end. In the memory of `into`, at least so long, if it likes. */
+  /** Reads up to `length` bytes at `offset`. May use `into`, which must hold at least `length` bytes. */
   readAt(path: string, offset: number, length: number, into?: Uint8Array): Promise<Uint8Array>;
-  /** Creates the file empty, replacing what was there. Its name is durable after `syncDirectory`. */
+  /** Creates or truncates the file. Its directory entry is durable after `syncDirectory`. */
   create(path: string): Promise<AppendFile>;
-  /** Opens an existing file to append to it, most often durably. */
+  /** Opens an existing file, optimized for `appendDurably`. */
   open(path: string): Promise<AppendFile>;
-  /** Cuts the file to `size` bytes and makes that durable. */
+  /** Durably truncates the file to `size` bytes. */
   truncate(path: string, size: number): Promise<void>;
   rename(from: string, to: string): Promise<void>;
-  /** Removes a file, or a directory with all in it; succeeds when there is none. */
+  /** Removes a file or directory recursively. Succeeds if it does not exist. */
   remove(path: string): Promise<void>;
   /** Makes creations, renames and removals directly in the directory durable. */
   syncDirectory(directory: string): Promise<void>;
 }
 
-/** Writes a small file whole: created, appended, synced, closed. */
+/** Writes and syncs a small file. */
 export async function writeFile(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
   const file = await disk.create(path);
   try {
@@ -45,7 +48,7 @@ export async function writeFile(disk: Disk, path: string, bytes: Uint8Array): Pr
   }
 }
 
-/** The disk, or the share of it that this program may use, is full. Nothing else is wrong with the file. */
+/** Whether the error is a full disk or an exceeded quota, neither of which damages the file. */
 export function isDiskFull(error: unknown): boolean {
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
   return code === 'ENOSPC' || code === 'EDQUOT';

@@ -1,4 +1,4 @@
-/** The offline look at a log agrees with what opening it would do, whatever happened to its bytes. */
+/** Offline inspection of a log must agree with opening it, for any corruption. */
 
 import { describe, expect, it } from 'vitest';
 import { encodePeers } from '../core/configuration.ts';
@@ -34,7 +34,7 @@ async function diskOf(files: Files): Promise<Disk> {
   return disk;
 }
 
-/** Five batches; three segments of one or two each unless they may be larger. */
+/** Writes five batches, which fill three segments at the default size. */
 async function writeLog(segmentBytes = 150): Promise<Files> {
   const disk = createMemoryDisk();
   const wal = new Wal(disk, 'raft', segmentBytes);
@@ -57,7 +57,7 @@ async function inspected(files: Files) {
   return { soundness: soundnessOf(defects), defects, stored };
 }
 
-/** What opening the log makes of it: it cuts what is torn and refuses what is damaged. */
+/** Classifies the files by opening the log, which truncates a torn tail and rejects corruption. */
 async function opened(files: Files): Promise<Soundness> {
   const disk = await diskOf(files);
   try {
@@ -82,7 +82,7 @@ const flip = (offset: number, bit: number) => (bytes: Uint8Array) => {
 };
 
 describe('an undamaged log', () => {
-  it('is sound, and outlined as it is loaded', async () => {
+  it('is reported intact, with the same state as on load', async () => {
     const files = await writeLog();
     expect(files.size).toBe(3);
     const { defects, stored } = await inspected(files);
@@ -103,7 +103,7 @@ describe('an undamaged log', () => {
     ]);
   });
 
-  it('says of each segment what it holds', async () => {
+  it('summarizes each segment', async () => {
     const { segments } = await inspectLog(await diskOf(await writeLog()), 'raft');
     expect(segments.map(({ detail }) => detail)).toEqual([
       '1 batches, entries 1 to 2',
@@ -112,13 +112,13 @@ describe('an undamaged log', () => {
     ]);
   });
 
-  it('may be empty, or not be there', async () => {
+  it('may be empty or missing', async () => {
     expect((await inspected(new Map())).soundness).toBe('sound');
   });
 });
 
 describe('damage', () => {
-  it('is told like opening the log would, at every bit of every segment', async () => {
+  it('is classified as on load, for every bit flip in every segment', async () => {
     const files = await writeLog();
     const seen = new Set<Soundness>();
     for (const [path, bytes] of files) {
@@ -132,11 +132,11 @@ describe('damage', () => {
         seen.add(soundness);
       }
     }
-    // The bytes were all there: nothing that a crash leaves behind looks like this.
+    // No bytes are missing, so a crash cannot explain the damage.
     expect([...seen]).toEqual(['damaged']);
   });
 
-  it('a file cut short is torn at the end of the log and damaged before it, at every length', async () => {
+  it('truncation at any length is a torn write in the last segment and corruption in earlier ones', async () => {
     const files = await writeLog();
     const paths = [...files.keys()];
     for (const [path, bytes] of files) {
@@ -155,7 +155,7 @@ describe('damage', () => {
     expect(torn.stored.entries.at(-1)?.index).toBe(6);
   });
 
-  it('names a missing middle segment, swapped segments and a strange version', async () => {
+  it('reports a missing middle segment, swapped segments and an unknown version', async () => {
     const files = await writeLog();
     const [first = '', second = '', third = ''] = files.keys();
     const without = new Map([...files].filter(([path]) => path !== second));

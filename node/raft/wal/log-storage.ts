@@ -1,18 +1,18 @@
-/** Where the log is kept: files for a server that must survive, nothing for one that need not (`-dev`). */
+/** The log storage interface, and a non-persistent implementation for `-dev`. */
 
 import type { Configuration } from '../core/configuration.ts';
 import { type HardState, type LogEntry, ZERO_INDEX, ZERO_TERM } from '../core/entry.ts';
 import type { LogIndex, Term } from '../types.ts';
 import type { WalItem } from './record.ts';
 
-/** What a log holds when it is opened. */
+/** The contents of a log when it is opened. */
 export interface StoredLog {
   readonly hardState: HardState;
-  /** Consecutive. */
+  /** Entries with consecutive indexes. */
   readonly entries: readonly LogEntry[];
-  /** The snapshot that the log was last replaced by, if the first entry (or the end) follows it. */
+  /** The snapshot position of the last log reset, if the log starts directly after it. */
   readonly reset: { readonly index: LogIndex; readonly term: Term } | undefined;
-  /** At least this much was committed, ≤ the last entry. */
+  /** A lower bound on the commit index, at most the last entry's index. */
   readonly commitIndex: LogIndex;
   /** Membership set by an operator's recovery and not yet replaced by an entry. */
   readonly recovery: Configuration | undefined;
@@ -22,8 +22,8 @@ export interface LogStorage {
   /** Reads everything. Called once, before anything else. Rejects when the log is damaged. */
   load(): Promise<StoredLog>;
   /**
-   * Resolves when the items are durable. Calls must not overlap. After a rejection the log must not be used, unless
-   * it was with `isDiskFull`: then nothing was appended, and the same may be tried again.
+   * Resolves when the items are durable. Calls must not overlap. After a rejection the log is unusable,
+   * unless the error satisfies `isDiskFull`: then nothing was appended and the call can be retried.
    */
   append(items: readonly WalItem[]): Promise<void>;
   /** Entries up to `index` are no longer needed. */
@@ -39,7 +39,7 @@ export const EMPTY_LOG: StoredLog = {
   recovery: undefined,
 };
 
-/** Keeps nothing: what is appended is durable at once, for as long as the process lives. */
+/** Persists nothing and reports every append as durable immediately. */
 export function createVolatileLog(): LogStorage {
   const done = Promise.resolve();
   return {

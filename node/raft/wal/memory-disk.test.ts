@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { createMemoryDisk } from './memory-disk.ts';
 
-test('whoever writes much lets others have their turn', async () => {
+test('appends yield to the event loop', async () => {
   const file = await createMemoryDisk().create('a');
   let turns = 0;
   const others = () => {

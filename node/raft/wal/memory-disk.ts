@@ -1,17 +1,17 @@
-/** A disk in memory, for snapshots of a server that keeps no files. */
+/** An in-memory disk for the snapshots of a server without a data directory. */
 
 import { zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import type { AppendFile, Disk } from './disk.ts';
 
-/** What was written at once. A state takes a tenth of the memory so, and 3 ms for each megabyte. */
+/** One compressed append. Compression shrinks a snapshot about tenfold and costs 3 ms per megabyte. */
 interface Piece {
   readonly length: number;
   readonly packed: Uint8Array;
 }
 
 /**
- * @param endOfTurn calls back when something else has had its turn: as with a real disk, that happens while one writes. A
- * whole state is written by nothing but this.
+ * @param endOfTurn yields to the event loop on each append, as real I/O does. Writing a snapshot has no other
+ * yield point.
  */
 export function createMemoryDisk(
   endOfTurn: (run: () => void) => void = (run) => void setImmediate(run),

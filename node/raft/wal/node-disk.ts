@@ -4,7 +4,7 @@ import { constants, fdatasync, write } from 'node:fs';
 import { chmod, type FileHandle, mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
 import type { AppendFile, Disk } from './disk.ts';
 
-/** Linux makes each write durable by itself when a file is opened like this: one call a batch instead of two. */
+/** On Linux, O_DSYNC makes each write durable, which saves one system call per batch. */
 const SYNC_FLAG = process.platform === 'linux' ? constants.O_DSYNC : 0;
 const CREATE_FLAGS = constants.O_WRONLY | constants.O_CREAT | constants.O_TRUNC;
 
@@ -20,7 +20,7 @@ export function createNodeDisk(): Disk {
     },
     async makeDirectory(directory) {
       await mkdir(directory, { recursive: true, mode: 0o700 });
-      // It may have been made for everybody's eyes.
+      // An existing directory may be world-readable.
       await chmod(directory, 0o700);
     },
     async read(path) {

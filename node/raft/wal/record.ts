@@ -1,10 +1,10 @@
 /**
- * The log file's format, version 1.
+ * The WAL file format, version 1.
  *
- * A segment is `PCONRAFT`, version (u32), sequence number (number), CRC-32 of these 20 bytes (u32), then frames.
- * A frame is one batch: payload length (u32), CRC-32 of the payload (u32), CRC-32 of these 8 bytes (u32), payload:
- * items one after another. A frame is written only once the one before it is durable, so a sound frame after a
- * broken one proves that what broke had been durable.
+ * A segment is `PCONRAFT`, version (u32), sequence number (double), CRC-32 of these 20 bytes (u32), then
+ * frames. A frame is one batch: payload length (u32), CRC-32 of the payload (u32), CRC-32 of these 8 bytes
+ * (u32), then the payload, a sequence of items. A frame is written only once the previous one is durable, so
+ * a valid frame after an invalid one proves that durable data was corrupted.
  */
 
 import { crc32 } from 'node:zlib';
@@ -17,7 +17,7 @@ import type { LogIndex, Term } from '../types.ts';
 export const SEGMENT_HEADER_BYTES = 24;
 export const FRAME_HEADER_BYTES = 12;
 export const WAL_FORMAT_VERSION = 1;
-/** No frame is longer; a length beyond is damage. */
+/** A greater frame length indicates corruption. */
 export const MAX_FRAME_BYTES = 1 << 30;
 
 const MAGIC = new TextEncoder().encode('PCONRAFT');
@@ -27,9 +27,9 @@ export type WalItem =
   | { readonly kind: 'hard-state'; readonly hardState: HardState }
   | { readonly kind: 'entries'; readonly entries: readonly LogEntry[] }
   | { readonly kind: 'commit'; readonly index: LogIndex }
-  /** The log was replaced by a snapshot: it is empty and goes on after `index`. */
+  /** A snapshot replaced the log, which is now empty and continues after `index`. */
   | { readonly kind: 'reset'; readonly index: LogIndex; readonly term: Term }
-  /** An operator's recovery: the membership from `configuration.index` on, whatever entries before say. */
+  /** A manual recovery: the membership from `configuration.index` on, overriding earlier entries. */
   | { readonly kind: 'recovery'; readonly configuration: Configuration };
 
 const ITEM = { hardState: 1, entries: 2, commit: 3, reset: 4, recovery: 5 } as const;
@@ -44,7 +44,7 @@ export function encodeSegmentHeader(sequence: number): Uint8Array {
   return writer.finish();
 }
 
-/** @throws FormatError that says what is wrong with the header */
+/** @throws FormatError if the header is invalid */
 export function checkSegmentHeader(bytes: Uint8Array, sequence: number): void {
   const reader = new ByteReader(bytes.subarray(0, SEGMENT_HEADER_BYTES));
   for (const byte of MAGIC) if (reader.u8() !== byte) throw new FormatError('not a raft log file');
@@ -68,7 +68,7 @@ export function encodeFrame(items: readonly WalItem[]): Uint8Array {
   return writer.finish();
 }
 
-/** The payload's length, if a whole and sound frame header stands at `offset`. */
+/** Returns the payload length if there is a complete, valid frame header at `offset`. */
 export function framePayloadLength(bytes: Uint8Array, offset: number): number | undefined {
   if (offset + FRAME_HEADER_BYTES > bytes.length) return undefined;
   const view = new DataView(bytes.buffer, bytes.byteOffset + offset, FRAME_HEADER_BYTES);
@@ -77,7 +77,7 @@ export function framePayloadLength(bytes: Uint8Array, offset: number): number | 
   return crc32(bytes.subarray(offset, offset + 8)) === view.getUint32(8) ? length : undefined;
 }
 
-/** The payload of the frame at `offset` if it is whole and its checksums hold. */
+/** Returns the payload of the frame at `offset` if it is complete and its checksums match. */
 export function framePayload(bytes: Uint8Array, offset: number): Uint8Array | undefined {
   const length = framePayloadLength(bytes, offset);
   const start = offset + FRAME_HEADER_BYTES;
@@ -95,7 +95,7 @@ export function decodeItems(payload: Uint8Array): readonly WalItem[] {
   return items;
 }
 
-/** Writes term, kind and data of one entry; its index is known from its place. */
+/** Writes an entry's term, kind and data. Its index is implied by its position. */
 export function encodeEntry(writer: ByteWriter, entry: LogEntry): void {
   writer.number(entry.term);
   writer.u8(ENTRY_KINDS.indexOf(entry.kind));

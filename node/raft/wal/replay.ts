@@ -1,4 +1,4 @@
-/** Turns the items of the log files, in the order written, into the log that they describe. */
+/** Rebuilds the log by replaying WAL items in write order. */
 
 import { FormatError } from '../bytes.ts';
 import type { Configuration } from '../core/configuration.ts';
@@ -15,7 +15,7 @@ export class Replay {
   #commitIndex = ZERO_INDEX;
   #recovery: Configuration | undefined;
 
-  /** @throws FormatError when the item does not follow from those before */
+  /** @throws FormatError if the item is inconsistent with earlier ones */
   add(item: WalItem): void {
     switch (item.kind) {
       case 'hard-state':
@@ -52,7 +52,7 @@ export class Replay {
     };
   }
 
-  /** Entries replace all from their first index on. */
+  /** The entries overwrite the log from their first index on. */
   #addEntries(entries: readonly LogEntry[]): void {
     const first = entries[0];
     if (first === undefined) return;

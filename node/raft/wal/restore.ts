@@ -1,4 +1,4 @@
-/** Puts the log on disk and the newest snapshot together into what the core starts from. */
+/** Combines the stored log and the latest snapshot into the core's initial state. */
 
 import { ConfigurationHistory, decodePeers } from '../core/configuration.ts';
 import { asIndex, type SnapshotMeta, ZERO_INDEX, ZERO_TERM } from '../core/entry.ts';
@@ -8,7 +8,7 @@ import type { LogIndex, Term } from '../types.ts';
 import type { StoredLog } from './log-storage.ts';
 
 export interface Restored extends RestoredState {
-  /** The log on disk does not lead up to the snapshot and must first be replaced by it, with a `reset` item. */
+  /** The stored log does not contain the snapshot's last entry, so a `reset` item must be written first. */
   readonly needsReset: boolean;
 }
 
@@ -60,8 +60,8 @@ function baseOf(
   if (stored.reset !== undefined) return stored.reset;
   if (first === undefined) return snapshot ?? { index: ZERO_INDEX, term: ZERO_TERM };
   if (first.index === 1) return { index: ZERO_INDEX, term: ZERO_TERM };
-  // The term before the first entry is on no disk any more. The snapshot may know it; else, since the snapshot
-  // covers the first entry, that one can stand for all before.
+  // The term of the preceding entry was compacted away. Use the snapshot's if it ends there. Otherwise the
+  // snapshot covers the first entry, which can serve as the base.
   return snapshot !== undefined && snapshot.index === first.index - 1 ? snapshot : first;
 }
 

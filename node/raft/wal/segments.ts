@@ -1,6 +1,6 @@
 /**
- * Reading the log's files: which there are, and what is in each, batch by batch. A server that starts and an offline look
- * read alike, so that they come to the same judgement.
+ * Lists and parses WAL segments. Startup and offline inspection share this code, so they classify damage
+ * identically.
  */
 
 import { messageOf } from '../../../shared/errors.ts';
@@ -16,13 +16,13 @@ import {
 } from './record.ts';
 
 const SEGMENT_NAME = /^log-([0-9a-f]{16})\.wal$/;
-/** Disks write whole sectors; what a crash kept from the disk reads as zeros. */
+/** Disks write whole sectors. A sector left unwritten by a crash reads as zeros. */
 const SECTOR_BYTES = 512;
 
 export interface SegmentFile {
   readonly sequence: number;
   readonly path: string;
-  /** What is wrong with its place among the others. */
+  /** Describes the segments missing before this one, if any. */
   readonly gap: string | undefined;
 }
 
@@ -52,11 +52,11 @@ function gapText(from: number, to: number): string | undefined {
 
 export type Piece =
   | { readonly kind: 'batch'; readonly end: number; readonly items: readonly WalItem[] }
-  /** What a crash leaves, always the last piece: nothing of it had been durable. */
+  /** A torn write from a crash. It is always last and was never durable. */
   | { readonly kind: 'torn'; readonly what: string }
   | { readonly kind: 'damaged'; readonly what: string };
 
-/** What is in a segment. After damage it goes on with the next sound batch. */
+/** Parses a segment. After corruption, resumes at the next valid batch. */
 export function* piecesOf(
   bytes: Uint8Array,
   sequence: number,
@@ -104,17 +104,20 @@ function batchOf(payload: Uint8Array, end: number): Piece {
   }
 }
 
-/** Where the next sound batch begins. The frame header carries its own checksum, so that this costs one short CRC a byte. */
+/**
+ * Finds the next valid frame. Frame headers have their own checksum, so the scan costs one short CRC per
+ * byte.
+ */
 function nextFrame(bytes: Uint8Array, from: number): number | undefined {
   for (let at = from; at + FRAME_HEADER_BYTES < bytes.length; at++)
-    // Only the first bytes of lengths up to 1 GiB pass; spares most of the checksums.
+    // A length of at most 1 GiB starts with a byte ≤ 0x40, which avoids most checksums.
     if ((bytes[at] as number) <= 0x40 && framePayload(bytes, at) !== undefined) return at;
   return undefined;
 }
 
 /**
- * Whether the broken frame at `offset`, after which no sound one follows, can be what a crash left of the last batch: the
- * file ends early, or a sector of the frame reads as zeros. Otherwise its bytes did reach the disk once and changed since.
+ * Whether the invalid final frame at `offset` could be a torn write: the file ends early, or one of the
+ * frame's sectors reads as zeros. Otherwise the frame was fully written and corrupted later.
  */
 function mayBeTorn(bytes: Uint8Array, offset: number): boolean {
   if (bytes.length - offset < FRAME_HEADER_BYTES) return true;
@@ -124,7 +127,7 @@ function mayBeTorn(bytes: Uint8Array, offset: number): boolean {
   return end > bytes.length || hasZeroSector(bytes, offset, end);
 }
 
-/** Whether a sector that overlaps `start`…`end` is zero as far as it lies behind `start`. */
+/** Whether a sector overlapping `start`…`end` is all zeros, ignoring bytes before `start`. */
 function hasZeroSector(bytes: Uint8Array, start: number, end: number): boolean {
   for (let at = start; at < end; ) {
     const next = Math.min(bytes.length, (Math.floor(at / SECTOR_BYTES) + 1) * SECTOR_BYTES);

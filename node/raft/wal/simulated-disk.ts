@@ -1,13 +1,15 @@
-/** A disk for tests: what is not synced may be lost or torn by a crash; it can be slow, fail and fill up. */
+/**
+ * A simulated disk with latency, I/O errors, limited space, and crashes that lose or tear unsynced writes.
+ */
 
 import type { Clock, Random } from '../../../shared/env.ts';
 import { randomInt } from '../../../shared/env.ts';
 import type { AppendFile, Disk } from './disk.ts';
 
 interface SimulatedFile {
-  /** What every reader sees. */
+  /** The contents visible to readers. */
   current: Uint8Array;
-  /** What survives a crash for certain. */
+  /** The contents guaranteed to survive a crash. */
   durable: Uint8Array;
 }
 
@@ -23,10 +25,10 @@ export interface SimulatedDiskOptions {
 const SECTOR_BYTES = 512;
 
 /**
- * The platter, which outlives its users. `connect` gives a server's view of it; `crash` ends all views: their
- * calls never return, and what had not been synced is kept, lost or torn at random.
+ * Storage that outlives a process. `connect` returns a server's handle. `crash` invalidates all handles:
+ * their calls never return, and unsynced data is randomly kept, lost or torn.
  *
- * Invariant: `#durableNames` after all of `#changes` is `#names`.
+ * Invariant: applying `#changes` to `#durableNames` yields `#names`.
  */
 export class SimulatedDisk {
   readonly #options: SimulatedDiskOptions;
@@ -49,12 +51,12 @@ export class SimulatedDisk {
     this.#syncsUntilFailure = count;
   }
 
-  /** Leaves room for so many more bytes; a crash ends the fault. */
+  /** Limits free space to `bytes` until the next crash. */
   fillUpAfter(bytes: number): void {
     this.#limitBytes = this.#used() + bytes;
   }
 
-  /** There is room again. */
+  /** Removes the space limit. */
   freeSpace(): void {
     this.#limitBytes = undefined;
   }
@@ -78,7 +80,7 @@ export class SimulatedDisk {
     return [...this.#names.keys()].sort();
   }
 
-  /** Puts bytes there as if they had always been. */
+  /** Creates a file with durable contents. */
   plant(path: string, bytes: Uint8Array): void {
     const file = { current: bytes, durable: bytes };
     this.#names.set(path, file);
@@ -92,7 +94,7 @@ export class SimulatedDisk {
     this.#limitBytes = undefined;
     this.#isStuck = false;
     this.#stuck.length = 0;
-    // Directories are journaled: what survives of their changes is a prefix.
+    // Directories are journaled, so a prefix of their changes survives.
     const kept = randomInt(random, this.#changes.length + 1);
     for (const change of this.#changes.slice(0, kept)) change(this.#durableNames);
     this.#changes = [];
@@ -163,10 +165,10 @@ export class SimulatedDisk {
 
   #appendFile(path: string, file: SimulatedFile, epoch: number): AppendFile {
     const append = (bytes: Uint8Array) => {
-      // The bytes may reach the platter from now on, whether or not the call is seen to return.
+      // From here on the bytes may be persisted, even if the call never returns.
       if (epoch === this.#epoch) {
         const room = (this.#limitBytes ?? Number.POSITIVE_INFINITY) - this.#used();
-        // As on a real disk, what still fits is written before the call fails.
+        // As on a real disk, a partial write precedes the failure.
         file.current = joined(file.current, bytes.subarray(0, Math.max(0, Math.min(bytes.length, room))));
         if (bytes.length > room) return this.#call(epoch, () => Promise.reject(diskFull(path)));
       }
@@ -222,7 +224,7 @@ function diskFull(path: string): Error {
   return Object.assign(new Error(`ENOSPC: no space left on device, write '${path}'`), { code: 'ENOSPC' });
 }
 
-/** What was synced, then a random part of what was appended since, with a sector of it perhaps never written. */
+/** Returns the synced bytes plus a random prefix of the unsynced ones, possibly with one zeroed sector. */
 function afterCrash(file: SimulatedFile, random: Random): Uint8Array {
   const extra = file.current.length - file.durable.length;
   if (extra <= 0) return file.durable;
@@ -237,7 +239,7 @@ function afterCrash(file: SimulatedFile, random: Random): Uint8Array {
   return bytes;
 }
 
-/** A copy of its own: a Buffer's `slice` would share memory. */
+/** Concatenates into a plain Uint8Array, because a Buffer's `slice` would share memory. */
 function joined(before: Uint8Array, bytes: Uint8Array): Uint8Array {
   const whole = new Uint8Array(before.length + bytes.length);
   whole.set(before);

@@ -1,4 +1,4 @@
-/** The log on disk: what comes back after crashes, and what is said of damage. */
+/** Crash recovery and corruption reporting of the WAL. */
 
 import { describe, expect, it } from 'vitest';
 import { simulatedEnv } from '../../../shared/simulated-env.ts';
@@ -54,7 +54,7 @@ async function threeBatches(): Promise<{ disk: SimulatedDisk; file: Uint8Array; 
 }
 
 describe('reopening', () => {
-  it('gives back term, vote, entries and commit hint', async () => {
+  it('restores term, vote, entries and commit hint', async () => {
     const { disk } = await threeBatches();
     const { stored, terms } = await load(disk);
     expect(terms).toEqual(['1/1', '2/1', '3/1', '4/2']);
@@ -73,7 +73,7 @@ describe('reopening', () => {
     expect(disk.paths().length).toBe(2);
   });
 
-  it('goes on appending where it was', async () => {
+  it('resumes appending at the end', async () => {
     const { disk } = await threeBatches();
     const { wal } = await load(disk);
     await wal.append([entries(entry(5, 2))]);
@@ -83,7 +83,7 @@ describe('reopening', () => {
 });
 
 describe('a torn tail', () => {
-  it('is cut, wherever in the last batch the crash came', async () => {
+  it('is truncated for a crash at any offset in the last batch', async () => {
     const { file, offsets } = await threeBatches();
     const last = offsets[2] ?? 0;
     for (let size = last; size < file.length; size++) {
@@ -98,7 +98,7 @@ describe('a torn tail', () => {
     }
   });
 
-  it('is cut when a sector of the last batch was never written', async () => {
+  it('is truncated if a sector of the last batch was never written', async () => {
     const { file, offsets } = await threeBatches();
     const last = offsets[2] ?? 0;
     const torn = file.slice();
@@ -109,7 +109,7 @@ describe('a torn tail', () => {
     expect((await load(disk)).terms).toEqual(['1/1', '2/1', '3/1']);
   });
 
-  it('is a file that was only begun', async () => {
+  it('includes a segment with an incomplete header', async () => {
     for (let size = 0; size < SEGMENT_HEADER_BYTES; size++) {
       const { disk, file } = await threeBatches();
       disk.plant('raft/log-0000000000000002.wal', file.slice(0, size));
@@ -119,7 +119,7 @@ describe('a torn tail', () => {
   });
 });
 
-describe('damage', () => {
+describe('corruption', () => {
   it('is an error that names file and offset, whichever bit of a durable batch flips', async () => {
     const { file, offsets } = await threeBatches();
     const end = offsets[2] ?? 0;
@@ -134,7 +134,7 @@ describe('damage', () => {
     }
   });
 
-  it('is noticed in the last batch, too, when all of it had been written', async () => {
+  it('is detected in a fully written last batch', async () => {
     const { file, offsets } = await threeBatches();
     for (let at = (offsets[2] ?? 0) + 4; at < file.length; at += 7) {
       const disk = newDisk();
@@ -145,7 +145,7 @@ describe('damage', () => {
     }
   });
 
-  it('is a header, a format or a segment that should not be', async () => {
+  it('includes an invalid header, an unknown format and an unexpected segment', async () => {
     const { file } = await threeBatches();
     const otherVersion = newDisk();
     const changed = file.slice();
@@ -180,7 +180,7 @@ describe('compaction', () => {
     expect(stored.entries.at(-1)?.index).toBe(10);
   });
 
-  it('never removes the last that speaks of entries', async () => {
+  it('never removes the last segment that contains entries', async () => {
     const disk = newDisk();
     const { wal } = await load(disk, 60);
     await wal.append([vote(1, 'a'), entries(entry(1, 1), entry(2, 1))]);
@@ -192,7 +192,7 @@ describe('compaction', () => {
 });
 
 describe('failures', () => {
-  it('are passed on, and the log refuses to go on', async () => {
+  it('propagate and make the log unusable', async () => {
     const disk = newDisk();
     const { wal } = await load(disk);
     await wal.append([vote(1)]);
@@ -201,7 +201,7 @@ describe('failures', () => {
     await expect(wal.append([vote(3)])).rejects.toThrow('EIO');
   });
 
-  it('of a full disk leave the log as it was, so that the same can be tried again', async () => {
+  it('from a full disk leave the log unchanged and can be retried', async () => {
     const disk = newDisk();
     const { wal } = await load(disk);
     await wal.append([vote(1, 'a')]);
@@ -216,7 +216,7 @@ describe('failures', () => {
     expect([stored.hardState, terms]).toEqual([{ term: 2, vote: 'b' }, ['1/1']]);
   });
 
-  it('of a full disk where a new segment would begin leave no trace of it', async () => {
+  it('from a full disk during rotation leave no partial segment', async () => {
     const disk = newDisk();
     const { wal } = await load(disk, 60);
     await wal.append([vote(1, 'a'), entries(entry(1, 1, 'x'.repeat(60)))]);
@@ -254,7 +254,7 @@ describe('log and snapshot together', () => {
     configurationIndex: asIndex(1),
   });
 
-  it('start from the snapshot and keep what trails it', async () => {
+  it('start from the snapshot and retain the trailing entries', async () => {
     const disk = newDisk();
     const { wal } = await load(disk);
     await wal.append([vote(2), entries(entry(5, 1), entry(6, 2), entry(7, 2))]);
@@ -265,7 +265,7 @@ describe('log and snapshot together', () => {
     expect(restored.configurations.current.peers).toEqual(peers);
   });
 
-  it('replace a log that does not lead up to the snapshot', async () => {
+  it('reset a log that does not reach the snapshot', async () => {
     const disk = newDisk();
     const { wal } = await load(disk);
     await wal.append([vote(2), entries(entry(1, 1), entry(2, 1))]);
@@ -286,7 +286,7 @@ describe('log and snapshot together', () => {
     ).toThrow(LogGapError);
   });
 
-  it('take the membership of an operator over what entries before it say, and entries after it over that', async () => {
+  it('let a recovered membership override earlier entries but not later ones', async () => {
     const disk = newDisk();
     const { wal } = await load(disk);
     const configuration = (index: number, id: string): LogEntry => ({

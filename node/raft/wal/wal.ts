@@ -1,4 +1,7 @@
-/** The log on disk: append-only segments, one frame and one sync per batch. Format: see record.ts. */
+/**
+ * The write-ahead log: append-only segments with one frame and one sync per batch. See record.ts for the
+ * format.
+ */
 
 import { messageOf } from '../../../shared/errors.ts';
 import { asIndex, type HardState, ZERO_INDEX } from '../core/entry.ts';
@@ -9,7 +12,7 @@ import { encodeFrame, encodeSegmentHeader, SEGMENT_HEADER_BYTES, type WalItem } 
 import { Replay } from './replay.ts';
 import { listSegments, piecesOf, type SegmentFile, segmentPath } from './segments.ts';
 
-/** The log file holds something that was never written like this. `message` names file, offset and remedy. */
+/** A log file is corrupt. `message` names the file, offset and remedy. */
 export class LogDamagedError extends Error {
   override readonly name = 'LogDamagedError';
 
@@ -26,13 +29,13 @@ export class LogDamagedError extends Error {
 interface Segment {
   readonly sequence: number;
   readonly path: string;
-  /** The highest index that anything in it speaks of. */
+  /** The highest index referenced by any item in the segment. */
   maxIndex: LogIndex;
 }
 
 /**
- * Invariant: `#segments` ascends by sequence and its last one is the one open in `#file`; each begins with the term
- * and vote then in force, so that older ones may go.
+ * Invariant: `#segments` is sorted by sequence, and the last one is open in `#file`. Each segment begins with
+ * the current term and vote, so that older segments can be deleted.
  */
 export class Wal implements LogStorage {
   readonly #disk: Disk;
@@ -44,7 +47,7 @@ export class Wal implements LogStorage {
   #hardState: HardState | undefined;
   #failure: Error | undefined;
 
-  /** @param segmentBytes size after which a segment is followed by a new one; whole ones are what compaction frees */
+  /** @param segmentBytes size at which a segment is rotated; compaction frees only whole segments */
   constructor(disk: Disk, directory: string, segmentBytes: number) {
     this.#disk = disk;
     this.#directory = directory;
@@ -69,7 +72,7 @@ export class Wal implements LogStorage {
     try {
       await this.#append(items);
     } catch (error) {
-      // A full disk is no damage: what was written in part is cut off, and the log stays as it was.
+      // A full disk is recoverable: truncating the partial write restores the log.
       if (isDiskFull(error) && (await this.#undo())) throw error;
       this.#failure = error instanceof Error ? error : new Error(String(error));
       throw this.#failure;
@@ -81,7 +84,7 @@ export class Wal implements LogStorage {
     for (;;) {
       const oldest = this.#segments[0];
       if (oldest === undefined || oldest.maxIndex > index) break;
-      // The newest that speaks of entries stays, so that a log whose snapshot is damaged never looks empty.
+      // Retain the last segment with entries, so that a log with a corrupt snapshot never looks empty.
       if (!this.#segments.some((later) => later !== oldest && later.maxIndex > 0)) break;
       this.#segments.shift();
       // Oldest first, so that a crash in between leaves a log without holes.
@@ -98,7 +101,11 @@ export class Wal implements LogStorage {
     await file?.close();
   }
 
-  /** Takes in a segment's batches, and cuts off what a crash left of the last one. @throws LogDamagedError */
+  /**
+   * Replays a segment's batches and truncates a torn tail.
+   *
+   * @throws LogDamagedError
+   */
   async #loadSegment({ gap, path, sequence }: SegmentFile, isNewest: boolean, replay: Replay): Promise<void> {
     if (gap !== undefined) throw new LogDamagedError(path, 0, gap);
     const bytes = (await this.#disk.read(path)) ?? new Uint8Array(0);
@@ -110,7 +117,7 @@ export class Wal implements LogStorage {
       if (piece.kind === 'batch') replayBatch(replay, segment, piece);
     }
     if (end === 0) {
-      // A crash while the file was made; nothing was in it yet.
+      // A crash interrupted the creation of this segment, so it holds no data.
       await this.#disk.remove(path);
       await this.#disk.syncDirectory(this.#directory);
       return;
@@ -137,7 +144,11 @@ export class Wal implements LogStorage {
     }
   }
 
-  /** Cuts what a failed append may have left behind the last frame. @returns whether that succeeded */
+  /**
+   * Truncates the remains of a failed append.
+   *
+   * @returns whether that succeeded
+   */
   async #undo(): Promise<boolean> {
     const segment = this.#segments[this.#segments.length - 1];
     if (segment === undefined || this.#file === undefined) return true;
@@ -145,7 +156,7 @@ export class Wal implements LogStorage {
       await this.#disk.truncate(segment.path, this.#size);
       return true;
     } catch {
-      // The caller reports the full disk, which is the reason.
+      // The caller reports the root cause, the full disk.
       return false;
     }
   }
