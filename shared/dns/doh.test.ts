@@ -42,8 +42,8 @@ const base64Url = (bytes: Uint8Array) =>
     .replaceAll('/', '_')
     .replace(/=+$/, '');
 
-describe('the binary form', () => {
-  it('answers the vector by GET and POST alike', async () => {
+describe('the wire format', () => {
+  it('answers the test vector identically over GET and POST', async () => {
     const got = await fetchDoh(`/dns-query?dns=${VECTOR}`, {
       headers: { Accept: 'application/dns-message' },
     });
@@ -61,7 +61,7 @@ describe('the binary form', () => {
     expect(padded.status).toBe(200);
   });
 
-  it('answers HEAD without a body', async () => {
+  it('responds to HEAD without a body', async () => {
     const response = await fetchDoh(`/dns-query?dns=${VECTOR}`, { method: 'HEAD' });
     expect([
       response.status,
@@ -70,7 +70,7 @@ describe('the binary form', () => {
     ]).toEqual([200, '52', 0]);
   });
 
-  it('gives the bytes of UDP with EDNS, never cut to a datagram', async () => {
+  it('returns the same bytes as UDP with EDNS, but never truncates to datagram size', async () => {
     const resolver = resolverWith();
     const query = buildQuery('srv.service.consul', 'SRV', { udpSize: 1232 });
     const udp = await resolver.answer(query, 'udp', '127.0.0.1');
@@ -90,7 +90,7 @@ describe('the binary form', () => {
     ['n1.node.consul', 'A', { nodeTtlMs: 30_000 }, 'max-age=30'],
     ['Q.query.consul', 'A', {}, 'private, max-age=7'],
   ] as [string, string, Partial<DnsConfig>, string][])(
-    'of %s %s %j is kept: %s',
+    '%s %s with %j has Cache-Control %s',
     async (name, type, config, cacheControl) => {
       const response = await post(buildQuery(name, type), undefined, resolverWith(config));
       expect([response.status, response.headers.get('cache-control')]).toEqual([200, cacheControl]);
@@ -133,7 +133,7 @@ describe('the binary form', () => {
     );
   });
 
-  it('refuses bodies that are no query', async () => {
+  it('rejects bodies that are not DNS queries', async () => {
     expect((await post(new Uint8Array(0))).status).toBe(400);
     expect((await post(new Uint8Array(5))).status).toBe(400);
     expect((await post(new Uint8Array(65_536))).status).toBe(413);
@@ -150,7 +150,7 @@ describe('the binary form', () => {
     expect([response.status, decodeMessage(await bodyOf(response)).flags & 0xf]).toEqual([200, 4]);
   });
 
-  it('hides what went wrong inside', async () => {
+  it('does not leak internal errors', async () => {
     const broken: DnsResolver = {
       answer: () => Promise.reject(new Error('secret')),
       dependsOnClient: () => false,
@@ -161,11 +161,11 @@ describe('the binary form', () => {
   });
 });
 
-describe('the JSON form', () => {
+describe('the JSON format', () => {
   const json = { headers: { Accept: 'application/dns-json' } };
   const head = '"TC":false,"RD":true,"RA":false,"AD":false,"CD":false';
 
-  it('has the fields of the reference in their order', async () => {
+  it('has the conventional fields in the conventional order', async () => {
     const response = await fetchDoh('/dns-query?name=srv.service.consul&type=SRV', json);
     expect(response.headers.get('content-type')).toBe('application/dns-json');
     expect(response.headers.get('cache-control')).toBe('max-age=5');
@@ -226,7 +226,7 @@ describe('the JSON form', () => {
     ['name=web.service.consul', 'application/dns-message', 'application/dns-message'],
     ['name=web.service.consul&ct=application/dns-message', '*/*', 'application/dns-message'],
     ['name=web.service.consul&ct=text/x', '*/*', 'application/dns-json'],
-  ])('with %.30s and Accept %s comes as %s', async (parameters, accept, type) => {
+  ])('with %.30s and Accept %s has content type %s', async (parameters, accept, type) => {
     const response = await fetchDoh(`/dns-query?${parameters}`, { headers: { Accept: accept } });
     expect([response.status, response.headers.get('content-type')]).toEqual([200, type]);
   });

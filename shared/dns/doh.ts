@@ -1,4 +1,7 @@
-/** DNS over HTTPS (RFC 8484) and its JSON form as plain `Request` → `Response`: `/dns-query` and `/resolve`. */
+/**
+ * A `Request` → `Response` handler for DNS over HTTPS (RFC 8484) and its JSON format: `/dns-query` and
+ * `/resolve`.
+ */
 
 import { dohMaxAge } from './doh-caching.ts';
 import { DohError } from './doh-error.ts';
@@ -10,12 +13,12 @@ import type { DnsResolver } from './resolver.ts';
 const BINARY = 'application/dns-message';
 const JSON_TYPE = 'application/dns-json';
 const PLAIN_JSON_TYPE = 'application/json';
-/** The longest message in base64url with room for other parameters is far longer than any name needs. */
+/** Ample for a base64url query with the longest name plus other parameters. */
 const MAX_URL_CHARACTERS = 16_384;
 /** Replies to padded queries are a multiple of this (RFC 8467 §4.1). */
 const PADDING_BLOCK_BYTES = 468;
 
-/** How a request is to be answered. */
+/** The parsed query and the negotiated response format. */
 interface Plan {
   readonly query: Uint8Array;
   readonly form: 'binary' | 'json';
@@ -23,11 +26,11 @@ interface Plan {
 }
 
 /**
- * Answers one request. Never rejects: failures become responses with the statuses of the reference.
+ * Handles one request. Never rejects: failures become HTTP error responses.
  *
- * A resolver that serves the caller's rights (ACL token by header) is the caller's to choose.
+ * The caller must pass a resolver that uses the request's ACL token.
  *
- * @param clientAddress IP of who asks, for prepared queries that sort by distance
+ * @param clientAddress the client's IP address, for prepared queries that sort by distance
  */
 export async function answerDohRequest(
   request: Request,
@@ -71,7 +74,7 @@ async function planAnswer(request: Request, url: URL): Promise<Plan> {
 
 const BINARY_FORM = { form: 'binary', contentType: BINARY } as const;
 
-/** A message that came as bytes goes back as bytes unless only JSON is accepted. */
+/** A wire-format query gets a wire-format response unless the client accepts only JSON. */
 function binaryPlan(query: Uint8Array, accept: Accepted): Plan {
   return { query, ...(accept.binary ? BINARY_FORM : jsonForm(accept)) };
 }
@@ -88,7 +91,7 @@ async function postedMessage(request: Request): Promise<Uint8Array> {
   return vetMessage(await readBody(request));
 }
 
-/** Reads no more than a message can hold, whatever the headers said. */
+/** Enforces the maximum message size regardless of Content-Length. */
 async function readBody(request: Request): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let length = 0;
@@ -168,7 +171,7 @@ function render(plan: Plan, reply: Uint8Array, isPrivate: boolean): Response {
   return new Response(body.slice(), { status: 200, headers });
 }
 
-/** The resolver appends OPT last; a reply of someone else whose OPT stands elsewhere stays as it is. */
+/** Pads only replies that end with OPT, as the resolver's do. A recursor's reply may have OPT elsewhere. */
 function padded(plan: Plan, reply: Uint8Array, message: DnsMessage): Uint8Array {
   const asked = decodeMessage(plan.query).edns;
   const { edns } = message;

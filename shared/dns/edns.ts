@@ -6,19 +6,19 @@ const OPTION_PADDING = 12;
 const FAMILY_IPV4 = 1;
 const FAMILY_IPV6 = 2;
 
-/** On whose behalf a resolver asks. */
+/** The subnet of the client on whose behalf a resolver sends a query. */
 export interface ClientSubnet {
   /** 1 IPv4, 2 IPv6, 0 with a source prefix of 0 bits. */
   readonly family: number;
-  /** Bits of the address that count: 0–32 or 0–128. */
+  /** The source prefix length: 0–32 or 0–128. */
   readonly sourceBits: number;
   readonly scopeBits: number;
-  /** 4 or 16 bytes, zeros behind the prefix; empty for family 0. */
+  /** 4 or 16 bytes, zeroed after the prefix. Empty for family 0. */
   readonly address: Uint8Array;
 }
 
 export interface EdnsOptions {
-  /** The UDP size that the sender can take, as given, 0–65535. */
+  /** The sender's advertised UDP payload size, unclamped: 0–65535. */
   readonly udpSize: number;
   readonly isDnssecOk: boolean;
   /** High 8 bits of the response code. */
@@ -84,7 +84,7 @@ export function encodeOpt(
 }
 
 /**
- * A subnet to send. Bits behind the prefix are cleared.
+ * Builds a client subnet option. Bits after the prefix are cleared.
  *
  * @param address 4 or 16 bytes
  * @param sourceBits 0 ≤ n ≤ 32 or 128
@@ -99,8 +99,8 @@ export function clientSubnet(address: Uint8Array, sourceBits: number): ClientSub
 }
 
 /**
- * `message` padded to a multiple of `block` bytes (RFC 8467 §4.1). It must end with an OPT record that starts at
- * `optAt` and is written by `encodeOpt`; the padding option goes behind its other options.
+ * Pads `message` to a multiple of `block` bytes (RFC 8467 §4.1) by appending a padding option. The message
+ * must end with an OPT record from `encodeOpt` that starts at `optAt`.
  */
 export function padMessage(message: Uint8Array, optAt: number, block: number): Uint8Array {
   const unpadded = message.length + 4;

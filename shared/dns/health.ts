@@ -1,11 +1,11 @@
-/** Which instances are healthy enough to be answered, and the weight that SRV gives them (reference: health). */
+/** Health filtering and SRV weights for service instances. */
 
 import type { HealthCheck, HealthEntry } from '../model/catalog.ts';
 
 const NODE_MAINTENANCE = '_node_maintenance';
 const SERVICE_MAINTENANCE_PREFIX = '_service_maintenance:';
 
-/** Checks of the node and of this instance count, whatever else the entry carries. No checks: healthy. */
+/** Considers only the checks of the node and of this instance. An instance without checks is healthy. */
 export function isHealthy(entry: HealthEntry, onlyPassing: boolean): boolean {
   return entry.Checks.every((check) => {
     if (check.ServiceID !== '' && check.ServiceID !== entry.Service.ID) return true;
@@ -13,7 +13,7 @@ export function isHealthy(entry: HealthEntry, onlyPassing: boolean): boolean {
   });
 }
 
-/** 0–65535, from the state of the node's checks and those of the service's name. */
+/** The SRV weight (0–65535), derived from the node's checks and the checks with the service's name. */
 export function srvWeight(entry: HealthEntry): number {
   const { Weights, Service } = entry.Service;
   const checks = entry.Checks.filter((check) => check.ServiceName === '' || check.ServiceName === Service);

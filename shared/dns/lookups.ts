@@ -1,11 +1,11 @@
-/** What the DNS resolver asks of whoever holds the catalog: an agent's backend, or a gateway over HTTP. */
+/** The DNS resolver's interface to the catalog. Agents implement it directly, gateways over HTTP. */
 
 import { type MaybePromise, recovering } from '../maybe-promise.ts';
 import type { HealthEntry, Node } from '../model/catalog.ts';
 
 export interface ServiceLookup {
   readonly service: string;
-  /** undefined: any. */
+  /** Undefined matches any tag. */
   readonly tag: string | undefined;
   /** 'connect': proxies and native instances for the service. 'ingress': gateways exposing it. */
   readonly kind: 'service' | 'connect' | 'ingress';
@@ -16,16 +16,16 @@ export interface PreparedQueryAnswer {
   readonly service: string;
   readonly datacenter: string;
   readonly nodes: readonly HealthEntry[];
-  /** Go duration text, '' when unset. */
+  /** A Go duration, or '' if unset. */
   readonly ttl: string;
 }
 
-/** Thrown by a look-up that leaves the whole question to another resolver. */
+/** Thrown by a lookup to delegate the whole question to another resolver. */
 export class PassedOn extends Error {
   override readonly name = 'PassedOn';
 }
 
-/** As `recovering`, but for what was passed on. */
+/** Like `recovering`, but rethrows `PassedOn`. */
 export function recoveringHere<T>(
   attempt: () => MaybePromise<T>,
   recover: (thrown: unknown) => T,
@@ -37,16 +37,16 @@ export function recoveringHere<T>(
 }
 
 /**
- * Every call may throw a `ConsulError`: `no-path-to-datacenter` and `not-found` become NXDOMAIN, others SERVFAIL.
- * The same array or object is returned for the same question while nothing changed, so that the resolver may keep
- * what it built from it (WeakMap). Callers never mutate a result.
+ * Every call may throw a `ConsulError`: `no-path-to-datacenter` and `not-found` become NXDOMAIN, others
+ * SERVFAIL. A lookup returns the same object until its data changes, so the resolver can cache rendered
+ * records in a WeakMap. Callers must not mutate results.
  */
 export interface DnsLookups {
-  /** By name (any case), else by unique ID prefix of ≥ 2 characters. */
+  /** Finds a node by case-insensitive name, or else by a unique ID prefix of at least 2 characters. */
   node(name: string, datacenter: string): MaybePromise<Node | undefined>;
   /** All instances with node and checks, whatever their health, ordered by node then service ID. */
   service(lookup: ServiceLookup): MaybePromise<readonly HealthEntry[]>;
-  /** undefined: no such query. `clientAddress` serves `near=_ip`. */
+  /** Returns undefined if the query does not exist. `clientAddress` is used for `near=_ip`. */
   preparedQuery(
     nameOrId: string,
     datacenter: string,

@@ -1,4 +1,4 @@
-/** Writing DNS messages with the name compression of Consul's DNS library, into one buffer used again and again. */
+/** Encodes DNS messages into a reusable buffer, with the same name compression as Consul. */
 
 import { HEADER_BYTES, type ResourceRecord } from './message.ts';
 import type { Name } from './name.ts';
@@ -7,10 +7,10 @@ import { TYPE_OPT } from './record-types.ts';
 /** Pointers have 14 bits. */
 const MAX_POINTER_TARGET = 0x3fff;
 const INITIAL_BYTES = 4096;
-/** Answers up to a quarter of it are cut from one block: one allocation serves many. */
+/** Messages of up to a quarter of this size share a slab, which saves allocations. */
 const SLAB_BYTES = 16384;
 
-/** The question as it came: where its bytes lie, and the name for records that point to it. */
+/** The request's question section, and its name for records that refer to it. */
 export interface WrittenQuestion {
   /** Name, type and class on the wire. */
   readonly bytes: Uint8Array;
@@ -20,11 +20,11 @@ export interface WrittenQuestion {
 /**
  * Writes one message at a time: `begin`, sections, `finish`. Synchronous use only.
  *
- * Compression is the one that clients of Consul see: a name is replaced from the first label on whose rest was
- * written before in the same spelling; SRV targets are written in full but may be pointed to.
+ * Compression matches Consul's: the longest suffix already written in the same letter case becomes a pointer.
+ * SRV targets are not compressed, but can be pointer targets.
  *
- * Invariant: `#seen` holds, for the message under way, the suffixes written so far with offsets that a pointer can
- * hold; the question's own are added only when a name other than the question's is written.
+ * Invariant: `#seen` holds the suffixes of the current message whose offsets fit in a pointer. The question's
+ * suffixes are added lazily, when the first other name is written.
  */
 export class MessageWriter {
   #buffer = new Uint8Array(INITIAL_BYTES);
@@ -47,7 +47,8 @@ export class MessageWriter {
     this.#compresses = compresses;
     this.#question = question;
     this.#isQuestionSeen = false;
-    // A map that lives long gets its new tables, on clearing and growing, among the old objects: costly garbage.
+    // Replace the map instead of clearing it: V8 allocates a long-lived map's new tables in old space, which
+    // is expensive to collect.
     if (this.#seen.size > 0) this.#seen = new Map();
     this.#uint16(id);
     this.#uint16(flags);
@@ -93,7 +94,7 @@ export class MessageWriter {
     this.#buffer[lengthAt + 1] = length;
   }
 
-  /** @param mayPoint false: written in full, though later names may point into it */
+  /** @param mayPoint false writes the name uncompressed; later names can still point into it */
   name(name: Name, mayPoint: boolean): void {
     if (!this.#compresses) {
       this.bytes(name.wire);
@@ -117,7 +118,7 @@ export class MessageWriter {
     this.bytes(name.wire);
   }
 
-  /** The message as bytes of its own. */
+  /** Returns a copy of the message. */
   finish(): Uint8Array {
     const length = this.#at;
     if (length > SLAB_BYTES / 4) return this.#buffer.slice(0, length);
@@ -185,7 +186,7 @@ export class MessageWriter {
       this.#seen.set(name.suffixes[i] as string, HEADER_BYTES + (name.starts[i] as number));
   }
 
-  /** The caller has reserved the room. */
+  /** The caller must have reserved the space. */
   #uint16(value: number): void {
     this.#buffer[this.#at++] = value >> 8;
     this.#buffer[this.#at++] = value;
@@ -204,13 +205,13 @@ export function uncompressedSize(record: ResourceRecord, questionNameBytes: numb
   return (record.owner?.wire.length ?? questionNameBytes) + 10 + rdataSize(record, false);
 }
 
-/** No encoding of the record is shorter. */
+/** A lower bound on the record's encoded size. */
 export function smallestSize(record: ResourceRecord): number {
   const owner = record.owner === undefined ? 2 : Math.min(2, record.owner.wire.length);
   return owner + 10 + rdataSize(record, true);
 }
 
-/** @throws RangeError for OPT, which is no record of a section here */
+/** @throws RangeError for OPT, which is written separately from the sections */
 function rdataSize(record: ResourceRecord, smallest: boolean): number {
   if (record.type === TYPE_OPT) throw new RangeError('OPT is written apart');
   const rdata = record.rdata;

@@ -41,8 +41,8 @@ function write(records: readonly ResourceRecord[], compresses = true): Uint8Arra
   return writer.finish();
 }
 
-describe('the wire form', () => {
-  it('is that of the reference', () => {
+describe('the wire format', () => {
+  it('matches the test vector', () => {
     expect(hexOf(encodeQuery({ id: 0, name: name('web.service.consul'), type: 1 }))).toBe(
       WEB_QUERY.replaceAll(' ', ''),
     );
@@ -50,7 +50,7 @@ describe('the wire form', () => {
     expect([answers, flags]).toEqual([['web.service.consul. 5 A 10.1.2.3'], 'AA RD']);
   });
 
-  it('points to suffixes of equal spelling, never from SRV targets, but into them', () => {
+  it('compresses suffixes of the same case, and uses SRV targets only as pointer targets', () => {
     const target = name('n1.node.dc1.consul');
     const records = [
       srvRecord(0, 1, 80, target),
@@ -73,7 +73,7 @@ describe('the wire form', () => {
     ).toEqual(['web.service.consul.', 'n1.node.dc1.consul.', 'N1.node.dc1.consul.', 'a.dc1.consul.']);
   });
 
-  it('has the sizes that were foretold', () => {
+  it('matches the predicted record sizes', () => {
     const zone = zoneNames('consul.');
     const records = [
       srvRecord(5, 1, 80, name('n1.node.dc1.consul')),
@@ -93,7 +93,7 @@ describe('the wire form', () => {
     );
   });
 
-  it('does not point beyond what 14 bits reach', () => {
+  it('does not point to offsets beyond 14 bits', () => {
     const target = name('far.away');
     const filler = Array.from({ length: 40 }, () => addressRecord(name('x'), 0, new Uint8Array(500)));
     const records = [
@@ -164,13 +164,13 @@ describe('malformed messages', () => {
       '1234 0100 0001 0000 0000 0001 00 0001 0001',
       '1234 8101 0000 0000 0000 0000',
     ],
-  ])('are vetted as Consul does: %s', (_what, hex, reply) => {
+  ])('are handled as in Consul: %s', (_what, hex, reply) => {
     const vetted = vetRequest(bytes(hex));
     if (reply === undefined) expect(vetted.verdict).toBe('drop');
     else expect(vetted.verdict === 'refuse' && hexOf(vetted.reply)).toBe(reply.replaceAll(' ', ''));
   });
 
-  it('ignores bytes behind the message and EDNS versions', () => {
+  it('ignores trailing bytes and the EDNS version', () => {
     const trailing = vetRequest(bytes(`${WEB_QUERY} ffff ffff`));
     expect(trailing.verdict === 'answer' && trailing.request.type).toBe(1);
     const versioned = vetRequest(
@@ -179,7 +179,7 @@ describe('malformed messages', () => {
     expect(versioned.verdict === 'answer' && versioned.request.edns?.udpSize).toBe(1024);
   });
 
-  it('never escape as anything but a format error', { tags: 'long' }, () => {
+  it('throw only DnsFormatError', { tags: 'long' }, () => {
     const random = new SeededRandom(20201112);
     const seeds = [
       bytes(WEB_QUERY),

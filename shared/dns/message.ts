@@ -1,4 +1,4 @@
-/** DNS messages as values, and reading them from the wire (RFC 1035 §4) with every length checked. */
+/** DNS message types and a bounds-checked decoder (RFC 1035 §4). */
 
 import { type EdnsOptions, readEdns } from './edns.ts';
 import { type Name, nameFromWire } from './name.ts';
@@ -15,7 +15,7 @@ export const FLAG_RA = 0x0080;
 export const FLAG_AD = 0x0020;
 export const FLAG_CD = 0x0010;
 
-/** What a record says. Names are kept apart from bytes because they may be compressed anew. */
+/** A record's RDATA. Names are parsed so that they can be compressed again when written. */
 export type RecordData =
   | { readonly kind: 'bytes'; readonly bytes: Uint8Array }
   /** CNAME, NS, PTR. */
@@ -36,7 +36,7 @@ export type RecordData =
       readonly numbers: readonly number[];
     };
 
-/** One record. `owner` undefined: the name of the question, in the spelling of the question. */
+/** A resource record. An undefined `owner` means the question's name, in its original letter case. */
 export interface ResourceRecord {
   readonly owner: Name | undefined;
   readonly type: number;
@@ -64,7 +64,7 @@ export interface DnsMessage {
   readonly edns: EdnsOptions | undefined;
 }
 
-/** The bytes are not a DNS message. `message` says what is wrong and where. */
+/** A malformed DNS message. `message` gives the problem and its offset. */
 export class DnsFormatError extends Error {
   override readonly name = 'DnsFormatError';
 }
@@ -153,8 +153,8 @@ export class MessageReader {
   }
 
   /**
-   * A name with its pointers followed. A pointer must lead to before the place where the part that holds it began, so
-   * that every jump goes back and no loop is possible.
+   * Reads a name and follows its compression pointers. Each pointer must target an offset before the start of
+   * the current label run, which rules out loops.
    */
   name(): Name {
     const wire = new Uint8Array(255);

@@ -4,17 +4,17 @@ const MAX_NAME_BYTES = 255;
 const MAX_LABEL_BYTES = 63;
 
 /**
- * A domain name ready to be written many times. Immutable.
+ * An immutable domain name, precomputed for repeated encoding.
  *
- * `suffixes[i]` is the wire form from label `i` on, one character a byte, and `starts[i]` its offset in `wire`;
- * the root is not among them. Comparing suffixes is exact: the spelling of letters counts.
+ * `suffixes[i]` is the wire form from label `i` onward as a binary string, and `starts[i]` is its offset in
+ * `wire`. The root is excluded. Suffixes are case-sensitive.
  */
 export interface Name {
   /** Length-prefixed labels with the final zero, 1–255 bytes. */
   readonly wire: Uint8Array;
   readonly suffixes: readonly string[];
   readonly starts: readonly number[];
-  /** The wire form with ASCII letters in lower case, one character a byte: equal for names that DNS holds equal. */
+  /** The wire form as a binary string with ASCII letters in lower case, for case-insensitive comparison. */
   readonly folded: string;
 }
 
@@ -22,9 +22,9 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /**
- * A name from valid wire bytes (no compression pointers).
+ * Creates a name from valid, uncompressed wire bytes.
  *
- * @param wire kept, not copied
+ * @param wire retained without copying
  */
 export function nameFromWire(wire: Uint8Array): Name {
   const text = binaryText(wire, 0, wire.length);
@@ -56,8 +56,8 @@ export function nameFromLabels(labels: readonly Uint8Array[]): Name | undefined 
 }
 
 /**
- * A name from plain text: labels are what stands between the dots, as UTF-8, without escapes; one final dot may be
- * given. Undefined when that is no valid name. `''` and `'.'` are the root.
+ * Parses dot-separated UTF-8 labels without escapes, with an optional trailing dot. `''` and `'.'` are the
+ * root. Returns undefined for an invalid name.
  */
 export function nameFromText(text: string): Name | undefined {
   const bare = text.endsWith('.') ? text.slice(0, -1) : text;
@@ -66,8 +66,8 @@ export function nameFromText(text: string): Name | undefined {
 }
 
 /**
- * A name from presentation form (RFC 1035 §5.1): `\.` and `\DDD` stand for bytes inside a label. Undefined when it
- * is no valid name.
+ * Parses the presentation form (RFC 1035 §5.1), including `\.` and `\DDD` escapes. Returns undefined for an
+ * invalid name.
  */
 export function nameFromPresentation(text: string): Name | undefined {
   if (text === '.') return nameFromLabels([]);
@@ -113,14 +113,14 @@ export function presentName(wire: Uint8Array): string {
   return text;
 }
 
-/** Bytes `from`…`to` as text of one character a byte. */
+/** Converts a byte range to a binary string (one character per byte). */
 export function binaryText(bytes: Uint8Array, from: number, to: number): string {
   let text = '';
   for (let i = from; i < to; i++) text += String.fromCharCode(bytes[i] as number);
   return text;
 }
 
-/** ASCII letters in lower case; other characters as they are. */
+/** Lowercases ASCII letters only. */
 export function foldCase(text: string): string {
   return /[A-Z]/.test(text) ? text.replace(/[A-Z]/g, (letter) => letter.toLowerCase()) : text;
 }

@@ -1,4 +1,4 @@
-/** Answers about nodes: address, host name, meta as text (reference: node lookups). */
+/** Answers node queries with address, CNAME and metadata TXT records. */
 
 import { parseIp } from '../ip.ts';
 import { chain, isPromise, type MaybePromise } from '../maybe-promise.ts';
@@ -12,7 +12,7 @@ import { addressRecord, cnameRecord, nodeMetaRecords } from './records.ts';
 import { answered, EMPTY_SECTIONS, nameError, type Sections } from './sections.ts';
 import { nodeAddress } from './translation.ts';
 
-/** Types without a meaning for nodes are empty answers, and cost no lookup. */
+/** Query types that do not apply to nodes get an empty answer without a lookup. */
 export function answerNode(
   answering: Answering,
   question: ZoneQuestion,
@@ -28,9 +28,10 @@ export function answerNode(
 }
 
 /**
- * Address records of a node: none when its address is of the other family; for a host name CNAME and what is behind.
+ * Returns a node's address records, or none if the address family differs from the query type. A host name
+ * yields a CNAME followed by its resolved records.
  *
- * @param owner undefined: the question's name
+ * @param owner defaults to the question's name
  */
 export function nodeAddressRecords(
   answering: Answering,
@@ -68,7 +69,7 @@ function renderNode(answering: Answering, question: ZoneQuestion, node: Node): M
   };
   if (isPromise(addresses)) return addresses.then(withMeta);
   const sections = withMeta(addresses);
-  // What is behind a host name changes without the node changing.
+  // Do not cache CNAME answers: the target's addresses can change independently of the node.
   const isLasting = !addresses.some((record) => record.rdata.kind === 'name');
   if (isLasting) answering.rendered.keepNode(node, type, sections);
   return sections;

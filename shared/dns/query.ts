@@ -1,4 +1,4 @@
-/** Building a query: one question, OPT if wanted. */
+/** Encodes a query with one question and an optional OPT record. */
 
 import { type ClientSubnet, encodeOpt } from './edns.ts';
 import { FLAG_CD, FLAG_RD, HEADER_BYTES } from './message.ts';
@@ -10,13 +10,13 @@ export interface DnsQuery {
   readonly id: number;
   readonly name: Name;
   readonly type: number;
-  /** IN unless given. */
+  /** Default: IN. */
   readonly questionClass?: number;
-  /** RD, true unless given. */
+  /** The RD flag. Default: true. */
   readonly wantsRecursion?: boolean;
-  /** CD. */
+  /** The CD flag. */
   readonly isCheckingDisabled?: boolean;
-  /** 0 unless given. */
+  /** Default: 0. */
   readonly opcode?: number;
   readonly edns?: {
     readonly udpSize: number;
@@ -25,7 +25,6 @@ export interface DnsQuery {
   };
 }
 
-/** The query on the wire. */
 export function encodeQuery(query: DnsQuery): Uint8Array {
   const { name, edns } = query;
   const opt =

@@ -1,40 +1,40 @@
-/** From the name of a question to what is asked: zones, keyword labels, datacenter suffix (reference: name grammar). */
+/** Parses a query name into a lookup, using its zone, keyword label and datacenter suffix. */
 
 import { addressOfReverseName } from './addresses.ts';
 import type { ServiceLookup } from './lookups.ts';
 import { foldCase, labelTexts, type Name, nameFromWire } from './name.ts';
 import { TYPE_SRV } from './record-types.ts';
 
-/** What a name asks for. */
+/** The lookup that a query name denotes. */
 export type Asked =
-  /** `port`: the name of one of several ports; undefined for the service's own. */
+  /** `port` selects a named port. Undefined selects the service's default port. */
   | { readonly kind: 'service'; readonly lookup: ServiceLookup; readonly port?: string }
   /** A name, or an ID prefix. */
   | { readonly kind: 'node'; readonly node: string; readonly datacenter: string }
   | { readonly kind: 'query'; readonly query: string; readonly datacenter: string }
-  /** `.addr.`: the label, which may not be an address. */
+  /** An `.addr.` name. The label has not been validated as an address. */
   | { readonly kind: 'address'; readonly label: string }
-  /** `.virtual.`: an address of the service mesh, which no service has here. */
+  /** A `.virtual.` name. It never resolves, because there are no service mesh virtual IPs. */
   | { readonly kind: 'virtual' }
-  /** `address` undefined: the name is not the full reverse of any address. */
+  /** `address` is undefined unless the name is a complete reverse name. */
   | { readonly kind: 'reverse'; readonly address: string | undefined }
-  /** In the zone, but of no form that means something. */
+  /** The name is in a served zone but matches no known pattern. */
   | { readonly kind: 'invalid' }
-  /** Outside the zones. */
+  /** The name is outside the served zones. */
   | { readonly kind: 'foreign' };
 
 export interface AskedName {
   readonly name: Name;
   readonly asked: Asked;
-  /** The zone that the name lies in, as the name spells it; undefined outside. */
+  /** The zone apex in the name's letter case, or undefined outside the served zones. */
   readonly apex: Name | undefined;
 }
 
-/** The part of the configuration that names are read by. */
+/** The configuration needed to parse names. */
 export interface Zones {
   /** Labels, lower case. */
   readonly domain: readonly string[];
-  /** Empty for none. */
+  /** Empty if there is no alternative domain. */
   readonly altDomain: readonly string[];
   readonly datacenter: string;
 }
@@ -58,7 +58,7 @@ export function zoneLabels(domain: string): string[] {
     .filter((label) => label !== '');
 }
 
-/** @param wire valid, uncompressed; kept */
+/** @param wire a valid, uncompressed name; retained without copying */
 export function readAskedName(wire: Uint8Array, type: number, zones: Zones): AskedName {
   const name = nameFromWire(wire);
   const labels = labelTexts(wire).map((label) => label.toLowerCase());
@@ -93,7 +93,7 @@ function readInside(labels: readonly string[], type: number, ownDatacenter: stri
   if (keyword === undefined) return INVALID;
   const isShort = !KEYWORDS.has(keyword);
   const parts = labels.slice(0, isShort ? at + 1 : at);
-  // The datacenter may be marked as one, `web.service.dc1.dc`.
+  // The datacenter can be followed by a `dc` label: `web.service.dc1.dc`.
   const [datacenter = ownDatacenter, mark = 'dc', ...more] = labels.slice(at + 1);
   const isMark = mark === 'dc' || (mark === 'peer' && keyword === 'virtual');
   if (parts.length === 0 || !isMark || more.length > 0) return INVALID;

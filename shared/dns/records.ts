@@ -1,4 +1,4 @@
-/** The records that answers are made of. */
+/** Constructors for resource records. */
 
 import type { DnsConfig } from './config.ts';
 import type { RecordData, ResourceRecord } from './message.ts';
@@ -74,7 +74,7 @@ export interface ZoneNames {
   readonly soaRname: Name;
 }
 
-/** @throws RangeError when the domain is no valid name */
+/** @throws RangeError if the domain is not a valid name */
 export function zoneNames(domain: string): ZoneNames {
   const text = domain === '' || domain === '.' ? '.' : `${domain.toLowerCase().replace(/\.$/, '')}.`;
   const below = (label: string) => nameFromText(text === '.' ? `${label}.` : `${label}.${text}`);
@@ -86,7 +86,7 @@ export function zoneNames(domain: string): ZoneNames {
   return { text, apex, soaMname, soaRname };
 }
 
-/** `<first>.<kind>.<datacenter>.<domain>`; undefined when that is no valid name. */
+/** Builds `<first>.<kind>.<datacenter>.<domain>`. Returns undefined if the name is invalid. */
 export function nameInZone(
   zone: ZoneNames,
   first: string,
@@ -108,7 +108,7 @@ export function soaRecord(zone: ZoneNames, config: DnsConfig, nowMs: number): Re
   });
 }
 
-/** Whether a question of this type about a service takes such an address. TXT does, as in Consul. */
+/** Whether a service query of this type includes an address of this family. TXT queries do, as in Consul. */
 export function takesServiceAddress(type: number, ip: Uint8Array): boolean {
   const own = ip.length === 4 ? TYPE_A : TYPE_AAAA;
   return type === own || type === TYPE_ANY || type === TYPE_SRV || type === TYPE_NS || type === TYPE_TXT;

@@ -12,7 +12,9 @@ import { ask, buildQuery, FakeCatalog } from './testing.ts';
 
 type Upstream = 'dead' | number | ((question: string, type: number) => readonly ResourceRecord[]);
 
-/** Upstreams by address: unreachable, a bare response code, or records. Notes what they were asked. */
+/**
+ * Fake upstream servers that are unreachable, return a response code or return records. Queries are recorded.
+ */
 class FakeRecursor implements Recursor {
   readonly asked: string[] = [];
   readonly #upstreams: Readonly<Record<string, Upstream>>;
@@ -68,10 +70,10 @@ function resolverWith(recursor: Recursor, recursors: string[], config: Partial<D
   });
 }
 
-describe('foreign names', () => {
+describe('names outside the served zones', () => {
   const good: Upstream = () => [addressRecord(undefined, 60, ip(1))];
 
-  it('are forwarded as they came, over the transport of the client', async () => {
+  it("are forwarded unchanged over the client's transport", async () => {
     const recursor = new FakeRecursor({ '192.0.2.53': good });
     const resolver = resolverWith(recursor, ['192.0.2.53']);
     const udp = await ask(resolver, 'example.com', 'A');
@@ -87,7 +89,7 @@ describe('foreign names', () => {
     ]);
   });
 
-  it('go to the next upstream after a failure, and end with SERVFAIL that claims recursion', async () => {
+  it('fail over to the next upstream, and finally return SERVFAIL with RA set', async () => {
     const recursor = new FakeRecursor({ a: 'dead', b: 2, c: 5, d: 3 });
     const absent = await ask(resolverWith(recursor, ['a', 'b', 'c', 'd']), 'example.com', 'A');
     expect([absent.rcode, recursor.asked.length]).toEqual(['NXDOMAIN', 4]);
@@ -95,20 +97,20 @@ describe('foreign names', () => {
     expect([failed.rcode, failed.flags, failed.message.edns?.udpSize]).toEqual(['SERVFAIL', 'RD RA', 1232]);
   });
 
-  it('are refused without upstreams, also when the runtime could reach some', async () => {
+  it('are refused if no recursors are configured', async () => {
     const recursor = new FakeRecursor({ a: good });
     expect((await ask(resolverWith(recursor, []), 'example.com', 'A')).flags).toBe('RD');
     expect(recursor.asked).toEqual([]);
   });
 
-  it('go to another upstream first each time when the order is random', async () => {
+  it('start at varying upstreams with the random strategy', async () => {
     const recursor = new FakeRecursor({ a: good, b: good, c: good });
     const resolver = resolverWith(recursor, ['a', 'b', 'c'], { recursorStrategy: 'random' });
     for (let i = 0; i < 30; i++) await ask(resolver, 'example.com', 'A');
     expect(new Set(recursor.asked.map((line) => line[0]))).toEqual(new Set(['a', 'b', 'c']));
   });
 
-  it('do not change answers of the zone but for RA', async () => {
+  it('enabling recursion changes only the RA flag of authoritative answers', async () => {
     const resolver = resolverWith(new FakeRecursor({ a: good }), ['a']);
     expect((await ask(resolver, 'n1.node.consul', 'A')).flags).toBe('AA RD RA');
     expect((await ask(resolver, '1.0.0.10.in-addr.arpa', 'PTR')).flags).toBe('AA RD RA');
@@ -116,14 +118,14 @@ describe('foreign names', () => {
   });
 });
 
-describe('host names behind a CNAME', () => {
+describe('CNAME targets', () => {
   const chained: Upstream = (question) => [
     cnameRecord(undefined, 300, name('edge.example.net')),
     ...[1, 2, 3, 4, 5, 6].map((last) => addressRecord(name('edge.example.net'), 60, ip(last))),
     txtRecord(name('edge.example.net'), 60, question),
   ];
 
-  it('are asked over UDP of one upstream after the other; the service decides about TTL, kinds and number', async () => {
+  it("are resolved over UDP with failover, and limited to the service's TTL, record types and count", async () => {
     const recursor = new FakeRecursor({ dead: 'dead', unwilling: 5, up: chained });
     const resolver = resolverWith(recursor, ['dead', 'unwilling', 'up'], { serviceTtlMs: { ext: 9000 } });
     const plain = await ask(resolver, 'ext.service.consul', 'A', { transport: 'tcp' });
@@ -144,7 +146,7 @@ describe('host names behind a CNAME', () => {
     expect(srv.additional.length).toBe(5);
   });
 
-  it('have IPv6 addresses when those are asked, and for SRV when there are no others', async () => {
+  it('resolve to IPv6 for AAAA, and for SRV if there is no IPv4 address', async () => {
     const v6 = Uint8Array.of(0x20, 1, 0xd, 0xb8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1);
     const recursor = new FakeRecursor({
       up: (_, type) => (type === 28 ? [addressRecord(undefined, 60, v6)] : []),
@@ -164,7 +166,7 @@ describe('host names behind a CNAME', () => {
     expect(answers.length).toBe(9);
   });
 
-  it('leave the CNAME alone when nobody knows them', async () => {
+  it('yield only the CNAME if they cannot be resolved', async () => {
     const resolver = resolverWith(new FakeRecursor({ up: 'dead' }), ['up']);
     expect((await ask(resolver, 'ext.service.consul', 'A')).answers).toEqual([
       'ext.service.consul. 0 CNAME www.example.com.',

@@ -1,4 +1,4 @@
-/** Asking upstream servers: forwarding foreign questions, and addresses of host names that a CNAME leads to. */
+/** Queries upstream servers to forward out-of-zone questions and to resolve CNAME targets. */
 
 import { type Env, randomInt, shuffle } from '../env.ts';
 import type { Logger } from '../log.ts';
@@ -15,7 +15,7 @@ import type { Name } from './name.ts';
 import { encodeQuery } from './query.ts';
 import { RCODE_NOERROR, RCODE_NXDOMAIN, TYPE_A, TYPE_AAAA } from './record-types.ts';
 
-/** One exchange with one upstream. Implementations bound how many are under way. */
+/** Sends one query to one upstream server. Implementations limit the number of concurrent queries. */
 export interface Recursor {
   /**
    * @param server `ip[:port]` as configured, port 53 by default
@@ -36,9 +36,9 @@ export interface Recursion {
   /** The first usable reply; undefined when every upstream failed. */
   forward(query: Uint8Array, transport: 'udp' | 'tcp'): Promise<Uint8Array | undefined>;
   /**
-   * Records that lead to the addresses of a host; empty when every upstream failed.
+   * Resolves a host name to its CNAME and address records. Returns [] if every upstream failed.
    *
-   * @param type A or AAAA for addresses of that family; for any other IPv6 stands in where there is no IPv4
+   * @param type A or AAAA selects that family; any other type tries IPv4 and falls back to IPv6
    */
   addresses(name: Name, type: number): Promise<readonly ResourceRecord[]>;
 }
@@ -57,7 +57,7 @@ export function createRecursion(
       return undefined;
     }
   };
-  /** What `read` makes of the first reply that it can use. */
+  /** Tries each recursor and returns the first reply that `read` accepts. */
   const firstOf = async <T>(
     query: Uint8Array,
     transport: 'udp' | 'tcp',
@@ -90,7 +90,7 @@ export function createRecursion(
   };
 }
 
-/** NOERROR and NXDOMAIN are answers, and so is a reply cut short: the client will come again over TCP. */
+/** NOERROR and NXDOMAIN are usable. So is a truncated reply, because the client retries over TCP. */
 function isUsable(reply: Uint8Array): boolean {
   if (reply.length < HEADER_BYTES) return false;
   const rcode = rcodeOf(reply);
@@ -101,13 +101,13 @@ function rcodeOf(reply: Uint8Array): number {
   return (reply[3] ?? 0) & 0xf;
 }
 
-/** undefined when the reply is no DNS message, which counts as a failure of the upstream. */
+/** Returns undefined for a malformed reply, which counts as an upstream failure. */
 function readReply(reply: Uint8Array): DnsMessage | undefined {
   try {
     const message = decodeMessage(reply);
     return (message.flags & FLAG_QR) === 0 ? undefined : message;
   } catch {
-    // A reply that cannot be read is as good as none: the next upstream is asked.
+    // Treat a malformed reply as missing, so that the next upstream is tried.
     return undefined;
   }
 }

@@ -1,4 +1,4 @@
-/** Writing a reply: header, question as it came, sections, OPT for those who sent one. */
+/** Encodes a reply: header, echoed question, sections, and OPT if the query had one. */
 
 import { encodeOpt } from './edns.ts';
 import { FLAG_CD, FLAG_QR, FLAG_RD, FLAG_TC, MAX_MESSAGE_BYTES } from './message.ts';
@@ -17,7 +17,7 @@ export interface ReplyForm {
   readonly request: DnsRequest;
   readonly name: Name;
   readonly compresses: boolean;
-  /** Of the whole message. */
+  /** The size limit of the whole message. */
   readonly maxBytes: number;
 }
 
@@ -34,9 +34,9 @@ export function replyForm(
 /**
  * Writes one reply.
  *
- * @param extraFlags AA and RA as they apply
- * @param echoesEdns answer OPT with OPT
- * @param isForClient a NOERROR answer holds for the client's subnet only
+ * @param extraFlags AA and RA, if applicable
+ * @param echoesEdns whether to include OPT if the query had one
+ * @param isForClient whether a NOERROR answer is valid only for the client's subnet
  */
 export function writeReply(
   writer: MessageWriter,
@@ -68,7 +68,10 @@ export function writeReply(
   return writer.finish();
 }
 
-/** Service answers were cut before; what a node says about itself may still be more than a message holds. */
+/**
+ * Drops sections that exceed the size limit. Service answers are already trimmed, but node metadata can still
+ * overflow.
+ */
 function writeWithin(
   writer: MessageWriter,
   id: number,
@@ -104,7 +107,10 @@ export function writeSections(
   for (const record of additional) writer.record(record);
 }
 
-/** Only size and client subnet come back; the scope says for whom the answer holds. */
+/**
+ * Echoes only the UDP size and client subnet. The scope prefix tells caches which clients the answer is valid
+ * for.
+ */
 function encodeReplyOpt(request: DnsRequest, rcode: number, isForClient: boolean): Uint8Array | undefined {
   const { edns } = request;
   if (edns === undefined) return undefined;

@@ -1,4 +1,7 @@
-/** Vetting what arrives: which messages are dropped, refused in twelve bytes, or worth an answer (reference: listener). */
+/**
+ * Validates incoming messages, which are dropped, rejected with a header-only reply or passed to the
+ * resolver.
+ */
 
 import { type EdnsOptions, readEdns } from './edns.ts';
 import { DnsFormatError, FLAG_QR, FLAG_RD, HEADER_BYTES, MessageReader, skipName } from './message.ts';
@@ -14,7 +17,7 @@ export interface DnsRequest {
   readonly flags: number;
   /** Name, type and class on the wire: a view of the message. */
   readonly question: Uint8Array;
-  /** The question's name on the wire, one character a byte, as spelled. */
+  /** The question's wire-format name as a case-preserving binary string. */
   readonly nameKey: string;
   readonly type: number;
   readonly questionClass: number;
@@ -23,7 +26,7 @@ export interface DnsRequest {
 
 export type Vetted =
   | { readonly verdict: 'drop' }
-  /** To be answered with `reply` as it stands. */
+  /** Send `reply` unchanged. */
   | { readonly verdict: 'refuse'; readonly reply: Uint8Array }
   | { readonly verdict: 'answer'; readonly request: DnsRequest };
 
@@ -35,7 +38,8 @@ export function vetRequest(message: Uint8Array): Vetted {
   const flags = uint16(message, 2);
   if ((flags & FLAG_QR) !== 0) return DROP;
   const opcode = (flags >> 11) & 0xf;
-  // Consul takes NOTIFY (4) for a query: nobody who announces a change of a zone wants an answer about its names.
+  // Consul treats NOTIFY (4) as a query. It is rejected here, because a zone change notification does not ask
+  // for records.
   if (opcode !== OPCODE_QUERY) return refuse(message, flags, RCODE_NOTIMP);
   const answers = uint16(message, 6);
   const authority = uint16(message, 8);
@@ -65,7 +69,7 @@ function readRequest(message: Uint8Array, flags: number, before: number, additio
   };
 }
 
-/** The last OPT of the additional section. Other records only have to be whole. */
+/** Returns the last OPT of the additional section. Other records are only checked for truncation. */
 function readOpt(
   message: Uint8Array,
   from: number,
