@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize, relative } from 'node:path';
 
-const ROOT = new URL('..', import.meta.url).pathname;
+const ROOT = join(import.meta.dirname, '..');
 
 /** What each module may import, besides itself. A module is the longest key that is a prefix of the path. */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
@@ -30,13 +30,11 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   ],
   'node/threads.ts': ['shared'],
   'node/http': ['shared', 'node/acl', 'node/config', 'node/rpc', 'node/threads.ts', 'node/tls'],
-  'node/dns': ['shared', 'node/rpc'],
   'node/agent': [
     'shared',
     'node/acl',
     'node/config',
     'node/http',
-    'node/dns',
     'node/server',
     'node/state',
     'node/raft',
@@ -45,13 +43,13 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'node/threads.ts',
     'node/tls',
   ],
-  'node/cli': ['shared', 'node/config', 'node/agent', 'node/dns', 'node/tls'],
+  'node/cli': ['shared', 'node/config', 'node/agent', 'node/tls'],
   'node/main.ts': ['node/cli', 'shared'],
 };
 /** Free to import anything: they span modules. */
 const SPANNING = ['test', 'bench', 'launch', 'packaging', '.ci'];
 
-/** The Workers build starts here: whatever these reach must do with Web APIs, and so must all of `shared`. */
+/** Everything that these import may use only Web APIs. So may `shared`, except for `shared/node`. */
 const RUNTIME_NEUTRAL_ROOTS = ['gateway/app.ts', 'gateway/adapters/workers/worker.ts'];
 
 const FORBIDDEN =
@@ -105,7 +103,7 @@ function checkImports(file: string, text: string, isTest: boolean): void {
     } else if (
       specifier.startsWith('node:') &&
       !isTest &&
-      (neutral.has(file) || file.startsWith('shared/'))
+      (neutral.has(file) || /^shared\/(?!node\/)/.test(file))
     ) {
       problems.push(`${file}: runtime-neutral code may not import ${specifier}`);
     }

@@ -68,7 +68,8 @@ export async function createApiClient(flags: ReadonlyMap<string, FlagValue>, io:
   const setting: Setting = (flag, variable) => String(flags.get(flag) ?? io.env[variable] ?? '');
   const target = resolveTarget(setting, io);
   const token = tokenOf(setting);
-  if (target.isTls && target.options.ca === undefined) (await import('../tls/system-trust.ts')).trustSystem();
+  if (target.isTls && target.options.ca === undefined)
+    (await import('../../shared/node/system-trust.ts')).trustSystem();
   // An ESM import would load all of undici for the names that node:http re-exports, at ten times the cost.
   const { request } = process.getBuiltinModule(target.isTls ? 'node:https' : 'node:http');
 

@@ -15,7 +15,7 @@ test.skipIf(process.platform !== 'linux')(
     const own = testAuthority().cert.trim();
     const file = join(folder, 'authorities.pem');
     writeFileSync(file, own);
-    const module = JSON.stringify(join(import.meta.dirname, 'system-trust.ts'));
+    const module = JSON.stringify(join(import.meta.dirname, '../../shared/node/system-trust.ts'));
     const program = `
     import { getCACertificates } from 'node:tls';
     import { trustSystem } from ${module};

@@ -2,7 +2,7 @@
 
 import { type BlockList, connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import { trustSystem } from '../../tls/system-trust.ts';
+import { trustSystem } from '../../../shared/node/system-trust.ts';
 
 /** What TLS connections of checks use. */
 export interface TlsSettings {

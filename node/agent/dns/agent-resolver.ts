@@ -5,7 +5,7 @@ import { createResolver, type DnsResolver } from '../../../shared/dns/resolver.t
 import type { Env } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
 import type { Counter, Sample } from '../../../shared/metrics.ts';
-import { createRecursor } from '../../dns/recursor.ts';
+import { createRecursor } from '../../../shared/node/dns/recursor.ts';
 import type { Backend } from '../../rpc/backend.ts';
 import { createDnsLookups } from './lookups.ts';
 

@@ -5,7 +5,7 @@ import type { DnsResolver } from '../../../shared/dns/resolver.ts';
 import { repeat } from '../../../shared/env.ts';
 import { messageOf, toConsulError } from '../../../shared/errors.ts';
 import { LOG_LEVELS } from '../../../shared/log.ts';
-import type { DnsServer } from '../../dns/dns-server.ts';
+import type { DnsServer } from '../../../shared/node/dns/dns-server.ts';
 import type { Backend } from '../../rpc/backend.ts';
 import { isEndpoint, type ReadEndpoint } from '../../rpc/endpoint.ts';
 import * as declared from '../../rpc/endpoints.ts';

@@ -2,7 +2,7 @@
 
 import http from 'node:http';
 import https from 'node:https';
-import { trustSystem } from '../../tls/system-trust.ts';
+import { trustSystem } from '../../../shared/node/system-trust.ts';
 
 export interface WebRequest {
   /** PEM; undefined: those that the system trusts. */

@@ -1,9 +1,9 @@
 /** The DNS server's TCP listener, with limits on connections, idle time and pipelined queries. */
 
 import net from 'node:net';
-import type { DnsResolver } from '../../shared/dns/resolver.ts';
-import type { Env, Timer } from '../../shared/env.ts';
-import type { Logger } from '../../shared/log.ts';
+import type { DnsResolver } from '../../dns/resolver.ts';
+import type { Env, Timer } from '../../env.ts';
+import type { Logger } from '../../log.ts';
 import { FrameReader, framePrefix } from './tcp-frames.ts';
 
 export interface TcpLimits {
@@ -38,7 +38,7 @@ export async function listenTcp(
   server.maxConnections = limits.maxConnections;
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject);
-    server.listen({ host: address, port, exclusive: true }, () => {
+    server.listen({ host: address, port }, () => {
       server.off('error', reject);
       resolve();
     });

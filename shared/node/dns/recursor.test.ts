@@ -1,12 +1,12 @@
 import dgram from 'node:dgram';
 import net from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
-import { DEFAULT_DNS_CONFIG } from '../../shared/dns/config.ts';
-import { createResolver } from '../../shared/dns/resolver.ts';
-import { ask, buildQuery, FakeCatalog } from '../../shared/dns/testing.ts';
-import { realEnv } from '../../shared/env.ts';
-import { silentLogger } from '../../shared/log.ts';
-import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { DEFAULT_DNS_CONFIG } from '../../dns/config.ts';
+import { createResolver } from '../../dns/resolver.ts';
+import { ask, buildQuery, FakeCatalog } from '../../dns/testing.ts';
+import { realEnv } from '../../env.ts';
+import { silentLogger } from '../../log.ts';
+import { simulatedEnv } from '../../simulated-env.ts';
 import { startDnsServer } from './dns-server.ts';
 import { createRecursor } from './recursor.ts';
 

@@ -2,8 +2,8 @@
 
 import dgram from 'node:dgram';
 import { isIPv6 } from 'node:net';
-import type { DnsResolver } from '../../shared/dns/resolver.ts';
-import type { Logger } from '../../shared/log.ts';
+import type { DnsResolver } from '../../dns/resolver.ts';
+import type { Logger } from '../../log.ts';
 
 export interface UdpLimits {
   /** Maximum queries awaiting a lookup. Further queries are dropped, and their clients retry. */
@@ -42,7 +42,7 @@ export async function listenUdp(
   });
   await new Promise<void>((resolve, reject) => {
     socket.once('error', reject);
-    socket.bind({ address, port, exclusive: true }, () => {
+    socket.bind({ address, port }, () => {
       socket.off('error', reject);
       resolve();
     });

@@ -1,10 +1,10 @@
-/** The DNS server of an agent: UDP and TCP on every address, in front of one resolver. */
+/** The DNS server of an agent or gateway: UDP and TCP on every address, in front of one resolver. */
 
-import type { DnsResolver } from '../../shared/dns/resolver.ts';
-import type { Env } from '../../shared/env.ts';
-import { ConsulError } from '../../shared/errors.ts';
-import { joinHostPort, listenError } from '../../shared/go-errors.ts';
-import type { Logger } from '../../shared/log.ts';
+import type { DnsResolver } from '../../dns/resolver.ts';
+import type { Env } from '../../env.ts';
+import { ConsulError } from '../../errors.ts';
+import { joinHostPort, listenError } from '../../go-errors.ts';
+import type { Logger } from '../../log.ts';
 import { listenTcp, type TcpLimits } from './tcp-listener.ts';
 import { listenUdp, type UdpLimits, type UdpListener } from './udp-listener.ts';
 

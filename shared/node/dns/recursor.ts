@@ -4,12 +4,12 @@
 
 import dgram from 'node:dgram';
 import net, { isIPv6 } from 'node:net';
-import { parseServerAddress } from '../../shared/dns/addresses.ts';
-import { DnsFormatError, HEADER_BYTES, skipName } from '../../shared/dns/message.ts';
-import { binaryText, foldCase } from '../../shared/dns/name.ts';
-import type { Recursor } from '../../shared/dns/recursion.ts';
-import type { Env } from '../../shared/env.ts';
-import type { Logger } from '../../shared/log.ts';
+import { parseServerAddress } from '../../dns/addresses.ts';
+import { DnsFormatError, HEADER_BYTES, skipName } from '../../dns/message.ts';
+import { binaryText, foldCase } from '../../dns/name.ts';
+import type { Recursor } from '../../dns/recursion.ts';
+import type { Env } from '../../env.ts';
+import type { Logger } from '../../log.ts';
 import { FrameReader, framePrefix } from './tcp-frames.ts';
 
 export interface RecursorDeps {
