@@ -25,7 +25,7 @@ describe('parseDurationNs', () => {
     ['5s3', 'time: missing unit in duration "5s3"'],
     ['99999999999h', 'time: invalid duration "99999999999h"'],
     ['-', 'time: invalid duration "-"'],
-  ])('%j is refused in the words of Go', (text, message) =>
+  ])("rejects %j with Go's error message", (text, message) =>
     expect(() => parseDurationNs(text)).toThrow(message),
   );
 });
@@ -43,6 +43,6 @@ test.each([
   [4_600_000, '4.6ms'],
 ])('formatDurationNs(%d) is %s', (ns, text) => expect(formatDurationNs(ns)).toBe(text));
 
-test('what is formatted reads back the same', () => {
+test('formatting and parsing round-trip', () => {
   for (const ms of [1, 59_999, 3_600_001, 0.25]) expect(parseDurationNs(formatDurationMs(ms))).toBe(ms * 1e6);
 });

@@ -1,4 +1,6 @@
-/** The only door to time and randomness: everything else receives an `Env`, so that a simulator can supply both. */
+/**
+ * The only source of time and randomness. All other code receives an `Env`, so a simulator can replace both.
+ */
 
 /** A pending timer. Cancelling one that has fired or was cancelled before does nothing. */
 export interface Timer {
@@ -6,7 +8,7 @@ export interface Timer {
 }
 
 export interface Clock {
-  /** Wall-clock time, milliseconds since the Unix epoch. May jump; only for what people or peers read. */
+  /** Wall-clock time in Unix milliseconds. It can jump, so use it only for timestamps. */
   nowMs(): number;
   /** Milliseconds since an arbitrary origin, never decreasing, fractions allowed. For measuring and deadlines. */
   monotonicMs(): number;
@@ -20,7 +22,7 @@ export interface Clock {
 export interface Random {
   /** A float, 0 ≤ x < 1. */
   next(): number;
-  /** `length` random bytes, fit for secrets in the real environment. */
+  /** Returns `length` random bytes, cryptographically secure in the real environment. */
   bytes(length: number): Uint8Array;
 }
 
@@ -76,10 +78,10 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
 }
 
 /**
- * Resolves when something has happened, at the latest after `atMostMs`; rejects with the signal's reason when aborted
- * first.
+ * Resolves when an event occurs or after `atMostMs`. Rejects with the signal's reason if aborted first.
  *
- * @param listen is given what to call when it happens, not before `listen` has returned what ends the listening
+ * @param listen subscribes a callback and returns an unsubscribe function; it must not call the callback
+ * synchronously
  */
 export function until(
   clock: Clock,
@@ -111,7 +113,10 @@ export function until(
   });
 }
 
-/** Does something again and again, each time so long after it was done before. A promise of it must not reject. */
+/**
+ * Runs `work` repeatedly, waiting `pauseMs` before each run. If it returns a promise, the promise is awaited
+ * and must not reject.
+ */
 export function repeat(clock: Clock, pauseMs: number, work: () => unknown): Timer {
   let isCancelled = false;
   const wait = () => {

@@ -7,7 +7,7 @@ const SOA = 'consul. 0 SOA ns.consul. hostmaster.consul. 1700000000 3600 600 864
 
 const sorted = (records: readonly string[]) => [...records].sort();
 
-describe('the worked examples of the reference', () => {
+describe('example queries', () => {
   const texts = (owner: string, ttl: number) => [
     `${owner} ${ttl} TXT "consul-network-segment="`,
     `${owner} ${ttl} TXT "rack=r1"`,
@@ -163,7 +163,7 @@ describe('the worked examples of the reference', () => {
     });
   }
 
-  it('puts the first answer on the wire byte for byte', () => {
+  it('encodes the first example byte for byte', () => {
     const query = buildQuery('web.service.consul', 'A');
     const head = '1234 8500 0001 0002 0000 0000 03776562 0773657276696365 06636f6e73756c 00 0001 0001 ';
     const orders = [
@@ -176,7 +176,7 @@ describe('the worked examples of the reference', () => {
     expect(sorted([...seen])).toEqual(sorted(orders));
   });
 
-  it('keeps the order of a prepared query and tells it who asks', async () => {
+  it("preserves a prepared query's order and passes it the client address", async () => {
     const catalog = exampleCatalog();
     const resolver = resolverOf(catalog, EXAMPLE_CONFIG);
     for (let i = 0; i < 10; i++) {

@@ -12,7 +12,7 @@ import { decodeMessage } from './message.ts';
 import { createResolver } from './resolver.ts';
 import { buildQuery, FakeCatalog, mutate, promised } from './testing.ts';
 
-it('answers every mutation of a query with a message that can be read, or with nothing', async () => {
+it('answers every mutated query with a well-formed message or drops it', async () => {
   const catalog = new FakeCatalog()
     .addNode({ name: 'n1', address: '10.0.0.1', meta: { rack: 'r1' } })
     .addNode({ name: 'h', address: 'web.service.consul' });

@@ -12,13 +12,13 @@ import { EXAMPLE_CONFIG, exampleCatalog, resolverOf } from './testing-example.ts
 const SOA = 'consul. 0 SOA ns.consul. hostmaster.consul. 1700000000 3600 600 86400 0';
 
 describe('names and zones', () => {
-  it('echoes the spelling of the question and matches any case', async () => {
+  it("matches names case-insensitively and echoes the question's case", async () => {
     const resolver = resolverOf(exampleCatalog());
     const { answers } = await ask(resolver, 'V1.Web.SERVICE.Consul', 'A');
     expect(answers).toEqual(['V1.Web.SERVICE.Consul. 0 A 127.0.0.40']);
   });
 
-  it('answers the alternative domain equally, with the names of the zone that was asked', async () => {
+  it('serves the alternative domain, using the queried zone in answers', async () => {
     const config = {
       domain: 'Example',
       altDomain: 'alt.',
@@ -37,7 +37,7 @@ describe('names and zones', () => {
     expect((await ask(resolver, 'web.service.consul', 'A')).rcode).toBe('REFUSED');
   });
 
-  it('finds the address of a service that is registered under the asked name, in either zone', async () => {
+  it('resolves a service whose address is the queried name, in either zone', async () => {
     const catalog = exampleCatalog().addInstance({
       node: 'n1',
       service: 'self',
@@ -49,7 +49,7 @@ describe('names and zones', () => {
       expect((await ask(resolver, name, 'A')).answers).toEqual([`${name} 0 A 127.0.0.40`]);
   });
 
-  it('leads to both families of a host inside the zone', async () => {
+  it('resolves both address families of an in-zone host name', async () => {
     const catalog = exampleCatalog()
       .addNode({
         name: 'dual',
@@ -110,7 +110,7 @@ describe('names and zones', () => {
     expect((await ask(resolver, 'a.node.consul', 'A')).rcode).toBe('NXDOMAIN');
   });
 
-  it('takes another configuration, and keeps the old one when the new is unusable', async () => {
+  it('can be reconfigured, and keeps the old configuration if the new one is invalid', async () => {
     const resolver = resolverOf(exampleCatalog());
     resolver.reconfigure({ ...DEFAULT_DNS_CONFIG, nodeTtlMs: 7000 });
     expect(() => resolver.reconfigure({ ...DEFAULT_DNS_CONFIG, domain: `${'x'.repeat(64)}.` })).toThrow(
@@ -163,7 +163,7 @@ describe('health and weights', () => {
     expect(answers).toEqual([`web.service.consul. 0 SRV 1 ${weight} 80 a.node.dc1.consul.`]);
   });
 
-  it('answers what prepared queries give whatever its health', async () => {
+  it('does not filter prepared query results by health', async () => {
     const lookups = catalog().addInstance({ node: 'a', service: 'web', checks: ['warning'] });
     const nodes = lookups.service({ service: 'web', tag: undefined, kind: 'service', datacenter: 'dc1' });
     lookups.queries.set('q', { service: 'web', datacenter: 'dc2', nodes, ttl: '' });
@@ -254,7 +254,7 @@ describe('addresses', () => {
     ]);
   });
 
-  it('prefers the tagged address of the family that is asked', async () => {
+  it('prefers the tagged address of the queried family', async () => {
     const lookups = new FakeCatalog()
       .addNode({ name: 'a', address: '10.0.0.1', tagged: { lan_ipv4: '10.0.0.4', lan_ipv6: '2001:db8::6' } })
       .addInstance({ node: 'a', service: 'web', port: 80 });
@@ -285,11 +285,11 @@ describe('addresses', () => {
       'cname.node.consul. 30 CNAME v1.web.service.consul.',
       'v1.web.service.consul. 5 A 127.0.0.40',
     ]);
-    // The spelling differs from the address, so it is no own name: the chain is cut after three steps.
+    // The name differs from the address, so it is not a self-reference. The chain ends after three steps.
     expect((await ask(resolver, 'loop.service.consul', 'A')).answers.length).toBeLessThanOrEqual(4);
   });
 
-  it('answers the node address for a service whose address is the very name that is asked', async () => {
+  it("uses the node address if a service's address is the queried name", async () => {
     const lookups = exampleCatalog().addInstance({
       node: 'n1',
       service: 'self',
@@ -319,7 +319,7 @@ describe('addresses', () => {
       ]);
   });
 
-  it('gives nodes that DNS cannot name an address target', async () => {
+  it('uses an .addr. target if the node name is not a valid DNS name', async () => {
     const name = 'n'.repeat(64);
     const lookups = new FakeCatalog()
       .addNode({ name, address: '10.0.0.1' })
@@ -379,7 +379,7 @@ describe('EDNS', () => {
     });
   });
 
-  it('goes with SERVFAIL of unknown reverse names but not of foreign names', async () => {
+  it('is echoed for unknown reverse names but not for out-of-zone names', async () => {
     const resolver = resolverOf(exampleCatalog());
     expect(
       (await ask(resolver, '9.9.9.9.in-addr.arpa', 'PTR', { udpSize: 4096 })).message.edns?.udpSize,
@@ -410,8 +410,8 @@ describe('failures', () => {
   });
 });
 
-describe('what is reported', () => {
-  it('is every answer: a debug line in the words of Consul, and its time', async () => {
+describe('telemetry', () => {
+  it("logs Consul's debug line and reports the latency for every answer", async () => {
     const records: LogRecord[] = [];
     const log = createLogger(
       'agent.dns',

@@ -1,4 +1,4 @@
-/** The DNS resolver: a query in bytes → what is asked → lookup → an answer in bytes. */
+/** The DNS resolver: parses a query, performs the lookup and encodes the reply. */
 
 import type { Env } from '../env.ts';
 import { formatIp } from '../ip.ts';
@@ -25,7 +25,7 @@ import { resolveHost, zoneSections } from './zone-lookup.ts';
 export interface DnsResolverDeps {
   readonly env: Env;
   readonly log: Logger;
-  /** Absent: recursion is off whatever the configuration says. */
+  /** If absent, recursion is disabled regardless of the configuration. */
   readonly recursor?: Recursor | undefined;
   /** Called with every answered query about the zones or a reverse name, for telemetry. `elapsedMs` ≥ 0. */
   readonly onAnswered?: ((kind: 'domain' | 'ptr', elapsedMs: number) => void) | undefined;
@@ -33,12 +33,12 @@ export interface DnsResolverDeps {
 
 export interface DnsResolver {
   /**
-   * Answers one message. Throws or rejects only with the `PassedOn` of a look-up: what else goes wrong becomes SERVFAIL.
+   * Answers one message. Only a lookup's `PassedOn` propagates; any other failure becomes SERVFAIL.
    *
-   * @param query a whole message, any bytes; not to be changed before the answer is there
-   * @param clientAddress IP of who asks, for queries that sort by distance
-   * @param clientPort for the log
-   * @returns the reply, the caller's to send but not to change; undefined: say nothing
+   * @param query an untrusted message, which must not be modified until the reply is ready
+   * @param clientAddress the client's IP address, for queries that sort by distance
+   * @param clientPort used for logging
+   * @returns the reply, which the caller must not modify, or undefined to drop the query
    */
   answer(
     query: Uint8Array,
@@ -46,20 +46,23 @@ export interface DnsResolver {
     clientAddress: string,
     clientPort?: number,
   ): MaybePromise<Uint8Array | undefined>;
-  /** Whether another client might get another answer (prepared queries): such an answer is not for shared caches. */
+  /**
+   * Whether the answer depends on the client, as for prepared queries. Shared caches must not store such
+   * answers.
+   */
   dependsOnClient(query: Uint8Array): boolean;
   /**
-   * Uses another configuration from the next query on.
+   * Applies a new configuration to subsequent queries.
    *
-   * @throws RangeError when a domain is no valid name; the configuration so far stays
+   * @throws RangeError if a domain is invalid; the current configuration stays in effect
    */
   reconfigure(config: DnsConfig): void;
 }
 
-/** Question names whose meaning is kept. The names that clients ask repeat; a flood of others empties the cache. */
+/** Size of the parsed-name cache, which is cleared when full. */
 const MAX_KEPT_NAMES = 4096;
 
-/** @throws RangeError when a domain of the configuration is no valid name */
+/** @throws RangeError if a configured domain is invalid */
 export function createResolver(config: DnsConfig, lookups: DnsLookups, deps: DnsResolverDeps): DnsResolver {
   const writer = new MessageWriter();
   let active = activate(config, lookups, deps, writer);
@@ -76,11 +79,11 @@ export function createResolver(config: DnsConfig, lookups: DnsLookups, deps: Dns
   };
 }
 
-/** One configuration and what was learned under it. */
+/** The current configuration and its caches. */
 interface Active {
   readonly answering: Answering;
   readonly writer: MessageWriter;
-  /** By the name as spelled; SRV questions read names in their own way. */
+  /** Parsed names, keyed case-sensitively. SRV has a separate cache because its name grammar differs. */
   readonly names: Map<string, AskedName>;
   readonly srvNames: Map<string, AskedName>;
 }
@@ -111,7 +114,7 @@ function activate(
   return active;
 }
 
-/** A vetted query with where it came from. */
+/** A validated query and its source. */
 interface Asking {
   readonly request: DnsRequest;
   readonly name: Name;
@@ -159,7 +162,7 @@ function reportAnswered(
   clientPort: number | undefined,
 ): void {
   const elapsedMs = env.clock.monotonicMs() - startedMs;
-  // What upstream takes for foreign names says nothing about the zones.
+  // Exclude forwarded queries, whose latency is the upstream's.
   if (kind !== 'foreign') onAnswered?.(kind === 'reverse' ? 'ptr' : 'domain', elapsedMs);
   if (!log.isEnabled('DEBUG')) return;
   const host = clientAddress.includes(':') ? `[${clientAddress}]` : clientAddress;
@@ -216,12 +219,15 @@ function answerAsked(active: Active, asking: Asking, asked: Asked): MaybePromise
   }
 }
 
-/** Foreign names and unknown reverse names: upstream's reply as received, or SERVFAIL that claims recursion. */
+/**
+ * Forwards out-of-zone and unknown reverse names. Returns the upstream's reply unchanged, or SERVFAIL with RA
+ * set.
+ */
 function forward(active: Active, asking: Asking): MaybePromise<Uint8Array> {
   const failure = () => replyTo(active, asking, SERVFAIL_SECTIONS, FLAG_RA, true, false);
   const { recursion } = active.answering;
   if (recursion === undefined) return failure();
-  // Streams of any kind have room for answers that UDP would cut.
+  // TCP and HTTPS clients can receive answers that UDP would truncate.
   const transport = asking.transport === 'udp' ? 'udp' : 'tcp';
   return recursion.forward(asking.query, transport).then((reply) => reply ?? failure());
 }

@@ -9,16 +9,16 @@ export interface Sections {
   readonly authority: readonly ResourceRecord[];
   /** Without OPT. */
   readonly additional: readonly ResourceRecord[];
-  /** Present when the answer may be cut to size. */
+  /** Present if the answer may be trimmed to fit. */
   readonly trim?: TrimRule;
-  /** Answers were left out and the client shall know. */
+  /** Sets the TC flag. */
   readonly isTruncated?: boolean;
 }
 
 export interface TrimRule {
-  /** Answers that there would be without limits; `answers` may hold fewer when more would be pointless. */
+  /** The number of answers before limits. `answers` may already omit records that cannot fit. */
   readonly total: number;
-  /** SRV answers have a higher price over streams. */
+  /** SRV answers have a lower count limit over TCP and HTTPS. */
   readonly isSrv: boolean;
 }
 
@@ -41,7 +41,7 @@ export function answered(
   return { rcode: RCODE_NOERROR, answers, authority: NONE, additional };
 }
 
-/** NXDOMAIN: `soa` tells for how long. */
+/** NXDOMAIN. `soa` carries the negative-caching TTL. */
 export function nameError(soa: ResourceRecord): Sections {
   return { rcode: RCODE_NXDOMAIN, answers: NONE, authority: [soa], additional: NONE };
 }

@@ -1,4 +1,4 @@
-/** Answers about services and prepared queries: addresses, SRV, host names (reference: service lookups, SRV, queries). */
+/** Answers service and prepared-query lookups with address, SRV and CNAME records. */
 
 import { DurationSyntaxError, parseDurationMs } from '../durations.ts';
 import type { Random } from '../env.ts';
@@ -18,14 +18,14 @@ import { answered, nameError, noData, type Sections } from './sections.ts';
 import { type HostInstance, type Instance, renderInstances, type ServiceDeck } from './service-instances.ts';
 import { worthBuilding } from './trimming.ts';
 
-/** Records taken from behind one host name, unless the client speaks EDNS. */
+/** The maximum number of records per resolved host name without EDNS. */
 const MAX_CHAIN_RECORDS = 5;
 /** With EDNS Consul has no bound; an upstream's answer could fill the message. */
 const MAX_CHAIN_RECORDS_EDNS = 64;
-/** Host names that one SRV question makes the resolver look up; targets beyond go without an address. */
+/** The maximum number of host names resolved per SRV question. Further targets get no address records. */
 const MAX_HOSTS_RESOLVED = 32;
 
-/** @param port name of the port that is asked for; instances without it are left out */
+/** @param port the requested port name; instances without that port are omitted */
 export function answerService(
   answering: Answering,
   question: ZoneQuestion,
@@ -46,17 +46,17 @@ export function answerService(
   });
 }
 
-/** The instance as if the named port were its only one; nothing when it has none of that name. */
+/** Returns the instance with the named port as its port, or [] if it has no such port. */
 function atPort(entry: HealthEntry, name: string): HealthEntry[] {
   const port = entry.Service.Ports?.find((each) => each.Name.toLowerCase() === name);
   if (port === undefined) return [];
   const { wan, ...tagged } = entry.Service.TaggedAddresses ?? {};
-  // The port that is translated for other datacenters is the default one.
+  // WAN port translation applies only to the default port.
   const TaggedAddresses = wan === undefined ? tagged : { ...tagged, wan: { ...wan, Port: 0 } };
   return [{ ...entry, Service: { ...entry.Service, TaggedAddresses, Port: port.Port } }];
 }
 
-/** The order of the result is kept, and what is healthy was decided when the query ran. */
+/** Preserves the result's order. The prepared query has already filtered by health. */
 export function answerPreparedQuery(
   answering: Answering,
   question: ZoneQuestion,
@@ -75,7 +75,7 @@ export function answerPreparedQuery(
   });
 }
 
-/** All types without a meaning for services are rendered alike. */
+/** All query types that do not apply to services share one cache entry. */
 function typeForm(type: number): number {
   const hasMeaning = [TYPE_A, TYPE_AAAA, TYPE_ANY, TYPE_SRV, TYPE_TXT].includes(type);
   return hasMeaning ? type : 0;
@@ -102,7 +102,7 @@ function queryTtl({ config, log }: Answering, answer: PreparedQueryAnswer): numb
   }
 }
 
-/** @param random undefined: keep the order */
+/** @param random undefined preserves the order */
 function answerFromDeck(
   answering: Answering,
   question: ZoneQuestion,
@@ -122,7 +122,7 @@ function answerFromDeck(
   return { ...answered(answers), trim: { total, isSrv: false } };
 }
 
-/** Addresses win over host names; of host names only the first drawn is answered, with what is behind it. */
+/** IP addresses take precedence over host names. If there are only host names, one is chosen and resolved. */
 function mixedSections(
   answering: Answering,
   question: ZoneQuestion,
@@ -180,18 +180,18 @@ function srvSections(
   });
 }
 
-/** The asked name as it stands in the zone of which answers are built. */
+/** The queried name, moved to the primary zone in which answers are rendered. */
 function ownName({ zone }: Answering, { name, apex }: ZoneQuestion): string {
   return (apex === undefined ? name : inZone(name, apex, zone.apex)).folded;
 }
 
-/** A service whose address is the very name that is asked is at its node's address. */
+/** If a service's address is the queried name itself, use its node's address to avoid a CNAME loop. */
 function effectiveInstance(instance: Instance, askedName: string): Instance | undefined {
   if (instance.kind === 'address' || !instance.mayBeOwnName) return instance;
   return instance.host.folded === askedName ? instance.ownNode : instance;
 }
 
-/** Records behind the host names of the instances, by the folded name. */
+/** Resolves the instances' host names. The result is keyed by case-folded name. */
 function resolveHosts(
   answering: Answering,
   question: ZoneQuestion,

@@ -1,4 +1,4 @@
-/** Instances of a service as records, built once for a lookup result and drawn from for every query. */
+/** Renders a service's records once per lookup result and samples them for each query. */
 
 import { type Random, randomInt } from '../env.ts';
 import { parseIp } from '../ip.ts';
@@ -19,10 +19,10 @@ import {
 } from './records.ts';
 import { nodeAddress, serviceAddress, servicePort } from './translation.ts';
 
-/** An instance that has an IP address of the type asked. */
+/** An instance with an IP address of the queried family. */
 export interface AddressInstance {
   readonly kind: 'address';
-  /** Equal for instances of which only one may be in an answer. */
+  /** The deduplication key: an answer contains at most one instance per ID. */
   readonly id: number;
   /** A, AAAA or SRV; its owner is the question's name. */
   readonly answer: ResourceRecord;
@@ -38,7 +38,10 @@ export interface HostInstance {
   /** SRV only. */
   readonly answer: ResourceRecord | undefined;
   readonly texts: readonly ResourceRecord[];
-  /** What stands in when the host name is the very name that is asked; undefined when nothing of the type does. */
+  /**
+   * The node's records, used if the host name is the queried name. Undefined if the address family does not
+   * match.
+   */
   readonly ownNode: AddressInstance | undefined;
   /** The service has an address and the node's is an IP: the condition for `ownNode`. */
   readonly mayBeOwnName: boolean;
@@ -49,7 +52,7 @@ export type Instance = AddressInstance | HostInstance;
 /** How a lookup result is to be rendered. */
 export interface Rendering {
   readonly type: number;
-  /** Asked, or of the prepared query's answer: part of the names of targets. */
+  /** The queried datacenter, or that of a prepared query's result. It appears in SRV target names. */
   readonly datacenter: string;
   readonly ttl: number;
   readonly config: DnsConfig;
@@ -57,16 +60,16 @@ export interface Rendering {
 }
 
 /**
- * Instances to draw from.
+ * Samples instances without replacement.
  *
- * Invariant: `#order` is a permutation of the instances (any one will do as the start of the next shuffle), and
- * `#drawnAt[id]` is the number of the last draw that took an instance of that id.
+ * Invariant: `#order` is a permutation of the instances (any permutation can seed the next shuffle), and
+ * `#drawnAt[id]` is the number of the last draw that returned that ID.
  */
 export class ServiceDeck {
-  /** Healthy instances that the lookup gave, whether or not they have records of the type. */
+  /** The number of healthy instances, including those without records of the queried type. */
   readonly given: number;
   readonly hosts: number;
-  /** Different ids. */
+  /** The number of distinct IDs. */
   readonly distinct: number;
   readonly #order: Instance[];
   readonly #drawnAt: Uint32Array;
@@ -81,9 +84,9 @@ export class ServiceDeck {
   }
 
   /**
-   * Up to `count` instances of different ids.
+   * Returns up to `count` instances with distinct IDs.
    *
-   * @param random undefined: in the order of the lookup result
+   * @param random undefined preserves the lookup order
    */
   draw(count: number, random: Random | undefined): Instance[] {
     this.#draw = (this.#draw + 1) >>> 0;
@@ -100,7 +103,7 @@ export class ServiceDeck {
     return drawn;
   }
 
-  /** Every instance, those with equal ids too. */
+  /** Returns all instances, including duplicates. */
   all(random: Random | undefined): readonly Instance[] {
     const order = this.#order;
     if (random !== undefined)
@@ -125,7 +128,9 @@ export function renderInstances(entries: readonly HealthEntry[], rendering: Rend
   return new ServiceDeck(entries.length, instances, ids.size);
 }
 
-/** The table of chosen addresses; undefined: nothing of the type asked. */
+/**
+ * Chooses between the service and node address. Returns undefined if there is no record of the queried type.
+ */
 function renderInstance(
   entry: HealthEntry,
   rendering: Rendering,
@@ -178,7 +183,9 @@ function addressInstance(
   };
 }
 
-/** A node name that DNS cannot carry gives way to the address form, so that the instance can still be reached. */
+/**
+ * Falls back to an `.addr.` name if the node name is not valid in DNS, so that the instance stays reachable.
+ */
 function srvTarget(
   entry: HealthEntry,
   ip: Uint8Array,

@@ -1,4 +1,4 @@
-/** The data of the worked examples of the DNS reference, for tests. */
+/** An example catalog and resolver for DNS tests. */
 
 import { silentLogger } from '../log.ts';
 import { simulatedEnv } from '../simulated-env.ts';
@@ -38,7 +38,7 @@ export const EXAMPLE_CONFIG: Partial<DnsConfig> = {
   serviceTtlMs: { web: 5000, '*': 9000 },
 };
 
-/** Time stands still at 1700000000 seconds. */
+/** Creates a resolver whose clock is fixed at Unix time 1700000000. */
 export function resolverOf(lookups: DnsLookups, config: Partial<DnsConfig> = {}, seed = 1): DnsResolver {
   return createResolver({ ...DEFAULT_DNS_CONFIG, ...config }, lookups, {
     env: simulatedEnv(seed),

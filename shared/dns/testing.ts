@@ -1,4 +1,4 @@
-/** For tests: a catalog in memory behind `DnsLookups`, and asking a resolver questions in plain words. */
+/** DNS test support: an in-memory `DnsLookups` and helpers to query a resolver. */
 
 import { noPathToDatacenter } from '../errors.ts';
 import { parseIp } from '../ip.ts';
@@ -50,11 +50,11 @@ export interface FakeInstance {
   readonly nodeChecks?: Readonly<Record<string, string>>;
 }
 
-/** Invariant: a lookup returns the identical value until something is added, as `DnsLookups` asks. */
+/** Invariant: a lookup returns the same object until the catalog changes, as `DnsLookups` requires. */
 export class FakeCatalog implements DnsLookups {
   readonly nodes: Node[] = [];
   readonly queries = new Map<string, PreparedQueryAnswer>();
-  /** Addresses that prepared queries were asked for. */
+  /** The client addresses passed to prepared queries. */
   readonly askedFor: string[] = [];
   /** Thrown by every lookup when set. */
   failure: Error | undefined;
@@ -144,7 +144,7 @@ export class FakeCatalog implements DnsLookups {
   }
 }
 
-/** The same catalog, every answer through a promise. */
+/** Wraps the lookups so that every result is a promise. */
 export function promised(lookups: DnsLookups): DnsLookups {
   return {
     node: async (name, datacenter) => lookups.node(name, datacenter),
@@ -188,7 +188,7 @@ export function buildQuery(name: string, type: string, options: AskOptions = {})
   });
 }
 
-/** An answer as a person reads it. Records are `owner TTL type data`. */
+/** A decoded answer with records formatted as `owner TTL type data`. */
 export interface PlainAnswer {
   readonly rcode: string;
   /** Names of the flags that are set, in the order QR AA TC RD RA AD CD, without QR. */
@@ -200,7 +200,7 @@ export interface PlainAnswer {
   readonly message: DnsMessage;
 }
 
-/** @throws Error when the resolver says nothing or what it says cannot be read */
+/** @throws Error if the resolver drops the query or its reply is malformed */
 export async function ask(
   resolver: DnsResolver,
   name: string,
@@ -244,7 +244,7 @@ function plainRecord(record: ResourceRecord): string {
   return `${owner} ${record.ttl} ${recordTypeName(record.type)} ${presentData(record)}`;
 }
 
-/** Up to four changes: flipped, inserted, removed or repeated bytes, or a cut. */
+/** Applies up to four random mutations: replaced, inserted, removed or repeated bytes, or truncation. */
 export function mutate(seed: Uint8Array, random: SeededRandom): Uint8Array {
   const message = [...seed];
   const changes = random.nextUint32() % 5;

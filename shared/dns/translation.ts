@@ -1,16 +1,16 @@
-/** Choosing among the tagged addresses of a node or service for a question (reference: address translation). */
+/** Address translation: selects among the tagged addresses of a node or service. */
 
 import type { Node, Service } from '../model/catalog.ts';
 import type { DnsConfig } from './config.ts';
 import { TYPE_A, TYPE_AAAA } from './record-types.ts';
 
-/** '' when there is none. The choice is not checked against the type: the record type filter comes later. */
+/** Returns '' if the node has no address. The caller must check the address family against the query type. */
 export function nodeAddress(node: Node, type: number, config: DnsConfig): string {
   const tagged = (key: string) => node.TaggedAddresses?.[key];
   return choose(type, node.Address, tagged, usesWan(config, node.Datacenter));
 }
 
-/** @param datacenter where the data comes from */
+/** @param datacenter the service's datacenter */
 export function serviceAddress(
   service: Service,
   datacenter: string,

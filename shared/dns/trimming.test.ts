@@ -5,7 +5,7 @@ import { DEFAULT_DNS_CONFIG, type DnsConfig } from './config.ts';
 import { createResolver, type DnsResolver } from './resolver.ts';
 import { type AskOptions, ask, FakeCatalog } from './testing.ts';
 
-/** `count` instances with addresses of their own on one node with one pair of meta. */
+/** Creates `count` instances with distinct addresses on a node with one metadata pair. */
 function resolverWith(count: number, config: Partial<DnsConfig> = {}, service = 'ds-abcdef'): DnsResolver {
   const catalog = new FakeCatalog().addNode({ name: 'n', address: '10.10.7.250', meta: { rack: 'r' } });
   for (let i = 0; i < count; i++)
@@ -65,7 +65,7 @@ describe('trimming', () => {
     },
   );
 
-  it('drops meta text as soon as anything is cut: ten of twelve in 600 bytes', async () => {
+  it('drops metadata TXT when trimming, and fits ten of twelve answers in 600 bytes', async () => {
     const catalog = new FakeCatalog();
     for (let i = 1; i <= 12; i++)
       catalog
@@ -80,7 +80,7 @@ describe('trimming', () => {
     expect([whole.answers.length, whole.additional.length]).toEqual([12, 24]);
   });
 
-  it('computes without compression what it cut to the cap', async () => {
+  it('measures a capped answer without compression', async () => {
     const resolver = resolverWith(12, { enableTruncate: true, udpAnswerLimit: 5 });
     expect(await counts(resolver, 'A')).toMatchObject({ answers: 5, tc: true });
     const srv = await counts(resolver, 'SRV');
@@ -88,7 +88,7 @@ describe('trimming', () => {
     expect(srv.size).toBeLessThan(400);
   });
 
-  it('never caps above eight, and with a cap of nothing says that there is nothing', async () => {
+  it('limits the cap to eight, and returns no data for a cap of zero', async () => {
     expect((await counts(resolverWith(12, { udpAnswerLimit: 50 }), 'A')).answers).toBe(8);
     const none = await ask(resolverWith(12, { udpAnswerLimit: 0 }), NAME, 'A');
     expect([none.rcode, none.answers.length, none.authority.length]).toEqual(['NOERROR', 0, 1]);

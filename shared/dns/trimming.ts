@@ -1,4 +1,4 @@
-/** Cutting service answers to what the transport and the client take (reference: size limits). */
+/** Trims answers to the size limits of the transport and client. */
 
 import type { DnsConfig } from './config.ts';
 import { HEADER_BYTES, MAX_MESSAGE_BYTES, type ResourceRecord } from './message.ts';
@@ -6,15 +6,15 @@ import { smallestSize, uncompressedSize } from './message-writer.ts';
 import { TYPE_TXT } from './record-types.ts';
 import type { Sections } from './sections.ts';
 
-/** `https` is cut like `tcp`: both are streams. */
+/** `https` has the same limits as `tcp`. */
 export type DnsTransport = 'udp' | 'tcp' | 'https';
 
 const PLAIN_UDP_BYTES = 512;
-/** What fits an IPv4 datagram, less the OPT that is appended after cutting. */
+/** The largest IPv4 datagram payload, minus the OPT record appended after trimming. */
 const MAX_UDP_BYTES = 65467;
 const UDP_ROOM_BYTES = 8;
 const MAX_STREAM_BYTES = 65523;
-/** More answers than this cap on plain UDP are never sent, whatever is configured. */
+/** The upper bound on `udp_answer_limit`. */
 const MAX_PLAIN_UDP_ANSWERS = 8;
 const MAX_STREAM_ANSWERS = 4096;
 const MAX_STREAM_SRV_ANSWERS = 1024;
@@ -24,13 +24,13 @@ const SMALLEST_QUESTION_BYTES = 5;
 
 export interface SizeLimits {
   readonly isStream: boolean;
-  /** For the message without OPT. */
+  /** The message size limit, excluding OPT. */
   readonly maxBytes: number;
-  /** Cap on answers for clients that take 512 bytes only; undefined for others. */
+  /** The answer count limit for clients restricted to 512 bytes, otherwise undefined. */
   readonly maxAnswers: number | undefined;
 }
 
-/** @param udpSize what the client announced with EDNS; undefined without EDNS */
+/** @param udpSize the client's EDNS payload size, or undefined without EDNS */
 export function sizeLimits(
   transport: DnsTransport,
   udpSize: number | undefined,
@@ -47,7 +47,7 @@ export function sizeLimits(
   return { isStream: false, maxBytes: size - Math.max(UDP_ROOM_BYTES, optBytes), maxAnswers };
 }
 
-/** How many of `total` answers may be sent at all: building more of them would be in vain. */
+/** An upper bound on how many of `total` answers can be sent, so that the rest need not be built. */
 export function worthBuilding(limits: SizeLimits, total: number, isSrv: boolean): number {
   if (limits.maxAnswers !== undefined) return Math.min(total, limits.maxAnswers);
   const streamCap = isSrv ? MAX_STREAM_SRV_ANSWERS : MAX_STREAM_ANSWERS;
@@ -64,8 +64,8 @@ export interface Measure {
 }
 
 /**
- * The sections with as many answers as fit, at least one if there was any. Where anything was cut, Additional is
- * reduced to one address record for each SRV target left, CNAMEs followed.
+ * Keeps as many answers as fit, but at least one. If answers are removed, the additional section is reduced
+ * to one address record or CNAME chain per remaining SRV target.
  */
 export function trimSections(
   sections: Sections,
@@ -77,7 +77,7 @@ export function trimSections(
   if (rule === undefined) return sections;
   const allowed = worthBuilding(limits, rule.total, rule.isSrv);
   const isCapped = allowed < rule.total;
-  // Consul computes what it cut to the cap without compression, and sends it compressed.
+  // Consul measures a capped answer without compression, although it sends it compressed.
   const compresses = measure.compresses && !(isCapped && limits.maxAnswers !== undefined);
   const addresses = addressIndex(sections.additional);
   const firstAnswers = (count: number): Sections => {
@@ -99,7 +99,7 @@ function largestFitting(
   maxBytes: number,
   fits: (count: number) => boolean,
 ): number {
-  // Mostly the lower bound is the exact size, so that the first try settles it.
+  // The size estimate is usually exact, so the first attempt usually succeeds.
   let high = Math.max(1, possiblyFitting(answers, addresses, maxBytes));
   if (fits(high)) return high;
   let low = 1;
@@ -112,7 +112,7 @@ function largestFitting(
   return low;
 }
 
-/** No more answers than this fit with the addresses of their targets, not even by the lower bound of sizes. */
+/** An upper bound on the answers that fit with their target addresses, based on minimum record sizes. */
 function possiblyFitting(
   answers: readonly ResourceRecord[],
   addresses: ReadonlyMap<string, ResourceRecord>,
@@ -144,7 +144,10 @@ function isWithin(sections: Sections, maxBytes: number, compresses: boolean, mea
   return compresses && smallest <= maxBytes && measure.compressedSize(sections) <= maxBytes;
 }
 
-/** First address or CNAME record of each owner. Text is left out: it must not take the place of an address. */
+/**
+ * The first address or CNAME record per owner. TXT records are skipped, so that they cannot displace an
+ * address.
+ */
 function addressIndex(additional: readonly ResourceRecord[]): ReadonlyMap<string, ResourceRecord> {
   const index = new Map<string, ResourceRecord>();
   for (const record of additional) {
@@ -163,7 +166,7 @@ function targetAddresses(
   return addresses.size === 0 ? [] : answers.flatMap((answer) => addressesOfTarget(answer, addresses, seen));
 }
 
-/** Records at the target of an SRV answer and, where those are CNAMEs, at their targets. `seen` grows. */
+/** Collects the records of an SRV target, following CNAMEs. Adds the visited names to `seen`. */
 function addressesOfTarget(
   answer: ResourceRecord,
   addresses: ReadonlyMap<string, ResourceRecord>,

@@ -1,4 +1,4 @@
-/** Answers about the zone itself and about addresses: SOA, NS, `.addr.`, reverse names (reference: SOA, NS, PTR, addr). */
+/** Answers SOA, NS, `.addr.` and reverse queries. */
 
 import { shuffle } from '../env.ts';
 import { chain, type MaybePromise, together } from '../maybe-promise.ts';
@@ -35,8 +35,8 @@ export function answerNs(answering: Answering): MaybePromise<Sections> {
 }
 
 /**
- * The address that the label spells; in Additional when another type was asked.
- * A label of another length is an empty answer; one that is not hexadecimal does not exist.
+ * Returns the address encoded in the label, in the additional section if the query type differs. A label of
+ * the wrong length gets an empty answer, and invalid hex gets NXDOMAIN.
  */
 export function answerAddress(answering: Answering, { name, type }: ZoneQuestion, label: string): Sections {
   const half = Math.floor(label.length / 2);
@@ -48,7 +48,10 @@ export function answerAddress(answering: Answering, { name, type }: ZoneQuestion
   return type === record.type || type === TYPE_ANY ? answered([record]) : answered([], [record]);
 }
 
-/** PTR for any type; undefined when neither a node nor a service has the address. A failed lookup counts as that. */
+/**
+ * Returns a PTR record for any query type. Undefined if no node or service has the address or the lookup
+ * fails.
+ */
 export function answerReverse(
   answering: Answering,
   type: number,

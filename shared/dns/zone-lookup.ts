@@ -1,4 +1,4 @@
-/** Answering names of the zones: the lookup that a name asks for, cut to size, and host names behind CNAMEs. */
+/** Dispatches in-zone queries to their lookup, trims the result and resolves CNAME targets. */
 
 import { type ConsulError, toConsulError } from '../errors.ts';
 import { chain, type MaybePromise } from '../maybe-promise.ts';
@@ -17,13 +17,13 @@ import { answerPreparedQuery, answerService } from './service-answer.ts';
 import { sizeLimits, trimSections } from './trimming.ts';
 import { answerAddress, answerNs, answerSoa } from './zone-answer.ts';
 
-/** What answering needs besides the lookups: a writer to measure with. */
+/** The resolver context and a writer for measuring compressed sizes. */
 export interface Zone {
   readonly answering: Answering;
   readonly writer: MessageWriter;
 }
 
-/** Sections for a name of the zones, cut to the limits. Lookup errors become response codes here. */
+/** Builds the trimmed sections for an in-zone name. Lookup errors become response codes here. */
 export function zoneSections(zone: Zone, question: ZoneQuestion): MaybePromise<Sections> {
   const { answering } = zone;
   return recoveringHere(
@@ -91,8 +91,9 @@ function cut(zone: Zone, question: ZoneQuestion, sections: Sections): Sections {
 }
 
 /**
- * Consul resolves names of the zones as an ANY question over UDP. Of a host with addresses of both families that gives
- * IPv6 only, so the asked type gets a question of its own when it is missing. Whatever fails leaves the CNAME alone.
+ * Resolves a CNAME target. Like Consul, this resolves in-zone names with an ANY query under UDP limits. That
+ * returns only IPv6 for a dual-stack host, so the queried type is looked up separately if it is missing.
+ * Failures yield no records.
  */
 export function resolveHost(
   zone: Zone,
