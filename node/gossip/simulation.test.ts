@@ -41,7 +41,7 @@ class World {
     return member;
   }
 
-  /** Members 0 … count − 1, all joined by way of the first. */
+  /** Starts members 0 … count − 1 and joins them through the first. */
   async grow(count: number, overrides: Partial<GossipConfig> = {}): Promise<void> {
     for (let i = 0; i < count; i++) {
       const { pool } = await this.start(i, overrides);
@@ -70,7 +70,7 @@ class World {
     await this.clock.advanceAsync(seconds * 1000);
   }
 
-  /** Seconds until it holds. */
+  /** Returns the seconds that pass until the condition holds. */
   async until(holds: () => boolean, limitSeconds: number): Promise<number> {
     for (let passed = 0; passed < limitSeconds; passed += 0.1) {
       if (holds()) return passed;
@@ -79,7 +79,7 @@ class World {
     throw new Error(`did not come to hold within ${limitSeconds} s`);
   }
 
-  /** Everyone in `observers` sees `status` for everyone in `subjects`. */
+  /** Whether every observer reports `status` for every subject. */
   allSee(observers: readonly number[], subjects: readonly number[], status: string): boolean {
     return observers.every((i) => {
       const statuses = this.member(i).statuses();
@@ -90,11 +90,11 @@ class World {
 
 const range = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, i) => from + i);
 
-/** Far above what any takes on a machine that has other things to do. */
+/** Generous, to allow for a busy machine. */
 const TIMEOUT_MS = 120_000;
 
 describe('a pool of 30 members', { timeout: TIMEOUT_MS }, () => {
-  it('all learn of all; a dead one fails everywhere; a leaving one has left everywhere', async () => {
+  it('converges on joins, failures and leaves', async () => {
     const world = new World(1);
     await world.grow(30);
     await world.until(() => world.allSee(range(0, 30), range(0, 30), 'alive'), 30);
@@ -114,7 +114,7 @@ describe('a pool of 30 members', { timeout: TIMEOUT_MS }, () => {
     expect(rest.flatMap((i) => world.member(i).named('member-leave'))).toEqual(rest.map(() => 'n8'));
   });
 
-  it('delivers a user event exactly once to everyone', async () => {
+  it('delivers a user event exactly once to every member', async () => {
     const world = new World(2);
     world.network.conditions.duplication = 0.3;
     await world.grow(30);
@@ -130,7 +130,7 @@ describe('a pool of 30 members', { timeout: TIMEOUT_MS }, () => {
     }
   });
 
-  it('keeps everyone alive under a quarter of all packets lost', async () => {
+  it('keeps every member alive at 25% packet loss', async () => {
     const world = new World(3);
     await world.grow(30);
     await world.until(() => world.allSee(range(0, 30), range(0, 30), 'alive'), 30);
@@ -139,7 +139,7 @@ describe('a pool of 30 members', { timeout: TIMEOUT_MS }, () => {
     expect(world.pools.flatMap((member) => member.named('member-failed'))).toEqual([]);
   });
 
-  it('splits and heals', async () => {
+  it('recovers from a partition', async () => {
     const world = new World(4);
     await world.grow(30);
     await world.until(() => world.allSee(range(0, 30), range(0, 30), 'alive'), 30);
@@ -178,7 +178,7 @@ describe('single members', { timeout: TIMEOUT_MS }, () => {
     expect([0, 1, 3, 4].flatMap((i) => world.member(i).named('member-failed'))).toEqual([]);
   });
 
-  it('one that left may come back under another address at once', async () => {
+  it('a member that left can rejoin immediately with a new address', async () => {
     const world = new World(7);
     await world.grow(4);
     await world.passSeconds(5);
@@ -196,7 +196,7 @@ describe('single members', { timeout: TIMEOUT_MS }, () => {
     ).toBe(hostOf(9));
   });
 
-  it('a second holder of a live name is refused and reported', async () => {
+  it('a duplicate of a live name is rejected and reported', async () => {
     const world = new World(8);
     await world.grow(3);
     await world.passSeconds(5);
@@ -215,7 +215,7 @@ describe('single members', { timeout: TIMEOUT_MS }, () => {
     );
   });
 
-  it('a refused merge keeps the stranger out', async () => {
+  it('a rejected merge does not add the member', async () => {
     const world = new World(9);
     const onlyDc1: GossipConfig['mergeCheck'] = (members) => {
       const stranger = members.find((member) => member.tags.dc !== 'dc1');
@@ -230,7 +230,7 @@ describe('single members', { timeout: TIMEOUT_MS }, () => {
     expect(messages.some((text) => text.includes("Member 'n5' part of wrong datacenter 'dc2'"))).toBe(true);
   });
 
-  it('members with addresses outside of the allowed networks are not taken in', async () => {
+  it('members outside the allowed networks are rejected', async () => {
     const world = new World(11);
     const isAllowedAddress = (address: string) => address !== hostOf(5);
     await world.grow(2, { isAllowedAddress });
@@ -245,7 +245,7 @@ describe('single members', { timeout: TIMEOUT_MS }, () => {
     expect(messages.some((text) => text.includes(`${hostOf(5)} is not allowed`))).toBe(true);
   });
 
-  it('a failed member can be forced out, and with prune it is gone', async () => {
+  it('force-leave marks a failed member as left, and prune removes it', async () => {
     const world = new World(10);
     await world.grow(4);
     await world.passSeconds(5);
@@ -263,7 +263,7 @@ describe('single members', { timeout: TIMEOUT_MS }, () => {
     );
   });
 
-  it('one that is forced out while alive says so', async () => {
+  it('a live member refutes a force-leave', async () => {
     const world = new World(11);
     await world.grow(3);
     await world.passSeconds(5);

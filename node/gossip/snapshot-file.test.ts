@@ -50,7 +50,7 @@ const event = (kind: 'member-join' | 'member-failed', name: string): GossipEvent
 });
 
 describe('snapshot lines', () => {
-  it('replay to who was alive and how far the clocks were', () => {
+  it('restore the live members and clocks', () => {
     const text = [
       '# comment',
       'alive: a 10.0.0.1:8301',
@@ -72,7 +72,7 @@ describe('snapshot lines', () => {
     expect(clocks).toEqual({ member: 17n, event: 4n, query: 2n });
   });
 
-  it('a leave forgets all, unless the node is to rejoin after it', () => {
+  it('a leave clears the state unless rejoin after leave is enabled', () => {
     const text = 'alive: a 10.0.0.1:8301\nclock: 9\nleave\nclock: 10\n';
     expect(replaySnapshot(text, false)).toEqual({
       alive: new Map(),
@@ -115,7 +115,7 @@ describe('the snapshot file', () => {
     await again.close();
   });
 
-  it('is rewritten in short when it has grown', async () => {
+  it('is compacted when it grows', async () => {
     const clock = new SimulatedClock();
     const file = await open(clock, () => 1n);
     for (let i = 0; i < 6000; i++) {
@@ -131,7 +131,7 @@ describe('the snapshot file', () => {
 });
 
 describe('pools with files', () => {
-  it('a restarted member finds its pool again by the snapshot', async () => {
+  it('a restarted member rejoins from its snapshot', async () => {
     const snapshotPath = join(folder, 'local.snapshot');
     const a = await started('a', '127.0.0.21');
     const b = await started('b', '127.0.0.22', { snapshotPath });
@@ -145,7 +145,7 @@ describe('pools with files', () => {
     expect(texts).toContain(`serf: Attempting re-join to previously known node: a: ${addressOf(a)}`);
   });
 
-  it('one that left on purpose does not rejoin by itself, unless told to', async () => {
+  it('a member that left rejoins only if configured to', async () => {
     const snapshotPath = join(folder, 'local.snapshot');
     const a = await started('a', '127.0.0.21');
     const b = await started('b', '127.0.0.22', { snapshotPath });
@@ -159,7 +159,7 @@ describe('pools with files', () => {
     expect(await eager.pool.rejoinFromSnapshot()).toBe(1);
   });
 
-  it('keys are written once, win over the configuration, and are saved when they change', async () => {
+  it('keys are written once, override the configuration and are saved on change', async () => {
     const keyringPath = join(folder, 'serf', 'local.keyring');
     const first = new Uint8Array(16).fill(1);
     const second = new Uint8Array(16).fill(2);
@@ -194,7 +194,7 @@ describe('pools with files', () => {
     expect(await again.pool.join([addressOf(b)], true)).toBe(1);
   });
 
-  it('a keyring file that is none stops the start', async () => {
+  it('an invalid keyring file fails startup', async () => {
     const keyringPath = join(folder, 'local.keyring');
     await writeFile(keyringPath, '{"not":"a list"}');
     const { pool } = testPool(testConfig('a', { keyringPath }), env);

@@ -1,4 +1,4 @@
-/** Keeps the snapshot file: appends what happens, now and then rewrites it in short. */
+/** Maintains the Serf snapshot file by appending events and compacting it periodically. */
 
 import { type FileHandle, mkdir, open, readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -20,16 +20,16 @@ const FLUSH_INTERVAL_MS = 500;
 const MIN_COMPACT_BYTES = 128 * 1024;
 const BYTES_A_NODE = 128;
 const COMPACT_FACTOR = 2;
-/** Lines waiting for a slow disk; beyond it the file is rewritten from memory instead. */
+/** Limit on lines buffered for a slow disk. Beyond it, the file is rewritten from memory. */
 const MAX_PENDING_BYTES = 1024 * 1024;
 const MAX_FILE_BYTES = 64 * 1024 * 1024;
 
 /**
- * Invariant: `#content` is what file plus `#pending` replay to, except after a leave; writes run one after the other
- * along `#writing`.
+ * Invariant: except after a leave, replaying the file and `#pending` yields `#content`. Writes are serialized
+ * through `#writing`.
  */
 export class SnapshotFile {
-  /** What an earlier run left: the members then alive and the clocks. */
+  /** The live members and clocks recorded by the previous run. */
   readonly previous: SnapshotContent;
   readonly #path: string;
   readonly #clock: Clock;
@@ -78,7 +78,7 @@ export class SnapshotFile {
       this.#recordClock('event', event.lTime);
       return;
     }
-    // After a leave the nodes are forgotten on purpose; what still happens must not bring them back.
+    // A leave clears the recorded members, and later events must not add them back.
     if (this.#isLeaving || event.kind === 'member-update' || event.kind === 'member-reap') return;
     for (const { name, address, port } of event.members) {
       if (!isRecordable(name)) continue;
@@ -98,7 +98,7 @@ export class SnapshotFile {
     this.#recordClock('query', lTime);
   }
 
-  /** We go on purpose: the next start must not rejoin by itself. On disk when the promise resolves. */
+  /** Durably records a graceful leave, so that the next start does not rejoin automatically. */
   async leave(): Promise<void> {
     this.#isLeaving = true;
     this.#recordMemberClock();

@@ -35,7 +35,7 @@ async function trio(overrides: Partial<GossipConfig> = {}): Promise<[TestPool, T
   return [a, b, c];
 }
 
-it('a packet for port 0, as a message can wish, is lost and no more', async () => {
+it('drops a packet addressed to port 0 without throwing', async () => {
   const transport = createSocketTransport(env.clock);
   const unheard = { onPacket: () => undefined, onStream: () => undefined, onError: () => undefined };
   await transport.bind('127.0.0.1', 0, unheard);
@@ -44,7 +44,7 @@ it('a packet for port 0, as a message can wish, is lost and no more', async () =
 });
 
 describe('three pools on loopback', () => {
-  it('join, exchange events, notice a failure, take a leave', async () => {
+  it('join, exchange events, and detect a failure and a leave', async () => {
     const [a, b, c] = await trio();
     expect(b.named('member-join').sort()).toEqual(['a', 'b', 'c']);
 
@@ -78,7 +78,7 @@ describe('three pools on loopback', () => {
     expect(texts).toContain('agent.server.serf.lan: serf: EventMemberLeave (forced): c 127.0.0.3');
   });
 
-  it('talks encrypted and keeps out who has no key', async () => {
+  it('encrypt traffic and reject a member without the key', async () => {
     const key = Uint8Array.from({ length: 32 }, (_, i) => i);
     const [a] = await trio({ keys: [key] });
     expect(a.pool.stats().encrypted).toBe('true');
@@ -89,7 +89,7 @@ describe('three pools on loopback', () => {
     expect(a.pool.members().map((member) => member.name)).not.toContain('x');
   });
 
-  it('passes a change of tags on', async () => {
+  it('propagate tag changes', async () => {
     const [a, b, c] = await trio();
     b.pool.setTags({ role: 'consul', dc: 'dc1' });
     await eventuallyHolds(() => {
@@ -104,7 +104,7 @@ describe('three pools on loopback', () => {
 });
 
 describe('errors', () => {
-  it('a join that nobody answers names address and reason', async () => {
+  it('a failed join names the address and cause', async () => {
     const a = await started('a', '127.0.0.1');
     await expect(a.pool.join(['127.0.0.1:1'], true)).rejects.toThrow(
       '1 error occurred:\n\t* Failed to join 127.0.0.1:1: dial tcp 127.0.0.1:1: connect: connection refused\n\n',
@@ -114,7 +114,7 @@ describe('errors', () => {
     );
   });
 
-  it('one answer out of two is a success', async () => {
+  it('a join succeeds if one of two addresses responds', async () => {
     const a = await started('a', '127.0.0.1');
     const b = await started('b', '127.0.0.2');
     expect(await b.pool.join(['127.0.0.1:1', addressOf(a)], true)).toBe(1);

@@ -1,4 +1,4 @@
-/** Everything a pool does over streams: full state exchanges, pings over TCP, and answering both. */
+/** A pool's TCP traffic: push/pull state exchanges and fallback pings, inbound and outbound. */
 
 import type { Clock, Env } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
@@ -22,7 +22,7 @@ import type { SwimEffect } from './swim/context.ts';
 import type { Endpoint, GossipStream, GossipTransport } from './transport.ts';
 import type { GossipConfig } from './types.ts';
 
-/** Inbound streams served at a time; further ones are closed at once. */
+/** Maximum concurrent inbound streams. Further ones are closed immediately. */
 const MAX_INBOUND = 128;
 
 export interface ExchangeOptions {
@@ -51,9 +51,9 @@ export class StateExchange {
   }
 
   /**
-   * Exchanges full states with a peer and merges what it says.
+   * Exchanges full state with a peer and merges the result.
    *
-   * @throws Error when it cannot be reached, does not answer in time, answers with an error, or may not be merged
+   * @throws Error if the peer is unreachable, times out, returns an error or fails the merge check
    */
   async pushPull(to: Endpoint, options: ExchangeOptions): Promise<void> {
     const request = this.#localState(options.isJoin);
@@ -79,7 +79,7 @@ export class StateExchange {
     this.#driver.feedSwim({ kind: 'tcp-ping-result', seqNo: effect.seqNo, isReached });
   }
 
-  /** Serves one inbound stream. Whatever the peer sends, it does not reject. */
+  /** Serves one inbound stream. Never rejects, even on malformed input. */
   async serve(stream: GossipStream): Promise<void> {
     if (this.#inbound >= MAX_INBOUND) {
       this.#log.error('memberlist: Too many pending push/pull requests');
@@ -149,7 +149,7 @@ export class StateExchange {
       this.#log.error(`memberlist: Failed to read remote state: malformed ${from}`);
       return;
     }
-    // Our state goes out first, as with every peer: so the other side never learns of a refusal here.
+    // As in memberlist, the local state is sent before merging, so the peer never sees a local merge error.
     stream.write(this.#sealed(this.#localState(exchange.isJoin)));
     const refusal = this.#merge(exchange, exchange.isJoin, false);
     if (refusal !== undefined) this.#log.error(`memberlist: Failed push/pull merge: ${refusal} ${from}`);
@@ -164,7 +164,7 @@ export class StateExchange {
     else if (payload.length > 0) this.#driver.feedSerf({ kind: 'user-message', bytes: payload });
   }
 
-  /** @returns why it may not be merged, or undefined once it is */
+  /** @returns the reason if the merge is rejected, otherwise undefined */
   #merge(exchange: PushPull, isJoin: boolean, ignoreOldEvents: boolean): string | undefined {
     const { nodes, userState } = exchange;
     const conflict = this.#driver.swim.mergeConflict(nodes);
@@ -187,7 +187,11 @@ export class StateExchange {
     return encodePushPull({ isJoin, nodes: swim.table(), userState: serf.localState() });
   }
 
-  /** One message there, one back, within the time. @throws Error */
+  /**
+   * Sends one request and returns the response.
+   *
+   * @throws Error on failure or timeout
+   */
   async #request(to: Endpoint, message: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
     const { clock } = this.#env;
     const startedAtMs = clock.monotonicMs();
@@ -204,7 +208,7 @@ export class StateExchange {
     }
   }
 
-  /** Lets the answer go out, but does not wait for ever for a peer that does not read it. */
+  /** Flushes the response, with a timeout in case the peer never reads it. */
   #close(stream: GossipStream): void {
     stream.end();
     this.#env.clock.setTimer(this.#config.timers.tcpTimeoutMs, () => stream.destroy());
@@ -216,9 +220,9 @@ export class StateExchange {
 }
 
 /**
- * Collects the next whole message, still sealed. The stream stays open.
+ * Reads the next complete message, still sealed. The stream stays open.
  *
- * @throws Error when the peer closes first, sends what cannot be a message, or takes longer than `timeoutMs`
+ * @throws Error if the peer closes first, sends malformed data or exceeds `timeoutMs`
  */
 function receiveSealed(stream: GossipStream, clock: Clock, timeoutMs: number): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {

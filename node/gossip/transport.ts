@@ -1,4 +1,4 @@
-/** What a pool needs from the network, and the real one: UDP and TCP sockets on one port. The simulator brings its own. */
+/** The gossip transport interface, and its implementation with UDP and TCP sockets on one port. */
 
 import { createSocket, type Socket as UdpSocket } from 'node:dgram';
 import { lookup } from 'node:dns/promises';
@@ -8,18 +8,18 @@ import { dialError, dialTimeout, joinHostPort, listenError } from '../../shared/
 import { plainAddress } from '../../shared/ip.ts';
 
 export interface Endpoint {
-  /** IP text. */
+  /** An IP address. */
   readonly host: string;
   readonly port: number;
 }
 
-/** One connection. Bytes arrive in order until it closes; a stream that nobody listens to buffers nothing. */
+/** One ordered connection. Data is not buffered before `listen` is called. */
 export interface GossipStream {
   readonly remote: Endpoint;
   /** To be called once, in the same turn in which the stream was received. `error` is undefined for an orderly end. */
   listen(onBytes: (chunk: Uint8Array) => void, onClose: (error: Error | undefined) => void): void;
   write(bytes: Uint8Array): void;
-  /** Closes after what was written has gone out. */
+  /** Closes after flushing pending writes. */
   end(): void;
   /** Closes at once. */
   destroy(): void;
@@ -28,7 +28,7 @@ export interface GossipStream {
 export interface TransportListener {
   onPacket(packet: Uint8Array, from: Endpoint): void;
   onStream(stream: GossipStream): void;
-  /** Trouble on a socket that no caller waits for. */
+  /** Reports a socket error that belongs to no pending call. */
   onError(error: Error): void;
 }
 
@@ -41,15 +41,19 @@ export interface GossipTransport {
   bind(host: string, port: number, listener: TransportListener): Promise<number>;
   /** Best effort; never throws. */
   sendPacket(packet: Uint8Array, to: Endpoint): void;
-  /** @throws Error in Go's words: `dial tcp 127.0.0.1:1: connect: connection refused` */
+  /** @throws Error with Go's message, such as `dial tcp 127.0.0.1:1: connect: connection refused` */
   connect(to: Endpoint, timeoutMs: number): Promise<GossipStream>;
-  /** All addresses of a DNS name. @throws Error `lookup x: no such host` */
+  /**
+   * Returns all addresses of a DNS name.
+   *
+   * @throws Error `lookup x: no such host`
+   */
   resolve(name: string): Promise<readonly string[]>;
   /** Idempotent; open streams are closed. */
   close(): Promise<void>;
 }
 
-/** Room in the kernel for bursts that come while this process is busy; the kernel may grant less. */
+/** Absorbs bursts while the process is busy. The kernel may grant less. */
 const RECEIVE_BUFFER_BYTES = 2 * 1024 * 1024;
 /** Finding a port that is free for both UDP and TCP may take a few tries. */
 const FREE_PORT_TRIES = 16;
@@ -86,7 +90,8 @@ class SocketTransport implements GossipTransport {
   }
 
   sendPacket(packet: Uint8Array, to: Endpoint): void {
-    // A datagram that cannot be sent is a datagram lost, which the protocol is built for. Port 0, which a message can name, throws.
+    // The protocol tolerates loss, so send errors are ignored. A message can specify port 0, on which `send`
+    // would throw.
     if (to.port > 0) this.#udp?.send(packet, to.port, to.host, () => undefined);
   }
 

@@ -1,4 +1,4 @@
-/** What the rest of the agent knows of membership: one gossip pool (LAN or WAN). */
+/** The interface between a gossip pool (LAN or WAN) and the rest of the agent. */
 
 import type { Coordinate } from '../../shared/model/coordinate.ts';
 
@@ -15,7 +15,7 @@ export const MEMBER_STATUS_NUMBER: Readonly<Record<MemberStatus, number>> = {
 
 export interface GossipMember {
   readonly name: string;
-  /** IP text, no port. */
+  /** An IP address without a port. */
   readonly address: string;
   readonly port: number;
   readonly tags: Readonly<Record<string, string>>;
@@ -31,7 +31,7 @@ export type GossipEvent =
     }
   | { readonly kind: 'user'; readonly lTime: bigint; readonly name: string; readonly payload: Uint8Array };
 
-/** Timers of the failure detector and dissemination, milliseconds (reference: timer profiles). */
+/** Timing of failure detection and dissemination. */
 export interface GossipTimers {
   readonly probeIntervalMs: number;
   readonly probeTimeoutMs: number;
@@ -84,7 +84,7 @@ export interface GossipConfig {
   /** IP to listen on, UDP and TCP on one port. */
   readonly bindAddress: string;
   readonly bindPort: number;
-  /** IP that others use. */
+  /** The IP address advertised to other members. */
   readonly advertiseAddress: string;
   readonly advertisePort: number;
   readonly tags: Readonly<Record<string, string>>;
@@ -93,30 +93,30 @@ export interface GossipConfig {
   readonly keys: readonly Uint8Array[];
   readonly encryptVerifyIncoming: boolean;
   readonly encryptVerifyOutgoing: boolean;
-  /** Text file of known members and clocks, such as `serf/local.snapshot`; undefined keeps nothing. */
+  /** The file of known members and clocks, such as `serf/local.snapshot`. Undefined disables persistence. */
   readonly snapshotPath: string | undefined;
   readonly rejoinAfterLeave: boolean;
   /** JSON keyring file; undefined keeps keys in memory only. */
   readonly keyringPath: string | undefined;
   /**
-   * Decides on members heard of: an error text refuses the whole merge (join) or the single alive message.
-   * `isJoin` is true for a join push/pull with the complete remote list.
+   * Validates remote members. An error message rejects the whole join or the single alive message. `isJoin`
+   * is true for a join push/pull, which passes the complete remote list.
    */
   readonly mergeCheck: (members: readonly GossipMember[], isJoin: boolean) => string | undefined;
-  /** Which IP addresses may announce members and be announced; undefined: all. */
+  /** Restricts the IP addresses of members and of the senders announcing them. Undefined allows all. */
   readonly isAllowedAddress?: ((address: string) => boolean) | undefined;
 }
 
 export type KeyOperation = 'install' | 'use' | 'remove' | 'list';
 
 export interface KeyOperationResult {
-  /** Live members asked, this one included. */
+  /** Number of live members queried, including this one. */
   readonly numNodes: number;
   readonly numResponses: number;
   readonly numErrors: number;
-  /** What members had to say, by name: errors, or that a list was cut short. */
+  /** Errors and truncation notices by member name. */
   readonly messages: Readonly<Record<string, string>>;
-  /** Members that hold each key, by base64 text; filled by `list`. */
+  /** Number of members holding each base64 key. Set by `list`. */
   readonly keys: Readonly<Record<string, number>>;
   readonly primaryKeys: Readonly<Record<string, number>>;
   /** `1/3 nodes reported failure`, `2/3 nodes reported success`; undefined when all went well. */
@@ -127,41 +127,53 @@ export interface GossipPool {
   /** Binds UDP and TCP. Rejects with the system's error, naming address and port. */
   start(): Promise<void>;
   /**
-   * Push/pull join with every address (`host`, `host:port`, `[v6]:port`, `name/host:port`; DNS names: all results).
-   * @returns how many answered
-   * @throws Error when none did: `1 error occurred:\n\t* Failed to join 127.0.0.1:1: dial tcp 127.0.0.1:1: connect: connection refused\n\n`
+   * Joins by push/pull with every address (`host`, `host:port`, `[v6]:port`, `name/host:port`), including all
+   * results of a DNS name.
+   *
+   * @returns the number of members reached
+   * @throws Error listing each failure if none was reached
    */
   join(addresses: readonly string[], ignoreOldEvents: boolean): Promise<number>;
-  /** Announces the departure and waits until it has spread (bounded). The pool still answers until `shutdown`. */
+  /**
+   * Announces the leave and waits a bounded time for it to propagate. The pool keeps responding until
+   * `shutdown`.
+   */
   leave(): Promise<void>;
   /** Closes sockets and timers. Idempotent. */
   shutdown(): Promise<void>;
   members(): readonly GossipMember[];
-  /** The member counts as alive, but gives no answer: unless that changes it will have failed in some seconds. */
+  /**
+   * Whether the member is listed as alive but is unresponsive, and will be marked failed within seconds
+   * unless it refutes.
+   */
   isSuspect(name: string): boolean;
   localMember(): GossipMember;
   /** Replaces the local tags and announces them. */
   setTags(tags: Readonly<Record<string, string>>): void;
-  /** Moves a failed member to left; with `prune` erases it. @throws Error `No node found with name 'x'` */
+  /**
+   * Moves a failed member to left, and erases it if `prune` is set.
+   *
+   * @throws Error `No node found with name 'x'`
+   */
   forceLeave(name: string, prune: boolean): Promise<void>;
   /** @throws Error when name and payload exceed the size limits */
   fireEvent(name: string, payload: Uint8Array, coalesce: boolean): void;
   /**
-   * Asks every member, this one included, to change or list its gossip keys; each saves its own keyring file.
+   * Changes or lists the gossip keys on every member, including this one. Each saves its own keyring file.
    *
-   * @param key         16, 24 or 32 bytes; empty for `list`
-   * @param relayFactor 0 … 5 detours for the answers
+   * @param key 16, 24 or 32 bytes; empty for `list`
+   * @param relayFactor number of members that relay each response, 0–5
    */
   keyOperation(operation: KeyOperation, key: Uint8Array, relayFactor: number): Promise<KeyOperationResult>;
-  /** Those of this member, the one in use first. */
+  /** The local keys, primary first. */
   gossipKeys(): readonly Uint8Array[];
   coordinate(): Coordinate;
-  /** The last coordinate heard from a member; undefined when none. */
+  /** The last coordinate received from a member, if any. */
   coordinateOf(name: string): Coordinate | undefined;
-  /** Rows of `info`, section serf_lan or serf_wan: keys in Consul's spelling, values text. */
+  /** The `serf_lan` or `serf_wan` section of `info`, with Consul's keys. */
   stats(): Readonly<Record<string, string>>;
   /** @returns a function that ends the subscription */
   subscribe(listener: (event: GossipEvent) => void): () => void;
-  /** Join attempts to members remembered in the snapshot file; resolves with how many answered. */
+  /** Tries to join the members in the snapshot file, and resolves with the number reached. */
   rejoinFromSnapshot(): Promise<number>;
 }

@@ -1,9 +1,9 @@
-/** What serf wants to spread: intents before queries before user events. */
+/** Serf's broadcast queues for intents, queries and user events. */
 
 import { BroadcastQueue } from '../swim/broadcast-queue.ts';
 
 const MIN_QUEUE_DEPTH = 4096;
-/** In the order in which they get room. */
+/** In order of priority. */
 const KINDS = ['intent', 'query', 'event'] as const;
 
 export type BroadcastKind = (typeof KINDS)[number];
@@ -20,9 +20,9 @@ export class SerfBroadcasts {
   }
 
   /**
-   * @param members bounds the queue: twice as many messages as members, at least 4096
-   * @param onFinished called once, when sent often enough or pushed out
-   * @returns whether others had to be dropped for it
+   * @param members the pool size; a queue holds twice as many messages, and at least 4096
+   * @param onFinished called once, when the message reaches its retransmit limit or is evicted
+   * @returns whether other messages were evicted
    */
   spread(kind: BroadcastKind, bytes: Uint8Array, members: number, onFinished?: () => void): boolean {
     const queue = this.#queues[kind];

@@ -1,4 +1,4 @@
-/** What the parts of the serf layer share, and what goes in and out of it. */
+/** Shared state, inputs and effects of the Serf layer. */
 
 import type { DeadlineQueue } from '../../../shared/deadline-queue.ts';
 import type { Random } from '../../../shared/env.ts';
@@ -16,7 +16,7 @@ export interface SerfConfig {
   readonly port: number;
   readonly timers: GossipTimers;
   readonly keyring: Keyring;
-  /** Clocks remembered from an earlier run, 0 when none. */
+  /** Lamport clocks restored from the snapshot, or 0. */
   readonly clocks: { readonly member: bigint; readonly event: bigint; readonly query: bigint };
 }
 
@@ -31,7 +31,7 @@ export type SerfInput =
       readonly elapsedMs: number;
       readonly payload: Uint8Array;
     }
-  /** A user message from the net, type byte of the membership layer removed. */
+  /** A received user message, without the memberlist type byte. */
   | { readonly kind: 'user-message'; readonly bytes: Uint8Array }
   /** The user state of a push/pull. */
   | {
@@ -40,10 +40,10 @@ export type SerfInput =
       readonly isJoin: boolean;
       readonly ignoreOldEvents: boolean;
     }
-  /** A join has worked: tell everyone. */
+  /** Broadcast a join intent after a successful join. */
   | { readonly kind: 'announce-join' }
   | { readonly kind: 'leave' }
-  /** The departure has spread. */
+  /** The leave has propagated. */
   | { readonly kind: 'left' }
   | { readonly kind: 'force-leave'; readonly name: string; readonly prune: boolean; readonly token: number }
   | {
@@ -78,7 +78,7 @@ export type SerfEffect =
   | {
       readonly kind: 'query-done';
       readonly token: number;
-      /** Payload by answering member. */
+      /** Response payloads by member name. */
       readonly answers: ReadonlyMap<string, Uint8Array>;
     }
   | { readonly kind: 'keyring-changed' };
@@ -95,7 +95,7 @@ export interface SerfContext {
   readonly coordinates: CoordinateClient;
   readonly broadcasts: SerfBroadcasts;
   readonly deadlines: DeadlineQueue<SerfDeadline>;
-  /** Whether this node takes part, is saying goodbye, or has. */
+  /** The local node's lifecycle state. */
   state: 'alive' | 'leaving' | 'left';
   nowMs: number;
   readonly effects: SerfEffect[];
@@ -105,19 +105,23 @@ export function log(context: SerfContext, level: LogLevel, message: string): voi
   context.effects.push({ kind: 'log', level, message });
 }
 
-/** Has a message spread by gossip. @param onFinished called once, when sent often enough or pushed out */
+/**
+ * Queues a message for gossip.
+ *
+ * @param onFinished called once, when the message reaches its retransmit limit or is evicted
+ */
 export function spread(
   context: SerfContext,
   kind: BroadcastKind,
   bytes: Uint8Array,
   onFinished?: () => void,
 ): void {
-  // A copy: the message may be a view on a whole packet.
+  // Copy the message, because a view would retain the whole packet.
   const isFull = context.broadcasts.spread(kind, new Uint8Array(bytes), context.members.size, onFinished);
   if (isFull) log(context, 'WARN', `${kind} queue is full, dropping the oldest broadcasts`);
 }
 
-/** Tells of a change that a member has gone through. */
+/** Logs a member event and emits it. */
 export function report(
   context: SerfContext,
   kind: Exclude<GossipEvent['kind'], 'user'>,
@@ -128,7 +132,7 @@ export function report(
   context.effects.push({ kind: 'event', event: { kind, members: [publicMember(member)] } });
 }
 
-/** Forgets a member for good. */
+/** Removes a member permanently. */
 export function erase(context: SerfContext, member: SerfMember, text: string): void {
   context.members.erase(member.name);
   context.coordinates.forget(member.name);

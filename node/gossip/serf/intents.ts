@@ -1,4 +1,4 @@
-/** Join and leave intents: what members say about coming and going, ordered by Lamport time. */
+/** Join and leave intents, ordered by Lamport time. */
 
 import { encodeSerfMessage, type JoinIntent, type LeaveIntent } from '../codec/serf-messages.ts';
 import { erase, log, report, type SerfContext, spread } from './context.ts';
@@ -17,7 +17,7 @@ export class Intents {
     this.clock.witness(context.config.clocks.member);
   }
 
-  /** @returns whether the intent is news and should be passed on */
+  /** @returns whether the intent is new and should be rebroadcast */
   hearJoin({ lTime, node }: Omit<JoinIntent, 'type'>): boolean {
     const { members, nowMs } = this.#context;
     this.clock.witness(lTime);
@@ -25,7 +25,7 @@ export class Intents {
     if (member === undefined) return this.recent.remember(node, 'join', lTime, nowMs);
     if (lTime <= member.statusLTime) return false;
     member.statusLTime = lTime;
-    // The leave intent that this one overtakes was older.
+    // This join supersedes an older leave intent.
     if (member.status === 'leaving') {
       member.status = 'alive';
       members.changed();
@@ -33,14 +33,14 @@ export class Intents {
     return true;
   }
 
-  /** @returns whether the intent is news and should be passed on */
+  /** @returns whether the intent is new and should be rebroadcast */
   hearLeave({ lTime, node, prune }: Omit<LeaveIntent, 'type'>): boolean {
     const { config, members, nowMs, state } = this.#context;
     this.clock.witness(lTime);
     const member = members.get(node);
     if (member === undefined) return this.recent.remember(node, 'leave', lTime, nowMs);
     const isOfUs = node === config.nodeName && state === 'alive';
-    // Who hears that we leave before an equally old join of ours goes on believing it until a newer one comes.
+    // Refute on a tie too: peers that received the leave before the join keep it until a newer join arrives.
     if (isOfUs ? lTime < member.statusLTime : lTime <= member.statusLTime) return false;
     if (isOfUs) {
       log(this.#context, 'DEBUG', 'Refuting an older leave intent');
@@ -69,7 +69,7 @@ export class Intents {
     spread(this.#context, 'intent', encodeSerfMessage(intent));
   }
 
-  /** Takes the intent in here and spreads it; `onSent` is called at once when nobody is there to hear it. */
+  /** Applies a leave intent locally and broadcasts it. Without live peers, `onSent` is called immediately. */
   announceLeave(node: string, prune: boolean, onSent: () => void): void {
     const intent = { type: 'leave', lTime: this.clock.time, node, prune } as const;
     this.clock.increment();
@@ -80,7 +80,7 @@ export class Intents {
     else onSent();
   }
 
-  /** Time is up for a member that was to be erased after its goodbye. One that came back has a newer status. */
+  /** Erases a pruned member after its leave delay, unless it has rejoined with a newer status time. */
   onPruneDue(name: string, statusLTime: bigint): void {
     const member = this.#context.members.get(name);
     if (member?.statusLTime === statusLTime) this.#erasePruned(member);
@@ -91,7 +91,7 @@ export class Intents {
       this.#erasePruned(member);
       return;
     }
-    // It is still saying goodbye: give that the time it may take.
+    // The member is still leaving, so allow time for that to propagate.
     const { config, deadlines, nowMs } = this.#context;
     const waitMs = BROADCAST_TIMEOUT_MS + config.timers.leavePropagateDelayMs;
     deadlines.set(nowMs + waitMs, { kind: 'prune', name: member.name, statusLTime: member.statusLTime });
@@ -104,7 +104,7 @@ export class Intents {
 }
 
 const EXPIRY_MS = 5 * 60_000;
-/** Names remembered at most: a bound against a flood of invented ones. */
+/** Bounds memory under a flood of forged names. */
 const MAX_NAMES = 16_384;
 
 interface Intent {
@@ -114,14 +114,14 @@ interface Intent {
 }
 
 /**
- * Intents about members not known yet: they may arrive before the member does.
+ * Buffers intents that arrive before their member is known.
  *
- * Invariant: at most one intent a name, the newest heard, and at most `MAX_NAMES` of them, oldest first.
+ * Invariant: holds only the latest intent per name, for at most `MAX_NAMES` names, oldest first.
  */
 class RecentIntents {
   readonly #byName = new Map<string, Intent>();
 
-  /** @returns whether it is news: newer than any intent remembered for the name */
+  /** @returns whether the intent is newer than the one buffered for this name */
   remember(name: string, type: 'join' | 'leave', lTime: bigint, nowMs: number): boolean {
     const known = this.#byName.get(name);
     if (known !== undefined && lTime <= known.lTime) return false;

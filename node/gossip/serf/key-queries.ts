@@ -1,4 +1,7 @@
-/** The internal key queries: how a member answers when it is to change or list its gossip keys, and what all answers add up to. */
+/**
+ * Serf's internal keyring queries: handles install, use, remove and list requests, and aggregates the
+ * responses.
+ */
 
 import { type KeyResponse, keyRequest, keyResponse } from '../codec/serf-messages.ts';
 import type { Keyring } from '../keyring.ts';
@@ -11,7 +14,7 @@ export const KEY_QUERY = {
   list: '_serf_list-keys',
 } as const;
 
-/** Room for the message and framing around the listed keys in a response of at most 1024 bytes. */
+/** Leaves room for the message and framing within the 1024-byte response limit. */
 const MAX_KEY_LIST_BYTES = 700;
 
 const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64');
@@ -22,7 +25,7 @@ export interface KeyAnswer {
   readonly isChanged: boolean;
 }
 
-/** Undefined when `name` is no key query. */
+/** Returns undefined if `name` is not a keyring query. */
 export function answerKeyQuery(name: string, payload: Uint8Array, keyring: Keyring): KeyAnswer | undefined {
   switch (name) {
     case KEY_QUERY.list:
@@ -80,7 +83,7 @@ function listKeys(keyring: Keyring): KeyResponse {
   return { isDone: true, message, keys: shown, primaryKey: base64(primary) };
 }
 
-/** Adds up the answers. One that cannot be read counts as a failure of its sender. */
+/** Aggregates the responses. A malformed one counts as a failure of its sender. */
 export function summariseKeyAnswers(
   answers: ReadonlyMap<string, Uint8Array>,
   numNodes: number,

@@ -1,4 +1,4 @@
-/** A Lamport clock: orders what cannot be ordered by wall time. */
+/** A Lamport clock, which orders events without relying on wall time. */
 
 const MAX_TIME = 0xffff_ffff_ffff_ffffn;
 
@@ -18,7 +18,7 @@ export class LamportClock {
     if (this.#time < MAX_TIME) this.#time += 1n;
   }
 
-  /** Moves past a time seen elsewhere. The very last value is ignored: nothing could come after it. */
+  /** Advances past an observed time. The maximum value is ignored because the clock would overflow. */
   witness(seen: bigint): void {
     if (seen >= this.#time && seen < MAX_TIME) this.#time = seen + 1n;
   }

@@ -1,4 +1,4 @@
-/** Serf's record of members: it outlives the membership core's and knows who meant to go. */
+/** Serf's member table. Unlike SWIM's node table, it retains departed members and tracks leave intents. */
 
 import { parseDurationMs } from '../../../shared/durations.ts';
 import { type Random, randomInt } from '../../../shared/env.ts';
@@ -58,7 +58,7 @@ export class MemberTable {
     return [...this.#byName.values()].filter((member) => member.status === status);
   }
 
-  /** What the rest of the agent sees, in the order of first acquaintance. The array is shared until something changes. */
+  /** The public member list in insertion order, cached until the table changes. */
   list(): readonly GossipMember[] {
     this.#list ??= Array.from(this.#byName.values(), publicMember);
     return this.#list;
@@ -70,7 +70,7 @@ export function publicMember(member: SerfMember): GossipMember {
   return { name, address: host, port, tags, status, versions };
 }
 
-/** Takes over address, tags and versions as the membership core has them. */
+/** Copies the address, tags and versions from the SWIM node. */
 export function takeOver(member: SerfMember, node: NodeSnapshot): void {
   member.address = node.address;
   member.host = node.host;
@@ -79,7 +79,7 @@ export function takeOver(member: SerfMember, node: NodeSnapshot): void {
   member.versions = node.versions;
 }
 
-/** A node that is only heard of, as a merge check sees it. */
+/** Converts a node announced by a peer into a member for the merge check. */
 export function claimedMember(
   name: string,
   claim: {
@@ -100,10 +100,10 @@ export function claimedMember(
   };
 }
 
-/** A member may announce for itself how long it should be remembered when it fails. */
+/** The tag with which a member overrides its own reconnect timeout. */
 const RECONNECT_TIMEOUT_TAG = 'rc_tm';
 
-/** Failed for longer than the reconnect timeout, or left longer ago than the tombstone timeout. */
+/** Whether a failed member is past the reconnect timeout, or a left member past the tombstone timeout. */
 export function isExpired(member: SerfMember, timers: GossipTimers, nowMs: number): boolean {
   const goneMs = nowMs - member.goneAtMs;
   if (member.status === 'left') return goneMs > timers.tombstoneTimeoutMs;
@@ -111,7 +111,7 @@ export function isExpired(member: SerfMember, timers: GossipTimers, nowMs: numbe
   return goneMs > (ownReconnectTimeoutMs(member) ?? timers.reconnectTimeoutMs);
 }
 
-/** A random failed member, more likely the more of the pool has failed; undefined when it is not time to try. */
+/** Picks a random failed member with probability failed / alive, and otherwise returns undefined. */
 export function reconnectCandidate(
   failed: readonly SerfMember[],
   alive: number,
@@ -129,7 +129,7 @@ function ownReconnectTimeoutMs(member: SerfMember): number | undefined {
   try {
     return parseDurationMs(text);
   } catch {
-    // A tag that is no duration is not ours to complain about: the pool's own timeout applies.
+    // An invalid duration falls back to the pool's timeout.
     return undefined;
   }
 }

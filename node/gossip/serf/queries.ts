@@ -1,4 +1,4 @@
-/** Queries: questions spread by gossip and answered directly to the one who asks. */
+/** Serf queries: requests broadcast by gossip, with responses sent directly to the originator. */
 
 import { randomInt } from '../../../shared/env.ts';
 import { compilePattern, PatternError } from '../../../shared/filter/pattern.ts';
@@ -21,11 +21,11 @@ import type { SerfMember } from './member-table.ts';
 import { isOlderThanRing } from './user-events.ts';
 
 const SLOTS = 512;
-/** Different queries of one Lamport time remembered at most. */
+/** Maximum query IDs tracked per Lamport time. */
 const MAX_IDS_A_SLOT = 256;
 const MAX_QUERY_BYTES = 1024;
 const MAX_RESPONSE_BYTES = 1024;
-/** Own queries waiting for answers at a time. */
+/** Maximum local queries awaiting responses. */
 const MAX_PENDING = 256;
 const TIMEOUT_MULT = 16;
 const RELAY_PROTOCOL = 5;
@@ -57,7 +57,10 @@ export class Queries {
     this.#minTime = remembered === 0n ? 0n : remembered + 1n;
   }
 
-  /** Asks everyone. The answers come as a `query-done` effect when all live members have answered or time is up. */
+  /**
+   * Queries all members. Emits a `query-done` effect when every live member has responded or the query times
+   * out.
+   */
   ask(name: string, payload: Uint8Array, relayFactor: number, token: number): void {
     const { config, deadlines, effects, nowMs, random } = this.#context;
     const timeoutMs = this.#timeoutMs();
@@ -86,7 +89,7 @@ export class Queries {
     this.hear(query, bytes);
   }
 
-  /** A query from the net or our own: answers it where that is ours to do, and spreads it when it is new. */
+  /** Rebroadcasts a new local or remote query, and responds if its filters match this node. */
   hear(query: Query, bytes: Uint8Array): void {
     this.clock.witness(query.lTime);
     if (!this.#isNew(query)) return;
@@ -109,7 +112,7 @@ export class Queries {
     if (pending.answers.size >= alive) this.finish(response.lTime);
   }
 
-  /** All have answered, or time is up. */
+  /** Completes a query after the last response or the timeout. */
   finish(lTime: bigint): void {
     const pending = this.#pending.get(lTime);
     if (pending === undefined) return;
@@ -155,7 +158,7 @@ export class Queries {
     this.#respond(query, 0, answer.payload);
   }
 
-  /** What this node believes about the one whose name is claimed twice; that one itself stays silent. */
+  /** Responds with the local record of the conflicting name, unless the name is this node's own. */
   #answerConflict(query: Query): void {
     const name = Buffer.from(query.payload).toString('utf8');
     if (name === this.#context.config.nodeName) return;
@@ -177,7 +180,9 @@ export class Queries {
     if (relayFactor > 0 && this.#context.members.size > relayFactor) this.#relay(query, bytes);
   }
 
-  /** Sends copies by way of random members, for askers that cannot be reached directly. */
+  /**
+   * Relays copies of the response through random members, in case the originator is not directly reachable.
+   */
   #relay(query: Query, inner: Uint8Array): void {
     const { config, effects, random } = this.#context;
     const { address, port, sourceNode: name, relayFactor } = query;
@@ -208,7 +213,7 @@ function conflictRecord({ name, address, port, status, tags, versions }: SerfMem
   return { name, address, port, status: MEMBER_STATUS_NUMBER[status], tags: shownTags, ...numbers };
 }
 
-/** Whether a query is meant for this node: all filters must match, and one that cannot be read matches nothing. */
+/** Whether all filters match this node. A malformed filter never matches. */
 function matchesFilters(filters: readonly Uint8Array[], nodeName: string, tags: Tags): boolean {
   return filters.every((bytes) => {
     const filter = queryFilter.decode(bytes);

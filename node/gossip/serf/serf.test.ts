@@ -59,7 +59,7 @@ class Bench {
     return this.step({ kind: 'user-message', bytes: encodeSerfMessage(message) });
   }
 
-  /** What would be gossiped next; each is taken once only because the limit is huge and the test looks at types. */
+  /** Returns the types of the messages that would be gossiped next. */
   spread(): (string | undefined)[] {
     return this.serf.takeBroadcasts(3, 100_000).map((bytes) => decodeSerfMessage(bytes)?.type);
   }
@@ -80,7 +80,7 @@ const eventsOf = (effects: SerfEffect[]) =>
   effects.flatMap((effect) => (effect.kind === 'event' ? [effect.event.kind] : []));
 
 describe('intents', () => {
-  it('leave then gone is left; gone without it is failed', () => {
+  it('a departed member is left after a leave intent and failed without one', () => {
     const bench = new Bench();
     bench.hear(leave('n2', 5n));
     expect(bench.status('n2')).toBe('leaving');
@@ -92,7 +92,7 @@ describe('intents', () => {
     expect(bench.status('n3')).toBe('failed');
   });
 
-  it('older intents are dropped and not passed on', () => {
+  it('stale intents are dropped and not rebroadcast', () => {
     const bench = new Bench();
     bench.hear(leave('n2', 5n));
     bench.hear(join('n2', 5n));
@@ -105,7 +105,7 @@ describe('intents', () => {
     expect(bench.serf.memberClock).toBe(7n);
   });
 
-  it('a leave intent that comes before its member is remembered, for five minutes', () => {
+  it('a leave intent for an unknown member is buffered for five minutes', () => {
     const bench = new Bench();
     bench.hear(leave('late', 9n));
     bench.step({ kind: 'joined', node: nodeOf('late', 4) });
@@ -117,7 +117,7 @@ describe('intents', () => {
     expect(bench.status('later')).toBe('alive');
   });
 
-  it('a failed member that is said to leave has left', () => {
+  it('a leave intent moves a failed member to left', () => {
     const bench = new Bench();
     bench.step({ kind: 'gone', node: nodeOf('n2') });
     const effects = bench.hear(leave('n2', 5n));
@@ -129,14 +129,14 @@ describe('intents', () => {
     });
   });
 
-  it('a rumour that we leave is refuted by a newer join', () => {
+  it('a leave intent for the local node is refuted by a newer join', () => {
     const bench = new Bench();
     bench.hear(leave('me', 5n));
     expect(bench.status('me')).toBe('alive');
     expect(bench.spread()).toEqual(['join']);
   });
 
-  it('so is one as old as the last join, which others may have heard first', () => {
+  it('a leave intent with the same time as the last join is also refuted', () => {
     const bench = new Bench();
     bench.hear(join('me', 5n));
     bench.hear(leave('me', 4n));
@@ -147,7 +147,7 @@ describe('intents', () => {
     expect(bench.spread()).toEqual(['join', 'join']);
   });
 
-  it('prune erases a failed member at once and a leaving one when it has had its time', () => {
+  it('prune erases a failed member immediately and a leaving one after a delay', () => {
     const bench = new Bench();
     bench.step({ kind: 'joined', node: nodeOf('n3', 3) });
     bench.step({ kind: 'gone', node: nodeOf('n2') });
@@ -163,7 +163,7 @@ describe('intents', () => {
 });
 
 describe('reaping and reconnecting', () => {
-  it('forgets the failed after 72 h, the left after 24 h, or as the member wished', () => {
+  it('reaps failed members after 72 h or their own timeout, and left members after 24 h', () => {
     const bench = new Bench();
     const brief = { ...nodeOf('brief', 6), meta: encodeTags({ rc_tm: '1h' }) };
     bench.step({ kind: 'joined', node: brief });
@@ -181,7 +181,7 @@ describe('reaping and reconnecting', () => {
     expect(at(72)).toEqual(['me']);
   });
 
-  it('tries a failed member again when nobody else is left', () => {
+  it('reconnects to a failed member when no live peer remains', () => {
     const bench = new Bench();
     bench.step({ kind: 'gone', node: nodeOf('n2') });
     bench.nowMs += 31_000;
@@ -203,7 +203,7 @@ describe('user events', () => {
     coalesce: false,
   });
 
-  it('delivers each once and passes it on once', () => {
+  it('delivers and rebroadcasts each event once', () => {
     const bench = new Bench();
     expect(eventsOf(bench.hear(event(3n)))).toEqual(['user']);
     expect(eventsOf(bench.hear(event(3n)))).toEqual([]);
@@ -212,7 +212,7 @@ describe('user events', () => {
     expect(bench.serf.eventClock).toBe(4n);
   });
 
-  it('drops what is older than the ring, and what a snapshot says was seen', () => {
+  it('drops events older than the ring or the snapshot clock', () => {
     const bench = new Bench({ member: 0n, event: 10n, query: 0n });
     expect(eventsOf(bench.hear(event(10n)))).toEqual([]);
     expect(eventsOf(bench.hear(event(11n)))).toEqual(['user']);
@@ -227,7 +227,7 @@ describe('user events', () => {
     expect(eventsOf(bench.hear(event(489n)))).toEqual(['user']);
   });
 
-  it('own events take the clock as it stands and move it', () => {
+  it('local events use the current clock and increment it', () => {
     const bench = new Bench();
     const [first] = bench.step({ kind: 'fire-event', name: 'mine', payload: NO_BYTES, coalesce: true });
     expect(first).toEqual({
@@ -253,7 +253,7 @@ describe('push/pull state', () => {
   const merge = (bench: Bench, bytes: Uint8Array, ignoreOldEvents = false) =>
     bench.step({ kind: 'merge', bytes, isJoin: true, ignoreOldEvents });
 
-  it('takes over clocks, departures and events without spreading them as intents', () => {
+  it('merges clocks, departures and events without broadcasting intents', () => {
     const bench = new Bench();
     const statusLTimes = new Map([
       ['n2', 20n],
@@ -274,7 +274,7 @@ describe('push/pull state', () => {
     expect(bench.spread()).toEqual([]);
   });
 
-  it('the state of one who knows of a leave does not make others deaf to it', () => {
+  it('merging a state with a leaving member does not suppress its leave intent', () => {
     const knowing = new Bench();
     knowing.hear(leave('n2', 5n));
     expect(knowing.status('n2')).toBe('leaving');
@@ -285,7 +285,7 @@ describe('push/pull state', () => {
     expect(eventsOf(hearing.step({ kind: 'gone', node: nodeOf('n2') }))).toEqual(['member-leave']);
   });
 
-  it('a join that ignores old events takes none of those before it', () => {
+  it('a join that ignores old events delivers no earlier events', () => {
     const bench = new Bench();
     const events = [{ lTime: 7n, events: [{ name: 'e', payload: ascii('x') }] }];
     expect(eventsOf(merge(bench, state({ eventLTime: 8n, events }), true))).toEqual([]);
@@ -299,7 +299,7 @@ describe('push/pull state', () => {
     expect(eventsOf(bench.hear(next))).toEqual(['user']);
   });
 
-  it('shows all members, who left, and the whole event ring', () => {
+  it('includes all members, left members and the whole event ring', () => {
     const bench = new Bench();
     bench.hear(leave('n2', 5n));
     bench.step({ kind: 'gone', node: nodeOf('n2') });
@@ -317,7 +317,7 @@ describe('push/pull state', () => {
     expect(Buffer.from(local).includes(Buffer.from('dc0200', 'hex'))).toBe(true);
   });
 
-  it('garbage is reported and changes nothing', () => {
+  it('malformed state is logged and ignored', () => {
     const bench = new Bench();
     const effects = merge(bench, ascii('garbage'));
     expect(effects).toEqual([{ kind: 'log', level: 'ERROR', message: 'Failed to decode remote state' }]);
@@ -346,7 +346,7 @@ describe('queries', () => {
       return message?.type === 'query-response' ? [message] : [];
     });
 
-  it('acknowledges, passes on, and does so once', () => {
+  it('acknowledges and rebroadcasts a query once', () => {
     const bench = new Bench();
     const ack: QueryResponse = {
       type: 'query-response',
@@ -363,7 +363,7 @@ describe('queries', () => {
     expect(bench.spread()).toEqual(['query']);
   });
 
-  it('one meant for others is passed on but not answered', () => {
+  it('rebroadcasts a query for other nodes without responding', () => {
     const bench = new Bench();
     const tries: [string, Uint8Array, number][] = [
       ['other node', queryFilter.encode({ type: 'nodes', names: ['n9'] }), 0],
@@ -379,7 +379,7 @@ describe('queries', () => {
     expect(bench.serf.stats().query_queue).toBe(String(tries.length));
   });
 
-  it('sends copies of its answer by way of others when asked to', () => {
+  it('relays its response through other members on request', () => {
     const bench = new Bench();
     bench.step({ kind: 'joined', node: nodeOf('n3', 3) });
     const effects = bench.hear(query({ relayFactor: 1 }));
@@ -390,7 +390,7 @@ describe('queries', () => {
     expect(message).toMatchObject({ type: 'relay', name: 'n2', port: 8301, inner: direct?.payload });
   });
 
-  it('passes a relayed message on to where it should go', () => {
+  it('forwards a relayed message to its destination', () => {
     const bench = new Bench();
     const inner = ascii('inner');
     const effects = bench.hear({
@@ -403,7 +403,7 @@ describe('queries', () => {
     expect(effects).toEqual([{ kind: 'send-user', host: '10.0.0.9', port: 9, payload: inner }]);
   });
 
-  it('answers key queries and says when the keyring changed', () => {
+  it('responds to key queries and reports keyring changes', () => {
     const first = new Uint8Array(16).fill(1);
     const second = new Uint8Array(16).fill(2);
     const bench = new Bench(undefined, new Keyring([first]));
@@ -433,7 +433,7 @@ describe('queries', () => {
     });
   });
 
-  it('own queries gather answers until all have answered or time is up', () => {
+  it('collects responses until all members respond or the query times out', () => {
     const bench = new Bench();
     bench.step({ kind: 'query', name: '_serf_list-keys', payload: NO_BYTES, relayFactor: 0, token: 5 });
     const reply = (from: string): SerfMessage => ({

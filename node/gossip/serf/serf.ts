@@ -38,9 +38,9 @@ export const USER_EVENT_SIZE_LIMIT = 512;
 const REAP_INTERVAL_MS = 15_000;
 
 /**
- * Feed it inputs with a time that never decreases and carry out the effects in order.
+ * The caller supplies non-decreasing time and executes the effects in order.
  *
- * Invariant: between steps `#context.effects` is empty.
+ * Invariant: `#context.effects` is empty between steps.
  */
 export class Serf {
   readonly #context: SerfContext;
@@ -119,7 +119,7 @@ export class Serf {
     };
   }
 
-  /** User messages to spread: intents first, then queries, then events. */
+  /** Takes the next broadcasts: intents first, then queries, then events. */
   takeBroadcasts(overhead: number, limit: number): Uint8Array[] {
     const { broadcasts, config, members } = this.#context;
     return broadcasts.take(overhead, limit, retransmitLimit(config.timers.retransmitMult, members.size));
@@ -370,8 +370,8 @@ export class Serf {
 }
 
 /**
- * The status time that others are told. They take it for that of a join, so a member that is leaving is stated one
- * earlier: with the leave's own time they would drop the leave itself as old news, and see a failure in the departure.
+ * The status time sent in a push/pull. Peers treat it as a join time, so a leaving member's is reduced by
+ * one. Otherwise they would drop the leave intent as stale and record the departure as a failure.
  */
 function statedLTime(member: SerfMember): bigint {
   const isLeaving = member.status === 'leaving' && member.statusLTime > 0n;

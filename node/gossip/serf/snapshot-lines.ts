@@ -1,4 +1,4 @@
-/** The lines of a snapshot file: which members were alive and how far the clocks had come. */
+/** The line format of the Serf snapshot file, which records live members and Lamport clocks. */
 
 export interface SnapshotClocks {
   member: bigint;
@@ -12,7 +12,7 @@ export interface SnapshotContent {
   readonly clocks: SnapshotClocks;
 }
 
-/** More members than this are not remembered from a file. */
+/** Maximum members restored from a file. */
 const MAX_NODES = 65_536;
 
 export const snapshotLine = {
@@ -24,7 +24,7 @@ export const snapshotLine = {
 
 const CLOCK_LABEL = { member: 'clock', event: 'event-clock', query: 'query-clock' } as const;
 
-/** What the lines add up to. Unreadable lines are skipped: a torn last line must not cost the rest. */
+/** Replays a snapshot. Invalid lines are skipped, so that a torn last line does not invalidate the file. */
 export function replaySnapshot(text: string, rejoinAfterLeave: boolean): SnapshotContent {
   const content: SnapshotContent = { alive: new Map(), clocks: { member: 0n, event: 0n, query: 0n } };
   for (const line of text.split('\n')) replayLine(content, line, rejoinAfterLeave);

@@ -1,4 +1,4 @@
-/** User events: delivered once, passed on once, old ones dropped. */
+/** Deduplicates, delivers and rebroadcasts user events, and drops stale ones. */
 
 import type { RecentEvents } from '../codec/serf-messages.ts';
 import { encodeSerfMessage, type UserEvent } from '../codec/serf-messages.ts';
@@ -19,12 +19,12 @@ export class UserEvents {
     this.#minTime = remembered === 0n ? 0n : remembered + 1n;
   }
 
-  /** The ring as it goes into a push/pull. */
+  /** The ring's slots, for a push/pull. */
   slots(): readonly (RecentEvents | undefined)[] {
     return this.#ring.slots();
   }
 
-  /** @returns whether it is news and should be passed on */
+  /** @returns whether the event is new and should be rebroadcast */
   hear(event: UserEvent): boolean {
     this.clock.witness(event.lTime);
     if (event.lTime < this.#minTime) return false;
@@ -39,7 +39,7 @@ export class UserEvents {
     return true;
   }
 
-  /** Delivers an own event here, and spreads it. */
+  /** Delivers an event locally and broadcasts it. */
   fire(name: string, payload: Uint8Array, coalesce: boolean): void {
     const event: UserEvent = { type: 'user-event', lTime: this.clock.time, name, payload, coalesce };
     this.clock.increment();
@@ -47,7 +47,9 @@ export class UserEvents {
     spread(this.#context, 'event', encodeSerfMessage(event));
   }
 
-  /** Takes in a peer's recent events; with `ignoreOld` only its clock, so that nothing before now is delivered. */
+  /**
+   * Merges a peer's recent events. With `ignoreOld`, events older than the peer's clock are never delivered.
+   */
   merge(recent: readonly (RecentEvents | undefined)[], peerTime: bigint, ignoreOld: boolean): void {
     if (ignoreOld && peerTime > this.#minTime) this.#minTime = peerTime;
     for (const slot of recent) {
@@ -59,7 +61,10 @@ export class UserEvents {
 }
 
 const SLOTS = 512;
-/** All payloads and names held; beyond it the oldest slot is emptied, which only weakens duplicate detection. */
+/**
+ * Limit on all buffered names and payloads. Exceeding it evicts the oldest slot, which only weakens
+ * deduplication.
+ */
 const MAX_BYTES = 8 * 1024 * 1024;
 
 type EventVerdict = 'new' | 'duplicate' | 'too-old';
@@ -74,7 +79,7 @@ class EventRing {
   readonly #slots = new Array<Slot | undefined>(SLOTS).fill(undefined);
   #bytes = 0;
 
-  /** Records an event. @param clock the event clock after it has witnessed the event */
+  /** @param clock the event clock after it has witnessed the event */
   record(lTime: bigint, name: string, payload: Uint8Array, clock: bigint): EventVerdict {
     if (isOlderThanRing(lTime, clock)) return 'too-old';
     const at = Number(lTime % BigInt(SLOTS));
@@ -95,7 +100,6 @@ class EventRing {
     return 'new';
   }
 
-  /** All slots as they go into a push/pull. */
   slots(): readonly (RecentEvents | undefined)[] {
     return this.#slots;
   }
@@ -117,7 +121,7 @@ class EventRing {
   }
 }
 
-/** Whether a time lies before everything that a ring of 512 can still tell apart. */
+/** Whether a time is too old for the 512-slot ring to deduplicate. */
 export function isOlderThanRing(lTime: bigint, clock: bigint): boolean {
   return clock > BigInt(SLOTS) && lTime < clock - BigInt(SLOTS);
 }

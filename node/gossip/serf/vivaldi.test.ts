@@ -13,18 +13,18 @@ const at = (x: number, rest: Partial<Coordinate> = {}): Coordinate => ({
 });
 
 describe('distance', () => {
-  it('is the way between the vectors plus both heights', () => {
+  it('is the Euclidean distance plus both heights', () => {
     expect(distanceSeconds(at(0), at(0.1))).toBeCloseTo(0.10002, 10);
   });
 
-  it('adds both adjustments unless that would not leave anything', () => {
+  it('adds both adjustments if the result stays positive', () => {
     expect(distanceSeconds(at(0, { Adjustment: 0.01 }), at(0.1))).toBeCloseTo(0.11002, 10);
     expect(distanceSeconds(at(0, { Adjustment: -5 }), at(0.1))).toBeCloseTo(0.10002, 10);
   });
 });
 
 describe('the coordinate client', () => {
-  it('takes one step as the formulas say', () => {
+  it('updates according to the Vivaldi formulas', () => {
     const client = new CoordinateClient(new SeededRandom(1));
     expect(client.update('a', at(0.05), 0.1)).toBe(true);
     const { Vec, Error: error, Height, Adjustment } = client.coordinate;
@@ -44,7 +44,7 @@ describe('the coordinate client', () => {
     expect(spiky.coordinate).toEqual(steady.coordinate);
   });
 
-  it('rejects what is no coordinate and no round trip', () => {
+  it('rejects invalid coordinates and round-trip times', () => {
     const client = new CoordinateClient(new SeededRandom(1));
     const bad: [Coordinate, number][] = [
       [at(Number.NaN), 0.1],
@@ -57,7 +57,7 @@ describe('the coordinate client', () => {
     expect(client.coordinate).toEqual(originCoordinate());
   });
 
-  it('starts over when it is thrown out of all bounds', () => {
+  it('resets when its coordinate overflows', () => {
     const client = new CoordinateClient(new SeededRandom(1));
     client.update('a', at(1e308), 0.1);
     client.update('b', at(-1e308), 0.1);
@@ -65,7 +65,7 @@ describe('the coordinate client', () => {
     expect(client.resets).toBeGreaterThan(0);
   });
 
-  it('finds the distances of a small world', () => {
+  it('converges on the distances of a small network', () => {
     const random = new SeededRandom(9);
     const places = Array.from({ length: 10 }, () => [random.next() * 0.1, random.next() * 0.1] as const);
     const clients = places.map((_, i) => new CoordinateClient(new SeededRandom(i)));

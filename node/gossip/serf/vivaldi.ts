@@ -15,7 +15,7 @@ const GRAVITY_RHO = 150;
 const ZERO = 1e-6;
 const MAX_RTT_SECONDS = 10;
 
-/** Where everyone starts: nowhere in particular, and unsure of it. */
+/** The initial coordinate: the origin, with maximum error. */
 export function originCoordinate(): Coordinate {
   return { Vec: new Array<number>(DIMENSIONS).fill(0), Error: ERROR_MAX, Adjustment: 0, Height: HEIGHT_MIN };
 }
@@ -26,9 +26,9 @@ export function isValidCoordinate(c: Coordinate): boolean {
 }
 
 /**
- * The own position, pulled a little with every round trip measured.
+ * The local coordinate, updated with each round-trip sample.
  *
- * Invariant: `#coordinate` is valid; `#latencies` holds at most `LATENCY_FILTER_SIZE` samples for each node not yet forgotten.
+ * Invariant: `#coordinate` is valid, and `#latencies` holds at most `LATENCY_FILTER_SIZE` samples per node.
  */
 export class CoordinateClient {
   readonly #random: Random;
@@ -44,17 +44,17 @@ export class CoordinateClient {
     this.#random = random;
   }
 
-  /** A copy. */
+  /** Returns a copy. */
   get coordinate(): Coordinate {
     return { ...this.#coordinate, Vec: [...this.#coordinate.Vec] };
   }
 
-  /** How often the position had become invalid and was started over. */
+  /** How often the coordinate became invalid and was reset. */
   get resets(): number {
     return this.#resets;
   }
 
-  /** What was last heard of another node's. */
+  /** The last coordinate received from a node. */
   of(node: string): Coordinate | undefined {
     return this.#others.get(node);
   }
@@ -65,9 +65,9 @@ export class CoordinateClient {
   }
 
   /**
-   * Takes in one round trip to `node`, which stands at `other`.
+   * Records a round trip to `node`, whose coordinate is `other`.
    *
-   * @returns false when the sample is unusable (invalid coordinate, time outside 0 … 10 s) and nothing changed
+   * @returns false if the sample was ignored (invalid coordinate, or time outside 0–10 s)
    */
   update(node: string, other: Coordinate, rttSeconds: number): boolean {
     const isUsable = isValidCoordinate(other) && rttSeconds >= 0 && rttSeconds <= MAX_RTT_SECONDS;
@@ -84,7 +84,7 @@ export class CoordinateClient {
     return true;
   }
 
-  /** The median of the last few samples: one late packet does not move us. */
+  /** Returns the median of the recent samples, which filters out latency spikes. */
   #filtered(node: string, rtt: number): number {
     const samples = this.#latencies.get(node) ?? [];
     samples.push(rtt);

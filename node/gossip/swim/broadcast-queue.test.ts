@@ -18,7 +18,7 @@ describe('the broadcast queue', () => {
     expect(texts(queue.take(0, 100, 10))).toEqual(['bb', 'aa', 'ccc']);
   });
 
-  it('fills the room that is left with what fits', () => {
+  it('fills the remaining space with messages that fit', () => {
     const queue = queueOf('aaaaaaaa', 'bbbb', 'cc');
     expect(texts(queue.take(2, 10, 10))).toEqual(['aaaaaaaa']);
     expect(texts(queue.take(2, 10, 10))).toEqual(['bbbb', 'cc']);
@@ -35,7 +35,7 @@ describe('the broadcast queue', () => {
     expect(texts(queue.take(0, 100, 3))).toEqual([]);
   });
 
-  it('news about the same subject replaces the older', () => {
+  it('replaces an older broadcast about the same subject', () => {
     const finished: string[] = [];
     const queue = new BroadcastQueue();
     queue.queue({ bytes: bytes('old'), subject: 'n', onFinished: () => finished.push('old') });

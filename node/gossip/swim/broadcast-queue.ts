@@ -4,7 +4,7 @@ export interface Broadcast {
   readonly bytes: Uint8Array;
   /** A newer broadcast about the same subject replaces this one; undefined never replaces. */
   readonly subject: string | undefined;
-  /** Called once: sent often enough, replaced, or pushed out. */
+  /** Called once, when the broadcast reaches its retransmit limit, is replaced or is evicted. */
   readonly onFinished: (() => void) | undefined;
 }
 
@@ -40,9 +40,10 @@ export class BroadcastQueue {
   }
 
   /**
-   * Takes what fits in `limit` bytes, each message costing its length plus `overhead`, and counts one transmission of each.
+   * Takes the messages that fit in `limit` bytes, at `overhead` extra bytes each, and counts a transmission
+   * for each.
    *
-   * @param transmitLimit sends after which a message is finished
+   * @param transmitLimit number of transmissions after which a message is dropped
    */
   take(overhead: number, limit: number, transmitLimit: number): Uint8Array[] {
     if (this.#count === 0) return [];
@@ -59,7 +60,7 @@ export class BroadcastQueue {
         at = Math.max(at, firstFitting(tier, limit - used - overhead));
       }
     }
-    // Put back only now, so that nothing is taken twice into one packet.
+    // Requeue afterwards, so that no message appears twice in one packet.
     for (const item of taken) this.#countTransmission(item, transmitLimit);
     return taken.map((item) => item.bytes);
   }
@@ -100,7 +101,7 @@ export class BroadcastQueue {
   }
 }
 
-/** Where the item stands, or would stand. */
+/** The item's index, or its insertion point. */
 function positionOf(tier: readonly Queued[], item: Queued): number {
   return lowerBound(tier, (other) => {
     const longer = other.bytes.length - item.bytes.length;

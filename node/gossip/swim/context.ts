@@ -1,4 +1,4 @@
-/** What the parts of the membership core share: configuration, tables, deadlines, and the effects of the step under way. */
+/** Shared state of the SWIM core: configuration, tables, deadlines and the current step's effects. */
 
 import type { DeadlineQueue } from '../../../shared/deadline-queue.ts';
 import type { Random } from '../../../shared/env.ts';
@@ -11,10 +11,10 @@ import type { NodeTable, SwimNode } from './node-table.ts';
 
 export interface SwimConfig {
   readonly nodeName: string;
-  /** What others use to reach this node. */
+  /** The advertised address. */
   readonly address: Uint8Array;
   readonly port: number;
-  /** Stands in for a port of 0 in messages. */
+  /** Replaces a port of 0 in received messages. */
   readonly bindPort: number;
   readonly meta: Uint8Array;
   readonly timers: GossipTimers;
@@ -22,19 +22,22 @@ export interface SwimConfig {
   readonly packetBytes: number;
 }
 
-/** What the layer above contributes, synchronously and without side effects outside itself. */
+/** Hooks implemented by the Serf layer. They are synchronous and have no effects outside that layer. */
 export interface SwimDelegate {
-  /** User messages to spread, without their type byte; each costs its length plus `overhead` of `limit` bytes. */
+  /**
+   * User messages to broadcast, without their type byte. They must fit in `limit` bytes at `overhead` extra
+   * bytes each.
+   */
   takeBroadcasts(overhead: number, limit: number): Uint8Array[];
-  /** Rides on direct acks. */
+  /** The payload piggybacked on direct acks. */
   ackPayload(): Uint8Array;
-  /** Why a node may not be a member; undefined when it may. */
+  /** Returns the reason to reject a node, or undefined to accept it. */
   refusal(alive: Alive): string | undefined;
 }
 
 export type SwimInput =
   | { readonly kind: 'start' }
-  /** Time has passed: whatever is due happens. */
+  /** Fires all due deadlines. */
   | { readonly kind: 'tick' }
   | { readonly kind: 'message'; readonly message: SwimMessage; readonly host: string; readonly port: number }
   | { readonly kind: 'tcp-ping-result'; readonly seqNo: number; readonly isReached: boolean }
@@ -63,17 +66,17 @@ export type SwimEffect =
   /** Exchange full states with this node. */
   | { readonly kind: 'push-pull'; readonly name: string; readonly host: string; readonly port: number }
   | { readonly kind: 'joined' | 'updated'; readonly node: NodeSnapshot }
-  /** Dead or left; the layer above knows whether it meant to. */
+  /** The node is dead or has left. Serf determines whether the departure was graceful. */
   | { readonly kind: 'gone'; readonly node: NodeSnapshot }
   | { readonly kind: 'conflict'; readonly known: NodeSnapshot; readonly host: string; readonly port: number }
-  /** A direct ping was answered. */
+  /** A direct ping was acknowledged. */
   | {
       readonly kind: 'round-trip';
       readonly node: NodeSnapshot;
       readonly elapsedMs: number;
       readonly payload: Uint8Array;
     }
-  /** The own departure has been sent often enough, or nobody is there to hear it. */
+  /** The local leave broadcast has finished, or there are no peers to receive it. */
   | { readonly kind: 'leave-announced' }
   | { readonly kind: 'log'; readonly level: LogLevel; readonly message: string };
 
@@ -94,9 +97,9 @@ export interface SwimContext {
   readonly broadcasts: BroadcastQueue;
   readonly awareness: Awareness;
   readonly deadlines: DeadlineQueue<Deadline>;
-  /** The time of the step under way. */
+  /** The time of the current step. */
   nowMs: number;
-  /** The own announcements count up; others' accusations push it further. */
+  /** Incremented by each local announcement, and raised to refute an accusation. */
   incarnation: number;
   isLeaving: boolean;
   readonly effects: SwimEffect[];

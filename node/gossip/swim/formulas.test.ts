@@ -1,4 +1,4 @@
-/** The numbers of the reference: suspicion, retransmission and scaling by pool size. */
+/** Suspicion timeouts, retransmit limits and scaling by pool size, checked against memberlist's values. */
 
 import { describe, expect, it } from 'vitest';
 import { retransmitLimit } from './broadcast-queue.ts';
@@ -107,7 +107,7 @@ describe('version check', () => {
     ).toBeUndefined();
   });
 
-  it('names the node outside', () => {
+  it('names the incompatible node', () => {
     expect(versionConflict([node('a', [3, 5, 4, 2, 5, 4]), ...local])).toBe(
       "Node 'me' protocol version (2) is incompatible: [3, 5]",
     );

@@ -3,10 +3,11 @@
 export const SUSPICION_MAX_TIMEOUT_MULT = 6;
 
 /**
- * The shortest suspicion in a pool of `nodes` members: a few probe rounds, more in larger pools, because news takes longer there.
+ * The minimum suspicion timeout: a few probe intervals, more in larger pools because gossip takes longer to
+ * propagate.
  *
- * @param nodes all members known, dead ones included
- * @returns milliseconds, the scale cut to a thousandth as peers do
+ * @param nodes the number of known members, including dead ones
+ * @returns milliseconds; the scale factor is truncated to three decimals, as in memberlist
  */
 export function suspicionMinMs(suspicionMult: number, nodes: number, probeIntervalMs: number): number {
   const scale = Math.max(1, Math.log10(Math.max(1, nodes)));
@@ -47,7 +48,7 @@ export interface Suspicion {
   readonly maxMs: number;
   readonly expected: number;
   readonly accusers: Set<string>;
-  /** When it ends, as it stands now; earlier deadlines that are still queued are void. */
+  /** The current deadline, which supersedes any others still queued. */
   dueAtMs: number;
 }
 
@@ -82,7 +83,7 @@ export function confirmSuspicion(suspicion: Suspicion, accuser: string, nowMs: n
   return true;
 }
 
-/** How much this node trusts its own timing: 0 is healthy, each point makes it one probe interval more patient. */
+/** Bounds the local health score. 0 is healthy, and each point extends probes by one probe interval. */
 export const AWARENESS_MAX_MULTIPLIER = 8;
 
 /** Invariant: 0 ≤ `score` < `AWARENESS_MAX_MULTIPLIER`. */

@@ -21,7 +21,7 @@ export interface SwimNode {
 
 export const isDeadOrLeft = (node: SwimNode): boolean => node.state === 'dead' || node.state === 'left';
 
-/** Invariant: `#order` and `#byName` hold the same nodes; `#next` is where probing goes on. */
+/** Invariant: `#order` and `#byName` hold the same nodes, and `#next` is the next index to probe. */
 export class NodeTable {
   readonly #byName = new Map<string, SwimNode>();
   readonly #random: Random;
@@ -44,7 +44,7 @@ export class NodeTable {
     return this.#order;
   }
 
-  /** Inserts at a random place of the probe order, so that newcomers are not all probed last by everyone. */
+  /** Inserts at a random position, so that a new node is not probed last by every member. */
   add(node: SwimNode): void {
     this.#byName.set(node.name, node);
     const at = randomInt(this.#random, this.#order.length + 1);

@@ -1,4 +1,4 @@
-/** Fills the room left in an outgoing packet with broadcasts: membership first, then what the layer above wants to spread. */
+/** Piggybacks broadcasts on outgoing packets: membership messages first, then Serf's. */
 
 import { COMPOUND_HEADER_BYTES, COMPOUND_PART_BYTES, MAX_COMPOUND_PARTS } from '../codec/compound.ts';
 import { encodeMessage, MessageType, type SwimMessage } from '../codec/messages.ts';

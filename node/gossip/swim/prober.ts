@@ -8,9 +8,9 @@ import { sendWithBroadcasts } from './packet-fill.ts';
 import { hearSuspect } from './rules.ts';
 
 const INDIRECT_CHECKS = 3;
-/** Pings relayed for others at a time: a bound against a flood of indirect pings. */
+/** Maximum concurrent relayed pings. Bounds memory under a flood of indirect pings. */
 const MAX_RELAYS = 4096;
-/** From this protocol maximum on, peers answer TCP pings, understand nacks, or understand checksums. */
+/** The protocol versions that introduced TCP pings, nacks and checksums. */
 const TCP_PING_PROTOCOL = 3;
 const NACK_PROTOCOL = 4;
 export const CRC_PROTOCOL = 5;
@@ -18,7 +18,10 @@ export const CRC_PROTOCOL = 5;
 interface Probe {
   readonly seqNo: number;
   readonly node: SwimNode;
-  /** What the accusation will name: a refutation in the meantime voids it. */
+  /**
+   * The incarnation at the start of the probe, so that a refutation in the meantime invalidates the
+   * suspicion.
+   */
   readonly incarnation: number;
   readonly sentAtMs: number;
   readonly endsAtMs: number;
@@ -89,7 +92,7 @@ export class Prober {
       sendWithBroadcasts(this.#context, node.host, node.port, ping);
       return;
     }
-    // Telling a suspect of the suspicion with the ping lets it refute at once.
+    // Sending the suspect message with the ping lets the node refute immediately.
     const suspect = { type: 'suspect', incarnation, node: node.name, from: config.nodeName } as const;
     effects.push({
       kind: 'send',
@@ -100,7 +103,7 @@ export class Prober {
     });
   }
 
-  /** No direct answer in time: ask others to try, and try over TCP. */
+  /** Falls back to indirect pings and TCP after the direct ping times out. */
   onTimeout(seqNo: number): void {
     const probe = this.#probe;
     if (probe?.seqNo !== seqNo || probe.isIndirect) return;
@@ -144,7 +147,7 @@ export class Prober {
     if (probe?.seqNo === ack.seqNo) {
       const { effects, nowMs } = this.#context;
       const { node, sentAtMs } = probe;
-      // Only a direct answer measures the distance.
+      // Only a direct ack is a valid round-trip sample.
       if (!probe.isIndirect)
         effects.push({
           kind: 'round-trip',
@@ -166,7 +169,7 @@ export class Prober {
     if (this.#probe?.seqNo === seqNo) this.#probe.nacks += 1;
   }
 
-  /** The probe's time is up. */
+  /** Ends a probe that received no ack. */
   onEnd(seqNo: number): void {
     const probe = this.#probe;
     if (probe?.seqNo !== seqNo) return;
@@ -183,7 +186,7 @@ export class Prober {
     log(this.#context, 'INFO', `Suspect ${node.name} has failed, no acks received`);
     const from = this.#context.config.nodeName;
     hearSuspect(this.#context, { type: 'suspect', incarnation, node: node.name, from });
-    // Missing nacks mean that the helpers did not hear us either: the trouble is more likely on this side.
+    // Missing nacks mean that the relays are unreachable too, which suggests a local problem.
     this.#finish(expectedNacks > 0 ? Math.max(0, expectedNacks - nacks) : 1);
   }
 

@@ -1,4 +1,4 @@
-/** What a node believes after hearing that another is alive, suspect or dead, and how it defends itself. */
+/** SWIM state transitions for alive, suspect and dead messages, including refutation. */
 
 import { joinHostPort } from '../../../shared/go-errors.ts';
 import { ipText } from '../../../shared/ip.ts';
@@ -16,7 +16,7 @@ import { isDeadOrLeft, type SwimNode } from './node-table.ts';
 
 /** A dead node may come back under another address after this long. */
 const RECLAIM_MS = 30_000;
-/** Names beyond this many are not learned: a bound against a flood of invented nodes. */
+/** Bounds memory under a flood of forged nodes. */
 const MAX_NODES = 65_536;
 const MAX_INCARNATION = 0xffff_ffff;
 
@@ -41,7 +41,7 @@ export function hearAlive(context: SwimContext, heard: Alive): void {
   if (isSelf && context.isLeaving) return;
   const alive = heard.port === 0 ? { ...heard, port: context.config.bindPort } : heard;
   const known = context.nodes.get(alive.node);
-  // Most repeats of known news end here, before the costlier checks.
+  // Drop duplicates before the costlier checks.
   if (known !== undefined && isOldNews(known, alive, isSelf)) return;
   if (!isAcceptable(context, alive)) return;
   if (known === undefined) {
@@ -127,7 +127,7 @@ export function hearDead(context: SwimContext, dead: Dead, onBroadcast?: () => v
   context.effects.push({ kind: 'gone', node: snapshotOf(node) });
 }
 
-/** Raises the own incarnation above what was claimed and says so to all. */
+/** Raises the local incarnation above the claimed one and broadcasts an alive message. */
 function refute(context: SwimContext, self: SwimNode, claimedIncarnation: number): void {
   context.incarnation = nextIncarnation(context, claimedIncarnation);
   self.incarnation = context.incarnation;
@@ -191,7 +191,7 @@ function isOldNews(known: SwimNode, alive: Alive, isSelf: boolean): boolean {
   return isSelf ? alive.incarnation < known.incarnation : alive.incarnation <= known.incarnation;
 }
 
-/** Well-formed, of a version we speak, and welcome to the layer above. */
+/** Whether the message is well-formed, has valid versions and is accepted by the delegate. */
 function isAcceptable(context: SwimContext, alive: Alive): boolean {
   const ignoring = `ignoring alive message for '${alive.node}'`;
   const host = ipText(alive.address);

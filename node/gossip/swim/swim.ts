@@ -1,4 +1,7 @@
-/** The membership core (SWIM with Lifeguard, as memberlist speaks it): a synchronous state machine without clock, sockets or own randomness. */
+/**
+ * The membership core: memberlist-compatible SWIM with Lifeguard, as a synchronous state machine with
+ * injected time and randomness and no I/O.
+ */
 
 import { DeadlineQueue } from '../../../shared/deadline-queue.ts';
 import type { Random } from '../../../shared/env.ts';
@@ -24,9 +27,9 @@ import { CRC_PROTOCOL, Prober } from './prober.ts';
 import { announceSelf, endSuspicion, hearAlive, hearDead, hearSuspect } from './rules.ts';
 
 /**
- * Feed it inputs with a time that never decreases, carry out the effects in order, and send `tick` when `nextDueMs` comes.
+ * The caller supplies non-decreasing time, executes the effects in order and sends `tick` at `nextDueMs`.
  *
- * Invariant: between steps `#context.effects` is empty and every suspect node has a deadline queued.
+ * Invariant: between steps, `#context.effects` is empty and every suspect node has a deadline queued.
  */
 export class Swim {
   readonly #context: SwimContext;
@@ -72,7 +75,7 @@ export class Swim {
     return node && snapshotOf(node);
   }
 
-  /** Whether it gives no answer and may be declared dead. */
+  /** Whether the node is unresponsive and may soon be declared dead. */
   isSuspect(name: string): boolean {
     return this.#context.nodes.get(name)?.state === 'suspect';
   }
@@ -82,7 +85,7 @@ export class Swim {
     return this.#pickAlive(count).map(snapshotOf);
   }
 
-  /** The table as it goes into a push/pull. */
+  /** The node table in push/pull format. */
   table(): PushNodeState[] {
     return Array.from(this.#context.nodes.all(), (node) => ({
       name: node.name,
@@ -95,7 +98,7 @@ export class Swim {
     }));
   }
 
-  /** Why a remote table cannot be merged: protocol versions that do not overlap; undefined when it can. */
+  /** Returns an error message if the remote table has incompatible protocol versions. */
   mergeConflict(remote: readonly PushNodeState[]): string | undefined {
     const alive = Array.from(this.#context.nodes.all()).filter((node) => node.state === 'alive');
     return versionConflict([...remote, ...alive]);
@@ -183,7 +186,7 @@ export class Swim {
     }
   }
 
-  /** Keeps the rhythm; beats missed while the process stood still are skipped. */
+  /** Reschedules at a fixed rate, skipping intervals missed during a process pause. */
   #repeat(deadline: Deadline, dueMs: number, intervalMs: number): void {
     const { deadlines, nowMs } = this.#context;
     const nextMs = dueMs + intervalMs;
@@ -305,17 +308,17 @@ export class Swim {
 
 const PUSH_PULL_SCALE_THRESHOLD = 32;
 
-/** Milliseconds between full state exchanges: the base up to 32 nodes, once more for each doubling begun after that. */
+/** The push/pull interval: `baseMs` up to 32 nodes, plus `baseMs` for each further doubling, rounded up. */
 export function pushPullIntervalMs(baseMs: number, nodes: number): number {
   if (nodes <= PUSH_PULL_SCALE_THRESHOLD) return baseMs;
   return baseMs * (Math.ceil(Math.log2(nodes) - Math.log2(PUSH_PULL_SCALE_THRESHOLD)) + 1);
 }
 
 type Versioned = Pick<PushNodeState, 'name' | 'state' | 'versions'>;
-/** Of a sender that gave none. */
+/** The default for a sender that omitted its versions. */
 const NO_VERSIONS: Versions = [0, 0, 0, 0, 0, 0];
 
-/** Whether the protocol versions of all nodes overlap. @returns undefined when they do, else the text of the refusal */
+/** Returns an error message unless the protocol version ranges of all nodes overlap. */
 export function versionConflict(nodes: readonly Versioned[]): string | undefined {
   let protocolLow = 0;
   let protocolHigh = 255;

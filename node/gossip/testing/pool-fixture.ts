@@ -7,7 +7,7 @@ import type { GossipTransport } from '../transport.ts';
 import type { GossipConfig, GossipEvent, GossipPool, GossipTimers } from '../types.ts';
 import { LAN_TIMERS } from '../types.ts';
 
-/** LAN rhythm, several times faster. */
+/** The LAN profile, several times faster. */
 export const SHORT_TIMERS: GossipTimers = {
   ...LAN_TIMERS,
   probeIntervalMs: 100,

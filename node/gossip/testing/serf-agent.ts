@@ -22,7 +22,7 @@ export interface SerfAgent {
   readonly address: string;
   /** Everything the agent has printed. */
   output(): string;
-  /** Runs a `serf` command against the agent. @returns its standard output */
+  /** Runs a `serf` command against the agent and returns its standard output. */
   command(...args: string[]): Promise<string>;
   /** Statuses by member name. */
   statuses(): Promise<Record<string, string>>;
@@ -90,7 +90,7 @@ function isExecutable(path: string): boolean {
     accessSync(path, constants.X_OK);
     return true;
   } catch {
-    // Not there or not ours to run.
+    // The file is missing or not executable.
     return false;
   }
 }

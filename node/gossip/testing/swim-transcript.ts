@@ -16,7 +16,7 @@ import { LAN_TIMERS } from '../types.ts';
 const NO_BYTES = new Uint8Array(0);
 const NO_SOURCE = { sourceAddress: NO_BYTES, sourcePort: 0, sourceNode: '' };
 
-/** The transcript with every trace as the core gives it now. */
+/** Runs a transcript and returns it with the actual traces. */
 export function runTranscript(text: string): string {
   const run = new TranscriptRun();
   const blocks = text.split('\n\n').filter((block) => block.trim() !== '');
