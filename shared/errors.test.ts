@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { asRemoteError, ConsulError, noClusterLeader, notFound, refused, toConsulError } from './errors.ts';
 
-test('whether anything can have been applied follows from the code unless said otherwise', () => {
+test('the applied field defaults by error code and can be overridden', () => {
   expect(new ConsulError('outcome-unknown', 500, 'x').applied).toBe('unknown');
   expect(new ConsulError('timeout', 500, 'x').applied).toBe('unknown');
   expect(new ConsulError('timeout', 500, 'x', { applied: 'no' }).applied).toBe('no');
@@ -25,7 +25,7 @@ test('a remote error carries the prefix once, whatever its text', () => {
   expect(asRemoteError(bare)).toBe(bare);
 });
 
-test('anything thrown becomes an error with status 500 and its words', () => {
+test('any thrown value becomes a 500 error with its message', () => {
   expect(toConsulError(new TypeError('boom'))).toMatchObject({
     status: 500,
     message: 'boom',

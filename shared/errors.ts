@@ -1,7 +1,7 @@
 /** Every failure that a caller may see: a code, the HTTP status it becomes, and the exact text shown. */
 
 export const ERROR_CODES = [
-  /** The request is malformed or refers to something that cannot be. */
+  /** The request is malformed or invalid. */
   'bad-request',
   'permission-denied',
   'acl-disabled',
@@ -30,7 +30,7 @@ export const ERROR_CODES = [
 
 export type ErrorCode = (typeof ERROR_CODES)[number];
 
-/** Whether the operation behind a failed request can have changed anything. Decides what may be retried. */
+/** Whether a failed request may have changed state. Determines whether it is safe to retry. */
 export type Applied = 'no' | 'unknown';
 
 export interface ConsulErrorOptions {
@@ -39,8 +39,8 @@ export interface ConsulErrorOptions {
 }
 
 /**
- * `message` is the response body to the letter. `status` is 400–599.
- * `applied` defaults to 'unknown' for `outcome-unknown`, `timeout` and `internal`, to 'no' for the rest.
+ * `message` is the exact response body. `status` is 400–599. `applied` defaults to 'unknown' for
+ * `outcome-unknown`, `timeout` and `internal`, and to 'no' otherwise.
  */
 export class ConsulError extends Error {
   override readonly name = 'ConsulError';
@@ -58,13 +58,13 @@ export class ConsulError extends Error {
   }
 }
 
-/** 400 with the text as it stands. */
+/** A 400 error with `text` as its body. */
 export const badRequest = (text: string): ConsulError => new ConsulError('bad-request', 400, text);
 
-/** 404 with the text as it stands; an empty text gives an empty body. */
+/** A 404 error with `text` as its body. */
 export const notFound = (text = ''): ConsulError => new ConsulError('not-found', 404, text);
 
-/** 500 with the text as it stands: validation and state machine refusals, which Consul reports this way. */
+/** A 500 error with `text` as its body. Consul uses this status for validation and state machine errors. */
 export const refused = (text: string): ConsulError => new ConsulError('refused', 500, text);
 
 export const noClusterLeader = (): ConsulError => new ConsulError('no-leader', 500, 'No cluster leader');
@@ -82,7 +82,7 @@ export const permissionDenied = (detail = ''): ConsulError =>
     detail === '' ? 'Permission denied' : `Permission denied: ${detail}`,
   );
 
-/** What Consul puts before the text of an error that another agent answered. */
+/** Consul's prefix for errors returned by another agent. */
 export const RPC_ERROR_PREFIX = 'rpc error making call: ';
 
 /** The same error as a caller on another agent sees it. The prefix is added once, however many hops it took. */
@@ -100,12 +100,12 @@ export function toConsulError(thrown: unknown): ConsulError {
   return new ConsulError('internal', 500, messageOf(thrown), { cause: thrown });
 }
 
-/** What a thrown value says. */
+/** The message of any thrown value. */
 export function messageOf(thrown: unknown): string {
   return thrown instanceof Error ? thrown.message : String(thrown);
 }
 
-/** Consul's list of several problems: `2 errors occurred:`, one bullet each, two line ends. */
+/** Formats errors as Consul does: `2 errors occurred:`, one bullet per error, and a trailing blank line. */
 export function listErrors(texts: readonly string[]): string {
   const head = texts.length === 1 ? '1 error occurred:' : `${texts.length} errors occurred:`;
   return `${head}\n${texts.map((text) => `\t* ${text}\n`).join('')}\n`;

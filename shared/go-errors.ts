@@ -1,4 +1,6 @@
-/** Failures of the system and the network in the words of Go's standard library, which users of Consul know and match on. */
+/**
+ * Formats system and network errors like Go's standard library, because Consul users match on those messages.
+ */
 
 import { messageOf } from './errors.ts';
 
@@ -36,7 +38,7 @@ const TLS_TEXTS: Readonly<Record<string, string>> = {
   CERT_REVOKED: 'x509: certificate has been revoked',
 };
 
-/** What the other end says before it closes the connection. */
+/** TLS alerts sent by the peer. */
 const ALERTS: Readonly<Record<string, string>> = {
   ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED: 'certificate required',
   ERR_SSL_TLSV1_ALERT_UNKNOWN_CA: 'unknown certificate authority',
@@ -47,7 +49,7 @@ const ALERTS: Readonly<Record<string, string>> = {
   ERR_SSL_SSLV3_ALERT_HANDSHAKE_FAILURE: 'handshake failure',
 };
 
-/** The reason alone: `no such file or directory`; what has no such code keeps its own message. */
+/** Go's text for the error code, such as `no such file or directory`. Falls back to the error's message. */
 export function systemText(error: unknown): string {
   return SYSTEM_TEXTS[textField(error, 'code')] ?? messageOf(error);
 }
@@ -59,7 +61,11 @@ export function startError(program: string, error: unknown): string {
     : `fork/exec ${program}: ${systemText(error)}`;
 }
 
-/** Why nothing listens there: `listen tcp 127.0.0.1:80: bind: address already in use`. @param where with its network */
+/**
+ * Formats a listen error: `listen tcp 127.0.0.1:80: bind: address already in use`.
+ *
+ * @param where the network and address
+ */
 export function listenError(where: string, error: unknown): string {
   return `listen ${where}: bind: ${systemText(error)}`;
 }
@@ -73,7 +79,7 @@ export function joinHostPort(host: string, port: number | string): string {
 
 export type HostPort =
   | { readonly host: string; readonly port: number }
-  /** Go's text, to stand after `dial tcp: `. */
+  /** Go's message, which follows `dial tcp: `. */
   | { readonly problem: string };
 
 /** Splits `host:port` as Go's dialer does. An empty host is this machine. */
@@ -94,7 +100,7 @@ export function splitHostPort(address: string): HostPort {
   return { host: host === '' ? 'localhost' : host, port };
 }
 
-/** The failure of connecting: `dial tcp 127.0.0.1:80: connect: connection refused`. */
+/** Formats a connect error: `dial tcp 127.0.0.1:80: connect: connection refused`. */
 export function dialError(network: Network, host: string, port: number, cause: unknown): string {
   const error = singleCause(cause);
   const code = textField(error, 'code');
@@ -109,12 +115,12 @@ export function dialError(network: Network, host: string, port: number, cause: u
     : `dial ${network} ${target}: connect: ${text}`;
 }
 
-/** The time to connect ran out. */
+/** Formats a connect timeout. */
 export function dialTimeout(network: Network, host: string, port: number): string {
   return `dial ${network} ${joinHostPort(host, port)}: i/o timeout`;
 }
 
-/** The failure of talking over a connection that stands, or of TLS on it. */
+/** Formats an I/O or TLS error on an established connection. */
 export function transportError(cause: unknown): string {
   const error = singleCause(cause);
   const code = textField(error, 'code');
@@ -130,10 +136,10 @@ export function transportError(cause: unknown): string {
   return text === undefined ? (openSslText(error) ?? messageOf(error)) : `${call}: ${text}`;
 }
 
-/** Of `THREAD:error:NUMBER:library:function:reason:file:line:`, where only the reason means anything to people. */
+/** Extracts the reason from OpenSSL's `THREAD:error:NUMBER:library:function:reason:file:line:` format. */
 function openSslText(error: unknown): string | undefined {
   const reason = /[0-9A-F]+:error:[0-9A-F]+:[^:]*:[^:]*:([^:]+):/.exec(messageOf(error))?.[1];
-  // How OpenSSL takes an answer that is not TLS.
+  // OpenSSL reports these two reasons if the peer does not speak TLS.
   if (reason !== 'wrong version number' && reason !== 'packet length too long')
     return reason === undefined ? undefined : `tls: ${reason}`;
   return textField(error, 'code') === 'EPROTO'
@@ -148,7 +154,7 @@ export function isDialError(cause: unknown): boolean {
   return call === 'connect' || call === 'getaddrinfo';
 }
 
-/** Node reports a failure on all addresses of a name as one error with many; the last address decides, as in Go. */
+/** Node throws an AggregateError if all addresses of a name fail. Report the last one, as Go does. */
 function singleCause(error: unknown): unknown {
   return error instanceof AggregateError ? (error.errors.at(-1) ?? error) : error;
 }

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { parseFirstJson, parseJsonText } from './go-json-parse.ts';
 
-test('what is well formed comes back as a value', () => {
+test('parses well-formed JSON', () => {
   expect(parseJsonText(' {"a": [1, "x", null, true]} ')).toEqual({ a: [1, 'x', null, true] });
 });
 
@@ -33,7 +33,7 @@ test('deep nesting ends in an error, not in a crash', () => {
   expect(() => parseJsonText('['.repeat(1_000_000))).toThrow('exceeded max depth');
 });
 
-test('a long text with numbers that breaks off within objects does not end the process', () => {
+test('long, truncated JSON with numbers does not crash the process', () => {
   const program = `
     import { parseFirstJson } from ${JSON.stringify(new URL('./go-json-parse.ts', import.meta.url).href)};
     const text = Buffer.from('{"a":[1,2,{"b":[' + '{"a":1.5,"b":{"c":[1,2]}},'.repeat(50_000) + '{"x":{"n":1,n');
@@ -53,7 +53,7 @@ test('a long text with numbers that breaks off within objects does not end the p
   expect([signal, String(stdout)]).toEqual([null, 'alive\n']);
 });
 
-test('a body of nothing but numbers holds nobody up', () => {
+test('limits the number of values in a body of numbers', () => {
   const numbers = (count: number) => Buffer.from(`[${Array.from({ length: count }, () => '1.5').join(',')}]`);
   expect(parseFirstJson(numbers(50_000))).toHaveLength(50_000);
   expect(() => parseFirstJson(numbers(50_002))).toThrow('more than 50000 values');

@@ -1,9 +1,9 @@
-/** Parses JSON, and says in the words of Go's scanner what is wrong with a text that isn't JSON. */
+/** Parses JSON and reports syntax errors with the messages of Go's scanner. */
 
 /** A text that Go would refuse; `message` is Go's text. */
 export class GoJsonError extends Error {
   override readonly name = 'GoJsonError';
-  /** Where it breaks off, characters from the beginning. */
+  /** The character offset of the error. */
   readonly offset: number;
 
   constructor(message: string, offset = 0) {
@@ -12,7 +12,10 @@ export class GoJsonError extends Error {
   }
 }
 
-/** A number as written, where a plain one might not say all: only the field that it goes to knows whether that matters. */
+/**
+ * A number's source text, preserved because a double may lose information. The target field decides how to
+ * convert it.
+ */
 export class JsonNumber {
   readonly text: string;
 
@@ -30,18 +33,22 @@ export type JsonNode =
   | JsonNode[]
   | { readonly [key: string]: JsonNode };
 
-/** Far above any real definition, far below what the stack holds. */
+/** Far deeper than any real definition, and far below the stack limit. */
 export const MAX_DEPTH = 500;
 
-/** Numbers that are no whole ones of at most 15 digits. What looks like one within a text only costs time. */
+/**
+ * Detects numbers other than integers of up to 15 digits. A false positive inside a string only costs time.
+ */
 const MAY_BE_INEXACT = /[:,[]\s*-?\d+(?:[.eE]|\d{15})|^\s*-?\d/;
 
-/** Far above any real definition. Each costs a microsecond where numbers are looked at one by one. */
+/** Bounds the slow path, which takes about a microsecond per value. Real definitions are far smaller. */
 const MOST_VALUES = 50_000;
 
 /**
- * What follows the first value doesn't matter.
- * @throws GoJsonError `EOF` for a blank body, `unexpected EOF` for a cut one, `invalid character …` otherwise
+ * Parses the first JSON value and ignores the rest.
+ *
+ * @throws GoJsonError `EOF` for a blank body, `unexpected EOF` for a truncated one, `invalid character …`
+ * otherwise
  */
 export function parseFirstJson(body: Uint8Array): JsonNode {
   let text = Buffer.from(body.buffer, body.byteOffset, body.byteLength).toString('utf8');
@@ -54,7 +61,8 @@ export function parseFirstJson(body: Uint8Array): JsonNode {
   }
   if (!MAY_BE_INEXACT.test(text)) return value;
   if (hasMoreThan(MOST_VALUES, ',', text)) throw new GoJsonError(`more than ${MOST_VALUES} values`);
-  // Only what is known to be JSON is parsed with a function: V8 14.6 ruins its heap when it then meets an error (`go-json-parse.test.ts`).
+  // Use a reviver only on validated JSON: with one, a syntax error corrupts the heap in V8 14.6 (see
+  // `go-json-parse.test.ts`).
   return JSON.parse(text, numberAsWritten);
 }
 
@@ -66,8 +74,10 @@ function hasMoreThan(most: number, part: string, text: string): boolean {
 }
 
 /**
- * The whole text, numbers as plain ones.
- * @throws GoJsonError `unexpected end of JSON input`, `invalid character '}' looking for beginning of object key string`, …
+ * Parses a complete JSON text. Numbers become doubles.
+ *
+ * @throws GoJsonError `unexpected end of JSON input`, `invalid character '}' looking for beginning of object
+ * key string`, …
  */
 export function parseJsonText(text: string): unknown {
   try {
@@ -109,7 +119,7 @@ class Scanner {
       this.#skipBlanks();
       if (this.#at < this.#text.length) throw this.#unexpected('after top-level value');
     } catch (error) {
-      // Of a text Go says so in other words than of a stream.
+      // Go words this error differently for a complete text than for a stream.
       if (!(error instanceof GoJsonError) || !error.message.endsWith('EOF')) throw error;
       throw new GoJsonError('unexpected end of JSON input', this.#at);
     }
@@ -179,12 +189,12 @@ class Scanner {
     }
   }
 
-  /** They may be anywhere: a pattern for each place would take most of the time. */
+  /** This runs before every token, where a regular expression would dominate the scan time. */
   #skipBlanks(): void {
     while (BLANKS.includes(this.#text[this.#at] ?? '-')) this.#at++;
   }
 
-  /** A character, behind blanks. */
+  /** Skips whitespace and consumes `c` if it is next. */
   #take(c: string): boolean {
     this.#skipBlanks();
     if (this.#text[this.#at] !== c) return false;
@@ -192,7 +202,7 @@ class Scanner {
     return true;
   }
 
-  /** @returns whether something was there */
+  /** @returns whether any characters were consumed */
   #skip(pattern: RegExp): boolean {
     const before = this.#at;
     pattern.lastIndex = before;

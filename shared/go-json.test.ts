@@ -36,7 +36,7 @@ const Door = struct(
   { isApart: true, isSnakeToo: true },
 );
 
-describe('syntax complaints are Go’s', () => {
+describe("syntax errors match Go's", () => {
   test.each([
     ['', 'EOF'],
     [' \n\t', 'EOF'],
@@ -68,7 +68,7 @@ describe('syntax complaints are Go’s', () => {
   });
 });
 
-test('a body of more values than any definition has is refused, a file is not', () => {
+test('limits the number of values in a request body but not in a file', () => {
   const json = Buffer.from(JSON.stringify(Array.from({ length: 10_002 }, () => 'a')));
   expect(() => readJson(json, listOf(text()))).toThrow('more than 10000 values');
   expect(readJson(json, listOf(text()), { isLenient: true })).toHaveLength(10_002);
@@ -79,7 +79,7 @@ test('a body of more values than any definition has is refused, a file is not', 
 });
 
 describe('values', () => {
-  test('only the first value is looked at', () => {
+  test('only the first value is decoded', () => {
     expect(read('{"Name":"a"}{"Name":"b"} trailing', Door).Name).toBe('a');
   });
 
@@ -131,7 +131,7 @@ describe('values', () => {
   });
 });
 
-describe('complaints about types', () => {
+describe('type errors', () => {
   test.each([
     ['{"Port":"eighty"}', 'json: cannot unmarshal string into Go struct field .Port of type int'],
     ['{"Port":1.5}', 'json: cannot unmarshal number 1.5 into Go struct field .Port of type int'],
@@ -156,13 +156,13 @@ describe('complaints about types', () => {
     );
   });
 
-  test('a broken body is refused for its syntax before its types', () => {
+  test('syntax errors take precedence over type errors', () => {
     expect(() => read('{"Port":"x",', Door)).toThrow(
       expect.objectContaining({ name: 'GoJsonError', message: 'unexpected EOF' }),
     );
   });
 
-  test('a type with its own decoder ends everything at once', () => {
+  test('an error in a type with its own decoder aborts decoding', () => {
     const outer = struct('', { Name: text(), Check: Door });
     expect(() => read('{"Name":1,"Check":{"TTL":"x"}}', outer)).toThrow(
       new GoJsonError('time: invalid duration "x"'),

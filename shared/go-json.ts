@@ -1,6 +1,7 @@
 /**
- * Reads JSON bodies by their shape as Go does: names match in any case, unknown fields and wrong types are refused in Go's
- * words, `null` and absent fields give zero values, and fields that may be absent are when they have them.
+ * Decodes JSON bodies against a schema, as Go does. Field names are case-insensitive, unknown fields and
+ * wrong types produce Go's errors, `null` and absent fields become zero values, and optional fields with a
+ * zero value are omitted.
  */
 
 import { badBase64At } from './base64.ts';
@@ -21,32 +22,37 @@ import {
 export { GoJsonError } from './go-json-parse.ts';
 
 /**
- * Go goes on after a wrong type or unknown field and reports the first of them at the end; a failure inside a type
- * with a decoder of its own ends everything at once. `failure` is that first complaint.
+ * Decoder state. Go continues after a type error or unknown field and reports the first one, `failure`, at
+ * the end. An error inside a type with its own decoder aborts immediately.
  */
 interface Reading {
   failure: string | undefined;
-  /** Unknown fields are passed over. */
+  /** Whether unknown fields are ignored. */
   readonly isLenient: boolean;
-  /** In the whole body, parts with a decoder of their own included. */
+  /** Counts objects in the whole body, including parts with their own decoder. */
   readonly count: { objects: number };
 }
 
 interface Reader {
-  /** What an absent field and (for most types) `null` give. */
+  /** The value for an absent field and, for most types, `null`. */
   readonly zero: unknown;
   read(node: JsonNode, reading: Reading): unknown;
 }
 
-/** Far above any real definition. Each costs some microseconds until it is read, logged and stored, and nobody else is served. */
+/**
+ * Each value blocks the event loop for several microseconds while it is decoded, logged and stored. Real
+ * definitions are far smaller.
+ */
 const MOST_VALUES = 10_000;
-/** Such as the checks of a registration. Each becomes many values, and an entry in several tables. */
+/**
+ * Limits objects such as a registration's checks. Each expands to many values and to rows in several tables.
+ */
 const MOST_OBJECTS = 2000;
 
 /**
- * Reads the first JSON value of the body.
+ * Decodes the first JSON value of the body.
  *
- * @param isLenient for files: fields that aren't known are passed over, and there may be any number of values
+ * @param isLenient for files: ignores unknown fields and lifts the value limits
  * @throws GoJsonError with Go's text, such as `EOF`
  */
 export function readJson<T>(
@@ -60,7 +66,10 @@ export function readJson<T>(
 
 const [QUOTE, BACKSLASH, COMMA, BRACE] = [0x22, 0x5c, 0x2c, 0x7b];
 
-/** What commas separate and braces hold. Only where there are many is it worth a look which of them stand in texts. */
+/**
+ * Estimates the value count from commas and braces. The slower scan that skips strings runs only if the
+ * estimate exceeds the limit.
+ */
 function hasMoreThan(most: number, json: Uint8Array): boolean {
   let count = 0;
   for (const sign of [COMMA, BRACE])
@@ -81,7 +90,7 @@ function hasMoreOutsideTexts(most: number, json: Uint8Array): boolean {
   return false;
 }
 
-/** What a body with nothing in it gives. */
+/** The schema's zero value, used for an empty body. */
 export function emptyJson<T>(shape: Shape<T>): T {
   return readerOf(shape).zero as T;
 }
@@ -107,7 +116,7 @@ function readerOf(shape: Shape): Reader {
   return made;
 }
 
-/** @param place for complaints: dotted names, '' for the whole body */
+/** @param place the dotted field path for error messages, or '' for the whole body */
 function readerAt(shape: Shape, place: string): Reader {
   if (isStruct(shape)) return structReader(shape, place);
   const zero = shape.isNullable === true ? null : (shape.notes.default ?? ZEROS[shape.is] ?? 0);
@@ -136,7 +145,7 @@ const ZEROS: Readonly<Record<string, unknown>> = {
   anything: null,
 };
 
-/** @param read gives undefined for a node of another type; `null` is none: it leaves the zero value */
+/** @param read returns undefined on a type mismatch; `null` is not an error and yields the zero value */
 function checked(
   zero: unknown,
   place: string,
@@ -188,10 +197,10 @@ interface Field {
   readonly reader: Reader;
 }
 
-/** Where a key's value goes. */
+/** Maps a JSON key to its field. */
 interface Key {
   readonly field: number;
-  /** It counts only where the field itself is absent or zero. */
+  /** The key is an alias, which applies only if the field itself is absent or zero. */
   readonly isOld: boolean;
   readonly isNullable: boolean;
   readonly reader: Reader;
@@ -338,7 +347,7 @@ function plain(node: JsonNode, depth: number): unknown {
       : node;
 }
 
-/** How Go names what it found; integers that do not fit are named with their digits. */
+/** Go's name for a value's type in errors. Numbers that may not fit include their digits. */
 function describe(node: JsonNode): string {
   if (Array.isArray(node)) return 'array';
   if (isObject(node)) return 'object';

@@ -31,7 +31,7 @@ test('repeated blocks are a list, labels are keys, a repeated value replaces', (
   expect(parseHcl('s = [{ a = 1 }, { a = 2 }]')).toEqual({ s: [{ a: 1 }, { a: 2 }] });
 });
 
-test('strings keep their escapes apart', () => {
+test('decodes string escapes and ignores comment markers in strings', () => {
   expect(parseHcl(String.raw`a = "x\n\t\"\\\u00e4"`)).toEqual({ a: 'x\n\t"\\ä' });
   expect(parseHcl('a = "#no comment // either"')).toEqual({ a: '#no comment // either' });
 });
@@ -42,7 +42,7 @@ test('heredocs keep their lines, and lose the indent of the closing marker when 
   expect(parseHcl('a = <<-EOF\n  one\n      two\n    EOF\n')).toEqual({ a: '  one\n      two\n' });
 });
 
-test('nothing at all is an empty configuration', () => {
+test('empty input is an empty configuration', () => {
   expect(parseHcl('')).toEqual({});
   expect(parseHcl('# only a comment')).toEqual({});
 });

@@ -1,14 +1,14 @@
 /**
- * A reader for HCL 1, as far as agent files go: `key = value`, nested blocks (labelled ones too), lists, maps,
- * strings with escapes, heredocs, numbers, booleans, and `#`, `//` and block comments.
+ * A parser for the subset of HCL 1 that agent files use: `key = value`, nested and labelled blocks, lists,
+ * maps, strings with escapes, heredocs, numbers, booleans, and `#`, `//` and block comments.
  */
 
 import type { Tree, TreeValue } from './model/read-tree.ts';
 
-/** A text that is no HCL. */
+/** An HCL syntax error. */
 export class HclError extends Error {
   override readonly name = 'HclError';
-  /** Characters from the beginning. */
+  /** The character offset of the error. */
   readonly offset: number;
 
   constructor(message: string, offset: number) {
@@ -29,9 +29,9 @@ export function parseHcl(text: string): Tree {
 }
 
 /**
- * Where a key stands in a file, characters from the beginning; undefined where it doesn't. JSON is read as HCL too.
+ * Returns the character offset of a key in an HCL or JSON file, or undefined if it is absent.
  *
- * @param path as error texts have it: `ports.http`, `services[0].port`, `node_meta[zone]`
+ * @param path in the notation of error messages: `ports.http`, `services[0].port`, `node_meta[zone]`
  */
 export function keyOffset(text: string, isJson: boolean, path: string): number | undefined {
   const reader = new Reader(text, isJson);
@@ -65,7 +65,7 @@ class Reader {
   /** Items up to `close`, or to the end of the text when undefined. */
   body(close: '}' | undefined, depth: number): Tree {
     if (depth > MAX_DEPTH) this.#fail('nesting is too deep');
-    // Without a prototype, so that no key means more than its name.
+    // A null prototype makes keys such as `__proto__` ordinary properties.
     const items = Object.create(null) as Tree;
     for (;;) {
       while (this.#peek() === ',') this.#at++;
@@ -97,7 +97,10 @@ class Reader {
     this.#fail(`Unknown token: ${JSON.stringify(word === '' ? (next ?? 'EOF') : word)}`);
   }
 
-  /** Follows a path. HCL writes a list of one as a block and one block as a list, so an index may be too many or missing. */
+  /**
+   * Follows a path. A block and a one-element list are interchangeable in HCL, so the path may have an extra
+   * or missing index.
+   */
   find(at: TreeValue, [first, ...rest]: readonly string[], offset: number): number | undefined {
     if (first === undefined) return offset;
     if (Array.isArray(at)) {
@@ -140,7 +143,7 @@ class Reader {
       this.#note(items, key, start);
       return;
     }
-    // A block that comes again makes a list.
+    // Repeated blocks form a list.
     const list = Array.isArray(before) ? before : [before];
     items[key] = list;
     list.push(block);
@@ -193,13 +196,13 @@ class Reader {
     return dash === '-' ? unindented(content, end[1] ?? '') : content;
   }
 
-  /** The next character that counts. */
+  /** Skips whitespace and comments and returns the next character. */
   #peek(): string | undefined {
     this.#take(/(?:\s+|#[^\n]*|\/\/[^\n]*|\/\*[\s\S]*?\*\/)+/y);
     return this.#text[this.#at];
   }
 
-  /** @param pattern sticky. @returns '' when it doesn't fit here */
+  /** Consumes a match of a sticky pattern. Returns '' if it does not match. */
   #take(pattern: RegExp): string {
     pattern.lastIndex = this.#at;
     const found = pattern.exec(this.#text)?.[0] ?? '';

@@ -1,9 +1,9 @@
-/** An entry of the history in words, for people. */
+/** Describes a history entry in human-readable form. */
 
 import type { HistoryEntry } from './model/history.ts';
 
 export interface HistoryWords {
-  /** What has changed. */
+  /** The name of the changed object. */
   readonly subject: string;
   /** `passing → critical`, `registered`. */
   readonly change: string;

@@ -21,7 +21,7 @@ async function connect(): Promise<Socket> {
   return socket;
 }
 
-test('a request begins when the one before it on the connection is answered, and many are read bit by bit', async () => {
+test('handles pipelined requests sequentially and applies backpressure', async () => {
   const first = Promise.withResolvers<ServerResponse>();
   const begun: string[] = [];
   server = createServer(

@@ -1,6 +1,6 @@
-/** Requests that come behind each other on one HTTP/1.1 connection. */
+/** Sequential handling of pipelined HTTP/1.1 requests. */
 
-/** As node:http has them. */
+/** The required subsets of node:http's socket and response. */
 interface Socket {
   pause(): unknown;
   resume(): unknown;
@@ -15,20 +15,20 @@ interface Response {
   once(event: 'close', listener: () => void): unknown;
 }
 
-/** With so many that wait for those before them, no more is read of a connection. */
+/** Reading from a connection pauses when this many of its requests are queued. */
 const MAX_WAITING = 64;
 
 interface Line {
-  /** The last response of the connection that was begun or waits. */
+  /** The connection's most recent response, whether active or queued. */
   last: Response;
   waiting: number;
-  /** Others go on reading for reasons of their own. */
+  /** Pauses the socket again if other code resumes it. */
   readonly hold: () => void;
 }
 
 /**
- * Carries them out one after the other (RFC 9112 §9.3.2): what a client does not read is not made. Most connections have
- * one at a time: then this costs a look at a map.
+ * Handles a connection's requests one at a time (RFC 9112 §9.3.2), so responses do not pile up for a client
+ * that does not read them. Without pipelining, the cost is one map lookup.
  */
 export function inOrder<Incoming extends { readonly socket: Socket }, Outgoing extends Response>(
   onRequest: (incoming: Incoming, outgoing: Outgoing) => void,

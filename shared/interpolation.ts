@@ -1,9 +1,13 @@
-/** Texts with `${…}` in them, as prepared queries and binding rules have them. */
+/** Parses the `${…}` interpolation syntax of prepared queries and binding rules. */
 
-/** A text as it stands, or what stands between `${` and `}`. */
+/** Literal text, or the expression between `${` and `}`. */
 export type Piece = string | { readonly code: string };
 
-/** `$${` stands for `${`. @throws Error when a brace is missing */
+/**
+ * Splits a template into literals and expressions. `$${` escapes `${`.
+ *
+ * @throws Error if a closing brace is missing
+ */
 export function piecesOf(text: string): readonly Piece[] {
   const pieces: Piece[] = [];
   let at = 0;

@@ -55,7 +55,7 @@ function problem(shape: Shape, expression: string, selectorPrefix?: string): str
   }
 }
 
-describe('what an expression finds', () => {
+describe('matching', () => {
   it.each([
     ['ServiceID == a', 'a'],
     ['ServiceID == "a"', 'a'],
@@ -116,7 +116,7 @@ describe('what an expression finds', () => {
     expect(found(expression)).toBe(expected);
   });
 
-  it('follows objects and asks any of a list of objects', () => {
+  it('selects nested fields and matches any element of an object list', () => {
     const entry = (name: string, checks: object[]) => ({
       Node: { Node: name, Address: '10.2.0.2', Meta: { os: name }, Datacenter: 'dc1' },
       Service: { ID: 's', Tags: ['eu'], Meta: null, Weights: { Passing: 1, Warning: 1 }, Connect: {} },
@@ -137,7 +137,7 @@ describe('what an expression finds', () => {
   });
 });
 
-describe('what is refused', () => {
+describe('invalid expressions', () => {
   it.each([
     ['ServiceAddress is empty', 'Invalid match operator "Is Empty" for selector "ServiceAddress"'],
     ['ServicePort is empty', 'Invalid match operator "Is Empty" for selector "ServicePort"'],
@@ -199,20 +199,20 @@ describe('what is refused', () => {
     );
   });
 
-  it('the checks of an agent complain of a bad selector without the prefix', () => {
+  it('omits the prefix from selector errors for agent checks', () => {
     expect(problem(HealthCheck, 'ID == x', '')).toBe('Selector "ID" is not valid');
     expect(problem(HealthCheck, 'Status', '')).toContain(
       'Failed to create boolean expression evaluator: 1:7 (6)',
     );
   });
 
-  it('long chains are fine', () => {
+  it('handles long operator chains', () => {
     const chain = Array.from({ length: 5000 }, () => 'ServiceID == a').join(' or ');
     expect(found(chain)).toBe('a');
   });
 });
 
-it('gives up a filter that takes too long', () => {
+it('aborts a filter that exceeds the time limit', () => {
   let seconds = 0;
   const clock = { monotonicMs: () => 1000 * seconds++ };
   const nodes = (count: number) =>

@@ -1,4 +1,4 @@
-/** Filter expressions over lists of objects, as `?filter` has them. */
+/** Evaluates `?filter` expressions on lists of objects. */
 
 import { type Clock, realEnv } from '../env.ts';
 import { refused } from '../errors.ts';
@@ -13,17 +13,18 @@ import { compilePattern, PatternError } from './pattern.ts';
 type Predicate = (value: unknown) => boolean;
 
 const PREFIX = 'Failed to create boolean expression evaluator: ';
-/** What no expression may select. */
+/** Fields that expressions cannot select. */
 const HIDDEN: readonly string[] = ['Config', 'Definition', 'CreateIndex', 'ModifyIndex'];
 
-/** Far beyond any honest filter over all that a server can hold. */
+/** The evaluation time limit. Legitimate filters stay far below it, even on the largest catalogs. */
 const LONGEST_MS = 5000;
 
 /**
- * The items for which an expression holds, in their order; the same list for ''.
+ * Returns the matching items in order. An empty expression returns the list itself.
  *
- * @param clock the real one, as this bounds what the machine does and not what the answer is
- * @throws ConsulError as `compileFilter`, and when it takes too long: a regular expression can be made to
+ * @param clock defaults to the real clock, because the limit bounds actual CPU time
+ * @throws ConsulError like `compileFilter`, or if evaluation exceeds the time limit, which a crafted regular
+ * expression can cause
  */
 export function* filterInSteps<T, List extends Sliceable<T>>(
   shape: Shape<T>,
@@ -52,10 +53,10 @@ export function applyFilter<T>(shape: Shape<T>, expression: string, items: T[]):
 }
 
 /**
- * An expression as a test of one object; '' holds for all.
+ * Compiles an expression to a predicate. An empty expression matches everything.
  *
- * @param selectorPrefix stands before the problem of a selector that is none
- * @throws ConsulError in Consul's words when the expression doesn't parse or doesn't fit the shape
+ * @param selectorPrefix the prefix of invalid-selector errors
+ * @throws ConsulError with Consul's message if the expression is malformed or invalid for the schema
  */
 export function compileFilter(shape: Shape, expression: string, selectorPrefix = PREFIX): Predicate {
   if (expression === '') return () => true;
@@ -67,7 +68,7 @@ export function compileFilter(shape: Shape, expression: string, selectorPrefix =
   }
 }
 
-/** The expression is well formed but not about such objects. */
+/** The expression is well-formed but invalid for the schema. */
 class UnfitExpression extends Error {
   override readonly name = 'UnfitExpression';
 }
@@ -78,7 +79,7 @@ function compiled(expression: Expression, shape: Shape): Predicate {
     const of = compiled(expression.of, shape);
     return (item) => !of(item);
   }
-  // Chains lean to the right and may be long: they are followed in a loop.
+  // Chains are right-associative and can be long, so iterate instead of recursing.
   const operands: Predicate[] = [];
   let rest: Expression = expression;
   while (rest.kind === expression.kind && 'left' in rest) {
@@ -92,8 +93,8 @@ function compiled(expression: Expression, shape: Shape): Predicate {
 }
 
 /**
- * Follows the rest of the selector; what an object lacks counts as its zero value. A key that a map lacks decides by
- * itself, and a list of objects holds when any of them does.
+ * Compiles the remainder of a selector. A missing field has its zero value, a missing map key has a fixed
+ * result per operator, and an object list matches if any element does.
  */
 function testAt(shape: Shape, [part, ...rest]: readonly string[], match: Match): Predicate {
   if (part === undefined) return testOf(shape, match);
@@ -120,7 +121,7 @@ function testAt(shape: Shape, [part, ...rest]: readonly string[], match: Match):
 }
 
 const SIZED: readonly Operator[] = ['Is Empty', 'Is Not Empty'];
-/** By kind of what is selected, with its zero value. */
+/** The supported operators and the zero value of each type. */
 const KINDS: Readonly<Record<string, readonly [operators: readonly Operator[], zero?: unknown]>> = {
   text: [['Equal', 'Not Equal', 'In', 'Not In', 'Matches', 'Not Matches'], ''],
   bool: [['Equal', 'Not Equal'], false],

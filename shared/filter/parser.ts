@@ -28,7 +28,7 @@ export class FilterSyntaxError extends Error {
   override readonly name = 'FilterSyntaxError';
 }
 
-/** Parentheses and `not`s within one another; more are refused so that the stack suffices. */
+/** Limits nested parentheses and `not`s to prevent a stack overflow. */
 const DEEPEST_NESTING = 200;
 
 /** @throws FilterSyntaxError */
@@ -41,7 +41,7 @@ export function parseFilter(text: string): Expression {
   return expression;
 }
 
-/** Operators after a selector, with the words in which they are written. */
+/** The operators that follow a selector, with their tokens. */
 const OPERATORS: readonly (readonly [words: readonly string[], operator: Operator])[] = [
   [['=='], 'Equal'],
   [['!='], 'Not Equal'],
@@ -54,8 +54,8 @@ const OPERATORS: readonly (readonly [words: readonly string[], operator: Operato
 ];
 
 /**
- * Methods return undefined when the text at the position is something else. The farthest position at which anything was
- * looked for in vain is what a syntax error points at.
+ * A backtracking parser. Methods return undefined if their rule does not match. Syntax errors point at the
+ * farthest position at which a match failed.
  */
 class Parser {
   readonly #text: string;
@@ -89,7 +89,7 @@ class Parser {
     return new FilterSyntaxError(`${this.#place(this.#farthest)}: no match found, expected: ${list}`);
   }
 
-  /** What `parse` finds; when that is nothing, the position stays where it was. */
+  /** Runs `parse` and restores the position if it fails. */
   #try<T>(parse: () => T | undefined): T | undefined {
     const from = this.#at;
     const found = parse();
@@ -97,7 +97,10 @@ class Parser {
     return found;
   }
 
-  /** Operands joined by a keyword, the tree leaning to the right; built in a loop so that long ones need no stack. */
+  /**
+   * Parses operands joined by a keyword into a right-associative tree, iteratively so that long chains cannot
+   * overflow the stack.
+   */
   #chain(keyword: 'and' | 'or', operand: () => Expression | undefined): Expression | undefined {
     const operands: Expression[] = [];
     for (let next = operand(); next !== undefined; ) {
@@ -150,7 +153,7 @@ class Parser {
     return { kind: 'match', selector, operator, value };
   }
 
-  /** Symbols may stand close to their sides, words need blanks around them. */
+  /** Whitespace is optional around symbolic operators and required around keywords. */
   #operator(words: readonly string[]): boolean {
     if (words[0] !== '==' && words[0] !== '!=') return this.#words(...words);
     this.blank();
@@ -159,7 +162,7 @@ class Parser {
     return true;
   }
 
-  /** Each word after blanks, and blanks after the last; a last word '' means that none need follow. */
+  /** Matches keywords surrounded by whitespace. A final '' means that no trailing whitespace is required. */
   #words(...words: readonly string[]): boolean {
     for (const word of words) {
       if (word === '') return true;
@@ -204,7 +207,7 @@ class Parser {
     const found = this.#pattern(/-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?/y);
     if (found === undefined) {
       this.#missed('"-"');
-      // A minus without its number: the number is what is missed.
+      // After a lone minus sign, report the missing digits.
       const sign = this.#text.charAt(this.#at) === '-' ? 1 : 0;
       this.#at += sign;
       this.#missed('"0"', '[1-9]');
@@ -275,7 +278,7 @@ class Parser {
 const ESCAPES = /\\(?:([abfnrtv\\])|x([0-9a-fA-F]{2})|([0-3][0-7]{2})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8}))?/g;
 const SIMPLE = new Map([...'abfnrtv\\'].map((letter, i) => [letter, '\x07\b\f\n\r\t\v\\'.charAt(i)]));
 
-/** Go's double-quoted text without its quotes; undefined when it is none. */
+/** Unescapes the content of a Go string literal. Returns undefined if it is invalid. */
 function unescaped(content: string): string | undefined {
   let isValid = !content.includes('\n');
   const value = content.replace(ESCAPES, (_, simple, hex, octal, short, long) => {

@@ -64,7 +64,7 @@ describe('compilePattern', () => {
     expect(compilePattern('(a|aa)*c')('a'.repeat(5000))).toBe(false);
   });
 
-  it.each([1, 2, 3])('agrees with the language on random patterns, seed %i', (seed) => {
+  it.each([1, 2, 3])('agrees with RegExp on random patterns, seed %i', (seed) => {
     const random = new SeededRandom(seed);
     const pick = (items: readonly string[]): string => items[randomInt(random, items.length)] as string;
     const pattern = (depth: number): string => {
@@ -91,7 +91,7 @@ describe('compilePattern', () => {
   });
 });
 
-describe('the groups of a pattern', () => {
+describe('capture groups', () => {
   it.each([
     ['^(.*?)-([^-]+)$', 'geo-db-master', ['geo-db-master', 'geo-db', 'master']],
     ['^(.*)-([^-]+)$', 'a-b-c', ['a-b-c', 'a-b', 'c']],
@@ -110,7 +110,7 @@ describe('the groups of a pattern', () => {
     expect(compileGroups(pattern)(text)).toEqual(expected);
   });
 
-  it('are those of JavaScript where both mean the same', () => {
+  it('match those of RegExp where the semantics are the same', () => {
     const patterns = ['(a|b)*c', '(a*)(b*)', 'a(b?)(b)?', '(?:(a)|b)+', '(a|ab|abc)(c?)', '((a+)|b+?)(.*)'];
     const texts = ['', 'c', 'abc', 'aabbc', 'bba', 'abab', 'ccab', 'aaabbbccc'];
     for (const pattern of patterns) {
@@ -124,17 +124,17 @@ describe('the groups of a pattern', () => {
     }
   });
 
-  it('are found in time that does not explode', () => {
+  it('are found without catastrophic backtracking', () => {
     expect(compileGroups('^(a+)+$')(`${'a'.repeat(5000)}b`)).toBeUndefined();
   });
 
-  it('are not looked for in a pattern that Go refuses', () => {
+  it('reject patterns that Go rejects', () => {
     expect(() => compileGroups('(')).toThrow('missing closing ): `(`');
     expect(() => compileGroups('((a{100}){100}){10}')).toThrow('invalid repeat count: `{100}`');
   });
 });
 
-it('refuses patterns that cost more than any honest one', () => {
+it('rejects patterns beyond the size limits', () => {
   for (const pattern of ['()'.repeat(16_000), 'a{1000}'.repeat(6), 'x'.repeat(20_000)])
     expect(() => compilePattern(pattern)).toThrow('expression too large');
   expect(() => compileGroups('(a)'.repeat(33))).toThrow('expression too large');

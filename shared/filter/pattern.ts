@@ -1,6 +1,6 @@
 /**
- * Regular expressions that come from users, in RE2's syntax, which is what Go, and so Consul, understands. They take time
- * linear in the text whatever the pattern: one that takes exponential time would be a way to stop a server.
+ * User-supplied regular expressions in RE2 syntax, as in Go and Consul. Matching takes linear time, which
+ * prevents denial of service through catastrophic backtracking.
  */
 
 import { RE2JS, RE2JSSyntaxException } from 're2js';
@@ -10,15 +10,18 @@ export class PatternError extends Error {
   override readonly name = 'PatternError';
 }
 
-/** More of any of these is refused: each character of a text may visit all instructions, and carry all groups along. */
+/**
+ * Pattern size limits. In the worst case, each input character visits every instruction and copies every
+ * group.
+ */
 const MAX_SOURCE_LENGTH = 16_384;
 const MAX_INSTRUCTIONS = 5000;
 const MAX_GROUPS = 32;
-/** Groups are looked for in names; longer texts are none. */
+/** Capture groups are only applied to names, so longer inputs never match. */
 const MAX_GROUPED_LENGTH = 1024;
 
 /**
- * @returns whether a text contains a match; anchors are the pattern's own
+ * @returns a function that tests for a match anywhere in a text, unless the pattern is anchored
  * @throws PatternError
  */
 export function compilePattern(source: string): (text: string) => boolean {
@@ -27,7 +30,7 @@ export function compilePattern(source: string): (text: string) => boolean {
 }
 
 /**
- * @returns gives, for a text that matches, the whole match and then each group, '' for groups that took no part
+ * @returns a function that returns the whole match followed by each group ('' for unmatched groups)
  * @throws PatternError
  */
 export function compileGroups(source: string): (text: string) => readonly string[] | undefined {
@@ -47,13 +50,13 @@ function compiled(source: string): RE2JS {
     return pattern;
   } catch (error) {
     if (!(error instanceof RE2JSSyntaxException)) throw error;
-    // Where the library names no place, Go names the whole expression, or what follows its last character.
+    // If the library reports no fragment, Go reports the whole expression, or '' for a trailing backslash.
     const place = error.input ?? (error.error.startsWith('trailing') ? '' : source);
     throw new PatternError(`error parsing regexp: ${error.error}: \`${place}\``);
   }
 }
 
-/** Go's words for patterns beyond its own bounds. */
+/** Go's error for an oversized pattern. */
 function tooLarge(source: string): PatternError {
   return new PatternError(`error parsing regexp: expression too large: \`${source.slice(0, 64)}\``);
 }
