@@ -1,20 +1,24 @@
 /** Brings members of the LAN pool and the catalog into line. Used by the leader only (reference: leader duties). */
 
-import { toConsulError } from '../../../shared/errors.ts';
+import { refused, toConsulError } from '../../../shared/errors.ts';
 import {
   BLANK_CHECK,
   BLANK_SERVICE,
   type HealthCheck,
+  type Node,
   type RegisterRequest,
 } from '../../../shared/model/catalog.ts';
+import type { TxnNodeOp } from '../../../shared/model/txn.ts';
 import type { GossipMember } from '../../gossip/types.ts';
 import {
   catalogDeregister,
   catalogNodeServices,
   catalogRegister,
   healthNodeChecks,
+  txnApply,
 } from '../../rpc/endpoints.ts';
 import { type ServerMember, serverMember } from '../../rpc/server-members.ts';
+import { nameKey } from '../../state/byte-text.ts';
 import type { Clearance, FloatingMover } from './floating-mover.ts';
 import type { LeaderParts } from './parts.ts';
 
@@ -85,6 +89,7 @@ export class CatalogReconciler {
     this.#floating.alive(member.name);
     const server = serverMember(member);
     if (server !== undefined) await this.#roster.add(server);
+    await this.#takeOverName(member);
     const service = server === undefined ? null : consulService(member, server);
     if (this.#isRegistered(member, service)) return;
     this.#o.log.info('member joined, marking health alive', { member: member.name });
@@ -92,6 +97,28 @@ export class CatalogReconciler {
       ...this.#registration(member, 'passing', ALIVE_OUTPUT),
       Service: service,
     });
+  }
+
+  /**
+   * Gives a live member the record of its name that a replaced machine or a restore left with another ID. Gossip admits
+   * one live member per name, so a second agent with that name never gets here and its registrations stay refused.
+   */
+  async #takeOverName({ address, name, tags: { id = '' } }: GossipMember): Promise<void> {
+    const held = () => this.#o.tables().nodes.get(nameKey(name))?.node;
+    const old = held();
+    if (id === '' || old === undefined || old.ID === '' || old.ID.toLowerCase() === id.toLowerCase()) return;
+    this.#o.log.info('member takes over node name', { member: name, id, previous_id: old.ID });
+    const moved = old.Address !== address && { Address: address, TaggedAddresses: null };
+    const formerName = this.#o.tables().nodesById.get(id.toLowerCase())?.node;
+    // A record without an ID does not reserve its name. In one transaction, its services stay available throughout.
+    const ops = [
+      ...(formerName === undefined ? [] : [nodeOp('cas', { ...formerName, ID: '' })]),
+      nodeOp('cas', { ...old, ID: '' }),
+      nodeOp('set', { ...old, ...moved, ID: id, Node: name }),
+    ];
+    const [error] = (await this.#o.state.write(txnApply, { ops })).Errors ?? [];
+    // The agent itself may have taken over a failed node's record meanwhile.
+    if (error !== undefined && held()?.ID !== id) throw refused(error.What);
   }
 
   async #failed(member: GossipMember): Promise<void> {
@@ -198,6 +225,10 @@ export class CatalogReconciler {
     const { role, dc } = member.tags;
     return dc === this.#o.datacenter && (role === 'node' || role === 'consul');
   }
+}
+
+function nodeOp(verb: 'cas' | 'set', { CreateIndex: _, ModifyIndex, ...node }: Node): TxnNodeOp {
+  return { kind: 'node', verb, node, index: String(ModifyIndex) };
 }
 
 function isSerfCheck({ CheckID }: HealthCheck): boolean {
