@@ -93,16 +93,18 @@ export function createAgentApi(parts: AgentApiParts): AgentApi {
 
     services: () => local.services(),
     checks: () => local.checks(),
+    isFloating: (serviceId) => local.isFloating(serviceId),
     onServiceChange: (serviceId, changed) => local.onServiceChange(serviceId, changed),
-    registerService: (definition, { replaceExistingChecks, isFloating }) =>
-      local.registerService(definition, { source: 'api', replaceExistingChecks, isFloating }),
-    deregisterService: (serviceId, { isFloating }) => local.deregisterService(serviceId, { isFloating }),
-    registerCheck: (definition) => local.registerCheck(definition, { source: 'api' }),
-    deregisterCheck: (checkId) => local.deregisterCheck(checkId),
-    updateTtl: (checkId, status, output) => local.updateTtl(checkId, status, output),
-    setNodeMaintenance: (enable, reason) => local.setNodeMaintenance(enable, reason),
-    setServiceMaintenance: (serviceId, enable, reason) =>
-      local.setServiceMaintenance(serviceId, enable, reason),
+    registerService: (caller, definition, { replaceExistingChecks, isFloating }) =>
+      local.registerService(caller, definition, { source: 'api', replaceExistingChecks, isFloating }),
+    deregisterService: (caller, serviceId, { isFloating }) =>
+      local.deregisterService(caller, serviceId, { isFloating }),
+    registerCheck: (caller, definition) => local.registerCheck(caller, definition, { source: 'api' }),
+    deregisterCheck: (caller, checkId) => local.deregisterCheck(caller, checkId),
+    updateTtl: (caller, checkId, status, output) => local.updateTtl(caller, checkId, status, output),
+    setNodeMaintenance: (caller, enable, reason) => local.setNodeMaintenance(caller, enable, reason),
+    setServiceMaintenance: (caller, serviceId, enable, reason) =>
+      local.setServiceMaintenance(caller, serviceId, enable, reason),
 
     fireEvent: (event, options) => fireUserEvent(core.backend, env.random, event, options),
     events: () => parts.events.list(),

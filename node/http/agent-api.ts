@@ -5,6 +5,7 @@ import type { AgentSelf, Member } from '../../shared/model/agent.ts';
 import type { CheckStatus, HealthCheck, Service } from '../../shared/model/catalog.ts';
 import type { CheckDefinition, ServiceDefinition } from '../../shared/model/definitions.ts';
 import type { NewUserEvent, UserEvent } from '../../shared/model/user-event.ts';
+import type { Caller } from '../acl/caller.ts';
 import type { CallOptions } from '../rpc/backend.ts';
 import type { KeyringAnswer, KeyringArgs } from '../rpc/endpoints.ts';
 import type { SavedSnapshot, SnapshotOptions } from '../rpc/snapshots.ts';
@@ -48,6 +49,8 @@ export interface AgentApi {
   services(): ReadonlyMap<string, Service>;
   /** Local checks by ID, indexes 0. */
   checks(): ReadonlyMap<string, HealthCheck>;
+  /** Whether this is a floating service assigned to the agent. */
+  isFloating(serviceId: string): boolean;
   /** Calls back once when anything about this local service changes (or it goes). @returns a cancel function */
   onServiceChange(serviceId: string, changed: () => void): () => void;
 
@@ -56,17 +59,27 @@ export interface AgentApi {
    * and this agent is to carry it, unless it has one of its own with this ID.
    */
   registerService(
+    caller: AgentCaller,
     definition: ServiceDefinition,
     options: { readonly replaceExistingChecks: boolean; readonly isFloating: boolean },
   ): Promise<void>;
   /** `isFloating`: also when it is a floating service that another agent carries. */
-  deregisterService(serviceId: string, options: { readonly isFloating: boolean }): Promise<void>;
-  registerCheck(definition: CheckDefinition): Promise<void>;
-  deregisterCheck(checkId: string): Promise<void>;
+  deregisterService(
+    caller: AgentCaller,
+    serviceId: string,
+    options: { readonly isFloating: boolean },
+  ): Promise<void>;
+  registerCheck(caller: AgentCaller, definition: CheckDefinition): Promise<void>;
+  deregisterCheck(caller: AgentCaller, checkId: string): Promise<void>;
   /** @throws 500 `CheckID "x" does not have associated TTL` */
-  updateTtl(checkId: string, status: CheckStatus, output: string): Promise<void>;
-  setNodeMaintenance(enable: boolean, reason: string): Promise<void>;
-  setServiceMaintenance(serviceId: string, enable: boolean, reason: string): Promise<void>;
+  updateTtl(caller: AgentCaller, checkId: string, status: CheckStatus, output: string): Promise<void>;
+  setNodeMaintenance(caller: AgentCaller, enable: boolean, reason: string): Promise<void>;
+  setServiceMaintenance(
+    caller: AgentCaller,
+    serviceId: string,
+    enable: boolean,
+    reason: string,
+  ): Promise<void>;
 
   /** Has the servers of a datacenter spread a user event. @throws ConsulError 500 for bad filters and large events */
   fireEvent(event: NewUserEvent, options: CallOptions): Promise<UserEvent>;
@@ -92,4 +105,12 @@ export interface AgentApi {
   prometheusMetrics(): string | undefined;
   /** As `/v1/agent/host` shows it. */
   host(): Promise<unknown>;
+}
+
+/** The caller of a write to the agent's services or checks. */
+export interface AgentCaller extends Caller {
+  /** The secret that the agent presents to the servers on the caller's behalf. */
+  readonly token: string;
+  /** Idempotency key for a write to a floating service. */
+  readonly requestId?: string | undefined;
 }

@@ -1,6 +1,8 @@
 /** Asks on behalf of a request what the agent itself decides, see `permissions.ts`. */
 
+import { REQUEST_ID_HEADER } from '../../shared/request-id.ts';
 import { type Caller, type Need, refusalOf, Sieve } from '../acl/caller.ts';
+import type { AgentCaller } from './agent-api.ts';
 import { HTTP_PERMISSIONS, type WithPart } from './permissions.ts';
 import { filteredHeaders } from './reply.ts';
 import type { HttpRequest } from './request.ts';
@@ -25,6 +27,31 @@ export async function permit<Id extends WithPart<'about'>>(
   const { about } = HTTP_PERMISSIONS[id];
   // Each operation's own subject fits its own permission.
   await require(request, about(subject as never, request.context.config.nodeName));
+}
+
+/**
+ * Authorizes a write to the agent's services or checks.
+ *
+ * @param subject evaluated after the token is resolved, because the agent's state may change meanwhile
+ * @throws ConsulError 403, as a rejection
+ */
+export async function permitWrite<Id extends WithPart<'about'>>(
+  request: HttpRequest,
+  id: Id,
+  subject: () => Subject<Id>,
+): Promise<AgentCaller> {
+  const caller = await agentCaller(request);
+  check(caller, HTTP_PERMISSIONS[id].about(subject() as never, request.context.config.nodeName));
+  return caller;
+}
+
+/** @throws ConsulError 403 for an unknown token, as a rejection */
+export async function agentCaller(request: HttpRequest): Promise<AgentCaller> {
+  return {
+    ...(await callerOf(request)),
+    token: request.token(),
+    requestId: request.header(REQUEST_ID_HEADER),
+  };
 }
 
 export interface Shown<T> {

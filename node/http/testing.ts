@@ -23,7 +23,7 @@ import type { Backend, CallOptions, JsonReply, ReadMeta, ReadOptions, ReadReply 
 import { type AnyEndpoint, checkArguments, type ReadEndpoint, type WriteEndpoint } from '../rpc/endpoint.ts';
 import type { KeyringAnswer, KeyringArgs } from '../rpc/endpoints.ts';
 import type { SavedSnapshot, SnapshotOptions } from '../rpc/snapshots.ts';
-import type { AgentApi } from './agent-api.ts';
+import type { AgentApi, AgentCaller } from './agent-api.ts';
 import { startHttpServer } from './http-server.ts';
 import type { HttpConfig, HttpDependencies, HttpServer, HttpServerOptions } from './options.ts';
 
@@ -186,7 +186,12 @@ export class FakeAgent implements AgentApi {
     for (const changed of watchers) changed();
   }
 
+  isFloating(): boolean {
+    return false;
+  }
+
   async registerService(
+    _caller: AgentCaller,
     definition: ServiceDefinition,
     options: { readonly replaceExistingChecks: boolean; readonly isFloating: boolean },
   ): Promise<void> {
@@ -195,19 +200,23 @@ export class FakeAgent implements AgentApi {
     this.journal.push(`register ${definition.Name} ${options.replaceExistingChecks}${floating}`);
   }
 
-  async deregisterService(serviceId: string, options: { readonly isFloating: boolean }): Promise<void> {
+  async deregisterService(
+    _caller: AgentCaller,
+    serviceId: string,
+    options: { readonly isFloating: boolean },
+  ): Promise<void> {
     this.journal.push(`deregister ${serviceId}${options.isFloating ? ' floating' : ''}`);
   }
 
-  async registerCheck(definition: CheckDefinition): Promise<void> {
+  async registerCheck(_caller: AgentCaller, definition: CheckDefinition): Promise<void> {
     this.definitions.push(definition);
   }
 
-  async deregisterCheck(checkId: string): Promise<void> {
+  async deregisterCheck(_caller: AgentCaller, checkId: string): Promise<void> {
     this.journal.push(`deregister check ${checkId}`);
   }
 
-  async updateTtl(checkId: string, status: CheckStatus, output: string): Promise<void> {
+  async updateTtl(_caller: AgentCaller, checkId: string, status: CheckStatus, output: string): Promise<void> {
     if (checkId !== 'ttl') throw refused(`CheckID ${JSON.stringify(checkId)} does not have associated TTL`);
     this.journal.push(`${status} ${output}`);
   }
@@ -283,11 +292,16 @@ export class FakeAgent implements AgentApi {
     return this.prometheus;
   }
 
-  async setNodeMaintenance(enable: boolean, reason: string): Promise<void> {
+  async setNodeMaintenance(_caller: AgentCaller, enable: boolean, reason: string): Promise<void> {
     this.journal.push(`node maintenance ${enable} ${reason}`);
   }
 
-  async setServiceMaintenance(serviceId: string, enable: boolean, reason: string): Promise<void> {
+  async setServiceMaintenance(
+    _caller: AgentCaller,
+    serviceId: string,
+    enable: boolean,
+    reason: string,
+  ): Promise<void> {
     if (!this.serviceTable.has(serviceId)) throw notFound(`Unknown service ID ${JSON.stringify(serviceId)}`);
     this.journal.push(`service maintenance ${serviceId} ${enable} ${reason}`);
   }

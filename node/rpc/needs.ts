@@ -1,7 +1,14 @@
 /** What endpoints need where that depends on more than their name. */
 
+import { refused } from '../../shared/errors.ts';
 import type { RegisterRequest } from '../../shared/model/catalog.ts';
 import type { ConfigEntryDefinition } from '../../shared/model/config-entry.ts';
+import {
+  type FloatingCheckChange,
+  type FloatingDeregistration,
+  type FloatingRegistration,
+  NOT_PLACED,
+} from '../../shared/model/floating.ts';
 import type { PreparedQuery } from '../../shared/model/prepared-query.ts';
 import type { TxnError, TxnOp, TxnOutcome } from '../../shared/model/txn.ts';
 import { type Need, quietly, type Right, reading, WRITING_ANYTHING, writing } from '../acl/caller.ts';
@@ -20,6 +27,12 @@ export interface Facts {
   checkedService(node: string, id: string): string | undefined;
   /** Names of what belongs to a floating service of this ID; none: unknown. */
   placedServices(id: string): readonly string[];
+  /** The node to which a floating service is assigned; undefined unless its placement has this generation. */
+  assignedNode(id: string, generation: number): string | undefined;
+  /** Whether a fenced registration contains only the service and checks that its placement defines. */
+  restatesPlacement(request: RegisterRequest): boolean;
+  /** Name of the floating service that has a check ID; undefined if none has, or if `serviceId` already has it too. */
+  otherCheckOwner(checkId: string, serviceId: string): string | undefined;
   /** undefined: unknown. */
   nodeOfSession(id: string): string | undefined;
   /** The secret with which a query is executed, found by name or ID; '' is the caller's. */
@@ -33,6 +46,20 @@ const orSomeRight = (needs: readonly Need[]): readonly Need[] =>
   needs.length === 0 ? [quietly(WRITING_ANYTHING)] : needs;
 
 export function registrationNeeds(request: RegisterRequest, facts: Facts): readonly Need[] {
+  const needs = entryNeeds(request, facts);
+  const { Floating: fence } = request;
+  if (fence === undefined) return needs;
+  const assigned = facts.assignedNode(fence.ServiceID, fence.Generation);
+  // Tells an agent with an outdated placement to refresh it.
+  if (assigned === undefined) return needs.map((need) => ({ ...need, refusal: refused(NOT_PLACED) }));
+  return facts.restatesPlacement(request) ? orNode(needs, assigned) : needs;
+}
+
+function orNode(needs: readonly Need[], node: string): readonly Need[] {
+  return needs.map((need) => ({ ...need, or: writing('node', node) }));
+}
+
+function entryNeeds(request: RegisterRequest, facts: Facts): readonly Need[] {
   const { Check: check, Checks: checks, Node: node, Service: service } = request;
   const ofNode = writing('node', facts.nodeName(node) ?? node);
   const needs: Need[] = [];
@@ -43,15 +70,64 @@ export function registrationNeeds(request: RegisterRequest, facts: Facts): reado
     if (before !== undefined && before !== service.Service) needs.push(quietly(writing('service', before)));
   }
   if (facts.changesNode(request)) needs.push(ofNode);
-  for (const { ServiceID: id } of [...(checks ?? []), ...(check ? [check] : [])]) {
+  for (const { CheckID, Name, ServiceID: id } of [...(checks ?? []), ...(check ? [check] : [])]) {
     if (!id) needs.push(ofNode);
     else if (id !== serviceId) {
       const name = facts.serviceName(node, id);
       // Without a service there is nothing to be had but a complaint, which comes later.
       if (name !== undefined) needs.push(writing('service', name));
     }
+    if (id) needs.push(...replacedCheckNeeds(node, CheckID || Name || '', facts));
   }
   return orSomeRight(needs);
+}
+
+/** Write access to the current owner of a check ID on a node. */
+function replacedCheckNeeds(node: string, checkId: string, facts: Facts): readonly Need[] {
+  const owner = facts.checkedService(node, checkId);
+  return owner === '' ? [writing('node', facts.nodeName(node) ?? node)] : replacing([owner]);
+}
+
+/** Write access to the new definition and to everything that it replaces, wherever that is placed. */
+export function floatingRegistrationNeeds(
+  { node, parts }: FloatingRegistration,
+  facts: Facts,
+): readonly Need[] {
+  return parts.flatMap(({ service, checks }) => [
+    writing('service', service.Service),
+    ...replacing([facts.serviceName(node.Node, service.ID), ...facts.placedServices(service.ID)]),
+    ...floatingCheckNeeds({ id: service.ID, node: node.Node, set: checks }, facts),
+  ]);
+}
+
+export function floatingCheckChangeNeeds(change: FloatingCheckChange, facts: Facts): readonly Need[] {
+  return orSomeRight([...replacing(facts.placedServices(change.id)), ...floatingCheckNeeds(change, facts)]);
+}
+
+/** Check IDs of floating services are cluster-wide: the gateway routes by them and sessions depend on them. */
+function floatingCheckNeeds(
+  { id, node, set }: Omit<FloatingCheckChange, 'remove'>,
+  facts: Facts,
+): readonly Need[] {
+  return set.flatMap(({ check: { CheckID } }) => [
+    ...replacedCheckNeeds(node, CheckID, facts),
+    ...replacing([facts.otherCheckOwner(CheckID, id)]),
+  ]);
+}
+
+/** The assigned agent may remove a service too, by naming the generation of its placement. */
+export function floatingRemovalNeeds(
+  { generation, id }: FloatingDeregistration,
+  facts: Facts,
+): readonly Need[] {
+  const needs = replacing(facts.placedServices(id));
+  const assigned = facts.assignedNode(id, generation);
+  return assigned === undefined ? needs : orNode(needs, assigned);
+}
+
+/** The denial omits the service's name, which the caller may have no permission to read. */
+function replacing(services: readonly (string | undefined)[]): readonly Need[] {
+  return services.flatMap((name) => (name === undefined ? [] : quietly(writing('service', name))));
 }
 
 export const writingTree = (prefix: string): Right => ({ resource: 'key', access: 'tree', name: prefix });
@@ -63,10 +139,6 @@ export function listing(prefix: string, { listsKeysByRight }: Facts): readonly N
 export function ofSession(id: string, facts: Facts): readonly Need[] {
   const node = facts.nodeOfSession(id);
   return node === undefined ? [] : [writing('session', node)];
-}
-
-export function ofPlaced(id: string, facts: Facts): readonly Need[] {
-  return orSomeRight(facts.placedServices(id).map((name) => writing('service', name)));
 }
 
 /** By the kind of an entry: what rules it. Kinds that are not listed are of the mesh as a whole. */
@@ -132,7 +204,10 @@ function operationNeeds(op: TxnOp, facts: Facts): readonly Need[] {
     const names = new Set([Service, facts.serviceName(op.node, ID || Service) ?? Service]);
     return [...names].map((name) => writing('service', name));
   }
-  const { Node, ServiceID, ServiceName } = op.check;
+  const { CheckID, Name, Node, ServiceID, ServiceName } = op.check;
   if (!ServiceID) return [writing('node', facts.nodeName(Node) ?? Node)];
-  return [writing('service', facts.serviceName(Node, ServiceID) ?? ServiceName)];
+  return [
+    writing('service', facts.serviceName(Node, ServiceID) ?? ServiceName),
+    ...replacedCheckNeeds(Node, CheckID || Name, facts),
+  ];
 }

@@ -10,9 +10,11 @@ import type { ReadEndpoint, WriteEndpoint } from './endpoint.ts';
 import type * as endpoints from './endpoints.ts';
 import {
   type Facts,
+  floatingCheckChangeNeeds,
+  floatingRegistrationNeeds,
+  floatingRemovalNeeds,
   listing,
   ofEntry,
-  ofPlaced,
   ofSession,
   refusedOperations,
   registrationNeeds,
@@ -222,7 +224,9 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
         const names = seen.map((i) => Nodes[i] ?? '');
         return {
           Nodes: names,
-          Services: seen.map((i) => Services[i] ?? ''),
+          Services: seen
+            .map((i) => Services[i] ?? '')
+            .map((name) => sieve.unless(name !== '' && !sieve.sees('service', name), name, '')),
           Carrier: Carrier !== null && names.includes(Carrier) ? Carrier : null,
         };
       },
@@ -333,17 +337,15 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   // The definitions hold tokens.
   floatingGet: { needs: ({ node }) => [writing('node', node)] },
   floatingList: OPERATOR_READ,
-  floatingRegister: {
-    needs: ({ node, parts }, facts) =>
-      parts.flatMap(({ service }) => {
-        const before = facts.serviceName(node.Node, service.ID);
-        const names = before === undefined ? [service.Service] : [service.Service, before];
-        return names.map((name) => writing('service', name));
-      }),
-  },
-  floatingChecks: { needs: ({ id }, facts) => ofPlaced(id, facts) },
+  floatingRegister: { needs: floatingRegistrationNeeds },
+  floatingChecks: { needs: floatingCheckChangeNeeds },
   floatingAssign: OPERATOR_WRITE,
-  floatingDeregister: { needs: ({ id }, facts) => ofPlaced(id, facts) },
+  floatingDeregister: {
+    needs: floatingRemovalNeeds,
+    // An unknown ID gets the usual result, without a log entry for a caller who may write nothing.
+    refuse: ({ id }, refusal, facts) =>
+      facts.placedServices(id).length === 0 && refusal([WRITING_ANYTHING]) !== undefined ? 0 : undefined,
+  },
 
   autoEncryptSign: { needs: ({ node }) => [writing('node', node)] },
 

@@ -1,13 +1,21 @@
 /** The records of floating services and their indexes: who carries what. */
 
-import type { FloatingFence, HealthCheck, Service } from '../../shared/model/catalog.ts';
+import {
+  type FloatingFence,
+  type HealthCheck,
+  NO_INDEXES,
+  type RegisterRequest,
+  type Service,
+} from '../../shared/model/catalog.ts';
 import type { FloatingPart, FloatingPlace, Holders, PlacedService } from '../../shared/model/floating.ts';
 import { NOT_PLACED } from '../../shared/model/floating.ts';
 import { atOnce } from '../../shared/steps.ts';
 import { type Answer, answerFrom } from './answer.ts';
 import { compoundKey, keysUnder, nameKey } from './byte-text.ts';
+import { serviceRecord } from './catalog-records.ts';
 import type { Change } from './change.ts';
 import { Refusal } from './change.ts';
+import { isSameData } from './interning.ts';
 import type { FloatingRecord } from './records.ts';
 import { CLUSTER, endSessionsOfCheck } from './sessions.ts';
 import { raiseTable } from './table-indexes.ts';
@@ -78,6 +86,39 @@ export function placedHere(tables: Tables, nodeKey: string, serviceId: string): 
   if (tables.floating.size === 0) return undefined;
   const record = tables.floatingByService.get(nameKey(serviceId));
   return record !== undefined && nameKey(record.node) === nodeKey ? record : undefined;
+}
+
+/** The definition of a floating service or sidecar that is assigned to this node. */
+export function placedPart(tables: Tables, node: string, serviceId: string): FloatingPart | undefined {
+  const parts = placedHere(tables, nameKey(node), serviceId)?.parts;
+  return parts?.find(({ service }) => nameKey(service.ID) === nameKey(serviceId));
+}
+
+/** Whether a fenced registration contains only the service and checks that its placement defines. */
+export function restatesPlacement(tables: Tables, request: RegisterRequest): boolean {
+  const { Check, Checks, Floating, Node, Service: service } = request;
+  const part = Floating && placedPart(tables, Node, Floating.ServiceID);
+  if (part === undefined) return false;
+  if (service) {
+    const { Tags } = part.service.EnableTagOverride ? service : part.service;
+    const placed = serviceRecord({ ...part.service, Tags }, NO_INDEXES);
+    if (!isSameData(serviceRecord(service, NO_INDEXES), placed)) return false;
+  }
+  return [...(Checks ?? []), ...(Check ? [Check] : [])].every(
+    ({ CheckID, ServiceID }) => ServiceID === part.service.ID && hasCheck(part, CheckID),
+  );
+}
+
+/** Name of the floating service that has a check ID; undefined if none has, or if `serviceId` already has it too. */
+export function otherCheckOwner(tables: Tables, checkId: string, serviceId: string): string | undefined {
+  const ownerIn = (record: FloatingRecord | undefined): string | undefined =>
+    record?.parts.find((part) => hasCheck(part, checkId))?.service.Service;
+  if (ownerIn(tables.floatingByService.get(nameKey(serviceId))) !== undefined) return undefined;
+  return ownerIn(tables.floatingByCheck.get(nameKey(checkId)));
+}
+
+function hasCheck({ checks }: FloatingPart, checkId: string): boolean {
+  return checks.some(({ check }) => nameKey(check.CheckID) === nameKey(checkId));
 }
 
 /** Whether a check of the catalog is part of a placement on its node. */

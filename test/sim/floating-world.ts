@@ -5,6 +5,7 @@
 
 import { createLocalAgent } from '../../node/agent/local/local-agent.ts';
 import type { LocalAgent } from '../../node/agent/local/types.ts';
+import { CALLER } from '../../node/agent/testing/fake-backend.ts';
 import { DEFAULT_CONFIG } from '../../node/config/testing.ts';
 import type { MemberStatus } from '../../node/gossip/types.ts';
 import {
@@ -351,7 +352,7 @@ class FloatingWorld {
     const port = randomInt(this.#env.random, 3);
     const definition = { ID: id, Name: 'floats', Port: port, Checks: [check] };
     const replaceExistingChecks = this.#pick([true, false]);
-    const request = local.registerService(definition, {
+    const request = local.registerService(CALLER, definition, {
       source: 'api',
       replaceExistingChecks,
       isFloating: true,
@@ -361,7 +362,7 @@ class FloatingWorld {
   }
 
   async #deregister(local: LocalAgent, id: string): Promise<void> {
-    const request = local.deregisterService(id, { isFloating: true });
+    const request = local.deregisterService(CALLER, id, { isFloating: true });
     if (await this.#history.follow('deregister', id, request)) this.#deregistered++;
   }
 
@@ -370,12 +371,12 @@ class FloatingWorld {
     const ignore = () => undefined;
     if (kind === 'report') {
       const status = this.#pick(['passing', 'warning'] as const);
-      local.updateTtl(`${id}-ttl`, status, `at ${this.#env.clock.monotonicMs()}`).catch(ignore);
+      local.updateTtl(CALLER, `${id}-ttl`, status, `at ${this.#env.clock.monotonicMs()}`).catch(ignore);
       return;
     }
     const extra = { CheckID: `${id}-extra`, Name: 'extra', ServiceID: id, TTL: 3600e9 };
-    if (this.#pick([true, false])) local.registerCheck({ ...extra, Status: 'passing' }).catch(ignore);
-    else local.deregisterCheck(`${id}-extra`).catch(ignore);
+    if (this.#pick([true, false])) local.registerCheck(CALLER, { ...extra, Status: 'passing' }).catch(ignore);
+    else local.deregisterCheck(CALLER, `${id}-extra`).catch(ignore);
   }
 
   /** Every service is where it is placed and nowhere else, and the catalog says of it what its carrier says. */

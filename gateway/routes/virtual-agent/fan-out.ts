@@ -32,7 +32,8 @@ const PARALLEL = 64;
 const MAX_NAMED = 64;
 /** An agent says so when it has left out what the caller may not see. */
 const FILTERED = 'X-Consul-Results-Filtered-By-Acls';
-const isFiltered = ({ headers }: UpstreamResponse) => headerOf(headers, FILTERED.toLowerCase()) !== undefined;
+export const isFiltered = ({ headers }: UpstreamResponse): boolean =>
+  headerOf(headers, FILTERED.toLowerCase()) !== undefined;
 const NOBODY =
   'No Consul agent could be reached through this gateway. Check that the agents run and that GATEWAY_NODES (-nodes) names at least one of them.';
 

@@ -7,6 +7,7 @@ import { inParallel } from '../../in-parallel.ts';
 import { canOwn, type NodePool, type PoolNode } from '../../upstream/node-pool.ts';
 import type { Dispatch, PoolRequest } from '../../upstream/request.ts';
 import { agentHas, liveAgents, nameOf, type OwnedKind, ownRequest, type SendToAgent } from './agents.ts';
+import { isFiltered } from './fan-out.ts';
 
 export interface OwnerQuery {
   readonly kind: OwnedKind;
@@ -26,6 +27,10 @@ export interface OwnerResult {
   readonly abandoned: readonly string[];
   /** 'away': it floats, and the agent that carries it is not usable. */
   readonly carrier: 'here' | 'away' | undefined;
+  /** Whether the servers were asked, so that `carrier` can be relied on. */
+  readonly knowsPlacements?: boolean;
+  /** The ID is in use, but only by services that the caller may not read, let alone write. */
+  readonly isForbidden?: boolean;
 }
 
 export type FindOwner = (sought: OwnerQuery) => Promise<OwnerResult>;
@@ -36,11 +41,14 @@ const PATIENCE_MS = 2000;
 
 /** Asks any server, and the leader where that isn't enough. */
 export function findOwnerViaServers(pool: NodePool, ask: Dispatch, nowMs: () => number): FindOwner {
-  const foundBy = ({ id }: OwnerQuery, answer: UpstreamResponse): OwnerResult | undefined => {
+  const foundBy = ({ id, kind }: OwnerQuery, answer: UpstreamResponse): OwnerResult | undefined => {
     const holders = answer.status === 200 ? jsonOf(answer) : undefined;
     if (!isRecord(holders) || !Array.isArray(holders.Nodes)) return undefined;
     const names = holders.Nodes.map(String);
     const carrier = typeof holders.Carrier === 'string' ? holders.Carrier : undefined;
+    // An empty name stands for a hidden service, or for a node's check, which never floats.
+    const mayBeNodeCheck = kind === 'check' && names.some((name) => name !== carrier);
+    const isReadable = mayBeNodeCheck || (Array.isArray(holders.Services) && holders.Services.some(Boolean));
     const usable = (name: string) => {
       const node = pool.byName(name);
       return node !== undefined && canOwn(node, nowMs()) ? node : undefined;
@@ -52,6 +60,8 @@ export function findOwnerViaServers(pool: NodePool, ask: Dispatch, nowMs: () => 
       // Where it floats the leader removes it, or its next registration does.
       abandoned: pool.dead().flatMap(({ name }) => (names.includes(name) && name !== carrier ? [name] : [])),
       carrier: carrier === undefined ? undefined : carried === undefined ? 'away' : 'here',
+      knowsPlacements: true,
+      isForbidden: isFiltered(answer) && !isReadable,
     };
   };
   return async (sought) => {
@@ -61,7 +71,9 @@ export function findOwnerViaServers(pool: NodePool, ask: Dispatch, nowMs: () => 
       try {
         const answer = await ask({ ...ownRequest(caller, 'GET', target), patienceMs: PATIENCE_MS });
         const found = foundBy(sought, answer);
-        if (found !== undefined && (isSure || found.agents.length > 0 || found.carrier)) return found;
+        if (found === undefined) continue;
+        const isLocated = !found.isForbidden && (found.agents.length > 0 || found.carrier !== undefined);
+        if (isSure || isLocated || target === path) return found;
       } catch (error) {
         if (!(error instanceof ConsulError)) throw error;
       }

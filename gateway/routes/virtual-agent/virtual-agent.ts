@@ -2,6 +2,7 @@
 
 import { type Clock, type Random, sleep } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
+import { isNomadId, unknownNomadId } from '../../../shared/nomad.ts';
 import { byRendezvous } from '../../../shared/rendezvous.ts';
 import type { TokenValidator } from '../../cache/token-validator.ts';
 import { EMPTY, errorText, textResponse, type UpstreamResponse } from '../../http/message.ts';
@@ -40,6 +41,8 @@ const RETRY_PAUSE_MAX_MS = 800;
 const LEAVE_REFUSED =
   'This gateway stands for all agents at once, so it does not know which of them should leave. Ask the agent itself, or name it in the header X-Proconsul-Node.';
 
+const FORBIDDEN = textResponse(403, 'Permission denied');
+
 /** What isn't kept can't be read for its ID, nor be sent to several agents. */
 const TOO_LARGE = textResponse(
   413,
@@ -68,6 +71,18 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
         return ask(ownRequest(caller, 'PUT', '/v1/catalog/deregister', order));
       }),
     );
+
+  /** Two teams may use one ID at different agents. Returns the first response that is no denial, or the last. */
+  const sendToPermitted = async (
+    node: PoolNode,
+    [next, ...rest]: readonly PoolNode[],
+    request: PoolRequest,
+  ): Promise<readonly [PoolNode, UpstreamResponse]> => {
+    const response = await sendTo(node, request);
+    return response.status === 403 && next !== undefined
+      ? sendToPermitted(next, rest, request)
+      : [node, response];
+  };
 
   /**
    * Starts over while the agent chosen could certainly not be reached: by then the pool knows that it is gone, and the
@@ -99,9 +114,9 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
     untilReached(request, async () => {
       const known = remembered(kind, id);
       const { agents, abandoned } = await find({ kind, id, caller: request, known, isSure: true });
-      const node = agents[0] ?? chosen(id);
-      if (node === undefined) return ask(request);
-      const answer = await sendTo(node, request);
+      const first = agents[0] ?? chosen(id);
+      if (first === undefined) return ask(request);
+      const [node, answer] = await sendToPermitted(first, agents.slice(1), request);
       if (answer.status !== 200) return answer;
       owners.set(`${kind} ${id}`, node);
       // The registration stands whatever becomes of the old entries, which the next one will find again.
@@ -118,16 +133,17 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
       const known = remembered(kind, id) ?? remembered('service', serviceOfCheck(kind, id));
       if (known !== undefined) {
         const answer = await sendTo(known, request);
-        if (!(await isUnknownThere(answer))) return answer;
-        owners.delete(`${kind} ${id}`);
+        if (await isUnknownThere(answer)) owners.delete(`${kind} ${id}`);
+        else if (answer.status !== 403) return answer;
       }
-      const { agents, carrier } = await find({ kind, id, caller: request, isSure: false });
+      const { agents, carrier, isForbidden } = await find({ kind, id, caller: request, isSure: false });
+      if (isForbidden) return FORBIDDEN;
       if (carrier === 'away') throw onItsWay(kind, id);
-      const node = agents[0] ?? known ?? chosen(id);
-      if (node === undefined) return ask(request);
-      const answer = await sendTo(node, request);
+      const first = agents[0] ?? known ?? chosen(id);
+      if (first === undefined) return ask(request);
+      const [node, answer] = await sendToPermitted(first, agents.slice(1), request);
       const isUnknown = await isUnknownThere(answer);
-      if (agents.length > 0 && !isUnknown) owners.set(`${kind} ${id}`, node);
+      if (agents.length > 0 && !isUnknown && answer.status !== 403) owners.set(`${kind} ${id}`, node);
       if (!isUnknown || carrier === undefined) return answer;
       // It may not have heard yet what it carries. If it has by now, its answer counts.
       if (!(await agentHas(sendTo, node, kind, id, request))) throw onItsWay(kind, id);
@@ -140,18 +156,24 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
    */
   const removeEverywhere = (kind: OwnedKind, id: string, request: PoolRequest): Promise<UpstreamResponse> =>
     untilReached(request, async () => {
-      const { agents, abandoned, carrier } = await find({ kind, id, caller: request, isSure: true });
-      // Agents say nothing of a check that they don't know: its carrier must have heard of it.
-      const isThere = async () =>
-        agents[0] !== undefined && (await agentHas(sendTo, agents[0], kind, id, request));
-      if (kind === 'check' && carrier !== undefined && !(await isThere())) throw onItsWay(kind, id);
-      const other = agents.length === 0 ? chosen(id) : undefined;
-      const nodes = other === undefined ? agents : [other];
+      const found = await find({ kind, id, caller: request, isSure: true });
+      const { carrier } = found;
+      if (found.isForbidden) return FORBIDDEN;
+      // Agents enforce this too, but not those of 0.2.0, and not for entries of dead nodes.
+      if (isNomadId(id) && found.knowsPlacements && carrier === undefined)
+        return textResponse(404, unknownNomadId(kind, id).message);
+      if (kind === 'check' && carrier === 'away') throw onItsWay(kind, id);
+      const other = found.agents.length === 0 ? chosen(id) : undefined;
+      const nodes = other === undefined ? found.agents : [other];
       const answers = await Promise.all(nodes.map((node) => sendTo(node, request)));
-      const removed = await removeAbandoned(kind, id, abandoned, request);
+      // The assigned agent may not have learned of the placement yet.
+      if (kind === 'check' && carrier === 'here' && answers[0]?.status === 404) throw onItsWay(kind, id);
+      const removed = await removeAbandoned(kind, id, found.abandoned, request);
       owners.delete(`${kind} ${id}`);
-      const all = [...answers, ...removed.map(asAgentAnswer)];
-      return all.find(({ status }) => status !== 200) ?? all[0] ?? ask(request);
+      const isOnlyInCatalog = other !== undefined && carrier === undefined && removed.length > 0;
+      return (
+        removalResponse([...(isOnlyInCatalog ? [] : answers), ...removed.map(asAgentAnswer)]) ?? ask(request)
+      );
     });
 
   const calls: Readonly<Record<AgentCall, (id: string, request: PoolRequest) => Promise<UpstreamResponse>>> =
@@ -168,10 +190,10 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
         return id === '' ? ask(request) : register('check', id, request);
       },
       'remove service': (id, request) => removeEverywhere('service', id, floating(request)),
-      'remove check': (id, request) => removeEverywhere('check', id, request),
+      'remove check': (id, request) => removeEverywhere('check', id, floating(request)),
       'ask service': (id, request) => askOwner('service', id, request),
       'ask check': (id, request) => askOwner('check', id, request),
-      'merge services': (_, request) => everyone.mergeLists(request),
+      'merge services': (_, request) => everyone.mergeLists(floating(request)),
       'merge health': (_, request) => everyone.mergeHealth(request),
       every: (_, request) => everyone.tell(request),
       refuse: async () => textResponse(403, LEAVE_REFUSED),
@@ -223,6 +245,12 @@ export function agentCall(method: string, path: string): readonly [call: AgentCa
 
 function floating(request: PoolRequest): PoolRequest {
   return { ...request, headers: [...request.headers, ...FLOATING] };
+}
+
+/** A failure outweighs success, and success outweighs agents that lack the ID or have it for another team. */
+function removalResponse(responses: readonly UpstreamResponse[]): UpstreamResponse | undefined {
+  const rank = ({ status }: UpstreamResponse): number => [200, 403, 404].indexOf(status);
+  return responses.toSorted((a, b) => rank(a) - rank(b))[0];
 }
 
 function onItsWay(kind: OwnedKind, id: string): ConsulError {

@@ -10,9 +10,9 @@ import {
   catalogRegister,
   healthNodeChecks,
 } from '../../rpc/endpoints.ts';
-import type { LocalState } from '../local/local-state.ts';
+import type { CheckRecord, LocalState, ServiceRecord } from '../local/local-state.ts';
 import type { Inventory, Operation } from './core.ts';
-import { deregisterRequest, type NodeEntry, registerRequest } from './messages.ts';
+import { deregisterRequest, isDenied, type NodeEntry, registerRequest, withAnyToken } from './messages.ts';
 import { isSameNode } from './same.ts';
 
 export interface CatalogRequestOptions {
@@ -39,6 +39,8 @@ const REQUEST_TIMEOUT_MS = 30_000;
 
 export class CatalogRequests {
   readonly #options: CatalogRequestOptions;
+  /** IDs of local services that the last inventory showed under another name, as after a restore. */
+  #misnamed = new Set<string>();
 
   constructor(options: CatalogRequestOptions) {
     this.#options = options;
@@ -58,6 +60,11 @@ export class CatalogRequests {
       ]);
       // Without a leader a server may not have caught up with anything yet.
       if (!services.meta.knownLeader || !checks.meta.knownLeader) throw noClusterLeader();
+      const local = this.#options.state.services();
+      const misnamed = Object.values(services.value?.Services ?? {}).filter(
+        ({ ID, Service: name }) => (local.get(ID)?.Service ?? name) !== name,
+      );
+      this.#misnamed = new Set(misnamed.map(({ ID }) => ID));
       return {
         node: services.value?.Node ?? null,
         services: new Map<string, Service>(Object.entries(services.value?.Services ?? {})),
@@ -75,13 +82,28 @@ export class CatalogRequests {
 
   /** Sends the items as they are now; one that is gone meanwhile is left out. @throws ConsulError */
   async send(operation: Operation, withNode: boolean): Promise<void> {
-    const node = this.#options.node();
-    const call = withTimeout(this.#options.env.clock, node.datacenter, this.#tokenOf(operation));
+    const isMisnamed = operation.kind === 'register-service' && this.#misnamed.delete(operation.service);
     try {
-      await this.#write(operation, node, withNode, call.options);
-    } finally {
-      call.release();
+      await this.#send(operation, withNode);
+    } catch (error) {
+      if (!isDenied(error) || operation.kind === 'update-node' || !(withNode || isMisnamed)) throw error;
+      // A service's token may write neither the node nor another service's entry, so the agent does that part.
+      if (withNode) await this.#send({ kind: 'update-node' }, true).catch(ignoreDenial);
+      if (isMisnamed) await this.#send({ kind: 'deregister-service', service: operation.service }, false);
+      await this.#send(operation, false);
     }
+  }
+
+  #send(operation: Operation, withNode: boolean): Promise<void> {
+    return withAnyToken(this.#tokensOf(operation), async (token) => {
+      const node = this.#options.node();
+      const call = withTimeout(this.#options.env.clock, node.datacenter, token);
+      try {
+        await this.#write(operation, node, withNode, call.options);
+      } finally {
+        call.release();
+      }
+    });
   }
 
   async #write(operation: Operation, node: NodeEntry, withNode: boolean, call: CallOptions): Promise<void> {
@@ -109,14 +131,28 @@ export class CatalogRequests {
     return carriage && { ServiceID: serviceId, Generation: carriage.generation };
   }
 
-  #tokenOf(operation: Operation): string {
+  /** The tokens to try, in order. */
+  #tokensOf(operation: Operation): readonly string[] {
     const { agentToken, defaultToken, fileToken, state } = this.#options;
-    if (operation.kind !== 'register-service' && operation.kind !== 'register-check')
-      return agentToken() || defaultToken();
-    const item =
-      operation.kind === 'register-service' ? state.service(operation.service) : state.check(operation.check);
-    return item?.token || (item?.source === 'file' ? fileToken() : defaultToken());
+    const own = agentToken() || defaultToken();
+    if (operation.kind !== 'register-service' && operation.kind !== 'register-check') return [own];
+    const tokenOf = (item: CheckRecord | ServiceRecord | undefined): string =>
+      item?.token || (item?.source === 'file' ? fileToken() : defaultToken());
+    const service = state.service(operation.service);
+    const check = operation.kind === 'register-check' ? state.check(operation.check) : undefined;
+    const tokens = [tokenOf(check ?? service)];
+    if (check?.updateToken) tokens.push(check.updateToken);
+    // 0.2.0 servers do not accept the agent's token for a floating service.
+    if (service?.floating !== undefined) return [own, ...tokens];
+    // Maintenance mode outlasts the token of the operator who enabled it.
+    if (check?.check.Type === 'maintenance') tokens.push(service === undefined ? own : tokenOf(service));
+    return tokens;
   }
+}
+
+/** An agent that may not update its node can still sync its services. */
+function ignoreDenial(error: unknown): void {
+  if (!isDenied(error)) throw error;
 }
 
 function withTimeout(

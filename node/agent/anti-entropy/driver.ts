@@ -6,7 +6,7 @@ import type { Logger } from '../../../shared/log.ts';
 import type { LocalChange } from '../local/local-state.ts';
 import { type CatalogRequestOptions, CatalogRequests } from './catalog-requests.ts';
 import { isRegistration, type Operation, type Outcome, SyncCore } from './core.ts';
-import { isMissingService, isNotPlaced, outcomeOf } from './messages.ts';
+import { isMissingService, isNameReserved, isNotPlaced, outcomeOf } from './messages.ts';
 import { fullSyncDelayMs, outputDelayMs, retryDelayMs, serverJoinedDelayMs } from './timing.ts';
 
 export interface AntiEntropyOptions extends CatalogRequestOptions {
@@ -36,6 +36,9 @@ export interface AntiEntropy {
 
 /** Requests under way at once; what one turn brings travels together as far as that. */
 const MAX_IN_FLIGHT = 64;
+/** Time for the leader to hand the node's name to this agent. */
+const NAME_RETRY_MS = 3000;
+
 export function createAntiEntropy(options: AntiEntropyOptions): AntiEntropy {
   return new SyncDriver(options);
 }
@@ -227,6 +230,7 @@ class SyncDriver implements AntiEntropy {
   }
 
   #onRefused(operation: Operation, failure: unknown): void {
+    if (isNameReserved(failure)) this.#scheduleFullSync(NAME_RETRY_MS);
     if (operation.kind !== 'register-check' || !isMissingService(failure)) return;
     this.#core.serviceIsMissing(operation.service);
     this.#core.checkSet(operation.check, operation.service, true);

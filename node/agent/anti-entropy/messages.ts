@@ -89,6 +89,34 @@ export function isNotPlaced(thrown: unknown): boolean {
   return toConsulError(thrown).message.includes(NOT_PLACED);
 }
 
+/** The token lacks a permission or no longer exists. */
+export function isDenied(thrown: unknown): boolean {
+  const error = toConsulError(thrown);
+  return error.code === 'permission-denied' || isAclNotFound(error);
+}
+
+/** The catalog has this node's name under another ID, until the leader hands it to the live member. */
+export function isNameReserved(thrown: unknown): boolean {
+  return toConsulError(thrown).message.includes('is reserved by node');
+}
+
+/** Sends with one token after the other until the servers accept one. @throws the last denial, or any other error */
+export async function withAnyToken<T>(
+  tokens: readonly string[],
+  send: (token: string) => Promise<T>,
+): Promise<T> {
+  let denial: unknown;
+  for (const token of new Set(tokens)) {
+    try {
+      return await send(token);
+    } catch (error) {
+      if (!isDenied(error)) throw error;
+      denial = error;
+    }
+  }
+  throw denial;
+}
+
 function isAclNotFound(error: ConsulError): boolean {
   return error.message.includes('ACL not found');
 }

@@ -22,6 +22,7 @@ import { Harness, readHandler } from '../../server/endpoints/harness.ts';
 import { check, healthArgs, registration, service } from '../../server/endpoints/samples.ts';
 import { createLocalAgent } from '../local/local-agent.ts';
 import type { LocalAgent, LocalAgentOptions } from '../local/types.ts';
+import { CALLER } from '../testing/fake-backend.ts';
 
 const FLOATING = { source: 'api', replaceExistingChecks: false, isFloating: true } as const;
 const DIRECT = { source: 'api', replaceExistingChecks: false } as const;
@@ -122,42 +123,42 @@ async function failure(work: Promise<unknown>): Promise<string> {
 
 describe('registering', () => {
   it('is committed and known here when it is answered', async () => {
-    await n1.registerService(web(), FLOATING);
+    await n1.registerService(CALLER, web(), FLOATING);
     expect([...n1.services().keys()]).toEqual(['web']);
     expect(catalog()).toEqual(['n1 alive=critical']);
   });
 
   it('writes nothing to the disk, heartbeats included', async () => {
-    await n1.registerService(web(), FLOATING);
-    await n1.updateTtl('alive', 'passing', 'well');
+    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.updateTtl(CALLER, 'alive', 'passing', 'well');
     await n1.stop();
     const files = readdirSync(folder, { recursive: true, withFileTypes: true });
     expect(files.filter((entry) => entry.isFile())).toEqual([]);
   });
 
   it('again changes the service and keeps checks that were added, unless they are to go', async () => {
-    await n1.registerService(web(), FLOATING);
-    await n1.registerCheck(ttl({ CheckID: 'more', ServiceID: 'web', Status: 'warning' }));
-    await n1.updateTtl('alive', 'passing', '');
-    await n1.registerService(web({ Port: 81 }), FLOATING);
+    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.registerCheck(CALLER, ttl({ CheckID: 'more', ServiceID: 'web', Status: 'warning' }));
+    await n1.updateTtl(CALLER, 'alive', 'passing', '');
+    await n1.registerService(CALLER, web({ Port: 81 }), FLOATING);
     await settle();
     expect(catalog()).toEqual(['n1 alive=passing more=warning']);
     expect(n1.services().get('web')?.Port).toBe(81);
-    await n1.registerService(web(), { ...FLOATING, replaceExistingChecks: true });
+    await n1.registerService(CALLER, web(), { ...FLOATING, replaceExistingChecks: true });
     await settle();
     expect([catalog(), statuses(n1)]).toEqual([['n1 alive=passing'], ['alive=passing']]);
   });
 
   it('leaves a service alone that is this agent’s own', async () => {
-    await n1.registerService(web(), DIRECT);
-    await n1.registerService(web({ Port: 81 }), FLOATING);
+    await n1.registerService(CALLER, web(), DIRECT);
+    await n1.registerService(CALLER, web({ Port: 81 }), FLOATING);
     expect(harness.value(floatingList, {})).toEqual([]);
     expect(n1.services().get('web')?.Port).toBe(81);
   });
 
   it('directly makes a floating service this agent’s own', async () => {
-    await n1.registerService(web(), FLOATING);
-    await n1.registerService(web({ Port: 81 }), DIRECT);
+    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.registerService(CALLER, web({ Port: 81 }), DIRECT);
     await settle();
     expect(harness.value(floatingList, {})).toEqual([]);
     expect([catalog(), n1.services().get('web')?.Port]).toEqual([['n1 alive=critical'], 81]);
@@ -166,14 +167,14 @@ describe('registering', () => {
 
   it('waits until the leader has noticed that the agent is back', async () => {
     harness.write(catalogRegister, registration('n1', { Check: check('serfHealth', 'critical') }));
-    const registered = n1.registerService(web(), FLOATING);
+    const registered = n1.registerService(CALLER, web(), FLOATING);
     await settle();
     harness.write(catalogRegister, registration('n1', { Check: check('serfHealth', 'passing') }));
     await settle();
     await registered;
     expect(catalog()).toEqual(['n1 alive=critical']);
     harness.write(catalogRegister, registration('n2', { Check: check('serfHealth', 'critical') }));
-    const refused = failure(n2.registerService(web(), FLOATING));
+    const refused = failure(n2.registerService(CALLER, web(), FLOATING));
     await env.clock.advanceAsync(6000);
     expect(await refused).toMatch(/is not known to be alive/);
   });
@@ -181,15 +182,15 @@ describe('registering', () => {
 
 describe('moving', () => {
   it('goes on with the last status, and the TTL begins anew', async () => {
-    await n1.registerService(web(), FLOATING);
-    await n1.updateTtl('alive', 'warning', 'slow');
+    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.updateTtl(CALLER, 'alive', 'warning', 'slow');
     await settle();
     await env.clock.advanceAsync(50_000);
     await move('n2');
     expect([statuses(n1), statuses(n2), catalog()]).toEqual([[], ['alive=warning'], ['n2 alive=warning']]);
     await env.clock.advanceAsync(50_000);
     expect(catalog()).toEqual(['n2 alive=warning']);
-    await n2.updateTtl('alive', 'passing', '');
+    await n2.updateTtl(CALLER, 'alive', 'passing', '');
     await settle();
     expect(catalog()).toEqual(['n2 alive=passing']);
     await env.clock.advanceAsync(61_000);
@@ -197,48 +198,48 @@ describe('moving', () => {
   });
 
   it('back and forth takes the status of the carrier between', async () => {
-    await n1.registerService(web(), FLOATING);
-    await n1.updateTtl('alive', 'warning', '');
+    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.updateTtl(CALLER, 'alive', 'warning', '');
     await settle();
     await move('n2');
-    await n2.updateTtl('alive', 'passing', '');
+    await n2.updateTtl(CALLER, 'alive', 'passing', '');
     await settle();
     await move('n1');
     expect([statuses(n1), statuses(n2), catalog()]).toEqual([['alive=passing'], [], ['n1 alive=passing']]);
   });
 
   it('takes maintenance mode and added checks along', async () => {
-    await n1.registerService(web(), FLOATING);
-    await n1.setServiceMaintenance('web', true, 'work');
-    await n1.registerCheck(ttl({ CheckID: 'more', ServiceID: 'web' }));
-    await n1.deregisterCheck('alive');
+    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.setServiceMaintenance(CALLER, 'web', true, 'work');
+    await n1.registerCheck(CALLER, ttl({ CheckID: 'more', ServiceID: 'web' }));
+    await n1.deregisterCheck(CALLER, 'alive');
     await move('n2');
     expect(catalog()).toEqual(['n2 _service_maintenance:web=critical more=critical']);
-    await n2.setServiceMaintenance('web', false, '');
+    await n2.setServiceMaintenance(CALLER, 'web', false, '');
     expect(catalog()).toEqual(['n2 more=critical']);
   });
 
   it('takes a sidecar along', async () => {
     const Connect = { SidecarService: { Name: '' } };
-    await n1.registerService(web({ Port: 80, Connect }), FLOATING);
+    await n1.registerService(CALLER, web({ Port: 80, Connect }), FLOATING);
     expect([...n1.services().keys()]).toEqual(['web', 'web-sidecar-proxy']);
     await move('n2');
     expect([[...n1.services().keys()], [...n2.services().keys()]]).toEqual([
       [],
       ['web', 'web-sidecar-proxy'],
     ]);
-    await n2.deregisterService('web');
+    await n2.deregisterService(CALLER, 'web');
     expect([...n2.services().keys()]).toEqual([]);
   });
 
-  it('keeps the last status of a script that the next agent must not run', async () => {
+  it('marks a script check critical when the next agent may not run it', async () => {
     await n1.stop();
     n1 = await startAgent('n1', { enableScriptChecks: true });
     const script = ttl({ TTL: 0, ScriptArgs: ['/bin/true'], Interval: 3600e9, Status: 'passing' });
-    await n1.registerService(web({ Checks: [script] }), FLOATING);
+    await n1.registerService(CALLER, web({ Checks: [script] }), FLOATING);
     await move('n2');
     await env.clock.advanceAsync(120_000);
-    expect(catalog()).toEqual(['n2 alive=passing']);
+    expect(catalog()).toEqual(['n2 alive=critical']);
   });
 
   it('goes on with definitions that the first release has written', async () => {
@@ -256,8 +257,8 @@ describe('moving', () => {
   });
 
   it('is over when the configuration of the carrier names such a service', async () => {
-    await n1.registerService(web(), FLOATING);
-    await n1.updateTtl('alive', 'passing', '');
+    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.updateTtl(CALLER, 'alive', 'passing', '');
     await n1.reloadDefinitions({ services: [web({ Port: 99 })], checks: [] });
     await env.clock.advanceAsync(20_000);
     expect(harness.value(floatingList, {})).toEqual([]);
@@ -267,8 +268,8 @@ describe('moving', () => {
 
 describe('restarting', () => {
   it('learns what is placed here from the servers', async () => {
-    await n1.registerService(web(), FLOATING);
-    await n1.updateTtl('alive', 'passing', '');
+    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.updateTtl(CALLER, 'alive', 'passing', '');
     await settle();
     await n1.stop();
     n1 = await startAgent('n1', { dataDir: folder });
@@ -280,10 +281,10 @@ describe('restarting', () => {
 
 describe('deregistering', () => {
   it('removes a service that another agent carries when the virtual agent is meant', async () => {
-    await n1.registerService(web(), FLOATING);
-    await expect(n2.deregisterService('web')).rejects.toThrow('Unknown service ID "web"');
+    await n1.registerService(CALLER, web(), FLOATING);
+    await expect(n2.deregisterService(CALLER, 'web')).rejects.toThrow('Unknown service ID "web"');
     expect(catalog()).toHaveLength(1);
-    await n2.deregisterService('web', { isFloating: true });
+    await n2.deregisterService(CALLER, 'web', { isFloating: true });
     await settle();
     expect([catalog(), [...n1.services().keys()]]).toEqual([[], []]);
     await env.clock.advanceAsync(130_000);
@@ -292,7 +293,7 @@ describe('deregistering', () => {
 
   it('happens to a service that was critical for too long', async () => {
     const checks = [ttl({ TTL: 10e9, DeregisterCriticalServiceAfter: 60e9 })];
-    await n1.registerService(web({ Checks: checks }), FLOATING);
+    await n1.registerService(CALLER, web({ Checks: checks }), FLOATING);
     await env.clock.advanceAsync(15_000);
     expect(catalog()).toEqual(['n1 alive=critical']);
     await env.clock.advanceAsync(110_000);

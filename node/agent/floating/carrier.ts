@@ -10,6 +10,7 @@ import {
   type FloatingPlace,
   type PlacedService,
 } from '../../../shared/model/floating.ts';
+import type { AgentCaller } from '../../http/agent-api.ts';
 import type { Backend, CallOptions, ReadOptions } from '../../rpc/backend.ts';
 import {
   floatingChecks,
@@ -19,8 +20,14 @@ import {
   floatingRegister,
 } from '../../rpc/endpoints.ts';
 import { follow } from '../../rpc/follow.ts';
-import { type NodeEntry, registerRequest } from '../anti-entropy/messages.ts';
-import type { LocalState } from '../local/local-state.ts';
+import {
+  isDenied,
+  isNameReserved,
+  type NodeEntry,
+  registerRequest,
+  withAnyToken,
+} from '../anti-entropy/messages.ts';
+import type { LocalState, ServiceRecord } from '../local/local-state.ts';
 import { type CarryOptions, carry, drop } from './carry.ts';
 import { Knowledge } from './knowledge.ts';
 
@@ -31,7 +38,10 @@ export interface CarrierOptions extends CarryOptions {
   readonly node: () => NodeEntry;
   readonly agentToken: () => string;
   readonly defaultToken: () => string;
+  readonly fileToken?: (() => string) | undefined;
 }
+
+type Credentials = Pick<AgentCaller, 'token' | 'requestId'>;
 
 /** One wait for news. Short, so that a server that hangs does not keep them long. */
 const WAIT_MS = 15_000;
@@ -80,10 +90,10 @@ export class Carrier {
   }
 
   /** Resolves when the service is placed here and known here. @throws ConsulError, by rejection */
-  async register(parts: readonly FloatingPart[], replaceChecks: boolean): Promise<void> {
+  async register(parts: readonly FloatingPart[], replaceChecks: boolean, caller: Credentials): Promise<void> {
     const { backend, env } = this.#o;
     const node = registerRequest(this.#o.node(), undefined, [], true);
-    const options = this.#call(parts[0]?.token ?? '');
+    const options = this.#callFor(caller);
     const endMs = env.clock.monotonicMs() + REVIVAL_MS;
     for (;;) {
       try {
@@ -91,7 +101,7 @@ export class Carrier {
         this.#placed(placed);
         return;
       } catch (error) {
-        const isReviving = toConsulError(error).message.includes(CARRIER_FAILED);
+        const isReviving = toConsulError(error).message.includes(CARRIER_FAILED) || isNameReserved(error);
         if (!isReviving || env.clock.monotonicMs() >= endMs) throw error;
         await sleep(env.clock, REVIVAL_PAUSE_MS);
       }
@@ -102,25 +112,31 @@ export class Carrier {
   async changeChecks(
     id: string,
     change: Partial<Pick<FloatingCheckChange, 'set' | 'remove'>>,
-    token: string,
+    caller: Credentials,
   ): Promise<void> {
     const wanted = { id, node: this.#o.node().nodeName, set: [], remove: [], ...change };
-    this.#placed(await this.#o.backend.write(floatingChecks, wanted, this.#call(token)));
+    this.#placed(await this.#o.backend.write(floatingChecks, wanted, this.#callFor(caller)));
+  }
+
+  /** Removes a floating service wherever it is placed. @returns whether there was one */
+  async deregister(id: string, caller: Credentials): Promise<boolean> {
+    return this.#deregister(id, 0, false, caller);
   }
 
   /**
-   * Removes a floating service wherever it is.
+   * Removes a service that has been critical for too long, unless its placement has changed.
    *
-   * @param generation only while its placement is this one; 0: in any case
-   * @returns whether there was one
+   * @param registeredWith the fallback for 0.2.0 servers, which do not accept the agent's token
    */
-  async deregister(id: string, generation: number, token: string): Promise<boolean> {
-    return this.#deregister(id, generation, false, token);
+  async reap(id: string, generation: number, registeredWith: string): Promise<void> {
+    await withAnyToken([this.#o.agentToken(), registeredWith], (token) =>
+      this.#deregister(id, generation, false, { token }),
+    );
   }
 
   /** Makes a service that is carried here this agent's own. */
   async release(id: string, token: string): Promise<void> {
-    await this.#deregister(id, 0, true, token);
+    await this.#deregister(id, 0, true, { token });
   }
 
   /** Something that was believed to be carried here is not: asks at once. */
@@ -146,9 +162,9 @@ export class Carrier {
     this.#isRefreshing = false;
   }
 
-  async #deregister(id: string, generation: number, release: boolean, token: string): Promise<boolean> {
+  async #deregister(id: string, generation: number, release: boolean, caller: Credentials): Promise<boolean> {
     const request = { id, generation, release };
-    const index = await this.#o.backend.write(floatingDeregister, request, this.#call(token));
+    const index = await this.#o.backend.write(floatingDeregister, request, this.#callFor(caller));
     if (index === 0) return false;
     this.#writes++;
     // A released service is dropped, or made the agent's own, by whoever asked for it.
@@ -202,24 +218,31 @@ export class Carrier {
     if (this.#isStopped() || !this.#knowledge.isCurrent(placed)) return;
     const known = registry.state.service(placed.id)?.floating;
     if (known !== undefined && known.id === placed.id && known.generation >= placed.generation) return;
-    if (isOwn(registry.state, placed)) {
-      void this.#giveUp(placed);
+    const [own] = ownServices(registry.state, placed);
+    if (own !== undefined) {
+      void this.#giveUp(placed, own);
       return;
     }
     if (known === undefined) log.info('carrying floating service', { service: placed.id });
     carry(this.#o, placed);
   }
 
-  /** The agent's own service of this ID came first. */
-  async #giveUp({ id, generation, parts }: PlacedService): Promise<void> {
-    const request = { id, generation, release: true };
+  /** The agent's own service with this ID replaces the placement if its token allows that, and yields otherwise. */
+  async #giveUp(placed: PlacedService, own: ServiceRecord): Promise<void> {
+    const { backend, fileToken, log, registry } = this.#o;
+    const { id, generation } = placed;
+    const token = own.token || (own.source === 'file' ? (fileToken?.() ?? '') : '');
     try {
-      await this.#o.backend.write(floatingDeregister, request, this.#call(parts[0]?.token ?? ''));
+      await backend.write(floatingDeregister, { id, generation, release: true }, this.#call(token));
     } catch (error) {
-      this.#o.log.warn('failed to release floating service', {
-        service: id,
-        error: toConsulError(error).message,
-      });
+      const fields = { service: id, error: toConsulError(error).message };
+      if (!isDenied(error) || registry.state.service(own.service.ID) !== own) {
+        log.warn('failed to release floating service', fields);
+        return;
+      }
+      log.warn('removing local service whose ID belongs to a floating service', fields);
+      registry.forgetService(own.service.ID);
+      this.#take(placed);
     }
   }
 
@@ -227,6 +250,10 @@ export class Carrier {
     this.#writes++;
     this.#knowledge.wrote(placed.generation);
     this.#take(placed);
+  }
+
+  #callFor({ token, requestId }: Credentials): CallOptions {
+    return { ...this.#call(token), ...(requestId !== undefined && { requestId }) };
   }
 
   #call(token: string): CallOptions {
@@ -248,17 +275,17 @@ interface Plan {
 /** @param places everything that is placed on this agent, newer than all that `state` carries */
 function planCarriage(state: Pick<LocalState, 'carriages'>, places: readonly FloatingPlace[]): Plan {
   const carried = new Map([...state.carriages()].map(({ id, generation }) => [id, generation]));
-  const wanted = new Set(places.map(({ id }) => id));
+  const wanted = new Map(places.map(({ id, generation }) => [id, generation]));
   return {
     fetch: places.filter(({ id, generation }) => carried.get(id) !== generation),
-    drop: [...carried.keys()].filter((id) => !wanted.has(id)),
+    // A restore can bring back an earlier generation.
+    drop: [...carried].flatMap(([id, generation]) => ((wanted.get(id) ?? 0) < generation ? id : [])),
   };
 }
 
-/** Whether the agent has a service of its own with one of the IDs. */
-function isOwn(state: Pick<LocalState, 'service'>, { parts }: PlacedService): boolean {
-  return parts.some(({ service }) => {
-    const record = state.service(service.ID);
-    return record !== undefined && record.floating === undefined;
-  });
+/** The agent's own services that have one of the placement's IDs. */
+function ownServices(state: Pick<LocalState, 'service'>, { parts }: PlacedService): ServiceRecord[] {
+  return parts
+    .flatMap(({ service }) => state.service(service.ID) ?? [])
+    .filter(({ floating }) => floating === undefined);
 }

@@ -67,12 +67,15 @@ function carryCheck(
   const { registry, nodeName } = options;
   const here = registry.state.check(check.CheckID);
   const before = isContinued && here?.check.ServiceID === service.ID ? here : undefined;
-  const runs = runnable(options, definition && renamed(definition), check.CheckID);
+  const current = definition === null ? undefined : renamed(definition);
+  const problem = current && whyNotRunnable(options, current, check.CheckID);
+  const runs = problem === undefined ? current : undefined;
   const wanted: HealthCheck = {
     ...check,
     Node: nodeName,
     Status: before?.check.Status ?? check.Status,
     Output: before?.check.Output ?? check.Output,
+    ...(problem !== undefined && { Status: 'critical', Output: problem }),
     ServiceID: service.ID,
     ServiceName: service.Service,
     ServiceTags: service.Tags,
@@ -91,19 +94,18 @@ function carryCheck(
   registry.carryCheck(record, restarts, isKnown);
 }
 
-/** What this agent may not or cannot run keeps the status that it came with. */
-function runnable(
-  { log, ...permissions }: CarryOptions,
-  definition: CheckDefinition | null,
+/** The output for a check that this agent may not run, or undefined. */
+function whyNotRunnable(
+  options: CarryOptions,
+  definition: CheckDefinition,
   check: string,
-): CheckDefinition | undefined {
-  if (definition === null) return undefined;
+): string | undefined {
   try {
-    requirePermitted(definition, 'api', permissions);
-    return definition;
-  } catch (error) {
-    log.warn('cannot run check of a floating service', { check, error: messageOf(error) });
+    requirePermitted(definition, 'api', options);
     return undefined;
+  } catch (error) {
+    options.log.warn('cannot run check of a floating service', { check, error: messageOf(error) });
+    return `Check cannot run on node ${options.nodeName}: ${messageOf(error)}`;
   }
 }
 

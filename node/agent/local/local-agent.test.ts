@@ -4,7 +4,7 @@ import { createLogger, formatLogLine } from '../../../shared/log.ts';
 import type { CheckDefinition, ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../../shared/simulated-env.ts';
 import { DEFAULT_CONFIG } from '../../config/testing.ts';
-import { FakeBackend } from '../testing/fake-backend.ts';
+import { CALLER, FakeBackend } from '../testing/fake-backend.ts';
 import { createLocalAgent } from './local-agent.ts';
 import type { LocalAgent, LocalAgentOptions } from './types.ts';
 
@@ -59,7 +59,7 @@ async function failure(action: Promise<unknown>): Promise<string> {
 
 describe('a service', () => {
   it('gets every default, in wire form and order', async () => {
-    await agent.registerService(service({}), API);
+    await agent.registerService(CALLER, service({}), API);
     expect(JSON.stringify(agent.services().get('web'))).toBe(
       '{"ID":"web","Service":"web","Tags":[],"Address":"","Meta":null,"Weights":{"Passing":1,"Warning":1},' +
         '"EnableTagOverride":false,"Proxy":{"Mode":"","MeshGateway":{},"Expose":{}},"Connect":{},"PeerName":"","CreateIndex":0,"ModifyIndex":0}',
@@ -82,7 +82,7 @@ describe('a service', () => {
       Kind: 'mesh-gateway',
       Connect: { Native: true },
     });
-    await agent.registerService(given, API);
+    await agent.registerService(CALLER, given, API);
     expect(JSON.stringify(agent.services().get('web-1'))).toBe(
       '{"Kind":"mesh-gateway","ID":"web-1","Service":"web","Tags":["primary","v1"],"Address":"10.1.2.3","TaggedAddresses":{' +
         '"lan":{"Address":"10.1.2.3","Port":8080},"lan_ipv4":{"Address":"10.1.2.3","Port":8080},' +
@@ -93,19 +93,19 @@ describe('a service', () => {
   });
 
   it('with an IPv6 address gets the other tags', async () => {
-    await agent.registerService(service({ Address: '2001:db8::1', Port: 1 }), API);
+    await agent.registerService(CALLER, service({ Address: '2001:db8::1', Port: 1 }), API);
     expect(Object.keys(agent.services().get('web')?.TaggedAddresses ?? {})).toEqual(['lan_ipv6', 'wan_ipv6']);
   });
 
   it('is in the catalog before the registration is answered', async () => {
-    await agent.registerService(service({ Checks: [ttl()] }), API);
+    await agent.registerService(CALLER, service({ Checks: [ttl()] }), API);
     expect([...backend.services.keys()]).toEqual(['web']);
     expect([...backend.checks.keys()]).toEqual(['service:web']);
   });
 
   it('is registered also without a leader', async () => {
     backend.failure = noClusterLeader();
-    await agent.registerService(service({}), API);
+    await agent.registerService(CALLER, service({}), API);
     expect(agent.services().has('web')).toBe(true);
     expect(lines.at(-1)).toBe(
       '[ERROR] agent.anti_entropy: failed to sync changes: service=web error="No cluster leader"',
@@ -113,16 +113,18 @@ describe('a service', () => {
   });
 
   it('goes with its checks, here and there', async () => {
-    await agent.registerService(service({ Checks: [ttl()] }), API);
-    await agent.registerCheck(ttl({ Name: 'extra', ServiceID: 'web' }));
-    await agent.deregisterService('web');
+    await agent.registerService(CALLER, service({ Checks: [ttl()] }), API);
+    await agent.registerCheck(CALLER, ttl({ Name: 'extra', ServiceID: 'web' }));
+    await agent.deregisterService(CALLER, 'web');
     expect(agent.services().size + agent.checks().size).toBe(0);
     expect(backend.services.size + backend.checks.size).toBe(0);
-    expect(await failure(agent.updateTtl('extra', 'passing', ''))).toContain('Unknown check ID "extra"');
+    expect(await failure(agent.updateTtl(CALLER, 'extra', 'passing', ''))).toContain(
+      'Unknown check ID "extra"',
+    );
   });
 
   it('of a name that DNS cannot carry is registered with a warning', async () => {
-    await agent.registerService(service({ Name: 'we b', Tags: ['under_score'] }), API);
+    await agent.registerService(CALLER, service({ Name: 'we b', Tags: ['under_score'] }), API);
     expect(lines.filter((line) => line.includes('WARN'))).toEqual([
       '[WARN]  agent: Service name will not be discoverable via DNS due to invalid characters. Valid characters include all alpha-numerics and dashes.: service="we b"',
       '[WARN]  agent: Service tag will not be discoverable via DNS due to invalid characters. Valid characters include all alpha-numerics and dashes.: tag=under_score',
@@ -131,24 +133,24 @@ describe('a service', () => {
 
   it('wakes its watchers once when it changes or goes, not when it is registered as it was', async () => {
     let woken = 0;
-    await agent.registerService(service({}), API);
+    await agent.registerService(CALLER, service({}), API);
     agent.onServiceChange('web', () => woken++);
     const cancel = agent.onServiceChange('web', () => (woken += 100));
     cancel();
-    await agent.registerService(service({}), API);
+    await agent.registerService(CALLER, service({}), API);
     expect(woken).toBe(0);
-    await agent.registerService(service({ Port: 2 }), API);
-    await agent.registerService(service({ Port: 3 }), API);
+    await agent.registerService(CALLER, service({ Port: 2 }), API);
+    await agent.registerService(CALLER, service({ Port: 3 }), API);
     expect(woken).toBe(1);
     agent.onServiceChange('web', () => woken++);
-    await agent.deregisterService('web');
+    await agent.deregisterService(CALLER, 'web');
     expect(woken).toBe(2);
   });
 });
 
 describe('the checks of a service', () => {
   it('get default IDs, names and status', async () => {
-    await agent.registerService(service({ ID: 'w1', Tags: ['t'], Checks: [ttl()] }), API);
+    await agent.registerService(CALLER, service({ ID: 'w1', Tags: ['t'], Checks: [ttl()] }), API);
     expect(JSON.stringify(agent.checks().get('service:w1'))).toBe(
       `{"Node":"n1","CheckID":"service:w1","Name":"Service 'web' check","Status":"critical","Notes":"","Output":"",` +
         `"ServiceID":"w1","ServiceName":"web","ServiceTags":["t"],"Type":"ttl","Interval":"","Timeout":"","ExposedPort":0,"Definition":{},"CreateIndex":0,"ModifyIndex":0}`,
@@ -158,17 +160,17 @@ describe('the checks of a service', () => {
       ttl({ Status: 'warning' }),
       ttl({ CheckID: 'third', Name: 'named' }),
     ];
-    await agent.registerService(service({ ID: 'w2', Checks: several }), API);
+    await agent.registerService(CALLER, service({ ID: 'w2', Checks: several }), API);
     const statuses = ['service:w2:1', 'service:w2:2', 'third'].map((id) => agent.checks().get(id)?.Status);
     expect(statuses).toEqual(['passing', 'warning', 'critical']);
   });
 
   it('stay when a registration does not mention them, and go when it is to replace them', async () => {
     const named = (id: string) => ttl({ CheckID: id, Name: id });
-    await agent.registerService(service({ Checks: [named('a'), named('b')] }), API);
-    await agent.registerService(service({ Checks: [named('c')] }), API);
+    await agent.registerService(CALLER, service({ Checks: [named('a'), named('b')] }), API);
+    await agent.registerService(CALLER, service({ Checks: [named('c')] }), API);
     expect([...agent.checks().keys()]).toEqual(['a', 'b', 'c']);
-    await agent.registerService(service({ Checks: [named('d')] }), {
+    await agent.registerService(CALLER, service({ Checks: [named('d')] }), {
       source: 'api',
       replaceExistingChecks: true,
     });
@@ -177,15 +179,15 @@ describe('the checks of a service', () => {
   });
 
   it('keep status and output when registered again', async () => {
-    await agent.registerService(service({ Checks: [ttl()] }), API);
-    await agent.updateTtl('service:web', 'passing', 'fine');
-    await agent.registerService(service({ Port: 1, Checks: [ttl({ Status: 'critical' })] }), API);
+    await agent.registerService(CALLER, service({ Checks: [ttl()] }), API);
+    await agent.updateTtl(CALLER, 'service:web', 'passing', 'fine');
+    await agent.registerService(CALLER, service({ Port: 1, Checks: [ttl({ Status: 'critical' })] }), API);
     expect(agent.checks().get('service:web')).toMatchObject({ Status: 'passing', Output: 'fine' });
   });
 
   it('follow the service to another name and other tags', async () => {
-    await agent.registerService(service({ Checks: [ttl()] }), API);
-    await agent.registerService(service({ ID: 'web', Name: 'other', Tags: ['x'] }), API);
+    await agent.registerService(CALLER, service({ Checks: [ttl()] }), API);
+    await agent.registerService(CALLER, service({ ID: 'web', Name: 'other', Tags: ['x'] }), API);
     expect(agent.checks().get('service:web')).toMatchObject({ ServiceName: 'other', ServiceTags: ['x'] });
     expect(backend.checks.get('service:web')).toMatchObject({ ServiceName: 'other', ServiceTags: ['x'] });
   });
@@ -305,24 +307,26 @@ describe('a refused service', () => {
     ],
   ];
   it.each(cases)('%s', async (_name, fields, expected) => {
-    expect(await failure(agent.registerService(service(fields), API))).toBe(expected);
+    expect(await failure(agent.registerService(CALLER, service(fields), API))).toBe(expected);
     expect(agent.services().size + agent.checks().size).toBe(0);
     await env.clock.advanceAsync(0);
     expect(backend.log()).toEqual(['node']);
   });
 
   it('leaves the one that was there', async () => {
-    await agent.registerService(service({ Port: 1 }), API);
-    await failure(agent.registerService(service({ Port: 2, Weights: { Passing: 0, Warning: 0 } }), API));
+    await agent.registerService(CALLER, service({ Port: 1 }), API);
+    await failure(
+      agent.registerService(CALLER, service({ Port: 2, Weights: { Passing: 0, Warning: 0 } }), API),
+    );
     expect(agent.services().get('web')?.Port).toBe(1);
   });
 });
 
 describe('a check of its own', () => {
   it('takes its ID from the name', async () => {
-    await agent.registerCheck(ttl({ Name: 'two words', Notes: 'n' }));
+    await agent.registerCheck(CALLER, ttl({ Name: 'two words', Notes: 'n' }));
     expect(agent.checks().get('two words')).toMatchObject({ CheckID: 'two words', Type: 'ttl', Notes: 'n' });
-    await agent.registerCheck(ttl({ CheckID: 'two words', Name: 'renamed', Status: 'passing' }));
+    await agent.registerCheck(CALLER, ttl({ CheckID: 'two words', Name: 'renamed', Status: 'passing' }));
     expect(agent.checks().get('two words')).toMatchObject({ Name: 'renamed', Status: 'critical' });
   });
 
@@ -337,30 +341,30 @@ describe('a check of its own', () => {
       "500 Scripts are disabled on this agent from remote calls; to enable, configure 'enable_script_checks' to true",
     ],
   ])('%s is refused', async (_name, definition, expected) => {
-    expect(await failure(agent.registerCheck(definition))).toBe(expected);
+    expect(await failure(agent.registerCheck(CALLER, definition))).toBe(expected);
     expect(agent.checks().size).toBe(0);
   });
 
   it('can be deregistered once', async () => {
-    await agent.registerCheck(ttl({ Name: 'x' }));
-    await agent.deregisterCheck('x');
+    await agent.registerCheck(CALLER, ttl({ Name: 'x' }));
+    await agent.deregisterCheck(CALLER, 'x');
     expect(backend.checks.has('x')).toBe(false);
-    expect(await failure(agent.deregisterCheck('x'))).toBe(unknown('check', 'x'));
-    expect(await failure(agent.deregisterService('none'))).toBe(unknown('service', 'none'));
+    expect(await failure(agent.deregisterCheck(CALLER, 'x'))).toBe(unknown('check', 'x'));
+    expect(await failure(agent.deregisterService(CALLER, 'none'))).toBe(unknown('service', 'none'));
   });
 });
 
 describe('a TTL check', () => {
   it('is told by its client and pushed', async () => {
-    await agent.registerCheck(ttl({ Name: 'x' }));
-    await agent.updateTtl('x', 'warning', 'careful');
+    await agent.registerCheck(CALLER, ttl({ Name: 'x' }));
+    await agent.updateTtl(CALLER, 'x', 'warning', 'careful');
     await env.clock.advanceAsync(0);
     expect(backend.checks.get('x')).toMatchObject({ Status: 'warning', Output: 'careful' });
   });
 
   it('expires, telling its last output', async () => {
-    await agent.registerCheck(ttl({ Name: 'x', TTL: 1e9, Status: 'passing' }));
-    await agent.updateTtl('x', 'passing', 'alive');
+    await agent.registerCheck(CALLER, ttl({ Name: 'x', TTL: 1e9, Status: 'passing' }));
+    await agent.updateTtl(CALLER, 'x', 'passing', 'alive');
     await env.clock.advanceAsync(999);
     expect(agent.checks().get('x')?.Status).toBe('passing');
     await env.clock.advanceAsync(1);
@@ -368,28 +372,28 @@ describe('a TTL check', () => {
       Status: 'critical',
       Output: 'TTL expired (last output before timeout follows): alive',
     });
-    await agent.updateTtl('x', 'passing', '');
+    await agent.updateTtl(CALLER, 'x', 'passing', '');
     expect(agent.checks().get('x')).toMatchObject({ Status: 'passing', Output: '' });
   });
 
   it('is cut to the smaller limit', async () => {
     agent = createAgent({ checkOutputMaxSize: 50 });
     await agent.start({ services: [], checks: [] });
-    await agent.registerCheck(ttl({ Name: 'x', OutputMaxSize: 60 }));
-    await agent.updateTtl('x', 'passing', 'p'.repeat(60));
+    await agent.registerCheck(CALLER, ttl({ Name: 'x', OutputMaxSize: 60 }));
+    await agent.updateTtl(CALLER, 'x', 'passing', 'p'.repeat(60));
     expect(agent.checks().get('x')?.Output).toBe(`${'p'.repeat(50)} ... (captured 50 of 60 bytes)`);
   });
 
   it('keeps no output when told so', async () => {
     agent.setDiscardCheckOutput(true);
-    await agent.registerCheck(ttl({ Name: 'x' }));
-    await agent.updateTtl('x', 'passing', 'thrown away');
+    await agent.registerCheck(CALLER, ttl({ Name: 'x' }));
+    await agent.updateTtl(CALLER, 'x', 'passing', 'thrown away');
     expect(agent.checks().get('x')).toMatchObject({ Status: 'passing', Output: '' });
   });
 
   it('is what can be told of, and nothing else', async () => {
-    await agent.registerCheck(check({ Name: 'probe', TCP: '127.0.0.1:1', Interval: 3600e9 }));
-    const refusal = (id: string) => failure(agent.updateTtl(id, 'passing', ''));
+    await agent.registerCheck(CALLER, check({ Name: 'probe', TCP: '127.0.0.1:1', Interval: 3600e9 }));
+    const refusal = (id: string) => failure(agent.updateTtl(CALLER, id, 'passing', ''));
     expect(await refusal('probe')).toBe('500 CheckID "probe" does not have associated TTL');
     expect(await refusal('')).toBe(unknown('check', ''));
   });
@@ -397,9 +401,9 @@ describe('a TTL check', () => {
 
 describe('maintenance', () => {
   it('of a service is a critical check with the first reason', async () => {
-    await agent.registerService(service({ Tags: ['t'] }), API);
-    await agent.setServiceMaintenance('web', true, 'upgrade now');
-    await agent.setServiceMaintenance('web', true, 'another');
+    await agent.registerService(CALLER, service({ Tags: ['t'] }), API);
+    await agent.setServiceMaintenance(CALLER, 'web', true, 'upgrade now');
+    await agent.setServiceMaintenance(CALLER, 'web', true, 'another');
     expect(agent.checks().get('_service_maintenance:web')).toEqual({
       Node: 'n1',
       CheckID: '_service_maintenance:web',
@@ -419,25 +423,27 @@ describe('maintenance', () => {
       ModifyIndex: 0,
     });
     expect(backend.checks.has('_service_maintenance:web')).toBe(true);
-    await agent.setServiceMaintenance('web', false, '');
-    await agent.setServiceMaintenance('web', false, '');
+    await agent.setServiceMaintenance(CALLER, 'web', false, '');
+    await agent.setServiceMaintenance(CALLER, 'web', false, '');
     expect(agent.checks().size + backend.checks.size).toBe(0);
-    await agent.setServiceMaintenance('web', true, '');
+    await agent.setServiceMaintenance(CALLER, 'web', true, '');
     expect(agent.checks().get('_service_maintenance:web')?.Notes).toBe(
       'Maintenance mode is enabled for this service, but no reason was provided. This is a default message.',
     );
-    expect(await failure(agent.setServiceMaintenance('none', true, ''))).toBe(unknown('service', 'none'));
+    expect(await failure(agent.setServiceMaintenance(CALLER, 'none', true, ''))).toBe(
+      unknown('service', 'none'),
+    );
   });
 
   it('of the node likewise', async () => {
-    await agent.setNodeMaintenance(true, '');
+    await agent.setNodeMaintenance(CALLER, true, '');
     expect(agent.checks().get('_node_maintenance')).toMatchObject({
       Name: 'Node Maintenance Mode',
       ServiceID: '',
       Notes:
         'Maintenance mode is enabled for this node, but no reason was provided. This is a default message.',
     });
-    await agent.setNodeMaintenance(false, '');
+    await agent.setNodeMaintenance(CALLER, false, '');
     expect(agent.checks().size).toBe(0);
     expect(lines.filter((line) => line.includes('maintenance mode'))).toEqual([
       '[INFO]  agent: Node entered maintenance mode',
@@ -449,10 +455,12 @@ describe('maintenance', () => {
 describe('an alias check', () => {
   it('follows the service that it stands for', async () => {
     await agent.registerService(
+      CALLER,
       service({ Name: 'back', Checks: [ttl({ CheckID: 'b', Status: 'passing' })] }),
       API,
     );
     await agent.registerService(
+      CALLER,
       service({ Name: 'front', Checks: [check({ CheckID: 'f', AliasService: 'back' })] }),
       API,
     );
@@ -462,11 +470,11 @@ describe('an alias check', () => {
       return `${Type} ${Status} ${Output}`;
     };
     expect(await shown()).toBe('alias passing All checks passing.');
-    await agent.updateTtl('b', 'warning', '');
+    await agent.updateTtl(CALLER, 'b', 'warning', '');
     expect(await shown()).toBe(`alias warning Aliased check "Service 'back' check" failing: `);
-    await agent.updateTtl('b', 'critical', 'down');
+    await agent.updateTtl(CALLER, 'b', 'critical', 'down');
     expect(await shown()).toBe(`alias critical Aliased check "Service 'back' check" failing: down`);
-    await agent.deregisterService('back');
+    await agent.deregisterService(CALLER, 'back');
     expect(await shown()).toBe('alias critical Service back could not be found on node n1');
   });
 });
@@ -481,7 +489,7 @@ describe('a sidecar', () => {
     });
 
   it('is registered and removed with its service', async () => {
-    await agent.registerService(withSidecar('web'), API);
+    await agent.registerService(CALLER, withSidecar('web'), API);
     expect(agent.services().get('web-sidecar-proxy')).toMatchObject({
       Kind: 'connect-proxy',
       Service: 'web-sidecar-proxy',
@@ -499,11 +507,11 @@ describe('a sidecar', () => {
     const [listening, alias] = ['1', '2'].map((n) => agent.checks().get(`service:web-sidecar-proxy:${n}`));
     expect([listening?.Name, listening?.Type]).toEqual(['Connect Sidecar Listening', 'tcp']);
     expect([alias?.Name, alias?.Type]).toEqual(['Connect Sidecar Aliasing web', 'alias']);
-    await agent.registerService(withSidecar('db'), API);
-    await agent.registerService(withSidecar('web'), API);
+    await agent.registerService(CALLER, withSidecar('db'), API);
+    await agent.registerService(CALLER, withSidecar('web'), API);
     expect(agent.services().get('db-sidecar-proxy')?.Port).toBe(21_001);
     expect(agent.services().get('web-sidecar-proxy')?.Port).toBe(21_000);
-    await agent.deregisterService('web');
+    await agent.deregisterService(CALLER, 'web');
     expect([...agent.services().keys()]).toEqual(['db', 'db-sidecar-proxy']);
     expect([...backend.services.keys()].sort()).toEqual(['db', 'db-sidecar-proxy']);
   });
@@ -511,12 +519,12 @@ describe('a sidecar', () => {
   it('needs a port', async () => {
     agent = createAgent({ ports: { ...DEFAULT_CONFIG.ports, sidecarMax: 21_000 } });
     await agent.start({ services: [], checks: [] });
-    await agent.registerService(withSidecar('a'), API);
-    expect(await failure(agent.registerService(withSidecar('b'), API))).toBe(
+    await agent.registerService(CALLER, withSidecar('a'), API);
+    expect(await failure(agent.registerService(CALLER, withSidecar('b'), API))).toBe(
       '400 Bad request: Invalid SidecarService: no port provided for sidecar_service and none left in the configured range [21000, 21000]',
     );
     expect(agent.services().has('b')).toBe(false);
-    await agent.registerService(withSidecar('b', { Port: 9 }), API);
+    await agent.registerService(CALLER, withSidecar('b', { Port: 9 }), API);
     expect(agent.services().get('b-sidecar-proxy')?.Port).toBe(9);
   });
 });
@@ -524,7 +532,7 @@ describe('a sidecar', () => {
 describe('the reaper', () => {
   it('deregisters a service that has been critical for too long', async () => {
     const dying = ttl({ TTL: 1e9, DeregisterCriticalServiceAfter: 90e9 });
-    await agent.registerService(service({ Checks: [dying] }), API);
+    await agent.registerService(CALLER, service({ Checks: [dying] }), API);
     await env.clock.advanceAsync(90_000);
     expect(agent.services().has('web')).toBe(true);
     await env.clock.advanceAsync(31_000);
@@ -537,12 +545,12 @@ describe('the reaper', () => {
 
   it('spares one that recovered, and raises short limits', async () => {
     const nervous = ttl({ TTL: 40e9, DeregisterCriticalServiceAfter: 1e6 });
-    await agent.registerService(service({ Checks: [nervous] }), API);
+    await agent.registerService(CALLER, service({ Checks: [nervous] }), API);
     expect(lines).toContain(
       '[WARN]  agent: check has deregister interval below minimum: check=service:web minimum_interval=1m0s',
     );
     await env.clock.advanceAsync(95_000);
-    await agent.updateTtl('service:web', 'passing', '');
+    await agent.updateTtl(CALLER, 'service:web', 'passing', '');
     await env.clock.advanceAsync(39_000);
     expect(agent.services().has('web')).toBe(true);
   });
@@ -605,8 +613,8 @@ describe('definitions from files', () => {
   it('are replaced by a reload; what stays keeps its status, what came by the API stays', async () => {
     agent = createAgent();
     await agent.start(files('stays', 'goes'));
-    await agent.registerService(service({ Name: 'api' }), API);
-    await agent.updateTtl('service:stays', 'passing', 'up');
+    await agent.registerService(CALLER, service({ Name: 'api' }), API);
+    await agent.updateTtl(CALLER, 'service:stays', 'passing', 'up');
     await env.clock.advanceAsync(0);
     backend.writes.length = 0;
     agent.pauseSync();
@@ -621,7 +629,7 @@ describe('definitions from files', () => {
   it('that change on reload keep the status of their checks', async () => {
     agent = createAgent();
     await agent.start(files('a'));
-    await agent.updateTtl('service:a', 'passing', 'up');
+    await agent.updateTtl(CALLER, 'service:a', 'passing', 'up');
     await agent.reloadDefinitions({
       services: [service({ Name: 'a', Port: 5, Checks: [ttl({ Notes: 'x' })] })],
       checks: [],
@@ -681,7 +689,7 @@ it('sends its first coordinate sooner where that is wanted, and others as ever',
 });
 
 it('counts what it has', async () => {
-  await agent.registerService(service({ Checks: [ttl()] }), API);
-  await agent.registerCheck(check({ Name: 'p', TCP: '127.0.0.1:1', Interval: 3600e9 }));
+  await agent.registerService(CALLER, service({ Checks: [ttl()] }), API);
+  await agent.registerCheck(CALLER, check({ Name: 'p', TCP: '127.0.0.1:1', Interval: 3600e9 }));
   expect(agent.stats()).toEqual({ check_monitors: 0, check_ttls: 1, checks: 2, services: 1 });
 });

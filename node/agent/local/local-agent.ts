@@ -11,9 +11,12 @@ import type {
   ServiceDefinition,
 } from '../../../shared/model/definitions.ts';
 import type { FloatingPart } from '../../../shared/model/floating.ts';
+import { refusalOf, writing } from '../../acl/caller.ts';
+import type { AgentCaller } from '../../http/agent-api.ts';
 import { startCoordinateSender } from '../anti-entropy/coordinates.ts';
 import { type AntiEntropy, createAntiEntropy } from '../anti-entropy/driver.ts';
 import type { NodeEntry } from '../anti-entropy/messages.ts';
+import { isDenied } from '../anti-entropy/messages.ts';
 import { FULL_SYNC_INTERVAL_MS } from '../anti-entropy/timing.ts';
 import { outputLimit } from '../checks/kinds.ts';
 import { cutTtlOutput } from '../checks/output-buffer.ts';
@@ -111,22 +114,35 @@ class LocalServices implements LocalAgent {
     return this.#registry.state.checks();
   }
 
+  isFloating(serviceId: string): boolean {
+    return this.#registry.state.service(serviceId)?.floating !== undefined;
+  }
+
   onServiceChange(serviceId: string, changed: () => void): () => void {
     return this.#registry.state.onServiceChange(serviceId, changed);
   }
 
-  async registerService(definition: ServiceDefinition, options: RegisterServiceOptions): Promise<void> {
+  async registerService(
+    caller: AgentCaller,
+    definition: ServiceDefinition,
+    options: RegisterServiceOptions,
+  ): Promise<void> {
     const registry = this.#registry;
     const prepared = prepareService(definition, options.source, registry.prepareContext());
+    this.#authorizeReplacement(
+      caller,
+      prepared.map(({ service }) => service),
+      prepared.flatMap(({ checks }) => checks.map(({ check }) => check)),
+    );
     const mainId = serviceIdOf(definition);
     const carriage = registry.state.service(mainId)?.floating;
     if (
       options.isFloating === true &&
       (carriage !== undefined || registry.state.service(mainId) === undefined)
     )
-      return this.#carrier.register(floatingParts(prepared), options.replaceExistingChecks);
+      return this.#carrier.register(floatingParts(prepared), options.replaceExistingChecks, caller);
     // Who registers it directly wants it to be this agent's.
-    if (carriage !== undefined) await this.#carrier.release(carriage.id, definition.Token ?? '');
+    if (carriage !== undefined) await this.#carrier.release(carriage.id, caller.token);
     const isNew = registry.state.service(mainId) === undefined;
     const unwanted = new Set(options.replaceExistingChecks ? registry.state.checkIdsOf(mainId) : []);
     const serviceIds: string[] = [];
@@ -151,14 +167,28 @@ class LocalServices implements LocalAgent {
     await pushed;
   }
 
-  async deregisterService(serviceId: string, options?: DeregisterServiceOptions): Promise<void> {
+  async deregisterService(
+    caller: AgentCaller,
+    serviceId: string,
+    options?: DeregisterServiceOptions,
+  ): Promise<void> {
     const { state } = this.#registry;
-    const record = state.service(serviceId);
-    const isCarried = record?.floating !== undefined;
-    const wasFloating =
-      (isCarried || options?.isFloating === true) &&
-      (await this.#carrier.deregister(serviceId, 0, record?.token ?? ''));
-    if (isCarried || (wasFloating && record === undefined)) return;
+    const isCarried = this.isFloating(serviceId);
+    const isOwn = !isCarried && state.service(serviceId) !== undefined;
+    if (isCarried || options?.isFloating === true) {
+      try {
+        const wasFloating = await this.#carrier.deregister(serviceId, caller);
+        if (isCarried || (wasFloating && !isOwn)) return;
+      } catch (error) {
+        // Another team's floating service with the same ID must not block the removal of this agent's own.
+        if (!isOwn || !isDenied(error)) throw error;
+      }
+    }
+    await this.#removeService(serviceId);
+  }
+
+  async #removeService(serviceId: string): Promise<void> {
+    const { state } = this.#registry;
     if (state.service(serviceId) === undefined) throw unknownId('service', serviceId);
     const sidecarId = sidecarIdOf(serviceId);
     const hasSidecar = state.service(sidecarId)?.isSidecar === true;
@@ -170,15 +200,17 @@ class LocalServices implements LocalAgent {
   }
 
   async registerCheck(
+    caller: AgentCaller,
     definition: CheckDefinition,
     options: { readonly source: DefinitionSource } = { source: 'api' },
   ): Promise<void> {
     const registry = this.#registry;
     const built = prepareCheck(definition, options.source, registry.prepareContext());
+    this.#authorizeReplacement(caller, [], [built.check]);
     const { CheckID: id } = built.check;
-    if (this.#isCarried(built.check.ServiceID)) {
+    if (this.isFloating(built.check.ServiceID)) {
       const set = [{ check: built.check, definition: built.definition }];
-      return this.#carrier.changeChecks(built.check.ServiceID, { set }, definition.Token ?? '');
+      return this.#carrier.changeChecks(built.check.ServiceID, { set }, caller);
     }
     const isNew = registry.state.check(id) === undefined;
     registry.applyCheck(built, options.source, undefined);
@@ -189,18 +221,18 @@ class LocalServices implements LocalAgent {
     await pushed;
   }
 
-  async deregisterCheck(checkId: string): Promise<void> {
+  async deregisterCheck(caller: AgentCaller, checkId: string): Promise<void> {
     if (this.#registry.state.check(checkId) === undefined) throw unknownId('check', checkId);
     const service = this.#registry.state.serviceOfCheck(checkId);
     if (service?.floating !== undefined)
-      return this.#carrier.changeChecks(service.service.ID, { remove: [checkId] }, service.token);
+      return this.#carrier.changeChecks(service.service.ID, { remove: [checkId] }, caller);
     const removals = this.#registry.removeCheck(checkId);
     const pushed = this.#sync.pushed([], [checkId]);
     await this.#saved(removals);
     await pushed;
   }
 
-  async updateTtl(checkId: string, status: CheckStatus, output: string): Promise<void> {
+  async updateTtl(caller: AgentCaller, checkId: string, status: CheckStatus, output: string): Promise<void> {
     const record = this.#registry.state.check(checkId);
     if (record === undefined) throw unknownId('check', checkId);
     const { definition } = record;
@@ -209,21 +241,28 @@ class LocalServices implements LocalAgent {
     const limit = outputLimit(definition, this.#options.checkOutputMaxSize);
     const kept = cutTtlOutput(output, limit);
     this.#options.log.debug('Check status updated', { check: checkId, status });
+    this.#registry.state.setUpdateToken(checkId, caller.token);
     this.#registry.runner.renewTtl(checkId, kept);
     this.#registry.report(checkId, { status, output: kept });
-    if (!this.#isCarried(definition.ServiceID ?? ''))
+    if (!this.isFloating(definition.ServiceID ?? ''))
       this.#registry.persistence.saveTtlState(checkId, status, kept, (definition.TTL ?? 0) / NS_PER_MS);
   }
 
-  async setNodeMaintenance(enable: boolean, reason: string): Promise<void> {
+  async setNodeMaintenance(caller: AgentCaller, enable: boolean, reason: string): Promise<void> {
     const isOn = this.#registry.state.check(NODE_MAINTENANCE_ID) !== undefined;
     if (isOn === enable) return;
     this.#options.log.info(enable ? 'Node entered maintenance mode' : 'Node left maintenance mode');
-    if (enable) await this.#addMaintenance(maintenanceCheck(this.#options.nodeName, undefined, reason));
-    else await this.deregisterCheck(NODE_MAINTENANCE_ID);
+    if (enable)
+      await this.#addMaintenance(caller, maintenanceCheck(this.#options.nodeName, undefined, reason));
+    else await this.deregisterCheck(caller, NODE_MAINTENANCE_ID);
   }
 
-  async setServiceMaintenance(serviceId: string, enable: boolean, reason: string): Promise<void> {
+  async setServiceMaintenance(
+    caller: AgentCaller,
+    serviceId: string,
+    enable: boolean,
+    reason: string,
+  ): Promise<void> {
     const service = this.#registry.state.services().get(serviceId);
     if (service === undefined) throw unknownId('service', serviceId);
     const checkId = serviceMaintenanceId(serviceId);
@@ -231,8 +270,8 @@ class LocalServices implements LocalAgent {
     if (isOn === enable) return;
     const message = enable ? 'Service entered maintenance mode' : 'Service left maintenance mode';
     this.#options.log.info(message, { service: serviceId });
-    if (enable) await this.#addMaintenance(maintenanceCheck(this.#options.nodeName, service, reason));
-    else await this.deregisterCheck(checkId);
+    if (enable) await this.#addMaintenance(caller, maintenanceCheck(this.#options.nodeName, service, reason));
+    else await this.deregisterCheck(caller, checkId);
   }
 
   async reloadDefinitions(definitions: Definitions): Promise<void> {
@@ -270,16 +309,45 @@ class LocalServices implements LocalAgent {
     };
   }
 
-  #isCarried(serviceId: string): boolean {
-    return this.#registry.state.service(serviceId)?.floating !== undefined;
+  /**
+   * Requires write access to whatever a registration replaces under another name.
+   *
+   * @throws ConsulError 403
+   */
+  #authorizeReplacement(
+    caller: AgentCaller,
+    services: readonly Service[],
+    checks: readonly HealthCheck[],
+  ): void {
+    const { state } = this.#registry;
+    const owners = [
+      ...services.flatMap(({ ID, Service: name }) =>
+        state.servicesLike(ID).flatMap((old) => (old.Service === name ? [] : old.Service)),
+      ),
+      ...checks.flatMap(({ CheckID, ServiceName: name }) =>
+        state.checksLike(CheckID).flatMap((old) => (old.ServiceName === name ? [] : old.ServiceName)),
+      ),
+    ];
+    const node = writing('node', this.#options.nodeName);
+    const refusal = refusalOf(
+      caller,
+      owners.map((name) => (name === '' ? node : writing('service', name))),
+    );
+    if (refusal !== undefined) throw refusal;
   }
 
-  async #addMaintenance(check: HealthCheck): Promise<void> {
+  async #addMaintenance(caller: AgentCaller, check: HealthCheck): Promise<void> {
     const { CheckID: id } = check;
     const registry = this.#registry;
-    if (this.#isCarried(check.ServiceID))
-      return this.#carrier.changeChecks(check.ServiceID, { set: [{ check, definition: null }] }, '');
-    registry.setCheck({ check, definition: undefined, token: '', source: 'api', criticalSinceMs: undefined });
+    if (this.isFloating(check.ServiceID))
+      return this.#carrier.changeChecks(check.ServiceID, { set: [{ check, definition: null }] }, caller);
+    registry.setCheck({
+      check,
+      definition: undefined,
+      token: caller.token,
+      source: 'api',
+      criticalSinceMs: undefined,
+    });
     const pushed = this.#sync.pushed([], [id]);
     await this.#saved(registry.saveChecks([id]), () => registry.forgetCheck(id));
     await pushed;
@@ -324,8 +392,8 @@ class LocalServices implements LocalAgent {
   /** What was moved away meanwhile may be well where it is now. */
   async #reapService(serviceId: string): Promise<void> {
     const record = this.#registry.state.service(serviceId);
-    if (record?.floating === undefined) return this.deregisterService(serviceId);
-    await this.#carrier.deregister(serviceId, record.floating.generation, record.token);
+    if (record?.floating === undefined) return this.#removeService(serviceId);
+    await this.#carrier.reap(serviceId, record.floating.generation, record.token);
   }
 
   *#reapCandidates() {

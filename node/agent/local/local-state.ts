@@ -30,6 +30,8 @@ export interface CheckRecord {
   /** undefined for maintenance checks: nothing runs. */
   readonly definition: CheckDefinition | undefined;
   readonly token: string;
+  /** Token of the last TTL update, which may outlive the registering token. Not persisted. */
+  readonly updateToken?: string;
   readonly source: DefinitionSource;
   /** Monotonic time of the report that made it critical; undefined when not critical or never reported. */
   readonly criticalSinceMs: number | undefined;
@@ -77,6 +79,8 @@ export class LocalState {
   readonly #checkIds = new Map<string, Set<string>>();
   /** IDs of services by the floating service that they are part of. */
   readonly #carried = new Map<string, Set<string>>();
+  readonly #serviceSpellings = new Spellings();
+  readonly #checkSpellings = new Spellings();
   readonly #listeners = new Set<(change: LocalChange) => void>();
   readonly #serviceWatchers = new Map<string, Set<() => void>>();
 
@@ -107,6 +111,21 @@ export class LocalState {
   /** The service itself and its sidecar, as far as they are carried here. */
   carriedIds(floatingId: string): readonly string[] {
     return [...(this.#carried.get(floatingId) ?? [])];
+  }
+
+  /** The services that share a catalog entry with this ID, because the catalog ignores case. */
+  servicesLike(id: string): readonly Service[] {
+    return this.#serviceSpellings.of(id).flatMap((each) => this.#services.get(each) ?? []);
+  }
+
+  checksLike(id: string): readonly HealthCheck[] {
+    return this.#checkSpellings.of(id).flatMap((each) => this.#checks.get(each) ?? []);
+  }
+
+  setUpdateToken(checkId: string, updateToken: string): void {
+    const record = this.#checkRecords.get(checkId);
+    if (record !== undefined && (record.updateToken ?? record.token) !== updateToken)
+      this.#checkRecords.set(checkId, { ...record, updateToken });
   }
 
   serviceRecords(): Iterable<[string, ServiceRecord]> {
@@ -153,6 +172,7 @@ export class LocalState {
     this.#unlinkCarried(id);
     this.#services.set(id, record.service);
     this.#serviceRecords.set(id, record);
+    this.#serviceSpellings.add(id);
     if (record.floating !== undefined) this.#linkCarried(id, record.floating.id);
     this.#emit({ kind: 'service-set', id, isKnown });
     for (const checkId of this.checkIdsOf(id)) this.#renameService(checkId, record.service, isKnown);
@@ -174,9 +194,11 @@ export class LocalState {
     this.#unlinkCarried(id);
     if (!this.#serviceRecords.delete(id)) return undefined;
     this.#services.delete(id);
+    this.#serviceSpellings.delete(id);
     const checkIds = this.checkIdsOf(id);
     for (const checkId of checkIds) {
       this.#checks.delete(checkId);
+      this.#checkSpellings.delete(checkId);
       this.#checkRecords.delete(checkId);
     }
     this.#checkIds.delete(id);
@@ -192,6 +214,7 @@ export class LocalState {
     if (before !== undefined && before.ServiceID !== serviceId) this.#unlink(id, before.ServiceID);
     const ids = this.#checkIds.get(serviceId) ?? new Set();
     this.#checkIds.set(serviceId, ids.add(id));
+    this.#checkSpellings.add(id);
     this.#replaceCheck(record);
     this.#emit({ kind: 'check-set', id, serviceId, isKnown });
   }
@@ -203,6 +226,7 @@ export class LocalState {
     const serviceId = record.check.ServiceID;
     this.#checkRecords.delete(id);
     this.#checks.delete(id);
+    this.#checkSpellings.delete(id);
     this.#unlink(id, serviceId);
     this.#emit({ kind: 'check-removed', id, serviceId, isKnown });
     return true;
@@ -270,6 +294,28 @@ export class LocalState {
     if (watchers === undefined) return;
     this.#serviceWatchers.delete(serviceId);
     for (const changed of watchers) changed();
+  }
+}
+
+/** Finds IDs regardless of case. Lower-case IDs, the usual ones, take no memory. */
+class Spellings {
+  readonly #byLowerCase = new Map<string, Set<string>>();
+
+  /** The lower-case form, and every other spelling that was added. */
+  of(id: string): readonly string[] {
+    const key = id.toLowerCase();
+    return [key, ...(this.#byLowerCase.get(key) ?? [])];
+  }
+
+  add(id: string): void {
+    const key = id.toLowerCase();
+    if (key !== id) this.#byLowerCase.set(key, (this.#byLowerCase.get(key) ?? new Set<string>()).add(id));
+  }
+
+  delete(id: string): void {
+    const key = id.toLowerCase();
+    const ids = this.#byLowerCase.get(key);
+    if (ids?.delete(id) && ids.size === 0) this.#byLowerCase.delete(key);
   }
 }
 

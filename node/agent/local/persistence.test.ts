@@ -17,7 +17,7 @@ import { createLogger, formatLogLine } from '../../../shared/log.ts';
 import type { CheckDefinition, ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../../shared/simulated-env.ts';
 import { DEFAULT_CONFIG } from '../../config/testing.ts';
-import { FakeBackend } from '../testing/fake-backend.ts';
+import { CALLER, FakeBackend } from '../testing/fake-backend.ts';
 import { DefinitionFiles, readFolder } from './definition-files.ts';
 import { createLocalAgent } from './local-agent.ts';
 import { fileNameOf } from './registration.ts';
@@ -71,7 +71,7 @@ const json = (path: string): unknown => JSON.parse(readFileSync(path, 'utf8'));
 describe('the files', () => {
   it('are Consul’s, private, and there before the registration is answered', async () => {
     const agent = await startAgent();
-    await agent.registerService(service({ Port: 80, Token: 'secret', Checks: [ttl()] }), API);
+    await agent.registerService(CALLER, service({ Port: 80, Token: 'secret', Checks: [ttl()] }), API);
     const path = pathOf('services', 'web');
     expect(path.endsWith('/services/4b5e57f6eb2f42b9039b3d1e13929295f231749c510cbe341cd68036d9af97e2')).toBe(
       true,
@@ -84,7 +84,7 @@ describe('the files', () => {
       Token: 'secret',
       Source: 'remote',
     });
-    await agent.updateTtl('service:web', 'passing', 'fine');
+    await agent.updateTtl(CALLER, 'service:web', 'passing', 'fine');
     await agent.stop();
     expect(json(pathOf('checks/state', 'service:web'))).toEqual({
       CheckID: 'service:web',
@@ -97,9 +97,9 @@ describe('the files', () => {
 
   it('go with the item', async () => {
     const agent = await startAgent();
-    await agent.registerService(service({ Checks: [ttl()] }), API);
-    await agent.updateTtl('service:web', 'passing', '');
-    await agent.deregisterService('web');
+    await agent.registerService(CALLER, service({ Checks: [ttl()] }), API);
+    await agent.updateTtl(CALLER, 'service:web', 'passing', '');
+    await agent.deregisterService(CALLER, 'web');
     await agent.stop();
     for (const folder of ['services', 'checks/state']) expect(readdirSync(join(dataDir, folder))).toEqual([]);
     expect(readdirSync(join(dataDir, 'checks'))).toEqual(['state']);
@@ -118,7 +118,7 @@ describe('the files', () => {
   it('that cannot be written refuse the registration and leave nothing behind', async () => {
     const agent = await startAgent();
     writeFileSync(join(dataDir, 'services'), 'in the way');
-    await expect(agent.registerService(service({ Checks: [ttl()] }), API)).rejects.toThrow(
+    await expect(agent.registerService(CALLER, service({ Checks: [ttl()] }), API)).rejects.toThrow(
       /^failed to persist definition: /,
     );
     expect(agent.services().size + agent.checks().size).toBe(0);
@@ -163,9 +163,9 @@ describe('a restart', () => {
         check({ CheckID: 's', Name: 'script', ScriptArgs: ['true', 'x'], Interval: 3600e9 }),
       ],
     });
-    await first.registerService(full, API);
-    await first.registerCheck(ttl({ Name: 'own' }));
-    await first.setNodeMaintenance(true, 'why');
+    await first.registerService(CALLER, full, API);
+    await first.registerCheck(CALLER, ttl({ Name: 'own' }));
+    await first.setNodeMaintenance(CALLER, true, 'why');
     const before = [[...first.services()], [...first.checks()].sort()];
     await first.stop();
     const filesBefore = await readFolder(join(dataDir, 'checks'));
@@ -173,7 +173,7 @@ describe('a restart', () => {
     expect([[...second.services()], [...second.checks()].sort()]).toEqual(before);
     expect(second.stats()).toEqual({ check_monitors: 1, check_ttls: 1, checks: 4, services: 1 });
     // What was decoded encodes to the same again.
-    await second.registerService(full, API);
+    await second.registerService(CALLER, full, API);
     await second.stop();
     expect(await readFolder(join(dataDir, 'checks'))).toEqual(filesBefore);
     expect(lines).toEqual([]);
@@ -182,23 +182,24 @@ describe('a restart', () => {
   it('restores a sidecar as one', async () => {
     const first = await startAgent();
     await first.registerService(
+      CALLER,
       service({ Port: 1, Connect: { SidecarService: service({ Name: '' }) } }),
       API,
     );
     await first.stop();
     const second = await startAgent();
-    await second.deregisterService('web');
+    await second.deregisterService(CALLER, 'web');
     expect(second.services().size).toBe(0);
     await second.stop();
   });
 
   it('restores the state of a TTL check while it is good, and starts critical otherwise', async () => {
     const first = await startAgent();
-    await first.registerCheck(ttl({ Name: 'good' }));
-    await first.registerCheck(ttl({ Name: 'late', TTL: 1e9 }));
-    await first.registerCheck(ttl({ Name: 'silent', Status: 'passing' }));
-    await first.updateTtl('good', 'warning', 'hm');
-    await first.updateTtl('late', 'passing', 'fine');
+    await first.registerCheck(CALLER, ttl({ Name: 'good' }));
+    await first.registerCheck(CALLER, ttl({ Name: 'late', TTL: 1e9 }));
+    await first.registerCheck(CALLER, ttl({ Name: 'silent', Status: 'passing' }));
+    await first.updateTtl(CALLER, 'good', 'warning', 'hm');
+    await first.updateTtl(CALLER, 'late', 'passing', 'fine');
     await first.stop();
     env.clock.advance(5_000);
     const second = await startAgent();
@@ -210,8 +211,12 @@ describe('a restart', () => {
 
   it('lets definitions from files win and removes what they replace', async () => {
     const first = await startAgent();
-    await first.registerService(service({ Port: 1, Checks: [ttl({ CheckID: 'c', Name: 'api' })] }), API);
-    await first.updateTtl('c', 'passing', 'up');
+    await first.registerService(
+      CALLER,
+      service({ Port: 1, Checks: [ttl({ CheckID: 'c', Name: 'api' })] }),
+      API,
+    );
+    await first.updateTtl(CALLER, 'c', 'passing', 'up');
     await first.stop();
     const second = await startAgent({
       services: [service({ Port: 2, Checks: [ttl({ CheckID: 'c', Name: 'file' })] })],
@@ -226,7 +231,7 @@ describe('a restart', () => {
 
   it('does not push what the catalog has, and does not remove it either', async () => {
     const first = await startAgent();
-    await first.registerService(service({ Port: 1 }), API);
+    await first.registerService(CALLER, service({ Port: 1 }), API);
     await first.stop();
     backend.writes.length = 0;
     const second = await startAgent();
@@ -237,8 +242,8 @@ describe('a restart', () => {
 
   it('drops a script that is no longer allowed, and a check whose service is gone', async () => {
     const first = await startAgent();
-    await first.registerCheck(check({ Name: 'script', ScriptArgs: ['true'], Interval: 3600e9 }));
-    await first.registerService(service({ Checks: [ttl()] }), API);
+    await first.registerCheck(CALLER, check({ Name: 'script', ScriptArgs: ['true'], Interval: 3600e9 }));
+    await first.registerService(CALLER, service({ Checks: [ttl()] }), API);
     await first.stop();
     rmSync(pathOf('services', 'web'));
     const second = await startAgent(NOTHING, { enableScriptChecks: false });
@@ -268,7 +273,7 @@ describe('a restart', () => {
     expect(agent.checks().get('service:db')).toMatchObject({ Node: 'n1', Type: 'tcp', ServiceTags: [] });
     expect(lines).toEqual([]);
     expect(existsSync(oldName)).toBe(false);
-    await agent.deregisterService('db');
+    await agent.deregisterService(CALLER, 'db');
     await agent.stop();
     expect(readdirSync(join(dataDir, 'services'))).toEqual([]);
   });
@@ -322,7 +327,7 @@ describe('damage', () => {
 
   it('of a service spares the files of its checks', async () => {
     const first = await startAgent();
-    await first.registerService(service({ Checks: [ttl()] }), API);
+    await first.registerService(CALLER, service({ Checks: [ttl()] }), API);
     await first.stop();
     writeFileSync(pathOf('services', 'web'), 'broken');
     const second = await startAgent();

@@ -10,6 +10,7 @@ import type {
   ServiceDefinition,
 } from '../../../shared/model/definitions.ts';
 import type { Config } from '../../config/config.ts';
+import type { AgentCaller } from '../../http/agent-api.ts';
 import type { Backend } from '../../rpc/backend.ts';
 import type { ProbeSettings } from '../checks/kinds.ts';
 
@@ -74,18 +75,37 @@ export interface LocalAgent {
   /** Live views, catalog form with indexes 0. */
   services(): ReadonlyMap<string, Service>;
   checks(): ReadonlyMap<string, HealthCheck>;
+  /** Whether this is a floating service assigned to the agent. */
+  isFloating(serviceId: string): boolean;
   /** Calls back once when this service's definition changes or goes. */
   onServiceChange(serviceId: string, changed: () => void): () => void;
 
   /** Resolves when on disk and pushed (floating: committed); a failed push is only logged. @throws ConsulError, nothing changed then */
-  registerService(definition: ServiceDefinition, options: RegisterServiceOptions): Promise<void>;
-  deregisterService(serviceId: string, options?: DeregisterServiceOptions): Promise<void>;
-  registerCheck(definition: CheckDefinition, options?: { readonly source: DefinitionSource }): Promise<void>;
-  deregisterCheck(checkId: string): Promise<void>;
+  registerService(
+    caller: AgentCaller,
+    definition: ServiceDefinition,
+    options: RegisterServiceOptions,
+  ): Promise<void>;
+  deregisterService(
+    caller: AgentCaller,
+    serviceId: string,
+    options?: DeregisterServiceOptions,
+  ): Promise<void>;
+  registerCheck(
+    caller: AgentCaller,
+    definition: CheckDefinition,
+    options?: { readonly source: DefinitionSource },
+  ): Promise<void>;
+  deregisterCheck(caller: AgentCaller, checkId: string): Promise<void>;
   /** Cuts the output to the limit itself. Resolves at once; the push follows. */
-  updateTtl(checkId: string, status: CheckStatus, output: string): Promise<void>;
-  setNodeMaintenance(enable: boolean, reason: string): Promise<void>;
-  setServiceMaintenance(serviceId: string, enable: boolean, reason: string): Promise<void>;
+  updateTtl(caller: AgentCaller, checkId: string, status: CheckStatus, output: string): Promise<void>;
+  setNodeMaintenance(caller: AgentCaller, enable: boolean, reason: string): Promise<void>;
+  setServiceMaintenance(
+    caller: AgentCaller,
+    serviceId: string,
+    enable: boolean,
+    reason: string,
+  ): Promise<void>;
 
   /** Replaces all file definitions; checks that stay keep their status. @throws ConsulError as `start` */
   reloadDefinitions(definitions: Definitions): Promise<void>;

@@ -8,6 +8,8 @@ import type {
   RegisterRequest,
   Service,
 } from '../../../shared/model/catalog.ts';
+import { TRUSTED } from '../../acl/caller.ts';
+import type { AgentCaller } from '../../http/agent-api.ts';
 import type { Backend, CallOptions, JsonReply, ReadOptions, ReadReply } from '../../rpc/backend.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../../rpc/endpoint.ts';
 
@@ -139,3 +141,6 @@ function noPlacements({ minIndex }: ReadOptions): Promise<ReadReply<unknown>> {
   if (minIndex !== undefined && minIndex > 0) return new Promise(() => {});
   return Promise.resolve({ meta: { index: 1, knownLeader: true, lastContactMs: 0 }, value: [] });
 }
+
+/** The caller of agent operations while ACLs are disabled. */
+export const CALLER: AgentCaller = { ...TRUSTED, token: '' };

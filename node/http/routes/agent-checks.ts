@@ -4,11 +4,12 @@ import { badRequest } from '../../../shared/errors.ts';
 import { compileFilter } from '../../../shared/filter/apply.ts';
 import { type CheckStatus, HealthCheck } from '../../../shared/model/catalog.ts';
 import { CheckRegistration, CheckUpdate } from '../../../shared/model/definitions.ts';
+import { unknownNomadId } from '../../../shared/nomad.ts';
 import { agentCheck, sortedByKey } from '../agent-json.ts';
-import { permit, visible } from '../authorize.ts';
+import { permitWrite, visible } from '../authorize.ts';
 import { jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
-import { withToken } from './agent-services.ts';
+import { isHiddenFromGateway, withToken } from './agent-services.ts';
 import { agentOf, decodeBody, done, withoutNamespaces } from './parts.ts';
 
 export const agentCheckHandlers = withoutNamespaces({
@@ -24,7 +25,9 @@ export const agentCheckHandlers = withoutNamespaces({
 async function list(request: HttpRequest): Promise<Reply> {
   // Here, and only here, Consul reports a bad selector without the usual prefix.
   const keeps = compileFilter(HealthCheck, request.query.text('filter'), '');
-  const kept = [...agentOf(request).checks().values()].filter(keeps);
+  const kept = [...agentOf(request).checks().values()].filter(
+    (check) => keeps(check) && !isHiddenFromGateway(request, check.ServiceID),
+  );
   const { headers, items } = await visible(request, 'agentChecks', kept);
   const shown = items.map((check): [string, unknown] => [check.CheckID, agentCheck(check)]);
   return jsonReply(sortedByKey(Object.fromEntries(shown)), request.isPretty, headers);
@@ -33,17 +36,18 @@ async function list(request: HttpRequest): Promise<Reply> {
 async function register(request: HttpRequest): Promise<Reply> {
   const { ID: CheckID, ...definition } = await decodeBody(request, CheckRegistration);
   const check = { ...(CheckID !== undefined && { CheckID }), ...definition };
-  const service = agentOf(request)
-    .services()
-    .get(definition.ServiceID ?? '');
-  const replaced = ownersOf(request, CheckID || definition.Name || '');
-  await permit(request, 'agentCheckRegister', [service?.Service ?? '', ...replaced]);
-  return done(agentOf(request).registerCheck(withToken(check, request)));
+  const services = agentOf(request).services();
+  const caller = await permitWrite(request, 'agentCheckRegister', () => [
+    services.get(definition.ServiceID ?? '')?.Service ?? '',
+  ]);
+  return done(agentOf(request).registerCheck(caller, withToken(check, request)));
 }
 
 async function deregister(request: HttpRequest): Promise<Reply> {
-  await permit(request, 'agentCheckDeregister', ownersOf(request, request.rest));
-  return done(agentOf(request).deregisterCheck(request.rest));
+  const caller = await permitWrite(request, 'agentCheckDeregister', () => ownersOf(request, request.rest));
+  const serviceId = agentOf(request).checks().get(request.rest)?.ServiceID ?? '';
+  if (isHiddenFromGateway(request, serviceId)) throw unknownNomadId('check', request.rest);
+  return done(agentOf(request).deregisterCheck(caller, request.rest));
 }
 
 /** The service that a check belongs to, '' for the node. An unknown one needs no right: the agent says so. */
@@ -53,15 +57,15 @@ function ownersOf(request: HttpRequest, checkId: string): readonly string[] {
 }
 
 async function report(request: HttpRequest, status: CheckStatus): Promise<Reply> {
-  await permit(request, 'agentCheckUpdate', ownersOf(request, request.rest));
-  return done(agentOf(request).updateTtl(request.rest, status, request.query.text('note')));
+  const caller = await permitWrite(request, 'agentCheckUpdate', () => ownersOf(request, request.rest));
+  return done(agentOf(request).updateTtl(caller, request.rest, status, request.query.text('note')));
 }
 
 async function update(request: HttpRequest): Promise<Reply> {
   const body = await decodeBody(request, CheckUpdate);
   if (!isCheckStatus(body.Status)) throw badRequest(`Invalid check status: '${body.Status}'`);
-  await permit(request, 'agentCheckUpdate', ownersOf(request, request.rest));
-  return done(agentOf(request).updateTtl(request.rest, body.Status, body.Output));
+  const caller = await permitWrite(request, 'agentCheckUpdate', () => ownersOf(request, request.rest));
+  return done(agentOf(request).updateTtl(caller, request.rest, body.Status, body.Output));
 }
 
 function isCheckStatus(status: string): status is CheckStatus {

@@ -7,8 +7,9 @@ import { compileFilter } from '../../../shared/filter/apply.ts';
 import { renderJson } from '../../../shared/json.ts';
 import { Service } from '../../../shared/model/catalog.ts';
 import { ServiceDefinition } from '../../../shared/model/definitions.ts';
+import { isNomadId, unknownNomadId } from '../../../shared/nomad.ts';
 import { agentService, sortedByKey } from '../agent-json.ts';
-import { permit, visible } from '../authorize.ts';
+import { permit, permitWrite, visible } from '../authorize.ts';
 import { boundedWaitMs, durationOr } from '../read-options.ts';
 import { jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
@@ -24,7 +25,9 @@ export const agentServiceHandlers = withoutNamespaces({
 
 async function list(request: HttpRequest): Promise<Reply> {
   const keeps = compileFilter(Service, request.query.text('filter'));
-  const kept = [...agentOf(request).services().values()].filter(keeps);
+  const kept = [...agentOf(request).services().values()].filter(
+    (service) => keeps(service) && !isHiddenFromGateway(request, service.ID),
+  );
   const { headers, items } = await visible(request, 'agentServices', kept);
   const { datacenter } = request.context.config;
   const shown = items.map((service): [string, unknown] => [service.ID, agentService(service, datacenter)]);
@@ -81,13 +84,11 @@ async function register(request: HttpRequest): Promise<Reply> {
   const replace = request.query.get('replace-existing-checks');
   const replaceExistingChecks = replace === '' || replace === 'true';
   const agent = agentOf(request);
-  const replaced = agent.services().get(definition.ID || definition.Name || '');
-  await permit(request, 'agentServiceRegister', [
-    definition.Name ?? '',
-    ...(replaced ? [replaced.Service] : []),
-  ]);
+  const caller = await permitWrite(request, 'agentServiceRegister', () => [definition.Name ?? '']);
   const isFloating = asksToFloat(request);
-  return done(agent.registerService(withToken(definition, request), { replaceExistingChecks, isFloating }));
+  return done(
+    agent.registerService(caller, withToken(definition, request), { replaceExistingChecks, isFloating }),
+  );
 }
 
 /** The token in the body is the one for syncing; the request's own stands in when there is none. */
@@ -99,19 +100,29 @@ export function withToken<T extends { readonly Token?: string }>(definition: T, 
 
 async function deregister(request: HttpRequest): Promise<Reply> {
   const id = request.rest;
-  await permit(request, 'agentServiceDeregister', namesOf(request, id));
-  return done(agentOf(request).deregisterService(id, { isFloating: asksToFloat(request) }));
+  const caller = await permitWrite(request, 'agentServiceDeregister', () => namesOf(request, id));
+  if (isHiddenFromGateway(request, id)) throw unknownNomadId('service', id);
+  return done(agentOf(request).deregisterService(caller, id, { isFloating: asksToFloat(request) }));
 }
 
 async function maintenance(request: HttpRequest): Promise<Reply> {
   if (request.rest === '') throw badRequest('Missing service ID');
   const enable = maintenanceFlag(request);
-  await permit(request, 'agentServiceMaintenance', namesOf(request, request.rest));
-  return done(agentOf(request).setServiceMaintenance(request.rest, enable, request.query.text('reason')));
+  const caller = await permitWrite(request, 'agentServiceMaintenance', () => namesOf(request, request.rest));
+  return done(
+    agentOf(request).setServiceMaintenance(caller, request.rest, enable, request.query.text('reason')),
+  );
 }
 
 /** What the ID stands for here. An unknown one needs no right: the agent says that it is unknown. */
 function namesOf(request: HttpRequest, id: string): readonly string[] {
   const service = agentOf(request).services().get(id);
   return service === undefined ? [] : [service.Service];
+}
+
+/** Whether the request comes through a gateway and Nomad registered the service directly at this agent. */
+export function isHiddenFromGateway(request: HttpRequest, serviceId: string): boolean {
+  if (!isNomadId(serviceId) || !asksToFloat(request)) return false;
+  const agent = agentOf(request);
+  return agent.services().has(serviceId) && !agent.isFloating(serviceId);
 }

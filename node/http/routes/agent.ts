@@ -5,7 +5,7 @@ import { applyFilter } from '../../../shared/filter/apply.ts';
 import { type AgentSelf, BUILD_DATE, CONSUL_API_VERSION, Member } from '../../../shared/model/agent.ts';
 import type { AGENT_OPERATIONS } from '../../../shared/model/api/agent-operations.ts';
 import { memberJson, sortedByKey, sortedDeep } from '../agent-json.ts';
-import { visible } from '../authorize.ts';
+import { agentCaller, visible } from '../authorize.ts';
 import { jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import type { Handlers } from '../router.ts';
@@ -80,7 +80,8 @@ function metrics(request: HttpRequest): Reply {
 const PROMETHEUS_OFF = 'Prometheus is not enabled since its retention time is not positive';
 const PROMETHEUS_HEADERS = ['Content-Type', 'text/plain; version=0.0.4; charset=utf-8'];
 
-function nodeMaintenance(request: HttpRequest): Promise<Reply> {
+async function nodeMaintenance(request: HttpRequest): Promise<Reply> {
   const enable = maintenanceFlag(request);
-  return done(agentOf(request).setNodeMaintenance(enable, request.query.text('reason')));
+  const caller = await agentCaller(request);
+  return done(agentOf(request).setNodeMaintenance(caller, enable, request.query.text('reason')));
 }

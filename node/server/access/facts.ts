@@ -5,17 +5,31 @@ import type { Facts } from '../../rpc/needs.ts';
 import { compoundKey, nameKey } from '../../state/byte-text.ts';
 import { changesNode } from '../../state/catalog-writes.ts';
 import { Refusal } from '../../state/change.ts';
+import { otherCheckOwner, placedPart, restatesPlacement } from '../../state/floating-records.ts';
 import { resolveQuery } from '../../state/prepared-queries.ts';
 import type { Tables } from '../../state/tables.ts';
 
 export function factsOf(tables: Tables, listsKeysByRight: boolean): Facts {
   const onNode = (node: string, id: string) => compoundKey(nameKey(node), nameKey(id));
+  // A placement outlives the catalog entries of its node.
+  const serviceName = (node: string, id: string): string | undefined =>
+    (tables.instances.get(onNode(node, id)) ?? placedPart(tables, node, id))?.service.Service;
   return {
     listsKeysByRight,
     nodeName: (node) => tables.nodes.get(nameKey(node))?.node.Node,
     changesNode: (request) => changesNode(tables, request),
-    serviceName: (node, id) => tables.instances.get(onNode(node, id))?.service.Service,
-    checkedService: (node, id) => tables.checks.get(onNode(node, id))?.ServiceName,
+    serviceName,
+    checkedService(node, id) {
+      const check = tables.checks.get(onNode(node, id));
+      // A check keeps the old name when its service is renamed.
+      return check && (serviceName(node, check.ServiceID) ?? check.ServiceName);
+    },
+    assignedNode(id, generation) {
+      const record = tables.floatingByService.get(nameKey(id));
+      return record?.generation === generation ? record.node : undefined;
+    },
+    restatesPlacement: (request) => restatesPlacement(tables, request),
+    otherCheckOwner: (checkId, serviceId) => otherCheckOwner(tables, checkId, serviceId),
     placedServices: (id) =>
       tables.floatingByService.get(nameKey(id))?.parts.map(({ service }) => service.Service) ?? [],
     nodeOfSession: (id) => tables.sessions.get(id.toLowerCase())?.Node,
