@@ -1,4 +1,4 @@
-/** IP addresses as text and bytes, without help from the runtime. */
+/** Runtime-independent parsing and formatting of IP addresses. */
 
 /**
  * The bytes of an IP address: 4 for IPv4 and for IPv4-mapped IPv6, 16 for other IPv6. Undefined for anything else
@@ -21,7 +21,10 @@ export function formatIp(bytes: Uint8Array): string {
   return `${hex(groups.slice(0, from))}::${hex(groups.slice(from + length))}`;
 }
 
-/** The same for 4 or 16 bytes from a peer, with IPv4-mapped IPv6 as plain IPv4; undefined for any other length. */
+/**
+ * Formats untrusted bytes, showing IPv4-mapped IPv6 as IPv4. Returns undefined unless there are 4 or 16
+ * bytes.
+ */
 export function ipText(bytes: Uint8Array): string | undefined {
   if (bytes.length !== 4 && bytes.length !== 16) return undefined;
   return formatIp(bytes.length === 16 && isMappedIpv4(bytes) ? bytes.subarray(12) : bytes);

@@ -1,24 +1,24 @@
-/** Long JSON text, rendered piece by piece. */
+/** Renders large JSON values in chunks. */
 
 import { renderJson } from './json.ts';
 import { LazyList, type Sliceable, whole } from './lazy-list.ts';
 
-/** Elements of a list, or members of an object, in the first step. */
+/** The number of list elements or object properties in the first chunk. */
 const FIRST_ITEMS = 8;
-/** In each that follows: not many, for the next ones may be as long as these are short. */
+/** The item limit of later chunks. It is low because upcoming items may be much larger than previous ones. */
 const MOST_ITEMS = 64;
-/** About the length of what comes of them. */
+/** The target chunk length in characters. */
 const TEXT_A_STEP = 32 << 10;
-/** As long as most, for a guess before any was rendered. */
+/** The assumed length of an item that has not been rendered yet. */
 const ITEM_LENGTH = 200;
 
 export interface RenderedPart {
   readonly text: string;
-  /** About how much follows; 0: nothing. */
+  /** The estimated remaining length. 0 marks the last chunk. */
   readonly lengthLeft: number;
 }
 
-/** The text of `renderJson`. */
+/** Yields chunks that concatenate to the output of `renderJson`. */
 export function* renderInParts(value: unknown, pretty: boolean): Generator<RenderedPart, undefined> {
   const isList = Array.isArray(value) || value instanceof LazyList;
   const items: Sliceable<unknown> | undefined = isList
@@ -34,7 +34,7 @@ export function* renderInParts(value: unknown, pretty: boolean): Generator<Rende
     yield { text: renderJson(whole(value), pretty), lengthLeft: 0 };
     return;
   }
-  // What stands around the items, with the line break of the pretty form.
+  // The delimiters around and between items, including line breaks in pretty mode.
   const [start, between, end] = pretty
     ? [2, ',\n', isList ? '\n]\n' : '\n}\n']
     : [1, ',', isList ? ']' : '}'];
@@ -50,7 +50,7 @@ export function* renderInParts(value: unknown, pretty: boolean): Generator<Rende
   }
 }
 
-/** Members of which one or the other has many items. */
+/** Renders an object property by property, chunking each value. */
 function* membersInParts(
   members: readonly [string, unknown][],
   pretty: boolean,
@@ -72,7 +72,7 @@ function* membersInParts(
   yield { text: end, lengthLeft: 0 };
 }
 
-/** What is one answer of several parts, and not a map of many. */
+/** Whether the object has few properties, at least one of which is a large collection. */
 function isOfFewLong(value: Readonly<Record<string, unknown>>): boolean {
   return itemsIn(value) <= MOST_ITEMS && Object.values(value).some((member) => itemsIn(member) > MOST_ITEMS);
 }

@@ -1,6 +1,8 @@
 /** JSON text exactly as Consul prints it (Go's encoder with HTML escaping). */
 
-/** What Go escapes and `JSON.stringify` does not, or spells otherwise. The last branch keeps escape pairs together. */
+/**
+ * Characters that Go escapes differently from `JSON.stringify`. The last branch keeps escape pairs together.
+ */
 const DIFFERENCES = /[<>&\u2028\u2029]|\\(?:[bf]|ud[89a-f][0-9a-f]{2}|[\s\S])/g;
 const MAY_DIFFER = /[<>&\u2028\u2029]|\\[bf]|\\ud/;
 
@@ -27,7 +29,7 @@ export function renderJson(value: unknown, pretty: boolean): string {
   return pretty ? `${escaped}\n` : escaped;
 }
 
-/** The value is what Consul prints as `null`, `[]` or `{}`. */
+/** Whether the value renders as `null`, `[]` or `{}`. */
 export function isEmptyJson(value: unknown): boolean {
   if (value === null || value === undefined) return true;
   if (Array.isArray(value)) return value.length === 0;

@@ -1,14 +1,14 @@
-/** Long lists whose items are there only while somebody looks at them. */
+/** Lists that materialize their items on demand. */
 
-/** As much of a list as it takes to go through it piece by piece. */
+/** The minimal interface for iterating over a list in chunks. */
 export interface Sliceable<Item> {
   readonly length: number;
   slice(from: number, to: number): readonly Item[];
 }
 
 /**
- * Makes its items anew each time: all of them at once take several times the memory of the rows that they are made of, and
- * those are there anyway.
+ * Builds items from rows on every access. Materializing all items would take several times the memory of the
+ * rows, which are stored anyway.
  */
 export class LazyList<Item> implements Sliceable<Item> {
   readonly length: number;
@@ -29,7 +29,7 @@ export class LazyList<Item> implements Sliceable<Item> {
   }
 }
 
-/** The value itself, or the list with all its items. */
+/** Materializes a `LazyList`. Other values are returned unchanged. */
 export function whole(value: unknown): unknown {
   return value instanceof LazyList ? value.all() : value;
 }

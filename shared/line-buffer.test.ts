@@ -16,7 +16,7 @@ function setUp() {
   };
 }
 
-test('writes lines together, after a while or when there are many', () => {
+test('flushes batched lines after a delay or at the size threshold', () => {
   const { clock, sink, written } = setUp();
   sink.write('a\n');
   sink.write('b\n');
@@ -32,12 +32,12 @@ test('writes lines together, after a while or when there are many', () => {
   expect(written).toHaveLength(3);
 });
 
-test('keeps a bounded amount for a slow stream and says what it dropped', () => {
+test('bounds the backlog of a slow stream and reports dropped lines', () => {
   const { dropped, sink, stream, written } = setUp();
   const line = `${'x'.repeat(999_999)}\n`;
   for (let i = 0; i < 10; i++) {
     sink.write(line);
-    // Nothing of it is taken.
+    // The stream never drains.
     stream.writableLength = written.join('').length;
   }
   expect(written.join('').length).toBe(4_000_000);

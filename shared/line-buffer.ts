@@ -1,16 +1,16 @@
-/** Writes the lines of a busy log together, and drops and counts them while nothing takes them. */
+/** Batches log lines. Under backpressure, it drops lines and counts them. */
 
 import type { Clock, Timer } from './env.ts';
 
-/** Written at once when that much has come together. */
+/** The buffer is flushed immediately at this size. */
 const FLUSH_CHARACTERS = 64 * 1024;
 const FLUSH_MS = 200;
-/** Kept while the stream doesn't take anything. */
+/** The maximum backlog while the stream does not drain. */
 const MAX_CHARACTERS = 4 * 1024 * 1024;
 
-/** What is needed of a stream; `node:stream`'s Writable has it. */
+/** The required subset of `node:stream`'s Writable. */
 export interface LineStream {
-  /** What it was given and has not passed on. */
+  /** The amount of data queued in the stream. */
   readonly writableLength: number;
   write(text: string): unknown;
 }
@@ -21,7 +21,7 @@ export interface LineBuffer {
   flush(): void;
 }
 
-/** @param caughtUp hears how many lines were dropped, when there is room again */
+/** @param caughtUp called with the number of dropped lines once there is room again */
 export function collectLines(
   stream: LineStream,
   clock: Clock,

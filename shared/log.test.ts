@@ -44,7 +44,7 @@ test('the JSON form names level, message, module and time', () => {
   });
 });
 
-test('levels are known in any case, err included', () => {
+test('parses levels case-insensitively, including err', () => {
   expect(parseLogLevel('warn')).toBe('WARN');
   expect(parseLogLevel('err')).toBe('ERROR');
   expect(parseLogLevel('loud')).toBeUndefined();
@@ -64,7 +64,7 @@ test('a record reaches each sink that wants its level, under the dotted name', (
   expect([log.isEnabled('INFO'), log.isEnabled('TRACE')]).toEqual([true, false]);
 });
 
-test('what is very long is cut, wherever it stands', () => {
+test('truncates long messages and field values', () => {
   const seen: LogRecord[] = [];
   const log = createLogger('agent', [{ wants: () => true, write: (each) => void seen.push(each) }], () => 0);
   const long = 'x'.repeat(2_000_000);

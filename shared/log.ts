@@ -1,4 +1,4 @@
-/** Log lines in Consul's form (reference: banner and log). Formatting and levels only; sinks belong to the programs. */
+/** Log levels and Consul-compatible log formats. Each program supplies its own sinks. */
 
 export const LOG_LEVELS = ['TRACE', 'DEBUG', 'INFO', 'WARN', 'ERROR'] as const;
 export type LogLevel = (typeof LOG_LEVELS)[number];
@@ -24,7 +24,7 @@ export interface Logger {
   error(message: string, fields?: LogFields): void;
   /** False when a record of that level would reach no sink; lets callers skip building fields. */
   isEnabled(level: LogLevel): boolean;
-  /** A logger one step below: `named('raft')` of `agent.server` is `agent.server.raft`. */
+  /** Creates a child logger: `named('raft')` on `agent.server` gives `agent.server.raft`. */
   named(part: string): Logger;
 }
 
@@ -71,7 +71,7 @@ export function createLogger(name: string, sinks: readonly LogSink[], nowMs: () 
   };
 }
 
-/** What clients send is quoted in errors: nobody may fill a disk by it. */
+/** Errors quote client input, so truncate it to keep clients from filling the disk. */
 const MAX_LENGTH = 10_000;
 
 function cut(text: string): string {
@@ -120,7 +120,7 @@ function formatLogTime(timeMs: number, offsetMinutes: number): string {
   return `${iso.slice(0, -1)}${sign}${two(Math.floor(abs / 60))}${two(abs % 60)}`;
 }
 
-/** Anything unusual brings quotes; inner quotes are escaped then, and so is always what would break the line. */
+/** Quotes values with special characters, and escapes quotes, backslashes and control characters. */
 function formatFieldValue(text: string): string {
   if (/^[!#-%'-~]*$/.test(text)) return text;
   // biome-ignore lint/suspicious/noControlCharactersInRegex: exactly these are what a line must not hold

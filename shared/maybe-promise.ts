@@ -1,18 +1,18 @@
-/** Going on with a value that is either here or promised, without a promise where none is needed. */
+/** Combinators for values that may be promises. They stay synchronous whenever possible. */
 
-/** Mostly there at once: a promise for each would cost more than the rest. */
+/** A result that is usually available synchronously, where allocating a promise would dominate the cost. */
 export type MaybePromise<T> = T | Promise<T>;
 
 export function isPromise<T>(value: MaybePromise<T>): value is Promise<T> {
   return value instanceof Promise;
 }
 
-/** `next(value)` now if the value is here, later if it is promised. What `next` or the promise throws comes through. */
+/** Calls `next` with the value, synchronously unless it is a promise. Errors propagate. */
 export function chain<T, R>(value: MaybePromise<T>, next: (value: T) => MaybePromise<R>): MaybePromise<R> {
   return isPromise(value) ? value.then(next) : next(value);
 }
 
-/** The result of `attempt`; whatever it throws or rejects with goes to `recover`. */
+/** Runs `attempt` and passes any exception or rejection to `recover`. */
 export function recovering<T>(
   attempt: () => MaybePromise<T>,
   recover: (thrown: unknown) => MaybePromise<T>,
@@ -25,7 +25,7 @@ export function recovering<T>(
   }
 }
 
-/** `next(values)` now if all values are here, later if any is promised. */
+/** Calls `next` with all values, synchronously unless one is a promise. */
 export function together<T, R>(
   values: readonly MaybePromise<T>[],
   next: (values: readonly T[]) => R,

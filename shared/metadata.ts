@@ -1,4 +1,4 @@
-/** The rule for node and service metadata, wherever it comes from: files, the API, the log. */
+/** Validates node and service metadata from configuration files, the API and the Raft log. */
 
 const MOST_PAIRS = 64;
 const LONGEST_KEY = 128;
@@ -8,8 +8,8 @@ const LONGEST_VALUE = 512;
 const encoder = new TextEncoder();
 
 /**
- * @param allowsReserved keys that begin with `consul-` are fine
- * @returns what is wrong with the pairs, in Consul's words; undefined when nothing is
+ * @param allowsReserved whether keys may begin with `consul-`
+ * @returns Consul's error message, or undefined if the metadata is valid
  */
 export function metadataProblem(
   meta: Readonly<Record<string, string>> | null,

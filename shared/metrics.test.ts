@@ -8,13 +8,13 @@ beforeEach(() => {
   env = simulatedEnv(1);
 });
 
-/** Up to the next multiple of ten seconds. */
+/** Advances the clock to the next multiple of ten seconds. */
 function toBoundary(): Promise<void> {
   return env.clock.advanceAsync(10_000 - (env.clock.nowMs() % 10_000));
 }
 
 describe('the report', () => {
-  test('is of the last finished interval, names sorted, numbers as Consul’s', async () => {
+  test("covers the last finished interval, sorted by name, with Consul's statistics", async () => {
     const metrics = new Metrics();
     metrics.start(env.clock);
     await toBoundary();
@@ -40,7 +40,7 @@ describe('the report', () => {
     expect(metrics.report().Counters).toEqual([]);
   });
 
-  test('in the first ten seconds is what there is so far', () => {
+  test('covers the current interval during the first ten seconds', () => {
     const metrics = new Metrics();
     metrics.start(env.clock);
     const allocated = metrics.gauge(gauge('runtime.alloc_bytes'));
@@ -52,7 +52,7 @@ describe('the report', () => {
     });
   });
 
-  test('gauges carry the host’s name and stay until they are set anew', async () => {
+  test('gauges include the host name and keep their last value', async () => {
     const metrics = new Metrics({ hostname: 'h1' });
     metrics.start(env.clock);
     metrics.gauge(gauge('raft.applied_index')).set(7);
@@ -67,7 +67,7 @@ describe('the report', () => {
     expect(metrics.report().Gauges).toEqual([]);
   });
 
-  test('intervals end with what started them', async () => {
+  test('the function returned by start stops the intervals', async () => {
     const metrics = new Metrics();
     const stop = metrics.start(env.clock);
     stop();
@@ -78,7 +78,7 @@ describe('the report', () => {
 });
 
 describe('filters', () => {
-  test('the longest prefix decides, the default decides the rest', () => {
+  test('the longest matching prefix wins, otherwise the default applies', () => {
     const prefixFilter = ['-consul.http', '+consul.http.GET', '+consul.raft'];
     const names = ['http.PUT.v1', 'http.GET.v1', 'raft.apply', 'serf.events'];
     const kept = (isKeptByDefault: boolean) => {
@@ -99,7 +99,7 @@ describe('filters', () => {
 });
 
 describe('Prometheus', () => {
-  test('sees sums since the start and quantiles of the newest samples', async () => {
+  test('exports cumulative sums and quantiles of recent samples', async () => {
     const metrics = new Metrics({ prometheusRetentionMs: 60_000 });
     metrics.start(env.clock);
     const time = metrics.sample(sample('http.GET.v1.kv._'));
@@ -129,7 +129,7 @@ describe('Prometheus', () => {
     );
   });
 
-  test('is shown NaN for what is idle, and nothing of what is long gone', async () => {
+  test('exports NaN quantiles for idle series and omits expired ones', async () => {
     const metrics = new Metrics({ prometheusRetentionMs: 30_000 });
     metrics.start(env.clock);
     metrics.sample(sample('s')).add(1);
@@ -148,7 +148,7 @@ describe('Prometheus', () => {
   });
 });
 
-test('another filter shows other names, with what was counted before', () => {
+test('changing the filter reveals series with their earlier counts', () => {
   const metrics = new Metrics({ prefixFilter: ['-consul.rpc'], hostname: 'h' });
   metrics.counter(counter('rpc.query')).add(2);
   metrics.counter(counter('raft.apply')).add();
@@ -163,7 +163,7 @@ test('another filter shows other names, with what was counted before', () => {
 });
 
 describe('labels', () => {
-  test('tell metrics of one name apart, in both forms', async () => {
+  test('distinguish series of the same name in both formats', async () => {
     const metrics = new Metrics({ prometheusRetentionMs: 60_000 });
     metrics.start(env.clock);
     for (const node of ['b', 'a']) metrics.counter(counter('api'), { node }).add();
@@ -193,7 +193,7 @@ describe('labels', () => {
 });
 
 describe('a sink', () => {
-  test('hears every number that is not hidden, of old and new metrics', () => {
+  test('receives every unfiltered value of existing and new metrics', () => {
     const metrics = new Metrics({ hostname: 'h1', prefixFilter: ['-consul.hidden'] });
     const heard: string[] = [];
     const old = metrics.counter(counter('old'));
@@ -238,7 +238,7 @@ test('finished intervals are printed line by line, oldest first', async () => {
   ]);
 });
 
-test('a minute is kept', async () => {
+test('retains one minute of intervals', async () => {
   const { clock } = env;
   const metrics = new Metrics();
   metrics.start(clock);

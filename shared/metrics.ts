@@ -1,12 +1,12 @@
-/** Counters, samples and gauges in intervals of ten seconds, as `/v1/agent/metrics` shows them (reference: telemetry). */
+/** Counters, samples and gauges, aggregated in ten-second intervals for `/v1/agent/metrics`. */
 
 import type { Clock, Timer } from './env.ts';
 
 export const INTERVAL_MS = 10_000;
 const SHORTEST_MS = 500;
-/** Finished intervals that are kept: the last minute. */
+/** The number of finished intervals to retain: one minute. */
 const KEPT_REPORTS = 6;
-/** The newest samples that quantiles are made of. */
+/** The number of recent samples used for quantiles. */
 const RECENT_SAMPLES = 512;
 const QUANTILES = [0.5, 0.9, 0.99];
 
@@ -14,22 +14,21 @@ export type Labels = Readonly<Record<string, string>>;
 
 export type MetricKind = 'counter' | 'sample' | 'gauge';
 
-/** What a metric tells. */
 export interface MetricDefinition<Kind extends MetricKind = MetricKind> {
   readonly kind: Kind;
-  /** Without the prefix, such as `raft.apply`. What stands in `<…>` is filled by `named`. */
+  /** The name without the prefix, such as `raft.apply`. `named` fills in `<…>` placeholders. */
   readonly name: string;
-  /** What is counted, or what a value is measured in: `ms`, `bytes`, `calls`. */
+  /** For example `ms`, `bytes` or `calls`. */
   readonly unit: string;
-  /** A sentence. */
+  /** A one-sentence description. */
   readonly help: string;
 }
 
 const defined: MetricDefinition[] = [];
-/** Those of all modules that are loaded; docs/metrics.md lists them. */
+/** The metrics of all loaded modules. The metrics documentation is generated from them. */
 export const definedMetrics: readonly MetricDefinition[] = defined;
 
-/** Call it where a module is loaded, not where something is counted. */
+/** Registers a definition. Call it once, at module scope. */
 export function defineMetric<Kind extends MetricKind>(
   kind: Kind,
   name: string,
@@ -41,7 +40,7 @@ export function defineMetric<Kind extends MetricKind>(
   return definition;
 }
 
-/** One of a family. @param parts take the places of `<…>` in the name, in their order */
+/** Instantiates a metric family by replacing the `<…>` placeholders in its name with `parts`, in order. */
 export function named<Kind extends MetricKind>(
   family: MetricDefinition<Kind>,
   ...parts: readonly string[]
@@ -50,21 +49,21 @@ export function named<Kind extends MetricKind>(
   return { ...family, name: family.name.replace(/<\w+>/g, (place) => left.next().value ?? place) };
 }
 
-/** What tells one metric from another; the same object every time. */
+/** Identifies a series. The object is stable, so it can be used as a map key. */
 export interface MetricIdentity {
   readonly kind: MetricKind;
   /** With prefix, and for gauges with the host's name: `consul.n1.raft.applied_index`. */
   readonly name: string;
-  /** Without the host's name; filters look at this. */
+  /** The name without the host name. Filters match against it. */
   readonly plainName: string;
   readonly labels: Labels;
   readonly help: string;
 }
 
-/** Is told of every number as it comes; what a filter hides is left out. */
+/** Receives each recorded value that passes the filter. */
 export type MetricsSink = (metric: MetricIdentity, value: number) => void;
 
-/** Adding to one costs a few additions: handles are made once and kept. */
+/** A counter handle. Create it once and reuse it; updates are then only a few additions. */
 export interface Counter {
   /** @param amount default 1 */
   add(amount?: number): void;
@@ -76,14 +75,14 @@ export interface Sample {
 
 export interface Gauge {
   set(value: number): void;
-  /** It has no value for now, and is not shown. */
+  /** Unsets the gauge, which hides it until the next `set`. */
   clear(): void;
 }
 
 export interface MetricsFilter {
-  /** Entries `+name.prefix` or `-name.prefix`; the longest that fits decides. */
+  /** Entries of the form `+name.prefix` or `-name.prefix`. The longest match wins. */
   readonly prefixFilter?: readonly string[];
-  /** What happens to names that no entry fits; default true: they are shown. */
+  /** Whether names that match no entry are exported. Default: true. */
   readonly isKeptByDefault?: boolean;
 }
 
@@ -92,7 +91,7 @@ export interface MetricsOptions extends MetricsFilter {
   readonly prefix?: string;
   /** Second part of the names of gauges; '' or undefined leaves it out. */
   readonly hostname?: string | undefined;
-  /** How long Prometheus is shown what is no longer updated; 0, the default, means that it is shown nothing. */
+  /** How long an idle series stays in the Prometheus output. The default, 0, disables that output. */
   readonly prometheusRetentionMs?: number;
 }
 
@@ -145,13 +144,13 @@ export class Metrics {
     this.#filter = options;
   }
 
-  /** Shows other names from now on; what was counted before stays counted. */
+  /** Replaces the filter. Recorded values are unaffected. */
   setFilter(filter: MetricsFilter): void {
     this.#filter = filter;
     for (const series of this.#series.values()) series.isKept = this.#isKept(series.metric.plainName);
   }
 
-  /** Tells it every number from now on. */
+  /** Sends all subsequent values to the sink. */
   setSink(sink: MetricsSink): void {
     this.#hearer.sink = sink;
   }
@@ -168,7 +167,7 @@ export class Metrics {
     return this.#seriesOf(definition, {});
   }
 
-  /** Has `collect` called before each interval ends, to set what is only known by looking. */
+  /** Registers a callback that updates polled gauges before each report. */
   onCollect(collect: () => void): void {
     this.#collectors.push(collect);
   }
@@ -177,7 +176,11 @@ export class Metrics {
     return (this.#options.prometheusRetentionMs ?? 0) > 0;
   }
 
-  /** Begins the intervals, at multiples of ten seconds of the wall clock. @returns ends them */
+  /**
+   * Starts the intervals, aligned to multiples of ten seconds on the wall clock.
+   *
+   * @returns a function that stops them
+   */
   start(clock: Clock): () => void {
     this.#clock = clock;
     this.#startedAtMs = clock.nowMs();
@@ -194,7 +197,7 @@ export class Metrics {
     return () => timer?.cancel();
   }
 
-  /** The last finished interval; in the first ten seconds, what there is so far. */
+  /** The last finished interval, or the current one if none has finished. */
   report(): MetricsReport {
     const newest = this.#finished.at(-1);
     if (newest !== undefined) return newest;
@@ -213,7 +216,9 @@ export class Metrics {
     return () => this.#finishedListeners.delete(finished);
   }
 
-  /** The text form, version 0.0.4. Counts and sums are since the start, quantiles of the newest samples. */
+  /**
+   * Renders the Prometheus text format 0.0.4. Counts and sums are cumulative; quantiles cover recent samples.
+   */
   prometheusText(): string {
     this.#collect();
     const oldestMs = (this.#clock?.nowMs() ?? 0) - (this.#options.prometheusRetentionMs ?? 0);
@@ -296,12 +301,15 @@ interface Hearer {
   sink: MetricsSink | undefined;
 }
 
-/** Invariant: `count` to `max` are of the interval under way, `#allCount` and `#allSum` of those before. */
+/**
+ * Invariant: `count` through `#max` cover the current interval; `#allCount` and `#allSum` cover all earlier
+ * ones.
+ */
 class Series implements Counter, Sample, Gauge {
   readonly metric: MetricIdentity;
   isKept: boolean;
   count = 0;
-  /** Of a gauge that has one. */
+  /** The gauge value, if set. */
   value: number | undefined;
   lastUpdateMs = Number.POSITIVE_INFINITY;
   #sum = 0;
@@ -346,7 +354,7 @@ class Series implements Counter, Sample, Gauge {
   }
 
   finish(nowMs: number): void {
-    // Nothing new in a whole interval: quantiles of what was long ago would mislead.
+    // Discard samples after an idle interval, because stale quantiles would mislead.
     if (this.count === 0) this.#recentCount = 0;
     else this.lastUpdateMs = nowMs;
     this.#allCount += this.count;
@@ -390,13 +398,13 @@ class Series implements Counter, Sample, Gauge {
   }
 }
 
-/** Prometheus' form of labels; nothing for none. */
+/** Formats Prometheus labels. Returns '' if there are none. */
 function inBraces(labels: Labels): string {
   const pairs = Object.entries(labels).map(([label, value]) => `${label}=${JSON.stringify(value)}`);
   return pairs.length === 0 ? '' : `{${pairs.join(',')}}`;
 }
 
-/** The text that SIGUSR1 prints: one line a metric and interval, in the form of Consul's in-memory sink. */
+/** The SIGUSR1 dump: one line per metric and interval, in the format of Consul's in-memory sink. */
 export function metricsDump(reports: readonly MetricsReport[]): string {
   const lines = reports.flatMap(({ Counters, Gauges, Samples, Timestamp }) => {
     const line = (kind: 'G' | 'C' | 'S', { Labels, Name }: GaugeRow | SampleRow, numbers: string) =>
@@ -410,7 +418,7 @@ export function metricsDump(reports: readonly MetricsReport[]): string {
   return lines.join('');
 }
 
-/** What all values have in common needs no spread. */
+/** Omits the spread if all values are equal. */
 function numbersOf({ Count, Max, Mean, Min, Stddev, Sum }: SampleRow): string {
   const spread =
     Stddev === 0

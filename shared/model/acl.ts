@@ -1,4 +1,4 @@
-/** Access control as on the wire: tokens, what they link to, and how they are had for what others vouch for. */
+/** Wire schemas for ACL tokens, policies, roles, auth methods and binding rules. */
 
 import { INDEXES } from './catalog.ts';
 import {
@@ -19,7 +19,7 @@ import {
 const uuid = text('', { format: 'uuid' });
 const hash = text('Changes with the content.', { format: 'base64' });
 
-/** How tokens name policies and roles. The ID counts; servers keep no name and fill in the present one. */
+/** A link to a policy or role. Servers store only the ID and fill in the current name on reads. */
 export const AclLink = struct('A policy or role.', { ID: text(), Name: text() }, { name: 'AclLink' });
 export type AclLink = Static<typeof AclLink>;
 
@@ -45,7 +45,7 @@ const identities = {
   NodeIdentities: optional(listOf(NodeIdentity)),
 };
 
-/** What a token may do, policies and roles by link. */
+/** The fields that grant permissions to a token. */
 const grants = { Policies: optional(listOf(AclLink)), Roles: optional(listOf(AclLink)), ...identities };
 
 const tokenFields = {
@@ -140,7 +140,7 @@ export const AclRole = struct(
 );
 export type AclRole = Static<typeof AclRole>;
 
-/** `GET /v1/acl/token/…`; what follows the token's own fields only with `?expanded`. */
+/** The response of `GET /v1/acl/token/…`. The extra fields are present only with `?expanded`. */
 export const ExpandedToken = struct(
   'A token, and what all of its links lead to.',
   {
@@ -293,7 +293,7 @@ export const ReplicationStatus = struct(
 );
 export type ReplicationStatus = Static<typeof ReplicationStatus>;
 
-/** IDs that every cluster knows. */
+/** IDs of the built-in tokens and policies. */
 export const ANONYMOUS_ACCESSOR = '00000000-0000-0000-0000-000000000002';
 export const ANONYMOUS_SECRET = 'anonymous';
 export const MANAGEMENT_POLICY = '00000000-0000-0000-0000-000000000001';

@@ -1,4 +1,4 @@
-/** Agents as they, gossip and Raft know them, as on the wire. */
+/** Wire schemas for agents, gossip members and Raft peers. */
 
 import {
   HealthCheck,
@@ -27,7 +27,7 @@ import {
 
 /** The API level that clients parse: `Version` in `/v1/agent/self`, the `build` tag, the `Build` column. */
 export const CONSUL_API_VERSION = '1.16.4';
-/** Nobody knows when this program was built. */
+/** A placeholder, because builds do not record their date. */
 export const BUILD_DATE = '1970-01-01T00:00:01Z';
 
 export const AgentVersion = struct(
@@ -55,7 +55,7 @@ export const Member = struct(
 );
 export type Member = Static<typeof Member>;
 
-/** `ContentHash` only where it is asked for alone, the mesh fields only where used. */
+/** `ContentHash` is present only in single-service responses, and the mesh fields only if set. */
 export const AgentService = struct(
   'A service of this agent.',
   {

@@ -1,4 +1,4 @@
-/** Access control, `/v1/acl/*` and its kin: all of them answer 401 while it is off. */
+/** The ACL operations: `/v1/acl/*` and related endpoints. They respond with 401 if ACLs are disabled. */
 
 import {
   AclPolicy,

@@ -1,4 +1,4 @@
-/** What agents do themselves: `/v1/agent/*`. */
+/** The operations that an agent handles locally: `/v1/agent/*`. */
 
 import {
   AgentMetrics,

@@ -1,4 +1,4 @@
-/** Shapes as JSON Schema 2020-12, the part of it that describes the API. */
+/** Converts model schemas to the subset of JSON Schema 2020-12 that the API description needs. */
 
 import { isList, isMap, isStruct, isUnion, type Shape, type StructShape } from '../shape.ts';
 
@@ -14,18 +14,21 @@ export interface JsonSchema {
   readonly minimum?: number;
   readonly properties?: Readonly<Record<string, JsonSchema>>;
   readonly required?: readonly string[];
-  /** Of an object without `properties`: what every value is. */
+  /** The value schema of a map. */
   readonly additionalProperties?: JsonSchema;
   readonly items?: JsonSchema;
   readonly anyOf?: readonly JsonSchema[];
 }
 
-/** `answer`: what comes back. `request`: what clients may write, where little is needed and durations are text too. */
+/**
+ * Whether a schema describes a response or a request. Requests have fewer required fields and also accept
+ * durations as strings.
+ */
 export type Direction = 'answer' | 'request';
 
 /**
- * Collects the objects that have a name, so that each is described once. Convert answers before requests: an object that
- * looks otherwise in requests gets a name of its own there.
+ * Collects named object schemas so that each is described once. Convert responses first: a schema that
+ * differs in requests gets the suffix `Input` there.
  */
 export class SchemaCollection {
   readonly schemas: Record<string, JsonSchema> = {};

@@ -1,4 +1,7 @@
-/** The service mesh, `/v1/connect/*` and its kin: what of it is data is stored; what needs proxies answers 500. */
+/**
+ * The service mesh operations: `/v1/connect/*` and related endpoints. Data is stored, but operations that
+ * need proxies respond with 500.
+ */
 
 import { CaConfiguration, CaConfigurationUpdate, CaRoots } from '../connect.ts';
 import { Intention, IntentionDefinition } from '../intention.ts';

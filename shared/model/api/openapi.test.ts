@@ -26,7 +26,7 @@ describe('the OpenAPI document', () => {
     expect(valuesOf('operationId', renamed)).toEqual(['catalogRegister']);
   });
 
-  test('has no reference to nothing', () => {
+  test('has no dangling references', () => {
     const references = valuesOf('$ref', document) as string[];
     expect(references.length).toBeGreaterThan(200);
     expect(references.filter((reference) => resolve(reference) === undefined)).toEqual([]);
@@ -83,7 +83,7 @@ describe('the OpenAPI document', () => {
     });
   });
 
-  test('refuses a path whose parameter nobody described', () => {
+  test('rejects an undocumented path parameter', () => {
     const unheard = { ...OPERATIONS.kvGet, path: '/v1/{unheard}' };
     expect(() => openApiDocument({ unheard })).toThrow(
       'the path parameter unheard of /v1/{unheard} is not described',

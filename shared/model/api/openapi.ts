@@ -19,7 +19,7 @@ const DESCRIPTION = [
   'Reads that take `index` send `X-Consul-Index`; given back as `index`, it makes the next read wait for news.',
 ].join(' ');
 
-/** Every parameter name of a path must be described. @throws Error when one is not */
+/** @throws Error if a path parameter is undocumented */
 export function openApiDocument(operations: Operations): object {
   const collection = new SchemaCollection();
   for (const { answer } of Object.values(operations)) contentObject(collection, answer, 'answer');
@@ -74,7 +74,7 @@ function operationObject(collection: SchemaCollection, id: string, operation: Op
   };
 }
 
-/** `/v1/kv/{key}` belongs to `kv`; what is not of the API belongs to itself. */
+/** The operation's tag: `kv` for `/v1/kv/{key}`, and `debug` or `pages` outside `/v1`. */
 function tagOf({ path }: Operation): string {
   const [first = '', second = ''] = path.slice(1).split('/');
   return first === 'v1' ? second : first === 'debug' ? first : 'pages';
