@@ -8,7 +8,20 @@
  * system are not kept apart.
  */
 
-import { closeSync, openSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import {
+  closeSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  realpathSync,
+  renameSync,
+  rmdirSync,
+  rmSync,
+  symlinkSync,
+  unlinkSync,
+} from 'node:fs';
 import { connect, createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import { type Env, randomUuid, sleep } from '../../shared/env.ts';
@@ -51,6 +64,7 @@ type Standing = 'held' | 'wanted' | 'gone' | 'unclear';
  * @throws DataDirInUseError, or what the system says when no socket can be made there
  */
 export async function lockDataDir(dataDir: string, env: Env): Promise<DataDirLock> {
+  if (process.platform === 'win32') return lockWithPipe(dataDir);
   const name = PREFIX + randomUuid(env.random);
   let standing: 'held' | 'wanted' = 'wanted';
   const server = await show(dataDir, name, () => standing);
@@ -70,6 +84,7 @@ export async function lockDataDir(dataDir: string, env: Env): Promise<DataDirLoc
 
 /** Whether a running agent has the directory. */
 export async function isInUse(dataDir: string): Promise<boolean> {
+  if (process.platform === 'win32') return (await standingOf(pipeName(dataDir), undefined)) !== 'gone';
   for (const name of locksIn(dataDir))
     if ((await inPlace(dataDir, name, (path) => standingOf(path, undefined))) !== 'gone') return true;
   return false;
@@ -147,14 +162,42 @@ function isDead(error: Error): boolean {
   return 'code' in error && (error.code === 'ECONNREFUSED' || error.code === 'ENOENT');
 }
 
-/** Socket addresses are short. A long path is gone round through the directory's handle, where the system has that. */
+/** Calls `act` with a path to the socket that fits in a socket address. */
 async function inPlace<T>(dataDir: string, name: string, act: (path: string) => Promise<T>): Promise<T> {
   const isShort = Buffer.byteLength(dataDir) + 1 + MAX_NAME < MAX_SOCKET_PATH;
-  if (isShort || process.platform !== 'linux') return act(join(dataDir, name));
+  if (isShort) return act(join(dataDir, name));
+  if (process.platform !== 'linux') return viaSymlink(dataDir, name, act);
   const handle = openSync(dataDir, 'r');
   try {
     return await act(`/proc/self/fd/${handle}/${name}`);
   } finally {
     closeSync(handle);
   }
+}
+
+async function viaSymlink<T>(dataDir: string, name: string, act: (path: string) => Promise<T>): Promise<T> {
+  const target = realpathSync(dataDir);
+  // Not `tmpdir()`: on macOS that path is itself too long.
+  const parent = mkdtempSync('/tmp/proconsul-');
+  const link = join(parent, 'data');
+  try {
+    symlinkSync(target, link);
+    return await act(join(link, name)).finally(() => unlinkSync(link));
+  } finally {
+    rmdirSync(parent);
+  }
+}
+
+/** Node has no socket files on Windows. A named pipe is created exclusively and disappears with its process. */
+async function lockWithPipe(dataDir: string): Promise<DataDirLock> {
+  const server = createServer((socket) => socket.destroy()).unref();
+  await once(server.listen(pipeName(dataDir)), 'listening').catch((error: NodeJS.ErrnoException) => {
+    throw error.code === 'EADDRINUSE' ? new DataDirInUseError(dataDir) : error;
+  });
+  return { release: () => new Promise((resolve) => server.close(() => resolve())) };
+}
+
+function pipeName(dataDir: string): string {
+  const digest = createHash('sha256').update(realpathSync.native(dataDir)).digest('hex');
+  return `\\\\.\\pipe\\proconsul-${digest}`;
 }

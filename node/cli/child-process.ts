@@ -3,6 +3,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { startError } from '../../shared/go-errors.ts';
+import { userShell } from '../agent/process-group.ts';
 import type { CliIo } from './command.ts';
 
 export interface ChildSpec {
@@ -30,16 +31,21 @@ export interface Child {
 /** @throws Error `exec: "x": executable file not found in $PATH`, `fork/exec x: permission denied` */
 export async function startChild(spec: ChildSpec, io: CliIo): Promise<Child> {
   const { input, isShell, onOutput, words } = spec;
-  const [program = '', ...args] = isShell ? [io.env.SHELL || '/bin/sh', '-c', words.join(' ')] : words;
+  const shell = isShell ? userShell(io.env) : undefined;
+  const [program = '', ...args] = isShell ? [words.join(' ')] : words;
   const stdin = input === 'nothing' ? 'ignore' : input === 'inherited' ? 'inherit' : 'pipe';
   const output = onOutput === undefined ? 'inherit' : 'pipe';
-  const child = spawn(program, args, { env: { ...io.env, ...spec.env }, stdio: [stdin, output, output] });
+  const child = spawn(program, args, {
+    shell,
+    env: { ...io.env, ...spec.env },
+    stdio: [stdin, output, output],
+  });
   const ended = new Promise<string | undefined>((resolve) => {
     child.once('close', (code, signal) => resolve(endText(code, signal)));
   });
   if (onOutput !== undefined) for (const stream of [child.stdout, child.stderr]) stream?.on('data', onOutput);
   await once(child, 'spawn').catch((error: unknown) => {
-    throw new Error(startError(program, error));
+    throw new Error(startError(shell ?? program, error));
   });
   // Ignore EPIPE: the child need not read its input.
   child.stdin?.on('error', () => undefined);

@@ -164,9 +164,13 @@ export class SnapshotFile {
     const text = compactSnapshot(this.#content) + (this.#isLeaving ? snapshotLine.leave() : '');
     const beside = `${this.#path}.compact`;
     await writeFile(beside, text, { mode: 0o600, flush: true });
-    await rename(beside, this.#path);
+    // Windows cannot replace an open file.
     await this.#handle?.close();
-    this.#handle = await open(this.#path, 'a', 0o600);
+    try {
+      await rename(beside, this.#path);
+    } finally {
+      this.#handle = await open(this.#path, 'a', 0o600);
+    }
     this.#bytes = Buffer.byteLength(text);
   }
 }

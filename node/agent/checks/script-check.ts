@@ -1,9 +1,10 @@
 /** Script checks: a command whose exit code is the status: 0 passing, 1 warning, anything else critical. */
 
-import { type ChildProcess, spawn } from 'node:child_process';
+import type { ChildProcess } from 'node:child_process';
 import { formatDurationMs } from '../../../shared/durations.ts';
 import type { Clock } from '../../../shared/env.ts';
 import { startError } from '../../../shared/go-errors.ts';
+import { killGroup, spawnGroup } from '../process-group.ts';
 import { OutputBuffer } from './output-buffer.ts';
 import { startTimeLimit } from './time-limit.ts';
 import { type CheckProbe, type CheckResult, critical, passing, warning } from './types.ts';
@@ -26,8 +27,7 @@ export function scriptCheck(options: ScriptCheckOptions): CheckProbe {
       const output = new OutputBuffer(options.outputMaxSize);
       let child: ChildProcess;
       try {
-        // A group of its own, so that whatever the command started can be killed with it.
-        child = spawn(program, args, { detached: true, stdio: ['ignore', 'pipe', 'pipe'] });
+        child = spawnGroup(program, args);
       } catch (error) {
         resolve(critical(startError(program, error)));
         return;
@@ -66,13 +66,4 @@ function timeoutText(timeoutMs: number, output: OutputBuffer): string {
   const text = output.textWithHeading();
   const note = `Timed out (${formatDurationMs(timeoutMs)}) running check`;
   return text === '' ? note : `${note}\n\n${text}`;
-}
-
-function killGroup(child: ChildProcess): void {
-  if (child.pid === undefined) return;
-  try {
-    process.kill(-child.pid, 'SIGKILL');
-  } catch {
-    // The group is gone already; its end is being reported.
-  }
 }

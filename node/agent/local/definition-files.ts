@@ -2,6 +2,7 @@
 
 import { mkdir, open, readdir, readFile, rename, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { syncDirectory } from '../../raft/wal/node-disk.ts';
 
 export interface StoredFile {
   readonly path: string;
@@ -171,7 +172,7 @@ class FolderSyncs {
   }
 
   #start(folder: string): Promise<void> {
-    const sync = syncFolder(folder).finally(() => this.#running.delete(folder));
+    const sync = syncDirectory(folder).finally(() => this.#running.delete(folder));
     this.#running.set(folder, sync);
     return sync;
   }
@@ -182,15 +183,6 @@ async function readStored(path: string): Promise<StoredFile> {
     return { path, content: await readFile(path, 'utf8') };
   } catch (error) {
     return { path, content: error instanceof Error ? error : new Error(String(error)) };
-  }
-}
-
-async function syncFolder(folder: string): Promise<void> {
-  const handle = await open(folder, 'r');
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
   }
 }
 

@@ -1,10 +1,11 @@
 /** A command under way: its output in pieces that fit a key, a sign of life when it is silent, its exit code. */
 
-import { type ChildProcess, spawn } from 'node:child_process';
+import type { ChildProcess } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Clock } from '../../../shared/env.ts';
+import { killGroup, spawnGroup, userShell } from '../process-group.ts';
 import type { Job } from './job.ts';
 
 export interface RunningJob {
@@ -28,14 +29,14 @@ const EXIT_BY_SIGNAL = 255;
 /** @throws the system's error when the command can't be started */
 export async function startJob(job: Job): Promise<RunningJob> {
   if (job.kind === 'direct') return started(spawnGroup(job.args[0], job.args.slice(1)), nothingToRemove);
-  const shell = process.env.SHELL || '/bin/sh';
-  if (job.kind === 'shell') return started(spawnGroup(shell, ['-c', job.command]), nothingToRemove);
+  const shell = userShell(process.env);
+  if (job.kind === 'shell') return started(spawnGroup(job.command, [], shell), nothingToRemove);
   const folder = await mkdtemp(join(tmpdir(), 'rexec-'));
   const remove = () => rm(folder, { recursive: true, force: true });
   try {
     const path = join(folder, 'script');
     await writeFile(path, job.script, { mode: 0o750 });
-    return await started(spawnGroup(shell, ['-c', path]), remove);
+    return await started(spawnGroup(path, [], shell), remove);
   } catch (error) {
     await remove();
     throw error;
@@ -43,10 +44,6 @@ export async function startJob(job: Job): Promise<RunningJob> {
 }
 
 const nothingToRemove = () => Promise.resolve();
-
-function spawnGroup(program: string, args: readonly string[]): ChildProcess {
-  return spawn(program, args, { detached: true, stdio: ['ignore', 'pipe', 'pipe'] });
-}
 
 async function started(child: ChildProcess, remove: () => Promise<void>): Promise<RunningJob> {
   const output = collectOutput(child);
@@ -109,13 +106,4 @@ function collectOutput(child: ChildProcess): Pick<RunningJob, 'next'> {
       return piece;
     },
   };
-}
-
-function killGroup(child: ChildProcess): void {
-  if (child.pid === undefined) return;
-  try {
-    process.kill(-child.pid, 'SIGKILL');
-  } catch {
-    // The group is gone already; its end is being reported.
-  }
 }

@@ -3,6 +3,7 @@
 import { createHash } from 'node:crypto';
 import { open, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { syncDirectory } from '../../raft/wal/node-disk.ts';
 import type { SnapshotStore } from '../../server/snapshot/snapshot-store.ts';
 import { makeFolder } from '../data-dir.ts';
 import { verifySnapshot } from '../offline/snapshot-file.ts';
@@ -18,8 +19,7 @@ export function folderStore(path: string): SnapshotStore {
     save: (name, archive) =>
       withWholeFile(path, name, archive, async (file) => {
         await rename(file, join(path, name));
-        const folder = await open(path);
-        await folder.sync().finally(() => folder.close());
+        await syncDirectory(path);
       }),
     remove: (name) => rm(join(path, name)),
   };

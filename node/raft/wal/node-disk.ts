@@ -60,11 +60,16 @@ export function createNodeDisk(): Disk {
     async remove(path) {
       await rm(path, { recursive: true, force: true });
     },
-    async syncDirectory(directory) {
-      await using handle = await open(directory, 'r');
-      await handle.sync();
-    },
+    syncDirectory,
   };
+}
+
+/** Makes the creation, renaming and removal of a directory's entries durable. */
+export async function syncDirectory(directory: string): Promise<void> {
+  // Windows rejects fsync on a read-only handle, so there this is left to the NTFS journal.
+  if (process.platform === 'win32') return;
+  await using handle = await open(directory, 'r');
+  await handle.sync();
 }
 
 /** Callbacks rather than promises: the log calls this for every batch. */

@@ -1,0 +1,38 @@
+/** Starts a command so that it can later be killed together with its descendants. */
+
+import { type ChildProcess, spawn } from 'node:child_process';
+
+/** Standard output and error are pipes. @param shell runs `program` as a command line; see `userShell` */
+export function spawnGroup(program: string, args: readonly string[], shell?: string): ChildProcess {
+  return spawn(program, args, {
+    shell,
+    // Windows has no process groups; there, `detached` would open a console window.
+    detached: process.platform !== 'win32',
+    windowsHide: true,
+    stdio: ['ignore', 'pipe', 'pipe'],
+  });
+}
+
+/** Kills a child of `spawnGroup` and its descendants. */
+export function killGroup(child: ChildProcess): void {
+  if (child.pid === undefined) return;
+  if (process.platform === 'win32') {
+    // After the child's exit, its ID may belong to another process.
+    if (child.exitCode !== null || child.signalCode !== null) return;
+    const args = ['/pid', String(child.pid), '/t', '/f'];
+    spawn('taskkill', args, { stdio: 'ignore', windowsHide: true })
+      .once('error', () => child.kill('SIGKILL'))
+      .once('exit', () => child.kill('SIGKILL'));
+    return;
+  }
+  try {
+    process.kill(-child.pid, 'SIGKILL');
+  } catch {
+    // The group has already exited.
+  }
+}
+
+/** The shell for command lines of `exec`, `lock` and `watch`. */
+export function userShell(env: Readonly<Record<string, string | undefined>>): string {
+  return env.SHELL || (process.platform === 'win32' ? 'cmd.exe' : '/bin/sh');
+}
