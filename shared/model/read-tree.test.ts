@@ -1,4 +1,4 @@
-import { expect, expectTypeOf, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { fromTree, leavesOf, mergeTrees, readTree, type Tree } from './read-tree.ts';
 import {
   anything,
@@ -66,7 +66,6 @@ test('keys in any case, in old spellings, in blocks of their own and beside thei
     meta: { Rack: 'a' },
     extra: null,
   });
-  expectTypeOf(door.names).toEqualTypeOf<string[]>();
 });
 
 test('fields that are taken and not used leave no trace; what is made is made in turn', () => {

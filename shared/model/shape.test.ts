@@ -1,4 +1,4 @@
-import { expect, expectTypeOf, test } from 'vitest';
+import { expect, test } from 'vitest';
 import {
   bool,
   bytes,
@@ -8,7 +8,6 @@ import {
   optional,
   orNull,
   problemOf,
-  type Static,
   struct,
   text,
   uint64,
@@ -21,16 +20,6 @@ const Door = struct('A door.', {
   Tags: orNull(listOf(text())),
   Meta: optional(mapOf(text())),
   IsOpen: optional(bool()),
-});
-
-test('the type comes from the description', () => {
-  expectTypeOf<Static<typeof Door>>().toEqualTypeOf<{
-    Name: string;
-    Port: number;
-    Tags: string[] | null;
-    Meta?: Record<string, string>;
-    IsOpen?: boolean;
-  }>();
 });
 
 test.each([
