@@ -16,7 +16,7 @@ import { eventually, Hopeless } from '../../shared/testing/eventually.ts';
 import { Network } from '../chaos/network.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { documentedCommands } from './documented-commands.ts';
-import { canCutNetworks, hasTool } from './tools.ts';
+import { canCutNetworks, DEBIAN_MIRRORS, hasTool } from './tools.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const CERTIFICATES = '/etc/ssl/certs/ca-certificates.crt';
@@ -114,7 +114,7 @@ describe.runIf(canRun)('Docker', () => {
   test('the image is built', { timeout: 900_000 }, async () => {
     const base = join(folder.path, 'base');
     const programs = '--include=base-files,bash,coreutils,dash,gzip,libatomic1,libstdc++6,tar';
-    await run('mmdebstrap', ['--quiet', '--variant=extract', programs, 'bookworm', base]);
+    await run('mmdebstrap', ['--quiet', '--variant=extract', programs, 'bookworm', base, ...DEBIAN_MIRRORS]);
     const put = (from: string, to: string) => cpSync(from, join(base, to), { recursive: true });
     put(process.execPath, 'usr/local/bin/node');
     put(

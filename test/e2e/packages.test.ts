@@ -11,7 +11,7 @@ import { eventually } from '../../shared/testing/eventually.ts';
 import { Network, serverAddress } from '../chaos/network.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { documentedCommands } from './documented-commands.ts';
-import { canCutNetworks, hasTool } from './tools.ts';
+import { canCutNetworks, DEBIAN_MIRRORS, hasTool } from './tools.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const PACKAGES = join(ROOT, 'dist/packages');
@@ -129,6 +129,7 @@ async function makeRoot(root: string, debian: string): Promise<void> {
     `--include=systemd,openssh-server,${debian}`,
     'bookworm',
     root,
+    ...DEBIAN_MIRRORS,
   );
   const ssh = join(root, 'root/.ssh');
   mkdirSync(ssh, { recursive: true });
@@ -217,6 +218,7 @@ test.skipIf(!canEmulate)('the executable for Arm serves, too', async () => {
     include,
     'bookworm',
     libraries,
+    ...DEBIAN_MIRRORS,
   );
   const { http, server, serfLan } = (await freePorts(1))(0);
   const program = join(PACKAGES, 'proconsul-linux-arm64');

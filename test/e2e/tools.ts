@@ -6,6 +6,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { canMakeNamespaces } from '../chaos/network.ts';
 
+/** The last arguments of mmdebstrap: the mirror that `.ci/run` found in apt's sources, if any. */
+export const DEBIAN_MIRRORS: readonly string[] = process.env.PROCONSUL_DEBIAN_MIRROR?.split(' ') ?? [];
+
 /** Whether the program is there. In the gate its absence is an error. */
 export function hasTool(name: string): boolean {
   const isThere = spawnSync('sh', ['-c', `command -v ${name}`]).status === 0;
