@@ -23,9 +23,9 @@ import { type RunningWatches, startWatches } from './watch/configured.ts';
 const GRACEFUL_TIMEOUT_MS = 15_000;
 
 const FIRST_STEPS = `
-To try it, in memory alone:   proconsul agent -dev
-To keep what it is told:      proconsul agent -server -bootstrap-expect=1 -data-dir=./data
-To begin a closed cluster:    proconsul init`;
+In-memory development agent:  proconsul agent -dev
+Single persistent server:     proconsul agent -server -bootstrap-expect=1 -data-dir=./data
+Cluster with TLS and ACLs:    proconsul init`;
 
 /** @returns the exit code */
 export async function runAgent(flags: ParsedFlags, io: CliIo): Promise<number> {

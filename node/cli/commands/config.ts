@@ -41,7 +41,7 @@ const remove = clientCommand({
       $ proconsul config delete -filename service-defaults.hcl`,
   flags: {
     ...KIND_AND_NAME,
-    cas: bool('Perform a check-and-set operation. The entry is only deleted if -modify-index still fits.'),
+    cas: bool('Perform a check-and-set operation. The entry is only deleted if -modify-index matches.'),
     filename: text('The file of the configuration entry, instead of -kind and -name.'),
     'modify-index': uint('Unsigned integer ModifyIndex of the entry, for -cas.'),
   },
@@ -89,7 +89,7 @@ const write = clientCommand({
       $ proconsul config write web.service-defaults.hcl
       $ proconsul config write -`,
   flags: {
-    cas: bool('Perform a check-and-set operation. The entry is only written if -modify-index still fits.'),
+    cas: bool('Perform a check-and-set operation. The entry is only written if -modify-index matches.'),
     'modify-index': uint('Unsigned integer ModifyIndex of the entry, for -cas. 0 creates only.'),
   },
   setupFailure,

@@ -32,7 +32,7 @@ const FLAGS = {
   archive: bool('Pack the result into a .tar.gz. The default; -archive=false keeps a folder.', true),
   capture: list(`What to capture: ${TARGETS.join(', ')}. Can be specified multiple times. Default: all.`),
   duration: duration('How long to record, at least 10s. Default 5m.', '5m'),
-  interval: duration('How often to capture profiles of memory, at least every 5s. Default 30s.', '30s'),
+  interval: duration('How often to capture memory profiles, 5s or longer. Default 30s.', '30s'),
   output: text('Path of the archive or folder, without extension. Default consul-debug-<unix time>.'),
 };
 

@@ -16,8 +16,11 @@ const FLAGS = {
   service: text('Regular expression to filter on service instances.'),
   shell: bool('Use a shell to run the command. The default; -shell=false runs it directly.', true),
   tag: text('Regular expression to filter on tags. Only with -service.'),
-  verbose: bool('Say what happens.'),
-  wait: duration('Quiet time that ends the run; twice as long while nodes are at work. Default 2s.', '2s'),
+  verbose: bool('Print progress messages.'),
+  wait: duration(
+    'Stop after this long without output, or twice as long while nodes are still running. Default 2s.',
+    '2s',
+  ),
   'wait-repl': duration('Time to wait for replication before the event is fired. Default 200ms.', '200ms'),
 };
 

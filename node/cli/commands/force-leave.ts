@@ -10,7 +10,7 @@ export const command = clientCommand({
   isLocal: true,
   flags: {
     prune: bool('Removes the member from the list at once.'),
-    wan: bool('Does so in the WAN pool, where names are <node name>.<datacenter>.'),
+    wan: bool('Applies to the WAN pool, where names are <node name>.<datacenter>.'),
   },
   failure: 'Error force leaving',
   async run({ args: [name, ...more], client, flags: { prune, wan } }) {

@@ -7,24 +7,25 @@ import { bool, int, list, text } from '../command.ts';
 import { printable } from '../table.ts';
 
 export const command = clientCommand({
-  synopsis: 'Shows what has changed lately, and who did it',
+  synopsis: 'Shows recent changes and their authors',
   usage: `Usage: proconsul history [options] [SERVICE]
 
-  Shows the latest changes of health, registrations, keys, sessions, leaders,
-  configuration and access control that the servers remember, the newest last.
-  With a service, only what concerns it.
+  Shows recent changes to health, registrations, keys, sessions, leadership,
+  configuration and ACLs, oldest first. SERVICE limits the output to one service.
 
       $ proconsul history payments
       $ proconsul history -kind=health -since=2h
       $ proconsul history -key=config/ -follow`,
   flags: {
-    follow: bool('Go on and show changes as they happen.'),
-    key: text('Only changes of this key, or when it ends in a slash of those below it.'),
+    follow: bool('Keep running and print changes as they happen.'),
+    key: text('Only changes to this key, or under this prefix if it ends in a slash.'),
     kind: list(`Only changes of a kind: ${HISTORY_KINDS.join(', ')}. Can be specified multiple times.`),
-    limit: int('At most so many changes, up to 1000. Default 100.', 100),
+    limit: int('Maximum number of changes, up to 1000. Default 100.', 100),
     node: text('Only changes on this node.'),
-    since: text('Only what is newer: a duration such as 2h, or a time such as 2026-01-02T03:00:00Z.'),
-    until: text('Only what is not newer, said in the same ways.'),
+    since: text(
+      'Only changes after this point: a duration such as 2h, or a time such as 2026-01-02T03:00:00Z.',
+    ),
+    until: text('Only changes up to this point, in the same formats as -since.'),
   },
   mostArgs: 1,
   failure: 'Error reading the history',

@@ -87,7 +87,7 @@ test('certificates can be renewed once with the same authority', async () => {
 test.each([
   [['-servers=0'], '-servers must be between 1 and 99'],
   [['-servers=3', '-address=a'], '-address must be given once for each of 3 servers, not 1 times'],
-  [['-address=a b'], '-address "a b" is no IP address or host name'],
+  [['-address=a b'], '-address "a b" is not an IP address or host name'],
   [['-datacenter=a/b'], '-datacenter may only hold lower-case letters, digits, dashes and underscores'],
   [['-days=0'], '-days must be positive'],
 ])('%j is refused', async (args, err) => {

@@ -12,7 +12,7 @@ const HTTPS_PORT = 8501;
 const MOST_SERVERS = 99;
 
 export const command = defineCommand({
-  synopsis: 'Creates all files of a new cluster that only its members can use',
+  synopsis: 'Generates configuration and credentials for a secured cluster',
   usage: `Usage: proconsul init [options]
 
   Writes the configuration of servers, client agents and a gateway, with a
@@ -21,15 +21,15 @@ export const command = defineCommand({
 
       $ proconsul init -out /etc/proconsul -address 10.0.0.1 -address 10.0.0.2 -address 10.0.0.3`,
   flags: {
-    servers: int('How many servers there will be. Default 3.', 3),
+    servers: int('Number of servers. Default 3.', 3),
     address: list(
       'IP address or host name of a server, once for each. Default server1, server2 and so on. Can be specified multiple times.',
     ),
     datacenter: text('Datacenter of the cluster. Default dc1.', 'dc1'),
-    days: int('How many days the certificates are valid, their CA twice as long. Default 1825.', 1825),
-    'data-dir': text('Where agents will keep their data. Default /var/lib/proconsul.', '/var/lib/proconsul'),
+    days: int('Certificate validity in days. The CA is valid twice as long. Default 1825.', 1825),
+    'data-dir': text('Data directory of the agents. Default /var/lib/proconsul.', '/var/lib/proconsul'),
     out: text(
-      'Folder to write to. Agents look for their files at the same path. Default proconsul.',
+      'Output directory. Agents look for their files at the same path. Default proconsul.',
       'proconsul',
     ),
   },
@@ -68,7 +68,7 @@ function check(
   if (address.length > 0 && address.length !== count)
     throw new Error(`-address must be given once for each of ${count} servers, not ${address.length} times`);
   const odd = address.find((each) => isIP(each) === 0 && !/^[A-Za-z0-9.-]+$/.test(each));
-  if (odd !== undefined) throw new Error(`-address ${JSON.stringify(odd)} is no IP address or host name`);
+  if (odd !== undefined) throw new Error(`-address ${JSON.stringify(odd)} is not an IP address or host name`);
   if (!/^[a-z0-9_-]+$/.test(datacenter))
     throw new Error('-datacenter may only hold lower-case letters, digits, dashes and underscores');
   if (days < 1) throw new Error('-days must be positive');
@@ -177,16 +177,19 @@ function save(out: string, files: ReadonlyMap<string, string>): void {
   }
 }
 
-const nextSteps = (out: string, names: readonly string[]) => `==> Saved a closed cluster to ${out}
+const nextSteps = (
+  out: string,
+  names: readonly string[],
+) => `==> Saved the files of a secured cluster to ${out}
 
-Copy ${names.join(', ')}, client and gateway to the same path on the machines that they are for.
-Keep the other files here: they open everything.
+Copy ${names.join(', ')}, client and gateway to the same path on their machines.
+Keep the other files here: they grant full access to the cluster.
 
-  each server         proconsul agent -config-file ${out}/server1/agent.json     its own folder
+  each server         proconsul agent -config-file ${out}/server1/agent.json     # use that server's folder
   other machines      proconsul agent -config-file ${out}/client/agent.json
   the gateway         set -a; . ${out}/gateway/gateway.env; proconsul-gateway
 
-Whoever asks shows a token:
+API requests need a token:
 
   export CONSUL_HTTP_TOKEN=$(cat ${out}/management.token)
   curl -H "X-Consul-Token: $CONSUL_HTTP_TOKEN" http://127.0.0.1:8500/v1/catalog/nodes

@@ -94,7 +94,7 @@ const match = clientCommand({
   usage: `Usage: proconsul intention match [options] SRC|DST
 
   Show the list of intentions that would be enforced for a given source or
-  destination, in the order in which they count.`,
+  destination, in order of precedence.`,
   flags: {
     destination: bool('Match by destination. The default.'),
     source: bool('Match by source.'),
@@ -175,7 +175,7 @@ export const command: CommandGroup = {
 
   This command has subcommands for interacting with intentions. Intentions
   are permissions describing which services are allowed to communicate. They
-  are stored and answered; nothing here enforces them.`,
+  are stored and can be queried, but Proconsul does not enforce them.`,
   commands: { check, create, delete: remove, get, list, match },
 };
 

@@ -36,7 +36,7 @@ export const command: Command = clientCommand({
     'list-primary': bool('List the primary keys currently in use.'),
     'local-only': bool('Do not forward the query to other datacenters. Only with -list and -list-primary.'),
     'relay-factor': int(
-      'Number of members through which each answer is relayed as well, from 0 to 5. Default 0.',
+      'Number of members through which each response is also relayed, from 0 to 5. Default 0.',
     ),
     remove: text(
       'Remove the given key from the cluster. Only possible for keys that are not the primary key.',

@@ -393,7 +393,7 @@ test('explain shows the deciding rule and the missing rule', async () => {
   );
   expect(sentBody()).toEqual([asked]);
   expect((await acl(['explain', 'key:read'], answer({ ...refused, Missing: '' }))).out).toContain(
-    'must change',
+    'cannot override this one',
   );
   const open = { Allow: true, Rule: '', Policies: [], Missing: '' };
   expect(await acl(['explain', 'key:read', 'a'], answer(open))).toEqual(

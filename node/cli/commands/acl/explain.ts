@@ -10,9 +10,8 @@ export const command = clientCommand({
   synopsis: 'Explain why a token is allowed or denied a permission',
   usage: `Usage: proconsul acl explain [options] RESOURCE:ACCESS [NAME]
 
-  Says which rule of which policy decides, and the smallest rule that would
-  allow it. Ask as refusals do: "lacks permission 'service:write' on "web""
-  is
+  Shows the deciding rule and its policy, and the narrowest rule that would grant
+  a denied permission. For the error "lacks permission 'service:write' on "web"":
 
       $ proconsul acl explain service:write web
 
