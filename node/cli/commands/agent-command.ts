@@ -1,4 +1,4 @@
-/** `agent`, as far as it can be told without loading an agent, which is larger than everything else together. */
+/** The help and flags of `agent`. The implementation is imported lazily because it is most of the program. */
 
 import { AGENT_FLAGS } from '../../config/load.ts';
 import type { Command } from '../command.ts';

@@ -19,7 +19,7 @@ import { loadConfig } from '../../config/load.ts';
 import type { CliIo } from '../command.ts';
 import { type RunningWatches, startWatches } from './watch/configured.ts';
 
-/** A graceful leave that takes longer is given up, as is one that a second signal interrupts. */
+/** A graceful leave is abandoned after this time, or on a second signal. */
 const GRACEFUL_TIMEOUT_MS = 15_000;
 
 const FIRST_STEPS = `
@@ -81,7 +81,7 @@ export async function runAgent(flags: ParsedFlags, io: CliIo): Promise<number> {
   return code;
 }
 
-/** Follows the files that the configuration came from, and the certificates and keys that it names. */
+/** Reloads when a config file, or a certificate or key it references, changes. */
 function reloadOnChange(
   agent: Agent,
   readConfig: () => Config,
@@ -109,7 +109,7 @@ function reloadOnChange(
   );
 }
 
-/** @throws Error that says why an agent can't start, as Consul does, and where the configuration is wrong */
+/** @throws Error in Consul's startup error format, followed by the source locations */
 function orRefuse<T>(make: () => T): T {
   try {
     return make();
@@ -146,7 +146,7 @@ function openLogging({ logging }: Config): Logging {
   };
 }
 
-/** Ends the agent once, by signal or on request. Invariant: `exit` is called exactly once. */
+/** Shuts the agent down on a signal or on request. Invariant: `exit` is called exactly once. */
 function createStopper(log: Logger, exit: (code: number) => void) {
   let agent: Agent | undefined;
   let state: 'running' | 'leaving' | 'stopped' = 'running';
@@ -208,7 +208,7 @@ function createStopper(log: Logger, exit: (code: number) => void) {
   };
 }
 
-/** Off, and not even loaded, unless a collector is configured. @returns what sends pending spans at the end */
+/** Loads the exporter only if a collector is configured. @returns a function that flushes pending spans */
 async function startTraceExport(config: Config, io: CliIo): Promise<() => Promise<void>> {
   if ((io.env.OTEL_EXPORTER_OTLP_ENDPOINT ?? '') === '') return async () => undefined;
   const { registerTraceExport } = await import('../../../shared/telemetry-export.ts');
@@ -226,9 +226,9 @@ function writePidFile(config: Config, log: Logger): void {
 
 function removePidFile(path: string): void {
   try {
-    // The next agent may have written its own already.
+    // A successor process may already have overwritten the file.
     if (readFileSync(path, 'utf8').trim() === String(process.pid)) unlinkSync(path);
   } catch {
-    // Gone already, or never written: either way nothing is left to remove.
+    // The file was already removed or never written.
   }
 }

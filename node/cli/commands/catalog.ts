@@ -1,4 +1,4 @@
-/** `catalog`: datacenters, nodes and services as the servers know them. */
+/** `catalog`: lists datacenters, nodes and services. */
 
 import type { Node, ServiceNode } from '../../../shared/model/catalog.ts';
 import type { ApiClient } from '../api-client.ts';
@@ -88,7 +88,7 @@ const services = clientCommand({
       io.err('No services match the given query - try expanding your search.\n');
       return 0;
     }
-    // With tags: the name padded to the longest plus six blanks, then the sorted tags.
+    // With tags, names are padded to the longest plus six spaces.
     const width = Math.max(...names.map((name) => name.length)) + 6;
     const lines = names.map((name) =>
       tags ? name.padEnd(width) + [...(found[name] ?? [])].sort().join(',') : name,

@@ -1,4 +1,4 @@
-/** `config`: centrally kept configuration entries of services and proxies. */
+/** `config`: manages centralized config entries. */
 
 import { parseJsonText } from '../../../shared/go-json-parse.ts';
 import { parseHcl } from '../../../shared/hcl.ts';
@@ -8,7 +8,7 @@ import { clientCommand } from '../client-command.ts';
 import { bool, type CliIo, type CommandGroup, failingAs, text, uint } from '../command.ts';
 import { readText } from '../data-argument.ts';
 
-/** The spelling is Consul's. */
+/** The grammatical error matches Consul's message. */
 const setupFailure = 'Error connect to Consul agent';
 const KIND = { kind: text('The kind of the configuration entry.') };
 const KIND_AND_NAME = { ...KIND, name: text('The name of the configuration entry.') };
@@ -134,7 +134,7 @@ async function entryOfFile(file: string, io: CliIo): Promise<EntryOfFile> {
   return failingAs('Failed to decode config entry input', parseEntry(content));
 }
 
-/** The servers check the fields; here only what the command itself needs. @throws Error */
+/** Extracts the kind and name. The servers validate the other fields. @throws Error */
 async function parseEntry(text: string): Promise<EntryOfFile> {
   const tree = text.trimStart().startsWith('{') ? parseJsonText(text) : parseHcl(text);
   if (!isTree(tree)) throw new Error('the entry must be an object');

@@ -22,7 +22,7 @@ const ROUTES: Record<string, Route> = {
   'GET /v1/agent/metrics/stream': { body: '{"Timestamp":"t"}\n', staysOpen: true },
 };
 
-test('captures are packed', async () => {
+test('packs the captures into an archive', async () => {
   agent = await startFakeAgent(ROUTES);
   const clock = new SimulatedClock(Date.UTC(2026, 10, 21, 7, 3, 57, 402));
   const output = join(parent, 'dbg');
@@ -81,7 +81,7 @@ test('captures are packed', async () => {
   );
 });
 
-test('an interrupt ends the capture early and keeps what there is', async () => {
+test('an interrupt stops the capture and keeps the partial results', async () => {
   agent = await startFakeAgent({
     ...ROUTES,
     'GET /v1/agent/monitor': { body: 'a line\n', staysOpen: true },
@@ -107,7 +107,7 @@ test('an interrupt ends the capture early and keeps what there is', async () => 
   expect(readFileSync(join(output, 'consul.log'), 'utf8')).toMatch(/^(a line\n)?$/);
 });
 
-test('what cannot be captured is refused before anything is written', async () => {
+test('rejects invalid options before writing anything', async () => {
   agent = await startFakeAgent(ROUTES);
   const existing = join(parent, 'existing');
   mkdirSync(existing);

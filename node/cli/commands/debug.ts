@@ -1,4 +1,4 @@
-/** `debug`: gathers what helps to understand an agent over a while, as an archive. */
+/** `debug`: records an agent's diagnostics over a period and archives them. */
 
 import { createReadStream, createWriteStream, existsSync, readdirSync, statSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
@@ -19,10 +19,10 @@ import { goTimeText } from '../go-time.ts';
 
 const TARGETS = ['metrics', 'logs', 'pprof', 'host', 'agent', 'members'] as const;
 type Target = (typeof TARGETS)[number];
-/** As members were called once. */
+/** Deprecated target names. */
 const OLD_NAMES: Readonly<Record<string, Target>> = { cluster: 'members' };
 
-/** Captured once; the others over the whole time. */
+/** These targets are captured once, the others continuously. */
 const STATIC_PATHS = { host: '/v1/agent/host', agent: '/v1/agent/self', members: '/v1/agent/members' };
 
 const MIN_DURATION_MS = 10_000;
@@ -106,7 +106,7 @@ interface CapturePlan {
 async function preparePlan({ client, flags, io }: DebugCall): Promise<CapturePlan> {
   const { capture, duration, interval } = flags;
   if (duration < MIN_DURATION_MS) throw new Error('duration must be longer than 10s');
-  // The number in the text is Consul's; the limit is 5s.
+  // Consul's message says 10s although the limit is 5s.
   if (interval < MIN_INTERVAL_MS) throw new Error('interval must be longer than 10s');
   if (duration < interval)
     throw new Error(
@@ -135,7 +135,10 @@ async function preparePlan({ client, flags, io }: DebugCall): Promise<CapturePla
   };
 }
 
-/** Until the duration is over or the user interrupts. What fails is reported, and the rest goes on. */
+/**
+ * Captures until the duration elapses or the user interrupts. A failed capture is reported and the others
+ * continue.
+ */
 async function captureOverTime(call: DebugCall, { folder, targets }: CapturePlan): Promise<void> {
   const { client, flags, io } = call;
   const { clock, interrupted } = io;
@@ -155,7 +158,7 @@ async function captureOverTime(call: DebugCall, { folder, targets }: CapturePlan
     ],
   };
   const streaming = targets.flatMap((target) => {
-    // Profiles end by themselves, a little after their time.
+    // Profile responses complete on their own, shortly after the duration.
     const signal = target === 'pprof' ? interrupted : over.signal;
     return (streams[target] ?? []).map(([file, path, query = {}]) =>
       reported(captureStream(client, join(folder, file), path, query, signal)),
@@ -189,7 +192,7 @@ async function captureMemory(client: ApiClient, parent: string, nowMs: number): 
   await Promise.all([download('heap'), download('goroutine')]);
 }
 
-/** An endless answer lasts until `over`; what came until then stays. */
+/** Streams a response to a file until `over` aborts, and keeps the data received so far. */
 async function captureStream(
   client: ApiClient,
   file: string,
@@ -204,7 +207,7 @@ async function captureStream(
   }
 }
 
-/** Names in the archive begin with the folder's own. */
+/** Archive paths start with the folder's name. */
 async function pack(folder: string, archive: string, nowMs: number): Promise<void> {
   const paths = readdirSync(folder, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())

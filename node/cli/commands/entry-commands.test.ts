@@ -1,4 +1,4 @@
-/** config, intention, login and logout. */
+/** Tests of the config, intention, login and logout commands. */
 
 import { existsSync, mkdtempSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -40,7 +40,7 @@ test('config write takes HCL and JSON, from a file or standard input', async () 
   expect(sentBody()).toEqual(JSON.parse(json));
 });
 
-test('config delete takes a file, and an index that must fit', async () => {
+test('config delete accepts a file and a CAS index', async () => {
   const file = join(folder, 'gone.hcl');
   writeFileSync(file, 'Kind = "service-defaults"\nName = "web"\n');
   const path = 'DELETE /v1/config/service-defaults/web';
@@ -94,7 +94,7 @@ test('intentions are created, replaced, shown and deleted by the names of the tw
   );
 });
 
-test('intention check tells by its exit code', async () => {
+test('intention check reports the result in its exit code', async () => {
   const path = 'GET /v1/connect/intentions/check';
   expect(await run(['intention', 'check', 'a', 'b'], { [path]: { body: { Allowed: true } } })).toEqual(
     done('Allowed\n'),
@@ -105,7 +105,7 @@ test('intention check tells by its exit code', async () => {
   expect((await run(['intention', 'check', 'a', 'b'], { [path]: { status: 500 } })).code).toBe(2);
 });
 
-test('config write says why nothing was written', async () => {
+test('config write reports why a write failed', async () => {
   const json = '{"Kind": "service-defaults", "Name": "web"}';
   expect(await run(['config', 'write', '-'], { 'PUT /v1/config': { body: 'false' } }, json)).toEqual(
     failed('Config entry not updated: service-defaults/web\n'),
@@ -156,7 +156,7 @@ test('config read, list and delete', async () => {
   expect((await run(['config', 'list'])).err).toBe('Must specify the -kind parameter\n');
 });
 
-test('login exchanges a credential for a token in a file of its owner', async () => {
+test('login exchanges a credential for a token in an owner-only file', async () => {
   const bearer = join(folder, 'jwt');
   const sink = join(folder, 'token');
   writeFileSync(bearer, ' secret-jwt \n');
@@ -174,7 +174,7 @@ test('login exchanges a credential for a token in a file of its owner', async ()
   expect((await run(args, routes)).err).toBe(`No bearer token found in ${bearer}\n`);
 });
 
-test('login and logout refuse what they cannot use', async () => {
+test('login and logout reject invalid arguments', async () => {
   expect((await run(['login'])).err).toBe("Missing required '-method' flag\n");
   expect((await run(['login', '-method=a'])).err).toBe("Missing required '-token-sink-file' flag\n");
   expect((await run(['login', 'x'])).err).toBe('Should have no non-flag arguments.\n');

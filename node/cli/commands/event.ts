@@ -29,7 +29,7 @@ export const command = clientCommand({
   },
 });
 
-/** For every command that sends an event. @throws Error */
+/** Validates the filters of commands that fire events. @throws Error */
 export async function checkFilters(
   filters: Readonly<Record<'node' | 'service' | 'tag', string>>,
 ): Promise<void> {

@@ -8,7 +8,7 @@ let kv: FakeKv;
 let clock: SimulatedClock;
 let agent: FakeAgent;
 let fired: SeenRequest | undefined;
-/** What the nodes do once the event reaches them. */
+/** Simulates the nodes' response to the event. */
 let react: (folder: string) => void;
 
 beforeEach(async () => {
@@ -19,7 +19,7 @@ beforeEach(async () => {
   agent = await startFakeAgent({
     ...kv.routes,
     'GET /v1/kv/*': (request) => {
-      // Whoever waits for news has told all that there is: the quiet time may pass.
+      // A blocking query means that all reports so far were printed, so the idle timeout may elapse.
       if (request.query.has('index')) clock.advance(10_000);
       const read = kv.routes['GET /v1/kv/*'];
       return typeof read === 'function' ? read(request) : {};
@@ -37,7 +37,7 @@ afterEach(() => agent.close());
 const exec = (args: readonly string[], stdin = '') =>
   runCli(['exec', '-wait-repl=0s', ...args], { address: agent.address, clock, stdin });
 
-test('output and exit codes of the nodes are told, and nothing stays behind', async () => {
+test("prints each node's output and exit code, then cleans up", async () => {
   let job: unknown;
   react = (folder) => {
     job = JSON.parse(kv.keys.get(`${folder}/job`)?.value ?? '');
@@ -74,7 +74,7 @@ test('a failed node, or one that does not finish, makes the exit code 2', async 
   expect(unfinished).toEqual({ code: 2, out: '0 / 1 node(s) completed / acknowledged\n', err: '' });
 });
 
-test('verbose says every step; scripts come from standard input', async () => {
+test('-verbose prints every step, and scripts are read from standard input', async () => {
   react = (folder) => {
     kv.put(`${folder}/n1/ack`, '', '0');
     kv.put(`${folder}/n1/out/00000`, '', '0');
@@ -94,7 +94,7 @@ Completed in T seconds
   expect(JSON.parse(job?.body.toString() ?? '').Script).toBe(btoa('echo hi'));
 });
 
-test('it says what cannot be done', async () => {
+test('rejects invalid arguments', async () => {
   expect((await runCli(['exec'], agent)).err).toMatch(
     /^Must specify a command to execute\n\nUsage: consul exec /,
   );

@@ -1,4 +1,4 @@
-/** `exec`: runs a command on other nodes, as far as their agents allow it. */
+/** `exec`: runs a command on the nodes that have remote execution enabled. */
 
 import { pause } from '../../../shared/env.ts';
 import type { KvEntry } from '../../../shared/model/kv.ts';
@@ -69,13 +69,13 @@ export const command = clientCommand({
       return hasFailed ? EXIT_NODE_FAILED : 0;
     } finally {
       await session.end();
-      // Reports of the nodes are not bound to the session.
+      // The session does not hold the nodes' reports, so they must be deleted explicitly.
       await client.kv.deleteAll(folder).catch(() => undefined);
     }
   },
 });
 
-/** What agents read. @throws Error when the arguments make no sense */
+/** Builds the job specification that agents read. @throws Error for invalid arguments */
 async function jobOf({ args, flags: { shell, wait }, io }: ClientCall<typeof FLAGS>) {
   if (args.join('') === '') throw new UsageError('Must specify a command to execute');
   const isScript = args.length === 1 && args[0] === '-';
@@ -90,10 +90,10 @@ async function jobOf({ args, flags: { shell, wait }, io }: ClientCall<typeof FLA
 }
 
 /**
- * Tells once what nodes report in `<node>/ack`, `<node>/out/00000` and following, and `<node>/exit`, until nothing comes
- * for `quietMs`, or twice that while nodes are at work.
+ * Prints each report from `<node>/ack`, `<node>/out/<sequence>` and `<node>/exit` once. Stops after `quietMs`
+ * without a report, or twice that while nodes are still running.
  *
- * @returns whether some node failed or did not finish
+ * @returns whether any node failed or did not finish
  */
 async function tellReports(
   client: ApiClient,
@@ -105,7 +105,7 @@ async function tellReports(
   const taken = new Set<string>();
   const codes = new Map<string, number>();
   const tell = ({ Key, Value }: KvEntry) => {
-    // Keys of another form, such as the job itself, are no reports.
+    // Other keys, such as the job itself, are ignored.
     const [, node = '', report = ''] = /^([^/]*)\/(.*)$/s.exec(Key.slice(folder.length)) ?? [];
     const text = Buffer.from(Value ?? '', 'base64').toString();
     if (report === 'ack') {

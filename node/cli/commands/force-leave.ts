@@ -1,4 +1,4 @@
-/** `force-leave`: tells the pool that a failed member is gone for good. */
+/** `force-leave`: marks a failed member as having left the gossip pool. */
 
 import { clientCommand } from '../client-command.ts';
 import { bool, UsageError } from '../command.ts';

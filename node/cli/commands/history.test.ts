@@ -1,4 +1,4 @@
-/** history. */
+/** Tests of the history command. */
 
 import { afterEach, expect, test } from 'vitest';
 import type { HistoryEntry } from '../../../shared/model/history.ts';
@@ -8,7 +8,7 @@ import { runCli } from '../testing/run-cli.ts';
 let agent: FakeAgent | undefined;
 afterEach(() => agent?.close());
 
-/** Midday, so that no zone makes it another day. */
+/** Noon UTC, so that the local time zone does not change the date. */
 const Time = '2020-01-02T12:00:11.123Z';
 const entry = (rest: Partial<HistoryEntry>): HistoryEntry => ({
   Index: 1,
@@ -26,7 +26,7 @@ const entries = [
   entry({ Kind: 'session', Action: 'created', Session: 's-1', Accessor: 'a-1' }),
 ];
 
-test('history has the newest last, in words', async () => {
+test('history prints readable entries, oldest first', async () => {
   agent = await startFakeAgent({ 'GET /v1/history': { body: entries } });
   const { code, out } = await runCli(['history', '-kind=health', '-kind=key', '-since=2h', 'web'], agent);
   expect(code).toBe(0);
@@ -47,7 +47,7 @@ test('history has the newest last, in words', async () => {
   ]);
 });
 
-test('history -follow adds what is new below, until it is interrupted', async () => {
+test('history -follow appends new entries until interrupted', async () => {
   const indexed = (index: number, ...newest: HistoryEntry[]) => ({
     headers: { 'X-Consul-Index': String(index) },
     body: newest,

@@ -1,4 +1,4 @@
-/** `history`: what has changed lately, and by whom. */
+/** `history`: lists recent changes and their authors. */
 
 import { historyWords } from '../../../shared/history-words.ts';
 import { HISTORY_KINDS, type HistoryEntry } from '../../../shared/model/history.ts';
@@ -49,7 +49,7 @@ export const command = clientCommand({
 });
 
 const DAY_MS = 24 * 3600_000;
-/** Columns that stay where they are while lines are added. */
+/** Fixed widths keep the columns aligned while following. */
 const SUBJECT_WIDTH = 24;
 const CHANGE_WIDTH = 20;
 
@@ -60,7 +60,7 @@ function linesOf(newestFirst: readonly HistoryEntry[], nowMs: number): string {
     .join('');
 }
 
-/** Times are those of this machine's zone; the day is told when it isn't today. */
+/** Uses the local time zone. Entries older than 24 hours include the date. */
 function lineOf(entry: HistoryEntry, nowMs: number): string {
   const at = new Date(entry.Time);
   const time = at.toTimeString().slice(0, 8);

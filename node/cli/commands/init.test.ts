@@ -14,7 +14,7 @@ const init = (...args: string[]) => runCli(['init', `-out=${out}`, ...args]);
 const read = (name: string) => readFileSync(join(out, name), 'utf8');
 const config = (name: string) => JSON.parse(read(`${name}/agent.json`));
 
-test('files for each machine, which only their owner can read, and none is ever replaced', async () => {
+test('writes owner-only files for each machine and never overwrites one', async () => {
   const { code, out: said } = await init('-datacenter=east');
   expect(code).toBe(0);
   expect(said).toContain(`proconsul agent -config-file ${out}/client/agent.json\n`);
@@ -50,7 +50,7 @@ test('files for each machine, which only their owner can read, and none is ever 
   expect(read('server1/agent.json')).toBe(before);
 });
 
-test('each gets no more secrets than it needs, and knows where the servers are', async () => {
+test('each configuration has the server addresses and only the secrets it needs', async () => {
   await init('-address=10.0.0.1', '-address=consul.example');
   expect(config('server1')).toMatchObject({
     bootstrap_expect: 2,
@@ -75,7 +75,7 @@ test('each gets no more secrets than it needs, and knows where the servers are',
   expect(names('client')).toBe('DNS:client.dc1.consul, DNS:localhost, IP Address:127.0.0.1');
 });
 
-test('certificates can be renewed once with the same authority', async () => {
+test('the CA is valid long enough for one certificate renewal', async () => {
   await init('-days=100');
   const endsAfterDays = (path: string) => {
     const { validFromDate, validToDate } = new X509Certificate(read(path));
@@ -90,6 +90,6 @@ test.each([
   [['-address=a b'], '-address "a b" is not an IP address or host name'],
   [['-datacenter=a/b'], '-datacenter may only hold lower-case letters, digits, dashes and underscores'],
   [['-days=0'], '-days must be positive'],
-])('%j is refused', async (args, err) => {
+])('rejects %j', async (args, err) => {
   expect(await init(...args)).toEqual({ code: 1, out: '', err: `${err}\n` });
 });

@@ -1,4 +1,4 @@
-/** `init`: everything that a new cluster needs which is closed from its first start on, a folder for each machine. */
+/** `init`: generates the configuration and credentials of a secured cluster, one folder per machine. */
 
 import { randomBytes, randomUUID } from 'node:crypto';
 import { existsSync, writeFileSync } from 'node:fs';
@@ -49,7 +49,7 @@ export const command = defineCommand({
 });
 
 interface Cluster {
-  /** Of the servers, as `names`. */
+  /** Server addresses, in the same order as `names`. */
   readonly addresses: readonly string[];
   readonly names: readonly string[];
   readonly datacenter: string;
@@ -58,7 +58,7 @@ interface Cluster {
   readonly validity: { readonly days: number; readonly nowMs: number };
 }
 
-/** @throws Error about what makes no sense, or would not do as a name in a certificate */
+/** @throws Error for an invalid flag, including names that are not valid in a certificate */
 function check(
   count: number,
   given: { readonly address: readonly string[]; readonly datacenter: string; readonly days: number },
@@ -74,11 +74,14 @@ function check(
   if (days < 1) throw new Error('-days must be positive');
 }
 
-/** Content by path below `out`; the management token comes last, and so tells that all is there. */
+/**
+ * Maps paths below `out` to file contents. The management token is last, so its presence marks a complete
+ * run.
+ */
 async function filesOf(cluster: Cluster): Promise<ReadonlyMap<string, string>> {
   const { addresses, dataDir, datacenter, names, out, validity } = cluster;
   const { createAuthority, createLeaf } = await import('../../tls/certificate.ts');
-  // Certificates are renewed when they end: what signs the new ones has to outlast these.
+  // The CA must outlive the leaf certificates in order to sign their renewals.
   const authority = createAuthority({ ...validity, days: 2 * validity.days, permittedDomains: [] });
   const [management, agent, gateway, discovery] = Array.from({ length: 4 }, () => randomUUID());
   const shared = {
@@ -86,7 +89,7 @@ async function filesOf(cluster: Cluster): Promise<ReadonlyMap<string, string>> {
     data_dir: dataDir,
     retry_join: addresses,
     encrypt: randomBytes(32).toString('base64'),
-    // HTTP in clear and DNS are for the agent's own machine.
+    // Plain HTTP and DNS stay on loopback.
     ports: { https: HTTPS_PORT },
     // monitoring/prometheus.yml relies on it.
     telemetry: { prometheus_retention_time: '24h', disable_hostname: true },
@@ -97,7 +100,7 @@ async function filesOf(cluster: Cluster): Promise<ReadonlyMap<string, string>> {
     ['consul-agent-ca-key.pem', authority.key],
   ]);
 
-  /** @param address none for client agents, which share a folder */
+  /** @param address undefined for client agents, which share a folder */
   async function addAgent(folder: string, address: string | undefined, own: object): Promise<void> {
     const name = `${address === undefined ? 'client' : 'server'}.${datacenter}.consul`;
     const [ips, hosts] =
@@ -162,7 +165,9 @@ GATEWAY_TOKEN=${gateway}
     .set('management.token', `${management}\n`);
 }
 
-/** Only their owner can read them. @throws Error, when one of them exists before anything is written */
+/**
+ * Writes the files with owner-only permissions. @throws Error before writing anything if one already exists
+ */
 function save(out: string, files: ReadonlyMap<string, string>): void {
   const existing = [...files.keys()].map((name) => join(out, name)).find((path) => existsSync(path));
   if (existing !== undefined) throw new Error(`${existing} already exists.`);

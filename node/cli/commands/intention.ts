@@ -1,4 +1,4 @@
-/** `intention`: which services may talk to which. They are kept for those who enforce them. */
+/** `intention`: manages service-to-service permissions, which are stored for external enforcement. */
 
 import { readFile } from 'node:fs/promises';
 import { RequestError } from '../../../shared/client/transport.ts';
@@ -22,9 +22,9 @@ interface Intention {
 }
 
 const PATH = '/v1/connect/intentions';
-/** Go's zero time, for what has none. */
+/** Go's zero time, used when a timestamp is missing. */
 const NEVER = '0001-01-01T00:00:00Z';
-/** `check` tells a denial and a failure apart. */
+/** `check` uses distinct exit codes for a denial and an error. */
 const EXIT_DENIED = 1;
 const EXIT_FAILED = 2;
 
@@ -187,7 +187,7 @@ function between({ DestinationName, SourceName }: Intention) {
   return { source: SourceName, destination: DestinationName };
 }
 
-/** undefined when there is none. @throws Error */
+/** Returns undefined if no such intention exists. @throws Error */
 async function intentionBetween(client: ApiClient, intention: Intention): Promise<Intention | undefined> {
   try {
     return await client.get<Intention>(`${PATH}/exact`, between(intention));

@@ -1,4 +1,4 @@
-/** `join`: makes the agent a member of a pool by way of others. */
+/** `join`: joins the agent to a gossip pool through existing members. */
 
 import { messageOf } from '../../../shared/errors.ts';
 import { clientCommand } from '../client-command.ts';

@@ -6,7 +6,7 @@ import { helpOf } from '../help.ts';
 
 const MAX_RELAY_FACTOR = 5;
 
-/** What it says, and the method of its request. */
+/** The progress message and HTTP method of each action. */
 const ACTIONS = {
   list: ['Gathering installed encryption keys', 'GET'],
   'list-primary': ['Gathering installed primary encryption keys', 'GET'],
@@ -83,7 +83,7 @@ interface KeyringPool {
   readonly NumNodes: number;
 }
 
-/** Its name, what its members had to say, and each key with how many of them hold it. */
+/** Formats the pool's name, its members' messages, and each key with the number of members that hold it. */
 function poolText(pool: KeyringPool, isPrimary: boolean): string {
   const segment = pool.Segment === '' ? '' : ` [${pool.Segment}]`;
   const name = pool.WAN ? 'WAN' : `${pool.Datacenter} (LAN)${segment}`;

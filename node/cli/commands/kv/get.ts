@@ -44,7 +44,7 @@ export const command = clientCommand({
   },
 });
 
-/** Values are bytes: what is no text must come out as it went in. */
+/** Writes raw bytes so that binary values are not corrupted. */
 function print(entry: KvEntry, { base64, detailed }: EntryStyle, io: CliIo): void {
   if (detailed) {
     const { CreateIndex, Flags, Key, LockIndex, ModifyIndex, Session = '-' } = entry;

@@ -1,4 +1,4 @@
-/** `kv import`: writes what `kv export` printed. */
+/** `kv import`: imports the output of `kv export`. */
 
 import { messageOf } from '../../../../shared/errors.ts';
 import { readJson } from '../../../../shared/go-json.ts';
@@ -28,7 +28,7 @@ export const command = clientCommand({
   },
 });
 
-/** Whose decoder complains, in the words of its program. */
+/** Inserts the Go type names that appear in Consul's decoding errors. */
 const GO_NAMES = [
   [/field \./, 'field Entry.'],
   [/type \[\]$/, 'type []*impexp.Entry'],
@@ -36,7 +36,7 @@ const GO_NAMES = [
 ] as const;
 const Entries = listOf(struct('', { key: text(), flags: uint64(), value: text('Base64.') }));
 
-/** @throws Error in the words of Go's decoder */
+/** @throws Error with the message of Go's JSON decoder */
 async function parseEntries(json: Uint8Array): Promise<Static<typeof Entries>> {
   parseJsonText(Buffer.from(json).toString());
   try {

@@ -23,7 +23,7 @@ const ENTRY =
   '[{"LockIndex":0,"Key":"a/b","Flags":18446744073709551615,"Value":"aGk=","CreateIndex":13,"ModifyIndex":14}]';
 const found = { 'GET /v1/kv/*': { body: ENTRY } };
 
-test('get prints the value, its metadata, or nothing but an error', async () => {
+test('get prints the value, its metadata, or an error', async () => {
   expect(await kv(['get', '/a/b'], found)).toEqual(done('hi\n'));
   expect(await kv(['get', '-base64', 'a/b'], found)).toEqual(done('aGk=\n'));
   expect(await kv(['get', '-detailed', 'a/b'], found)).toEqual(
@@ -89,7 +89,7 @@ test.each([
   expect(agent?.requests).toEqual([]);
 });
 
-test('put with a condition says whether it held', async () => {
+test('a conditional put reports whether it succeeded', async () => {
   const held: Record<string, Route> = { 'PUT /v1/kv/*': { body: 'true' } };
   const lost: Record<string, Route> = { 'PUT /v1/kv/*': { body: 'false' } };
   const cas = ['put', '-cas', '-modify-index=5', 'a', 'b'];
@@ -138,7 +138,7 @@ test.each([
     ['import', '[{"key":"a","value":"@@"}]'],
     'Error base 64 decoding value for key a: illegal base64 data at input byte 0',
   ],
-])('kv %j is refused: %s', async (args, text) => {
+])('rejects kv %j: %s', async (args, text) => {
   expect(await kv(args)).toEqual(failed(`${text}\n`));
 });
 
@@ -167,7 +167,7 @@ test('delete removes a key, a prefix, or a key at an index', async () => {
   ).toEqual(failed('Error! Did not delete key a: CAS failed\n'));
 });
 
-test('export and import are each other’s reverse', async () => {
+test('export and import round-trip', async () => {
   const exported = await kv(['export', 'a'], found);
   expect(exported.out).toBe(
     '[\n\t{\n\t\t"key": "a/b",\n\t\t"flags": 18446744073709551615,\n\t\t"value": "aGk="\n\t}\n]\n',
@@ -197,7 +197,7 @@ test('import stops at the first failure', async () => {
   });
 });
 
-test('import takes names in any case, and leaves out what is null', async () => {
+test('import matches field names case-insensitively and ignores nulls', async () => {
   const run = await kv(['import', '[{"Key":"a","FLAGS":null,"other":1}]'], {
     'PUT /v1/kv/*': { body: 'true' },
   });
@@ -205,7 +205,7 @@ test('import takes names in any case, and leaves out what is null', async () => 
   expect(await kv(['import', 'null'])).toEqual(done(''));
 });
 
-test('bad numbers come with the list of flags', async () => {
+test('an invalid number prints the flag list', async () => {
   for (const args of [
     ['put', '-flags=-1', 'a'],
     ['delete', '-cas', '-modify-index=x', 'a'],
@@ -216,7 +216,7 @@ test('bad numbers come with the list of flags', async () => {
   }
 });
 
-test('values that are no text come out byte for byte', async () => {
+test('prints binary values unchanged', async () => {
   const value = Buffer.from([0xff, 0x00, 0x80, 0x0a]);
   agent = await startFakeAgent({
     'GET /v1/kv/*': {
