@@ -103,7 +103,7 @@ test('all that containers refer to is there, and the first start makes what they
       env: { PATH },
       encoding: 'utf8',
     });
-  expect(run().stdout).toContain('Saved a closed cluster');
+  expect(run().stdout).toContain('Saved the files of a secured cluster');
   expect(run()).toMatchObject({ status: 0, stdout: '' });
   for (const [name, { command = [], depends_on = [], environment = {}, volumes = [] }] of services) {
     const needed = Array.isArray(depends_on) ? depends_on : Object.keys(depends_on);

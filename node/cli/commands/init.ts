@@ -16,7 +16,7 @@ export const command = defineCommand({
   usage: `Usage: proconsul init [options]
 
   Writes the configuration of servers, client agents and a gateway, with a
-  gossip key, certificates and ACL tokens that work from the first start on.
+  gossip key, certificates and ACL tokens that work from the first start.
   Never replaces a file.
 
       $ proconsul init -out /etc/proconsul -address 10.0.0.1 -address 10.0.0.2 -address 10.0.0.3`,

@@ -7,7 +7,7 @@ import { bool, failingAs, text } from '../command.ts';
 export const command = clientCommand({
   synopsis: 'Controls node or service maintenance mode',
   usage:
-    'Usage: proconsul maint [options]\n\n  Places a node or service into maintenance mode, or lists what is in it.',
+    'Usage: proconsul maint [options]\n\n  Places a node or service into maintenance mode, or shows the current maintenance status.',
   isLocal: true,
   flags: {
     disable: bool('Disables maintenance mode.'),

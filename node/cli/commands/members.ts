@@ -20,7 +20,7 @@ export const command = clientCommand({
     wan: bool('Shows the WAN pool; only on servers.'),
     status: text('Shows only members whose status matches this regular expression.'),
     filter: text('Filter expression to use with the request.'),
-    segment: text('Only in Consul Enterprise, not here.', '_all'),
+    segment: text('Unsupported Consul Enterprise feature.', '_all'),
   },
   failure: 'Error retrieving members',
   async run({ client, flags: { detailed, filter, segment, status, wan } }) {

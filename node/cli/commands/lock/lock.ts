@@ -22,12 +22,12 @@ const FLAGS = {
     3,
   ),
   n: int('Number of lock holders: 1 is a lock, more is a semaphore. Default 1.', 1),
-  name: text('Name of the session. Default: made from the child command.'),
+  name: text('Name of the session. Default: derived from the child command.'),
   'pass-stdin': bool('Pass standard input to the child process.'),
   shell: bool('Use a shell to run the child. The default; -shell=false runs it directly.', true),
-  timeout: duration('Maximum time to wait for the lock, such as 30s. Default: for ever.', '0s'),
+  timeout: duration('Maximum time to wait for the lock, such as 30s. Default: no limit.', '0s'),
   try: duration('Deprecated. Use -timeout.', '0s'),
-  verbose: bool('Say what happens.'),
+  verbose: bool('Print progress messages.'),
 };
 
 export const command = clientCommand({
@@ -42,7 +42,7 @@ export const command = clientCommand({
 
   For Consul agents on different hosts, the same prefix means the same lock.
   With -n=1, only a single lock holder can exist at a given prefix; a larger
-  -n makes it a semaphore that so many hold at once.
+  -n makes it a semaphore with up to that many holders.
 
       $ proconsul lock backup ./backup.sh`,
   flags: FLAGS,

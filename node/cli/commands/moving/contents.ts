@@ -132,12 +132,12 @@ export function itemsOf(contents: Contents, nowMs: number): Items {
     const { Kind, Name } = entry;
     if (typeof Kind === 'string' && isConfigEntryKind(Kind))
       add('config entries', configEntryShape(Kind), entry, withoutHistory(entry), () => `${Kind}/${Name}`);
-    else leave('config entries', `${Kind}/${Name}`, 'its kind is unknown here');
+    else leave('config entries', `${Kind}/${Name}`, 'unsupported config entry kind');
   }
   for (const query of contents.queries) {
     const { ID: _, ...given } = query;
     if (query.Session !== '' && query.Session !== undefined)
-      leave('prepared queries', query.Name || query.ID, 'it ends with its session');
+      leave('prepared queries', query.Name || query.ID, 'it is bound to a session');
     else
       add(
         'prepared queries',
@@ -175,9 +175,10 @@ function linksByName({ Policies, Roles }: Fields): Fields {
 
 function whyNotMoved(token: Fields, nowMs: number): string | undefined {
   const { AuthMethod, ExpirationTime, Rules, SecretID } = token;
-  if (typeof AuthMethod === 'string' && AuthMethod !== '') return 'a login made it: log in again';
+  if (typeof AuthMethod === 'string' && AuthMethod !== '')
+    return 'it was issued by an auth method: log in again';
   if (typeof Rules === 'string' && Rules !== '')
-    return 'it has rules of its own, as before Consul 1.4: give it a policy';
+    return 'it is a legacy (pre-1.4) token with embedded rules: attach a policy instead';
   if (typeof ExpirationTime === 'string' && Date.parse(ExpirationTime) <= nowMs) return 'it has expired';
   const isSecretThere = SecretID === ANONYMOUS_SECRET || /^[0-9a-f-]{36}$/i.test(String(SecretID));
   return isSecretThere ? undefined : 'its secret is hidden: the token of the import needs acl = "write"';

@@ -12,28 +12,27 @@ import { GOSSIP_CHECK, isOnlyServer, STAND_IN_CHECK } from './stand-in.ts';
 const { 'http-addr': _, ...NEW_FLAGS } = CLIENT_FLAGS;
 
 export const command = defineCommand({
-  synopsis: 'Says what differs between two clusters',
+  synopsis: 'Shows the differences between two clusters',
   usage: `Usage: proconsul diff [options] OLD [NEW]
 
-  Compares what two clusters have and what they answer: the catalog and the
-  health of its services, keys, DNS answers, prepared queries, configuration
-  entries and autopilot's settings. ACLs only if -only names them, as each
-  cluster has tokens of its own. Servers, sessions and indexes don't count.
+  Compares the catalog, service health, keys, DNS answers, prepared queries,
+  config entries and autopilot settings of two clusters. ACLs are compared only
+  if -only lists them, because each cluster has its own tokens. Servers, sessions
+  and indexes are ignored.
 
-  OLD and NEW are addresses of agents. NEW is that of CONSUL_HTTP_ADDR if not
-  given; OLD may be a snapshot file that HashiCorp Consul made.
+  OLD and NEW are agent addresses. NEW defaults to CONSUL_HTTP_ADDR. OLD may also
+  be a snapshot file from HashiCorp Consul.
 
-  Exits with 0 when nothing differs, with 2 when something does, and with 1
-  when that could not be found out.
+  Exits with 0 if there are no differences, 2 if there are, and 1 on error.
 
       $ proconsul diff -old-token-file=old.token http://10.0.0.1:8500 http://10.0.1.1:8500
       - keys: app/flag
       ~ services: db1/postgres: Service.Port
 
-  A minus stands for what only OLD has, a plus for what only NEW has.`,
+  "-" marks items only in OLD, "+" items only in NEW, and "~" items that differ.`,
   flags: {
     only: text(
-      `What to compare, separated by commas, of ${[...ALL_PARTS, 'dns'].join(', ')}. All of it if not given.`,
+      `Comma-separated parts to compare: ${[...ALL_PARTS, 'dns'].join(', ')}. Default: all except acl.`,
     ),
     ...OLD_FLAGS,
     ...NEW_FLAGS,

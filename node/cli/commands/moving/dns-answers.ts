@@ -48,7 +48,7 @@ async function dnsServerOf(client: ApiClient, httpAt: string): Promise<{ domain:
   const { DebugConfig } = await client.get<{ readonly DebugConfig: Fields }>('/v1/agent/self');
   const listens = (DebugConfig.DNSAddrs as readonly string[] | null) ?? [];
   const tcp = listens.find((address) => address.startsWith('tcp://'));
-  if (tcp === undefined) throw new Error(`the agent at ${httpAt} answers no DNS`);
+  if (tcp === undefined) throw new Error(`the agent at ${httpAt} has no DNS listener`);
   // As http, because URL knows the parts of few other schemes.
   const { hostname, port } = new URL(tcp.replace('tcp:', 'http:'));
   const isAnywhere = hostname === '0.0.0.0' || hostname === '[::]';

@@ -16,31 +16,31 @@ import { hasAgent, isOnlyServer, standIn } from './stand-in.ts';
 import { type Refusal, write } from './writes.ts';
 
 export const command = clientCommand({
-  synopsis: 'Brings the data of another cluster into this one',
+  synopsis: 'Imports data from another cluster',
   usage: `Usage: proconsul import [options] SOURCE
 
-  Compares another cluster with this one and says what is missing here: keys,
-  external nodes and services, ACLs with the secrets of their tokens, prepared
-  queries, configuration entries, intentions and autopilot's settings. With
-  -apply it is written. Only differences are, so it can be repeated at will.
+  Compares a source cluster with this one and lists the missing data: keys,
+  external nodes and services, ACLs including token secrets, prepared queries,
+  config entries, intentions and autopilot settings. -apply writes only the
+  differences, so the command is safe to repeat.
 
-  SOURCE is the address of an agent of the other cluster, which may run
-  HashiCorp Consul from 1.8 on, or a snapshot file that such a cluster made.
+  SOURCE is the address of an agent in the source cluster, which may run
+  HashiCorp Consul 1.8 or later, or a snapshot file from such a cluster.
 
       $ proconsul import -old-token-file=old.token http://10.0.0.1:8500
       $ proconsul import -old-token-file=old.token -apply -follow http://10.0.0.1:8500
       $ proconsul import -apply backup.snap`,
   flags: {
-    apply: bool('Write what is missing. Without it nothing is changed.'),
-    follow: bool('With -apply: go on with whatever changes in the other cluster, until interrupted.'),
+    apply: bool('Write the differences. Without this flag the command is a dry run.'),
+    follow: bool('With -apply, keep replicating changes from the source until interrupted.'),
     agents: bool(
-      'Also bring the nodes of agents with their services. Each counts until its own agent has joined this cluster; with -follow its health stays true.',
+      'Also import agent nodes and their services, as placeholders until each agent joins this cluster. -follow keeps their health up to date.',
     ),
     overwrite: bool(
-      'Also change keys that are here with another value. Not after clients have switched: what they wrote would be lost.',
+      'Overwrite existing keys whose value differs. Do not use after clients have switched: their writes would be lost.',
     ),
-    only: text(`What to bring, separated by commas, of ${ALL_PARTS.join(', ')}. All of it if not given.`),
-    details: bool('Name each thing that is written.'),
+    only: text(`Comma-separated parts to import: ${ALL_PARTS.join(', ')}. Default: all.`),
+    details: bool('List every item that is written.'),
     ...OLD_FLAGS,
   },
   mostArgs: 1,
@@ -56,12 +56,13 @@ export const command = clientCommand({
     const first = await compare(run, parts);
     io.out(summaryOf(first));
     if (flags.details && !flags.apply) io.out(linesOf(first.changes));
-    if (!flags.apply) return first.changes.length === 0 ? '' : 'Nothing was written. With -apply it is.\n';
+    if (!flags.apply)
+      return first.changes.length === 0 ? '' : 'Nothing was written. Use -apply to write these changes.\n';
     const refusals = await apply(run, first.changes);
     const total = first.changes.length;
     if (total > 0) io.out(`Wrote ${total - refusals.length} of ${total} differences.\n`);
     if (!flags.follow || typeof old === 'string') return refusals.length === 0 ? 0 : 1;
-    io.out('Following. Interrupt when everybody has moved.\n');
+    io.out('Following. Interrupt once all clients have migrated.\n');
     await Promise.all(parts.map((part) => follow(run, old, part, first.old, refusals)));
     return 0;
   },
@@ -176,7 +177,7 @@ async function* newsOf(
   part: Part,
   { clock, err, interrupted }: CliIo,
 ): AsyncGenerator<unknown> {
-  const onRetry = (error: unknown) => err(`The other cluster doesn't answer: ${messageOf(error)}\n`);
+  const onRetry = (error: unknown) => err(`The source cluster is not responding: ${messageOf(error)}\n`);
   const options = { signal: interrupted, onRetry };
   // The beginnings of all keys: a short answer, whose index still counts all.
   const keys = (each: ReadOptions) => readEntries(old, '/v1/kv/', { keys: true, separator: '/' }, each);
@@ -215,9 +216,9 @@ function summaryOf({ changes, isWithoutAcls, keptKeys, old, present }: Compariso
   });
   const left = old.leftovers.map(({ kind, name, reason }) => `Left out: ${kind}: ${name}: ${reason}\n`);
   if (keptKeys > 0)
-    left.push(`Left as they are (see -overwrite): keys with another value here: ${keptKeys}\n`);
-  if (isWithoutAcls) left.push('Left out: ACLs: this cluster has them off\n');
-  return `${table(['What', 'There', 'Here', 'To add', 'To change'], ...rows)}${left.join('')}`;
+    left.push(`Existing keys with a different value, left unchanged (see -overwrite): ${keptKeys}\n`);
+  if (isWithoutAcls) left.push('Left out: ACLs: disabled in this cluster\n');
+  return `${table(['Kind', 'Source', 'Target', 'To add', 'To change'], ...rows)}${left.join('')}`;
 }
 
 function linesOf(changes: readonly Change[]): string {

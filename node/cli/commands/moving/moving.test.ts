@@ -96,8 +96,11 @@ test('what was refused comes again, also when the rest goes on', () => {
 describe('left out, with the reason', () => {
   const token = { AccessorID: 'a', SecretID: '22222222-2222-2222-2222-222222222222', Policies: null };
   test.each([
-    [{ ...token, AuthMethod: 'jwt1' }, 'a login made it: log in again'],
-    [{ ...token, Rules: 'key "" {}' }, 'it has rules of its own, as before Consul 1.4: give it a policy'],
+    [{ ...token, AuthMethod: 'jwt1' }, 'it was issued by an auth method: log in again'],
+    [
+      { ...token, Rules: 'key "" {}' },
+      'it is a legacy (pre-1.4) token with embedded rules: attach a policy instead',
+    ],
     [{ ...token, ExpirationTime: '2026-12-24T11:59:59.123456789Z' }, 'it has expired'],
     [{ ...token, SecretID: '<hidden>' }, 'its secret is hidden: the token of the import needs acl = "write"'],
   ])('the token %o', (shown, reason) => {
@@ -110,8 +113,8 @@ describe('left out, with the reason', () => {
     const queries = [{ ID: 'q', Name: 'mine', Session: 's', Service: { Service: 'web' } }];
     const configEntries = [{ Kind: 'of-tomorrow', Name: 'x' }];
     expect(itemsOf({ ...NOTHING, queries, configEntries }, NOW_MS).leftovers).toEqual([
-      { kind: 'config entries', name: 'of-tomorrow/x', reason: 'its kind is unknown here' },
-      { kind: 'prepared queries', name: 'mine', reason: 'it ends with its session' },
+      { kind: 'config entries', name: 'of-tomorrow/x', reason: 'unsupported config entry kind' },
+      { kind: 'prepared queries', name: 'mine', reason: 'it is bound to a session' },
     ]);
   });
 });

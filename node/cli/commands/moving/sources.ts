@@ -48,7 +48,9 @@ const SETTINGS = ['token', 'token-file', 'ca-file', 'client-cert', 'client-key',
 /** How the old cluster is reached: nothing of this is taken from the environment, which is about the new one. */
 export const OLD_FLAGS = {
   'old-token': text('ACL token for the old cluster.'),
-  'old-token-file': text('File containing the ACL token for the old cluster. Wins over -old-token.'),
+  'old-token-file': text(
+    'File containing the ACL token for the old cluster. Takes precedence over -old-token.',
+  ),
   'old-ca-file': text('Path to a CA file for the old cluster.'),
   'old-client-cert': text('Path to a client certificate for the old cluster.'),
   'old-client-key': text('Path to the key of that certificate.'),
