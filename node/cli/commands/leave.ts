@@ -1,4 +1,4 @@
-/** `leave`: takes the agent out of the pool and ends it. */
+/** `leave`: makes the agent leave the cluster gracefully and shut down. */
 
 import { clientCommand } from '../client-command.ts';
 import type { Command } from '../command.ts';

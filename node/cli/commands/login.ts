@@ -43,11 +43,11 @@ export const command = clientCommand({
   },
 });
 
-/** Whole or not at all, and readable by its owner only. */
+/** Writes atomically, with owner-only permissions. */
 async function writeSecret(path: string, secret: string): Promise<void> {
   const unfinished = `${path}.tmp`;
   await writeFile(unfinished, secret, { mode: 0o600 });
-  // The mode above counts only for a new file.
+  // The mode above applies only if the file is new.
   await chmod(unfinished, 0o600);
   await rename(unfinished, path);
 }

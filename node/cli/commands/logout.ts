@@ -1,4 +1,4 @@
-/** `logout`: ends the token that `login` gave. */
+/** `logout`: destroys a token created by `login`. */
 
 import { clientCommand } from '../client-command.ts';
 

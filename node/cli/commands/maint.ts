@@ -42,7 +42,7 @@ export const command = clientCommand({
   },
 });
 
-/** Maintenance is a check with a name of its own; nothing for any other. */
+/** Formats a maintenance check, identified by its reserved ID. Returns '' for other checks. */
 function maintenanceText({ CheckID, Node, Notes }: HealthCheck): string {
   if (CheckID === '_node_maintenance') return `Node:\n  Name:   ${Node}\n  Reason: ${Notes}\n\n`;
   const [, service] = /^_service_maintenance:(.*)$/s.exec(CheckID) ?? [];

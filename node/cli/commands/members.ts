@@ -1,4 +1,4 @@
-/** `members`: who is in the pool. */
+/** `members`: lists the members of a gossip pool. */
 
 import { messageOf } from '../../../shared/errors.ts';
 import { joinHostPort } from '../../../shared/go-errors.ts';
@@ -8,7 +8,7 @@ import { bool, text } from '../command.ts';
 import { table } from '../table.ts';
 
 const STATUS_TEXT = ['none', 'alive', 'leaving', 'left', 'failed'] as const;
-/** No member fits: the only sign of it is the exit code. */
+/** Exit code when no member matches. Nothing is printed. */
 const EXIT_NONE = 2;
 
 export const command = clientCommand({
@@ -79,7 +79,7 @@ function addressOf(member: Member): string {
   return joinHostPort(member.Addr, member.Port);
 }
 
-/** There is only one. */
+/** Only the default partition is supported. */
 function partitionOf(member: Member): string {
   return member.Tags.ap || 'default';
 }

@@ -1,4 +1,4 @@
-/** Commands for the traffic of a service mesh, which does not exist here: they say so. */
+/** Service mesh commands, which only report that the mesh is unsupported. */
 
 import type { CommandGroup } from '../command.ts';
 

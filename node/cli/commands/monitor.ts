@@ -28,7 +28,7 @@ export const command = clientCommand({
     try {
       for await (const chunk of log) io.out(chunk);
     } catch {
-      // An agent that was killed cuts the stream short, which is said below; an interrupt cuts it too.
+      // The stream breaks when the agent dies or the user interrupts. Both cases are handled below.
     }
     if (io.interrupted.aborted) return 0;
     throw new Error(

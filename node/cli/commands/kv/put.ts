@@ -59,14 +59,14 @@ export function decoded(text: string, failure: string): Uint8Array {
   }
 }
 
-/** @throws Error with the whole text to show */
+/** @throws Error with the complete user-facing message */
 export function readArgument(argument: string, io: CliIo): Promise<Uint8Array> {
   return readData(argument, io).catch((error: unknown) => {
     throw new Error(`Error! ${messageOf(error)}`);
   });
 }
 
-/** @returns whether the conditions of `options` held */
+/** @returns whether the CAS or lock condition in `options` was met */
 export async function writeKey(
   client: ApiClient,
   key: string,

@@ -1,4 +1,7 @@
-/** Takes a lock, or a place in a semaphore, and watches over it. The protocols are those of Consul's Go client, so all exclude each other. */
+/**
+ * Acquires and monitors a lock or a semaphore slot. It uses the protocols of Consul's Go client, so both can
+ * contend for the same lock.
+ */
 
 import { prefixPath, readEntries } from '../../../../shared/client/kv.ts';
 import { type Answer, type ReadOptions, RequestError } from '../../../../shared/client/transport.ts';
@@ -8,45 +11,47 @@ import type { ApiClient } from '../../api-client.ts';
 import { type CliIo, failingAs } from '../../command.ts';
 import { openSession } from '../../live-session.ts';
 
-/** What a kind of lock makes of the entries that it is kept in. */
+/** A locking protocol on top of KV entries. */
 export interface LockKind {
   /** A key, or a prefix that ends in a slash. */
   readonly path: string;
-  /** Makes what must be there while this process waits. @throws Error saying what failed */
+  /** Creates the contender entry before waiting. @throws Error */
   readonly contend?: (session: string) => Promise<void>;
-  /** Removes it again when the wait was in vain. */
+  /** Removes the contender entry after a failed acquisition. */
   readonly withdraw?: (session: string) => Promise<unknown>;
-  /** @returns `held` when others have it: nothing will do before a change. @throws Error saying what failed */
+  /**
+   * @returns `held` if other sessions hold the lock, so the caller should wait for a change. @throws Error
+   */
   readonly take: (entries: readonly KvEntry[], session: string) => Promise<'taken' | 'held' | 'refused'>;
   readonly isHeld: (entries: readonly KvEntry[], session: string) => boolean;
-  /** @throws Error saying what failed */
+  /** Releases the lock. @throws Error */
   readonly giveBack: (session: string) => Promise<void>;
-  /** Removes the entry when nobody uses it. @returns false when somebody does */
+  /** Deletes the lock entry if it is unused. @returns false if it is in use */
   readonly cleanUp: (entries: readonly KvEntry[]) => Promise<boolean>;
 }
 
 export interface HoldOptions {
   readonly sessionName: string;
-  /** How long to try, milliseconds; 0 means for ever. */
+  /** Acquisition timeout; 0 means no limit. */
   readonly timeoutMs: number;
-  /** How often the watch over what is held is tried again after a failure of the servers. */
+  /** Number of times that monitoring is retried after a server failure. */
   readonly monitorRetries: number;
 }
 
 export interface Held {
-  /** Aborted when it is lost again, or when that can't be told any more. */
+  /** Aborted when the lock is lost or can no longer be monitored. */
   readonly lost: AbortSignal;
   readonly release: () => Promise<void>;
   readonly cleanUp: () => Promise<boolean>;
 }
 
-/** Longest single wait for a change. */
+/** Maximum wait of one blocking query. */
 const WAIT_MS = 15_000;
-/** After a lost lock its key stays closed for a while, the lock-delay, without any change that a query could wait for. */
+/** The end of a lock-delay does not wake blocking queries, so acquisition polls at this interval. */
 const LOCK_DELAY_RETRY_MS = 5000;
 const MONITOR_RETRY_MS = 1000;
 
-/** @returns undefined when the user interrupted or the time was up. @throws Error saying what failed */
+/** @returns undefined on interrupt or timeout. @throws Error */
 export async function hold(
   kind: LockKind,
   client: ApiClient,
@@ -75,7 +80,7 @@ export async function hold(
       const answer = await readOrFail({ index, signal: interrupted }, waitMs);
       const outcome = await kind.take(answer.value, session.id);
       if (outcome === 'taken') return true;
-      // Without an index above 0 the next read would not wait.
+      // A read blocks only with an index above 0.
       index = outcome === 'held' ? answer.index || 1n : undefined;
       if (outcome !== 'refused') continue;
       if (answer.index === refusedAt) await pause(clock, Math.min(LOCK_DELAY_RETRY_MS, waitMs), interrupted);
@@ -90,7 +95,7 @@ export async function hold(
       try {
         const answer = await read({ index, signal: released, consistency: 'consistent' });
         if (!kind.isHeld(answer.value, session.id)) break;
-        // A smaller index means that the servers started over.
+        // The index went backwards because the servers' state was reset.
         index = index !== undefined && answer.index < index ? undefined : answer.index;
         retriesLeft = options.monitorRetries;
       } catch (error) {

@@ -1,11 +1,11 @@
-/** A lock that one holder has: a key acquired with a session. */
+/** An exclusive lock: a key acquired with a session. */
 
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { failingAs } from '../../command.ts';
 import type { LockKind } from './hold.ts';
 
-/** Marks keys that locks made; a key with another value is not touched. */
+/** The KV flags value that marks lock keys. Keys with other flags are never modified. */
 export const LOCK_FLAGS = 3304740253564472344n;
 
 export function keyLock({ kv }: ApiClient, key: string): LockKind {

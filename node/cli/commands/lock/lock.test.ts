@@ -22,7 +22,7 @@ afterEach(() => agent.close());
 const LOCK = String(LOCK_FLAGS);
 const SEMAPHORE = String(SEMAPHORE_FLAGS);
 
-test('the child runs with the lock held, and afterwards nothing is left of it', async () => {
+test('runs the child while holding the lock, then cleans up', async () => {
   const seen = join(folder, 'held');
   const run = await runCli(
     ['lock', '-verbose', '/app', `sleep 0.1; echo "$CONSUL_LOCK_HELD" > ${seen}`],
@@ -53,7 +53,7 @@ test('the child runs with the lock held, and afterwards nothing is left of it', 
   });
 });
 
-test('a failed child is reported, and decides the exit code only when asked', async () => {
+test('reports a failed child, which affects the exit code only with -child-exit-code', async () => {
   const text = 'Error running handler: exit status 3\n';
   expect(await runCli(['lock', 'app', 'exit 3'], agent)).toEqual({ code: 0, out: '', err: text });
   expect(await runCli(['lock', '-child-exit-code', 'app', 'exit 3'], agent)).toEqual({
@@ -79,14 +79,14 @@ test('it waits for the holder, and starts when the lock is free', async () => {
   expect(readFileSync(started, 'utf8')).toBe('');
 });
 
-test('with a time limit it gives up and ends its session', async () => {
+test('gives up after -timeout and destroys its session', async () => {
   kv.sessions.set('other', { name: '', ttl: '', behavior: '' });
   kv.put('app/.lock', '', LOCK, 'other');
   const { clock } = simulatedEnv(1);
   const running = runCli(['lock', '-timeout=30s', 'app', 'true'], { address: agent.address, clock });
   const waits = () => agent.requests.flatMap((request) => request.query.get('wait') ?? []);
   await expect.poll(waits).toEqual(['15000ms', '15000ms']);
-  // The servers answer a wait that ends without a change like any other.
+  // A blocking query that times out returns a normal response.
   clock.advance(25_000);
   kv.put('app/.lock', '', LOCK, 'other');
   await expect.poll(waits).toEqual(['15000ms', '15000ms', '5000ms']);
@@ -100,7 +100,7 @@ test('with a time limit it gives up and ends its session', async () => {
   expect([...kv.sessions.keys()]).toEqual(['other']);
 });
 
-test('a lost lock ends the child', async () => {
+test('terminates the child when the lock is lost', async () => {
   const running = runCli(['lock', '-verbose', 'app', 'exec sleep 60'], {
     address: agent.address,
     onOut(text) {
@@ -123,7 +123,7 @@ test('a lost lock ends the child', async () => {
   expect(run.err).toBe('Error running handler: signal: terminated\n');
 });
 
-test('an interrupt ends the child and gives the lock back', async () => {
+test('an interrupt terminates the child and releases the lock', async () => {
   const interruption = new AbortController();
   const run = await runCli(['lock', '-verbose', 'app', 'exec sleep 60'], {
     address: agent.address,
@@ -138,7 +138,7 @@ test('an interrupt ends the child and gives the lock back', async () => {
   expect(kv.keys.size).toBe(0);
 });
 
-test('a key that no lock made is left alone', async () => {
+test('does not modify a key that is not a lock', async () => {
   kv.put('app/.lock', 'mine', '0');
   expect(await runCli(['lock', 'app', 'true'], agent)).toEqual({
     code: 1,
@@ -149,7 +149,7 @@ test('a key that no lock made is left alone', async () => {
   expect(kv.sessions.size).toBe(0);
 });
 
-test('the entry stays while somebody else holds the lock after us', async () => {
+test('keeps the entry if another session acquires the lock next', async () => {
   kv.sessions.set('next', { name: '', ttl: '', behavior: '' });
   // The next holder acquires between our release and our clean-up.
   let isTaken = false;
@@ -168,7 +168,7 @@ test('the entry stays while somebody else holds the lock after us', async () => 
   expect(kv.keys.get('app/.lock')?.session).toBe('next');
 });
 
-test('a semaphore lets so many in, and the next when one leaves', async () => {
+test('a semaphore admits up to its limit, and the next contender after a release', async () => {
   const log = join(folder, 'semaphore');
   const script = (name: string) =>
     `echo in >> ${log}; while [ ! -e ${folder}/go-${name} ]; do sleep 0.02; done; echo out >> ${log}`;
@@ -201,7 +201,7 @@ test('a semaphore lets so many in, and the next when one leaves', async () => {
   expect([...kv.keys.keys()]).toEqual([]);
 });
 
-test('a semaphore of another size, or another use of its key, is refused', async () => {
+test('rejects a semaphore with a different limit or a key used for another purpose', async () => {
   kv.put('sem/.lock', JSON.stringify({ Limit: 5, Holders: {} }), SEMAPHORE);
   expect((await runCli(['lock', '-n=2', 'sem', 'true'], agent)).err).toBe(
     'Lock acquisition failed: semaphore limit conflict (lock: 5, local: 2)\n',
@@ -213,7 +213,7 @@ test('a semaphore of another size, or another use of its key, is refused', async
   expect([...kv.keys.keys()]).toEqual(['sem/.lock']);
 });
 
-test('holders whose session ended do not count', async () => {
+test('ignores holders whose session is gone', async () => {
   kv.put('sem/.lock', JSON.stringify({ Limit: 2, Holders: { gone: true, away: true } }), SEMAPHORE);
   expect((await runCli(['lock', '-n=2', 'sem', 'true'], agent)).code).toBe(0);
   expect(kv.keys.size).toBe(0);
@@ -225,6 +225,6 @@ test.each([
   [['lock', '-n=0', 'a', 'b'], 'Lock holder limit must be positive'],
   [['lock', '-timeout=-1s', 'a', 'b'], 'Timeout must be positive'],
   [['lock', '-monitor-retry=-1', 'a', 'b'], "Number for 'monitor-retry' must be >= 0"],
-])('%j is refused: %s', async (args, text) => {
+])('rejects %j: %s', async (args, text) => {
   expect(await runCli(args)).toEqual({ code: 1, out: '', err: `${text}\n` });
 });

@@ -1,4 +1,4 @@
-/** `lock`: runs a command while a lock, or a place in a semaphore, is held. */
+/** `lock`: runs a command while holding a lock or a semaphore slot. */
 
 import { pause } from '../../../../shared/env.ts';
 import { messageOf } from '../../../../shared/errors.ts';
@@ -10,7 +10,7 @@ import { keyLock } from './key-lock.ts';
 import { semaphore } from './semaphore.ts';
 
 const KILL_GRACE_MS = 5000;
-/** With `-child-exit-code`. */
+/** Used only with `-child-exit-code`. */
 const EXIT_CHILD_FAILED = 2;
 
 const FLAGS = {
@@ -79,7 +79,7 @@ export const command = clientCommand({
   },
 });
 
-/** Ends the child early when the lock is lost or the user interrupts. @returns whether it succeeded */
+/** Terminates the child if the lock is lost or the user interrupts. @returns whether the child succeeded */
 async function runChild(
   { flags, io }: ClientCall<typeof FLAGS>,
   words: readonly string[],

@@ -1,6 +1,6 @@
 /**
- * A lock that several holders have at once. Each has a key of its own, held by its session; a coordination key lists
- * the holders and changes by compare-and-set.
+ * A counting semaphore. Each contender holds its own key with its session. A coordination key lists the
+ * holders and is updated by compare-and-set.
  */
 
 import { messageOf } from '../../../../shared/errors.ts';
@@ -9,10 +9,13 @@ import type { ApiClient } from '../../api-client.ts';
 import { failingAs } from '../../command.ts';
 import type { LockKind } from './hold.ts';
 
-/** Marks keys that semaphores made. */
+/** The KV flags value that marks semaphore keys. */
 export const SEMAPHORE_FLAGS = 16210313421097356768n;
 
-/** Each failed try means that another holder came or went; more in a row than this is not contention but a fault. */
+/**
+ * Each failed CAS means that another holder joined or left. This many in a row indicates a fault, not
+ * contention.
+ */
 const MAX_RELEASE_TRIES = 1000;
 
 /** The value of the coordination key. */
@@ -23,11 +26,11 @@ interface Holders {
   readonly cas: number;
 }
 
-/** @param coordinationKey below it, in the same folder, each contender has a key named after its session */
+/** @param coordinationKey each contender has a sibling key named after its session */
 export function semaphore({ kv }: ApiClient, coordinationKey: string, limit: number): LockKind {
   const folder = coordinationKey.slice(0, coordinationKey.lastIndexOf('/') + 1);
 
-  /** Without holders whose session is gone. */
+  /** Excludes holders whose session is gone. */
   function liveHolders(entries: readonly KvEntry[]): Holders {
     const holders = decodeHolders(
       entries.find(({ Key }) => Key === coordinationKey),
@@ -50,7 +53,7 @@ export function semaphore({ kv }: ApiClient, coordinationKey: string, limit: num
       const made = kv.put(`${folder}${session}`, '', { flags: SEMAPHORE_FLAGS, acquire: session });
       if (!(await failingAs(failure, made))) throw new Error(`${failure}: not acquired`);
     },
-    // It is not held by anybody, and nobody else would remove it.
+    // No other process would delete the abandoned contender key.
     withdraw: (session) => kv.delete(`${folder}${session}`),
     async take(entries, session) {
       const holders = liveHolders(entries);

@@ -1,14 +1,17 @@
-/** What must be written so that the new cluster has what the old one has. */
+/** Computes the writes that bring the target cluster in line with the source. */
 
 import { type Item, type Items, KINDS, type Kind } from './contents.ts';
 
-/** Nobody changes these here: an agent that has moved speaks for its node, and then it isn't compared at all. */
+/**
+ * Kinds for which the source always wins. A migrated agent owns its node, which is then excluded from the
+ * comparison.
+ */
 const MIRRORED: ReadonlySet<Kind> = new Set(['nodes', 'services']);
 
-/** `wanted` undefined: it goes. `present` undefined: it is new. */
+/** A deletion if `wanted` is undefined, a creation if `present` is undefined. */
 export interface Change {
   readonly kind: Kind;
-  /** In `Items`; may be a secret. */
+  /** The key in `Items`. May be a secret. */
   readonly key: string;
   readonly name: string;
   readonly wanted: Item | undefined;
@@ -16,10 +19,11 @@ export interface Change {
 }
 
 /**
- * In the order in which they must be written: what others may name first, and what goes last.
+ * Returns the changes in write order: referenced objects first, deletions last.
  *
- * @param before what the old cluster had when it was last looked at. With it only what has changed there since counts, and
- * what has gone there goes here. What was changed here too stays: clients that have moved know better.
+ * @param before the previous state of the source. If given, only changes since then are replicated, including
+ * deletions. Items that also changed in the target are kept, because writes by migrated clients take
+ * precedence.
  */
 export function changesOf(old: Items, present: Items, before?: Items): Change[] {
   const written: Change[] = [];
@@ -42,14 +46,15 @@ export function changesOf(old: Items, present: Items, before?: Items): Change[] 
         removed.unshift({ kind, key, name, wanted: undefined, present: there });
     }
   }
-  // With a node goes all that it has; its services alone might be taken from an agent that has just joined with them.
+  // Deleting a node also deletes its services. Separate deletes could hit an agent that has just joined with
+  // them.
   const goneNodes = new Set(removed.filter(({ kind }) => kind === 'nodes').map(({ name }) => name));
   const isCovered = ({ kind, present: there }: Change) =>
     kind === 'services' && goneNodes.has(String(there?.value.Node));
   return [...written, ...removed.filter((change) => !isCovered(change))];
 }
 
-/** What has arrived of `now`: what was refused counts as it was `before`, and so comes again. */
+/** Returns the replicated part of `now`. Rejected changes revert to `before`, so that they are retried. */
 export function arrivedOf(now: Items, before: Items | undefined, refused: readonly Change[]): Items {
   if (refused.length === 0) return now;
   const of = new Map([...now.of].map(([kind, own]) => [kind, new Map(own)]));

@@ -1,4 +1,4 @@
-/** What of a cluster can be moved or compared, brought into one form whichever release it comes from. */
+/** Normalizes the importable data of a cluster into a version-independent form. */
 
 import { readJson } from '../../../../shared/go-json.ts';
 import { isEmptyJson, renderJson } from '../../../../shared/json.ts';
@@ -20,7 +20,7 @@ import { isPlainObject, type Shape, struct, text, uint64 } from '../../../../sha
 
 export type Fields = Readonly<Record<string, unknown>>;
 
-/** Objects as `/v1` shows them, secrets included. */
+/** Objects as returned by `/v1`, including secrets. */
 export interface Contents {
   readonly policies: readonly Fields[];
   readonly roles: readonly Fields[];
@@ -31,11 +31,11 @@ export interface Contents {
   readonly queries: readonly Fields[];
   readonly autopilot: readonly Fields[];
   readonly keys: readonly Fields[];
-  /** With `Services` and `Checks`. */
+  /** Each node includes its `Services` and `Checks`. */
   readonly nodes: readonly Fields[];
 }
 
-/** In the order in which they must be written: each may name those before. */
+/** In write order: each kind may reference earlier ones. */
 export const KINDS = [
   'policies',
   'roles',
@@ -52,24 +52,24 @@ export const KINDS = [
 export type Kind = (typeof KINDS)[number];
 
 export interface Item {
-  /** For people; never a secret. */
+  /** Display name; never a secret. */
   readonly name: string;
-  /** As the API takes it. */
+  /** The request body that writes the item. */
   readonly value: Fields;
-  /** As the cluster shows it, with what only this cluster knows it by. */
+  /** The object as read, including cluster-specific IDs and indexes. */
   readonly shown: Fields;
-  /** The same for values that say the same. */
+  /** Canonical serialization for comparison. */
   readonly text: string;
 }
 
-/** What stays behind, and why. */
+/** An item that cannot be imported, with the reason. */
 export interface Leftover {
   readonly kind: Kind;
   readonly name: string;
   readonly reason: string;
 }
 
-/** By what is the same in every cluster and unique within the kind: the name, of tokens the secret. */
+/** Keyed by a cluster-independent identity: the secret for tokens, otherwise the name. */
 export type ItemsByKey = ReadonlyMap<string, Item>;
 
 export interface Items {
@@ -79,7 +79,7 @@ export interface Items {
 
 const Key = struct('', { Key: text(), Flags: uint64(), Value: text() });
 
-/** @param nowMs wall clock, for tokens that have expired */
+/** @param nowMs wall-clock time, used to skip expired tokens */
 export function itemsOf(contents: Contents, nowMs: number): Items {
   const of = new Map<Kind, Map<string, Item>>(KINDS.map((kind) => [kind, new Map()]));
   const leftovers: Leftover[] = [];
@@ -119,10 +119,10 @@ export function itemsOf(contents: Contents, nowMs: number): Items {
     if (reason !== undefined) leave('tokens', token.AccessorID, reason);
     else {
       const { ExpirationTime: time } = token;
-      // Snapshots and servers differ in what is behind the milliseconds.
+      // Snapshots and servers differ in sub-millisecond precision.
       const ExpirationTime = typeof time === 'string' ? new Date(time).toISOString() : undefined;
       const value = shaped(AclTokenRequest, { ...token, ExpirationTime, ...linksByName(token) });
-      // A management token that the configuration of both clusters names has another accessor in each.
+      // A management token configured in both clusters has a different accessor in each.
       const { AccessorID, ...said } = value;
       const item = { name: String(AccessorID), value, shown: token, text: renderJson(said, false) };
       of.get('tokens')?.set(String(token.SecretID), item);
@@ -167,7 +167,7 @@ function isBuiltIn({ ID }: Fields): boolean {
   return String(ID).startsWith(RESERVED_PREFIX);
 }
 
-/** Other clusters have other IDs for what has the same name. */
+/** Links by name, because IDs differ between clusters. */
 function linksByName({ Policies, Roles }: Fields): Fields {
   const named = (links: unknown) => list(links).map(({ Name }) => ({ Name }));
   return { Policies: named(Policies), ...(Roles !== undefined && { Roles: named(Roles) }) };
@@ -184,7 +184,7 @@ function whyNotMoved(token: Fields, nowMs: number): string | undefined {
   return isSecretThere ? undefined : 'its secret is hidden: the token of the import needs acl = "write"';
 }
 
-/** Intentions tell when and as what they were made long ago; nobody may write that. */
+/** Strips the read-only `Legacy*` fields from intention sources. */
 function withoutHistory(entry: Fields): Fields {
   if (!Array.isArray(entry.Sources)) return entry;
   const Sources = list(entry.Sources).map((source) =>
@@ -197,14 +197,14 @@ export function list(value: unknown): readonly Fields[] {
   return Array.isArray(value) ? value.filter(isPlainObject) : [];
 }
 
-/** Fields that this API level doesn't know are left out, and so is what says nothing. */
+/** Drops empty fields and fields unknown to this API version. */
 function shaped(shape: Shape, value: Fields): Fields {
   const whole = readJson(Buffer.from(renderJson(value, false)), shape, { isLenient: true });
   const said = bare(whole);
   return isPlainObject(said) ? said : {};
 }
 
-/** Keys in order, so that the same is written the same. */
+/** Sorts keys and drops empty values, so that equal objects serialize identically. */
 function bare(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(bare);
   if (!isPlainObject(value)) return value;
@@ -216,7 +216,7 @@ function bare(value: unknown): unknown {
   );
 }
 
-/** Intentions of Consul before 1.9, as the entries that they have become: one for each destination. */
+/** Converts intentions from Consul before 1.9 into one config entry per destination. */
 export function intentionEntries(intentions: readonly Fields[]): Fields[] {
   const byDestination = Map.groupBy(intentions, ({ DestinationName }) => String(DestinationName));
   return [...byDestination].map(([Name, own]) => {

@@ -1,4 +1,4 @@
-/** `diff`: whether two clusters tell their clients the same. */
+/** `diff`: compares the client-visible state of two clusters. */
 
 import { renderJson } from '../../../../shared/json.ts';
 import { isPlainObject } from '../../../../shared/model/shape.ts';
@@ -57,7 +57,7 @@ export const command = defineCommand({
   },
 });
 
-/** Of nodes and checks what clients go by; the rest changes with each agent's release. */
+/** Keeps only the node and check fields that clients rely on. The others vary with the agent version. */
 function visible(contents: Contents): Contents {
   const others = contents.nodes.filter((node) => !isOnlyServer(node));
   const nodes = others.map((node) => {
@@ -94,7 +94,7 @@ function differences(old: Items, present: Items): string[] {
   });
 }
 
-/** Names of fields, not what is in them: that may be secret. */
+/** Returns field names only, since values may be secret. */
 function differing(a: Fields, b: Fields): string[] {
   return [...new Set([...Object.keys(a), ...Object.keys(b)])].flatMap((name) => {
     const [one, other] = [a[name], b[name]];

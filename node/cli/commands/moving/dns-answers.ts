@@ -1,4 +1,4 @@
-/** What an agent answers by DNS, whole and in an order that can be compared. */
+/** Fetches an agent's complete DNS answers, sorted for comparison. */
 
 import { lookup } from 'node:dns/promises';
 import { decodeMessage } from '../../../../shared/dns/message.ts';
@@ -18,10 +18,11 @@ const TYPES = [TYPE_A, TYPE_AAAA, TYPE_SRV];
 const TIMEOUT_MS = 5000;
 
 /**
- * By service and type of record. By TCP, as answers by UDP are cut to a few instances, others each time.
+ * Returns the answers by service and record type. Uses TCP because UDP answers are a random subset of the
+ * instances.
  *
- * @param httpAt where the agent has its API; its DNS server is where the agent says, and there where that is "anywhere"
- * @throws Error when the agent has none, or it doesn't answer
+ * @param httpAt the agent's HTTP address, whose host is used if DNS listens on a wildcard address
+ * @throws Error if the agent has no DNS listener or does not respond
  */
 export async function dnsAnswers(
   client: ApiClient,
@@ -34,7 +35,7 @@ export async function dnsAnswers(
   const questions = services.flatMap((service) => TYPES.map((type) => ({ service, type })));
   const answers = await inParallel(questions, async ({ service, type }) => {
     const name = nameFromText(`${service}.service.${domain}`);
-    // Some names fit the API, but not DNS.
+    // Some service names are valid in the API but not in DNS.
     if (name === undefined) return undefined;
     const reply = await recursor.exchange(server, encodeQuery({ id: 1, name, type }), 'tcp', TIMEOUT_MS);
     const { answers: records, flags } = decodeMessage(reply);
@@ -49,7 +50,7 @@ async function dnsServerOf(client: ApiClient, httpAt: string): Promise<{ domain:
   const listens = (DebugConfig.DNSAddrs as readonly string[] | null) ?? [];
   const tcp = listens.find((address) => address.startsWith('tcp://'));
   if (tcp === undefined) throw new Error(`the agent at ${httpAt} has no DNS listener`);
-  // As http, because URL knows the parts of few other schemes.
+  // `URL` fully parses only a few schemes, so parse the address as HTTP.
   const { hostname, port } = new URL(tcp.replace('tcp:', 'http:'));
   const isAnywhere = hostname === '0.0.0.0' || hostname === '[::]';
   const host = isAnywhere ? new URL(httpAt.includes('://') ? httpAt : `http://${httpAt}`).hostname : hostname;

@@ -1,4 +1,4 @@
-/** `import`: brings what another cluster has into this one, and keeps up with it until everybody has moved. */
+/** `import`: copies another cluster's data into this one, and can replicate changes during a migration. */
 
 import { readEntries } from '../../../../shared/client/kv.ts';
 import type { ReadOptions } from '../../../../shared/client/transport.ts';
@@ -81,9 +81,9 @@ interface Comparison {
   readonly old: Items;
   readonly present: Items;
   readonly changes: readonly Change[];
-  /** That have another value here, and keep it. */
+  /** Number of keys that have a different value in the target and are not overwritten. */
   readonly keptKeys: number;
-  /** This cluster has them off, and takes none. */
+  /** ACLs are disabled in the target, so no ACL objects are imported. */
   readonly isWithoutAcls: boolean;
 }
 
@@ -101,7 +101,7 @@ async function compare(
   const oldItems = itemsOf(movable(there, here, agents), nowMs);
   const present = itemsOf({ ...here, nodes: here.nodes.filter((node) => !hasAgent(node)) }, nowMs);
   const differences = changesOf(oldItems, present, before);
-  // Nobody can tell which value is newer, and clients may have moved already.
+  // It is unknown which value is newer, and clients may already have migrated.
   const isUnclear = (change: Change) =>
     before === undefined && !overwrite && change.kind === 'keys' && change.present !== undefined;
   const changes = differences.filter((change) => !isUnclear(change));
@@ -109,7 +109,7 @@ async function compare(
   return { old: oldItems, present, changes, keptKeys, isWithoutAcls };
 }
 
-/** An agent that has joined here speaks for its node itself. */
+/** Excludes nodes whose agent has joined the target, since the agent owns its registration. */
 function movable(there: Contents, here: Contents, agents: boolean): Contents {
   const taken = new Set(here.nodes.filter(hasAgent).map(({ Node }) => Node));
   const nodes = there.nodes.filter(({ Node }) => !taken.has(Node));
@@ -119,7 +119,7 @@ function movable(there: Contents, here: Contents, agents: boolean): Contents {
   return { ...there, nodes: [...external, ...standIns] };
 }
 
-/** Tells what was refused, unless it was already `told`. @returns all that was */
+/** Writes the changes and prints the rejections that are not in `told`. @returns all rejections */
 async function apply(
   { client, details, io }: Run,
   changes: readonly Change[],
@@ -133,9 +133,9 @@ async function apply(
   return refusals;
 }
 
-/** Of parts without one small question whose answer changes with all of them. */
+/** Polling interval for parts that no single cheap blocking query covers. */
 const LOOK_EVERY_MS = 10_000;
-/** Many changes in a row are read together. */
+/** Debounce delay, so that a burst of changes is read once. */
 const GATHER_MS = 500;
 
 async function follow(
@@ -151,7 +151,7 @@ async function follow(
   let before = arrivedOf(first, undefined, changesIn(refusals));
   let lastMs = 0;
   for await (const _ of newsOf(old, part, io)) {
-    // As long as the last comparison took, so that a large cluster isn't read all the time.
+    // Also wait as long as the last comparison took, to limit the read load on a large cluster.
     await pause(io.clock, GATHER_MS + lastMs, signal);
     const startMs = io.clock.monotonicMs();
     while (!signal.aborted) {
@@ -171,7 +171,7 @@ async function follow(
 
 const changesIn = (refusals: readonly Refusal[]) => refusals.map(({ change }) => change);
 
-/** Something may have changed. */
+/** Yields whenever the part may have changed. */
 async function* newsOf(
   old: ApiClient,
   part: Part,
@@ -179,7 +179,7 @@ async function* newsOf(
 ): AsyncGenerator<unknown> {
   const onRetry = (error: unknown) => err(`The source cluster is not responding: ${messageOf(error)}\n`);
   const options = { signal: interrupted, onRetry };
-  // The beginnings of all keys: a short answer, whose index still counts all.
+  // Listing top-level prefixes gives a small response whose index covers all keys.
   const keys = (each: ReadOptions) => readEntries(old, '/v1/kv/', { keys: true, separator: '/' }, each);
   if (part === 'kv') yield* watch(keys, options, old.env);
   else if (part === 'catalog') yield* old.watch('/v1/internal/ui/nodes', {}, options);
@@ -194,14 +194,14 @@ async function* newsOf(
   }
 }
 
-/** Tell of every change, and save reading each token. undefined when they can't be had. */
+/** The list indexes reveal any ACL change without reading each token. Returns undefined on error. */
 async function aclIndexes(old: ApiClient): Promise<string | undefined> {
   const lists = ['tokens', 'policies', 'roles', 'auth-methods', 'binding-rules'];
   try {
     const answers = await Promise.all(lists.map((name) => old.read(`/v1/acl/${name}`)));
     return answers.map(({ index }) => index).join();
   } catch {
-    // Who reads them whole next will say what is wrong.
+    // The full read that follows reports the error.
     return undefined;
   }
 }

@@ -44,7 +44,7 @@ describe('a snapshot that Consul made', () => {
       Buffer.from('\x81\xa9LastIndex\x05\x02\xc1', 'latin1'),
       'the state in the snapshot: bytes expected',
     ],
-  ])('is refused when its state is one %s', async (_, state, reason) => {
+  ])('is rejected for a state %s', async (_, state, reason) => {
     const folder = mkdtempSync(join(tmpdir(), 'moving-'));
     const path = join(folder, 'a.snap');
     writeFileSync(path, snapshotArchive({ state }));
@@ -52,7 +52,7 @@ describe('a snapshot that Consul made', () => {
     rmSync(folder, { recursive: true });
   });
 
-  test('gives only the parts that are asked for', async () => {
+  test('returns only the requested parts', async () => {
     const { keys, nodes, policies } = await contentsOf(fixture('1.8.7'), ['kv'], 'it');
     expect([keys.length, nodes.length, policies.length]).toEqual([3, 0, 0]);
   });
@@ -68,13 +68,13 @@ describe('changes', () => {
   const signs = (...args: Parameters<typeof changesOf>) =>
     changesOf(...args).map(({ name, present, wanted }) => `${wanted ? (present ? '~' : '+') : '-'}${name}`);
 
-  test('are what is missing or other; what only the new cluster has stays', () => {
+  test('cover missing and different items, and keep items that only the target has', () => {
     expect(
       signs(keys({ a: 'MQ==', b: 'MQ==', c: 'MQ==' }), keys({ b: 'Mg==', c: 'MQ==', d: 'MQ==' })),
     ).toEqual(['+a', '~b']);
   });
 
-  test('are, when followed, only what has changed in the old cluster', () => {
+  test('cover only changes in the source when following', () => {
     const before = keys({ a: 'MQ==', b: 'MQ==', c: 'MQ==', d: 'MQ==', e: 'MQ==' });
     // Clients have written `a`, `d`, `e` and `f` to the new cluster since.
     const present = keys({ a: 'OTk=', b: 'MQ==', c: 'MQ==', d: 'OTk=', e: 'OTk=', f: 'OTk=' });
@@ -83,7 +83,7 @@ describe('changes', () => {
   });
 });
 
-test('what was refused comes again, also when the rest goes on', () => {
+test('are retried after a rejection while others proceed', () => {
   const before = keys({ a: 'MQ==', b: 'MQ==' });
   const now = keys({ a: 'Mg==', b: 'Mg==', c: 'Mg==' });
   const refused = changesOf(now, before, before).filter(({ name }) => name !== 'b');
@@ -93,7 +93,7 @@ test('what was refused comes again, also when the rest goes on', () => {
   expect(changesOf(later, present, arrived).map(({ name }) => name)).toEqual(['a', 'b', 'c']);
 });
 
-describe('left out, with the reason', () => {
+describe('skipped items', () => {
   const token = { AccessorID: 'a', SecretID: '22222222-2222-2222-2222-222222222222', Policies: null };
   test.each([
     [{ ...token, AuthMethod: 'jwt1' }, 'it was issued by an auth method: log in again'],
@@ -109,7 +109,7 @@ describe('left out, with the reason', () => {
     expect(of.get('tokens')?.size).toBe(0);
   });
 
-  test('a query of a session, and an entry of a kind that came later', () => {
+  test('a session-bound query and a config entry of an unknown kind', () => {
     const queries = [{ ID: 'q', Name: 'mine', Session: 's', Service: { Service: 'web' } }];
     const configEntries = [{ Kind: 'of-tomorrow', Name: 'x' }];
     expect(itemsOf({ ...NOTHING, queries, configEntries }, NOW_MS).leftovers).toEqual([

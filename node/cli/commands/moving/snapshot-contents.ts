@@ -1,9 +1,9 @@
-/** Reads what can be moved from a snapshot file that Consul made. */
+/** Reads the importable data from a Consul snapshot file. */
 
 import type { ConsulRecordKind } from '../../../agent/offline/consul-snapshot.ts';
 import { type Contents, type Fields, intentionEntries, list } from './contents.ts';
 
-/** @throws Error when the file is damaged, or of another program */
+/** @throws Error if the file is corrupt or not a Consul snapshot */
 export async function snapshotContents(path: string): Promise<Contents> {
   const { readConsulSnapshot } = await import('../../../agent/offline/consul-snapshot.ts');
   const records = new Map<ConsulRecordKind, Fields[]>();
@@ -27,7 +27,7 @@ export async function snapshotContents(path: string): Promise<Contents> {
   };
 }
 
-/** The names in stored links may be old ones: the IDs count. */
+/** Resolves link names by ID, because stored names may be out of date. */
 function withNames(linking: Fields[], policies: Fields[], roles: Fields[]): Fields[] {
   const nameOf = new Map([...policies, ...roles].map(({ ID, Name }) => [ID, Name]));
   const named = (links: unknown) =>
@@ -35,7 +35,7 @@ function withNames(linking: Fields[], policies: Fields[], roles: Fields[]): Fiel
   return linking.map((item) => ({ ...item, Policies: named(item.Policies), Roles: named(item.Roles) }));
 }
 
-/** A node comes first alone, then once with each of its services and checks. */
+/** A snapshot has one record for the node, then one for each of its services and checks. */
 function nodesIn(registrations: readonly Fields[]): Fields[] {
   return [...Map.groupBy(registrations, ({ Node }) => Node)].map(([Node, own]) => ({
     Node,

@@ -1,4 +1,4 @@
-/** Where contents are read from: a running cluster, Consul from 1.8 on or this program, or a snapshot file of Consul's. */
+/** Import sources: a running cluster (Proconsul, or Consul 1.8 or later) or a Consul snapshot file. */
 
 import { readEntries } from '../../../../shared/client/kv.ts';
 import { RequestError } from '../../../../shared/client/transport.ts';
@@ -9,7 +9,7 @@ import { type CliIo, failingAs, text } from '../../command.ts';
 import { type Contents, type Fields, intentionEntries, list } from './contents.ts';
 import { snapshotContents } from './snapshot-contents.ts';
 
-/** What is read, and followed, together; in the order in which it must be written. */
+/** Groups of data that are read and watched together, in write order. */
 const PARTS = {
   acl: ['policies', 'roles', 'authMethods', 'bindingRules', 'tokens'],
   config: ['configEntries', 'queries', 'autopilot'],
@@ -19,7 +19,7 @@ const PARTS = {
 export type Part = keyof typeof PARTS;
 export const ALL_PARTS = Object.keys(PARTS) as readonly Part[];
 
-/** @throws Error for what isn't one of `all` */
+/** @throws Error for a name that is not in `all` */
 export function partsOf<P extends string>(only: string, all: readonly P[]): readonly P[] {
   const asked = only === '' ? all : only.split(',');
   const unknown = asked.find((name) => !all.some((part) => part === name));
@@ -45,7 +45,7 @@ export const NOTHING: Contents = {
 
 const SETTINGS = ['token', 'token-file', 'ca-file', 'client-cert', 'client-key', 'tls-server-name'] as const;
 
-/** How the old cluster is reached: nothing of this is taken from the environment, which is about the new one. */
+/** Connection flags for the source cluster. Environment variables apply only to the target. */
 export const OLD_FLAGS = {
   'old-token': text('ACL token for the old cluster.'),
   'old-token-file': text(
@@ -74,7 +74,9 @@ export function isAddress(at: string): boolean {
   return /^(?:https?|unix):\/\//i.test(at) || /^[^/]+:\d+$/.test(at);
 }
 
-/** @throws Error `Error reading WHOSE: …` when the token may not see something, nobody answers, or the file is damaged */
+/**
+ * @throws Error `Error reading <whose>: …` for a missing permission, an unreachable agent or a corrupt file
+ */
 export function contentsOf(source: Source, parts: readonly Part[], whose: string): Promise<Contents> {
   return failingAs(`Error reading ${whose}`, read(source, parts));
 }
@@ -91,12 +93,12 @@ async function read(source: Source, parts: readonly Part[]): Promise<Contents> {
     );
   }
   for (const part of parts) contents = { ...contents, ...(await READERS[part](source)) };
-  // Afterwards, so that a token that was revoked in between is noticed.
+  // Checked after reading, to detect a token that was revoked in the meantime.
   await checkRights(source, parts);
   return contents;
 }
 
-/** What lets a token see all of a part, the secrets in it included. */
+/** The permissions required to read all of a part, including its secrets. */
 const NEEDS: Readonly<Record<Part, readonly { readonly Resource: string; readonly Access: string }[]>> = {
   acl: [{ Resource: 'acl', Access: 'write' }],
   config: [{ Resource: 'acl', Access: 'write' }],
@@ -107,7 +109,10 @@ const NEEDS: Readonly<Record<Part, readonly { readonly Resource: string; readonl
   ],
 };
 
-/** What a token may not see is missing in lists without a word: taken for gone, it would be deleted elsewhere. */
+/**
+ * Lists silently omit items that the token cannot read. These would look deleted and be removed from the
+ * target.
+ */
 async function checkRights(client: ApiClient, parts: readonly Part[]): Promise<void> {
   const needs = parts.flatMap((part) => NEEDS[part].map((need) => ({ ...need, Segment: '' })));
   try {
@@ -131,7 +136,7 @@ const READERS: Readonly<Record<Part, (client: ApiClient) => Promise<Partial<Cont
   catalog: readCatalog,
 };
 
-/** The second read is the one that has nodes, services and checks of the same moment, but it lacks the nodes' indexes. */
+/** The second request returns a consistent view of nodes, services and checks, but lacks the node indexes. */
 async function readCatalog(client: ApiClient): Promise<Partial<Contents>> {
   const listed = list(await client.get('/v1/catalog/nodes'));
   const indexOf = new Map(listed.map(({ ModifyIndex, Node }) => [Node, ModifyIndex]));
@@ -141,7 +146,7 @@ async function readCatalog(client: ApiClient): Promise<Partial<Contents>> {
 
 async function readAcl(client: ApiClient): Promise<Partial<Contents>> {
   const listed = async (name: string) => list(await client.get(`/v1/acl/${name}`));
-  /** Lists leave out rules, secrets and configurations. */
+  /** Reads each object individually, because lists omit rules, secrets and configurations. */
   const whole = async (lists: string, one: string, idOf: (item: Fields) => unknown) =>
     inParallel(await listed(lists), (item) =>
       client.get<Fields>(`/v1/acl/${one}/${encodeURIComponent(String(idOf(item)))}`),
@@ -166,7 +171,7 @@ async function readConfig(client: ApiClient): Promise<Partial<Contents>> {
       return list(await client.get(`/v1/config/${kind}`));
     } catch (error) {
       if (!(error instanceof RequestError && error.reason.includes('invalid config entry kind'))) throw error;
-      // Before 1.9 intentions lay in a table of their own.
+      // Before Consul 1.9, intentions were not config entries.
       const isOldTable = kind === INTENTIONS_KIND;
       return isOldTable ? intentionEntries(list(await client.get('/v1/connect/intentions'))) : [];
     }
@@ -180,7 +185,7 @@ async function readConfig(client: ApiClient): Promise<Partial<Contents>> {
 
 const MOST_AT_ONCE = 16;
 
-/** @returns the results in the order of the items; the first failure ends it */
+/** Maps with bounded concurrency and preserves order. Rejects on the first failure. */
 export async function inParallel<T, R>(items: readonly T[], work: (item: T) => Promise<R>): Promise<R[]> {
   const results: R[] = [];
   const left = items.entries();

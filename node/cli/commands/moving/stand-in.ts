@@ -1,8 +1,8 @@
-/** Nodes of agents that are still in the old cluster, in the new one. */
+/** Placeholder nodes in the target cluster for agents that have not migrated yet. */
 
 import { type Fields, list } from './contents.ts';
 
-/** What a leader says of the nodes in its gossip. */
+/** The check that the leader maintains for each gossip member. */
 export const GOSSIP_CHECK = 'serfHealth';
 export const STAND_IN_CHECK = `old-${GOSSIP_CHECK}`;
 
@@ -10,15 +10,16 @@ export function hasAgent({ Checks }: Fields): boolean {
   return list(Checks).some(({ CheckID }) => CheckID === GOSSIP_CHECK);
 }
 
-/** Servers of the old cluster that do nothing else stay where they are. */
+/** Servers of the source cluster that run no other services are not imported. */
 export function isOnlyServer({ Services }: Fields): boolean {
   const services = list(Services);
   return services.length > 0 && services.every(({ Service }) => Service === 'consul');
 }
 
 /**
- * The node of an agent that is still in the other cluster. Without its ID, so that the agent may take it over; and what
- * gossip says of it under another name, because a leader removes nodes with that check of which its own gossip knows nothing.
+ * Builds the placeholder for an agent's node. It has no node ID, so that the agent can take it over. Its
+ * `serfHealth` check is renamed, because the leader deregisters nodes that have this check but are not gossip
+ * members.
  */
 export function standIn(node: Fields): Fields {
   return {
