@@ -162,7 +162,7 @@ describe.runIf(consul !== undefined)('a real Consul server and one of ours, both
   });
 
   test('a key that is here with another value is only changed when that is asked for', async () => {
-    expect(await imported('-apply', '-only=kv')).toContain('keys with another value here: 1\n');
+    expect(await imported('-apply', '-only=kv')).toContain('left unchanged (see -overwrite): 1\n');
     expect(JSON.parse(await present.send('GET', '/v1/kv/many/0'))).toMatchObject([{ Flags: 1 }]);
     expect(await imported('-apply', '-only=kv', '-overwrite')).toContain('Wrote 1 of 1 differences');
     expect(JSON.parse(await present.send('GET', '/v1/kv/many/0'))).toMatchObject([{ Flags: 0 }]);

@@ -83,7 +83,7 @@ const exportService = clientCommand({
   synopsis: 'Export a service from one peer or admin partition to another',
   usage: `Usage: proconsul services export [options]\n\n  ${NO_MESH}`,
   flags: {
-    'consumer-partitions': text('Only in Consul Enterprise, not here.'),
+    'consumer-partitions': text('Unsupported Consul Enterprise feature.'),
     'consumer-peers': text('Peers that the service would be exported to.'),
     name: text('Name of the service.'),
   },

@@ -36,9 +36,9 @@ export const command = defineCommand({
       $ proconsul snapshot inspect backup.snap`,
   flags: {
     format: text('Output format: "pretty" or "json".', 'pretty'),
-    kvdepth: int('With -kvdetails: how many levels of the key are told apart. Default 2.', 2),
-    kvdetails: bool('Also say how much space keys take, by their beginnings.'),
-    kvfilter: text('With -kvdetails: only keys that begin like this.'),
+    kvdepth: int('With -kvdetails: number of key path segments to group by. Default 2.', 2),
+    kvdetails: bool('Also show KV space usage by key prefix.'),
+    kvfilter: text('With -kvdetails: only keys with this prefix.'),
   },
   mostArgs: 1,
   async run({ args, flags, io }) {

@@ -29,7 +29,7 @@ const save = clientCommand({
       $ proconsul snapshot save -stale backup.snap`,
   flags: {
     'append-filename': text(
-      'What to put into the name of the file before its extension, in this order: version, dc, node, status. Comma-separated.',
+      'Comma-separated fields to append to the file name, in this order: version, dc, node, status.',
     ),
   },
   mostArgs: 1,
@@ -79,8 +79,8 @@ const verify = defineCommand({
   synopsis: 'Checks that a snapshot file can be restored',
   usage: `Usage: proconsul snapshot verify FILE
 
-  Restores a snapshot file in the memory of this command, as a server would,
-  and says what is in it. No agent is asked, and nothing is changed.
+  Restores a snapshot file in memory, as a server would, and summarizes its
+  contents. Works offline and changes nothing.
 
       $ proconsul snapshot verify backup.snap`,
   mostArgs: 1,
@@ -89,7 +89,7 @@ const verify = defineCommand({
     const { rehearseRestore } = await import('../../agent/offline/snapshot-file.ts');
     const { counts, meta } = await failingAs('Error verifying snapshot', rehearseRestore(path));
     const rows = Object.entries(counts).map(([what, count]) => [what, String(count)]);
-    return `${path} can be restored, to index ${meta.Index}\n\n${table(['In it', 'Count'], ...rows)}`;
+    return `${path} can be restored, to index ${meta.Index}\n\n${table(['Type', 'Count'], ...rows)}`;
   },
 });
 

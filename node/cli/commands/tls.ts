@@ -18,7 +18,7 @@ const DOMAIN = { domain: text('Domain of the cluster. Default consul.', 'consul'
 
 const SERVER_WARNING = `==> WARNING: Server Certificates grants authority to become a server and to
     access all state in the cluster, including root keys and all ACL tokens.
-    Whoever has one is trusted like a server.
+    Any holder is trusted like a server.
     Do not distribute them to production hosts that are not server nodes.
     Store them as securely as the keys of the CA.
 `;
@@ -36,7 +36,7 @@ const createCa = defineCommand({
     days: int('How many days the CA is valid. Default 1825.', 1825),
     ...DOMAIN,
     'common-name': text('Name of the CA. Default: Consul Agent CA and its serial number.'),
-    'cluster-id': text('ID of the cluster, for the CA to be named as spiffe://ID.DOMAIN as well.'),
+    'cluster-id': text('Cluster ID. Adds the URI SAN spiffe://ID.DOMAIN to the CA.'),
     'name-constraint': bool('Let the CA issue certificates for the domain and localhost only.'),
     'additional-name-constraint': list(
       'Domain that the CA may issue certificates for as well. Can be specified multiple times.',
@@ -78,9 +78,9 @@ const createCertificate = defineCommand({
     ...DOMAIN,
     ca: text('File of the CA. Default <domain>-agent-ca.pem.'),
     key: text("File of the CA's key. Default <domain>-agent-ca-key.pem."),
-    node: text('Name of the server, to be named as well. Only with -server.'),
-    'additional-dnsname': list('DNS name to be named as well. Can be specified multiple times.'),
-    'additional-ipaddress': list('IP address to be named as well. Can be specified multiple times.'),
+    node: text('Node name of the server, added as a DNS SAN. Only with -server.'),
+    'additional-dnsname': list('Additional DNS SAN. Can be specified multiple times.'),
+    'additional-ipaddress': list('Additional IP SAN. Can be specified multiple times.'),
   },
   async run({ args, flags, io }) {
     const { days, dc, domain, node } = flags;

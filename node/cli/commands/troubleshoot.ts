@@ -12,7 +12,7 @@ const ports = defineCommand({
   synopsis: 'Prints open and closed ports on the Consul server',
   usage: `Usage: proconsul troubleshoot ports [options]
 
-  Tells which TCP ports of a host accept connections.
+  Reports which TCP ports of a host accept connections.
 
       $ proconsul troubleshoot ports -host=10.0.0.5 -ports=8300,8500`,
   flags: {

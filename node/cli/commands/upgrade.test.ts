@@ -38,12 +38,9 @@ test.each<[string, readonly Server[], string | undefined, string[]]>([
     'another is down',
     three({ Healthy: false }),
     's2',
-    [
-      'without s2, 1 of 3 servers with a vote would be left: a quorum takes 2',
-      's3 is down or has not caught up',
-    ],
+    ['without s2, 1 of 3 voters would remain, but a quorum needs 2', 's3 is down or has not caught up'],
   ],
-  ['alone', [server('s1')], 's1', ['without s1, 0 of 1 servers with a vote would be left: a quorum takes 1']],
+  ['alone', [server('s1')], 's1', ['without s1, 0 of 1 voters would remain, but a quorum needs 1']],
   ['a new one', [...three(), server('s4', { Status: 'non-voter' })], 's2', ['s4 has no vote yet']],
   ['a read replica', [...three(), server('r', { Status: 'non-voter', ReadReplica: true })], 's2', []],
   ['an old release that says nothing', three({ version: '' }), 's2', []],
@@ -51,7 +48,7 @@ test.each<[string, readonly Server[], string | undefined, string[]]>([
     'a way back',
     three({ version: '1.10.0' }),
     's2',
-    ['s3 runs 1.10.0: this program, 1.5.0, may not understand what that has written'],
+    ['s3 runs 1.10.0: this program, 1.5.0, may be unable to read its data'],
   ],
   ['the release before', three({ version: '0.9.0' }), 's2', []],
 ])('%s', (_, servers, stopped, reasons) => {

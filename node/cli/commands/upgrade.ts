@@ -34,20 +34,20 @@ async function serversNow(client: ApiClient): Promise<readonly Server[]> {
 }
 
 const check = clientCommand({
-  synopsis: 'Says whether a server may be stopped now',
+  synopsis: 'Checks whether a server can be stopped safely',
   usage: `Usage: proconsul upgrade check [options] [SERVER]
 
-  Asks the leader whether the servers can do without SERVER, a name or an ID,
-  while it is replaced: the others have a quorum, all of them have caught up,
-  and their versions go together with that of this program. Without SERVER:
-  whether they can do without any one of them, and which is next.
+  Checks that SERVER, a name or an ID, can be stopped for an upgrade: the other
+  servers have a quorum, have caught up, and run versions compatible with this
+  binary. Without SERVER, checks that any one server can be stopped and names
+  the next one to upgrade.
 
-  Exits with 0 when it may be stopped, and with 1 and the reasons when not.
+  Exits with 0 if it is safe. Otherwise prints the reasons and exits with 1.
   With ACLs the token needs 'operator:read' and 'node:read'.
 
       $ until proconsul upgrade check s2; do sleep 1; done`,
   mostArgs: 1,
-  failure: 'Error asking for the state of the servers',
+  failure: 'Error reading the server state',
   async run({ args: [wanted], client, io }) {
     const look = async () => {
       const servers = await serversNow(client);
@@ -76,10 +76,10 @@ const check = clientCommand({
 
 export const command: CommandGroup = {
   kind: 'group',
-  synopsis: 'Helps to replace servers one by one',
+  synopsis: 'Tools for rolling server upgrades',
   usage: `Usage: proconsul upgrade <subcommand> [options] [args]
 
-  Servers are upgraded one after the other, while the others go on.`,
+  Servers are upgraded one at a time while the cluster stays available.`,
   commands: { check },
 };
 
@@ -98,7 +98,7 @@ export function obstacles(servers: readonly Server[], stopped: Server | undefine
   const reasons: string[] = [];
   if (left < quorum)
     reasons.push(
-      `without ${stopped?.Name ?? 'one more'}, ${Math.max(0, left)} of ${voters.length} servers with a vote would be left: a quorum takes ${quorum}`,
+      `without ${stopped?.Name ?? 'one more'}, ${Math.max(0, left)} of ${voters.length} voters would remain, but a quorum needs ${quorum}`,
     );
   for (const { Healthy, Name, ReadReplica, Status } of others) {
     if (!Healthy) reasons.push(`${Name} is down or has not caught up`);
@@ -107,7 +107,7 @@ export function obstacles(servers: readonly Server[], stopped: Server | undefine
   for (const { Name, version } of servers) {
     if (version === '') continue;
     if (compared(version, own) > 0)
-      reasons.push(`${Name} runs ${version}: this program, ${own}, may not understand what that has written`);
+      reasons.push(`${Name} runs ${version}: this program, ${own}, may be unable to read its data`);
     else if (isSkipping(version, own))
       reasons.push(`${Name} runs ${version}: upgrade to the release between that and ${own} first`);
   }

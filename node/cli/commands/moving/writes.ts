@@ -165,7 +165,7 @@ async function writeKeys(client: ApiClient, changes: readonly Change[], refusals
   }
 }
 
-const CHANGED = 'somebody changed it at the same time: left as it is';
+const CHANGED = 'modified concurrently, left unchanged';
 
 function reasonOf(said: string): string {
   return said.includes('index is stale') ? CHANGED : said;

@@ -20,9 +20,9 @@ const SETTINGS = {
   'server-stabilization-time': durationText(
     'How long a new server must be healthy before it becomes a voter.',
   ),
-  'redundancy-zone-tag': text('Only used by Consul Enterprise, not here.'),
-  'disable-upgrade-migration': bool('Only used by Consul Enterprise, not here.'),
-  'upgrade-version-tag': text('Only used by Consul Enterprise, not here.'),
+  'redundancy-zone-tag': text('Unsupported Consul Enterprise feature.'),
+  'disable-upgrade-migration': bool('Unsupported Consul Enterprise feature.'),
+  'upgrade-version-tag': text('Unsupported Consul Enterprise feature.'),
 };
 
 type Value = string | number | bigint | boolean;

@@ -124,7 +124,7 @@ ${SERVER_IDS[0]}  10.0.0.1:8300  true
 
 Dropped: server ${SERVER_IDS[1]} at 10.0.0.2:8300. It must not come back with its old data.
 Dropped: server ${SERVER_IDS[2]} at 10.0.0.3:8300. It must not come back with its old data.
-Kept: everything up to index 12; its last entry, not known to be committed, will be.
+Kept: everything up to index 12; its last entry, possibly uncommitted, will be committed.
 
 Dry run: nothing was changed.
 `);
@@ -135,7 +135,7 @@ Dry run: nothing was changed.
     const { code, out } = await recover('-address=10.9.9.9:8300');
     expect(code).toBe(0);
     expect(out).toContain(
-      `Wrote ${peersFile()}: the server takes it up at its next start and deletes it. Start it now.`,
+      `Wrote ${peersFile()}: the server applies it at its next start and deletes it. Start it now.`,
     );
     expect(JSON.parse(readFileSync(peersFile(), 'utf8'))).toEqual([
       { id: SERVER_IDS[0], address: '10.9.9.9:8300', non_voter: false },

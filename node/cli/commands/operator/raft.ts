@@ -74,7 +74,7 @@ const transferLeader = clientCommand({
 
   Transfers the leadership of the datacenter to another server: the given one,
   or one that is up to date.`,
-  flags: { id: text('The ID of the server that is to lead. Default: any.') },
+  flags: { id: text('The ID of the server to make the leader. Default: any.') },
   async run({ client, flags: { id } }) {
     const path = '/v1/operator/raft/transfer-leader';
     // The words are Consul's, the missing colon and the spelling too.
@@ -94,9 +94,8 @@ export const command: CommandGroup = {
   usage: `Usage: proconsul operator raft <subcommand> [options]
 
   The Raft operator command is used to interact with Consul's Raft subsystem.
-  It can be used to examine the servers, to remove one that is gone for good,
-  to hand leadership over before maintenance, and to recover when so many are
-  gone that the rest have no quorum.`,
+  It can be used to examine the servers, remove a permanently failed one,
+  transfer leadership before maintenance, and recover from a loss of quorum.`,
   commands: {
     'list-peers': listPeers,
     recover: () => import('./recover.ts'),

@@ -8,30 +8,30 @@ import { table } from '../../table.ts';
 import { defectLine } from './storage.ts';
 
 export const command = defineCommand({
-  synopsis: 'Recover a stopped server after a quorum was lost for good',
+  synopsis: 'Recover a stopped server after a permanent loss of quorum',
   usage: `Usage: proconsul operator raft recover -data-dir=PATH [options]
 
-  For the case that so many servers are lost for good that the rest have no
-  quorum. Looks at the data directory of a server that is stopped, says what
-  would change, and leaves a raft/peers.json that the server takes up at its
-  next start. Refuses while an agent uses the directory, and when the log or a
-  snapshot is damaged.
+  Recovers from a permanent loss of quorum. Inspects the data directory of a
+  stopped server, prints the planned changes, and writes a raft/peers.json that
+  the server applies at its next start. Fails if an agent is using the directory
+  or if the log or a snapshot is damaged.
 
-  With one survivor, no more is needed than its data directory: it becomes a
-  cluster of its own, which new servers join. With several survivors, run this
-  on each of them with the same -peers file, and start them all. Choose
-  survivors by the highest last term, then the highest last index: what only
-  lost servers had is gone.
+  A single survivor needs only -data-dir. It becomes a one-server cluster that
+  new servers can join. With several survivors, run this command on each with
+  the same -peers file, then start them all.
+
+  Choose survivors by the highest last term, then the highest last index.
+  Entries that only the lost servers had cannot be recovered.
 
       $ proconsul operator raft recover -data-dir=/var/lib/proconsul -dry-run
       $ proconsul operator raft recover -data-dir=/var/lib/proconsul
       $ proconsul operator raft recover -data-dir=/var/lib/proconsul -peers=peers.json`,
   flags: {
     'data-dir': text('The data directory of the stopped server.'),
-    id: text('The ID of the server that is to be alone in the cluster. Default: that of the data directory.'),
-    address: text('The ip:port of its server RPC listener. Default: the one that the log knows.'),
+    id: text('The ID of the sole surviving server. Default: the node ID in the data directory.'),
+    address: text('The ip:port of its server RPC listener. Default: the address in the Raft log.'),
     peers: text('A file in the form of peers.json that names all survivors.'),
-    'dry-run': bool('Only say what would be done.'),
+    'dry-run': bool('Print the plan without changing anything.'),
   },
   async run({ flags: { address, id, peers, 'data-dir': dataDir, 'dry-run': isDryRun } }) {
     if (dataDir === '') throw new Error('Error recovering: must give the data directory with -data-dir');
@@ -87,7 +87,7 @@ function describe(dataDir: string, { plan, repairable, self }: RecoveryOutcome, 
 
 function uncommittedText(uncommitted: number): string {
   if (uncommitted === 0) return '';
-  return `; its last ${uncommitted === 1 ? 'entry' : `${uncommitted} entries`}, not known to be committed, will be`;
+  return `; its last ${uncommitted === 1 ? 'entry' : `${uncommitted} entries`}, possibly uncommitted, will be committed`;
 }
 
 function nextStep(dataDir: string, peers: RecoveryOutcome['plan']['peers']): string {
@@ -95,7 +95,7 @@ function nextStep(dataDir: string, peers: RecoveryOutcome['plan']['peers']): str
     peers.length > 1
       ? ' Do the same on the other servers named above, then start them all.'
       : ' Start it now.';
-  return `Wrote ${dataDir}/raft/peers.json: the server takes it up at its next start and deletes it.${others}`;
+  return `Wrote ${dataDir}/raft/peers.json: the server applies it at its next start and deletes it.${others}`;
 }
 
 function peerTable(peers: RecoveryOutcome['plan']['peers']): string {

@@ -12,7 +12,8 @@ type Soundness = StorageCheck['soundness'];
 const EXIT: Readonly<Record<Soundness, number>> = { sound: 0, repairable: 1, damaged: 2 };
 const VERDICT: Readonly<Record<Soundness, string>> = {
   sound: 'sound',
-  repairable: 'sound but for what the next start repairs by itself; nothing that was acknowledged is lost',
+  repairable:
+    'sound except for defects that the next start repairs automatically; no acknowledged write is lost',
   damaged: 'DAMAGED',
 };
 const NEXT_STEP = `
@@ -32,14 +33,13 @@ const check = defineCommand({
   synopsis: 'Verify the data directory of a stopped agent',
   usage: `Usage: proconsul operator storage check -data-dir=PATH [options]
 
-  Reads every file of an agent's data directory and says which are damaged and
-  where. Nothing is changed. A server's log and snapshots are read whole, with
-  every checksum. Best used while the agent is stopped: what a running one is
-  writing may look torn.
+  Reads every file in an agent's data directory, verifies all checksums of the
+  Raft log and snapshots, and reports the location of any damage. The command is
+  read-only. Stop the agent first: in-progress writes may appear torn.
 
-  Exits 0 when all is sound, 1 when there is something that the next start
-  repairs by itself (such as the torn end of a log after a crash), and 2 when
-  something is damaged or there is no data directory.
+  Exits 0 when all is sound, 1 for defects that the next start repairs
+  automatically (such as a torn log tail after a crash), and 2 if a file is
+  damaged or the data directory is missing.
 
       $ proconsul operator storage check -data-dir=/var/lib/proconsul`,
   flags: {
@@ -83,7 +83,7 @@ function asText({ files, isInUse, path, soundness }: StorageCheck): string {
   return [
     table(['File', 'Bytes', 'Status', 'Kind', 'Holds'], ...rows),
     defects.length === 0 ? '' : `\n${defects.join('\n')}\n`,
-    isInUse ? '\nA running agent uses this directory: what it is writing now may look torn.\n' : '',
+    isInUse ? '\nA running agent uses this directory: in-progress writes may appear torn.\n' : '',
     `\n${path}: ${VERDICT[soundness]}\n`,
     soundness === 'damaged' ? NEXT_STEP : '',
   ].join('');
@@ -124,6 +124,6 @@ export const command: CommandGroup = {
   synopsis: 'Tools for the data directory of a stopped agent',
   usage: `Usage: proconsul operator storage <subcommand> [options]
 
-  Works on files alone: no agent is asked.`,
+  These commands work offline and do not contact an agent.`,
   commands: { check },
 };
