@@ -1,4 +1,4 @@
-/** members, join, leave, force-leave, reload and catalog. */
+/** Tests of the members, join, leave, force-leave, reload and catalog commands. */
 
 import { afterEach, expect, test } from 'vitest';
 import { type FakeAgent, type Route, startFakeAgent } from '../testing/fake-agent.ts';
@@ -52,7 +52,7 @@ test('members is a table, ordered by segment and name', async () => {
   expect(agent?.requests[0]?.query.toString()).toBe('segment=_all');
 });
 
-test('members are chosen by status and pool', async () => {
+test('members filters by status and pool', async () => {
   const chosen = await run(['members', '-detailed', '-status=^al', '-wan', '-filter=Name == n1'], MEMBERS);
   expect(chosen.out).toBe(
     'Node  Address         Status  Tags\nn1    127.0.0.1:8301  alive   ap=default,build=1.16.4:abc,dc=dc1,role=consul,segment=<all>,vsn=2\n',
@@ -68,7 +68,7 @@ test('members are chosen by status and pool', async () => {
   expect((await runCli(['members'])).err).toMatch(/^Error retrieving members: Get "http:/);
 });
 
-test('join counts what worked and names what did not', async () => {
+test('join counts successes and reports each failed address', async () => {
   const routes: Record<string, Route> = {
     'PUT /v1/agent/join/10.0.0.1': {},
     'PUT /v1/agent/join/10.0.0.2:8301': {},
@@ -132,7 +132,7 @@ test('catalog nodes is a table, with more columns on request', async () => {
   );
 });
 
-test('finding nothing is no failure', async () => {
+test('an empty result is not an error', async () => {
   expect(
     await run(['catalog', 'nodes', '-service=x'], { 'GET /v1/catalog/service/x': { body: [] } }),
   ).toEqual({
@@ -161,7 +161,7 @@ test('catalog services, with tags and of one node', async () => {
   expect((await run(['catalog', 'services', '-tags', '-node=n1'], routes)).out).toBe('web      a,b\n');
 });
 
-test('catalog errors name what was asked for', async () => {
+test('catalog errors name the requested resource', async () => {
   const text = 'Unexpected response code: 404 (no route: GET';
   expect((await run(['catalog', 'nodes'])).err).toMatch(`Error listing nodes: ${text}`);
   expect((await run(['catalog', 'nodes', '-service=x'])).err).toMatch(

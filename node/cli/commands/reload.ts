@@ -1,4 +1,4 @@
-/** `reload`: has the agent read its configuration files again. */
+/** `reload`: makes the agent reload its configuration files. */
 
 import { clientCommand } from '../client-command.ts';
 

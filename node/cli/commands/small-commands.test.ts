@@ -1,4 +1,4 @@
-/** The commands that are one request: event, rtt, keyring, monitor, info, maint, version, keygen. */
+/** Tests of the single-request commands: event, rtt, keyring, monitor, info, maint, version and keygen. */
 
 import { afterEach, expect, test } from 'vitest';
 import { type FakeAgent, type Route, startFakeAgent } from '../testing/fake-agent.ts';
@@ -29,7 +29,7 @@ test('event fires with payload and filters', async () => {
   expect(Object.fromEntries(sent?.query ?? [])).toEqual({ node: '^n', service: 'web', tag: 'v1' });
 });
 
-test('event refuses what it cannot fire', async () => {
+test('event rejects invalid arguments', async () => {
   expect((await run(['event'])).err).toMatch(/^Event name must be specified\n\nUsage: consul event /);
   expect((await run(['event', '-name=a', 'b', 'c'])).err).toMatch(/^Too many command line arguments\.\n/);
   expect(await run(['event', '-name=a', '-tag=b'])).toEqual(
@@ -131,7 +131,7 @@ test.each([
   ['-install', 'POST', 'Installing new gossip encryption key'],
   ['-use', 'PUT', 'Changing primary gossip encryption key'],
   ['-remove', 'DELETE', 'Removing gossip encryption key'],
-])('keyring %s sends the key and says nothing more', async (flag, method, title) => {
+])('keyring %s sends the key and prints only the progress message', async (flag, method, title) => {
   const result = await run(['keyring', flag, 'a2V5'], { [`${method} /v1/operator/keyring`]: {} });
   expect(result).toEqual({ code: 0, out: `==> ${title}...\n`, err: '' });
   expect(agent?.requests.at(-1)?.body.toString()).toBe('{"Key":"a2V5"}');
@@ -150,7 +150,7 @@ test('keyring refuses several actions, none, and a bad relay factor', async () =
   );
 });
 
-test('monitor prints what comes, and says when the agent goes away', async () => {
+test('monitor streams log lines and reports a disconnect', async () => {
   agent = await startFakeAgent({ 'GET /v1/agent/monitor': { body: 'line one\n', staysOpen: true } });
   const { open, requests, address } = agent;
   const result = await runCli(['monitor', '-log-level=debug'], {
@@ -167,7 +167,7 @@ test('monitor prints what comes, and says when the agent goes away', async () =>
   expect(requests[0]?.query.get('loglevel')).toBe('debug');
 });
 
-test('an interrupt ends the monitor in good order', async () => {
+test('monitor exits cleanly on interrupt', async () => {
   agent = await startFakeAgent({ 'GET /v1/agent/monitor': { body: 'x\n', staysOpen: true } });
   const interruption = new AbortController();
   const result = await runCli(['monitor'], {
@@ -178,7 +178,7 @@ test('an interrupt ends the monitor in good order', async () => {
   expect(result).toEqual({ code: 0, out: 'x\n', err: '' });
 });
 
-test('monitor names a level that does not exist', async () => {
+test('monitor reports an unknown log level', async () => {
   const routes: Record<string, Route> = {
     'GET /v1/agent/monitor': { status: 400, body: 'Unknown log level: foo' },
   };
@@ -198,7 +198,7 @@ test('info shows sections and keys in order, with empty values', async () => {
   });
 });
 
-test('maint lists what is under maintenance', async () => {
+test('maint lists the node and services in maintenance', async () => {
   const checks = {
     a: { CheckID: '_node_maintenance', Node: 'n1', Notes: 'disk' },
     b: { CheckID: '_service_maintenance:web1', Node: 'n1', Notes: 'update' },
@@ -211,7 +211,7 @@ test('maint lists what is under maintenance', async () => {
   });
 });
 
-test('maint switches the node and services', async () => {
+test('maint toggles node and service maintenance', async () => {
   const routes: Record<string, Route> = {
     'PUT /v1/agent/maintenance': {},
     'PUT /v1/agent/service/maintenance/web': {},
@@ -234,7 +234,7 @@ test('maint switches the node and services', async () => {
   expect((await run(['maint', '-reason=a'])).err).toBe('Reason may only be provided with -enable\n');
 });
 
-test('keygen makes 32 bytes, others each time', async () => {
+test('keygen generates 32 random bytes', async () => {
   const first = (await runCli(['keygen'])).out;
   expect(Buffer.from(first.trim(), 'base64').length).toBe(32);
   expect((await runCli(['keygen'])).out).not.toBe(first);
@@ -250,7 +250,7 @@ test('version names the API level in the first line', async () => {
   });
 });
 
-test('troubleshoot ports tells which ports accept connections', async () => {
+test('troubleshoot ports reports open and closed ports', async () => {
   await run(['maint']);
   const port = agent?.address.split(':')[1];
   const { out } = await runCli(['troubleshoot', 'ports', '-host=127.0.0.1', `-ports=${port},1`]);

@@ -1,4 +1,4 @@
-/** `snapshot inspect`: whether a snapshot file is whole, and what it is made of. */
+/** `snapshot inspect`: verifies a snapshot file and summarizes its contents. */
 
 import { messageOf } from '../../../shared/errors.ts';
 import { systemText } from '../../../shared/go-errors.ts';
@@ -6,7 +6,7 @@ import type { SnapshotContents } from '../../agent/offline/snapshot-file.ts';
 import { bool, command as defineCommand, int, text } from '../command.ts';
 import { spacedTable } from '../table.ts';
 
-/** Records by Consul's names, for who looks for those; other tables go by their own. */
+/** Consul's record type names. Other tables are listed under their own names. */
 const RECORDS: Readonly<Record<string, string>> = {
   nodes: 'Node',
   services: 'Service',
@@ -100,7 +100,7 @@ function sizeTable(title: string, sizes: readonly SizeOf[]): string {
   return lines.replace(/^/gm, ' ').slice(0, -1);
 }
 
-/** `423B`, `16.3KB`: one digit at most behind the point. */
+/** Formats with at most one decimal place: `423B`, `16.3KB`. */
 function byteSize(bytes: number): string {
   const power = Math.min(3, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
   return `${Number((bytes / 1024 ** power).toFixed(1))}${['B', 'KB', 'MB', 'GB'][power]}`;

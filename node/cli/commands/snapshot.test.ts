@@ -22,7 +22,7 @@ function file(name: string, content: Buffer | string): string {
   return path;
 }
 
-test('inspect shows what the archive says about itself, also when its state is of another program', async () => {
+test('inspect prints the metadata even if the state is in a foreign format', async () => {
   const path = file('whole.snap', snapshotArchive());
   const { code, err, out } = await runCli(['snapshot', 'inspect', path]);
   expect([code, out.split('\n').slice(0, 6)]).toEqual([
@@ -39,7 +39,7 @@ test('inspect shows what the archive says about itself, also when its state is o
   expect(err).toMatch(/^The state in it cannot be read: /);
 });
 
-test('inspect says how much space each kind of record takes, and keys by their beginnings', async () => {
+test('inspect prints sizes by record type and by key prefix', async () => {
   const state = await stateWithKeys(['app/a/1', 'app/a/2', 'app/b', 'other']);
   const path = file('own.snap', snapshotArchive({ state }));
   const { err, out } = await runCli(['snapshot', 'inspect', '-kvdetails', '-kvfilter=app/', path]);
@@ -65,7 +65,7 @@ test('inspect says how much space each kind of record takes, and keys by their b
   expect(json.Stats[0]).toEqual({ Name: 'KVS', Sum: expect.any(Number), Count: 4 });
 });
 
-test('verify restores a file in memory and says what came out, or why nothing could', async () => {
+test('verify restores a file in memory and prints its contents or the error', async () => {
   const path = file('good.snap', snapshotArchive({ state: await stateWithKeys(['a', 'b']) }));
   const { code, out } = await runCli(['snapshot', 'verify', path]);
   expect([code, out]).toEqual([0, expect.stringContaining('can be restored, to index 16')]);
@@ -116,7 +116,7 @@ test.each<[string, Buffer | string, string]>([
   });
 });
 
-test('a flipped byte of the state is found', async () => {
+test('detects a flipped byte in the state', async () => {
   const state = Buffer.alloc(300_000, 'state');
   const good = snapshotArchive({ state });
   expect((await runCli(['snapshot', 'inspect', file('big.snap', good)])).code).toBe(0);
@@ -132,7 +132,7 @@ test('a flipped byte of the state is found', async () => {
   );
 });
 
-test('save writes a checked file that only its owner reads', async () => {
+test('save writes a verified, owner-only file', async () => {
   agent = await startFakeAgent({
     'GET /v1/snapshot': { body: snapshotArchive(), headers: { 'X-Consul-Index': '17' } },
   });
@@ -149,7 +149,7 @@ test('save writes a checked file that only its owner reads', async () => {
   expect([query?.get('dc'), query?.has('stale')]).toEqual(['dc2', true]);
 });
 
-test('what does not hold the check is not kept', async () => {
+test('save discards a snapshot that fails verification', async () => {
   agent = await startFakeAgent({ 'GET /v1/snapshot': { body: 'junk' } });
   const path = join(folder, 'kept.snap');
   writeFileSync(path, 'the one before');
@@ -187,7 +187,7 @@ test('restore sends the file as it is', async () => {
   expect(agent.requests.at(-1)?.body).toEqual(content);
 });
 
-test('a file that is not there is named, and the argument is required', async () => {
+test('requires the file argument and reports a missing file', async () => {
   const path = join(folder, 'none.snap');
   const text = `Error opening snapshot file: open ${path}: no such file or directory\n`;
   expect(await runCli(['snapshot', 'restore', path])).toEqual({ code: 1, out: '', err: text });
@@ -200,7 +200,7 @@ test('a file that is not there is named, and the argument is required', async ()
   }
 });
 
-test('save lets go of the answer when the file cannot be written', async () => {
+test('save closes the response when the file cannot be written', async () => {
   agent = await startFakeAgent({ 'GET /v1/snapshot': { body: 'begin', staysOpen: true } });
   const path = join(folder, 'missing', 'x');
   const run = await runCli(['snapshot', 'save', path], { address: agent.address });

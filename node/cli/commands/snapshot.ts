@@ -1,4 +1,4 @@
-/** `snapshot`: saving, restoring and looking at the servers' state. */
+/** `snapshot`: saves, restores and inspects the servers' state. */
 
 import { open, rename, rm } from 'node:fs/promises';
 import { join, parse } from 'node:path';
@@ -127,14 +127,14 @@ async function describedName(file: string, asked: readonly string[], client: Api
   return join(dir, `${name}${described.join('')}${ext}`);
 }
 
-/** Nobody sees `file` before it is whole, checked and on disk. @returns the snapshot's index */
+/** `file` appears only once it is complete, verified and synced. @returns the snapshot's index */
 async function saveTo(file: string, unverified: string, client: ApiClient): Promise<string> {
   const opened = client.open({ method: 'GET', path: '/v1/snapshot' });
   const response = await failingAs('Error saving snapshot', opened);
   try {
     await failingAs('Error writing unverified snapshot file', write(response, unverified));
   } finally {
-    // What nobody reads would keep the connection, and the process, open.
+    // An unread response would keep the connection and the process alive.
     response.destroy();
   }
   const { verifySnapshot } = await import('../../agent/offline/snapshot-file.ts');

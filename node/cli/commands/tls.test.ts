@@ -13,7 +13,7 @@ afterEach(() => process.chdir(home));
 const certificate = (file: string) => new X509Certificate(readFileSync(file));
 const create = (...args: string[]) => runCli(['tls', 'cert', 'create', ...args]);
 
-test('an authority signs itself, and its key is kept private', async () => {
+test('the CA is self-signed and its key file is private', async () => {
   expect(await runCli(['tls', 'ca', 'create'])).toEqual({
     code: 0,
     out: '==> Saved consul-agent-ca.pem\n==> Saved consul-agent-ca-key.pem\n',
@@ -35,7 +35,7 @@ test('an authority signs itself, and its key is kept private', async () => {
   });
 });
 
-test('an authority may have another name, and that of its cluster', async () => {
+test('the CA accepts a common name and a cluster ID', async () => {
   await runCli(['tls', 'ca', 'create', '-common-name=Ours', '-cluster-id=c1']);
   const ca = certificate('consul-agent-ca.pem');
   expect([ca.subject, ca.subjectAltName]).toEqual(['O=Proconsul\nCN=Ours', 'URI:spiffe://c1.consul']);
@@ -85,7 +85,7 @@ test('certificates name their role, and are numbered', async () => {
   expect(cli.keyUsage ?? []).toEqual([]);
 });
 
-test('servers and clients believe each other by them', async () => {
+test('servers and clients authenticate each other with the certificates', async () => {
   await runCli(['tls', 'ca', 'create', '-name-constraint']);
   await create('-server');
   await create('-client');
@@ -119,7 +119,7 @@ test('servers and clients believe each other by them', async () => {
   expect(text).toBe('client.dc1.consul');
 });
 
-test('an authority held to its domains is not believed about others', async () => {
+test('a name-constrained CA is not trusted for other domains', async () => {
   await runCli(['tls', 'ca', 'create', '-name-constraint', '-additional-name-constraint=other']);
   const text = certificate('consul-agent-ca.pem').toString();
   expect(text).toBe(readFileSync('consul-agent-ca.pem', 'utf8'));
@@ -139,7 +139,7 @@ test.each([
   expect(await create(...args)).toEqual({ code: 1, out: '', err: `${text}\n` });
 });
 
-test('a key of another authority, or an address that is none, is refused', async () => {
+test("rejects another CA's key and an invalid IP address", async () => {
   await runCli(['tls', 'ca', 'create']);
   await runCli(['tls', 'ca', 'create', '-domain=other']);
   expect((await create('-client', '-key=other-agent-ca-key.pem')).err).toBe(
@@ -152,7 +152,7 @@ test('a key of another authority, or an address that is none, is refused', async
   expect((await create('-client', '-ca=junk.pem')).err).toMatch(/^Error creating certificate: /);
 });
 
-test('IPv6 addresses are sixteen bytes, however written', async () => {
+test('encodes every IPv6 notation as sixteen bytes', async () => {
   await runCli(['tls', 'ca', 'create']);
   const addresses = ['::', '2001:db8::1:2', '::ffff:1.2.3.4', 'fe80::'];
   await create('-client', ...addresses.map((ip) => `-additional-ipaddress=${ip}`));

@@ -1,4 +1,4 @@
-/** `tls`: an authority of one's own and certificates for agents, in files of the current folder. */
+/** `tls`: creates a CA and agent certificates in the current directory. */
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { systemText } from '../../../shared/go-errors.ts';
@@ -135,7 +135,7 @@ export const command: CommandGroup = {
   },
 };
 
-/** @param names parts of a certificate's name, which is also that of a file */
+/** @param names flag values that become part of certificate and file names */
 function checkArguments(
   args: readonly string[],
   days: number,

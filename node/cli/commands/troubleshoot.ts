@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import { type CommandGroup, command as defineCommand, text } from '../command.ts';
 import { NO_MESH } from './mesh.ts';
 
-/** Of a server with everything switched on. */
+/** The ports of a server with all listeners enabled. */
 const DEFAULT_PORTS = '8300,8301,8302,8500,8501,8502,8503,8600';
 const TIMEOUT_MS = 5000;
 

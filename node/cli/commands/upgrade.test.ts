@@ -66,7 +66,7 @@ test.each([
   ['1.4.0', '2.0.0', false],
   ['0.1.0', '0.3.0', true],
   ['0.1.0', '0.2.9', false],
-])('from %s to %s leaves a release out: %s', (version, own, isSkipping) => {
+])('upgrading from %s to %s skips a release: %s', (version, own, isSkipping) => {
   const servers = [server('s1', { version }), server('s2', { version: own }), server('s3', { version: own })];
   expect(obstacles(servers, undefined, own)).toEqual(
     isSkipping ? [`s1 runs ${version}: upgrade to the release between that and ${own} first`] : [],
@@ -84,8 +84,8 @@ async function check(servers: readonly Server[], ...args: string[]) {
   return [code, out + err];
 }
 
-test('the exit code says whether, the text why not and who is next', async () => {
-  // Comes before every patch of this release, whatever its number is.
+test('sets the exit code and prints the obstacles or the next server', async () => {
+  // Sorts before every patch version of this release.
   const version = PRODUCT_VERSION.replace(/\.\d+$/, '');
   const old = three().map((each) => ({ ...each, version }));
   expect(await check(old, 'id-s2')).toEqual([0, 's2 may be stopped now\n']);

@@ -1,4 +1,4 @@
-/** `upgrade check`: whether the next server may be stopped, so that all can be replaced while everybody goes on. */
+/** `upgrade check`: checks whether a server can be stopped during a rolling upgrade. */
 
 import { pause } from '../../../shared/env.ts';
 import { PRODUCT_VERSION } from '../../agent/product-version.ts';
@@ -9,15 +9,15 @@ import type { CommandGroup } from '../command.ts';
 interface Server {
   readonly ID: string;
   readonly Name: string;
-  /** Alive, and as close behind the leader as autopilot asks. */
+  /** Alive and within autopilot's lag thresholds. */
   readonly Healthy: boolean;
   readonly Status: 'leader' | 'voter' | 'non-voter';
   readonly ReadReplica: boolean;
-  /** Of the program; '' for one that doesn't say. */
+  /** The Proconsul version, or '' if not reported. */
   readonly version: string;
 }
 
-/** A server that was stopped just now still counts as healthy: nobody has missed it yet. */
+/** Delay before a second check, because a server that just stopped still appears healthy. */
 const SILENCE_MS = 1000;
 
 async function serversNow(client: ApiClient): Promise<readonly Server[]> {
@@ -84,10 +84,10 @@ export const command: CommandGroup = {
 };
 
 /**
- * Why a server must not be stopped now.
+ * Returns the reasons why a server must not be stopped now.
  *
- * @param stopped undefined for any one of them
- * @param own     version of the program that takes its place
+ * @param stopped undefined to check an arbitrary server
+ * @param own version of the replacement binary
  */
 export function obstacles(servers: readonly Server[], stopped: Server | undefined, own: string): string[] {
   const voters = servers.filter(({ Status }) => Status !== 'non-voter');
@@ -114,13 +114,13 @@ export function obstacles(servers: readonly Server[], stopped: Server | undefine
   return reasons;
 }
 
-/** The leader comes last: each time that it is stopped, another has to take over. */
+/** The leader is upgraded last, to minimize elections. */
 function nextOf(servers: readonly Server[], own: string): Server | undefined {
   const old = servers.filter(({ version }) => version !== own);
   return old.find(({ Status }) => Status !== 'leader') ?? old[0];
 }
 
-/** A release reads what the one before wrote (docs/storage.md). */
+/** A release can read the data of the previous release (docs/storage.md). */
 function isSkipping(from: string, to: string): boolean {
   const [oldMajor = 0, oldMinor = 0] = from.split('.').map(Number);
   const [major = 0, minor = 0] = to.split('.').map(Number);

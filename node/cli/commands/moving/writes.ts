@@ -1,4 +1,4 @@
-/** Writes changes to the new cluster: a refusal is told and the rest goes on. */
+/** Writes changes to the target cluster. A rejected change is reported and does not stop the others. */
 
 import { valueBytes } from '../../../../shared/client/kv.ts';
 import { RequestError } from '../../../../shared/client/transport.ts';
@@ -10,9 +10,9 @@ import type { Change } from './changes.ts';
 import { type Fields, type Item, type Kind, list } from './contents.ts';
 import { inParallel } from './sources.ts';
 
-/** What a server takes at once. */
+/** The servers' limit on operations per transaction. */
 const MOST_OPERATIONS = 128;
-/** Of one transaction, base64 included; servers take 512 KiB. */
+/** Size budget per transaction, after base64 encoding. The servers' limit is 512 KiB. */
 const MOST_TEXT = 400_000;
 
 export interface Refusal {
@@ -20,10 +20,13 @@ export interface Refusal {
   readonly reason: string;
 }
 
-/** @returns what was refused; the rest is written @throws RequestError when nobody answers */
+/**
+ * @returns the rejected changes; all others were written
+ * @throws RequestError if the agent is unreachable
+ */
 export async function write(client: ApiClient, changes: readonly Change[]): Promise<readonly Refusal[]> {
   const refusals: Refusal[] = [];
-  /** @param own what it writes */
+  /** @param own the changes that `work` writes */
   const trying = async (own: readonly Change[], work: Promise<unknown>) => {
     try {
       await work;
@@ -32,7 +35,7 @@ export async function write(client: ApiClient, changes: readonly Change[]): Prom
       refusals.push(...own.map((change) => ({ change, reason: reasonOf(error.reason) })));
     }
   };
-  // Each kind as a whole: others may name what is in it.
+  // Finish each kind before the next, which may reference it.
   for (const [, group] of Map.groupBy(changes, ({ kind, wanted }) => `${kind} ${wanted === undefined}`)) {
     if (group[0]?.kind !== 'keys') await inParallel(group, (each) => trying([each], writeOne(client, each)));
     else for (const batch of batches(group)) await trying(batch, writeKeys(client, batch, refusals));
@@ -43,7 +46,7 @@ export async function write(client: ApiClient, changes: readonly Change[]): Prom
 const isRefusal = (error: unknown): error is RequestError =>
   error instanceof RequestError && error.status > 0;
 
-/** Objects that the API has one by one, and the field that tells them apart there. */
+/** The API path and ID field of each kind that is written one object at a time. */
 const PLACES: Partial<
   Record<Kind, { readonly path: string; readonly id: string; readonly isPosted?: true }>
 > = {
@@ -66,7 +69,7 @@ async function writeOne(client: ApiClient, change: Change): Promise<unknown> {
     }
     const own = `${path}/${encodeURIComponent(String(present.shown[id]))}`;
     if (wanted === undefined) return client.write('DELETE', own);
-    // A secret can't change; that of the anonymous token isn't even one that may be written.
+    // Secrets are immutable, and the anonymous token's would not even pass validation.
     const { SecretID: _, ...value } = wanted.value;
     return client.write('PUT', own, {}, { ...value, [id]: present.shown[id] });
   }
@@ -83,7 +86,7 @@ async function writeOne(client: ApiClient, change: Change): Promise<unknown> {
   }
 }
 
-/** A node only if it is still as it was seen: its agent may have joined since. */
+/** Writes a node with CAS, because its agent may have joined since the node was read. */
 async function register(client: ApiClient, { present, wanted }: Change): Promise<void> {
   const value = wanted?.value ?? {};
   if (value.Service === undefined) {
@@ -98,7 +101,7 @@ async function register(client: ApiClient, { present, wanted }: Change): Promise
       await client.write('PUT', '/v1/catalog/deregister', {}, { Node: value.Node, CheckID });
 }
 
-/** Only as it was seen: an agent may have taken the node over since. */
+/** Deletes with CAS, because an agent may have taken over the node. */
 async function remove(client: ApiClient, present: Item | undefined): Promise<void> {
   const ModifyIndex = indexOf(present?.shown);
   const { Node, Service } = present?.value ?? {};
@@ -109,7 +112,7 @@ async function remove(client: ApiClient, present: Item | undefined): Promise<voi
   await client.write('PUT', '/v1/txn', {}, [operation]);
 }
 
-/** 0 for what is not there: then it is only written if it still isn't. */
+/** Returns 0 for a missing object, which makes the CAS create-only. */
 function indexOf(shown: Fields = {}): Uint64 {
   const { ModifyIndex } = shown;
   return typeof ModifyIndex === 'number' || typeof ModifyIndex === 'bigint' ? ModifyIndex : 0;
@@ -131,11 +134,11 @@ function* batches(changes: readonly Change[]): Generator<Change[]> {
   if (batch.length > 0) yield batch;
 }
 
-/** Keys that somebody else has changed since they were read are left as they are, and added to `refusals`. */
+/** Keys that were modified since they were read are skipped and added to `refusals`. */
 async function writeKeys(client: ApiClient, changes: readonly Change[], refusals: Refusal[]): Promise<void> {
   const [only] = changes;
   if (changes.length === 1 && only?.wanted !== undefined) {
-    // Alone a value may have its full size, as it isn't in base64.
+    // A plain PUT avoids the base64 overhead, so it accepts values of the maximum size.
     const { Flags, Key, Value } = only.wanted.value;
     const options = { flags: Flags as Uint64, cas: indexOf(only.present?.shown) };
     const isWritten = await client.kv.put(

@@ -1,4 +1,7 @@
-/** `operator storage check` and `operator raft recover` on real data directories: what they print, exit with and write. */
+/**
+ * Output, exit codes and side effects of `operator storage check` and `operator raft recover` on real data
+ * directories.
+ */
 
 import {
   chownSync,
@@ -53,7 +56,7 @@ describe('storage check', () => {
     expect(out.endsWith(`\n${dataDir}: sound\n`)).toBe(true);
   });
 
-  test('exits 1 for what the next start repairs', async () => {
+  test('exits 1 for defects that the next start repairs', async () => {
     const path = await segment(-1);
     truncateSync(path, statSync(path).size - 1);
     const { code, out } = await check(`-data-dir=${dataDir}`);
@@ -62,7 +65,7 @@ describe('storage check', () => {
     expect(out).toContain('nothing that was acknowledged is lost');
   });
 
-  test('exits 2 for damage, and says where and what to do', async () => {
+  test('exits 2 for damage and prints its location and a remedy', async () => {
     flip(await segment(0), 50);
     const { code, out } = await check(`-data-dir=${dataDir}`);
     expect(code).toBe(2);
@@ -71,7 +74,7 @@ describe('storage check', () => {
     expect(out).toContain('directory and the node-id file of this server away');
   });
 
-  test('-format=json carries the same for programs', async () => {
+  test('-format=json contains the same report', async () => {
     flip(await segment(0), 50);
     const { code, out } = await check(`-data-dir=${dataDir}`, '-format=json');
     expect(code).toBe(2);
@@ -84,7 +87,7 @@ describe('storage check', () => {
     });
   });
 
-  test('mentions an agent that has the directory', async () => {
+  test('warns if an agent is using the directory', async () => {
     const lock = await lockDataDir(dataDir, realEnv);
     const { code, out } = await check(`-data-dir=${dataDir}`);
     expect(code).toBe(0);
@@ -102,7 +105,7 @@ describe('storage check', () => {
 });
 
 describe('raft recover', () => {
-  test('a dry run tells indexes, old and new membership, and writes nothing', async () => {
+  test('a dry run prints the indexes and both memberships, and writes nothing', async () => {
     const { code, err, out } = await recover('--dry-run');
     expect([code, err]).toEqual([0, '']);
     expect(out).toBe(`Data directory:        ${dataDir}
@@ -131,7 +134,7 @@ Dry run: nothing was changed.
     expect(existsSync(peersFile())).toBe(false);
   });
 
-  test('writes a peers.json for this server alone, and peers.info beside it', async () => {
+  test('writes a single-server peers.json and peers.info', async () => {
     const { code, out } = await recover('-address=10.9.9.9:8300');
     expect(code).toBe(0);
     expect(out).toContain(
@@ -144,14 +147,14 @@ Dry run: nothing was changed.
     expect(await check(`-data-dir=${dataDir}`)).toMatchObject({ code: 0 });
   });
 
-  test.runIf(process.getuid?.() === 0)('what root writes belongs to whom the directory does', async () => {
+  test.runIf(process.getuid?.() === 0)("files written by root get the directory's owner", async () => {
     chownSync(join(dataDir, 'raft'), 4321, 1234);
     expect((await recover()).code).toBe(0);
     for (const name of ['peers.json', 'peers.info'])
       expect(statSync(join(dataDir, 'raft', name))).toMatchObject({ uid: 4321, gid: 1234 });
   });
 
-  test('takes a peers.json for several survivors, old form and new members included', async () => {
+  test('accepts a peers.json for several survivors, in the legacy format or with new members', async () => {
     const path = join(root, 'peers.json');
     writeFileSync(path, JSON.stringify([SERVERS[0]?.address, SERVERS[2]?.address]));
     const addresses = await recover(`-peers=${path}`);
@@ -176,7 +179,7 @@ Dry run: nothing was changed.
     await lock.release();
   });
 
-  test('refuses a damaged log with the place and the next step', async () => {
+  test('rejects a damaged log, with the location and a remedy', async () => {
     flip(await segment(1), 50);
     const { code, err } = await recover();
     expect(code).toBe(1);
@@ -185,7 +188,7 @@ Dry run: nothing was changed.
     expect(existsSync(peersFile())).toBe(false);
   });
 
-  test('goes through with a torn tail, and says so', async () => {
+  test('proceeds despite a torn tail and reports it', async () => {
     const path = await segment(-1);
     truncateSync(path, statSync(path).size - 1);
     const { code, out } = await recover('-dry-run');
@@ -220,7 +223,7 @@ Dry run: nothing was changed.
   });
 });
 
-test('both are completed and have a help', async () => {
+test('both commands have shell completion and help', async () => {
   const complete = async (line: string) => (await runCli([], { env: { COMP_LINE: line } })).out.split('\n');
   expect(await complete('proconsul operator raft rec')).toContain('recover');
   expect(await complete('proconsul operator storage ')).toContain('check');

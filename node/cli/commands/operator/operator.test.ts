@@ -29,7 +29,7 @@ const CONFIG = {
 };
 const PATH = '/v1/operator/autopilot/configuration';
 
-test('list-peers is a table that says how far each server is', async () => {
+test("list-peers prints each server's replication lag", async () => {
   const server = (node: string, more: object) => ({
     ID: node,
     Node: node,
@@ -108,7 +108,7 @@ UpgradeVersionTag = ""
   });
 });
 
-test('set-config changes what is given and compares the index', async () => {
+test('set-config updates the given settings with CAS', async () => {
   const args = ['autopilot', 'set-config', '-cleanup-dead-servers=false', '-last-contact-threshold=1s'];
   const routes = (body: string): Record<string, Route> => ({
     [`GET ${PATH}`]: { body: CONFIG },

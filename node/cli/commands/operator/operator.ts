@@ -1,4 +1,4 @@
-/** `operator`: tools for whoever runs the servers. */
+/** `operator`: the command group and `operator usage`. */
 
 import type { Usage } from '../../../../shared/model/api/operator-operations.ts';
 import type { Static } from '../../../../shared/model/shape.ts';

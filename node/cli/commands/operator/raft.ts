@@ -1,4 +1,4 @@
-/** `operator raft`: the peers of the consensus, their removal, and who leads them. */
+/** `operator raft`: lists and removes Raft peers and transfers leadership. */
 
 import { messageOf } from '../../../../shared/errors.ts';
 import type { RaftServer } from '../../../../shared/model/agent.ts';
@@ -40,7 +40,7 @@ const listPeers = clientCommand({
   },
 });
 
-/** @param leaderIndex undefined when no leader has told how far the servers are */
+/** @param leaderIndex undefined if no leader reported replication progress */
 function lagOf(server: RaftServer, leaderIndex: number | undefined): [string, string] {
   if (server.LastIndex === undefined) return [UNKNOWN, UNKNOWN];
   const index = String(server.LastIndex);
@@ -77,7 +77,7 @@ const transferLeader = clientCommand({
   flags: { id: text('The ID of the server to make the leader. Default: any.') },
   async run({ client, flags: { id } }) {
     const path = '/v1/operator/raft/transfer-leader';
-    // The words are Consul's, the missing colon and the spelling too.
+    // The message matches Consul's, including the missing colon and the misspelling.
     const { Success } = await client
       .write<{ Success: boolean }>('POST', path, { id })
       .catch((error: unknown) => {

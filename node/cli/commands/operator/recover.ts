@@ -1,4 +1,4 @@
-/** `operator raft recover`: makes a stopped server start with another membership, after a quorum was lost for good. */
+/** `operator raft recover`: replaces a stopped server's Raft membership after a permanent loss of quorum. */
 
 import { readFile } from 'node:fs/promises';
 import { messageOf } from '../../../../shared/errors.ts';

@@ -8,7 +8,7 @@ import { table } from '../../table.ts';
 type FileReport = StorageCheck['files'][number];
 type Soundness = StorageCheck['soundness'];
 
-/** Exit codes, the worst of all files. Also used when there is nothing that could be checked: `damaged`. */
+/** The exit code reflects the worst file. `damaged` is also used if the check cannot run. */
 const EXIT: Readonly<Record<Soundness, number>> = { sound: 0, repairable: 1, damaged: 2 };
 const VERDICT: Readonly<Record<Soundness, string>> = {
   sound: 'sound',
@@ -66,7 +66,7 @@ const check = defineCommand({
   },
 });
 
-/** One line for each tenth, on standard error so that the report can be piped. */
+/** Prints a line every 10%, to standard error so that the report can be piped. */
 function progressTo(write: (text: string) => void): (read: number, total: number) => void {
   let tenths = 0;
   return (read, total) => {
