@@ -20,7 +20,7 @@ export const command: CommandGroup = {
       $ source <(proconsul completion bash)
       $ proconsul completion fish > ~/.config/fish/completions/proconsul.fish
 
-  "proconsul -autocomplete-install" adds it to the start files of your shells.`,
+  "proconsul -autocomplete-install" adds it to your shell startup files.`,
   commands: Object.fromEntries(
     SHELLS.map((shell) => [
       shell,

@@ -30,8 +30,8 @@ export const command = defineCommand({
   synopsis: 'Displays information about a Consul snapshot file',
   usage: `Usage: proconsul snapshot inspect [options] FILE
 
-  Displays information about a snapshot file on disk, after checking that it
-  is whole.
+  Displays information about a snapshot file on disk, after verifying its
+  integrity.
 
       $ proconsul snapshot inspect backup.snap`,
   flags: {

@@ -16,9 +16,9 @@ export const command = defineCommand({
       'Config files are in this format irrespective of their extension. Must be "hcl" or "json".',
     ),
     locations: bool(
-      'Say in which file, line and column the keys of an error stand. Always so when standard error is a terminal.',
+      'Print the file, line and column of each error. Always enabled when standard error is a terminal.',
     ),
-    quiet: bool('Only the exit code tells.'),
+    quiet: bool('Print nothing on success.'),
   },
   async run({ flags, args, io }) {
     const format = formatOf(flags['config-format']);

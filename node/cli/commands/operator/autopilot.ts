@@ -48,8 +48,8 @@ const setConfig = clientCommand({
   synopsis: 'Modify the current Autopilot configuration',
   usage: `Usage: proconsul operator autopilot set-config [options]
 
-  Modifies the current Autopilot configuration. What is not given stays as it
-  is. Booleans need a value: -cleanup-dead-servers=false.`,
+  Modifies the current Autopilot configuration. Omitted settings keep their
+  values. Booleans need a value: -cleanup-dead-servers=false.`,
   flags: SETTINGS,
   failure: 'Error setting Autopilot configuration',
   async run({ client, flags, io, isGiven }) {

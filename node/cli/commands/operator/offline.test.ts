@@ -62,7 +62,7 @@ describe('storage check', () => {
     const { code, out } = await check(`-data-dir=${dataDir}`);
     expect(code).toBe(1);
     expect(out).toMatch(/^raft\/log-0+3\.wal: repairable at offset \d+: torn tail of \d+ bytes/m);
-    expect(out).toContain('nothing that was acknowledged is lost');
+    expect(out).toContain('no acknowledged write is lost');
   });
 
   test('exits 2 for damage and prints its location and a remedy', async () => {

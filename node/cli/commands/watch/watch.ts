@@ -30,7 +30,7 @@ export const command = clientCommand({
     service: text('Service to watch. Required for the type service, optional for the type checks.'),
     shell: bool('Use a shell to run the child. The default; -shell=false runs it directly.', true),
     state: text('State of the checks to watch. Only for the type checks.'),
-    tag: list('Tag of the instances to watch; several must all be there. Only for the type service.'),
+    tag: list('Tag of the instances to watch. If repeated, all tags must match. Only for the type service.'),
     type: text('Type to watch: key, keyprefix, services, nodes, service, checks or event.'),
   },
   async run({ args, client, flags: { shell, type, ...parameters }, io }) {
