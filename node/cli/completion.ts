@@ -1,4 +1,4 @@
-/** Completion of command lines by a shell: what may come next, and what makes the shell ask. */
+/** Shell completion: candidates, scripts and their installation. */
 
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -9,7 +9,7 @@ import { type CliIo, type CommandGroup, command as defineCommand, follow } from 
 const SHELLS = ['bash', 'zsh', 'fish'] as const;
 type Shell = (typeof SHELLS)[number];
 
-/** `completion`: prints what a shell needs to complete commands and flags of this program. */
+/** `completion`: prints a shell's completion script. */
 export const command: CommandGroup = {
   kind: 'group',
   synopsis: 'Prints the completion script of a shell',
@@ -34,7 +34,7 @@ export const command: CommandGroup = {
 };
 
 /**
- * Answers a shell, which sets `COMP_LINE`, or changes its start files.
+ * Prints candidates if `COMP_LINE` is set, and otherwise edits the shell startup files.
  * @param option `-autocomplete-install` or `-autocomplete-uninstall`
  */
 export async function runCompletion(root: CommandGroup, option: string, io: CliIo): Promise<number> {
@@ -46,9 +46,9 @@ export async function runCompletion(root: CommandGroup, option: string, io: CliI
 }
 
 /**
- * @param line  the whole command line, the program's name first (bash's `COMP_LINE`)
- * @param point offset of the cursor; what follows it is ignored (bash's `COMP_POINT`)
- * @returns candidates that begin with the unfinished word, sorted; none where a file name or a value is wanted
+ * @param line the command line including the program name (bash's `COMP_LINE`)
+ * @param point cursor offset; later text is ignored (bash's `COMP_POINT`)
+ * @returns the sorted candidates for the current word; none where a file name or value is expected
  */
 export async function completeLine(root: CommandGroup, line: string, point: number): Promise<string[]> {
   const words = line.slice(0, point).split(/\s+/);
@@ -63,7 +63,7 @@ export async function completeLine(root: CommandGroup, line: string, point: numb
   return names.filter((name) => name.startsWith(unfinished)).sort();
 }
 
-/** How the program is called: the word that people type, and the words that run it. */
+/** The command name to complete, and the argv that runs the program. */
 interface ProgramCall {
   readonly name: string;
   readonly words: readonly string[];
@@ -73,12 +73,12 @@ interface ProgramCall {
 export function programCall(argv: readonly string[]): ProgramCall {
   const [interpreter = 'node', script = ''] = argv;
   const file = script.split('/').at(-1) ?? '';
-  // A link such as `proconsul` starts by itself; a script file needs the interpreter in front.
+  // A link such as `proconsul` is directly executable; a script file needs the interpreter.
   if (/\.[cm]?[jt]s$/.test(file) || file === '') return { name: 'proconsul', words: [interpreter, script] };
   return { name: file, words: [script] };
 }
 
-/** A script to be sourced by the shell, or to be put where it looks for completions. */
+/** Returns a script to source or to install in the shell's completion directory. */
 export function completionScript(shell: Shell, { name, words }: ProgramCall): string {
   const program = words.map(quoted).join(' ');
   if (shell === 'bash') return `complete -C ${quoted(program)} ${name}\n`;
@@ -95,12 +95,12 @@ complete -f -c ${name} -a "(${asking})"
 `;
 }
 
-/** For a shell: unchanged when nothing in it is special. */
+/** Shell-quotes a word if it contains special characters. */
 function quoted(word: string): string {
   return /^[A-Za-z0-9_./:=@%+-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 }
 
-/** Puts completion into the start files of the user's shells, or takes it out. @returns the exit code */
+/** Installs or uninstalls completion in the user's shell startup files. @returns the exit code */
 export function changeStartFiles(
   io: CliIo,
   action: 'install' | 'uninstall',
@@ -127,7 +127,7 @@ function changeOwnFile(path: string, script: string, action: 'install' | 'uninst
   else rmSync(path, { force: true });
 }
 
-/** Our lines among what the user wrote. */
+/** Adds or removes the completion lines and preserves the rest of the file. */
 function changeLines(path: string, script: string, action: 'install' | 'uninstall'): void {
   const lines = script.trimEnd().split('\n');
   const before = readFileSync(path, 'utf8');
@@ -139,13 +139,13 @@ function changeLines(path: string, script: string, action: 'install' | 'uninstal
     writeFileSync(path, `${before}${separator}${missing.join('\n')}\n`);
     return;
   }
-  // Other programs need zsh's first line too: only the one that names this program goes.
+  // Keep zsh's `bashcompinit` line, which other programs may need.
   const kept = present.filter((line) => line !== lines.at(-1));
   if (kept.length === present.length) throw new Error(`not installed in ${path}`);
   writeFileSync(path, kept.join('\n'));
 }
 
-/** Only files of shells that the user has set up. */
+/** Returns the startup files of the shells that the user has configured. */
 function startFiles(io: CliIo, program: string): { readonly shell: Shell; readonly path: string }[] {
   const home = io.env.HOME ?? '';
   if (home === '') return [];

@@ -15,12 +15,12 @@ export async function readData(argument: string, io: CliIo): Promise<Uint8Array>
   });
 }
 
-/** As UTF-8. @throws as `readData` */
+/** Like `readData`, decoded as UTF-8. */
 export async function readText(argument: string, io: CliIo): Promise<string> {
   return Buffer.from(await readData(argument, io)).toString();
 }
 
-/** @throws Error `illegal base64 data at input byte 3`, as Go has it */
+/** @throws Error with Go's message, such as `illegal base64 data at input byte 3` */
 export function decodeBase64(text: string): Uint8Array {
   const badByte = badBase64At(text);
   if (badByte !== undefined) throw new Error(`illegal base64 data at input byte ${badByte}`);

@@ -1,4 +1,4 @@
-/** Runs what a command line names, with Consul's usage texts and exit codes. */
+/** Dispatches a command line, with Consul's usage texts and exit codes. */
 
 import { messageOf } from '../../shared/errors.ts';
 import { closestName } from '../config/closest-name.ts';
@@ -6,7 +6,7 @@ import { FlagError, HelpRequested, parseFlags } from '../config/flags.ts';
 import { type CliIo, type Command, type CommandGroup, follow, UsageError } from './command.ts';
 import { flagList, helpOf } from './help.ts';
 
-/** `consul` with no or an unknown command. */
+/** Consul's exit code for a missing or unknown command. */
 const EXIT_UNKNOWN_COMMAND = 127;
 const MISPLACED_FLAGS =
   'Invalid flags before the subcommand. If these flags are for\nthe subcommand, please put them after the subcommand.\n\n';
@@ -22,7 +22,7 @@ export async function dispatch(root: CommandGroup, args: readonly string[], io: 
   const dashes = words.indexOf('--');
   const options = dashes < 0 ? words : words.slice(0, dashes);
   const names = options.filter((word) => !word.startsWith('-'));
-  // Asked for anywhere before two dashes, it is the help of what the words lead to.
+  // A help flag anywhere before `--` prints the help of the named command.
   const isHelp = options.some((word) => /^(?:-h|--?help)$/.test(word));
   const isMisplaced = !isHelp && words[0]?.startsWith('-') === true;
   const { entry, rest } = await follow(root, isHelp ? names : isMisplaced ? names.slice(0, 1) : words);
@@ -56,7 +56,7 @@ async function run(command: Command, args: readonly string[], io: CliIo): Promis
       return 0;
     }
     io.err(`${messageOf(error)}\n`);
-    // Below a list that may be longer than the screen, the reason once more.
+    // Repeat the error after the flag list, which may be longer than the screen.
     if (error instanceof FlagError) {
       const reason = messageOf(error);
       const [, unknown] = /not defined: -(.+)/.exec(reason) ?? [];

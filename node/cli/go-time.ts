@@ -1,8 +1,9 @@
 /** Times as Go prints them. */
 
 /**
- * @param rfc3339 `2026-11-21T07:05:28.711Z`, with up to nine digits of fraction, or with an offset
- * @returns `2026-11-21 07:05:28.711 +0000 UTC`: the fraction without zeros at its end; other text comes back unchanged
+ * @param rfc3339 such as `2026-11-21T07:05:28.711Z`, with up to nine fractional digits and an optional offset
+ * @returns `2026-11-21 07:05:28.711 +0000 UTC`, without trailing fractional zeros; unparsable input is
+ * returned unchanged
  */
 export function goTimeText(rfc3339: string): string {
   const match =

@@ -19,12 +19,12 @@ export async function helpOf(entry: Command | CommandGroup): Promise<string> {
 
 const OWN_NAME = /(?:^|\/)proconsul$/;
 
-/** Scripts look for Consul's first line, unless they call this program by its own name. */
+/** Scripts match `Usage: consul`, so the line says `proconsul` only when invoked under that name. */
 function named(usage: string): string {
   return OWN_NAME.test(process.argv[1] ?? '') ? usage : usage.replace(/^Usage: proconsul/, 'Usage: consul');
 }
 
-/** Flags in order of name, each with its text below it, as printed after an error and in the help. */
+/** Formats the flags in name order, for the help and for flag errors. */
 export function flagList(flags: readonly FlagSpec[]): string {
   return flags
     .toSorted((a, b) => (a.name < b.name ? -1 : 1))
@@ -49,7 +49,7 @@ async function commandList({ commands }: CommandGroup): Promise<string> {
   return (await Promise.all(lines)).join('\n');
 }
 
-/** Breaks at blanks; a longer word stands alone on its line. */
+/** Wraps at spaces. An overlong word gets its own line. */
 function wrapped(text: string): string {
   const lines: string[] = [];
   let line = '';

@@ -1,4 +1,4 @@
-/** A session that is kept alive while this process holds something with it. */
+/** A session that is renewed in the background while a command runs. */
 
 import { type Clock, pause } from '../../shared/env.ts';
 import type { ApiClient } from './api-client.ts';
@@ -8,7 +8,7 @@ const RETRY_MS = 1000;
 
 export interface LiveSession {
   readonly id: string;
-  /** Stops renewing and destroys it. Does not throw: a session that stays behind expires. */
+  /** Stops renewing and destroys the session. Never throws, since an abandoned session expires. */
   readonly end: () => Promise<void>;
 }
 
@@ -22,7 +22,7 @@ export async function openSession(
   const id = await session.create({ Name: name, TTL: `${TTL_MS / 1000}s`, Behavior: behavior });
   const ended = new AbortController();
   const { signal } = ended;
-  // Ends when told to, or when the session is gone: whoever uses it learns that from what it held.
+  // Stops when aborted or when the session is gone. Callers detect the latter by losing their locks.
   const renew = async () => {
     for (let waitMs = TTL_MS / 2; ; ) {
       await pause(clock, waitMs, signal);
@@ -31,7 +31,7 @@ export async function openSession(
         if ((await session.renew(id, { signal })) === undefined) return;
         waitMs = TTL_MS / 2;
       } catch {
-        // The agent is away for a moment: there are several tries within the TTL.
+        // The failure may be transient, and the TTL leaves time for several retries.
         waitMs = RETRY_MS;
       }
     }

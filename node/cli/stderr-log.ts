@@ -1,4 +1,4 @@
-/** What a command logs while it goes on, such as a retry: lines as an agent writes them, on standard error. */
+/** A logger for long-running commands that writes agent-style log lines to standard error. */
 
 import { createLogger, formatLogLine, type Logger } from '../../shared/log.ts';
 import type { CliIo } from './command.ts';

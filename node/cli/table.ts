@@ -1,16 +1,16 @@
-/** Column tables as Consul prints them: left aligned, blanks between, no rule, no padding at the line's end. */
+/** Tables in Consul's format: left-aligned, space-separated, without rules or trailing padding. */
 
-/** Names and outputs come from others: their control characters would steer the terminal. */
+/** Replaces control characters in untrusted text to prevent terminal escape injection. */
 export function printable(text: string): string {
   return text.replace(/\p{Cc}/gu, ' ');
 }
 
-/** @param rows header first; all of one length. @returns whole lines */
+/** @param rows rows of equal length, header first. @returns newline-terminated lines */
 export function table(...rows: readonly (readonly string[])[]): string {
   return spacedTable(2, rows);
 }
 
-/** @param gap blanks between columns */
+/** @param gap spaces between columns */
 export function spacedTable(gap: number, given: readonly (readonly string[])[]): string {
   const rows = given.map((row) => row.map(printable));
   const widths = (rows[0] ?? []).map((_, i) => Math.max(...rows.map((row) => [...(row[i] ?? '')].length)));

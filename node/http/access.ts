@@ -1,4 +1,4 @@
-/** Who may write, and what is blocked, by configuration. */
+/** Configured HTTP access restrictions and response headers. */
 
 import { isForeignBrowserRequest, isLoopbackHost } from '../../shared/cross-origin.ts';
 import { inNetworks } from '../config/addresses.ts';
@@ -9,16 +9,16 @@ export interface AccessRules {
   isBlocked(path: string): boolean;
   isBlockedOrigin(incoming: Incoming): boolean;
   mayWrite(remoteAddress: string): boolean;
-  /** Header names and values in turn for every registered endpoint. */
+  /** Alternating header names and values for every API endpoint. */
   readonly headers: readonly string[];
-  /** Those of the configuration alone, which pages and unknown paths have too. */
+  /** Only the user-configured headers, which also apply to UI pages and unknown paths. */
   readonly configured: readonly string[];
 }
 
-/** Everything about a configuration that requests ask for, prepared once. */
+/** Precomputes the rules that each request is checked against. */
 export function accessRules(config: HttpConfig): AccessRules {
   const { allowWriteHttpFrom, blockEndpoints } = config;
-  // A unix socket has no address and so no place in any network.
+  // Unix socket clients have no IP address, so they match no network.
   const isWriter = allowWriteHttpFrom.length === 0 ? () => true : inNetworks(allowWriteHttpFrom);
   const configured = Object.entries(config.responseHeaders).flatMap(([name, value]) => [
     canonicalHeader(name),

@@ -1,4 +1,4 @@
-/** What the HTTP routes need of the agent they run in. Implemented by the agent, faked in tests. */
+/** The agent interface that the HTTP routes depend on. Tests use a fake. */
 
 import type { LogLevel, LogRecord } from '../../shared/log.ts';
 import type { AgentSelf, Member } from '../../shared/model/agent.ts';
@@ -16,32 +16,32 @@ export interface PoolAgent {
   readonly id: string;
   readonly role: 'server' | 'client';
   readonly status: 'alive' | 'leaving' | 'left' | 'failed' | 'none';
-  /** It is alive, but gives no answer: in some seconds it may have failed. */
+  /** The agent is alive but not responding to probes, and may be declared failed within seconds. */
   readonly isSuspect: boolean;
-  /** Of the program; '' for one that does not say. */
+  /** The Proconsul version, or '' if not advertised. */
   readonly version: string;
   /** Base URL of its HTTP API, '' when it did not announce one. */
   readonly httpAddress: string;
-  /** The same over TLS. */
+  /** Base URL of its HTTPS API, or ''. */
   readonly httpsAddress: string;
   readonly isLeader: boolean;
 }
 
 /**
- * Mutations validate first and throw `ConsulError` with the status and text of the reference
- * (400 `Missing service name`, 404 `Unknown service ID "x"`, …); nothing is changed then.
+ * Mutations validate first. On failure they change nothing and throw a `ConsulError` with Consul's status and
+ * message, such as 400 `Missing service name` or 404 `Unknown service ID "x"`.
  */
 export interface AgentApi {
-  /** Secrets are hidden already; maps in any order. */
+  /** Secrets are already redacted. Map keys are unsorted. */
   self(): AgentSelf;
   /** LAN or WAN members, order undefined. A client agent has no WAN members (null). */
   members(wan: boolean): readonly Member[] | null;
   pool(): Promise<readonly PoolAgent[]>;
   /** Joins one address. @throws the gossip error text as 500 */
   join(address: string, wan: boolean): Promise<void>;
-  /** Leaves the cluster; resolves when another agent can have the ports and the data directory. */
+  /** Leaves the cluster. Resolves once the ports and the data directory are released. */
   leave(): Promise<void>;
-  /** `wan`: only from the WAN pool. */
+  /** With `wan`, affects only the WAN pool. */
   forceLeave(node: string, prune: boolean, wan: boolean): Promise<void>;
   reload(): Promise<void>;
 
@@ -51,19 +51,20 @@ export interface AgentApi {
   checks(): ReadonlyMap<string, HealthCheck>;
   /** Whether this is a floating service assigned to the agent. */
   isFloating(serviceId: string): boolean;
-  /** Calls back once when anything about this local service changes (or it goes). @returns a cancel function */
+  /** Calls back once when this local service changes or is removed. @returns a cancel function */
   onServiceChange(serviceId: string, changed: () => void): () => void;
 
   /**
-   * Registers, then pushes to the catalog; a failed push is only logged. `isFloating`: the service belongs to the cluster
-   * and this agent is to carry it, unless it has one of its own with this ID.
+   * Registers locally, then syncs to the catalog; a failed sync is only logged. With `isFloating`, the
+   * cluster owns the service and places it on this agent, unless the agent has a local service with the same
+   * ID.
    */
   registerService(
     caller: AgentCaller,
     definition: ServiceDefinition,
     options: { readonly replaceExistingChecks: boolean; readonly isFloating: boolean },
   ): Promise<void>;
-  /** `isFloating`: also when it is a floating service that another agent carries. */
+  /** With `isFloating`, also deregisters a floating service placed on another agent. */
   deregisterService(
     caller: AgentCaller,
     serviceId: string,
@@ -81,18 +82,21 @@ export interface AgentApi {
     reason: string,
   ): Promise<void>;
 
-  /** Has the servers of a datacenter spread a user event. @throws ConsulError 500 for bad filters and large events */
+  /**
+   * Broadcasts a user event through a datacenter's servers. @throws ConsulError 500 for invalid filters and
+   * oversized events
+   */
   fireEvent(event: NewUserEvent, options: CallOptions): Promise<UserEvent>;
-  /** Events that came here and were meant for this agent, oldest first. */
+  /** Received events whose filters match this agent, oldest first. */
   events(): readonly UserEvent[];
-  /** Calls back once, when the next one has come. @returns a cancel function */
+  /** Calls back once, on the next event. @returns a cancel function */
   onEvent(arrived: () => void): () => void;
 
-  /** Rejects with a `ConsulError` before anything of the archive was made or read; see `SnapshotAccess`. */
+  /** Rejects with a `ConsulError` before any archive data is produced or read. See `SnapshotAccess`. */
   saveSnapshot(options: SnapshotOptions): Promise<SavedSnapshot>;
   restoreSnapshot(options: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void>;
 
-  /** The WAN pool and the LAN pools of all datacenters; with `isLocalOnly` just the own LAN pool. */
+  /** Applies to the WAN pool and every LAN pool, or with `isLocalOnly` to the local LAN pool. */
   keyring(args: KeyringArgs, isLocalOnly: boolean, token: string): Promise<readonly KeyringAnswer[]>;
 
   /** Streams log records of at least this level until cancelled. */
@@ -101,9 +105,9 @@ export interface AgentApi {
   metrics(): unknown;
   /** Calls back when an interval is over. @returns a cancel function */
   onMetrics(finished: () => void): () => void;
-  /** The same for Prometheus; undefined when that is off. */
+  /** Metrics in the Prometheus format, or undefined if that is disabled. */
   prometheusMetrics(): string | undefined;
-  /** As `/v1/agent/host` shows it. */
+  /** The response of `/v1/agent/host`. */
   host(): Promise<unknown>;
 }
 

@@ -1,16 +1,16 @@
-/** Local services, checks and members as the agent endpoints print them. */
+/** JSON representations of local services, checks and members for the agent endpoints. */
 
 import { compareUtf8 } from '../../shared/go-json.ts';
 import { AgentService, Member } from '../../shared/model/agent.ts';
 import { HealthCheck, type Service, UNSET_DEFINITION } from '../../shared/model/catalog.ts';
 import { inShape, isPlainObject } from '../../shared/model/shape.ts';
 
-/** The same map with its keys in the order in which Go prints them. */
+/** Sorts keys like Go's JSON encoder. */
 export function sortedByKey<T>(map: Readonly<Record<string, T>>): Record<string, T> {
   return Object.fromEntries(Object.entries(map).sort(([a], [b]) => compareUtf8(a, b)));
 }
 
-/** As `sortedByKey`, for maps inside maps and lists too. */
+/** Applies `sortedByKey` recursively. */
 export function sortedDeep<T>(value: T): T {
   if (Array.isArray(value)) return value.map(sortedDeep) as T;
   if (!isPlainObject(value)) return value;
@@ -18,7 +18,7 @@ export function sortedDeep<T>(value: T): T {
   return Object.fromEntries(sorted) as T;
 }
 
-/** Indexes left out, tags and meta never null, mesh parts only where there are any. */
+/** Omits indexes and empty mesh fields. Tags and metadata are never null. */
 export function agentService(service: Service, Datacenter: string, ContentHash = ''): AgentService {
   const { Connect, Kind = '', Meta, Port = 0, Proxy: proxy, Tags, TaggedAddresses = {}, ...rest } = service;
   return inShape<AgentService>(AgentService, {
@@ -41,7 +41,7 @@ export function agentCheck(check: HealthCheck): HealthCheck {
   return inShape<HealthCheck>(HealthCheck, { ...check, ServiceTags, CreateIndex: 0, ModifyIndex: 0 });
 }
 
-/** The client library's shape that local health answers use: every field of the definition is printed. */
+/** The Go client's check format, used in local health responses. Includes every field of the definition. */
 export function apiCheck(check: HealthCheck): Record<string, unknown> {
   const { Interval: _interval, Timeout: _timeout, ...shown } = agentCheck(check);
   const tags = check.ServiceTags;

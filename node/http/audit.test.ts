@@ -32,7 +32,7 @@ async function told(method: string, path: string, headers: Record<string, string
   return JSON.parse(line).payload;
 }
 
-test('who asked for what from where, and with what result; never the secret', async () => {
+test('logs the caller, request, origin and status, but never the secret', async () => {
   const headers = { 'x-consul-token': SECRET, 'x-forwarded-for': '10.0.0.7', 'user-agent': 'curl' };
   expect(await told('GET', '/v1/agent/self', headers)).toMatchObject({
     auth: { accessor_id: 'accessor-of-alice' },
@@ -50,13 +50,13 @@ test('who asked for what from where, and with what result; never the secret', as
   );
 });
 
-test('what was refused is told as well', async () => {
+test('logs denied requests', async () => {
   const unknown = await told('GET', '/v1/agent/self', { 'x-consul-token': 'nobody' });
   expect([unknown.auth.accessor_id, unknown.response.status]).toEqual(['', 403]);
   expect((await told('PATCH', '/v1/agent/self')).response.status).toBe(405);
 });
 
-test('a token that ends with the request is still named', async () => {
+test('logs the accessor of a token that the request destroys', async () => {
   server.backend.answer('ACL.Logout', () => {
     isLoggedOut = true;
     return true;

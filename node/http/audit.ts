@@ -1,11 +1,14 @@
-/** One line for each request to the API: who asked for what, and with what result. The form is Consul Enterprise's. */
+/** Audit log entries in Consul Enterprise's format: one line per API request, with caller and status. */
 
 import type { Clock } from '../../shared/env.ts';
 import type { Incoming } from './message.ts';
 import type { HttpRequest } from './request.ts';
 import { maskedUrl, peerOf } from './request-log.ts';
 
-/** Told when a request begins: its token may be gone when it ends. @returns what is to be told of its end */
+/**
+ * Call at the start of a request, since the token may be deleted by its end.
+ * @returns a callback that logs the final status
+ */
 export function beginAudit(
   sink: (line: string) => void,
   clock: Clock,
@@ -28,7 +31,7 @@ export function beginAudit(
           operation: request.method,
           endpoint: maskedUrl(incoming.url ?? ''),
           remote_addr: peerOf(incoming),
-          // As gateways and proxies say; the last one is whom the peer itself has seen.
+          // Set by gateways and proxies. Only the last address was observed by the direct peer.
           forwarded_for: request.header('x-forwarded-for'),
           user_agent: request.header('user-agent'),
           host: request.header('host'),
@@ -41,12 +44,12 @@ export function beginAudit(
   };
 }
 
-/** '' for a secret that nobody has, and while there is no access control. */
+/** Returns '' for an unknown token and when ACLs are disabled. */
 async function accessorOf(request: HttpRequest): Promise<string> {
   try {
     return (await request.context.dependencies.callers(request.token())).accessor;
   } catch {
-    // The request itself is told what is wrong with its token.
+    // The request handler reports the token error.
     return '';
   }
 }

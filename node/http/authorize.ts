@@ -1,4 +1,4 @@
-/** Asks on behalf of a request what the agent itself decides, see `permissions.ts`. */
+/** Authorizes the requests that the agent handles locally. See `permissions.ts`. */
 
 import { REQUEST_ID_HEADER } from '../../shared/request-id.ts';
 import { type Caller, type Need, refusalOf, Sieve } from '../acl/caller.ts';
@@ -10,7 +10,10 @@ import type { HttpRequest } from './request.ts';
 type Subject<Id extends WithPart<'about'>> = Parameters<(typeof HTTP_PERMISSIONS)[Id]['about']>[0];
 type Item<Id extends WithPart<'shows'>> = Parameters<(typeof HTTP_PERMISSIONS)[Id]['shows']>[1];
 
-/** Lets the request go on, at once where nobody has to be asked. @throws ConsulError 403, also by rejection */
+/**
+ * Checks permissions, synchronously if the token needs no lookup. @throws ConsulError 403, possibly as a
+ * rejection
+ */
 export function require(request: HttpRequest, needs: readonly Need[]): Promise<void> | undefined {
   const caller = callerOf(request);
   if (caller instanceof Promise) return caller.then((known) => check(known, needs));
@@ -18,14 +21,14 @@ export function require(request: HttpRequest, needs: readonly Need[]): Promise<v
   return undefined;
 }
 
-/** For operations that depend on what they are about. @throws ConsulError 403 by rejection */
+/** Authorizes an operation whose permissions depend on its target. Rejects with ConsulError 403. */
 export async function permit<Id extends WithPart<'about'>>(
   request: HttpRequest,
   id: Id,
   subject: Subject<Id>,
 ): Promise<void> {
   const { about } = HTTP_PERMISSIONS[id];
-  // Each operation's own subject fits its own permission.
+  // The signature guarantees that `subject` matches this operation.
   await require(request, about(subject as never, request.context.config.nodeName));
 }
 
@@ -56,11 +59,11 @@ export async function agentCaller(request: HttpRequest): Promise<AgentCaller> {
 
 export interface Shown<T> {
   readonly items: readonly T[];
-  /** Say that something was left out. */
+  /** Headers that mark the result as filtered by ACLs. */
   readonly headers: readonly string[];
 }
 
-/** What the caller may see of a list. @throws ConsulError 403 for an unknown token, by rejection */
+/** Filters a list by the caller's permissions. Rejects with ConsulError 403 for an unknown token. */
 export async function visible<Id extends WithPart<'shows'>, T extends Item<Id>>(
   request: HttpRequest,
   id: Id,

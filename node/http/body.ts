@@ -1,4 +1,4 @@
-/** Reading a request body once, whole and bounded. */
+/** Reads request bodies within size limits. */
 
 import type { Readable } from 'node:stream';
 import { ConsulError } from '../../shared/errors.ts';
@@ -6,20 +6,23 @@ import { findHeader, type Incoming } from './message.ts';
 
 const NOTHING = new Uint8Array(0);
 
-/** An oversized body longer than this is not waited for: the connection simply ends. */
+/** Limit on draining an oversized body. Beyond it, the connection is closed. */
 const MAX_DRAIN_BYTES = 16 * 1024 * 1024;
 
-/** Of all bodies that are arriving at once: slow senders must not fill the memory together. Beyond it only short ones are taken. */
+/**
+ * Limit on all partially received bodies, so that slow clients cannot exhaust memory. Above it, only small
+ * bodies are accepted.
+ */
 const MAX_ARRIVING_BYTES = 128 * 1024 * 1024;
 const SHORT_BYTES = 64 * 1024;
 let arrivingBytes = 0;
 
 /**
- * Collects the body. A body that came in one piece is returned as that piece, not copied.
+ * Buffers the body. A single chunk is returned without copying.
  *
- * @param announced Content-Length, undefined when chunked or absent
- * @returns 'too-large' when more than `limitBytes` came; the rest has been read and dropped as far as bounds allow
- * @throws ConsulError when the client breaks off, or too much is arriving at once
+ * @param announced Content-Length, or undefined if chunked or absent
+ * @returns 'too-large' above `limitBytes`, after draining up to `MAX_DRAIN_BYTES`
+ * @throws ConsulError if the client aborts or too many bytes are in flight
  */
 export function readBody(
   incoming: Incoming,
@@ -55,7 +58,8 @@ export function readBody(
     });
     source.on('error', () => reject(brokenOff()));
     source.on('close', () => {
-      // Every request closes in the end; an error and its stack only where the body was cut short.
+      // Every request emits 'close'. Create the error, with its costly stack trace, only for a truncated
+      // body.
       if (!source.readableEnded) reject(brokenOff());
     });
   });
@@ -64,14 +68,14 @@ export function readBody(
   });
 }
 
-/** Reads and drops a body that was refused by its announced length. */
+/** Discards a body that was rejected for its Content-Length. */
 export async function drain(incoming: Incoming, announced: number): Promise<void> {
-  // Over a gateway's connection an answer that comes early stops the sender by itself.
+  // On a gateway connection, an early response already stops the sender.
   if (announced > MAX_DRAIN_BYTES || 'body' in incoming) return;
   await readBody(incoming, announced, 0);
 }
 
-/** Reads and drops what is left of a body, up to a bound; never rejects. */
+/** Discards the rest of a body, up to `MAX_DRAIN_BYTES`. Never rejects. */
 export function dropRest(incoming: Incoming): Promise<void> {
   if ('body' in incoming || incoming.readableEnded || incoming.destroyed) return Promise.resolve();
   return new Promise((resolve) => {
@@ -87,7 +91,7 @@ export function dropRest(incoming: Incoming): Promise<void> {
   });
 }
 
-/** The body piece by piece. Leaving it before its end does not end the connection. */
+/** Iterates over the body's chunks. Stopping early does not close the connection. */
 export function bodyPieces(incoming: Incoming): AsyncIterable<Uint8Array> | Iterable<Uint8Array> {
   const source = bodyOf(incoming);
   return source instanceof Uint8Array ? [source] : source.iterator({ destroyOnReturn: false });
@@ -101,7 +105,7 @@ function hasChunkedBody(incoming: Incoming): boolean {
   return findHeader(incoming, 'transfer-encoding') !== undefined;
 }
 
-/** As for what is too large, the connection ends with the answer. */
+/** The 'too-large' code closes the connection after the response. */
 function tooMuch(): ConsulError {
   return new ConsulError('too-large', 503, 'Too many large requests at once, try again later.');
 }

@@ -34,14 +34,14 @@ export const command = defineCommand({
       return 'Configuration is valid!\n';
     } catch (error) {
       io.err(`Config validation failed: ${messageOf(error)}\n`);
-      // Scripts compare what Consul writes to the letter; people want to know where.
+      // Scripts expect Consul's exact output, so locations are printed only on a terminal or on request.
       if (io.isErrTerminal === true || flags.locations) io.err(locationLines(error));
       return 1;
     }
   },
 });
 
-/** What an agent would only find when it starts: certificates, services and checks, watches. @throws Error in its words */
+/** Runs the agent's startup validation of certificates, services, checks and watches. @throws Error */
 async function tryParts(config: Config): Promise<void> {
   const [{ AgentTls }, { checkFileDefinitions }, { checkWatches }] = await Promise.all([
     import('../../tls/agent-tls.ts'),

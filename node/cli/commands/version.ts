@@ -10,7 +10,7 @@ export const command = defineCommand({
   flags: { format: text('Output format: "pretty" or "json".', 'pretty') },
   run({ flags: { format } }) {
     if (format !== 'pretty' && format !== 'json') throw new Error(`Unknown format: ${format}`);
-    // The build writes its own time here.
+    // Replaced with the build time by the bundler.
     const built = process.env.PROCONSUL_BUILD_DATE ?? BUILD_DATE;
     if (format === 'pretty')
       return `Consul v${CONSUL_API_VERSION}+proconsul.${PRODUCT_VERSION}

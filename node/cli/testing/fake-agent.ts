@@ -1,4 +1,4 @@
-/** An HTTP server that answers as a test says and remembers what it was asked. */
+/** An HTTP server that returns scripted responses and records requests. */
 
 import http from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -13,12 +13,12 @@ export interface SeenRequest {
 }
 
 export interface Answer {
-  /** 200 when absent. */
+  /** Defaults to 200. */
   readonly status?: number;
   readonly headers?: Readonly<Record<string, string>>;
   /** Objects are sent as JSON. */
   readonly body?: unknown;
-  /** Leaves the answer open after `body`, as a log stream does. */
+  /** Keeps the response open after `body`, like a log stream. */
   readonly staysOpen?: boolean;
 }
 
@@ -28,14 +28,14 @@ export interface FakeAgent {
   /** `127.0.0.1:port`. */
   readonly address: string;
   readonly requests: SeenRequest[];
-  /** Answers still open. */
+  /** Responses that are still open. */
   readonly open: Set<http.ServerResponse>;
   close(): Promise<void>;
 }
 
 export const SELF: Answer = { body: { Config: { NodeName: 'n1', Datacenter: 'dc1', Version: '1.16.4' } } };
 
-/** @param routes by `METHOD /path`; a path that ends in `*` fits every path with that beginning. Others answer 404. */
+/** @param routes keyed by `METHOD /path`; a trailing `*` matches a prefix. Other requests get a 404. */
 export async function startFakeAgent(routes: Readonly<Record<string, Route>>): Promise<FakeAgent> {
   const requests: SeenRequest[] = [];
   const open = new Set<http.ServerResponse>();

@@ -1,4 +1,4 @@
-/** The key-value and session endpoints in memory, with blocking reads: enough to hold locks with. */
+/** In-memory KV and session endpoints with blocking queries, sufficient for lock tests. */
 
 import type { Answer, Route, SeenRequest } from './fake-agent.ts';
 
@@ -14,7 +14,7 @@ export interface FakeKv {
   readonly routes: Readonly<Record<string, Route>>;
   readonly keys: Map<string, StoredKey>;
   readonly sessions: Map<string, { name: string; ttl: string; behavior: string }>;
-  /** Ends a session as its expiry would: what it holds is released. */
+  /** Expires a session and releases its locks. */
   endSession(id: string): void;
   put(key: string, value: string, flags: string, session?: string): void;
 }

@@ -1,4 +1,4 @@
-/** Runs a command line in this process and collects what it writes. */
+/** Runs a command line in-process and captures its output. */
 
 import type { Clock } from '../../../shared/env.ts';
 import { unhurriedEnv } from '../../../shared/testing/unhurried-env.ts';
@@ -13,13 +13,13 @@ export interface CliRun {
 }
 
 export interface RunOptions {
-  /** Where `CONSUL_HTTP_ADDR` points. A port nobody listens on when absent. */
+  /** The value of `CONSUL_HTTP_ADDR`. Defaults to a closed port. */
   readonly address?: string;
   readonly env?: Readonly<Record<string, string>>;
   readonly stdin?: string;
   readonly interrupted?: AbortSignal;
   readonly clock?: Clock;
-  /** Sees standard output as it grows. */
+  /** Called with the accumulated standard output after each write. */
   readonly onOut?: (text: string) => void;
   /** Gets standard output as bytes at the end. */
   readonly onBytes?: (bytes: Uint8Array) => void;

@@ -1,4 +1,4 @@
-/** Makes snapshot archives, whole ones and damaged ones. */
+/** Builds valid and corrupt snapshot archives. */
 
 import { createHash } from 'node:crypto';
 import { gzipSync } from 'node:zlib';

@@ -1,4 +1,4 @@
-/** The `watches` of an agent's configuration: read, checked, and kept running against the agent's own API. */
+/** Parses, validates and runs the `watches` of an agent's configuration against the agent's own API. */
 
 import { Agent, request } from 'undici';
 import { parseDurationMs } from '../../../../shared/durations.ts';
@@ -14,26 +14,26 @@ import type { CliIo } from '../../command.ts';
 import { MESH_TYPES, type WatchPlan, watchPlan } from './plans.ts';
 import { runHandler, type WatchResult, watchResults } from './results.ts';
 
-/** Ends when the change has been handled. @throws Error when it has not */
+/** Resolves once the change is handled. @throws Error if the handler fails */
 type Handler = (result: WatchResult, io: CliIo) => Promise<void>;
 
 interface ConfiguredWatch {
   readonly type: string;
   readonly plan: WatchPlan;
   readonly handler: Handler;
-  /** Token, datacenter and staleness, as flags of the client. */
+  /** Token, datacenter and staleness, as API client flags. */
   readonly clientFlags: ReadonlyMap<string, string | boolean>;
 }
 
 export interface RunningWatches {
-  /** Ends those of before and runs those of the new configuration. @throws Error as `startWatches`, before anything ends */
+  /** Replaces the running watches. @throws Error like `startWatches`, leaving the old watches running */
   replace(next: Config): void;
   stop(): void;
 }
 
 /**
- * Runs them at once; each calls its handler with the present value first.
- * @throws Error that names the watch and what is wrong with it
+ * Starts the watches. Each first calls its handler with the current value.
+ * @throws Error naming the invalid watch and the reason
  */
 export function startWatches(config: Config, io: CliIo, log: Logger): RunningWatches {
   let ending = run(config, io, log);
@@ -79,7 +79,7 @@ async function follow(
   }
 }
 
-/** @throws Error as `startWatches` */
+/** @throws Error see `startWatches` */
 export function checkWatches({ watches }: Config): void {
   watches.forEach(readWatch);
 }
@@ -119,7 +119,7 @@ function handlerOf(tree: Tree): Handler {
   return command === '' ? scriptHandler(args, false) : scriptHandler([command], true);
 }
 
-/** What is kept of a program's output, for the error it ends with. */
+/** Limit on the handler output included in an error message. */
 const MAX_OUTPUT_BYTES = 4096;
 
 function scriptHandler(words: readonly string[], isShell: boolean): Handler {
@@ -134,7 +134,7 @@ function scriptHandler(words: readonly string[], isShell: boolean): Handler {
   };
 }
 
-/** The result as JSON, its index in `X-Consul-Index`; any status of 2xx is success. */
+/** Sends the result as JSON, with its index in `X-Consul-Index`. Any 2xx status is a success. */
 function httpHandler(given: TreeValue | undefined): Handler {
   const [first] = listOf(given);
   const settings: Tree = isTree(first) ? first : {};
@@ -166,7 +166,7 @@ function httpHandler(given: TreeValue | undefined): Handler {
   };
 }
 
-/** HCL writes one or several alike. */
+/** HCL does not distinguish a single block from a list of blocks. */
 function listOf(value: TreeValue | undefined): TreeValue[] {
   return value === undefined || value === null ? [] : [value].flat();
 }
@@ -177,9 +177,9 @@ function textOf(value: TreeValue | undefined): string {
 }
 
 /**
- * Variables by which a client reaches this agent, without TLS where that is possible. Nobody else can listen at its own
- * address, so the name in its certificate does not matter.
- * @throws Error when the HTTP API is off
+ * Returns the environment variables that point a client at this agent, preferring plain HTTP. Certificate
+ * verification is skipped because no other process can listen on the agent's own address.
+ * @throws Error if the HTTP API is disabled
  */
 function ownAddress({ httpAddresses, httpsAddresses, ports, tls }: Config): Record<string, string> {
   const isPlain = ports.http > 0;

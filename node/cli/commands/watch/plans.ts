@@ -1,14 +1,14 @@
-/** What each type of watch asks the agent for, and in which form its result is shown. */
+/** The request and result format of each watch type. */
 
 import type { Query } from '../../../../shared/client/transport.ts';
 import { UNSET_DEFINITION } from '../../../../shared/model/catalog.ts';
 import { parseBool } from '../../../../shared/parse-bool.ts';
 
-/** Those that only some types take, and the filter. */
+/** The type-specific parameters and the common filter. */
 export interface WatchParameters {
   readonly key: string;
   readonly name: string;
-  /** A boolean as Go reads it. */
+  /** A boolean in Go's `ParseBool` syntax. */
   readonly passingonly: string;
   readonly prefix: string;
   readonly service: string;
@@ -21,9 +21,9 @@ export interface WatchPlan {
   readonly type: string;
   readonly path: string;
   readonly query?: Query;
-  /** From the body of the answer, undefined after a 404, to what is shown. */
+  /** Converts the response body (undefined after a 404) to the watch result. */
   readonly result: (body: unknown) => unknown;
-  /** A smaller index does not mean that the servers started over, as it does for all but events. */
+  /** Set for events, where a lower index does not indicate a state reset. */
   readonly hasUnorderedIndex?: true;
 }
 
@@ -62,10 +62,10 @@ const TYPES: Readonly<Record<string, readonly [takes: readonly Parameter[], plan
   event: [['name'], eventPlan],
 };
 
-/** Types of the mesh, which Consul refuses in words of their own. */
+/** Service mesh watch types, which Consul rejects with a specific message. */
 export const MESH_TYPES: ReadonlySet<string> = new Set(['connect_roots', 'connect_leaf', 'agent_service']);
 
-/** @throws Error that is shown as it is */
+/** @throws Error with a user-facing message */
 export function watchPlan(type: string, parameters: WatchParameters): WatchPlan {
   if (MESH_TYPES.has(type)) throw new Error(`Type ${type} is not supported in the CLI tool`);
   const [takes, makePlan] = (Object.hasOwn(TYPES, type) ? TYPES[type] : undefined) ?? [];
@@ -93,7 +93,7 @@ function checksPlan({ service, state }: WatchParameters): Omit<WatchPlan, 'type'
   return { path, result: (body) => listOf(CHECK, body) };
 }
 
-/** Shows only events that came after those of the result before. */
+/** Reports only events newer than the previous result. */
 function eventPlan({ name }: WatchParameters): Omit<WatchPlan, 'type'> {
   let newestShown: string | undefined;
   return {
@@ -118,8 +118,8 @@ function isPassingOnly(text: string): boolean {
 }
 
 /**
- * The objects that are shown, with their zero values. Consul decodes the agent's answer and encodes it again, so keys that
- * the API leaves out reappear, and in the client's order. Handlers rely on that form.
+ * An output template with zero values. Consul's client decodes and re-encodes the response, which restores
+ * omitted keys and reorders them. Handlers rely on that format.
  */
 type Form = Readonly<Record<string, unknown>>;
 
@@ -148,7 +148,7 @@ const CHECK: Form = {
   CreateIndex: 0,
   ModifyIndex: 0,
 };
-/** Lists hold the form of their items; undefined is left out again. */
+/** A list holds the template of its items. Keys that remain undefined are omitted. */
 const HEALTH_ENTRY: Form = {
   Node: null,
   Service: {
@@ -176,7 +176,7 @@ function listOf(form: Form, body: unknown): unknown[] | null {
 
 function inForm(form: Form, given: Form = {}): Form {
   const fields = Object.entries(form).map(([name, zero]) => {
-    // The only text that is left out when it is empty.
+    // `Proxy.Mode` is the only string that is omitted when empty.
     const value = name === 'Proxy' ? withoutEmptyMode(given[name]) : given[name];
     if (Array.isArray(zero)) return [name, listOf(zero[0], value) ?? []];
     const isObject = typeof zero === 'object' && zero !== null;

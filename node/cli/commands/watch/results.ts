@@ -1,4 +1,4 @@
-/** Results of a watch, one for every change, by blocking queries that go on after errors; and programs that get them. */
+/** Streams watch results from blocking queries with retries, and runs handler programs. */
 
 import { jsonAnswer } from '../../../../shared/client/transport.ts';
 import { formatDurationMs } from '../../../../shared/durations.ts';
@@ -15,12 +15,14 @@ const RETRY_MS = 5000;
 const MAX_RETRY_MS = 180_000;
 
 export interface WatchResult {
-  /** `X-Consul-Index` of the answer. */
+  /** `X-Consul-Index` of the response. */
   readonly index: bigint;
   readonly value: unknown;
 }
 
-/** Never ends by itself: the caller stops asking, or the interrupt ends it. Errors are told and retried. */
+/**
+ * Yields until the caller stops iterating or the user interrupts. Errors are logged and retried with backoff.
+ */
 export async function* watchResults(
   client: ApiClient,
   { hasUnorderedIndex, path, query = {}, result, type }: WatchPlan,
@@ -35,7 +37,7 @@ export async function* watchResults(
       const raw = await client.send({ method: 'GET', path, query, options, accept: [404] });
       failures = 0;
       const answer = jsonAnswer<unknown>(raw.status === 404 ? { ...raw, bytes: new Uint8Array() } : raw);
-      // Without an index above 0 the next query would not wait.
+      // A query blocks only with an index above 0.
       const newIndex = answer.index || 1n;
       if (newIndex === index) continue;
       const isRestart = !hasUnorderedIndex && index !== undefined && newIndex < index;
@@ -56,10 +58,11 @@ export async function* watchResults(
 }
 
 /**
- * The program reads the result as a line of JSON and has its index in `CONSUL_INDEX`; an interrupt is passed on to it.
+ * Runs a handler with the result as a line of JSON on stdin and its index in `CONSUL_INDEX`. Forwards
+ * interrupts.
  *
- * @returns why it failed, undefined when it did not
- * @throws Error when it does not start
+ * @returns the failure message, or undefined on success
+ * @throws Error if the program cannot be started
  */
 export async function runHandler(
   { index, value }: WatchResult,

@@ -21,7 +21,7 @@ const indexed = (index: number, body: unknown): Answer => ({
   body,
 });
 
-test('without a child the first result is shown, four blanks deep, in the order of the client library', async () => {
+test("without a child, prints the first result with four-space indentation and the Go client's key order", async () => {
   agent = await startFakeAgent({ 'GET /v1/kv/a': indexed(6, [ENTRY]) });
   const run = await runCli(['watch', '-type=key', '-key=a'], agent);
   expect(run).toEqual({
@@ -40,7 +40,7 @@ test('without a child the first result is shown, four blanks deep, in the order 
   });
 });
 
-test('a key that is not there is null, and so is an empty prefix', async () => {
+test('a missing key and an empty prefix yield null', async () => {
   agent = await startFakeAgent({});
   expect((await runCli(['watch', '-type=key', '-key=a'], agent)).out).toBe('null\n');
   expect((await runCli(['watch', '-type=keyprefix', '-prefix=a/'], agent)).out).toBe('null\n');
@@ -49,10 +49,10 @@ test('a key that is not there is null, and so is an empty prefix', async () => {
 test('a child runs for every change, with the result as input and the index in its environment', async () => {
   const answers = [
     indexed(6, [ENTRY]),
-    // The index moved, the result did not: nothing to tell.
+    // The index changed but the result did not, so the handler is not called.
     indexed(7, [ENTRY]),
     indexed(9, [{ ...ENTRY, Value: 'dzI=', ModifyIndex: 9 }]),
-    // The index went back: the servers started over.
+    // The index went backwards after a state reset.
     indexed(2, [{ ...ENTRY, Value: 'dzM=', ModifyIndex: 2 }]),
     indexed(3, [{ ...ENTRY, Value: 'c3RvcA==', ModifyIndex: 3 }]),
   ];
@@ -76,7 +76,7 @@ test('a child runs for every change, with the result as input and the index in i
   rmSync(folder, { recursive: true });
 });
 
-test('services, nodes, checks and instances ask for what their type and flags say', async () => {
+test('each watch type sends the request that its flags specify', async () => {
   const check = {
     Node: 'n1',
     CheckID: 'c',
@@ -116,11 +116,11 @@ test('services, nodes, checks and instances ask for what their type and flags sa
   expect(last?.query.get('passing')).toBe('1');
 });
 
-test('only events that came after those already seen are shown', async () => {
+test('reports only new events', async () => {
   const event = (id: string) => ({ ID: id, Name: 'deploy' });
   const answers = [
     indexed(900, [event('a'), event('b')]),
-    // Indexes of events have no order.
+    // Event indexes are unordered.
     indexed(20, [event('a'), event('b'), event('c')]),
   ];
   agent = await startFakeAgent({ 'GET /v1/event/list': () => answers.shift() ?? { status: 500 } });
@@ -132,7 +132,7 @@ test('only events that came after those already seen are shown', async () => {
   expect(agent.requests.at(-1)?.query.get('index')).toBe('900');
 });
 
-test('errors are reported and retried later and later, until the interrupt', async () => {
+test('logs errors and retries with backoff until interrupted', async () => {
   agent = await startFakeAgent({ 'GET /v1/catalog/nodes': { status: 500, body: 'No cluster leader' } });
   const { clock } = simulatedEnv(1);
   const interruption = new AbortController();

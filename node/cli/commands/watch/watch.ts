@@ -41,7 +41,7 @@ export const command = clientCommand({
       if (args.length === 0) return renderJson(result.value, true);
       const run = runHandler(result, { words: args, isShell: shell }, io);
       const failure = await failingAs('Error starting handler', run);
-      // A child that an interrupt ended has not failed.
+      // A child terminated by an interrupt is not a failure.
       if (failure !== undefined && !io.interrupted.aborted)
         throw new Error(`Error executing handler: ${failure}`);
     }
