@@ -9,6 +9,8 @@ export interface Caller {
   /** The token's accessor ID. */
   readonly accessor: string;
   readonly authorizer: Authorizer;
+  /** A digest of the effective policies. Absent for built-in callers, whose permissions are fixed. */
+  readonly fingerprint?: string;
   /** Whether the permissions change only with the tokens, policies and roles in the local state store. */
   readonly isLasting?: boolean;
 }

@@ -74,15 +74,12 @@ export class Judges {
     const here = grants.filter(
       ({ Datacenters: names = [] }) => names.length === 0 || names.includes(this.#datacenter),
     );
-    return { accessor, authorizer: this.#authorizerOf(here) };
+    const policies = JSON.stringify(here.map(({ Name, Rules }) => [Name, Rules]).sort());
+    const fingerprint = hash('sha256', policies, 'base64');
+    return { accessor, fingerprint, authorizer: this.#authorizerOf(fingerprint, here) };
   }
 
-  #authorizerOf(grants: readonly Grant[]): Authorizer {
-    const key = hash(
-      'sha256',
-      JSON.stringify(grants.map(({ Name, Rules }) => [Name, Rules]).sort()),
-      'base64',
-    );
+  #authorizerOf(key: string, grants: readonly Grant[]): Authorizer {
     return kept(this.#authorizers, key, () => {
       const policies = grants.map(({ Name: name, Rules: text }) => ({ name, rules: this.#rulesOf(text) }));
       return createAuthorizer(policies, this.#defaultPolicy);

@@ -1,8 +1,9 @@
-/** Caches tokens resolved by remote servers, and applies the down policy while those are unreachable. */
+/** Resolves tokens that remote servers store, revalidates them while in use, and applies `down_policy` in outages. */
 
 import type { Clock } from '../../shared/env.ts';
 import { type ConsulError, toConsulError } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
+import { PREFETCH_MS, REVALIDATE_MS } from '../../shared/permission-epoch.ts';
 import { createAuthorizer, type DefaultPolicy } from './authorizer.ts';
 import { type Caller, TRUSTED } from './caller.ts';
 import { aclNotFound, type Callers } from './callers.ts';
@@ -13,7 +14,7 @@ export type DownPolicy = 'allow' | 'deny' | 'extend-cache' | 'async-cache';
 export interface RemoteTokensOptions {
   readonly defaultPolicy: DefaultPolicy;
   readonly downPolicy: DownPolicy;
-  /** The shortest of the three TTLs applies. A role TTL of 0 is ignored. */
+  /** The shortest TTL bounds how long a token outlives failed revalidations. A role TTL of 0 is ignored. */
   readonly tokenTtlMs: number;
   readonly policyTtlMs: number;
   readonly roleTtlMs: number;
@@ -24,6 +25,10 @@ export interface RemoteTokensOptions {
   readonly log: Logger;
 }
 
+/** How long requests wait for a revalidation before they use the cached token. */
+const REVALIDATION_TIMEOUT_MS = 1000;
+/** How long a request with an unknown token waits for the primary datacenter. */
+const PRIMARY_TIMEOUT_MS = 3000;
 const MAX_KEPT = 16_384;
 /** The accessor ID shown in permission errors while the servers are unreachable. */
 const DOWN = 'primary-dc-down';
@@ -32,13 +37,20 @@ interface Known {
   readonly caller: Caller;
   readonly endsMs: number | undefined;
   readonly askedMs: number;
+  /** When a revalidation last failed. */
+  failedMs?: number;
+}
+
+interface Lookup {
+  readonly result: Promise<Caller>;
+  readonly startMs: number;
 }
 
 export function createRemoteTokens(options: RemoteTokensOptions): Callers {
   const { clock, defaultPolicy, downPolicy, judges, log, policyTtlMs, roleTtlMs, tokenTtlMs } = options;
   const ttlMs = Math.min(tokenTtlMs, policyTtlMs, roleTtlMs || tokenTtlMs);
   const known = new Map<string, Known>();
-  const asking = new Map<string, Promise<Caller>>();
+  const asking = new Map<string, Lookup>();
   const denied: Caller = { accessor: DOWN, authorizer: createAuthorizer([], 'deny') };
   const undecided: Caller = { accessor: DOWN, authorizer: createAuthorizer([], defaultPolicy) };
 
@@ -67,25 +79,64 @@ export function createRemoteTokens(options: RemoteTokensOptions): Callers {
   }
 
   function whileDown(secret: string, error: ConsulError): Caller {
+    const cached = known.get(secret);
+    if (cached !== undefined) {
+      cached.failedMs = clock.monotonicMs();
+      if (cached.failedMs - cached.askedMs < ttlMs) return cached.caller;
+    }
     log.error('Error resolving token', { error: error.message });
     if (downPolicy === 'allow') return { ...TRUSTED, accessor: DOWN };
     if (downPolicy === 'deny') return denied;
-    return known.get(secret)?.caller ?? undecided;
+    return cached?.caller ?? undecided;
+  }
+
+  function lookUp(secret: string): Lookup {
+    const pending = asking.get(secret);
+    if (pending !== undefined) return pending;
+    const lookup = { startMs: clock.monotonicMs(), result: ask(secret).finally(() => asking.delete(secret)) };
+    // A background lookup has no waiter. It evicts a deleted token, so the next request gets the error.
+    lookup.result.catch(() => undefined);
+    asking.set(secret, lookup);
+    return lookup;
   }
 
   return (secret) => {
-    const last = known.get(secret);
-    if (last?.endsMs !== undefined && last.endsMs <= clock.nowMs()) throw aclNotFound();
-    if (last !== undefined && clock.monotonicMs() - last.askedMs < ttlMs) return last.caller;
-    const asked =
-      asking.get(secret) ??
-      ask(secret).finally(() => {
-        asking.delete(secret);
-      });
-    asking.set(secret, asked);
-    if (last === undefined || downPolicy !== 'async-cache') return asked;
-    // The next request for this token surfaces the failure.
-    asked.catch(() => {});
-    return last.caller;
+    const cached = known.get(secret);
+    if (cached === undefined) return lookUp(secret).result;
+    const { askedMs, caller, endsMs, failedMs } = cached;
+    if (endsMs !== undefined && endsMs <= clock.nowMs()) throw aclNotFound();
+    const nowMs = clock.monotonicMs();
+    const isUsable = nowMs - askedMs < ttlMs || (downPolicy === 'extend-cache' && failedMs !== undefined);
+    const sinceAttemptMs = nowMs - (failedMs ?? askedMs);
+    if (isUsable && sinceAttemptMs < PREFETCH_MS) return caller;
+    const { result, startMs } = lookUp(secret);
+    if (downPolicy === 'async-cache') return caller;
+    if (!isUsable) return result;
+    const waitMs = startMs + REVALIDATION_TIMEOUT_MS - nowMs;
+    return sinceAttemptMs < REVALIDATE_MS || waitMs <= 0
+      ? caller
+      : withTimeout(clock, result, waitMs, caller);
   };
+}
+
+/**
+ * Resolves global tokens that replication has not delivered yet. It caches nothing and ignores `down_policy`, which
+ * would revive deleted tokens while the primary datacenter is unreachable.
+ */
+export function createUnreplicatedTokens({ ask, clock, judges, log }: RemoteTokensOptions): Callers {
+  return async (secret) => {
+    const token = await withTimeout(clock, ask(secret), PRIMARY_TIMEOUT_MS, null).catch((error: unknown) => {
+      log.debug('Error resolving token', { error: toConsulError(error).message });
+      return null;
+    });
+    if (token === null || (token.endsMs !== undefined && token.endsMs <= clock.nowMs())) throw aclNotFound();
+    return judges.callerOf(token);
+  };
+}
+
+function withTimeout<T>(clock: Clock, work: Promise<T>, timeoutMs: number, fallback: T): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = clock.setTimer(timeoutMs, () => resolve(fallback));
+    void work.then(resolve, reject).finally(() => timer.cancel());
+  });
 }

@@ -109,11 +109,15 @@ export function createClientCore(
     rpcHoldTimeoutMs: config.rpcHoldTimeoutMs,
     rateLimit: rpcRateLimit(config),
     network: secureNetwork(security),
+    callers: (secret) => callers(secret),
   });
+  const callers: Callers = config.acl.enabled
+    ? clientCallers(config, client, agentTokens, env, log)
+    : EVERYBODY;
   return {
     backend: client,
     snapshots: client,
-    callers: config.acl.enabled ? clientCallers(config, client, agentTokens, env, log) : EVERYBODY,
+    callers,
     start: async () => client.start(),
     leave: () => pools.lan.leave(),
     stop: async () => client.stop(),

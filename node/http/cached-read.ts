@@ -48,11 +48,12 @@ export async function throughCache(
   fetch: (options: ParsedReadOptions['options']) => Promise<JsonReply>,
   staleIfErrorMs = 0,
 ): Promise<CachedJson> {
-  const { cache } = request.context;
+  const { cache, tokenEpochs } = request.context;
   const { minIndex = 0, waitMs = 0, signal, ...plain } = parsed.options;
   const found = await cache.get({
     key: JSON.stringify([...question, plain]),
     kind,
+    epochStartMs: () => tokenEpochs(plain.token),
     fetch: async (blocking) => keepable(await fetch({ ...plain, ...blocking })),
     minIndex: kind === 'refresh' ? minIndex : 0,
     waitMs,

@@ -2,6 +2,7 @@
 
 import { badRequest, ConsulError, toConsulError } from '../../shared/errors.ts';
 import { traced } from '../../shared/telemetry.ts';
+import { createTokenEpochs } from '../acl/token-epochs.ts';
 import { type AccessRules, accessRules } from './access.ts';
 import { beginAudit } from './audit.ts';
 import { require } from './authorize.ts';
@@ -42,7 +43,8 @@ export function createDispatcher(
   config: HttpConfig,
   lifetime: Pick<HttpContext, 'waits' | 'cache'>,
 ): Dispatcher {
-  const context: HttpContext = { dependencies, config, ...lifetime };
+  const tokenEpochs = createTokenEpochs(dependencies.callers, dependencies.env.clock);
+  const context: HttpContext = { dependencies, config, tokenEpochs, ...lifetime };
   const rules = accessRules(config);
   const { audit, log, env, metrics } = dependencies;
   const requestTimer = metrics === undefined ? () => undefined : requestTimers(metrics);

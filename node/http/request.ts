@@ -2,6 +2,7 @@
 
 import { badRequest, ConsulError } from '../../shared/errors.ts';
 import { plainAddress } from '../../shared/ip.ts';
+import type { TokenEpochs } from '../acl/token-epochs.ts';
 import type { AgentCache } from '../rpc/agent-cache.ts';
 import type { JsonReply } from '../rpc/backend.ts';
 import { bodyPieces, drain, dropRest, readBody } from './body.ts';
@@ -18,6 +19,7 @@ export interface HttpContext {
   readonly config: HttpConfig;
   readonly waits: Waits;
   readonly cache: AgentCache<JsonReply>;
+  readonly tokenEpochs: TokenEpochs;
 }
 
 /** JSON bodies above this are refused, whatever the endpoint. */

@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/simulated-env.ts';
+import { aclNotFound } from '../acl/callers.ts';
 import { AgentCache, type CacheLookup } from './agent-cache.ts';
 import type { JsonReply } from './backend.ts';
 import type { Blocking } from './follow.ts';
@@ -47,6 +48,7 @@ function lookup(changes: Partial<CacheLookup<JsonReply>> = {}): CacheLookup<Json
   return {
     key: 'k',
     kind: 'refresh',
+    epochStartMs: () => Number.NEGATIVE_INFINITY,
     fetch: source.fetch,
     minIndex: 0,
     waitMs: 0,
@@ -160,4 +162,47 @@ test('the number of entries is bounded, the least used goes first', async () => 
   await cache.get(lookup({ key: 'one more', kind: 'simple' }));
   expect(await got({ key: 'k0', kind: 'simple' })).toMatch(/^hit/);
   expect(await got({ key: 'k1', kind: 'simple' })).toMatch(/^miss/);
+});
+
+describe('revocation', () => {
+  const refuse = () => Promise.reject(aclNotFound());
+
+  test.each(['refresh', 'simple'] as const)(
+    'a new epoch evicts a %s entry and suspends caching until it starts',
+    async (kind) => {
+      await got({ kind });
+      const startMs = env.clock.monotonicMs() + 1000;
+      const read = () => got({ kind, epochStartMs: () => startMs });
+      expect([await read(), await read()]).toEqual(['miss 5 0', 'miss 5 0']);
+      await env.clock.advanceAsync(1000);
+      expect([await read(), await read()]).toEqual(['miss 5 0', 'hit 5 0']);
+    },
+  );
+
+  test('a refusal evicts the entry despite stale-if-error', async () => {
+    await got({ kind: 'simple' });
+    await expect(got({ kind: 'simple', fetch: refuse, maxAgeMs: 0, staleIfErrorMs: 60_000 })).rejects.toThrow(
+      'ACL not found',
+    );
+    expect(await got({ kind: 'simple' })).toBe('miss 5 0');
+  });
+
+  test('a refused background query ends the blocking queries on its entry', async () => {
+    const background = Promise.withResolvers<JsonReply>();
+    await got({ fetch: (blocking) => (blocking ? background.promise : source.fetch()) });
+    const waiting = got({ fetch: refuse, minIndex: 5, waitMs: 60_000 });
+    await env.clock.advanceAsync(10);
+    background.reject(aclNotFound());
+    await expect(waiting).rejects.toThrow('ACL not found');
+  });
+
+  test('a blocking query that times out does not return a response from an earlier epoch', async () => {
+    await got();
+    let startMs = Number.NEGATIVE_INFINITY;
+    const waiting = got({ epochStartMs: () => startMs, minIndex: 5, waitMs: 1000 });
+    await env.clock.advanceAsync(10);
+    startMs = env.clock.monotonicMs();
+    await env.clock.advanceAsync(2000);
+    expect(await waiting).toBe('miss 5 0');
+  });
 });

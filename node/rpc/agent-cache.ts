@@ -1,6 +1,8 @@
 /** Answers that an agent keeps at hand, kept fresh in the background by one blocking query each. */
 
 import { type Env, until } from '../../shared/env.ts';
+import { ConsulError } from '../../shared/errors.ts';
+import type { MaybePromise } from '../../shared/maybe-promise.ts';
 import type { ReadMeta } from './backend.ts';
 import { type Blocking, follow } from './follow.ts';
 
@@ -15,6 +17,8 @@ export interface CacheLookup<Reply> {
   /** Everything that the answer depends on. */
   readonly key: string;
   readonly kind: CacheKind;
+  /** Returns the start of the caller's permission epoch. Older entries are evicted. */
+  readonly epochStartMs: () => MaybePromise<number>;
   /** Asks the servers; without an argument it does not block. */
   readonly fetch: (blocking?: Blocking) => Promise<Reply>;
   /** The caller blocks while the cached index is not greater; 0: no. */
@@ -42,6 +46,10 @@ const JITTER_FRACTION = 16;
 
 interface Entry<Reply> {
   reply: Reply;
+  /** When the first fetch started. */
+  readonly createdMs: number;
+  /** The caller's permissions have changed, or a server refused the read. */
+  isRevoked: boolean;
   lastUsedMs: number;
   /** When the answer was fetched, or following it broke off; undefined while it is followed. */
   sinceMs: number | undefined;
@@ -67,49 +75,79 @@ export class AgentCache<Reply extends Answer> {
 
   /** @throws whatever the first fetch throws, or the signal's reason */
   async get(lookup: CacheLookup<Reply>): Promise<CachedReply<Reply>> {
-    const known = this.#entries.get(lookup.key);
-    const isYoung = known !== undefined && this.#ageMs(known) < (lookup.maxAgeMs ?? Number.POSITIVE_INFINITY);
-    if (known !== undefined && (isYoung || lookup.kind === 'refresh'))
-      return this.#answer(known, lookup, true);
-    try {
-      return await this.#answer(await this.#fetched(lookup), lookup, false);
-    } catch (error) {
-      const old = this.#entries.get(lookup.key);
-      if (old === undefined || this.#ageMs(old) >= (lookup.staleIfErrorMs ?? 0)) throw error;
-      return this.#answer(old, lookup, true);
+    const { clock } = this.#env;
+    const { key, minIndex = 0, waitMs = 0 } = lookup;
+    const endMs = clock.monotonicMs() + waitMs;
+    const epoch = lookup.epochStartMs();
+    const epochStartMs = typeof epoch === 'number' ? epoch : await epoch;
+    const known = this.#authorized(key, this.#entries.get(key), epochStartMs);
+    if (epochStartMs <= clock.monotonicMs()) {
+      const entry = await this.#load(lookup, known);
+      this.#used(key, entry);
+      if (minIndex > 0) await this.#waitForChange(entry, lookup);
+      // Permissions may have changed during the wait.
+      if (this.#authorized(key, entry, minIndex > 0 ? await lookup.epochStartMs() : epochStartMs))
+        return { reply: entry.reply, isHit: entry === known, ageMs: this.#ageMs(entry) };
     }
+    const signal = lookup.signal ?? new AbortController().signal;
+    const blocking = { minIndex, waitMs: Math.ceil(endMs - clock.monotonicMs()), signal };
+    const reply = await lookup.fetch(minIndex > 0 && blocking.waitMs > 0 ? blocking : undefined);
+    return { reply, isHit: false, ageMs: 0 };
   }
 
-  /** The answer as long as it is followed. */
-  followed(key: string): Reply | undefined {
+  /** Returns the cached response if its blocking query is alive and it belongs to the caller's permission epoch. */
+  followed(key: string, epochStartMs: () => MaybePromise<number>): Reply | undefined {
     const entry = this.#entries.get(key);
     if (entry === undefined || entry.sinceMs !== undefined) return undefined;
+    const startMs = epochStartMs();
+    if (typeof startMs !== 'number' || !this.#authorized(key, entry, startMs)) return undefined;
     this.#used(key, entry);
     return entry.reply;
   }
 
-  /** Ends all following. What comes later is fetched and not kept. */
+  /** Stops all background queries. Later reads are not cached. */
   close(): void {
     this.#isClosed = true;
     for (const key of this.#entries.keys()) this.#drop(key);
   }
 
-  async #answer(
+  /** Returns the entry if it may be served; otherwise evicts it. */
+  #authorized(key: string, entry: Entry<Reply> | undefined, epochStartMs: number): Entry<Reply> | undefined {
+    if (entry !== undefined && entry.createdMs < epochStartMs) this.#revoke(key, entry);
+    return entry?.isRevoked ? undefined : entry;
+  }
+
+  #revoke(key: string, entry: Entry<Reply>): void {
+    entry.isRevoked = true;
+    if (this.#entries.get(key) === entry) this.#drop(key);
+    for (const wake of [...entry.waiters]) wake();
+  }
+
+  async #load(lookup: CacheLookup<Reply>, known: Entry<Reply> | undefined): Promise<Entry<Reply>> {
+    if (known === undefined) return this.#fetched(lookup);
+    const { key, kind, maxAgeMs = Number.POSITIVE_INFINITY, staleIfErrorMs = 0 } = lookup;
+    if (kind === 'refresh' || this.#ageMs(known) < maxAgeMs) return known;
+    try {
+      return await this.#fetched(lookup);
+    } catch (error) {
+      if (isRefusal(error)) this.#revoke(key, known);
+      if (known.isRevoked || this.#ageMs(known) >= staleIfErrorMs) throw error;
+      return known;
+    }
+  }
+
+  async #waitForChange(
     entry: Entry<Reply>,
-    { key, minIndex = 0, signal, waitMs = 0 }: CacheLookup<Reply>,
-    isHit: boolean,
-  ): Promise<CachedReply<Reply>> {
-    this.#used(key, entry);
+    { minIndex = 0, signal, waitMs = 0 }: CacheLookup<Reply>,
+  ): Promise<void> {
     const { clock, random } = this.#env;
     const endMs = clock.monotonicMs() + waitMs * (1 + random.next() / JITTER_FRACTION);
-    while (minIndex > 0 && entry.reply.meta.index <= minIndex && clock.monotonicMs() < endMs) {
-      const listen = (changed: () => void) => {
-        entry.waiters.add(changed);
-        return () => entry.waiters.delete(changed);
-      };
+    const listen = (changed: () => void) => {
+      entry.waiters.add(changed);
+      return () => entry.waiters.delete(changed);
+    };
+    while (!entry.isRevoked && entry.reply.meta.index <= minIndex && clock.monotonicMs() < endMs)
       await until(clock, endMs - clock.monotonicMs(), listen, signal);
-    }
-    return { reply: entry.reply, isHit, ageMs: this.#ageMs(entry) };
   }
 
   #ageMs({ sinceMs }: Entry<Reply>): number {
@@ -126,10 +164,13 @@ export class AgentCache<Reply extends Answer> {
   }
 
   async #fetch({ fetch, key, kind }: CacheLookup<Reply>): Promise<Entry<Reply>> {
+    const createdMs = this.#env.clock.monotonicMs();
     const reply = await fetch();
     const nowMs = this.#env.clock.monotonicMs();
     const entry: Entry<Reply> = {
       reply,
+      createdMs,
+      isRevoked: false,
       lastUsedMs: nowMs,
       sinceMs: kind === 'simple' ? nowMs : undefined,
       stop: new AbortController(),
@@ -158,13 +199,16 @@ export class AgentCache<Reply extends Answer> {
       ask: fetch,
       learn: (reply) => {
         entry.sinceMs = undefined;
-        if (reply.meta.index !== entry.reply.meta.index) {
+        const { meta } = entry.reply;
+        // ACL filtering can change the body without changing the index.
+        if (reply.meta.index !== meta.index || reply.meta.isFiltered || meta.isFiltered) {
           entry.reply = reply;
-          for (const changed of [...entry.waiters]) changed();
+          for (const wake of [...entry.waiters]) wake();
         }
         dropIdle();
       },
-      failed: () => {
+      failed: (error) => {
+        if (isRefusal(error)) return this.#revoke(key, entry);
         entry.sinceMs ??= clock.monotonicMs();
         dropIdle();
       },
@@ -173,11 +217,17 @@ export class AgentCache<Reply extends Answer> {
 
   #used(key: string, entry: Entry<Reply>): void {
     entry.lastUsedMs = this.#env.clock.monotonicMs();
-    if (this.#entries.delete(key)) this.#entries.set(key, entry);
+    if (this.#entries.get(key) !== entry) return;
+    this.#entries.delete(key);
+    this.#entries.set(key, entry);
   }
 
   #drop(key: string): void {
     this.#entries.get(key)?.stop.abort();
     this.#entries.delete(key);
   }
+}
+
+function isRefusal(error: unknown): boolean {
+  return error instanceof ConsulError && error.status === 403;
 }

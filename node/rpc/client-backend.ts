@@ -4,6 +4,8 @@ import { sleep, type Timer } from '../../shared/env.ts';
 import { ConsulError, noKnownServers, toConsulError } from '../../shared/errors.ts';
 import { type Counter, defineMetric, Metrics } from '../../shared/metrics.ts';
 import { activeTraceparent, traced } from '../../shared/telemetry.ts';
+import { EVERYBODY } from '../acl/callers.ts';
+import { createTokenEpochs } from '../acl/token-epochs.ts';
 import type { CallOptions, JsonReply, ReadOptions, ReadReply } from './backend.ts';
 import type { ClientBackend, ClientBackendOptions } from './client-options.ts';
 import { ConnectionPool } from './connection-pool.ts';
@@ -60,8 +62,10 @@ class RemoteBackend implements ClientBackend {
     this.#failures = metrics.counter(FAILED);
     this.#refusals = metrics.counter(EXCEEDED);
     this.#rate = new RateLimiter(options.rateLimit ?? NO_RATE_LIMIT, options.env.clock);
-    this.#followed = new FollowedReads(options.env, (endpoint, args, read) =>
-      this.read(endpoint, args, read),
+    this.#followed = new FollowedReads(
+      options.env,
+      (endpoint, args, read) => this.read(endpoint, args, read),
+      createTokenEpochs(options.callers ?? EVERYBODY, options.env.clock),
     );
   }
 

@@ -37,7 +37,7 @@ function fakeServer() {
 function setUp(limit = 2) {
   const env = simulatedEnv(1);
   const server = fakeServer();
-  const reads = new FollowedReads(env, server.read, limit);
+  const reads = new FollowedReads(env, server.read, () => Number.NEGATIVE_INFINITY, limit);
   const ask = (name: string) => reads.get(services, { name }, '')?.value;
   const askOften = (name: string) => [ask(name), ask(name), ask(name)];
   return { clock: env.clock, server, reads, ask, askOften };

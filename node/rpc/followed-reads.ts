@@ -4,6 +4,7 @@
  */
 
 import type { Env } from '../../shared/env.ts';
+import type { TokenEpochs } from '../acl/token-epochs.ts';
 import { AgentCache } from './agent-cache.ts';
 import type { Backend, ReadReply } from './backend.ts';
 import type { ReadEndpoint } from './endpoint.ts';
@@ -20,13 +21,15 @@ const MAX_FOLLOWED = 1024;
 export class FollowedReads {
   readonly #env: Env;
   readonly #read: Backend['read'];
+  readonly #epochs: TokenEpochs;
   readonly #cache: AgentCache<ReadReply<unknown>>;
   readonly #asks = new Map<string, number>();
   #periodStartMs = 0;
 
-  constructor(env: Env, read: Backend['read'], maxFollowed = MAX_FOLLOWED) {
+  constructor(env: Env, read: Backend['read'], epochs: TokenEpochs, maxFollowed = MAX_FOLLOWED) {
     this.#env = env;
     this.#read = read;
+    this.#epochs = epochs;
     this.#cache = new AgentCache(env, maxFollowed, IDLE_MS);
   }
 
@@ -37,10 +40,11 @@ export class FollowedReads {
     token: string,
   ): ReadReply<Result> | undefined {
     const key = `${endpoint.name} ${JSON.stringify([args, token])}`;
-    const followed = this.#cache.followed(key);
+    const epochStartMs = () => this.#epochs(token);
+    const followed = this.#cache.followed(key, epochStartMs);
     if (followed === undefined && this.#isAskedOften(key)) {
       const options = { datacenter: '', token, consistency: 'stale' } as const;
-      const lookup = { key, kind: 'refresh' } as const;
+      const lookup = { key, kind: 'refresh', epochStartMs } as const;
       this.#cache
         .get({ ...lookup, fetch: (blocking) => this.#read(endpoint, args, { ...options, ...blocking }) })
         .catch(() => {

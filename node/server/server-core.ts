@@ -6,7 +6,7 @@ import type { AutopilotSettings } from '../../shared/model/autopilot.ts';
 import { AgentTokens } from '../acl/agent-tokens.ts';
 import { type Callers, EVERYBODY } from '../acl/callers.ts';
 import { Judges } from '../acl/judges.ts';
-import { createRemoteTokens } from '../acl/remote-tokens.ts';
+import { createRemoteTokens, createUnreplicatedTokens } from '../acl/remote-tokens.ts';
 import type { RaftEvent, RaftNode, RaftRole, StateMachine } from '../raft/types.ts';
 import type { Backend } from '../rpc/backend.ts';
 import type { ConnectionPool } from '../rpc/connection-pool.ts';
@@ -168,7 +168,7 @@ export class ServerCore {
   #createGuard(): Guard {
     const { acl, datacenter, env, log, nodeName, primaryDatacenter } = this.#options;
     const judges = new Judges(datacenter, acl.defaultPolicy);
-    const isElsewhere = datacenter !== primaryDatacenter && !acl.enableTokenReplication;
+    const fromPrimary = acl.enableTokenReplication ? createUnreplicatedTokens : createRemoteTokens;
     const ask = tokenLookup({ read: this.#read }, { datacenter, primaryDatacenter, log });
     return new Guard({
       store: this.#store,
@@ -176,7 +176,10 @@ export class ServerCore {
       nodeName,
       recoveryToken: () => this.#tokens.agentRecovery,
       isBootstrapConfigured: acl.tokens.initialManagement !== '' && datacenter === primaryDatacenter,
-      elsewhere: isElsewhere ? createRemoteTokens({ ...acl, ask, judges, clock: env.clock, log }) : undefined,
+      elsewhere:
+        datacenter === primaryDatacenter
+          ? undefined
+          : fromPrimary({ ...acl, ask, judges, clock: env.clock, log }),
       listsKeysByRight: acl.enableKeyListPolicy,
     });
   }

@@ -2,6 +2,7 @@
 
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
 import { emptyJson } from '../../../shared/go-json.ts';
+import { recovering } from '../../../shared/maybe-promise.ts';
 import {
   type AclPolicy,
   AclPolicyRequest,
@@ -11,6 +12,8 @@ import {
   BootstrapRequest,
 } from '../../../shared/model/acl.ts';
 import { ACL_OPERATIONS } from '../../../shared/model/api/acl-operations.ts';
+import { FINGERPRINT_HEADER } from '../../../shared/permission-epoch.ts';
+import type { Caller } from '../../acl/caller.ts';
 import { policyHash } from '../../acl/content-hash.ts';
 import { identityPolicies } from '../../acl/identities.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';
@@ -34,7 +37,15 @@ import {
   aclTokenSet,
 } from '../../rpc/endpoints.ts';
 import { NO_META, PLAIN_READ, serveRead, serveValue } from '../read.ts';
-import { booleanReply, errorReply, FAILED_META_HEADERS, jsonReply, type Reply } from '../reply.ts';
+import { readOptions } from '../read-options.ts';
+import {
+  booleanReply,
+  errorReply,
+  FAILED_META_HEADERS,
+  jsonReply,
+  metaHeaders,
+  type Reply,
+} from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import type { Handlers } from '../router.ts';
 import { aclLoginHandlers, type LoginOperation } from './acl-logins.ts';
@@ -64,7 +75,7 @@ const objectHandlers: Handlers<
     const token = await tokenIn(request);
     return jsonReply(await write(request, aclTokenSet, { token, isNew: true }), request.isPretty);
   },
-  aclTokenSelf: (request) => serveToken(request, aclTokenSelf, { secret: request.token() }),
+  aclTokenSelf: serveOwnToken,
   aclToken: (request) => {
     const accessor = requiredPart(request, MISSING_ACCESSOR);
     if (request.rawQuery !== '' && request.query.has('expanded')) return expanded(request, accessor);
@@ -225,4 +236,37 @@ function synthetic(holders: readonly Pick<AclToken, 'NodeIdentities' | 'ServiceI
 function isLiveFor(request: HttpRequest): (token: AclToken) => boolean {
   const nowMs = request.context.dependencies.env.clock.nowMs();
   return ({ ExpirationTime: end }) => end === undefined || Date.parse(end) > nowMs;
+}
+
+/** Returns the request's token, with the fingerprint by which gateways notice policy and role changes. */
+async function serveOwnToken(request: HttpRequest): Promise<Reply> {
+  const { config, dependencies } = request.context;
+  const secret = request.token();
+  const local = await serveToken(request, aclTokenSelf, { secret });
+  const { datacenter } = readOptions(request, { neverBlocks: true }).options;
+  const isLocalRead = datacenter === '' || datacenter === config.datacenter;
+  if (secret === '' || !isLocalRead || (local.status !== 200 && local.status !== 403)) return local;
+  // If the token does not resolve, the server's response stands.
+  const fingerprint = (
+    await recovering<Caller | undefined>(
+      () => dependencies.callers(secret),
+      () => undefined,
+    )
+  )?.fingerprint;
+  if (fingerprint === undefined) return local;
+  const mayAwaitReplication = local.status === 403 && config.datacenter !== config.primaryDatacenter;
+  const reply = (mayAwaitReplication ? await tokenFromPrimary(request, secret) : undefined) ?? local;
+  return reply.status === 200
+    ? { ...reply, headers: [...reply.headers, FINGERPRINT_HEADER, fingerprint] }
+    : reply;
+}
+
+async function tokenFromPrimary(request: HttpRequest, secret: string): Promise<Reply | undefined> {
+  const { config, dependencies } = request.context;
+  const options = { datacenter: config.primaryDatacenter, token: secret, consistency: 'default' } as const;
+  const { meta, value } = await dependencies.backend.read(aclTokenSelf, { secret }, options);
+  // The primary's index means nothing here: 1 makes a blocking query that uses it return immediately.
+  return value === null
+    ? undefined
+    : jsonReply(value, request.isPretty, metaHeaders({ ...meta, index: 1 }, undefined));
 }

@@ -1,11 +1,12 @@
 /** Copies policies, roles and perhaps global tokens from the primary datacenter, on the leader of another one. */
 
+import { sleep } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
 import type { AclLink, AclToken, ReplicationStatus } from '../../../shared/model/acl.ts';
 import type { ReadOptions, ReadReply } from '../../rpc/backend.ts';
 import { aclPolicyList, aclPolicyRead, aclRoleList, aclTokenList } from '../../rpc/endpoints.ts';
 import { type Blocking, follow } from '../../rpc/follow.ts';
-import { type AclObjects, POLICIES, type Unindexed, withId } from '../../state/acl.ts';
+import { type AclObjects, POLICIES, ROLES, type Unindexed, withId } from '../../state/acl.ts';
 import { deleteObjects, setObjects } from '../writes/acl-commands.ts';
 import { isRefused, resultOf } from '../writes/commands.ts';
 import type { LeaderParts } from './parts.ts';
@@ -18,6 +19,10 @@ const GATHER_MS = 1000;
 /** Of objects in one command. */
 const BATCH_BYTES = 512 * 1024;
 const HIDDEN = '<hidden>';
+
+/** A linked object that was deleted in the meantime never arrives. */
+const LINK_TIMEOUT_MS = 2000;
+const LINK_POLL_MS = 50;
 
 const NEVER = '0001-01-01T00:00:00Z';
 export const NO_REPLICATION: ReplicationStatus = {
@@ -109,7 +114,7 @@ export class AclReplication {
           consistency: 'default',
         }),
       learn: async ({ meta, value }) => {
-        await this.#take(table, value);
+        await this.#take(table, value, signal);
         this.#status = { ...this.#status, [INDEXES[table]]: meta.index, LastSuccess: nowText() };
       },
       failed: (error) => {
@@ -137,13 +142,18 @@ export class AclReplication {
   }
 
   /** Makes what is stored here the same. */
-  async #take<T extends Replicated>(table: T, wanted: readonly AclObjects[T][]): Promise<void> {
+  async #take<T extends Replicated>(
+    table: T,
+    wanted: readonly AclObjects[T][],
+    signal: AbortSignal,
+  ): Promise<void> {
     const { propose, tables } = this.#parts;
     const known = storedHashes(table, tables());
     const wantedIds = new Set(wanted.map(idOf));
     const gone = [...known.keys()].filter((id) => !wantedIds.has(id));
     if (gone.length > 0) await propose(deleteObjects(table, ...gone));
     const changed = wanted.filter((object) => known.get(idOf(object)) !== object.Hash);
+    await this.#waitForLinks(changed, signal);
     for (const batch of batches(changed)) {
       const command = setObjects(table, ...batch.map(withoutIndexes));
       const applied = await propose(command);
@@ -152,6 +162,18 @@ export class AclReplication {
       await propose(deleteObjects(table, ...batch.map(idOf)));
       resultOf(await propose(command));
     }
+  }
+
+  /** Tables replicate independently, and a token stored before its new policy or role would be refused. */
+  async #waitForLinks(objects: readonly AclObjects[Replicated][], signal: AbortSignal): Promise<void> {
+    const { env, tables } = this.#parts;
+    const policies = objects.flatMap((object) => ('Policies' in object ? (object.Policies ?? []) : []));
+    const roles = objects.flatMap((object) => ('Roles' in object ? (object.Roles ?? []) : []));
+    const isComplete = () =>
+      policies.every(({ ID }) => withId(tables(), POLICIES, ID)) &&
+      roles.every(({ ID }) => withId(tables(), ROLES, ID));
+    for (let waitedMs = 0; waitedMs < LINK_TIMEOUT_MS && !isComplete(); waitedMs += LINK_POLL_MS)
+      await sleep(env.clock, LINK_POLL_MS, signal);
   }
 }
 

@@ -184,7 +184,11 @@ export class ReadPath {
       const lapse = admitted && guard?.lapse(token, admitted.caller);
       try {
         const either = signal && lapse ? AbortSignal.any([signal, lapse]) : (signal ?? lapse);
-        return await answers.block(handler, args, { ...wait, signal: either }, admitted?.view);
+        const result = await answers.block(handler, args, { ...wait, signal: either }, admitted?.view);
+        if (admitted === undefined || admitted.caller.isLasting === true) return result;
+        // Neither expiry nor a change in the primary datacenter interrupts the wait.
+        const current = await guard?.admit(call.name, args, token);
+        if (current?.caller.authorizer === admitted.caller.authorizer) return result;
       } catch (error) {
         // The caller may see something else now, or nothing.
         if (error !== LAPSED) throw error;

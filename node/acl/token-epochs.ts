@@ -1,0 +1,35 @@
+/** Tracks the permission epoch of each token that reads from an agent's response cache. */
+
+import type { Clock } from '../../shared/env.ts';
+import { chain, type MaybePromise, recovering } from '../../shared/maybe-promise.ts';
+import { nextEpoch, type PermissionEpoch } from '../../shared/permission-epoch.ts';
+import { TRUSTED } from './caller.ts';
+import type { Callers } from './callers.ts';
+
+/** Returns the start of the token's epoch; `Infinity` if the token does not resolve. Never rejects. */
+export type TokenEpochs = (secret: string) => MaybePromise<number>;
+
+const MAX_TOKENS = 16_384;
+
+export function createTokenEpochs(callers: Callers, clock: Clock): TokenEpochs {
+  const epochs = new Map<string, PermissionEpoch>();
+  const startOf = (secret: string, fingerprint: string): number => {
+    const previous = epochs.get(secret);
+    const epoch = nextEpoch(previous, fingerprint, clock.monotonicMs());
+    // Forgetting is safe: a new epoch only causes cache misses.
+    if (previous === undefined && epochs.size >= MAX_TOKENS) epochs.clear();
+    if (epoch !== previous) epochs.set(secret, epoch);
+    return epoch.startMs;
+  };
+  return (secret) =>
+    recovering(
+      () =>
+        chain(callers(secret), (caller) =>
+          caller === TRUSTED
+            ? Number.NEGATIVE_INFINITY
+            : startOf(secret, caller.fingerprint ?? caller.accessor),
+        ),
+      // The request bypasses the cache, and the server reports the error.
+      () => Number.POSITIVE_INFINITY,
+    );
+}
