@@ -93,3 +93,13 @@ test('a datacenter that is not there is told apart from a failure', async () => 
   await expect(lookups.node('n1', 'dc9')).rejects.toMatchObject({ code: 'no-path-to-datacenter' });
   await expect(lookups.node('n1', 'dc1')).rejects.toMatchObject({ code: 'internal' });
 });
+
+test('a reverse lookup skips service names that no URL can address', async () => {
+  const query = 'stale&filter=ServiceAddress == "10.0.0.9"';
+  const { lookups } = setUp({
+    '/v1/catalog/services?stale': { 'a//b': [], 'a\ud800': [], web: [] },
+    [`/v1/catalog/service/a//b?${query}`]: 'unclean path',
+    [`/v1/catalog/service/web?${query}`]: [{ ServiceName: 'web' }],
+  });
+  expect(await lookups.serviceByAddress('10.0.0.9')).toBe('web');
+});

@@ -5,6 +5,7 @@ import { ConsulError, noPathToDatacenter, notFound } from '../../shared/errors.t
 import type { HealthEntry, Node, ServiceNode } from '../../shared/model/catalog.ts';
 import { type BufferedResponse, isRecord, isSameBody, jsonOf } from '../http/message.ts';
 import { LruCache } from '../lru-cache.ts';
+import { readByName } from './read-by-name.ts';
 
 /** Does one GET through the pool. @throws ConsulError when no agent answers */
 export type ReadThrough = (target: string, headers: readonly string[]) => Promise<BufferedResponse>;
@@ -45,10 +46,13 @@ export function createHttpLookups({ read, token, maxKept }: HttpLookupsOptions):
     const services = await ask('/v1/catalog/services?stale');
     const names = isRecord(services) ? Object.keys(services).sort() : [];
     for (const name of names.slice(0, MAX_SEARCHED_SERVICES)) {
-      const found = await ask(
-        `/v1/catalog/service/${encodeURIComponent(name)}?stale&${equals('ServiceAddress', address)}`,
+      const query = `stale&${equals('ServiceAddress', address)}`;
+      const response = await readByName(name, (segment) =>
+        read(`/v1/catalog/service/${segment}?${query}`, headers),
       );
-      const instance = listOf<ServiceNode>(found)[0];
+      if (response === undefined || response.status === 404) continue;
+      if (response.status !== 200) throw lookupError(response);
+      const instance = listOf<ServiceNode>(jsonOf(response))[0];
       if (instance !== undefined) return instance.ServiceName;
     }
     return undefined;

@@ -52,9 +52,11 @@ export function createReadCaches(live: Dispatch, upstream: Upstream, store: Shar
     cached: compose(withFallback, serveFromViews(views, tokens), enforceMinIndex),
     readHeld: async (target, headers, idleMs) => {
       const request = internalRead(target, headers);
+      // Validating first lets a new view start inside the token's epoch.
+      const sinceMs = await tokens.since(request);
+      if (sinceMs === undefined) return withFallback(request);
       const held = await views.hold(request, idleMs);
-      const sinceMs = held && (await tokens.since(request));
-      return held && sinceMs !== undefined && held.confirmedMs >= sinceMs ? held : withFallback(request);
+      return held !== undefined && held.confirmedMs >= sinceMs ? held : withFallback(request);
     },
   };
 }

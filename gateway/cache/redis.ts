@@ -83,6 +83,9 @@ export function createRedisState(link: RedisLink, local: SharedState): SharedSta
       await local.set(key, value, ttlMs);
       await stored;
     },
+    delete: async (key) => {
+      await Promise.all([local.delete(key), link.attempt((client) => client.del(REDIS_PREFIX + key))]);
+    },
     close: async () => {
       await local.close();
       link.close();

@@ -2,6 +2,7 @@ import RedisMock from 'ioredis-mock';
 import { describe, expect, test } from 'vitest';
 import { ConsulError } from '../../shared/errors.ts';
 import { createLogger, type LogRecord } from '../../shared/log.ts';
+import { FINGERPRINT_HEADER } from '../../shared/permission-epoch.ts';
 import { simulatedEnv } from '../../shared/simulated-env.ts';
 import { type BufferedResponse, headerOf, textOf, textResponse } from '../http/message.ts';
 import { compose, type Dispatch, internalRead } from '../upstream/request.ts';
@@ -207,3 +208,90 @@ test.each([
     expect([await asked('ann'), await asked('bob')]).toEqual([found, 'nothing']);
   },
 );
+
+describe('with ACLs and a long token TTL', () => {
+  function setUp(expiresInMs = 7_200_000) {
+    const { clock } = simulatedEnv(1);
+    const token = JSON.stringify({ ExpirationTime: new Date(clock.nowMs() + expiresInMs).toISOString() });
+    const agent = { isUp: true, status: 200, tokenHeaders: [FINGERPRINT_HEADER, 'a'] };
+    const ask: Dispatch = async ({ target }) => {
+      if (!agent.isUp) throw new ConsulError('no-servers', 503, 'unreachable');
+      return target === '/v1/acl/token/self'
+        ? answer(token, agent.tokenHeaders)
+        : textResponse(agent.status, 'secret');
+    };
+    const memory = createMemoryState(10_000, () => clock.monotonicMs());
+    const storedKeys: string[] = [];
+    const set: SharedState['set'] = (key, ...rest) => {
+      storedKeys.push(key);
+      return memory.set(key, ...rest);
+    };
+    const keepMs = 3_600_000;
+    const tokens = createTokenValidator({ ask, keepMs, sharesWork: true, clock });
+    const dispatch = staleIfError({
+      state: { ...memory, set },
+      keepMs,
+      retryDeadlineMs: 100,
+      tokens,
+      aclCacheTtlMs: keepMs,
+      onServed: () => undefined,
+      clock,
+    })(ask);
+    const read = async (target = '/v1/kv/a?stale') => {
+      const status = dispatch(internalRead(target, ['X-Consul-Token', 'ann'])).then(
+        ({ status }) => status,
+        () => 503,
+      );
+      await clock.advanceAsync(10);
+      return status;
+    };
+    const readInOutage = async () => {
+      agent.isUp = false;
+      await clock.advanceAsync(5000);
+      return read();
+    };
+    return { agent, read, readInOutage, storedKeys };
+  }
+
+  test('a refusal evicts the stored response', async () => {
+    const { agent, read, readInOutage } = setUp();
+    await read();
+    agent.status = 403;
+    expect([await read(), await readInOutage()]).toEqual([403, 503]);
+  });
+
+  test.each([
+    [FINGERPRINT_HEADER, '2', 503],
+    [FINGERPRINT_HEADER, '1', 200],
+    ['X-Consul-Index', '2', 503],
+  ])(
+    'after another read is refused and %s goes from 1 to %s, an outage gives %i',
+    async (name, value, status) => {
+      const { agent, read, readInOutage } = setUp();
+      agent.tokenHeaders = [name, '1'];
+      await read();
+      Object.assign(agent, { status: 403, tokenHeaders: [name, value] });
+      await read('/v1/kv/other');
+      expect(await readInOutage()).toBe(status);
+    },
+  );
+
+  test('a token expires during an outage', async () => {
+    const { read, readInOutage } = setUp(8000);
+    expect([await read(), await readInOutage(), await readInOutage()]).toEqual([200, 200, 503]);
+  });
+
+  test.each([
+    'acl/token/self',
+    'acl/tokens',
+    '%61cl/tokens',
+    'query',
+    'snapshot',
+    'operator/keyring',
+    'connect/ca/configuration',
+  ])('/v1/%s is never stored', async (path) => {
+    const { read, storedKeys } = setUp();
+    expect(await read(`/v1/${path}?stale`)).toBe(200);
+    expect(storedKeys).toEqual([]);
+  });
+});

@@ -1,4 +1,4 @@
-/** Last-known-good answers: what stale-allowed reads get, marked as such, when no agent answers. */
+/** Stale-if-error: serves the last successful response to a stale read while no agent responds. */
 
 import { joined } from '../../shared/body.ts';
 import type { Clock } from '../../shared/env.ts';
@@ -12,7 +12,7 @@ import {
   withoutHeaders,
 } from '../http/message.ts';
 import { hashed } from '../http/secrets.ts';
-import { withoutQuery } from '../http/target.ts';
+import { splitTarget, withoutQuery } from '../http/target.ts';
 import { LruCache } from '../lru-cache.ts';
 import type { Dispatch, Layer, PoolRequest } from '../upstream/request.ts';
 import { isLeadershipLost } from '../upstream/retry-rules.ts';
@@ -22,89 +22,109 @@ import type { TokenValidator } from './token-validator.ts';
 
 export interface StaleIfErrorOptions {
   readonly state: SharedState;
-  /** How long an answer may be used; 0 turns them off. */
+  /** How long a stored response may be served; 0 disables the cache. */
   readonly keepMs: number;
   readonly retryDeadlineMs: number;
   readonly onServed: () => void;
-  readonly tokens: Pick<TokenValidator, 'aclsEnabled' | 'since'>;
-  /** For how long a token is believed when no agent can be asked. */
+  readonly tokens: Pick<TokenValidator, 'aclsEnabled' | 'revalidate' | 'since'>;
+  /** How long a token stays valid while no agent responds. */
   readonly aclCacheTtlMs: number;
   readonly clock: Clock;
 }
 
+/** Gateways of different releases share this format through Redis, so the field names are fixed. */
 interface StoredHead {
   readonly status: number;
   readonly headers: readonly string[];
-  /** Wall clock, so that gateways can share it; clocks are expected to agree within seconds. */
+  /** Wall-clock time; the gateways' clocks are expected to agree within seconds. */
   readonly storedMs: number;
-  /** Made for what one token may see: not for whom nobody vouches. */
-  readonly aclsEnabled?: boolean;
+  /** Stored while ACLs were enabled, so serving it requires a validated token. */
+  readonly isGuarded?: boolean;
 }
 
-/** How long a read that would take a stale answer looks for a live one first. */
+/** How long a read tries the pool before it falls back. */
 const PATIENCE_MS = 2000;
 const REWRITE_MS = 1000;
 const MAX_KEYS = 10_000;
 const MAX_BODY_BYTES = 1024 * 1024;
 const LINE_FEED = 0x0a;
+/** Endpoints whose responses can contain tokens or private keys. */
+const SECRET_PATHS =
+  /^\/v1\/(?:acl|internal\/acl|query|operator\/keyring|connect\/ca\/configuration|agent\/connect\/ca\/leaf)(?:\/|$)/;
 
-/** Looks for a live answer for a while, then takes the last known one, then goes on looking. */
+/** Tries the pool briefly, then the stored response, then the pool again until the retry deadline. */
 export function staleIfError(options: StaleIfErrorOptions): Layer {
   const { clock, retryDeadlineMs, tokens, aclCacheTtlMs, onServed } = options;
-  const { remember, recall } = createLastKnownGood(options);
+  const { evict, remember, recall } = createLastKnownGood(options);
   const patienceMs = Math.min(PATIENCE_MS, retryDeadlineMs);
+  // With a shorter TTL, the token's validation has expired by the time the fallback is needed.
+  const storesWithAcls = options.keepMs > 0 && aclCacheTtlMs > patienceMs;
 
-  const rememberFor = async (request: PoolRequest, key: string, answer: UpstreamResponse): Promise<void> => {
-    await tokens.since(request);
+  const store = async (request: PoolRequest, key: string, response: UpstreamResponse): Promise<void> => {
+    const sinceMs = await tokens.since(request);
     const aclsEnabled = tokens.aclsEnabled();
-    // By the time that nobody answers, nobody will vouch for a token either.
-    if (aclsEnabled === false || (aclsEnabled && aclCacheTtlMs > patienceMs))
-      await remember(key, answer, aclsEnabled);
+    const isInEpoch = sinceMs !== undefined && sinceMs <= clock.monotonicMs();
+    if (aclsEnabled === false || (aclsEnabled && storesWithAcls && isInEpoch))
+      await remember(key, response, aclsEnabled);
   };
-  const readOrRecall = async (
-    ask: Dispatch,
+  const readWithFallback = async (
+    next: Dispatch,
     request: PoolRequest,
     maxStaleMs: number,
   ): Promise<UpstreamResponse> => {
     const key = coalescingKey(withoutQuery(request.target, 'index', 'wait', 'max_stale'), request.headers);
-    let answer: UpstreamResponse | undefined;
+    let response: UpstreamResponse | undefined;
     let failure: ConsulError | undefined;
     try {
-      answer = await ask({ ...request, patienceMs });
-      if (!(await isLeadershipLost(answer))) {
-        void rememberFor(request, key, answer);
-        return answer;
+      response = await next({ ...request, patienceMs });
+      if (!(await isLeadershipLost(response))) {
+        if (response.status === 403) await evict(key);
+        else void store(request, key, response);
+        return response;
       }
     } catch (error) {
       if (!(error instanceof ConsulError)) throw error;
       failure = error;
     }
-    // Since when the caller may see what he may see now, told by the same clock as answers.
     const sinceMs = await tokens.since(request);
-    const heldMs = sinceMs === undefined ? -1 : clock.monotonicMs() - sinceMs;
-    const known = await recall(key, Math.min(maxStaleMs, heldMs), tokens.aclsEnabled());
-    if (known !== undefined) onServed();
-    if (known !== undefined || answer !== undefined) return known ?? (answer as UpstreamResponse);
+    const epochAgeMs = sinceMs === undefined ? -1 : Math.ceil(clock.monotonicMs() - sinceMs);
+    const stored = await recall(key, Math.min(maxStaleMs, epochAgeMs), tokens.aclsEnabled());
+    if (stored !== undefined) {
+      onServed();
+      return stored;
+    }
+    if (response !== undefined) return response;
     const leftMs = retryDeadlineMs - patienceMs;
     if (leftMs <= 0 || request.cancel.isCancelled) throw failure;
-    return ask({ ...request, patienceMs: leftMs });
+    return next({ ...request, patienceMs: leftMs });
   };
-  return (ask) => (request) => {
+  /** A refusal may be the last sign of a policy edit before an outage, and the token may have other stored responses. */
+  const revalidateIfRefused = async (request: PoolRequest, response: UpstreamResponse) => {
+    if (response.status === 403) await tokens.revalidate(request);
+    return response;
+  };
+  return (next) => (request) => {
     const { maxStaleMs } = request.kind;
-    return maxStaleMs === undefined ? ask(request) : readOrRecall(ask, request, maxStaleMs);
+    const bypasses = maxStaleMs === undefined || SECRET_PATHS.test(splitTarget(request.target).path ?? '');
+    const pending = bypasses ? next(request) : readWithFallback(next, request, maxStaleMs);
+    return storesWithAcls ? pending.then((response) => revalidateIfRefused(request, response)) : pending;
   };
 }
 
 export interface LastKnownGood {
-  /** Remembers a good answer, at most once a second for each key. Never rejects; nobody needs to wait for it. */
-  remember(key: string, answer: UpstreamResponse, aclsEnabled?: boolean): Promise<void>;
+  /** Stores a successful response, at most once a second per key. Never rejects. */
+  remember(key: string, response: UpstreamResponse, aclsEnabled?: boolean): Promise<void>;
   /**
-   * @param aclsEnabled whether access control is on; undefined: nobody has said, and only what was open counts
-   * @returns the answer with `X-Proconsul-Stale: true` and `Age`, unless there is none that is young enough */
+   * Returns a recent enough response with `X-Proconsul-Stale: true` and `Age`.
+   *
+   * @param aclsEnabled unless true, only responses stored without ACLs are returned
+   */
   recall(key: string, maxStaleMs: number, aclsEnabled?: boolean): Promise<BufferedResponse | undefined>;
+  /** Removes the response for all gateways that share the store. Never rejects. */
+  evict(key: string): Promise<void>;
 }
 
-/** Told anew for each use; a stored Date or connection-bound value would be a lie. */
+/** Headers that are regenerated each time the response is served. */
 const NOT_KEPT: ReadonlySet<string> = new Set([
   'age',
   'date',
@@ -127,17 +147,26 @@ export function createLastKnownGood({
       if (nowMs - (writtenMs.get(key) ?? Number.NEGATIVE_INFINITY) < REWRITE_MS) return;
       writtenMs.set(key, nowMs);
       const headers = withoutHeaders(answer.headers, NOT_KEPT);
-      const head: StoredHead = { status: answer.status, headers, storedMs: clock.nowMs(), aclsEnabled };
+      const head: StoredHead = {
+        status: answer.status,
+        headers,
+        storedMs: clock.nowMs(),
+        isGuarded: aclsEnabled,
+      };
       // A line of JSON, then the body. Keys hold tokens; only their hash leaves the process.
       const line = new TextEncoder().encode(`${JSON.stringify(head)}\n`);
       const stored = joined([line, answer.body], line.length + answer.body.length);
       await state.set(`lkg:${hashed(key)}`, stored, keepMs);
     },
+    evict: async (key) => {
+      writtenMs.delete(key);
+      if (keepMs > 0) await state.delete(`lkg:${hashed(key)}`);
+    },
     recall: async (key, maxStaleMs, aclsEnabled = false) => {
       const stored = await state.get(`lkg:${hashed(key)}`);
       const lineEnd = stored?.indexOf(LINE_FEED) ?? -1;
       const head = stored === undefined || lineEnd === -1 ? undefined : headOf(stored.subarray(0, lineEnd));
-      if (stored === undefined || head === undefined || (head.aclsEnabled && !aclsEnabled)) return undefined;
+      if (stored === undefined || head === undefined || (head.isGuarded && !aclsEnabled)) return undefined;
       const ageMs = Math.floor(Math.max(0, clock.nowMs() - head.storedMs));
       if (ageMs > Math.min(maxStaleMs, keepMs)) return undefined;
       const contact = ['X-Consul-Knownleader', 'false', 'X-Consul-Lastcontact', String(ageMs)];
@@ -152,9 +181,9 @@ export function createLastKnownGood({
 function headOf(json: Uint8Array): StoredHead | undefined {
   const head = parseJson(new TextDecoder().decode(json));
   if (!isRecord(head)) return undefined;
-  const { status, headers, storedMs, aclsEnabled = false } = head;
+  const { status, headers, storedMs, isGuarded } = head;
   if (typeof status !== 'number' || typeof storedMs !== 'number' || !Array.isArray(headers)) return undefined;
   return headers.every((part) => typeof part === 'string')
-    ? { status, headers, storedMs, aclsEnabled: aclsEnabled === true }
+    ? { status, headers, storedMs, isGuarded: isGuarded === true }
     : undefined;
 }

@@ -5,6 +5,8 @@ export interface SharedState {
   get(key: string): Promise<Uint8Array | undefined>;
   /** Never rejects. `ttlMs` > 0. */
   set(key: string, value: Uint8Array, ttlMs: number): Promise<void>;
+  /** Never rejects. */
+  delete(key: string): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -50,6 +52,7 @@ export function createMemoryState(
         onForgotten(oldest);
       }
     },
+    delete: async (key) => void take(key),
     close: async () => {
       entries.clear();
       size = 0;

@@ -1,14 +1,20 @@
-/**
- * What callers may see and do. Agents judge whatever is sent to them; for what the gateway answers from memory, or by
- * itself, it asks an agent whether the token still holds, and believes the answer for a second.
- */
+/** Validates tokens for responses that the gateway serves from memory or generates itself. Agents authorize the rest. */
 
 import type { Clock } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
+import type { MaybePromise } from '../../shared/maybe-promise.ts';
+import {
+  FINGERPRINT_HEADER,
+  nextEpoch,
+  type PermissionEpoch,
+  PREFETCH_MS,
+  REVALIDATE_MS,
+} from '../../shared/permission-epoch.ts';
 import { tokenOf } from '../http/caller.ts';
 import {
   credentials,
   type HeaderList,
+  headerOf,
   isRecord,
   jsonOf,
   textOf,
@@ -24,7 +30,7 @@ export interface Caller {
   readonly headers: HeaderList;
 }
 
-/** As agents name it, see `POST /v1/internal/acl/authorize`. */
+/** A permission in the format of `POST /v1/internal/acl/authorize`. */
 export interface Permission {
   readonly Resource: string;
   readonly Access: string;
@@ -33,52 +39,48 @@ export interface Permission {
 
 export interface TokenValidator {
   /**
-   * Since when the caller may see what he may see now, monotonic milliseconds: nothing older is for him. `-Infinity`
-   * while access control is off; undefined when no agent vouches for the token. At once where one has just done so.
+   * Returns the start of the caller's permission epoch in monotonic milliseconds; older responses must not be served.
+   * `-Infinity` while ACLs are disabled; undefined if the token is invalid or cannot be validated.
    */
-  since(caller: Caller): number | undefined | Promise<number | undefined>;
-  /** Whether access control is on; undefined before any agent has said so. */
+  since(caller: Caller): MaybePromise<number | undefined>;
+  /** Revalidates a token that was last seen valid, without waiting for its next scheduled check. */
+  revalidate(caller: Caller): Promise<void>;
+  /** Undefined until an agent has responded. */
   aclsEnabled(): boolean | undefined;
   /**
-   * What an agent says of a token that it doesn't vouch for; undefined: it does.
+   * Returns the error response for an invalid token, or undefined for a valid one.
    *
-   * @throws ConsulError, by rejection, when no agent can tell, nor has refused the token before
+   * @throws ConsulError if no agent responds and the token has not been rejected before
    */
   refusal(caller: Caller): Promise<UpstreamResponse | undefined>;
-  /** Which of these the caller has; none when no agent can tell. All while access control is off. */
+  /** Checks each permission. All are granted while ACLs are disabled, and none if no agent responds. */
   has(caller: Caller, wanted: readonly Permission[]): Promise<readonly boolean[]>;
 }
 
 export interface TokenValidatorOptions {
-  /** Never answers from memory. */
+  /** Must bypass the gateway's caches. */
   readonly ask: Dispatch;
-  /** For how long agents that can't be asked are taken at their last word, milliseconds. */
+  /** How long a validation stays usable while no agent responds. */
   readonly keepMs: number;
-  /** False where a request may not wait for another request's work (Workers). */
+  /** False where a request must not await another request's work (Workers). */
   readonly sharesWork: boolean;
   readonly clock: Clock;
 }
 
-interface Known {
-  /** Equal as long as agents describe the token alike; undefined: they refuse it. */
-  readonly description: string | undefined;
-  readonly sinceMs: number;
-  /** When the question was sent that was answered so. */
-  readonly askedMs: number;
+interface Validation {
+  readonly epoch: PermissionEpoch;
+  /** Monotonic time at which the validation request was sent. */
+  readonly sentMs: number;
+  /** Wall-clock expiry of the token; `Infinity` if it has none. */
+  readonly expiresMs: number;
 }
 
-const FRESH_MS = 1000;
-/** While a token is in use it is asked about before its second is over, so that nobody waits for it. */
-const SOON_MS = 500;
-const PATIENCE_MS = 1000;
+const TIMEOUT = { patienceMs: 1000, limitMs: 1000 };
 const MAX_TOKENS = 10_000;
 const SELF = '/v1/acl/token/self';
 const AUTHORIZE = '/v1/internal/acl/authorize';
-/** What agents answer while access control is off. */
-const OFF = 401;
-/** What they answer for a token that there isn't. */
-const REFUSAL = 403;
-const ANONYMOUS = 'anonymous';
+const ACLS_DISABLED = 401;
+const NOT_FOUND = textResponse(403, 'ACL not found');
 
 export function createTokenValidator({
   ask,
@@ -86,98 +88,111 @@ export function createTokenValidator({
   keepMs,
   sharesWork,
 }: TokenValidatorOptions): TokenValidator {
-  const tokens = new LruCache<string, Known>(MAX_TOKENS);
-  const asking = new Map<string, Promise<void>>();
-  /** undefined: nobody has said. */
+  const validations = new LruCache<string, Validation>(MAX_TOKENS);
+  const pending = new Map<string, Promise<void>>();
   let aclsEnabled: boolean | undefined;
-  let saidMs = Number.NEGATIVE_INFINITY;
+  let lastSentMs = Number.NEGATIVE_INFINITY;
 
-  const tellOf = (secret: string): Promise<UpstreamResponse> =>
-    ask({ ...internalRead(SELF, credentials(secret)), patienceMs: PATIENCE_MS, limitMs: PATIENCE_MS });
-  const tell = async (token: string): Promise<UpstreamResponse> => {
-    const answer = await tellOf(token);
-    // Who brings no token has the agent's default token or else this one, which must be called by its name here.
-    return token === '' && answer.status === REFUSAL ? tellOf(ANONYMOUS) : answer;
+  const validate = async (token: string): Promise<void> => {
+    const sentMs = clock.monotonicMs();
+    const response = await readToken(ask, token).catch(ignoreUnreachable);
+    if (response === undefined || response.status >= 429) return;
+    aclsEnabled = response.status !== ACLS_DISABLED;
+    lastSentMs = sentMs;
+    const previous = validations.get(token);
+    // Concurrent validations can finish out of order.
+    if (!aclsEnabled || (previous !== undefined && previous.sentMs > sentMs)) return;
+    const epoch = nextEpoch(previous?.epoch, fingerprintOf(response), clock.monotonicMs());
+    validations.set(token, { epoch, sentMs, expiresMs: expiryOf(response) });
   };
-  const learn = async (token: string): Promise<void> => {
-    const askedMs = clock.monotonicMs();
-    const answer = await tell(token).catch(unreached);
-    const isOff = answer?.status === OFF;
-    if (answer === undefined || (!isOff && answer.status >= 429)) return;
-    aclsEnabled = !isOff;
-    saidMs = askedMs;
-    if (isOff) return;
-    const description = answer.status === 200 ? hashed(textOf(answer)) : undefined;
-    const before = tokens.get(token);
-    const isSame = before !== undefined && before.description === description;
-    tokens.set(token, { description, sinceMs: isSame ? before.sinceMs : askedMs, askedMs });
+  const validateCoalesced = (token: string): Promise<void> => {
+    if (!sharesWork) return validate(token);
+    const running = pending.get(token) ?? validate(token).finally(() => pending.delete(token));
+    pending.set(token, running);
+    return running;
   };
-  const learnOnce = (token: string): Promise<void> => {
-    if (!sharesWork) return learn(token);
-    const known = asking.get(token) ?? learn(token).finally(() => asking.delete(token));
-    asking.set(token, known);
-    return known;
-  };
-  /** @param maxAgeMs how old the last word may be */
-  const now = (token: string, maxAgeMs: number): number | undefined => {
+  const epochStart = (token: string, maxAgeMs: number): number | undefined => {
     if (aclsEnabled !== true) return Number.NEGATIVE_INFINITY;
-    const known = tokens.get(token);
-    const isCurrent = known?.description !== undefined && clock.monotonicMs() - known.askedMs <= maxAgeMs;
-    return isCurrent ? known.sinceMs : undefined;
+    const last = validations.get(token);
+    if (last?.epoch.fingerprint === undefined || last.expiresMs <= clock.nowMs()) return undefined;
+    return clock.monotonicMs() - last.sentMs <= maxAgeMs ? last.epoch.startMs : undefined;
   };
-  const since = (caller: Caller): number | undefined | Promise<number | undefined> => {
+  const since = (caller: Caller): MaybePromise<number | undefined> => {
     const token = aclsEnabled === false ? '' : tokenOf(caller.target, caller.headers);
-    const askedMs = aclsEnabled === true ? tokens.get(token)?.askedMs : saidMs;
-    const ageMs = clock.monotonicMs() - (askedMs ?? Number.NEGATIVE_INFINITY);
-    if (ageMs < SOON_MS) return now(token, FRESH_MS);
-    const learnt = learnOnce(token);
-    const isKnown = ageMs < FRESH_MS || aclsEnabled === false;
-    return isKnown && sharesWork ? now(token, FRESH_MS) : learnt.then(() => now(token, keepMs));
+    const sentMs = aclsEnabled === true ? validations.get(token)?.sentMs : lastSentMs;
+    const ageMs = clock.monotonicMs() - (sentMs ?? Number.NEGATIVE_INFINITY);
+    if (ageMs < PREFETCH_MS) return epochStart(token, REVALIDATE_MS);
+    const validated = validateCoalesced(token);
+    const isFresh = ageMs < REVALIDATE_MS || aclsEnabled === false;
+    return isFresh && sharesWork
+      ? epochStart(token, REVALIDATE_MS)
+      : validated.then(() => epochStart(token, keepMs));
   };
   return {
     since,
+    revalidate: async (caller) => {
+      const token = tokenOf(caller.target, caller.headers);
+      if (validations.get(token)?.epoch.fingerprint !== undefined) await validate(token);
+    },
     aclsEnabled: () => aclsEnabled,
     refusal: async (caller) => {
       if ((await since(caller)) !== undefined) return undefined;
       const token = tokenOf(caller.target, caller.headers);
-      const known = tokens.get(token);
-      if (known !== undefined && known.description === undefined) return NOT_FOUND;
-      const answer = await tell(token);
-      return answer.status === 200 || answer.status === OFF ? undefined : answer;
+      const last = validations.get(token);
+      if (last !== undefined && last.epoch.fingerprint === undefined) return NOT_FOUND;
+      const response = await readToken(ask, token);
+      return response.status === 200 || response.status === ACLS_DISABLED ? undefined : response;
     },
     has: async (caller, wanted) => {
       await since(caller);
       if (aclsEnabled !== true) return wanted.map(() => true);
       const token = tokenOf(caller.target, caller.headers);
-      const answer = await ask(judgement(token, wanted)).catch(unreached);
-      const judged = answer?.status === 200 ? jsonOf(answer) : undefined;
-      return wanted.map((_, i) => Array.isArray(judged) && isRecord(judged[i]) && judged[i].Allow === true);
+      const response = await ask(authorizeRequest(token, wanted)).catch(ignoreUnreachable);
+      const results = response?.status === 200 ? jsonOf(response) : undefined;
+      return wanted.map(
+        (_, i) => Array.isArray(results) && isRecord(results[i]) && results[i].Allow === true,
+      );
     },
   };
 }
 
-/** @throws whatever is a defect */
-function unreached(error: unknown): undefined {
+async function readToken(ask: Dispatch, token: string): Promise<UpstreamResponse> {
+  const response = await ask({ ...internalRead(SELF, credentials(token)), ...TIMEOUT });
+  // Without a default token on the agent, this endpoint needs the anonymous token spelled out.
+  return token === '' && response.status === 403 ? readToken(ask, 'anonymous') : response;
+}
+
+/** Consul and agents before 0.3.0 send no fingerprint. The index stands in, although unrelated ACL writes also raise it. */
+function fingerprintOf(response: UpstreamResponse): string | undefined {
+  const { headers, status } = response;
+  if (status !== 200) return undefined;
+  const rules = headerOf(headers, FINGERPRINT_HEADER.toLowerCase()) ?? headerOf(headers, 'x-consul-index');
+  return hashed(`${rules}\n${textOf(response)}`);
+}
+
+function expiryOf(response: UpstreamResponse): number {
+  const token = jsonOf(response);
+  const time = isRecord(token) ? token.ExpirationTime : undefined;
+  return typeof time === 'string' ? Date.parse(time) : Number.POSITIVE_INFINITY;
+}
+
+function ignoreUnreachable(error: unknown): undefined {
   if (!(error instanceof ConsulError)) throw error;
   return undefined;
 }
 
-function judgement(token: string, wanted: readonly Permission[]) {
-  const question = internalRead(AUTHORIZE, credentials(token));
+function authorizeRequest(token: string, wanted: readonly Permission[]) {
   const bytes = new TextEncoder().encode(JSON.stringify(wanted));
   return {
-    ...question,
+    ...internalRead(AUTHORIZE, credentials(token)),
+    ...TIMEOUT,
     method: 'POST',
     body: { kind: 'bytes', bytes, isChunked: false },
     kind: kindOf('POST', AUTHORIZE),
-    patienceMs: PATIENCE_MS,
-    limitMs: PATIENCE_MS,
   } as const;
 }
 
-const NOT_FOUND = textResponse(403, 'ACL not found');
-
-/** For a page of the gateway's own. */
+/** Required for the gateway's own operational endpoints. */
 export const OPERATOR_READ: Permission = { Resource: 'operator', Access: 'read' };
 export const PERMISSION_DENIED = textResponse(
   403,

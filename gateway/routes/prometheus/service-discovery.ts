@@ -2,7 +2,9 @@
 
 import { ConsulError } from '../../../shared/errors.ts';
 import { renderJson } from '../../../shared/json.ts';
+import { type Logger, silentLogger } from '../../../shared/log.ts';
 import type { HealthEntry } from '../../../shared/model/catalog.ts';
+import { readByName } from '../../cache/read-by-name.ts';
 import {
   type BufferedResponse,
   CREDENTIALS,
@@ -16,6 +18,7 @@ import {
 } from '../../http/message.ts';
 import { splitTarget } from '../../http/target.ts';
 import { inParallel } from '../../in-parallel.ts';
+import { LruCache } from '../../lru-cache.ts';
 import { targetsOf } from './targets.ts';
 
 /** Reads from a view that is kept for as long as scrapes come, or from an agent. */
@@ -31,6 +34,7 @@ export type ServiceDiscovery = (request: {
 const IDLE_MS = 300_000;
 /** Reads under way for one scrape. */
 const CONCURRENCY = 32;
+const MAX_LOGGED_NAMES = 1000;
 const MAX_SERVICES = 20_000;
 
 interface Selection {
@@ -44,13 +48,25 @@ interface Selection {
   readonly catalogQuery: string;
 }
 
-export function createServiceDiscovery(read: ReadHeld): ServiceDiscovery {
+export function createServiceDiscovery(read: ReadHeld, logger: Logger = silentLogger): ServiceDiscovery {
+  const logged = new LruCache<string, true>(MAX_LOGGED_NAMES);
   /** What was made of a body, for as long as a view keeps that body. */
   const rendered = new WeakMap<Uint8Array, Map<string, string>>();
 
   const targetsText = async (service: string, selection: Selection, headers: HeaderList): Promise<string> => {
-    const target = `/v1/health/service/${encodeURIComponent(service)}?${selection.instanceQuery}`;
-    const { body } = expectGood(await read(target, headers, IDLE_MS));
+    const response = await readByName(service, (segment) =>
+      read(`/v1/health/service/${segment}?${selection.instanceQuery}`, headers, IDLE_MS),
+    );
+    if (response === undefined) {
+      const name = service.slice(0, 256);
+      if (!logged.get(name))
+        logger.warn('Prometheus discovery skips a service whose name is not valid in a URL path', {
+          service: name,
+        });
+      logged.set(name, true);
+      return '';
+    }
+    const { body } = expectGood(response);
     const known = rendered.get(body) ?? new Map<string, string>();
     rendered.set(body, known);
     const key = `${service}\n${selection.datacenter}\n${selection.separator}`;

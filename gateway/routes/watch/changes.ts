@@ -2,8 +2,10 @@
 
 import type { Clock, Random, Timer } from '../../../shared/env.ts';
 import { badRequest } from '../../../shared/errors.ts';
+import { PREFETCH_MS } from '../../../shared/permission-epoch.ts';
 import { credentialHash } from '../../cache/cache-key.ts';
 import { inSlices } from '../../cache/coalesce.ts';
+import type { TokenValidator } from '../../cache/token-validator.ts';
 import {
   CREDENTIALS,
   EMPTY,
@@ -34,6 +36,8 @@ export interface Changes {
 
 export interface ChangesOptions {
   readonly ask: Dispatch;
+  /** Keeps a new stream from joining a feed that predates the caller's permission epoch. */
+  readonly tokens?: Pick<TokenValidator, 'since'>;
   /** Topics followed at most; each holds one wait at an agent. */
   readonly maxFeeds: number;
   /** States and histories kept together at most, bytes. One may take a quarter of it. */
@@ -72,8 +76,8 @@ export function createChanges(options: ChangesOptions): Changes {
     pulse = feeds.size === 0 ? undefined : clock.setTimer(BEAT_MS, beat);
   };
   /** @returns undefined when there is no room */
-  const hold = (topic: Topic, headers: HeaderList): Feed | undefined => {
-    const key = feedKey(topic, headers);
+  const hold = (topic: Topic, headers: HeaderList, epoch: string): Feed | undefined => {
+    const key = `${feedKey(topic, headers)}\n${epoch}`;
     let feed = feeds.get(key);
     if (feed === undefined || feed.isRefused) {
       if (isFull()) dropIdle(0);
@@ -99,9 +103,16 @@ export function createChanges(options: ChangesOptions): Changes {
       const { query } = splitTarget(target);
       const topics = parseTopics(query);
       const seen = seenIndexes(query, headers, topics);
+      const sinceMs = options.tokens ? await options.tokens.since({ target, headers }) : 0;
+      const nowMs = clock.monotonicMs();
+      // Outside an epoch, only streams that open at about the same time share a feed.
+      const epoch =
+        sinceMs !== undefined && sinceMs <= nowMs
+          ? `since ${sinceMs}`
+          : `at ${Math.floor(nowMs / PREFETCH_MS)}`;
       if (isStopped) return textResponse(503, 'The gateway is stopping.');
       const sent = onlyHeaders(headers, CREDENTIALS);
-      const held = topics.flatMap((topic) => hold(topic, sent) ?? []);
+      const held = topics.flatMap((topic) => hold(topic, sent, epoch) ?? []);
       const refused = async (): Promise<UpstreamResponse | undefined> => {
         if (held.length < topics.length) return textResponse(503, TOO_MANY);
         const isKnown = ({ history, problem }: Feed) => history.seq > 0 || problem !== undefined;
