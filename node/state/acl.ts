@@ -1,4 +1,4 @@
-/** Access control as stored: tokens, policies, roles, auth methods and binding rules by what they are looked up by. */
+/** Stores and indexes ACL tokens, policies, roles, auth methods and binding rules. */
 
 import type {
   AclLink,
@@ -18,15 +18,20 @@ import { raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { type AclTable, topic } from './topics.ts';
 
-/** An object before it has indexes. */
+/** An object without its Raft indexes. */
 export type Unindexed<T> = Omit<T, 'CreateIndex' | 'ModifyIndex'>;
 
-/** UUIDs are the same in any case. */
+/** UUIDs are case-insensitive. */
 const idKey = (id: string) => id.toLowerCase();
 /** Sorts by time until the year 2286. */
 const timeKey = (ms: number) => String(Math.max(0, Math.floor(ms))).padStart(13, '0');
 
-/** Creates or replaces a token. @returns it as `shown` @throws Refusal when another one has its secret */
+/**
+ * Creates or replaces a token.
+ *
+ * @returns the token with its links resolved
+ * @throws Refusal if another token has the same secret
+ */
 export function setToken(change: Change, given: Unindexed<AclToken>): AclToken {
   const { tables } = change;
   const existing = tokenByAccessor(tables, given.AccessorID);
@@ -40,7 +45,7 @@ export function setToken(change: Change, given: Unindexed<AclToken>): AclToken {
   return shown(tables, stored);
 }
 
-/** Removes a token if it is there. */
+/** Removes a token if it exists. */
 export function deleteToken(change: Change, accessor: string): void {
   const token = change.tables.aclTokens.delete(idKey(accessor));
   if (token === undefined) return;
@@ -57,7 +62,7 @@ function unindexToken(tables: Tables, token: AclToken): void {
   for (const [map, key] of tokenKeys(tables, token)) map.delete(key);
 }
 
-/** Where a token stands besides. */
+/** A token's entries in the secondary indexes. */
 function tokenKeys(tables: Tables, token: AclToken): (readonly [OrderedMap<AclToken>, string])[] {
   const { AuthMethod: method, ExpirationTime: end } = token;
   const accessor = idKey(token.AccessorID);
@@ -73,7 +78,7 @@ export function tokenByAccessor(tables: Tables, accessor: string): AclToken | un
   return tables.aclTokens.get(idKey(accessor));
 }
 
-/** Also one that has ended and waits to be removed, see `hasEnded`. */
+/** Also returns expired tokens that have not been reaped yet; see `hasEnded`. */
 export function tokenBySecret(tables: Tables, secret: string): AclToken | undefined {
   return tables.aclTokensBySecret.get(exactKey(secret));
 }
@@ -82,7 +87,7 @@ export function hasEnded({ ExpirationTime: end }: Pick<AclToken, 'ExpirationTime
   return end !== undefined && Date.parse(end) <= nowMs;
 }
 
-/** Tokens that have ended, the first to end first. */
+/** Expired tokens, in order of expiration. */
 export function endedTokens(
   tables: Tables,
   nowMs: number,
@@ -97,7 +102,7 @@ export function endedTokens(
   return ended;
 }
 
-/** Policies or roles: what has an ID and a name of its own, in any case. */
+/** Describes the policy or role table, whose objects have an ID and a unique case-insensitive name. */
 export interface NamedKind<T> {
   readonly table: AclTable;
   readonly word: string;
@@ -129,7 +134,12 @@ export function withName<T>(tables: Tables, kind: NamedKind<T>, name: string): T
   return kind.byName(tables).get(nameKey(name));
 }
 
-/** Creates or replaces a policy or role. @returns it as `shown` @throws Refusal when another one has its name */
+/**
+ * Creates or replaces a policy or role.
+ *
+ * @returns the object with its links resolved
+ * @throws Refusal if the name is taken
+ */
 export function setNamed<T extends Named>(change: Change, kind: NamedKind<T>, given: Unindexed<T>): T {
   const { tables } = change;
   const existing = withId(tables, kind, given.ID);
@@ -143,7 +153,7 @@ export function setNamed<T extends Named>(change: Change, kind: NamedKind<T>, gi
   return shown(tables, stored);
 }
 
-/** Removes a policy or role if it is there. Links to it stay, and lead nowhere: see `linked`. */
+/** Removes a policy or role if it exists. Links to it are left dangling; see `linked`. */
 export function deleteNamed<T extends Named>(change: Change, kind: NamedKind<T>, id: string): void {
   const existing = kind.byId(change.tables).delete(idKey(id));
   if (existing === undefined) return;
@@ -156,12 +166,12 @@ export function storeNamed<T extends Named>(tables: Tables, kind: NamedKind<T>, 
   kind.byName(tables).set(nameKey(stored.Name), stored);
 }
 
-/** What links lead to, as far as it is still there. */
+/** Resolves links, skipping dangling ones. */
 export function linked<T>(tables: Tables, kind: NamedKind<T>, links: readonly AclLink[] = []): T[] {
   return links.flatMap(({ ID }) => withId(tables, kind, ID) ?? []);
 }
 
-/** A token or role as answers have it: links by the present names, without those that lead nowhere. */
+/** The response form of a token or role: links carry current names, and dangling ones are omitted. */
 export function shown<T extends AclToken | AclRole>(tables: Tables, stored: T): T {
   const links = (kind: NamedKind<Named>, given: readonly AclLink[]) =>
     linked(tables, kind, given).map(({ ID, Name }) => ({ ID, Name }));
@@ -183,7 +193,7 @@ export function setAuthMethod(change: Change, given: Unindexed<AuthMethod>): Aut
   return stored;
 }
 
-/** Removes a method if it is there, with its binding rules and all tokens that were made by it. */
+/** Removes an auth method, if it exists, with its binding rules and login tokens. */
 export function* deleteAuthMethod(change: Change, name: string): Steps<void> {
   const { tables } = change;
   const key = nameKey(name);
@@ -197,7 +207,7 @@ export function* deleteAuthMethod(change: Change, name: string): Steps<void> {
   touch(change, 'acl-auth-methods', name, method);
 }
 
-/** @throws Refusal when its method is gone */
+/** @throws Refusal if the auth method does not exist */
 export function setBindingRule(change: Change, given: Unindexed<BindingRule>): BindingRule {
   const { authMethods, bindingRules } = change.tables;
   if (authMethods.get(nameKey(given.AuthMethod)) === undefined)
@@ -210,7 +220,7 @@ export function setBindingRule(change: Change, given: Unindexed<BindingRule>): B
   return stored;
 }
 
-/** Removes a rule if it is there. */
+/** Removes a binding rule if it exists. */
 export function deleteBindingRule(change: Change, id: string): void {
   const rule = change.tables.bindingRules.delete(idKey(id));
   if (rule !== undefined) touch(change, 'acl-binding-rules', id, rule);
@@ -225,7 +235,11 @@ export function rulesOfMethod(tables: Tables, method: string): BindingRule[] {
   return tables.bindingRules.values().filter((rule) => nameKey(rule.AuthMethod) === key);
 }
 
-/** A token made by a login. @throws Refusal when its method is gone, whose tokens go with it */
+/**
+ * Stores a login token.
+ *
+ * @throws Refusal if the auth method was deleted, since its tokens must not outlive it
+ */
 export function setLoginToken(change: Change, token: Unindexed<AclToken>): AclToken {
   const { AuthMethod: method = '' } = token;
   if (change.tables.authMethods.get(nameKey(method)) === undefined)
@@ -233,7 +247,7 @@ export function setLoginToken(change: Change, token: Unindexed<AclToken>): AclTo
   return setToken(change, token);
 }
 
-/** What each table holds. */
+/** The object type of each table. */
 export interface AclObjects {
   'acl-tokens': AclToken;
   'acl-policies': AclPolicy;
@@ -258,7 +272,12 @@ const DELETERS: { [T in AclTable]: (change: Change, id: string) => Steps<void> |
   'acl-binding-rules': deleteBindingRule,
 };
 
-/** Creates or replaces it. @returns it as answers have it @throws Refusal when it contradicts what is stored */
+/**
+ * Creates or replaces an object.
+ *
+ * @returns its response form
+ * @throws Refusal on a conflict with stored objects
+ */
 export function setAclObject<T extends AclTable>(
   change: Change,
   table: T,
@@ -272,12 +291,16 @@ export function deleteAclObject(change: Change, table: AclTable, id: string): St
   return inSteps(DELETERS[table](change, id));
 }
 
-/** Whether the deletion takes long. */
+/** Whether the deletion is large enough to need incremental apply. */
 export function hasManyTokens(tables: Tables, table: AclTable, id: string): boolean {
   return table === 'acl-auth-methods' && tables.aclTokensByMethod.hasMoreThan(MANY, keysUnder(nameKey(id)));
 }
 
-/** Makes the first management token. @throws Refusal when there was one, and `resetIndex` isn't the index of its making */
+/**
+ * Creates the initial management token.
+ *
+ * @throws Refusal if ACLs were bootstrapped before and `resetIndex` is not that bootstrap's index
+ */
 export function bootstrap(change: Change, token: Unindexed<AclToken>, resetIndex: number): AclToken {
   const done = bootstrapIndex(change.tables);
   if (done !== 0 && resetIndex === 0) throw new Refusal(BOOTSTRAP_OVER);
@@ -289,12 +312,12 @@ export function bootstrap(change: Change, token: Unindexed<AclToken>, resetIndex
 
 export const BOOTSTRAP_OVER = 'ACL bootstrap no longer allowed';
 
-/** When the first management token was made, 0: never. */
+/** The index of the ACL bootstrap, or 0 if there was none. */
 export function bootstrapIndex(tables: Tables): number {
   return tables.indexes.get('acl-bootstrap') ?? 0;
 }
 
-/** In memory of its own. */
+/** Returns a deep copy with Raft indexes. */
 function indexed<T extends { readonly CreateIndex: number }>(
   { index }: Change,
   given: Unindexed<T>,
@@ -304,7 +327,7 @@ function indexed<T extends { readonly CreateIndex: number }>(
   return { ...ownData(given), ...indexes } as unknown as T;
 }
 
-/** @param after undefined: it is gone */
+/** @param after undefined for a deletion */
 function touch(
   change: Change,
   table: AclTable,

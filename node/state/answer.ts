@@ -1,27 +1,27 @@
-/** What a question about the state finds: a value whose index can be asked for again for as long as the value stands. */
+/** The result of a state store query: a value, its blocking-query index and the topics that invalidate it. */
 
 import { type TableName, tableIndex, tableTopics } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import type { Topic } from './topics.ts';
 
 export interface Answer<T> {
-  /** Never mutated by whoever gets it. */
+  /** Must not be mutated. */
   readonly value: T;
-  /** The index now: it may rise without the value changing. */
+  /** Computes the current index, which can increase without the value changing. */
   indexOf(tables: Tables): number;
-  /** A change of any of these wakes who waits for another answer. Never empty for a blocking read. */
+  /** Topics that wake blocking queries on this result. Never empty for a blocking read. */
   readonly topics: readonly Topic[];
-  /** Changes of these change the value too (its order), but neither raise the index nor wake anyone. */
+  /** Topics that invalidate the value (for example its order) without raising the index or waking queries. */
   readonly unwatched?: readonly Topic[];
-  /** With whose changes alone, beside those of `topics`, the index rises; undefined: with others, too. */
+  /** The only topics besides `topics` that can raise the index. Undefined if any change can. */
   readonly indexTopics?: readonly Topic[];
-  /** Something was left out that the caller may not see. */
+  /** Whether ACL filtering removed any items. */
   readonly isFiltered?: boolean;
-  /** About how much memory the value holds on its own, to bound what is kept. */
+  /** Approximate retained size of the value, used to bound caches. */
   readonly weightBytes?: number;
 }
 
-/** An answer that is as new as the newest change of some tables. */
+/** Builds a result whose index is the highest index of the named tables. */
 export function answerFrom<T>(
   names: readonly TableName[],
   topics: readonly Topic[],

@@ -1,4 +1,4 @@
-/** The servers' own certificate authority: one replicated record, made by the first leader. */
+/** The built-in CA: one replicated record, created by the first leader. */
 
 import type { Authority, CaConfiguration, CaRoots } from '../../shared/model/connect.ts';
 import { type Answer, answerFrom } from './answer.ts';
@@ -11,12 +11,12 @@ import { topic } from './topics.ts';
 
 const KEY = 'authority';
 
-/** With its private key, to sign with. undefined until the first leader has made it. */
+/** Returns the CA with its private key, or undefined until the first leader has created it. */
 export function authorityOf(tables: Tables): Authority | undefined {
   return tables.authority.get(KEY);
 }
 
-/** Stores the first one; there is never another. */
+/** Stores the CA unless one exists. It is never replaced. */
 export function keepAuthority(change: Change, authority: Authority): void {
   const { index, tables } = change;
   if (authorityOf(tables) !== undefined) return;
@@ -29,7 +29,7 @@ export function keepAuthority(change: Change, authority: Authority): void {
   touch(change);
 }
 
-/** @returns false while there is no authority */
+/** @returns false if the CA does not exist yet */
 export function configureAuthority(
   change: Change,
   configuration: Omit<CaConfiguration, 'CreateIndex' | 'ModifyIndex'>,
@@ -52,7 +52,7 @@ export function storeAuthority(tables: Tables, authority: Authority): void {
   tables.authority.set(KEY, ownData(authority));
 }
 
-/** Nothing to trust until there is an authority. */
+/** The root list is empty until the CA exists. */
 export function caRoots(tables: Tables): Answer<CaRoots> {
   const authority = authorityOf(tables);
   const found =
@@ -70,7 +70,7 @@ export function caConfiguration(tables: Tables): Answer<CaConfiguration | null> 
   return answerFrom(['authority'], [topic.authority], authorityOf(tables)?.configuration ?? null);
 }
 
-/** What the names in certificates begin with. */
+/** The SPIFFE trust domain of issued certificates. */
 export function trustDomain(clusterId: string): string {
   return `${clusterId}.consul`;
 }

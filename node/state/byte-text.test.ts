@@ -27,7 +27,7 @@ describe('byteText', () => {
     expect(byteText('\u{10000}') < byteText('\uffff')).toBe(false);
   });
 
-  it.each(TEXTS)('comes back from %j', (text) => {
+  it.each(TEXTS)('round-trips %j', (text) => {
     expect(fromByteText(byteText(text))).toBe(text);
   });
 });
@@ -52,7 +52,7 @@ describe('compound keys', () => {
     }
   });
 
-  it('names are equal in any case, exact keys are not', () => {
+  it('name keys are case-insensitive and exact keys are not', () => {
     expect(nameKey('Wéb')).toBe(nameKey('wÉB'));
     expect(exactKey('Web')).not.toBe(exactKey('web'));
   });

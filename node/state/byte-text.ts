@@ -1,12 +1,12 @@
-/** Keys of the trees: UTF-8 bytes as text of one byte per character, so that they sort and take space as bytes do. */
+/** Tree keys as binary strings: one UTF-8 byte per character, which gives byte order and compact storage. */
 
 import type { KeyRange } from './ordered-map.ts';
 
 let scratch = Buffer.allocUnsafe(4096);
 
 /**
- * The UTF-8 bytes of a text, each as the character of that code. ASCII stays as it is. The result is a fresh flat
- * string: it keeps no larger text (such as a decoded command) alive.
+ * Converts a string to a binary string of its UTF-8 bytes; ASCII is unchanged. The result is a new flat
+ * string, so it does not retain a larger parent such as a decoded command.
  */
 export function byteText(text: string): string {
   const most = text.length * 3;
@@ -29,23 +29,23 @@ function isAscii(text: string): boolean {
   return true;
 }
 
-/** A name as a key: any case of it gives the same. Safe as a part of `compoundKey`. */
+/** A case-insensitive key, safe to use as part of a `compoundKey`. */
 export function nameKey(name: string): string {
   return escapeSeparator(byteText(name.toLowerCase()));
 }
 
-/** As `nameKey`, but case counts. */
+/** Like `nameKey`, but case-sensitive. */
 export function exactKey(name: string): string {
   return escapeSeparator(byteText(name));
 }
 
-/** Between the parts of a compound key. */
+/** Separates the parts of a compound key. */
 export const SEPARATOR = '\0';
 
 /** Greater than every first character of a key part: UTF-8 has no byte 0xff. */
 const AFTER_PARTS = '\xff';
 
-/** Parts made by `nameKey` or `exactKey`, so that equal keys mean equal parts and order is that of the parts. */
+/** Joins parts from `nameKey` or `exactKey`, preserving their equality and order. */
 export function compoundKey(first: string, second: string, third?: string): string {
   const key =
     third === undefined ? first + SEPARATOR + second : first + SEPARATOR + second + SEPARATOR + third;
@@ -58,17 +58,17 @@ export function keysUnder(...parts: readonly string[]): KeyRange {
   return { from, to: from + AFTER_PARTS };
 }
 
-/** All keys whose byte text starts so. */
+/** The range of keys with this binary-string prefix. */
 export function keysFrom(prefix: string): KeyRange {
   return { from: prefix, to: `${prefix}\u0100` };
 }
 
-/** A part must not be mistaken for two: a separator in it is followed by what no part starts with. */
+/** Escapes an embedded separator by appending 0xff, which no part can start with. */
 function escapeSeparator(part: string): string {
   return part.includes(SEPARATOR) ? part.replaceAll(SEPARATOR, SEPARATOR + AFTER_PARTS) : part;
 }
 
-/** A concatenation as one piece of memory, which is what comparing it a million times needs. */
+/** Flattens a concatenated string, which makes repeated comparisons fast. */
 function flat(text: string): string {
   if (text.length > scratch.length) return Buffer.from(text, 'latin1').toString('latin1');
   return scratch.toString('latin1', 0, scratch.write(text, 'latin1'));

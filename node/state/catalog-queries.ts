@@ -23,7 +23,7 @@ export type NodeMeta = Readonly<Record<string, string>>;
 /** 'connect': proxies and native instances for the service. */
 export type ServiceKind = 'service' | 'connect';
 
-/** All nodes whose meta has the pairs, ordered by name. */
+/** Lists the nodes matching `nodeMeta`, ordered by name. */
 export function* listNodes(tables: Tables, nodeMeta: NodeMeta): Steps<Answer<Node[]>> {
   const value: Node[] = [];
   yield* tables.nodes.scanInSteps(ALL, ({ node }) => {
@@ -33,10 +33,10 @@ export function* listNodes(tables: Tables, nodeMeta: NodeMeta): Steps<Answer<Nod
 }
 
 /**
- * Service names with the union of their instances' tags.
+ * Lists service names with the union of their instances' tags.
  *
- * @param nodeMeta only instances on nodes whose meta has the pairs count
- * @param counts only those for which it holds do
+ * @param nodeMeta includes only instances on matching nodes
+ * @param counts includes only instances that satisfy this predicate
  */
 export function* listServices(
   tables: Tables,
@@ -76,7 +76,10 @@ function* namesOnNodes(
   return new Map([...names].map(([name, tags]) => [name, [...tags]]));
 }
 
-/** Instances of a service that have all tags, flat with their nodes, ordered by node and service ID. */
+/**
+ * Lists a service's instances that have all the tags, flattened with their nodes and ordered by node and
+ * service ID.
+ */
 export function* serviceNodes(
   tables: Tables,
   service: string,
@@ -96,7 +99,9 @@ export function* serviceNodes(
   };
 }
 
-/** Made of the instances that a service query is about, ordered by node and service ID. Connect ignores tags. */
+/**
+ * Maps the instances matching a service query, ordered by node and service ID. Connect queries ignore tags.
+ */
 export function* instancesOf<T>(
   tables: Tables,
   service: string,
@@ -122,21 +127,21 @@ export function nodeOf(tables: Tables, nodeKey: string): NodeRecord {
   return node;
 }
 
-/** Who is told about changes of the result of `instancesOf` with checks. */
+/** The topic for changes to the result of `instancesOf`, including checks. */
 export function instancesTopic(service: string, kind: ServiceKind): Topic {
   return kind === 'service' ? topic.serviceHealth(service) : topic.connect(service);
 }
 
 /**
- * The index of a service query: that of the service; without instances the last extinction of any service, and
- * before the first one, the tables that the query looks at.
+ * The index of a service query: the service's own index, or without instances the last extinction index of
+ * any service, or failing that the index of the queried tables.
  */
 export function instancesIndex(
   service: string,
   kind: ServiceKind,
   view: 'catalog' | 'health',
 ): (tables: Tables) => number {
-  // What stands behind a name in the mesh may belong to several services: the tables are a bound for all of them.
+  // A Connect query can span several services. The table indexes are an upper bound for all of them.
   if (kind !== 'service') return (now) => tableIndex(now, 'nodes', 'services', 'checks');
   return (now) =>
     serviceIndex(now, service) ??
@@ -146,7 +151,7 @@ export function instancesIndex(
       : tableIndex(now, 'nodes', 'services', 'checks'));
 }
 
-/** With what `instancesIndex` rises. */
+/** The topics that can raise `instancesIndex`. */
 export function instancesIndexTopics(tables: Tables, service: string, kind: ServiceKind): Topic[] {
   const isOwn = kind === 'service' && serviceIndex(tables, service) !== undefined;
   return isOwn ? [topic.serviceHealth(service)] : tableTopics('nodes', 'services', 'checks');
@@ -162,7 +167,7 @@ export function nodeServices(tables: Tables, nameOrId: string): Answer<NodeWithS
   return {
     value,
     indexOf: (now) => {
-      // Another, older node may come to be the one that fits a prefix: no index of its own would do.
+      // An ID prefix may later match an older node, so a per-node index could go backwards.
       const isByName = record === undefined ? !isIdPrefix(nameOrId) : record.key === nameKey(nameOrId);
       const own = record === undefined ? nodeRemovalIndex(now) : nodeIndex(now, record.key);
       return (isByName ? own : undefined) ?? tableIndex(now, 'nodes', 'services');
@@ -177,7 +182,7 @@ export interface NodeWithServices {
   readonly Services: Service[];
 }
 
-/** By name, else by a prefix of the node ID that fits only one. */
+/** Finds a node by name, or else by unique ID prefix. */
 export function nodeByNameOrIdPrefix(tables: Tables, nameOrId: string): NodeRecord | undefined {
   const byName = tables.nodes.get(nameKey(nameOrId));
   if (byName !== undefined || !isIdPrefix(nameOrId)) return byName;
@@ -189,7 +194,7 @@ export function nodeByNameOrIdPrefix(tables: Tables, nameOrId: string): NodeReco
   return found.length === 1 ? found[0] : undefined;
 }
 
-/** Any node may come to fit, or cease to be the only one that fits, a prefix of IDs. */
+/** A lookup by ID prefix watches all nodes, since any of them can change the match. */
 function nodeTopics(nameOrId: string, record: NodeRecord | undefined): Topic[] {
   const isByName = record !== undefined && record.key === nameKey(nameOrId);
   const topics = [topic.node(record?.node.Node ?? nameOrId)];

@@ -1,4 +1,4 @@
-/** Registrations as records: every field present, in wire order, in memory of its own. */
+/** Converts registrations to stored records: deep copies with all fields present, in wire order. */
 
 import { isEmptyJson } from '../../shared/json.ts';
 import type {
@@ -29,12 +29,15 @@ export interface Indexes {
   readonly ModifyIndex: number;
 }
 
-/** Those to keep: no `Meta` is null, which an empty one is not, and servers of 0.2 rely on the others. */
+/**
+ * Fields preserved even if empty: a missing `Meta` means null rather than `{}`, and 0.2 servers require the
+ * others.
+ */
 const NEEDED: ReadonlySet<string> = new Set(['Definition', 'ID', 'Meta']);
 
 /**
- * A service or a check without fields that say nothing, as the log and snapshots have it: that takes half. The functions here
- * fill them in again.
+ * Omits the empty fields of a service or check, which halves its size in the log and snapshots. The record
+ * builders in this file restore them.
  */
 export function terse<T extends object>(registration: T): T {
   const said: Partial<T> = {};
@@ -113,13 +116,13 @@ export function checkRecord(
     Timeout: own(check.Timeout ?? ''),
     ExposedPort: check.ExposedPort ?? 0,
     Definition: Object.keys(definition).length === 0 ? NO_DEFINITION : ownData(definition),
-    // Spread, they would be kept outside of the object, which takes a quarter more memory.
+    // With a spread, V8 would store these properties out of line, which uses 25% more memory.
     CreateIndex: indexes.CreateIndex,
     ModifyIndex: indexes.ModifyIndex,
   };
 }
 
-/** Invalid weights are replaced without a word, as Consul does. */
+/** Silently replaces invalid weights with the defaults, as Consul does. */
 function weightsRecord(weights: Weights | null | undefined): Weights {
   if (weights === null || weights === undefined) return DEFAULT_WEIGHTS;
   const passing = weights.Passing ?? 0;
@@ -145,7 +148,7 @@ function isFilled<T extends { readonly length: number }>(value: T | null | undef
   return value !== null && value !== undefined && value.length > 0;
 }
 
-/** The service whose mesh traffic an instance takes; undefined when it takes none. */
+/** The service for which an instance accepts mesh traffic, if any. */
 export function connectName(service: Service): string | undefined {
   if (service.Kind === 'connect-proxy') return service.Proxy.DestinationServiceName;
   return service.Connect.Native === true ? service.Service : undefined;
@@ -163,7 +166,7 @@ export function restoredService(service: Service): Service {
   return serviceRecord(service, indexesOf(service));
 }
 
-/** @param near what it belongs to, which may have been renamed since: names that are the same are kept once */
+/** @param near the check's node and service, whose strings are shared unless they were renamed since */
 export function restoredCheck(
   check: HealthCheck,
   near: { readonly node: Node; readonly service: Service | undefined },

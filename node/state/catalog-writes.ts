@@ -1,4 +1,4 @@
-/** Registering and deregistering nodes, services and checks: what the `register` and `deregister` commands do. */
+/** Applies the `register` and `deregister` commands to nodes, services and checks. */
 
 import { metadataProblem } from '../../shared/metadata.ts';
 import type { DeregisterRequest, Node, RegisterRequest } from '../../shared/model/catalog.ts';
@@ -38,9 +38,9 @@ import { topic } from './topics.ts';
 export const SERF_HEALTH = 'serfhealth';
 
 /**
- * Writes a node, its service and its checks; parts that are unchanged keep their indexes.
+ * Writes a node, its service and its checks. Unchanged parts keep their indexes.
  *
- * @throws Refusal in Consul's words
+ * @throws Refusal with Consul's message
  */
 export function* register(change: Change, request: RegisterRequest): Steps<void> {
   const { tables } = change;
@@ -58,10 +58,10 @@ function checksIn(request: RegisterRequest): CheckRegistration[] {
   return [...(request.Checks ?? []), ...(request.Check ? [request.Check] : [])];
 }
 
-/** Whether the registration takes long. */
+/** Whether the registration is large enough to need incremental apply. */
 export function changesMuch(tables: Tables, request: RegisterRequest): boolean {
   const nodeKey = nameKey(request.Node);
-  // Under another name until now, the node is removed first.
+  // Renaming a node first removes it under its old name.
   const known = request.ID ? tables.nodesById.get(request.ID.toLowerCase()) : undefined;
   return (
     (changesNode(tables, request) && hasManyInstances(tables, nodeKey)) ||
@@ -70,7 +70,11 @@ export function changesMuch(tables: Tables, request: RegisterRequest): boolean {
   );
 }
 
-/** Whether a change of the check takes long. @param endsSessions those that depend on it end */
+/**
+ * Whether changing the check affects enough records to need incremental apply.
+ *
+ * @param endsSessions whether the change invalidates dependent sessions
+ */
 export function concernsMuch(
   tables: Tables,
   nodeKey: string,
@@ -83,20 +87,24 @@ export function concernsMuch(
   );
 }
 
-/** All of them show what changes of their node. */
+/** A node change touches every instance on the node. */
 function hasManyInstances(tables: Tables, nodeKey: string): boolean {
   return tables.instances.hasMoreThan(MANY_TOUCHED, keysUnder(nodeKey));
 }
 
-/** The node's own entry. @throws Refusal */
+/**
+ * Writes only the node.
+ *
+ * @throws Refusal
+ */
 export function registerNode(change: Change, request: RegisterRequest): Steps<void> {
   return prefixedSteps('failed inserting node: ', ensureNode(change, request));
 }
 
 /**
- * Removes a service with its checks, or a check, or a whole node. Unknown targets are ignored.
+ * Removes a service with its checks, a check, or a whole node. Unknown targets are ignored.
  *
- * @throws Refusal before anything has changed, when the node is to go and must keep what is placed on it
+ * @throws Refusal before any change if `KeepFloating` is set and the node to remove hosts floating services
  */
 export function* deregister(change: Change, request: Omit<DeregisterRequest, 'Datacenter'>): Steps<void> {
   const { tables } = change;
@@ -116,7 +124,7 @@ export function* deregister(change: Change, request: Omit<DeregisterRequest, 'Da
   }
 }
 
-/** Whether the deregistration takes long. */
+/** Whether the deregistration is large enough to need incremental apply. */
 export function removesMuch(
   tables: Tables,
   { CheckID, Node: node, ServiceID }: Omit<DeregisterRequest, 'Datacenter'>,
@@ -129,7 +137,7 @@ export function removesMuch(
   return checks.length > MANY || checks.some((check) => concernsMuch(tables, nodeKey, check, true));
 }
 
-/** @throws Refusal while the node carries floating services */
+/** @throws Refusal if the node hosts floating services */
 function requireNothingPlaced(tables: Tables, node: string): void {
   if (floatingOn(tables, nameKey(node)).length > 0)
     throw new Refusal(`node ${quoted(node)} still carries floating services`);
@@ -151,7 +159,11 @@ function* ensureCheckOf(change: Change, node: string, check: CheckRegistration):
   }
 }
 
-/** Writes a node if it differs. @throws Refusal when another node has the name */
+/**
+ * Writes a node if it has changed.
+ *
+ * @throws Refusal if another node has the name
+ */
 export function* ensureNode(change: Change, request: RegisterRequest): Steps<void> {
   const { tables, index } = change;
   const byName = tables.nodes.get(nameKey(request.Node));
@@ -190,7 +202,7 @@ function* claimName(change: Change, request: RegisterRequest): Steps<NodeRecord 
   return known;
 }
 
-/** A name is reserved by another live node; one whose agent is critical, or that has no agent, gives way. */
+/** Only a live node reserves its name. A node with a critical or missing `serfHealth` check does not. */
 function refuseReservedName(tables: Tables, request: RegisterRequest, mayTakeFromNoId: boolean): void {
   const holder = tables.nodes.get(nameKey(request.Node));
   if (holder === undefined || holder.node.ID.toLowerCase() === request.ID.toLowerCase()) return;
@@ -203,13 +215,13 @@ function refuseReservedName(tables: Tables, request: RegisterRequest, mayTakeFro
   );
 }
 
-/** Puts a node into its table and index; its checks travel in the record. */
+/** Stores a node record, which includes its checks, in the table and the ID index. */
 export function storeNode(tables: Tables, record: NodeRecord): void {
   tables.nodes.set(record.key, record);
   if (record.node.ID !== '') tables.nodesById.set(record.node.ID.toLowerCase(), record);
 }
 
-/** Whether the registration says anything new of the node itself; its datacenter may be left out. */
+/** Whether the registration changes the node itself. An omitted datacenter is not a change. */
 export function changesNode(tables: Tables, request: RegisterRequest): boolean {
   const known = tables.nodes.get(nameKey(request.Node))?.node;
   if (known === undefined) return true;
@@ -231,7 +243,7 @@ function isSameNode(node: Node, request: RegisterRequest): boolean {
   );
 }
 
-/** A node's record is part of what its services show. */
+/** Service results embed the node, so its services are touched too. */
 function* touchNode(change: Change, name: string): Steps<void> {
   const { tables, watches, index } = change;
   raiseNode(tables, nameKey(name), index);
@@ -243,7 +255,11 @@ function* touchNode(change: Change, name: string): Steps<void> {
   });
 }
 
-/** Writes a service if it differs. @throws Refusal when its node is unknown or its meta is bad */
+/**
+ * Writes a service if it has changed.
+ *
+ * @throws Refusal if its node is unknown or its meta is invalid
+ */
 export function ensureService(change: Change, nodeName: string, registration: ServiceRegistration): void {
   const { tables, index } = change;
   const nodeKey = nameKey(nodeName);
@@ -276,28 +292,28 @@ export function ensureService(change: Change, nodeName: string, registration: Se
   });
 }
 
-/** Removes a service with its checks, if it is there. One that is placed here ceases to float. */
+/** Removes a service with its checks, and its floating placement if that is on this node. */
 export function* deleteService(change: Change, nodeKey: string, serviceId: string): Steps<void> {
   const placed = placedHere(change.tables, nodeKey, serviceId);
   const ids = placed === undefined ? [serviceId] : withoutService(change, placed, serviceId);
   for (const id of ids) yield* removeEntry(change, nodeKey, id);
 }
 
-/** Removes a service's entry and those of its checks, and leaves its placement alone. */
+/** Removes a service and its checks from the catalog without changing its placement. */
 export function* removeEntry(change: Change, nodeKey: string, serviceId: string): Steps<void> {
   const { tables } = change;
   const instance = tables.instances.get(compoundKey(nodeKey, nameKey(serviceId)));
   if (instance === undefined) return;
   const node = tables.nodes.get(nodeKey);
   if (node === undefined) throw new Error('state: an instance without its node');
-  // First, or each check would be taken from it by a copy of all the others.
+  // Remove the instance first, or each check removal would copy its check list.
   removeInstance(change, instance, node.node.Node);
   for (const check of instance.checks) yield* removeCheck(change, nodeKey, check);
   const { ID: ServiceID, Service } = instance.service;
   record(change, 'service', 'deleted', { Node: node.node.Node, Service, ServiceID });
 }
 
-/** Whether the removal of a node takes long. */
+/** Whether removing the node needs incremental apply. */
 function hasMuch(tables: Tables, node: string): boolean {
   const range = keysUnder(nameKey(node));
   return (
@@ -307,20 +323,20 @@ function hasMuch(tables: Tables, node: string): boolean {
   );
 }
 
-/** Removes a node with all that belongs to it, if it is there. */
+/** Removes a node and all dependent records, if it exists. */
 export function* deleteNode(change: Change, nodeKey: string): Steps<void> {
   const { tables, watches, index } = change;
   const existing = tables.nodes.get(nodeKey);
   if (existing === undefined) return;
   const name = existing.node.Node;
-  // What floats outlives the node: it keeps its last statuses until it is placed elsewhere.
+  // Floating services outlive the node and keep their last statuses until they are reassigned.
   for (const placed of floatingOn(tables, nodeKey))
     storeFloating(change, { ...placed, parts: currentParts(tables, placed) });
   for (const { service } of yield* tables.instances.valuesInSteps(keysUnder(nodeKey))) {
     yield* removeEntry(change, nodeKey, service.ID);
     yield;
   }
-  // Before its checks, as with services.
+  // Remove the node before its checks, to avoid copying its check list.
   tables.nodes.delete(nodeKey);
   if (existing.node.ID !== '') tables.nodesById.delete(existing.node.ID.toLowerCase());
   for (const check of checksOn(tables, nodeKey)) {
@@ -339,7 +355,7 @@ export function* deleteNode(change: Change, nodeKey: string): Steps<void> {
   record(change, 'node', 'deleted', { Node: name });
 }
 
-/** Go's %q, for the texts that occur here. */
+/** Approximates Go's %q for names and IDs. */
 export function quoted(text: string): string {
   return JSON.stringify(text);
 }

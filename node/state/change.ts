@@ -1,4 +1,4 @@
-/** What every write to the tables is given, and how it says no. */
+/** The context passed to every state store write, and the errors that abort one. */
 
 import type { Steps } from '../../shared/steps.ts';
 import type { Tables } from './tables.ts';
@@ -7,20 +7,20 @@ import type { WatchRegistry } from './watch-registry.ts';
 export interface Change {
   readonly tables: Tables;
   readonly watches: WatchRegistry;
-  /** Log index of the command: becomes the ModifyIndex of what it changes. */
+  /** The command's log index, which becomes the ModifyIndex of the records it changes. */
   readonly index: number;
   /** The proposer's wall clock when it made the command, milliseconds. */
   readonly nowMs: number;
-  /** Accessor of the token that it was made with; '': none, or a server did it by itself. */
+  /** Accessor ID of the caller's token. '' without a token and for server-initiated changes. */
   readonly by: string;
 }
 
-/** The command can't be applied; `message` is what the caller sees. The same on every server. */
+/** A deterministic rejection of a command. `message` is returned to the caller. */
 export class Refusal extends Error {
   override readonly name = 'Refusal';
 }
 
-/** Nothing of the command is to be left, but its caller gets a result. */
+/** Rolls the command back but still returns a result to the caller. */
 export class Undone extends Error {
   override readonly name = 'Undone';
   readonly result: unknown;
@@ -31,12 +31,12 @@ export class Undone extends Error {
   }
 }
 
-/** So much of a change takes a few milliseconds; more is done in steps with others in between. */
+/** Changing this many records takes a few milliseconds. Larger changes are applied incrementally. */
 export const MANY = 256;
-/** Of what is only touched. */
+/** The same threshold for records that are only touched. */
 export const MANY_TOUCHED = 2048;
 
-/** Runs a step; what it refuses is told with a prefix. */
+/** Runs a step and prefixes the message of any `Refusal` it throws. */
 export function prefixed<Result>(prefix: string, step: () => Result): Result {
   try {
     return step();
@@ -45,7 +45,7 @@ export function prefixed<Result>(prefix: string, step: () => Result): Result {
   }
 }
 
-/** As `prefixed`, for what comes in steps. */
+/** Like `prefixed`, for incremental steps. */
 export function* prefixedSteps<Result>(prefix: string, steps: Steps<Result>): Steps<Result> {
   try {
     return yield* steps;

@@ -1,4 +1,7 @@
-/** Storing and removing health checks with all their indexes; tells those who watch them and ends sessions. */
+/**
+ * Stores and removes health checks, maintains their indexes, notifies watchers and invalidates dependent
+ * sessions.
+ */
 
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import type { Steps } from '../../shared/steps.ts';
@@ -19,7 +22,11 @@ import { topic } from './topics.ts';
 const CRITICAL = 'critical';
 export const PASSING = 'passing';
 
-/** Adds or changes a check. @throws Refusal when its node or service is unknown */
+/**
+ * Adds or changes a check.
+ *
+ * @throws Refusal if its node or service is unknown
+ */
 export function* ensureCheck(change: Change, registration: CheckRegistration): Steps<void> {
   const { tables, index } = change;
   const nodeKey = nameKey(registration.Node);
@@ -43,7 +50,7 @@ export function* ensureCheck(change: Change, registration: CheckRegistration): S
   if (isUnchanged) return;
   if (existing !== undefined) {
     unindexCheck(tables, nodeKey, existing);
-    // Moving to another service or state concerns those who watched the old one.
+    // Notify the watchers of the previous service and status too.
     yield* touchCheck(change, nodeKey, existing);
   }
   indexCheck(tables, nodeKey, check);
@@ -52,7 +59,7 @@ export function* ensureCheck(change: Change, registration: CheckRegistration): S
   if (existing?.Status !== check.Status) remember(change, existing, check);
 }
 
-/** Removes a check if it is there; sessions that depend on it end. */
+/** Removes a check, if it exists, and invalidates its dependent sessions. */
 export function* deleteCheck(change: Change, nodeKey: string, checkId: string): Steps<void> {
   const existing = change.tables.checks.get(compoundKey(nodeKey, nameKey(checkId)));
   if (existing === undefined) return;
@@ -74,7 +81,7 @@ function remember(change: Change, before: HealthCheck | undefined, after: Health
   });
 }
 
-/** What becomes of a check whose service or node goes. */
+/** Removes a check without a history entry, as when its service or node is removed. */
 export function* removeCheck(change: Change, nodeKey: string, existing: HealthCheck): Steps<void> {
   const { tables, index } = change;
   unindexCheck(tables, nodeKey, existing);
@@ -90,7 +97,7 @@ export function checksOn(tables: Tables, nodeKey: string): HealthCheck[] {
   return tables.checks.values(keysUnder(nodeKey));
 }
 
-/** Puts a check into its table and indexes, beside its node or instance. */
+/** Stores a check in its table and indexes, and attaches it to its node or instance. */
 export function indexCheck(tables: Tables, nodeKey: string, check: HealthCheck): void {
   const id = nameKey(check.CheckID);
   const key = compoundKey(nodeKey, id);
@@ -108,7 +115,7 @@ function unindexCheck(tables: Tables, nodeKey: string, check: HealthCheck): void
   attach(tables, nodeKey, check.ServiceID, (checks) => checks.filter((other) => other !== check));
 }
 
-/** In any case, as states are asked for. */
+/** Case-insensitive, like queries by state. */
 export function passes({ Status }: HealthCheck): boolean {
   return Status === PASSING || Status.toLowerCase() === PASSING;
 }
@@ -139,7 +146,7 @@ function attach(
   if (node.node.ID !== '') tables.nodesById.set(node.node.ID.toLowerCase(), changed);
 }
 
-/** A copy with the check in its place by ID. */
+/** Returns a copy with the check inserted in ID order. */
 function withCheck(checks: readonly HealthCheck[], check: HealthCheck, id: string): HealthCheck[] {
   let [at, end] = [0, checks.length];
   while (at < end) {
@@ -157,7 +164,10 @@ function instanceOf(tables: Tables, nodeKey: string, serviceId: string): Instanc
   return instance;
 }
 
-/** Raises and wakes what shows the check: its service, or, for a check of the node, all services on it. */
+/**
+ * Raises the index and wakes the watchers of the check's service or, for a node check, of all services on the
+ * node.
+ */
 function* touchCheck(change: Change, nodeKey: string, check: HealthCheck): Steps<void> {
   const { tables, watches, index } = change;
   watches.touch(topic.nodeChecks(check.Node));

@@ -1,4 +1,4 @@
-/** Configuration entries: kept by kind and name, and given back as they came. */
+/** Stores configuration entries verbatim, by kind and name. */
 
 import { createHash } from 'node:crypto';
 import { asUint64 } from '../../shared/go-json.ts';
@@ -35,13 +35,17 @@ export function setConfigEntry(
   return true;
 }
 
-/** 64 bits of what the entry says; the same on every server. */
+/** A deterministic 64-bit content hash. */
 function hashOf(definition: ConfigEntryDefinition): Uint64 {
   const digest = createHash('sha256').update(JSON.stringify(definition)).digest();
   return asUint64(digest.readBigUInt64BE());
 }
 
-/** Removes an entry if it is there. @returns false when `ifModifyIndex` is given and the entry has another one */
+/**
+ * Removes an entry if it exists.
+ *
+ * @returns false if `ifModifyIndex` is given and does not match
+ */
 export function deleteConfigEntry(
   change: Change,
   kind: string,
@@ -58,7 +62,7 @@ export function deleteConfigEntry(
   return true;
 }
 
-/** What is about one service is found by its name, too. */
+/** Records history. Entries about a service can also be found by the service's name. */
 function remember(
   change: Change,
   action: HistoryEntry['Action'],
@@ -78,7 +82,7 @@ export function storeConfigEntry(tables: Tables, entry: ConfigEntry): void {
   tables.configEntries.set(entryKey(entry.Kind, entry.Name), entry);
 }
 
-/** null when there is none. */
+/** The value is null if the entry does not exist. */
 export function configEntry(tables: Tables, kind: string, name: string): Answer<ConfigEntry | null> {
   const found = tables.configEntries.get(entryKey(kind, name)) ?? null;
   return answerFrom(['config-entries'], [topic.configEntries], found);

@@ -1,4 +1,4 @@
-/** Network coordinates of nodes, and what they are for: sorting by distance. */
+/** Stores the network coordinates of nodes and sorts results by distance. */
 
 import { distanceSeconds } from '../../shared/distance.ts';
 import type { Coordinate } from '../../shared/model/coordinate.ts';
@@ -47,8 +47,8 @@ export function allCoordinates(tables: Tables): Answer<CoordinateRecord[]> {
 }
 
 /**
- * A copy ordered by distance from a node, equal ones as they were, nodes without coordinate last. The same list when
- * there is nothing to order by.
+ * Returns a copy stably sorted by distance from a node, with nodes lacking a coordinate last. Returns the
+ * list itself if `near` is empty or has no coordinate.
  */
 export function* sortedByDistance<T>(
   tables: Tables,
@@ -64,7 +64,10 @@ export function* sortedByDistance<T>(
   return nearest.map(({ item }) => item);
 }
 
-/** Seconds from a node to each of the list, Infinity without coordinate. undefined: the node itself has none. */
+/**
+ * The distance in seconds from `near` to each item, or Infinity if the item has no coordinate. Undefined if
+ * `near` has none.
+ */
 export function* distancesFrom<T>(
   tables: Tables,
   near: string,

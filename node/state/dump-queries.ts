@@ -1,4 +1,4 @@
-/** Reads of the whole catalog at once, and of who has an address. */
+/** Full catalog dumps and reverse lookup by address. */
 
 import { LazyList } from '../../shared/lazy-list.ts';
 import { checkAsStored, serviceAsStored } from '../../shared/model/as-stored.ts';
@@ -75,8 +75,8 @@ function nodeInfoOf({ checks, instances, node }: WholeNode): NodeInfo {
 }
 
 /**
- * The name of the first instance, by node and service ID, that has exactly this address; '' when there is none. The
- * index behind it is built when it is first asked for after a change of any service.
+ * The service name of the first instance (by node and service ID) with this address, or ''. The address index
+ * is rebuilt lazily after any service changes.
  */
 export function serviceAtAddress(tables: Tables, address: string): Answer<string> {
   const name = address === '' ? undefined : namesByAddress(tables).get(address);
@@ -84,7 +84,7 @@ export function serviceAtAddress(tables: Tables, address: string): Answer<string
 }
 
 interface AddressIndex {
-  /** Of the table `services`, which rises with every change of an instance. */
+  /** The `services` table index when this was built. */
   readonly index: number;
   readonly names: ReadonlyMap<string, string>;
 }

@@ -1,4 +1,4 @@
-/** The records of floating services and their indexes: who carries what. */
+/** Stores and indexes the placements of floating services on nodes. */
 
 import {
   type FloatingFence,
@@ -22,7 +22,7 @@ import { raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
 
-/** Takes the place of the record of the same ID. Wakes whoever carries it or did. */
+/** Replaces the record with the same ID and notifies its old and new owner. */
 export function storeFloating(change: Change, record: FloatingRecord): void {
   const before = change.tables.floating.get(nameKey(record.id));
   if (before !== undefined) unindexFloating(change.tables, before);
@@ -39,7 +39,10 @@ function removeFloating(change: Change, record: FloatingRecord): void {
   endSessionsOfGone(change, record);
 }
 
-/** A check that moves along is still there; one that no longer floats ends the sessions that depend on it. */
+/**
+ * Invalidates the sessions of checks that no longer belong to a placement. Checks that only moved are
+ * unaffected.
+ */
 function endSessionsOfGone(change: Change, { parts }: FloatingRecord): void {
   for (const { check } of parts.flatMap((part) => part.checks))
     if (!change.tables.floatingByCheck.get(nameKey(check.CheckID)))
@@ -59,7 +62,11 @@ function unindexFloating(tables: Tables, record: FloatingRecord): void {
   }
 }
 
-/** Takes a service, or its sidecar alone, out of a placement. @returns IDs of what went */
+/**
+ * Removes a service, or only its sidecar, from a placement.
+ *
+ * @returns the removed service IDs
+ */
 export function withoutService(change: Change, record: FloatingRecord, serviceId: string): string[] {
   if (nameKey(record.id) === nameKey(serviceId)) {
     removeFloating(change, record);
@@ -70,7 +77,7 @@ export function withoutService(change: Change, record: FloatingRecord, serviceId
   return [serviceId];
 }
 
-/** Puts a record into the table and its indexes; nothing of that ID may be there. */
+/** Inserts a record into the table and its indexes. The ID must not be present. */
 export function indexFloating(tables: Tables, record: FloatingRecord): void {
   const key = nameKey(record.id);
   tables.floating.set(key, record);
@@ -81,7 +88,7 @@ export function indexFloating(tables: Tables, record: FloatingRecord): void {
   }
 }
 
-/** The placement that this catalog entry stands for; undefined when it is none's. */
+/** The placement of this catalog entry, or undefined if it is not a floating service. */
 export function placedHere(tables: Tables, nodeKey: string, serviceId: string): FloatingRecord | undefined {
   if (tables.floating.size === 0) return undefined;
   const record = tables.floatingByService.get(nameKey(serviceId));
@@ -137,7 +144,7 @@ export function requirePlaced(tables: Tables, node: string, { ServiceID, Generat
   throw new Refusal(`${NOT_PLACED}: ${JSON.stringify(ServiceID)} on ${node} since ${Generation}`);
 }
 
-/** Everything that a node carries, ordered by service ID. */
+/** The floating services placed on a node, ordered by service ID. */
 export function floatingOn(tables: Tables, nodeKey: string): FloatingRecord[] {
   return tables.floating.size === 0 ? [] : tables.floatingByNode.values(keysUnder(nodeKey));
 }
@@ -148,7 +155,7 @@ export function floatingPlaces(tables: Tables): Answer<FloatingPlace[]> {
   return answerFrom(['floating'], [topic.floating], value, 100 * value.length);
 }
 
-/** Who has the service or check of this ID, by one look at each node. */
+/** Finds the nodes that have a service or check with this ID, using one lookup per node. */
 export function holders(tables: Tables, kind: 'service' | 'check', id: string): Answer<Holders> {
   const key = nameKey(id);
   const isService = kind === 'service';
@@ -178,13 +185,16 @@ function placeOf({ id, node, generation }: FloatingRecord): FloatingPlace {
   return { id, node, generation };
 }
 
-/** What a node is to carry, ordered by service ID. */
+/** The placements assigned to a node, ordered by service ID. */
 export function placedOn(tables: Tables, node: string): Answer<FloatingPlace[]> {
   const value = floatingOn(tables, nameKey(node)).map(placeOf);
   return answerFrom(['floating'], [topic.floatingOn(node)], value, 100 * value.length);
 }
 
-/** Those of the services that are placed on the node. Changes of statuses alone wake nobody. */
+/**
+ * Returns the requested services that are placed on the node. Status changes alone do not wake blocking
+ * queries.
+ */
 export function placedServices(
   tables: Tables,
   node: string,
@@ -198,7 +208,7 @@ export function placedServices(
   return { ...answer, unwatched: [topic.nodeChecks(node), topic.node(node)] };
 }
 
-/** A record with the statuses, and tags where they may be overridden, that the catalog has now. */
+/** Adds the catalog's current check statuses, and its tags if `EnableTagOverride` is set. */
 export function placedService(tables: Tables, record: FloatingRecord): PlacedService {
   const { id, node, generation, since } = record;
   return { id, node, generation, since, parts: currentParts(tables, record) };

@@ -1,4 +1,4 @@
-/** What the commands for floating services do: the placement and its catalog entry change together or not at all. */
+/** Applies floating-service commands. A placement and its catalog entry change atomically. */
 
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import {
@@ -29,10 +29,10 @@ import type { FloatingRecord } from './records.ts';
 import type { Tables } from './tables.ts';
 
 /**
- * Places a service on the registering agent's node, wherever it was before; checks that it keeps keep their status.
+ * Places a service on the registering agent's node, moving it if necessary. Existing checks keep their
+ * status.
  *
- *
- * @throws Refusal when the node is taken for dead, an ID belongs to something else, or a part is refused
+ * @throws Refusal if the node has failed, an ID is in use, or a part is invalid
  */
 export function registerFloating(change: Change, registration: FloatingRegistration): PlacedService {
   const { tables, index } = change;
@@ -56,7 +56,11 @@ export function registerFloating(change: Change, registration: FloatingRegistrat
   return placedService(tables, record);
 }
 
-/** Adds, replaces and removes checks. @throws Refusal when the service is not on that node */
+/**
+ * Adds, replaces and removes checks.
+ *
+ * @throws Refusal if the service is not on that node
+ */
 export function changeFloatingChecks(change: Change, wanted: FloatingCheckChange): PlacedService {
   const { tables, index } = change;
   const before = placedHere(tables, nameKey(wanted.node), wanted.id);
@@ -74,10 +78,10 @@ export function changeFloatingChecks(change: Change, wanted: FloatingCheckChange
 }
 
 /**
- * Moves services, each with its checks and their statuses; what has changed meanwhile stays, and so does what can't
- * go there: the node is unknown, taken for dead, or has a service of its own with such an ID.
+ * Moves services with their checks and statuses. Skips a move if the placement has changed since, or if the
+ * target node is unknown, has failed or has a conflicting ID.
  *
- * @returns IDs of those that were moved
+ * @returns the IDs of the moved services
  */
 export function assignFloating(change: Change, moves: readonly FloatingMove[]): string[] {
   const { tables, index } = change;
@@ -106,7 +110,7 @@ export function deregisterFloating(change: Change, request: FloatingDeregistrati
   return change.index;
 }
 
-/** The new entries come first, so that at no index the name is without an instance. */
+/** Adds the new entries before removing the old ones, so that the service always has an instance. */
 function place(change: Change, record: FloatingRecord, before: FloatingRecord | undefined): void {
   const { tables } = change;
   const nodeKey = nameKey(record.node);
@@ -120,7 +124,7 @@ function place(change: Change, record: FloatingRecord, before: FloatingRecord | 
     if (tables.nodes.get(oldKey)) atOnce(removeEntry(change, oldKey, service.ID));
 }
 
-/** What the record had on this node and no longer has. */
+/** Removes the services and checks that the new record no longer contains. */
 function removeDropped(change: Change, record: FloatingRecord, before: FloatingRecord): void {
   const nodeKey = nameKey(record.node);
   const services = new Set(record.parts.map(({ service }) => nameKey(service.ID)));
@@ -140,7 +144,10 @@ function storePart(change: Change, node: string, { service, checks }: FloatingPa
     atOnce(ensureCheck(change, { ...check, Node: node, ServiceID: service.ID }));
 }
 
-/** The new parts; checks of the same ID keep their status, and with `replace` off, others stay too. */
+/**
+ * Merges new parts with the old: checks with the same ID keep their status, and other old checks remain
+ * unless `replace` is set.
+ */
 function mergedParts(
   tables: Tables,
   before: FloatingRecord,
@@ -184,7 +191,7 @@ function requireUnclaimed(
   }
 }
 
-/** The node has a service or a check of its own with such an ID. */
+/** Whether the node already has a service or check with one of these IDs. */
 function isTaken(tables: Tables, nodeKey: string, { service, checks }: FloatingPart): boolean {
   if (tables.instances.get(compoundKey(nodeKey, nameKey(service.ID)))) return true;
   return checks.some(({ check }) => tables.checks.get(compoundKey(nodeKey, nameKey(check.CheckID))));
@@ -194,7 +201,7 @@ function isTakenForDead(tables: Tables, node: string): boolean {
   return tables.checks.get(compoundKey(nameKey(node), SERF_HEALTH))?.Status === 'critical';
 }
 
-/** As the catalog spells it. */
+/** The node's name as capitalized in the catalog. */
 function nodeName(tables: Tables, name: string): string {
   return tables.nodes.get(nameKey(name))?.node.Node ?? name;
 }

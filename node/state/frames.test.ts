@@ -22,7 +22,7 @@ describe('frames', () => {
   });
 
   it.each([3, 4096, 100_000, 10_000_000])(
-    'come back however the stream is cut, here every %i bytes',
+    'round-trip when the stream is split every %i bytes',
     async (size) => {
       const frames = await readAll(recut(bytes, size));
       expect(frames.map((frame) => frame.length)).toEqual(FRAMES.map((frame) => frame.length));
@@ -30,7 +30,7 @@ describe('frames', () => {
     },
   );
 
-  it('are their own however many are written from one buffer at a time', async () => {
+  it('stay intact when concurrent writers share a source buffer', async () => {
     const shared = Buffer.alloc(1000);
     function* source(byte: number): Generator<Uint8Array> {
       for (let i = 0; i < 500; i++) yield shared.fill(byte);
@@ -52,7 +52,7 @@ describe('frames', () => {
     }
   });
 
-  it('refuse a stream that ends early or has an impossible length', async () => {
+  it('reject a truncated stream or an invalid length', async () => {
     await expect(readAll(recut(bytes.subarray(0, -1), 5000))).rejects.toThrow('ends within a frame');
     await expect(readAll(recut(Buffer.from('ffffffff', 'hex'), 10))).rejects.toThrow('too long');
   });

@@ -1,17 +1,17 @@
-/** Byte strings in a stream: each preceded by its length, cut into chunks wherever a chunk is full. */
+/** Length-prefixed frames in a stream of fixed-size chunks. */
 
-/** Small enough that making one does not hold up the event loop noticeably. */
+/** Small enough that filling a chunk does not noticeably block the event loop. */
 const CHUNK_BYTES = 64 << 10;
 
 const LENGTH_BYTES = 4;
 
-/** A frame that claims to be longer is damage. */
+/** A greater length indicates corruption. */
 const LONGEST_FRAME_BYTES = 1 << 30;
 
 /**
- * A frame is copied before anybody else runs, so sources may share a buffer. Chunks are at most 256 KiB and share one buffer: copy
- * what is kept beyond the next. New ones for a large state would have V8 collect the whole heap again and again, since
- * it counts what lies outside of it.
+ * Each frame is copied before yielding, so sources may share a buffer. All chunks share one buffer, so copy a
+ * chunk to retain it. V8 tracks external memory, and a buffer per chunk would trigger repeated full GCs on a
+ * large state.
  */
 export function* writeFrames(frames: Iterable<Uint8Array>): Generator<Uint8Array> {
   const chunk = Buffer.allocUnsafeSlow(CHUNK_BYTES);
@@ -41,9 +41,9 @@ export function* writeFrames(frames: Iterable<Uint8Array>): Generator<Uint8Array
 }
 
 /**
- * The frames of a stream however it was cut, together as they become complete. They share memory with the chunks.
+ * Yields batches of complete frames, regardless of chunk boundaries. Frames share memory with the chunks.
  *
- * @throws Error when the stream ends within a frame or a length is impossible
+ * @throws Error if the stream ends within a frame or a length is invalid
  */
 export async function* readFrames(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array[]> {
   const reader = new FrameReader();
@@ -54,12 +54,17 @@ export async function* readFrames(chunks: AsyncIterable<Uint8Array>): AsyncGener
   reader.end();
 }
 
-/** As `readFrames`, for a stream whose chunks come one by one. Invariant: `#length` is that of a frame begun. */
+/**
+ * The push-based form of `readFrames`. Invariant: `#length` is the length of the incomplete frame, if any.
+ */
 export class FrameReader {
   readonly #pending = new PendingBytes();
   #length: number | undefined;
 
-  /** @returns the frames that the chunk completes @throws Error when a length is impossible */
+  /**
+   * @returns the frames that the chunk completes
+   * @throws Error if a length is invalid
+   */
   push(chunk: Uint8Array): Uint8Array[] {
     const complete: Uint8Array[] = [];
     this.take(chunk, (bytes, start, end) => complete.push(bytes.subarray(start, end)));
@@ -67,9 +72,9 @@ export class FrameReader {
   }
 
   /**
-   * As `push`, but tells where each frame stands instead of making an object of it.
+   * Like `push`, but passes each frame's offsets instead of allocating a view.
    *
-   * @throws Error when a length is impossible, and what `visit` throws
+   * @throws Error if a length is invalid, or any error from `visit`
    */
   take(chunk: Uint8Array, visit: (bytes: Buffer, start: number, end: number) => void): void {
     const pending = this.#pending;
@@ -95,7 +100,7 @@ export class FrameReader {
   }
 }
 
-/** Bytes received and not yet taken. Invariant: those not taken are `bytes` from `#at` on, then `#more`; `size` in all. */
+/** Buffered input. Invariant: the unread bytes are `bytes` from `#at` on, then `#more`, `size` in total. */
 class PendingBytes {
   bytes: Buffer = Buffer.alloc(0);
   size = 0;
@@ -113,7 +118,11 @@ class PendingBytes {
     this.size += chunk.length;
   }
 
-  /** Takes `count` ≤ `size`. Copies only when they came in several parts. @returns where they begin in `bytes` */
+  /**
+   * Consumes `count` ≤ `size` bytes, copying only if they span chunks.
+   *
+   * @returns their offset in `bytes`
+   */
   take(count: number): number {
     if (this.bytes.length - this.#at < count) {
       this.bytes = Buffer.concat([this.bytes.subarray(this.#at), ...this.#more]);

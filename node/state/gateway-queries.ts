@@ -1,4 +1,4 @@
-/** Which services gateways expose, by their configuration entries. */
+/** Derives the services that ingress and terminating gateways expose from their configuration entries. */
 
 import type { HealthEntry } from '../../shared/model/catalog.ts';
 import type { ConfigEntry, GatewayService } from '../../shared/model/config-entry.ts';
@@ -83,7 +83,7 @@ function servicesOf(tables: Tables, gateway: string): GatewayService[] {
     .sort((a, b) => (a.Service.Name < b.Service.Name ? -1 : a.Service.Name > b.Service.Name ? 1 : 0));
 }
 
-/** Every service of the catalog that is not listed by name; the servers themselves are behind no gateway. */
+/** Expands a wildcard to all catalog services not listed by name, except the `consul` service. */
 function expanded(
   tables: Tables,
   wildcard: GatewayService,

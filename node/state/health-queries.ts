@@ -34,7 +34,7 @@ export function serviceChecks(
   return checksAnswer(tables, tables.checksByService, range, topic.serviceChecks(service), nodeMeta);
 }
 
-/** Checks in a state, in any case, or all for `any`; ordered by node and check ID. */
+/** Checks in a state (case-insensitive), or all checks for `any`, ordered by node and check ID. */
 export function checksInState(
   tables: Tables,
   state: string,
@@ -49,9 +49,9 @@ export function checksInState(
 }
 
 /**
- * Instances of a service with node and checks, those of the node first; ordered by node and service ID.
+ * A service's instances with their node and checks (node checks first), ordered by node and service ID.
  *
- * @param tags all must be present, any case
+ * @param tags required tags, case-insensitive
  */
 export function* serviceHealth(
   tables: Tables,
@@ -74,7 +74,10 @@ export function healthEntry(node: NodeRecord, { checks, service }: InstanceRecor
   return { Node: node.node, Service: service, Checks: joinedChecks(node.checks, checks) };
 }
 
-/** Checks of a node and then those of an instance on it. Records' own lists are used where one of both says all: results are never mutated. */
+/**
+ * Concatenates node and instance checks. If one list is empty the other is reused, since results are never
+ * mutated.
+ */
 export function joinedChecks(nodeChecks: HealthCheck[], instanceChecks: HealthCheck[]): HealthCheck[] {
   if (nodeChecks.length === 0) return instanceChecks;
   return instanceChecks.length === 0 ? nodeChecks : [...nodeChecks, ...instanceChecks];
@@ -85,7 +88,9 @@ export function isPassing(entry: HealthEntry): boolean {
   return entry.Checks.every((check) => check.Status === 'passing');
 }
 
-/** Those on nodes whose meta has the pairs; with any asked for, nodes belong to what was looked at. */
+/**
+ * Scans checks on nodes matching `nodeMeta`. With a meta filter, the result also depends on the nodes table.
+ */
 function* checksAnswer(
   tables: Tables,
   table: OrderedMap<HealthCheck>,

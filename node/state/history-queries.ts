@@ -1,4 +1,4 @@
-/** Reads the history: the newest changes that fit a question. */
+/** Queries the change history. */
 
 import {
   HISTORY_KINDS,
@@ -14,7 +14,7 @@ import type { HistoryRecord, Remembered } from './records.ts';
 import type { Tables } from './tables.ts';
 import { type Topic, topic } from './topics.ts';
 
-/** The newest first; of one command, in the order of the kinds. */
+/** Returns matching entries, newest first. Entries of one command are ordered by kind. */
 export function* recentChanges(tables: Tables, question: HistoryQuestion): Steps<Answer<HistoryEntry[]>> {
   const kinds = HISTORY_KINDS.filter((kind) => isAskedFor(kind, question));
   const sources = kinds.flatMap((kind) => {
@@ -35,14 +35,14 @@ export function* recentChanges(tables: Tables, question: HistoryQuestion): Steps
   return {
     value,
     indexOf: (now) => Math.max(newestIndex, ...kinds.map((kind) => now.history.get(kind)?.droppedIndex ?? 0)),
-    // Something must be able to wake who asks for what can't be.
+    // A blocking query needs at least one topic, even if no kind can match.
     topics: [topic.leader, ...kinds.flatMap((kind) => topicsOf(kind, question))],
     unwatched: [topic.history],
     weightBytes: 512 + value.length * 400,
   };
 }
 
-/** In the order of the shape. */
+/** In schema order. */
 const OPTIONAL = Object.keys(HistoryEntry.fields).slice(4) as Exclude<
   keyof Remembered,
   'Action' | 'Index' | 'TimeMs'
@@ -56,7 +56,7 @@ const ACL_TABLES = [
   'acl-binding-rules',
 ] as const;
 
-/** By which names entries of a kind can be asked for. */
+/** The filters that apply to each kind. */
 const NAMED_BY: Readonly<Record<HistoryKind, readonly ('key' | 'node' | 'service')[]>> = {
   health: ['node', 'service'],
   service: ['node', 'service'],
@@ -76,7 +76,7 @@ function isAskedFor(kind: HistoryKind, question: HistoryQuestion): boolean {
   return isNamed && (kinds.length === 0 || kinds.includes(kind));
 }
 
-/** What is touched with every new entry of the kind that fits, and with little else. */
+/** The narrowest topics that are touched by every new matching entry of this kind. */
 function topicsOf(kind: HistoryKind, { key, node, service }: HistoryQuestion): readonly Topic[] {
   switch (kind) {
     case 'health':
@@ -102,7 +102,10 @@ function topicsOf(kind: HistoryKind, { key, node, service }: HistoryQuestion): r
   }
 }
 
-/** The entries of one kind that fit, the newest first. Invariant: `#found` ends with the next one, if there is one. */
+/**
+ * Iterates over the matching entries of one kind, newest first. Invariant: the next entry, if any, is last in
+ * `#found`.
+ */
 class Source {
   readonly #kind: HistoryKind;
   readonly #record: HistoryRecord;
@@ -118,12 +121,12 @@ class Source {
     this.#found = recentEntries(record).filter(this.#fits);
   }
 
-  /** Of the next entry; 0: there is none. */
+  /** The next entry's index, or 0 if there is none. */
   get index(): number {
     return this.#found.at(-1)?.Index ?? 0;
   }
 
-  /** Looks for the next entry when none is known. */
+  /** Decodes older chunks until a matching entry is found. */
   *fill(): Steps<void> {
     const { key, sinceMs } = this.#question;
     const untilMs = this.#question.untilMs || Number.POSITIVE_INFINITY;
@@ -131,7 +134,7 @@ class Source {
     while (this.#found.length === 0 && this.#chunksLeft > 0) {
       const chunk = this.#record.chunks[--this.#chunksLeft];
       if (chunk === undefined || chunk.untilMs < sinceMs || chunk.sinceMs > untilMs) continue;
-      // Much faster than to read what doesn't fit.
+      // A substring test is much faster than parsing a chunk without matches.
       if (!chunk.json.includes(named) && !chunk.json.includes(WITH_ALL_BELOW)) continue;
       this.#found = entriesOf(chunk).filter(this.#fits);
       yield;

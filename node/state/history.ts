@@ -1,4 +1,7 @@
-/** What has changed lately, and by whom: written by the changes themselves, bounded in bytes, the same on all servers. */
+/**
+ * The history of recent changes and their authors. It is recorded during apply, bounded in bytes and
+ * identical on all servers.
+ */
 
 import { HISTORY_KINDS, type HistoryEntry, type HistoryKind } from '../../shared/model/history.ts';
 import type { Change } from './change.ts';
@@ -8,7 +11,7 @@ import type { HistoryChunk, HistoryRecord, Remembered } from './records.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
 
-/** What is said of a change by whoever makes it. */
+/** The entry fields supplied by the caller of `record`. */
 export type HistoryFields = Partial<Omit<Remembered, 'Accessor' | 'Action' | 'By' | 'Index' | 'TimeMs'>>;
 
 const NOTHING: HistoryRecord = {
@@ -22,23 +25,27 @@ const NOTHING: HistoryRecord = {
 };
 const MAX_RECENT = 256;
 const MAX_RECENT_BYTES = 64 * 1024;
-/** Of an object without its longer texts. */
+/** Estimated size of an entry, excluding its variable-length strings. */
 const ENTRY_BYTES = 200;
 const LONGEST_DETAIL = 200;
-/** Changes of one key within one of these become one entry. */
+/** Changes to one key within the same window are merged into one entry. */
 const MERGED_MS = 60_000;
 
-/** Says that all keys were deleted that begin with `Key`. */
+/** Marks a recursive delete of the prefix `Key`. */
 export const WITH_ALL_BELOW = 'with all below';
 
 const LIMIT = 'bytes';
 
-/** Bytes that the history may take; 0: none is kept. */
+/** The history's size limit in bytes. 0 disables it. */
 function historyLimit(tables: Tables): number {
   return tables.historyLimit.get(LIMIT) ?? 0;
 }
 
-/** A server has begun to lead. @param limitBytes what the history may take from now on */
+/**
+ * Records a new leader.
+ *
+ * @param limitBytes the new size limit of the history
+ */
 export function recordLeader(change: Change, node: string, limitBytes: number): void {
   const { tables, watches } = change;
   const before = tables.history.get('leader');
@@ -51,9 +58,9 @@ export function recordLeader(change: Change, node: string, limitBytes: number): 
 }
 
 /**
- * Remembers a change. Whoever makes it touches the topics by which `history-queries` watches its kind.
+ * Records a change. The caller must touch the topics that `history-queries` watches for this kind.
  *
- * @param lastIndex of the change before of the same key
+ * @param lastIndex the index of the previous change to the same key
  */
 export function record(
   change: Change,
@@ -102,13 +109,13 @@ function descriptionOf({ aclTokens }: Tables, accessor: string): string {
   return Description.length > LONGEST_DETAIL ? briefly(Description) : Description;
 }
 
-/** The first line, cut where it gets long; in memory of its own. */
+/** Returns a copy of the first line, truncated if it is long. */
 export function briefly(text: string): string {
   const line = text.trimStart().split('\n', 1)[0]?.trimEnd() ?? '';
   return own(line.length > LONGEST_DETAIL ? `${line.slice(0, LONGEST_DETAIL - 1).toWellFormed()}…` : line);
 }
 
-/** Names of the fields that differ, '' for what is new. */
+/** Lists the names of the changed fields, or '' for a new object. */
 export function changedFields<T extends object>(before: T | undefined, after: T): string {
   if (before === undefined) return '';
   const names = new Set([...Object.keys(before), ...Object.keys(after)]) as Set<keyof T & string>;
@@ -116,7 +123,10 @@ export function changedFields<T extends object>(before: T | undefined, after: T)
   return briefly([...names].filter((name) => !isSameData(before[name], after[name])).join(', '));
 }
 
-/** What entries of a kind may take until they become a chunk: half of all for the eight of them. */
+/**
+ * The size at which a kind's recent entries are packed into a chunk. Together the kinds get at most half the
+ * limit.
+ */
 function recentLimit(tables: Tables): number {
   return Math.min(MAX_RECENT_BYTES, historyLimit(tables) / (2 * HISTORY_KINDS.length));
 }
@@ -147,7 +157,10 @@ function settled(full: HistoryRecord, limitBytes: number): HistoryRecord {
   };
 }
 
-/** The oldest first. A counter or a busy lock must not push out what is told of other keys. */
+/**
+ * Returns the entries oldest first, merging repeats so that a counter or busy lock does not evict the history
+ * of other keys.
+ */
 export function recentEntries({ count, hasRepeats, recent }: HistoryRecord): Remembered[] {
   if (!hasRepeats) return recent.slice(0, count);
   const newestFirst: Remembered[] = [];
@@ -171,7 +184,7 @@ function isRepeat(entry: Remembered, newer: Remembered): boolean {
   );
 }
 
-/** What each kind needs is there for it, since the greatest has to give way. */
+/** Evicts from the largest kind first, so that a busy kind cannot displace the others. */
 function dropOldest({ tables, watches }: Pick<Change, 'tables' | 'watches'>): void {
   const room = historyLimit(tables) - HISTORY_KINDS.length * recentLimit(tables);
   for (;;) {
@@ -192,19 +205,22 @@ function dropOldest({ tables, watches }: Pick<Change, 'tables' | 'watches'>): vo
   }
 }
 
-/** In memory: two bytes for each character as soon as one needs them. */
+/** In-memory size. V8 uses two bytes per character if any character is outside Latin-1. */
 function sizeOf({ json }: HistoryChunk): number {
   return ENTRY_BYTES + json.length * (/[^\0-\xff]/.test(json) ? 2 : 1);
 }
 
-/** After a user's snapshot: what led to it is worth more than what was known when it was taken. */
+/**
+ * Preserves the current history across a snapshot restore, since the changes that led to the restore matter
+ * more than the archived ones.
+ */
 export function keepHistory(from: Tables, to: Tables): void {
   to.history.clear();
   to.historyLimit.set(LIMIT, historyLimit(from));
   for (const [kind, kept] of from.history.entries()) to.history.set(kind, kept);
 }
 
-/** For snapshots: each chunk of a kind, and then the rest. */
+/** Snapshot rows: one per chunk of a kind, then one with its remaining fields. */
 export function* historyRows(
   history: MapSnapshot<HistoryRecord>,
 ): Generator<readonly [string, HistoryRecord]> {
@@ -238,7 +254,7 @@ const FIELDS = {
 } as const satisfies Remembered;
 const NAMES = Object.keys(FIELDS) as (keyof Remembered)[];
 
-/** By field: what all entries have in common, or a list; nothing where none has anything. */
+/** Columnar layout: each field is one shared value or a list, and is omitted if empty in all entries. */
 type Columns = { readonly length: number } & Partial<Record<keyof Remembered, unknown>>;
 
 function jsonOf(entries: readonly Remembered[]): string {
@@ -251,9 +267,9 @@ function jsonOf(entries: readonly Remembered[]): string {
   return JSON.stringify(columns);
 }
 
-/** The oldest first. */
+/** Decodes a chunk's entries, oldest first. */
 export function entriesOf({ json }: HistoryChunk): Remembered[] {
-  // What `jsonOf` has made.
+  // The JSON was produced by `jsonOf`.
   const { length, ...columns } = JSON.parse(json) as Columns;
   const given = Object.entries(columns);
   return Array.from({ length }, (_, i) => {

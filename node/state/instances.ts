@@ -1,4 +1,4 @@
-/** Storing and removing service instances with all their indexes; tells those who watch them. */
+/** Stores and removes service instances, maintains their indexes and notifies watchers. */
 
 import type { Service } from '../../shared/model/catalog.ts';
 import { compoundKey, exactKey, keysUnder, nameKey } from './byte-text.ts';
@@ -9,7 +9,7 @@ import { markExtinct, raiseNode, raiseService, raiseTable } from './table-indexe
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
 
-/** Replaces the record of an instance, its service as well as its checks. Raises no index and wakes nobody. */
+/** Replaces an instance's record, including its checks, without raising an index or waking watchers. */
 export function replaceInstance(tables: Tables, instance: InstanceRecord): void {
   const { nodeKey, service } = instance;
   const id = nameKey(service.ID);
@@ -52,13 +52,13 @@ export function removeInstance(change: Change, instance: InstanceRecord, nodeNam
   touchServices(change, nodeName);
 }
 
-/** An instance's record or that of its node has changed. */
+/** Notifies watchers that an instance or its node has changed. */
 export function touchInstance(change: Change, service: Service): void {
   change.watches.touch(topic.service(service.Service));
   touchHealth(change, service);
 }
 
-/** A check that counts for the instance has changed. */
+/** Notifies watchers that a check affecting the instance has changed. */
 export function touchHealth(change: Change, service: Service): void {
   change.watches.touch(topic.serviceHealth(service.Service));
   const connect = connectName(service);
@@ -76,7 +76,7 @@ function touchServices(change: Change, nodeName: string): void {
   change.watches.touch(topic.node(nodeName));
 }
 
-/** The name has lost an instance: perhaps its last. */
+/** Updates a service's index after it loses an instance, and marks it extinct if that was the last. */
 function leaveName(change: Change, service: Service): void {
   const { tables, index } = change;
   if (hasInstances(tables, service.Service)) raiseService(tables, service.Service, index);
@@ -104,7 +104,7 @@ function isSameName(a: Service, b: Service): boolean {
   return nameKey(a.Service) === nameKey(b.Service);
 }
 
-/** Keeps, per service name and tag, how many instances have it. */
+/** Maintains the instance count per service name and tag. */
 export function countTags(tables: Tables, service: Service, by: 1 | -1): void {
   const name = service.Service;
   count(tables, exactKey(name), name, undefined, by);

@@ -1,4 +1,4 @@
-/** One copy of texts that many records repeat, and no text that keeps a decoded command alive. */
+/** Interns repeated strings, and copies others so that they do not retain a decoded command. */
 
 import { emptyJson } from '../../shared/go-json.ts';
 import { isEmptyJson } from '../../shared/json.ts';
@@ -11,8 +11,8 @@ const MOST_SHARED = 65_536;
 let shared = new Map<string, string>();
 
 /**
- * A text of its own memory: decoders hand out slices, and a slice keeps all it was cut from. Short texts come back
- * as the same string each time, as long as there is room; that saves memory only and is never relied upon.
+ * Copies a string, because decoders return slices that retain their parent. Short strings are interned in a
+ * bounded table, purely to save memory.
  */
 export function own(text: string): string {
   if (text === '') return '';
@@ -35,7 +35,7 @@ function flatCopy(text: string): string {
 const MOST_SHARED_LISTS = 4096;
 let sharedLists = new Map<string, string[]>();
 
-/** A list of texts such as tags, which many have in common: as with `own`, the same one each time. */
+/** Interns a string list, such as tags, as `own` does for strings. */
 export function ownTexts(texts: readonly string[]): string[] {
   const json = JSON.stringify(texts);
   const known = sharedLists.get(json);
@@ -47,7 +47,7 @@ export function ownTexts(texts: readonly string[]): string[] {
   return copy;
 }
 
-/** A deep copy of JSON-like data made of owned texts. Keys `__proto__` stay ordinary keys. */
+/** Deep-copies JSON-like data and interns its strings. `__proto__` remains an ordinary key. */
 export function ownData<T>(value: T): T;
 export function ownData(value: unknown): unknown {
   if (typeof value === 'string') return own(value);
@@ -58,7 +58,7 @@ export function ownData(value: unknown): unknown {
   return value;
 }
 
-/** As `ownData`, with all fields of the shape in its order, but for those that are left out when they say nothing. */
+/** Like `ownData`, but with all schema fields in schema order, except empty optional ones. */
 export function ownShape<T>(shape: Shape<T>, value: T): T;
 export function ownShape(shape: Shape, value: unknown): unknown {
   if (isList(shape) && Array.isArray(value)) return value.map((item) => ownShape(shape.of, item));
@@ -75,7 +75,7 @@ export function ownShape(shape: Shape, value: unknown): unknown {
   return Object.fromEntries(said);
 }
 
-/** As `ownData`, the keys in ascending order: what a Go map is rendered as. null stays null. */
+/** Like `ownData`, but with sorted keys, as Go renders a map. Preserves null. */
 export function ownMap<V>(map: Readonly<Record<string, V>> | null | undefined): Record<string, V> | null {
   if (map === null || map === undefined) return null;
   const entries = Object.entries(map).map(([key, item]): [string, V] => [own(key), ownData(item)]);

@@ -1,4 +1,4 @@
-/** Reads of the keys, and the index that each of them has. */
+/** KV reads and their blocking-query indexes. */
 
 import { LazyList } from '../../shared/lazy-list.ts';
 import type { KvEntry } from '../../shared/model/kv.ts';
@@ -41,8 +41,8 @@ export function* entriesUnder(tables: Tables, prefix: string): Steps<Answer<Lazy
 }
 
 /**
- * Keys that start with the prefix, ascending by bytes. With a separator each is cut after the first one beyond the
- * prefix, and what is then equal is listed once.
+ * Lists the keys with the prefix in byte order. With a separator, keys are truncated after its first
+ * occurrence past the prefix and deduplicated.
  */
 export function* keysStarting(tables: Tables, prefix: string, separator: string): Steps<Answer<string[]>> {
   const value: string[] = [];
@@ -73,15 +73,16 @@ export function heldKeys(tables: Tables): Answer<Lock[]> {
   return answerFrom(['kvs'], [topic.kvTree('')], held);
 }
 
-/** The value of a key as bytes; undefined when it is missing. */
+/** A key's stored record, or undefined if it is missing. */
 export function keyRecord(tables: Tables, key: string): KvRecord | undefined {
   return tables.kv.get(byteText(key));
 }
 
 /**
- * The index of what is under the prefix, and what wakes who waits for more: entries and what is known of deletions. Where
- * there was nothing, any change nearby does, with the index of the whole table: clients that watch one folder after the
- * other (Spring Cloud) rely on it, or they would notice changes of the next one only when the wait is over.
+ * The index and topics of a prefix query, from its entries and tombstones. A prefix with neither uses the
+ * table index and wakes on changes in the nearest non-empty parent. Clients that watch folders sequentially
+ * (Spring Cloud) rely on this; otherwise they would see changes to the next folder only after the wait times
+ * out.
  */
 function* changesUnder(
   tables: Tables,
@@ -105,7 +106,7 @@ function* changesUnder(
 
 const MOST_FOLDERS_UP = 8;
 
-/** The lowest folder above that holds anything; '' is the top. */
+/** The nearest non-empty parent folder, or '' for the root. */
 function nearestFolder(tables: Tables, prefix: string): string {
   let folder = prefix;
   for (let up = 0; up < MOST_FOLDERS_UP && folder !== ''; up++) {

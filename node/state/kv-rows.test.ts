@@ -5,7 +5,7 @@ import { decodeKvRow, encodeKvRow } from './kv-rows.ts';
 import { packBytes, unpackBytes } from './packed-bytes.ts';
 import type { KvRecord } from './records.ts';
 
-// As snapshot.ts has it.
+// The same options as in snapshot.ts.
 const AUTO_INT64: object = { int64AsType: 'auto' };
 const packr = new Packr({ useRecords: false, ...AUTO_INT64 });
 
@@ -46,8 +46,8 @@ function encoded(record: KvRecord): Buffer {
   return Buffer.from(bytes);
 }
 
-describe('rows of keys', () => {
-  it.each(RECORDS.map((record, i) => [i, record] as const))('come back, record %i', (_, record) => {
+describe('KV snapshot rows', () => {
+  it.each(RECORDS.map((record, i) => [i, record] as const))('round-trip, record %i', (_, record) => {
     const bytes = encoded(record);
     const row = decodeKvRow(Buffer.concat([Buffer.alloc(3), bytes, Buffer.alloc(3)]), 3, 3 + bytes.length);
     expect(row).toEqual({ key: byteText(record.key), record });
@@ -58,7 +58,7 @@ describe('rows of keys', () => {
   });
 
   it.each(RECORDS.map((record, i) => [i, record] as const))(
-    'that the general encoder wrote are understood, record %i',
+    'from the general encoder are decoded, record %i',
     (_, record) => {
       const bytes = Buffer.from(packr.pack(generalRow(record)));
       const row = decodeKvRow(bytes, 0, bytes.length);
@@ -71,13 +71,13 @@ describe('rows of keys', () => {
     expect(decodeKvRow(bytes, 0, bytes.length)).toEqual({ key: 'a/b', record: PLAIN });
   });
 
-  it('that are out of the ordinary are left to the general encoder', () => {
+  it('with unusual values fall back to the general encoder', () => {
     expect(encodeKvRow('a', { ...PLAIN, flags: 2n ** 63n })).toBeUndefined();
     expect(encodeKvRow('a', { ...PLAIN, value: new Uint8Array(65_536) })).toBeUndefined();
     expect(encodeKvRow('k'.repeat(65_536), PLAIN)).toBeUndefined();
   });
 
-  it('that are cut, too long or something else are not taken', () => {
+  it('are rejected if truncated, oversized or of another type', () => {
     const bytes = encoded({ ...PLAIN, flags: 2 ** 40, value: 'v'.repeat(300), session: 's'.repeat(40) });
     for (let end = 0; end < bytes.length; end++) expect(decodeKvRow(bytes, 0, end)).toBeUndefined();
     const longer = Buffer.concat([bytes, Buffer.alloc(1)]);

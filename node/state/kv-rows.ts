@@ -1,6 +1,6 @@
 /**
- * Rows of the table of keys in a snapshot, written and read without a decoder in between: there are a million of them,
- * and what a general one allocates for each costs more than the row. The bytes are msgpack: an array of seven.
+ * A specialized codec for KV snapshot rows, each a msgpack array of seven. A snapshot can hold a million
+ * rows, and a general codec's allocations would cost more than the rows themselves.
  */
 
 import { fromByteText } from './byte-text.ts';
@@ -8,9 +8,9 @@ import { ownData } from './interning.ts';
 import { LARGEST_STRING, type PackedBytes, packBytes } from './packed-bytes.ts';
 import type { KvRecord } from './records.ts';
 
-/** A record, and its key as the table has it. */
+/** A record with its table key. */
 export interface KvRow {
-  /** Byte text. */
+  /** A binary string; see `byteText`. */
   readonly key: string;
   readonly record: KvRecord;
 }
@@ -26,7 +26,7 @@ const UINT_32 = 0xce;
 const DOUBLE = 0xcb;
 const LONGEST_KEY = 0xffff;
 const LARGEST_BIN_16 = 0xffff;
-/** Header bytes of the array, of both texts, of the value, and of four doubles. */
+/** Maximum overhead: the headers of the array, two strings and the value, plus four doubles. */
 const MOST_BESIDE_CONTENT = 1 + 3 + 3 + 3 + 4 * 9;
 
 let scratch = Buffer.allocUnsafeSlow(64 << 10);
@@ -54,9 +54,10 @@ export function encodeKvRow(key: string, record: KvRecord): Uint8Array | undefin
 }
 
 /**
- * Reads the row that fills `bytes` from `start` up to `end`.
+ * Decodes the row in `bytes` from `start` to `end`.
  *
- * @returns undefined when it is not of the plain form that `encodeKvRow` writes; a general decoder may know better
+ * @returns undefined unless it has the form written by `encodeKvRow`; the caller then uses the general
+ * decoder
  */
 export function decodeKvRow(bytes: Buffer, start: number, end: number): KvRow | undefined {
   if (bytes[start] !== ARRAY_OF_SEVEN) return undefined;
@@ -137,7 +138,7 @@ function putNumber(at: number, value: number): number {
   return scratch.writeDoubleBE(value, at + 1);
 }
 
-/** Invariant: `#at ≤ #end` unless something did not fit, which `isDone` tells at the end. */
+/** Invariant: `#at ≤ #end` unless decoding failed, which `isDone` reports at the end. */
 class RowCursor {
   readonly #bytes: Buffer;
   readonly #end: number;
@@ -149,12 +150,12 @@ class RowCursor {
     this.#end = end;
   }
 
-  /** Whether all was of the plain form and nothing is left. */
+  /** Whether the row decoded without errors or trailing bytes. */
   get isDone(): boolean {
     return this.#at === this.#end;
   }
 
-  /** As byte text. */
+  /** Reads a binary string. */
   text(): string {
     const head = this.#u8();
     if (head >= 0xa0 && head < 0xc0) return this.#latin1(head & 0x1f);
@@ -191,7 +192,7 @@ class RowCursor {
     return 0;
   }
 
-  /** Nothing that follows can make this a plain row any more. */
+  /** Marks decoding as permanently failed. */
   #refuse(): void {
     this.#at = Number.POSITIVE_INFINITY;
   }

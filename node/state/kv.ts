@@ -1,4 +1,4 @@
-/** Writes to the keys: sets, locks, deletions, each by Consul's rules for indexes and sessions. */
+/** KV writes (set, lock and delete), following Consul's rules for indexes and sessions. */
 
 import type { Uint64 } from '../../shared/model/shape.ts';
 import { byteText, compoundKey, fromByteText, keysFrom, keysUnder } from './byte-text.ts';
@@ -14,14 +14,17 @@ import { raiseReaped, raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
 
-/** What a write brings; who holds the lock and all indexes come from the state. */
+/** The caller-supplied fields of a write. The lock holder and indexes come from the state. */
 export interface KvWrite {
   readonly key: string;
   readonly value: PackedBytes;
   readonly flags: Uint64;
 }
 
-/** Sets a key. The lock's holder stays, but its LockIndex starts anew, as in Consul. An identical write is none. */
+/**
+ * Sets a key. As in Consul, the lock holder is preserved and LockIndex is reset. An identical write is a
+ * no-op.
+ */
 export function setKey(change: Change, write: KvWrite): true {
   const key = byteText(write.key);
   const existing = change.tables.kv.get(key);
@@ -29,7 +32,7 @@ export function setKey(change: Change, write: KvWrite): true {
   return true;
 }
 
-/** Sets a key if its ModifyIndex is the given one; 0: if it does not exist. */
+/** Check-and-set on ModifyIndex. 0 requires that the key does not exist. */
 export function setKeyIfUnchanged(change: Change, write: KvWrite, modifyIndex: number): boolean {
   const key = byteText(write.key);
   const existing = change.tables.kv.get(key);
@@ -66,7 +69,11 @@ export function hasLockDelay(tables: Tables, key: string, nowMs: number): boolea
   return isLockDelayed(tables, byteText(key), nowMs);
 }
 
-/** Sets a key and frees it, if the session holds it. @throws Refusal when no session is given */
+/**
+ * Sets a key and releases its lock, if the session holds it.
+ *
+ * @throws Refusal if no session is given
+ */
 export function unlockKey(change: Change, write: KvWrite, session: string): boolean {
   if (session === '') throw new Refusal('missing session');
   const key = byteText(write.key);
@@ -76,7 +83,7 @@ export function unlockKey(change: Change, write: KvWrite, session: string): bool
   return true;
 }
 
-/** The session that held the key is gone. */
+/** Releases a lock whose session was invalidated. */
 export function releaseKey(change: Change, record: KvRecord): void {
   put(change, byteText(record.key), record, record, '', record.lockIndex);
 }
@@ -99,7 +106,7 @@ export function deleteKeyIfUnchanged(change: Change, key: string, modifyIndex: n
   return deleteKey(change, key);
 }
 
-/** Deletes all keys that start with the prefix, '' for all there are. */
+/** Deletes all keys with the prefix. '' deletes every key. */
 export function deleteTree(change: Change, prefix: string): true {
   const { tables, watches, index } = change;
   const bytes = byteText(prefix);
@@ -111,16 +118,16 @@ export function deleteTree(change: Change, prefix: string): true {
   raiseTable(tables, 'kvs', index);
   watches.touchRange(tree, before, Count, 'changed');
   record(change, 'key', 'deleted', { Key: own(prefix), Detail: WITH_ALL_BELOW, Count });
-  // It is told of keys, too, that weren't there.
+  // The entry also appears in the history of keys under the prefix that did not exist.
   watches.touch(topic.history);
-  // One tombstone covers the whole tree. Older ones below it must go: a list that finds one of them, and nothing
-  // else, would take its index and go backwards; a list that finds nothing takes the table's.
+  // One tombstone covers the tree. Older ones under it must be removed: a list that found only such a
+  // tombstone would report its index and go backwards, whereas an empty list reports the table index.
   unearth(change, tree);
   if (prefix !== '') entomb(change, bytes);
   return true;
 }
 
-/** Deleted keys are locked no longer. Either these are few, or those that are locked. */
+/** Removes deleted keys from the session index, iterating over the smaller of the two sets. */
 function forgetHolders(
   { kvBySession }: Tables,
   prefix: string,
@@ -147,7 +154,7 @@ export function delayLock({ tables, nowMs }: Change, key: string, delayMs: numbe
   tables.lockDelays.set(byteText(key), { untilMs: nowMs + delayMs });
 }
 
-/** No lock delay is longer, so one that seems to be says that the clock was set back; then it doesn't count. */
+/** A longer remaining delay means that the clock was set back, and is ignored. */
 const LONGEST_LOCK_DELAY_MS = 60_000;
 
 function isLockDelayed(tables: Tables, key: string, nowMs: number): boolean {
@@ -157,7 +164,7 @@ function isLockDelayed(tables: Tables, key: string, nowMs: number): boolean {
   return leftMs > 0 && leftMs <= LONGEST_LOCK_DELAY_MS;
 }
 
-/** Forgets deletions up to an index and lock delays that are over. */
+/** Removes tombstones up to an index, and expired lock delays. */
 export function reapTombstones(change: Change, upToIndex: number): void {
   const { tables, nowMs } = change;
   let newest = 0;
@@ -235,7 +242,7 @@ function remove({ tables, watches, index }: Change, key: string, record: KvRecor
   watches.touchKey(key);
 }
 
-/** The index of a list is a function of the state: an answer kept from before must not differ from a new one. */
+/** Removes tombstones and invalidates cached lists, whose index must equal that of a fresh read. */
 function unearth({ tables, watches }: Change, range: KeyRange): void {
   const before = tables.tombstones.snapshot();
   const count = tables.tombstones.deleteRange(range);

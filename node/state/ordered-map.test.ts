@@ -4,7 +4,7 @@ import { SeededRandom } from '../../shared/simulated-env.ts';
 import type { MapSnapshot } from './ordered-map.ts';
 import { OrderedMap, transact } from './ordered-map.ts';
 
-/** The same thing without a tree. */
+/** A model implementation without a tree. */
 class SortedArray {
   entries: (readonly [string, number])[] = [];
 
@@ -36,7 +36,7 @@ function scanned(map: MapSnapshot<number>, from: string, to: string | undefined)
 }
 
 describe('OrderedMap against a sorted array', () => {
-  it.each([1, 2, 3, 4])('does the same for random changes, seed %i', (seed) => {
+  it.each([1, 2, 3, 4])('matches under random changes, seed %i', (seed) => {
     const random = new SeededRandom(seed);
     const map = new OrderedMap<number>();
     const oracle = new SortedArray();
@@ -70,7 +70,7 @@ describe('OrderedMap against a sorted array', () => {
     }
   });
 
-  it('deletes ranges of a map of several levels, again and again', () => {
+  it('deletes ranges repeatedly from a multi-level tree', () => {
     const random = new SeededRandom(5);
     const map = new OrderedMap<number>();
     const keys = Array.from({ length: 50_000 }, (_, i) => String(i).padStart(5, '0'));
@@ -109,7 +109,7 @@ describe('OrderedMap scans', () => {
     expect(found).toEqual(['a', 'a/1', 'a/2', 'ab']);
   });
 
-  it('stops when told to', () => {
+  it('stops when the visitor returns false', () => {
     const found: string[] = [];
     map.scan({ from: '', to: undefined }, (_, key) => {
       found.push(key);
@@ -124,8 +124,8 @@ describe('OrderedMap scans', () => {
   });
 });
 
-describe('OrderedMap in the past', () => {
-  it('keeps every snapshot as it was, whatever comes later', () => {
+describe('OrderedMap snapshots and rollback', () => {
+  it('isolates snapshots from later changes', () => {
     const random = new SeededRandom(7);
     const map = new OrderedMap<number>();
     const kept: { view: MapSnapshot<number>; content: unknown }[] = [];
@@ -138,7 +138,7 @@ describe('OrderedMap in the past', () => {
     for (const { view, content } of kept) expect(contentOf(view)).toEqual(content);
   });
 
-  it('may be changed by itself', () => {
+  it('lets a snapshot be modified independently', () => {
     const random = new SeededRandom(8);
     const maps = [new OrderedMap<number>()];
     const oracles = [new Map<string, number>()];
@@ -161,7 +161,7 @@ describe('OrderedMap in the past', () => {
       expect(contentOf(map)).toEqual([...(oracles[i] ?? [])].sort(([a], [b]) => (a < b ? -1 : 1)));
   });
 
-  it.each([1, 2, 3])('is as it was when a change throws, also one inside another, seed %i', (seed) => {
+  it.each([1, 2, 3])('rolls back a transaction that throws, including nested ones, seed %i', (seed) => {
     const random = new SeededRandom(seed);
     const maps = [new OrderedMap<number>(), new OrderedMap<number>()];
     const contents = () => maps.map(contentOf);

@@ -1,4 +1,4 @@
-/** A map ordered by key whose past can be kept for free: a B+tree that copies only paths a snapshot still shares. */
+/** An ordered map with constant-time snapshots, implemented as a copy-on-write B+tree. */
 
 import type { Steps } from '../../shared/steps.ts';
 import {
@@ -18,7 +18,7 @@ import {
   without,
 } from './tree-nodes.ts';
 
-/** Keys from the first on, up to and without the second; undefined: to the end. */
+/** The half-open range [from, to). An undefined `to` is unbounded. */
 export interface KeyRange {
   readonly from: string;
   readonly to: string | undefined;
@@ -26,24 +26,27 @@ export interface KeyRange {
 
 export const ALL: KeyRange = { from: '', to: undefined };
 
-/** A map as it was at one moment. */
+/** A read-only, point-in-time view. */
 export type MapSnapshot<V> = Omit<OrderedMap<V>, 'set' | 'delete' | 'deleteRange' | 'clear'>;
 
 interface Replaced {
   readonly map: OrderedMap<unknown>;
   readonly key: string;
-  /** undefined: there was nothing. */
+  /** Undefined if the key was absent. */
   readonly previous: unknown;
 }
 
-/** By the change in progress, in any map: changes are synchronous, so there is one at a time. Functions put a map back. */
+/**
+ * The current transaction's undo log, shared by all maps since transactions are synchronous. A function entry
+ * restores a whole map.
+ */
 let replaced: (Replaced | (() => void))[] | undefined;
-/** Counts changes and those inside them. */
+/** Incremented when a transaction, nested or not, starts or ends. */
 let changes = 0;
 
 /**
- * Runs a change of any maps. When it throws, they hold again what they held before. That is noted down key by key: keeping
- * the maps' past instead would have each change copy a path of every tree that it touches.
+ * Runs a transaction over any maps and rolls them back if it throws. It uses an undo log, because snapshots
+ * would make each transaction copy a path in every tree it touches.
  */
 export function transact<T>(change: () => T): T {
   const outer = replaced;
@@ -77,7 +80,7 @@ export class OrderedMap<V> {
   #version = 0;
   #root: TreeNode<V>;
   #size: number;
-  /** The key that was noted down last, and in which change. */
+  /** The last key added to the undo log, and its transaction. */
   #notedKey = '';
   #notedIn = 0;
 
@@ -97,7 +100,7 @@ export class OrderedMap<V> {
     return node.keys[at] === key ? node.values[at] : undefined;
   }
 
-  /** @returns what the key held before */
+  /** @returns the previous value */
   set(key: string, value: V): V | undefined {
     this.#root = this.#editable(this.#root);
     const { split, previous } = this.#insert(this.#root, key, value);
@@ -106,7 +109,7 @@ export class OrderedMap<V> {
     return previous;
   }
 
-  /** @returns what the key held; undefined when it was not there */
+  /** @returns the removed value, or undefined if the key was absent */
   delete(key: string): V | undefined {
     const value = this.get(key);
     if (value === undefined) return undefined;
@@ -118,10 +121,14 @@ export class OrderedMap<V> {
     return value;
   }
 
-  /** Takes hardly longer for many keys than for one. @returns how many there were */
+  /**
+   * Deletes whole subtrees at once, so large ranges are cheap.
+   *
+   * @returns the number of deleted keys
+   */
   deleteRange(range: KeyRange): number {
     const [root, size] = [this.#root, this.#size];
-    // All nodes belong to the past now, which an undone change brings back.
+    // Freeze all nodes, so that a rollback can restore the old root.
     this.#version++;
     const left = without(root, range.from, range.to, this.#version);
     if (left.removed === 0) return 0;
@@ -149,21 +156,21 @@ export class OrderedMap<V> {
     scanNode(this.#root, prefix, (key) => key.startsWith(prefix), visit);
   }
 
-  /** Whether the range has more keys than so many. */
+  /** Whether the range has more than `most` keys. */
   hasMoreThan(most: number, range: KeyRange): boolean {
     let count = 0;
     this.scan(range, () => ++count <= most);
     return count > most;
   }
 
-  /** What keys of the range hold, ascending. */
+  /** The values in the range, in key order. */
   values(range: KeyRange = ALL): V[] {
     const found: V[] = [];
     this.scan(range, (value) => found.push(value));
     return found;
   }
 
-  /** As `scan`, a few dozen keys a step. The map must not change meanwhile: take a snapshot. */
+  /** Like `scan`, but yields every few dozen keys. The map must not change meanwhile, so use a snapshot. */
   *scanInSteps({ from, to }: KeyRange, visit: Visit<V>): Steps<void> {
     const ahead: TreeNode<V>[] = [this.#root];
     for (let node = ahead.pop(); node !== undefined; node = ahead.pop()) {
@@ -181,7 +188,7 @@ export class OrderedMap<V> {
     }
   }
 
-  /** As `values`, a few dozen a step. */
+  /** Like `values`, but yields every few dozen keys. */
   *valuesInSteps(range: KeyRange): Steps<V[]> {
     const found: V[] = [];
     yield* this.scanInSteps(range, (value) => found.push(value));
@@ -202,14 +209,14 @@ export class OrderedMap<V> {
     return copy;
   }
 
-  /** A root with one child isn't needed. */
+  /** Collapses root nodes that have a single child. */
   #lower(): void {
     while (this.#root instanceof Inner && this.#root.children.length === 1) {
       this.#root = this.#root.children[0] as TreeNode<V>;
     }
   }
 
-  /** What counts is what was there first: a record that grows check by check is noted down once. */
+  /** Adds to the undo log. Consecutive writes to one key need only the first previous value. */
   #note(key: string, previous: V | undefined): void {
     if (replaced === undefined || (this.#notedIn === changes && this.#notedKey === key)) return;
     replaced.push({ map: this, key, previous });

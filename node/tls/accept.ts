@@ -1,28 +1,28 @@
-/** Takes connections that may begin with TLS or without: the first byte tells. */
+/** Accepts TLS and plaintext connections on one port by inspecting the first byte. */
 
 import type { Socket } from 'node:net';
 import { createServer, type Server, type TLSSocket, type TlsOptions } from 'node:tls';
 import type { Clock } from '../../shared/env.ts';
 
-/** Of a record that holds a handshake, in every version of TLS. No other protocol of an agent begins so. */
+/** The handshake record type in every TLS version. No other agent protocol starts with this byte. */
 const HANDSHAKE = 22;
 
 export interface SecureListening {
-  /** How TLS is spoken with who connects now; open connections keep what they began with. undefined: not at all. */
+  /** The current TLS options, or undefined if TLS is disabled. Changes affect only new connections. */
   readonly options: () => TlsOptions | undefined;
-  /** Until a connection has said how it goes on, and again until TLS stands; milliseconds. */
+  /** Timeout for the first byte, and again for the TLS handshake. */
   readonly handshakeTimeoutMs: number;
   readonly clock: Clock;
   readonly onSecure: (socket: TLSSocket) => void;
-  /** Its first bytes are still to be read. */
+  /** Receives a plaintext socket with its first bytes unread. */
   readonly onPlain: (socket: Socket) => void;
   readonly onFailed?: (socket: Socket, error: Error) => void;
 }
 
-/** @returns what takes a connection that nobody has read from */
+/** @returns a handler for new sockets that have not been read from */
 export function acceptSecurely(listening: SecureListening): (socket: Socket) => void {
   const { clock, handshakeTimeoutMs, onFailed, onPlain, onSecure } = listening;
-  /** It never listens, and is made anew for other options. */
+  /** A TLS server that never listens. It is recreated when the options change. */
   let server: { readonly options: TlsOptions; readonly speaks: Server } | undefined;
   const serverFor = (options: TlsOptions): Server => {
     if (server?.options === options) return server.speaks;
@@ -37,7 +37,7 @@ export function acceptSecurely(listening: SecureListening): (socket: Socket) => 
   return (socket) => {
     const silence = clock.setTimer(handshakeTimeoutMs, () => socket.destroy());
     socket.on('close', () => silence.cancel());
-    // Whoever goes on with it hears of the failure by himself.
+    // The socket's next owner attaches its own error listener.
     socket.on('error', () => undefined);
     socket.once('data', (first: Buffer) => {
       silence.cancel();

@@ -1,4 +1,4 @@
-/** What files are refused, in which words, and that a reload with broken ones changes nothing. */
+/** Error messages for invalid TLS files, and atomicity of reloads. */
 
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -52,15 +52,15 @@ test.each<[Internal, string]>([
   [{ caPath: 'nope' }, 'lstat nope: no such file or directory'],
   [{ caPath: empty }, 'Error loading from CAPath: no CAs found'],
   [{ caFile: keyFile }, `failed to parse PEM of ${keyFile}: it holds no certificate`],
-])('%j is refused', (settings, text) => {
+])('rejects %j', (settings, text) => {
   expect(() => new AgentTls(configOf(settings))).toThrow(expect.objectContaining({ message: text }));
 });
 
-test('a lone half of a pair is no certificate', () => {
+test('ignores a certificate without a key', () => {
   expect(new AgentTls(configOf({ certFile })).rpc.own).toBeUndefined();
 });
 
-test('a reload takes up new files as a whole, and nothing when one is broken', () => {
+test('a reload applies all new files, or none if one is invalid', () => {
   const config = configOf({ certFile, keyFile, caFile });
   const tls = new AgentTls(config);
   const before = tls.rpc;
@@ -75,7 +75,7 @@ test('a reload takes up new files as a whole, and nothing when one is broken', (
   expect(tls.rpc).toMatchObject({ own: second, verifyIncoming: true });
 });
 
-test('a reload that nobody asked for asks no more and no less of others', () => {
+test('an automatic reload preserves the verify settings', () => {
   const tls = new AgentTls(configOf({ certFile, keyFile, caFile, verifyIncoming: true }));
   const next = configOf({ certFile, keyFile, caFile });
   expect(tls.verifiesAs(next)).toBe(false);

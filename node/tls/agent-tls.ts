@@ -1,4 +1,6 @@
-/** Everything that an agent shows and believes over TLS. A reload replaces it for new connections. */
+/**
+ * The agent's TLS certificates, trusted CAs and verification settings. A reload affects only new connections.
+ */
 
 import { constants, type X509Certificate } from 'node:crypto';
 import type { SecureContextOptions, TlsOptions } from 'node:tls';
@@ -7,31 +9,31 @@ import type { Config } from '../config/config.ts';
 import { CIPHER_SUITES, type ListenerTls, TLS_VERSIONS } from '../config/tls-settings.ts';
 import { type CertifiedKey, type Credentials, certificatesIn, loadCredentials } from './credentials.ts';
 
-/** What comes from the servers beside the agent's files. Authorities are PEM. */
+/** Credentials obtained from the servers, in addition to the configured files. CA certificates are PEM. */
 export interface AutomaticCredentials {
   readonly own?: CertifiedKey;
-  /** Who signs the certificates of servers. */
+  /** The CAs that issue server certificates. */
   readonly authorities?: readonly string[];
-  /** Who signs those of client agents. */
+  /** The CAs that issue client agent certificates. */
   readonly clientAuthorities?: readonly string[];
   readonly verifyServerHostname?: boolean;
 }
 
-/** How TLS is spoken on one kind of connections. */
+/** The TLS profile of one protocol. */
 export interface TlsManner extends Credentials {
   readonly verifyIncoming: boolean;
   readonly verifyOutgoing: boolean;
-  /** Versions and suites. */
+  /** Allowed TLS versions and cipher suites. */
   readonly limits: SecureContextOptions;
 }
 
 export interface RpcTlsManner extends TlsManner {
-  /** Of those, the ones who sign the certificates of servers. */
+  /** The subset of `authorities` trusted to issue server certificates. */
   readonly serverAuthorities: readonly string[];
   readonly verifyServerHostname: boolean;
 }
 
-/** PEM texts; what is missing is the system's. */
+/** PEM strings. Missing fields fall back to the system defaults. */
 export interface CheckTls extends Partial<CertifiedKey> {
   readonly ca?: string[];
   readonly serverName?: string;
@@ -48,17 +50,17 @@ interface Loaded {
   readonly rpc: Credentials;
 }
 
-/** Invariant: `rpc`, `https` and `checks` follow from `#loaded` and `#automatic`. */
+/** Invariant: `rpc`, `https` and `checks` are derived from `#loaded` and `#automatic`. */
 export class AgentTls {
   rpc: RpcTlsManner;
-  /** For servers of HTTP; undefined without a certificate. */
+  /** Options for the HTTPS listeners. Undefined without a certificate. */
   https: TlsOptions | undefined;
-  /** For checks of services, with `enable_agent_tls_for_checks`. */
+  /** Options for health checks, with `enable_agent_tls_for_checks`. */
   checks: CheckTls;
   #loaded: Loaded;
   #automatic: AutomaticCredentials = {};
 
-  /** @throws Error when a file can't be used, or something is missing for what the configuration promises */
+  /** @throws Error if a file is invalid or a required certificate is missing */
   constructor(config: TlsConfig) {
     this.#loaded = load(config);
     this.rpc = this.#rpcManner();
@@ -66,16 +68,17 @@ export class AgentTls {
     this.checks = this.#checkTls();
   }
 
-  /** Whether the configuration asks as much of others as the one in use. */
+  /** Whether `config` has the same verify settings as the active configuration. */
   verifiesAs(config: TlsConfig): boolean {
     return isDeepStrictEqual(verifying(config), verifying(this.#loaded.config));
   }
 
   /**
-   * Reads all files.
-   * @param keepsVerifying what is asked of others stays as it is
-   * @returns what takes them up
-   * @throws Error as at the start, and nothing has changed then
+   * Loads all files without applying them.
+   *
+   * @param keepsVerifying preserves the current verify settings
+   * @returns a function that applies the new configuration
+   * @throws Error as the constructor does
    */
   prepare(config: TlsConfig, keepsVerifying = false): () => void {
     const before = verifying(this.#loaded.config);
@@ -97,7 +100,7 @@ export class AgentTls {
     this.#renew();
   }
 
-  /** Those that somebody has to renew, by the key that names their file. */
+  /** The certificates that an operator must renew, each with the setting that names its file. */
   certificates(): readonly { readonly setting: string; readonly certificate: X509Certificate }[] {
     const { https, rpc } = this.#loaded;
     const listed = (block: string, { authorities, own }: Credentials) => [
@@ -136,7 +139,7 @@ export class AgentTls {
       authorities: [...serverAuthorities, ...clientAuthorities],
       serverAuthorities,
       verifyIncoming: settings.verifyIncoming,
-      // Whoever gets a certificate from the servers has to know who they are, and is to use it.
+      // An agent that obtains its certificate from the servers must authenticate them and use TLS.
       verifyOutgoing: settings.verifyOutgoing || isAutomatic(config),
       verifyServerHostname: settings.verifyServerHostname || verifyServerHostname,
       limits: limitsOf(settings),
@@ -175,7 +178,7 @@ function load(config: TlsConfig): Loaded {
   return { config, https, rpc: loadCredentials(rpc, gets) };
 }
 
-/** The servers give the agent its certificate. */
+/** Whether the agent obtains its certificate through auto-encrypt. */
 function isAutomatic({ autoEncrypt, isServer }: TlsConfig): boolean {
   return autoEncrypt.tls && !isServer;
 }
@@ -185,13 +188,13 @@ const TLS13_SUITES = ['TLS_AES_128_GCM_SHA256', 'TLS_AES_256_GCM_SHA384', 'TLS_C
 function limitsOf({ tlsCipherSuites, tlsMinVersion }: ListenerTls): SecureContextOptions {
   const minVersion = TLS_VERSIONS[tlsMinVersion as keyof typeof TLS_VERSIONS];
   const chosen = tlsCipherSuites.flatMap((name) => CIPHER_SUITES[name] ?? []);
-  // OpenSSL has the old versions only at its lowest level.
+  // OpenSSL allows TLS 1.0 and 1.1 only at security level 0.
   const isOld = minVersion === 'TLSv1' || minVersion === 'TLSv1.1';
   const suites = chosen.length === 0 ? (isOld ? ['DEFAULT'] : []) : chosen;
   const ciphers = [...TLS13_SUITES, ...suites, ...(isOld ? ['@SECLEVEL=0'] : [])].join(':');
   return {
     minVersion,
-    // Who comes again makes a new handshake: only that shows who it is.
+    // Disable session tickets, because only a full handshake presents the peer's certificate.
     secureOptions: constants.SSL_OP_NO_TICKET,
     ...(suites.length === 0 ? {} : { ciphers }),
   };

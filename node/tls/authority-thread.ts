@@ -1,4 +1,4 @@
-/** Makes one certificate authority: started for that, it ends with it. */
+/** Worker thread that generates one CA and exits. */
 
 import { parentPort, workerData } from 'node:worker_threads';
 import type { AuthoritySpec } from '../../shared/model/connect.ts';

@@ -1,4 +1,4 @@
-/** Makes the certificate authority that the servers of a datacenter keep in their state. */
+/** Generates the built-in CA that a datacenter's servers store in their state. */
 
 import { hash, X509Certificate } from 'node:crypto';
 import type { Authority, AuthoritySpec } from '../../shared/model/connect.ts';
@@ -41,7 +41,7 @@ export function newAuthority({ clusterId, config, nowMs }: AuthoritySpec): Autho
   };
 }
 
-/** Whole seconds, as certificates have them. */
+/** Formats whole seconds, the precision of certificates. */
 function goTime(date: Date): string {
   return date.toISOString().replace('.000Z', 'Z');
 }

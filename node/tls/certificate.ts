@@ -24,11 +24,11 @@ interface ValiditySpec {
 }
 
 export interface AuthoritySpec extends ValiditySpec {
-  /** DNS domains that its certificates may name; any when empty. */
+  /** Name constraints for issued certificates. Empty permits any domain. */
   readonly permittedDomains: readonly string[];
   /** Default: `Consul Agent CA` and its serial number. */
   readonly commonName?: string;
-  /** A name of its own, for whoever knows authorities by such (SPIFFE). */
+  /** A URI SAN, such as a SPIFFE ID. */
   readonly uri?: string;
 }
 
@@ -36,14 +36,14 @@ export interface LeafSpec extends ValiditySpec {
   readonly commonName: string;
   readonly dnsNames: readonly string[];
   readonly ipAddresses: readonly string[];
-  /** For TLS servers and clients; otherwise for any use. */
+  /** Restricts the extended key usage to TLS server and client authentication. */
   readonly isForTls: boolean;
-  /** A name for whoever knows its holder by such (SPIFFE). */
+  /** A URI SAN, such as a SPIFFE ID. */
   readonly uri?: string;
 }
 
 export function createAuthority(spec: AuthoritySpec): CertifiedKey {
-  // What users of the API read as a number has to fit one.
+  // The API exposes the serial as a JSON number, so it must be a safe integer.
   const serial = randomSerial(6);
   const number = BigInt(`0x${serial.toString('hex')}`);
   const name = distinguishedName(spec.commonName ?? `Consul Agent CA ${number}`);
@@ -66,7 +66,7 @@ export function createAuthority(spec: AuthoritySpec): CertifiedKey {
   return { cert, key };
 }
 
-/** @throws Error when the authority's files can't be used */
+/** @throws Error if the CA certificate or key is invalid */
 export async function createLeaf(authority: CertifiedKey, spec: LeafSpec): Promise<CertifiedKey> {
   const { key, publicKey } = keyPair();
   return { cert: signLeaf(authority, spec, publicKey), key };
@@ -75,7 +75,7 @@ export async function createLeaf(authority: CertifiedKey, spec: LeafSpec): Promi
 /**
  * @param publicKey SubjectPublicKeyInfo
  * @returns PEM
- * @throws Error as above, or when the key is none
+ * @throws Error if the CA or the public key is invalid
  */
 export function signLeaf(authority: CertifiedKey, spec: LeafSpec, publicKey: Buffer): string {
   const issuer = new X509Certificate(authority.cert);
@@ -160,14 +160,14 @@ function keyPair(): { readonly publicKey: Buffer; readonly key: string } {
   };
 }
 
-/** Without the mixed notation of IPv6 (`::ffff:1.2.3.4`), which the library reads wrongly. */
+/** Normalizes mixed IPv6 notation (`::ffff:1.2.3.4`), which the library misparses. */
 function plainAddress(ip: string): string {
   return isIP(ip) === 6 ? new URL(`http://[${ip}]`).hostname.slice(1, -1) : ip;
 }
 
 function randomSerial(length: number): Buffer {
   const serial = randomBytes(length);
-  // A number above zero in as few bytes as it needs, as DER wants it.
+  // DER requires a minimal encoding, and the serial must be positive.
   serial[0] = ((serial[0] ?? 0) & 0x7f) | 0x40;
   return serial;
 }
@@ -196,7 +196,7 @@ function keyId(publicKey: Buffer): ArrayBuffer {
   return bytes(createHash('sha256').update(publicKey).digest());
 }
 
-/** The library wants memory that holds nothing else. */
+/** Copies into a dedicated ArrayBuffer, as the library requires. */
 function bytes(content: Buffer): ArrayBuffer {
   return Uint8Array.from(content).buffer;
 }

@@ -1,4 +1,4 @@
-/** Reads the certificates, keys and authorities that the settings of one kind of connections name. */
+/** Loads the certificate, key and CAs configured for one protocol. */
 
 import { X509Certificate } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
@@ -8,21 +8,21 @@ import { messageOf } from '../../shared/errors.ts';
 import { systemText } from '../../shared/go-errors.ts';
 import type { ListenerTls } from '../config/tls-settings.ts';
 
-/** Both PEM; the certificate may be followed by those that lead to its authority. */
+/** A PEM key pair. Intermediate certificates may follow the leaf. */
 export interface CertifiedKey {
   readonly cert: string;
   readonly key: string;
 }
 
 export interface Credentials {
-  /** PEM, of all whose signature is believed. */
+  /** The trusted CA certificates, as PEM. */
   readonly authorities: readonly string[];
   readonly own: CertifiedKey | undefined;
 }
 
 /**
- * @param isAutomatic the agent gets a certificate by itself
- * @throws Error in Consul's words when a file can't be used, or something is missing for what the settings promise
+ * @param isAutomatic whether the agent obtains its certificate from the servers
+ * @throws Error with Consul's message if a file is invalid or a required certificate is missing
  */
 export function loadCredentials(settings: ListenerTls, isAutomatic: boolean): Credentials {
   const own = loadCertifiedKey(settings);
@@ -39,13 +39,17 @@ export function loadCredentials(settings: ListenerTls, isAutomatic: boolean): Cr
   return { authorities, own };
 }
 
-/** The certificates of a PEM file, in its order. @throws Error when one is broken */
+/**
+ * Parses the certificates of a PEM file in order.
+ *
+ * @throws Error if one is malformed
+ */
 export function certificatesIn(pem: string): X509Certificate[] {
   const blocks = pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
   return blocks.map((block) => new X509Certificate(block));
 }
 
-/** One of the two alone counts as none. */
+/** Returns undefined unless both files are configured. */
 function loadCertifiedKey({ certFile, keyFile }: ListenerTls): CertifiedKey | undefined {
   if (certFile === '' || keyFile === '') return undefined;
   const failed = (reason: string) => new Error(`Failed to load cert/key pair: ${reason}`);
@@ -73,7 +77,7 @@ function loadAuthorities({ caFile, caPath }: ListenerTls): string[] {
     try {
       found = certificatesIn(pem);
     } catch {
-      // Its content is not for logs: it may be a key.
+      // Never log the contents, since the file may hold a private key.
     }
     if (found.length === 0) throw new Error(`failed to parse PEM of ${path}: it holds no certificate`);
     return pem;

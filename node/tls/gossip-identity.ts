@@ -1,7 +1,7 @@
 /**
- * A certificate that only those can show who know a gossip key: its private key (Ed25519) follows from the gossip key.
- * So TLS itself proves the knowledge, both ways, for this connection alone. Nothing is signed by anybody else, and
- * nothing in the certificate but its public key means anything.
+ * A self-signed certificate whose Ed25519 key is derived from a gossip key. The TLS handshake then proves,
+ * mutually and per connection, that the peer knows the gossip key. Only the certificate's public key is
+ * significant.
  */
 
 import {
@@ -16,13 +16,13 @@ import {
 import type { CertifiedKey } from './credentials.ts';
 
 export interface GossipIdentity extends CertifiedKey {
-  /** Asked for by SNI, so that a server with several keys shows the one that its peer uses. */
+  /** Sent as SNI, so that a server with several gossip keys presents the matching certificate. */
   readonly serverName: string;
   /** SubjectPublicKeyInfo. */
   readonly publicKey: Buffer;
 }
 
-/** An Ed25519 key in PKCS #8 is this and its 32 bytes. */
+/** A PKCS #8 Ed25519 key is this prefix followed by the 32-byte seed. */
 const PKCS8_PREFIX = Buffer.from('302e020100300506032b657004220420', 'hex');
 const ED25519 = Buffer.from('300506032b6570', 'hex');
 const NO_NAME = Buffer.from('3000', 'hex');
@@ -57,7 +57,7 @@ export function isHolder(
 
 const publicKeyOf = (key: KeyObject) => key.export({ type: 'spki', format: 'der' });
 
-/** The least that X.509 takes (RFC 5280 §4.1), valid for ever. */
+/** Builds a minimal X.509 certificate (RFC 5280 §4.1) that never expires. */
 function selfSigned(key: KeyObject, publicKey: Buffer): string {
   const time = (text: string) => der(0x18, Buffer.from(text));
   const validity = der(0x30, time('20000101000000Z'), time('99991231235959Z'));
@@ -66,7 +66,7 @@ function selfSigned(key: KeyObject, publicKey: Buffer): string {
   return new X509Certificate(der(0x30, content, ED25519, signature)).toString();
 }
 
-/** @param parts below 256 bytes in all */
+/** @param parts less than 256 bytes in total */
 function der(tag: number, ...parts: readonly Buffer[]): Buffer {
   const content = Buffer.concat(parts);
   const length = content.length < 128 ? [content.length] : [0x81, content.length];

@@ -8,25 +8,22 @@ import { testAuthority } from './testing/certificates.ts';
 const folder = mkdtempSync(join(tmpdir(), 'proconsul-trust-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** Whom a process believes is settled when it starts. */
-test.skipIf(process.platform !== 'linux')(
-  "an organisation's own authority is believed like a public one",
-  () => {
-    const own = testAuthority().cert.trim();
-    const file = join(folder, 'authorities.pem');
-    writeFileSync(file, own);
-    const module = JSON.stringify(join(import.meta.dirname, '../../shared/node/system-trust.ts'));
-    const program = `
+/** A process's trust store is fixed at startup. */
+test.skipIf(process.platform !== 'linux')('trusts a private CA in the system store', () => {
+  const own = testAuthority().cert.trim();
+  const file = join(folder, 'authorities.pem');
+  writeFileSync(file, own);
+  const module = JSON.stringify(join(import.meta.dirname, '../../shared/node/system-trust.ts'));
+  const program = `
     import { getCACertificates } from 'node:tls';
     import { trustSystem } from ${module};
     trustSystem();
     const after = getCACertificates('default').map((each) => each.trim());
     console.log(after.length > 100, after.includes(${JSON.stringify(own)}));`;
-    const env = { ...process.env, SSL_CERT_FILE: file, SSL_CERT_DIR: folder };
-    const output = execFileSync(process.execPath, ['--input-type=module', '-e', program], {
-      env,
-      encoding: 'utf8',
-    });
-    expect(output).toBe('true true\n');
-  },
-);
+  const env = { ...process.env, SSL_CERT_FILE: file, SSL_CERT_DIR: folder };
+  const output = execFileSync(process.execPath, ['--input-type=module', '-e', program], {
+    env,
+    encoding: 'utf8',
+  });
+  expect(output).toBe('true true\n');
+});

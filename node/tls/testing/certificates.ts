@@ -1,4 +1,4 @@
-/** Certificates for tests: an authority, and what it signs. */
+/** A test CA that issues certificates. */
 
 import { realEnv } from '../../../shared/env.ts';
 import { createAuthority, createLeaf } from '../certificate.ts';
