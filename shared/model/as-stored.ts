@@ -1,6 +1,6 @@
 /**
- * Services and checks as answers show them that Consul does not tidy up: transactions, executed queries and what the UI
- * reads. There a list of tags that was not given is null rather than empty.
+ * Services and checks in the responses that Consul does not normalize: transactions, prepared queries and the
+ * UI endpoints. There, an empty tag list is null.
  */
 
 import type { HealthCheck, HealthEntry, Service } from './catalog.ts';

@@ -1,4 +1,4 @@
-/** Autopilot: its replicated settings, and how the servers are. */
+/** Schemas for autopilot's replicated settings and server health. */
 
 import { INDEXES } from './catalog.ts';
 import {
@@ -32,7 +32,7 @@ const settings = <Time extends Shape>(time: (doc: string, notes?: Notes) => Time
   UpgradeVersionTag: text(),
 });
 
-/** As servers keep them: durations are nanoseconds. */
+/** The stored form, with durations in nanoseconds. */
 export const AutopilotSettings = struct(
   'How servers are looked after; what is left out is set to its default.',
   settings(duration),

@@ -1,6 +1,6 @@
 /**
- * Nodes, services and checks as on the wire: names, key order and null-ness are Consul's. Build objects with keys in the
- * declared order: `JSON.stringify` keeps it.
+ * Wire schemas for nodes, services and checks. Field names, order and nullability match Consul. Build objects
+ * with keys in the declared order, because `JSON.stringify` preserves it.
  */
 
 import {
@@ -21,12 +21,12 @@ import {
 
 export type CheckStatus = 'passing' | 'warning' | 'critical';
 
-/** What every stored object has besides. Bodies may hold them, and they don't count. */
+/** The Raft indexes of every stored object. They are accepted and ignored in request bodies. */
 export const INDEXES = {
   CreateIndex: int('Raft index at which it was made.', { min: 0 }),
   ModifyIndex: int('Raft index of its last change.', { min: 0 }),
 };
-/** Of what no server has stored. */
+/** The indexes of an object that has not been stored. */
 export const NO_INDEXES = { CreateIndex: 0, ModifyIndex: 0 };
 const drops = Object.keys(INDEXES);
 
@@ -71,7 +71,7 @@ export const Weights = struct(
 );
 export type Weights = Static<typeof Weights>;
 
-/** `portsProblem` says what a list of them must be like. */
+/** `portsProblem` validates a list of ports. */
 export const ServicePort = struct(
   'One of several ports of a service.',
   {
@@ -83,7 +83,7 @@ export const ServicePort = struct(
 );
 export type ServicePort = Static<typeof ServicePort>;
 
-/** Go decodes these apart, and takes their names in snake case too. */
+/** In Consul, these types have their own decoder, which also accepts snake-case names. */
 const MESH = { isApart: true, isSnakeToo: true } as const;
 const MeshGateway = struct('', { Mode: optional(text()) });
 
@@ -204,7 +204,7 @@ const service = {
 export const Service = struct('One service instance.', { ...service, ...INDEXES }, { name: 'Service' });
 export type Service = Static<typeof Service>;
 
-/** Of which nothing is said, to be filled in. */
+/** A service with default values, used as a base for others. */
 export const BLANK_SERVICE: Omit<Service, keyof typeof INDEXES> = {
   ID: '',
   Service: '',
@@ -305,7 +305,7 @@ export const HealthCheck = struct(
 );
 export type HealthCheck = Static<typeof HealthCheck>;
 
-/** The definition of a check as the Go client prints it when nothing of it is known. */
+/** An empty check definition as the Go client serializes it. */
 export const UNSET_DEFINITION = {
   Interval: '0s',
   Timeout: '0s',
@@ -324,7 +324,7 @@ export const UNSET_DEFINITION = {
   GRPCUseTLS: false,
 };
 
-/** Of which nothing is said, to be filled in. */
+/** A check with default values, used as a base for others. */
 export const BLANK_CHECK: Omit<HealthCheck, keyof typeof INDEXES> = {
   Node: '',
   CheckID: '',
@@ -363,7 +363,7 @@ export const NodeWithServiceList = struct(
 );
 export type NodeWithServiceList = Static<typeof NodeWithServiceList>;
 
-/** A service as it is written: without indexes. */
+/** A service in a write request, without indexes. */
 export const CatalogService = struct('A service for the catalog.', service, {
   name: 'CatalogService',
   drops,
@@ -399,11 +399,14 @@ export const CatalogRegistration = struct(
   { name: 'CatalogRegistration', drops },
 );
 
-/** A floating service's placement, as its carrier knows it. */
+/** A fencing token: the placement of a floating service as known to its assigned agent. */
 export const FloatingFence = struct('', { ServiceID: text(), Generation: int() });
 export type FloatingFence = Static<typeof FloatingFence>;
 
-/** What servers take. Agents that carry a floating service send the fence: refused when this is not its placement. */
+/**
+ * The register RPC's arguments. An agent that runs a floating service includes its fence, and servers reject
+ * the request if the placement has changed.
+ */
 export const RegisterRequest = struct('', {
   ...registration,
   Floating: optional(FloatingFence),

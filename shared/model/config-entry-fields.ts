@@ -1,4 +1,7 @@
-/** What each kind of configuration entry holds, in wire order. An optional object is absent when it wasn't given, however empty it is. */
+/**
+ * The fields of each config entry kind, in wire order. An optional object is omitted only if it was not
+ * given, not if it is empty.
+ */
 
 import { AccessLogs, ServiceProxy, TransparentProxy } from './catalog.ts';
 import {
@@ -87,7 +90,7 @@ const tokenRequirement = object({
   Providers: objects({ Name: some, VerifyClaims: objects({ Path: texts, Value: some }) }),
 });
 const reference = { Kind: text(), Name: text(), SectionName: text() };
-/** What a controller would say of it: there is none. */
+/** Consul's controllers set this status. There are no controllers here. */
 const Status = struct('', { Conditions: orNull(listOf(anything())) });
 const directionalTls = object({ TLSMinVersion: some, TLSMaxVersion: some, CipherSuites: texts });
 const headerFilters = listed({
@@ -132,7 +135,7 @@ export const CONFIG_ENTRY_FIELDS = {
     UpstreamConfig: object({ Overrides: objects(upstream), Defaults: object(upstream) }),
     Destination: object({ Addresses: texts, Port: count }),
     MaxInboundConnections: count,
-    // Not durations that end in a unit: the names are Consul's.
+    // These are plain integers, and the `Ms` suffix is part of Consul's field names.
     LocalConnectTimeoutMs: optional(int('', { file: 'local_connect_timeout_ms' })),
     LocalRequestTimeoutMs: optional(int('', { file: 'local_request_timeout_ms' })),
     BalanceInboundConnections: some,

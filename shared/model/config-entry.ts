@@ -1,4 +1,4 @@
-/** Configuration entries of the mesh and gateways as on the wire. They are kept and given back; nothing acts on them. */
+/** Wire schemas for mesh and gateway config entries. They are stored and returned, but have no effect. */
 
 import { INDEXES } from './catalog.ts';
 import { CONFIG_ENTRY_FIELDS } from './config-entry-fields.ts';
@@ -26,7 +26,7 @@ export function isConfigEntryKind(kind: string): kind is ConfigEntryKind {
   return Object.hasOwn(CONFIG_ENTRY_FIELDS, kind);
 }
 
-/** An entry of the kind as it is written: without indexes. */
+/** The schema of an entry in a write request, without indexes. */
 export function configEntryShape(kind: ConfigEntryKind): StructShape {
   return struct('', {
     Kind: choice('', kind),
@@ -48,7 +48,7 @@ export const ConfigEntryDefinition: Shape<ConfigEntryDefinition> = unionOf(
 ) as Shape<ConfigEntryDefinition>;
 
 export interface ConfigEntry extends ConfigEntryDefinition {
-  /** Of what it says. */
+  /** A hash of the entry's content. */
   readonly Hash: Uint64;
   readonly CreateIndex: number;
   readonly ModifyIndex: number;

@@ -1,4 +1,4 @@
-/** The authority of the servers as on the wire: whose certificates agents and services can trust. */
+/** Wire schemas for the servers' built-in CA. */
 
 import { INDEXES } from './catalog.ts';
 import { anything, bool, int, listOf, mapOf, orNull, type Static, struct, text, uint64 } from './shape.ts';
@@ -50,13 +50,13 @@ export type CaConfigurationUpdate = Static<typeof CaConfigurationUpdate>;
 export interface AuthoritySpec {
   readonly clusterId: string;
   readonly nowMs: number;
-  /** Of the configuration, what is not to be the default. */
+  /** Overrides of the default CA configuration. */
   readonly config: Readonly<Record<string, unknown>>;
 }
 
-/** The stored authority. The key never leaves the servers. */
+/** The stored CA. Its private key never leaves the servers. */
 export interface Authority {
-  /** ID of the cluster, a UUID: certificates name it. */
+  /** The cluster's UUID, which appears in certificates. */
   readonly clusterId: string;
   readonly root: CaRoot;
   /** PEM. */

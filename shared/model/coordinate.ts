@@ -1,4 +1,4 @@
-/** Network coordinates as on the wire. */
+/** Wire schemas for network coordinates. */
 
 import { float, listOf, needed, orNull, type Static, struct, text } from './shape.ts';
 

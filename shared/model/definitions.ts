@@ -1,6 +1,6 @@
 /**
- * Services and checks as an agent takes them from files and the API, runs them, and keeps them on disk: the same names
- * everywhere, and whatever was not given is absent.
+ * Service and check definitions. An agent uses the same form for configuration files, the API, its runtime
+ * state and its data directory. Unset fields are absent.
  */
 
 import { Locality, ServiceAddress, ServicePort, ServiceProxy, Weights } from './catalog.ts';
@@ -61,7 +61,9 @@ const check = {
 };
 const serviceId = optional(text('Binds it to a service of the agent.', { old: ['service_id', 'serviceid'] }));
 
-/** `PUT /v1/agent/check/register`, where alone the ID has another name. */
+/**
+ * The body of `PUT /v1/agent/check/register`, the only place where the ID field is `ID` instead of `CheckID`.
+ */
 export const CheckRegistration = struct(
   'A check for an agent: `TTL`, or one probe with an `Interval`.',
   { ID: optional(text('The name if not given.')), ServiceID: serviceId, ...check, Name: needed(text()) },
@@ -102,10 +104,10 @@ const service = {
   Locality: optional(Locality),
   Proxy: optional(ServiceProxy),
 };
-/** Go decodes these apart, and takes their names in snake case too. */
+/** In Consul, these types have their own decoder, which also accepts snake-case names. */
 const APART = { isApart: true, isSnakeToo: true } as const;
 
-/** What `Connect` may hold; only one level of sidecars makes sense, so that what is further down is not looked at. */
+/** The `Connect` field. Sidecars cannot be nested, so deeper levels are not decoded. */
 const connect = <T, I>(sidecar: Shape<T, I>) => ({
   Connect: optional(
     struct('Mesh settings.', { Native: optional(bool()), SidecarService: optional(sidecar) }, CONNECT),
@@ -126,7 +128,10 @@ export const ServiceDefinition = struct(
 );
 export type ServiceDefinition = Static<typeof ServiceDefinition>;
 
-/** `Check` first, then `Checks`. An empty `Check` is none; an empty one of several is refused later. */
+/**
+ * Returns `Check` followed by `Checks`. An empty `Check` is ignored; an empty element of `Checks` fails
+ * validation later.
+ */
 export function checksOf({
   Check,
   Checks = [],

@@ -1,4 +1,4 @@
-/** Floating services: registrations that belong to the cluster and are carried by one agent at a time. */
+/** Floating services: registrations that the cluster owns and assigns to one agent at a time. */
 
 import { HealthCheck, RegisterRequest, Service } from './catalog.ts';
 import type { CheckDefinition } from './definitions.ts';
@@ -15,7 +15,7 @@ import {
   text,
 } from './shape.ts';
 
-/** How an agent runs a check: its own form, which servers only hand on. */
+/** The agent's check definition, which is opaque to servers. */
 const definition = mapOf(anything()) as Shape as Shape<CheckDefinition>;
 
 export const FloatingCheck = struct('How a check stands in the catalog, and how an agent runs it.', {
@@ -94,8 +94,8 @@ export const FloatingDeregistration = struct('', {
 });
 export type FloatingDeregistration = Static<typeof FloatingDeregistration>;
 
-/** What a carrier is told whose placement is gone, elsewhere or newer than it knows. Followed by details. */
+/** The error prefix returned to an agent whose placement was deleted, moved or superseded. */
 export const NOT_PLACED = 'floating service is not placed so';
 
-/** What an agent is told that the leader still takes for dead. */
+/** The error returned to an agent that the leader still considers failed. */
 export const CARRIER_FAILED = 'the agent is not known to be alive, so it cannot carry floating services';

@@ -1,4 +1,4 @@
-/** What servers remember of changes. */
+/** Schemas for the servers' change history. */
 
 import { choice, int, listOf, optional, type Static, struct, text } from './shape.ts';
 
@@ -44,10 +44,10 @@ export const HistoryEntry = struct(
 );
 export type HistoryEntry = Static<typeof HistoryEntry>;
 
-/** Of the newest entries so many are looked at for those that a caller may see. */
+/** The maximum number of recent entries scanned for those that the caller may read. */
 export const MOST_HISTORY = 10_000;
 
-/** '', 0 and no kinds: any. Times are milliseconds since 1970. */
+/** A history query. Empty and zero fields match everything. Times are Unix milliseconds. */
 export const HistoryQuestion = struct('', {
   service: text('Name, any case.'),
   node: text('Name, any case.'),

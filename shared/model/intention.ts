@@ -1,4 +1,7 @@
-/** Intentions, who may talk to whom: kept as one `service-intentions` entry for each destination, shown one by one. */
+/**
+ * Intentions, the access rules between services. They are stored as one `service-intentions` entry per
+ * destination and exposed individually.
+ */
 
 import type { ConfigEntryDefinition } from './config-entry.ts';
 import { anything, int, listOf, mapOf, optional, type Static, struct, text, uint64 } from './shape.ts';
@@ -30,7 +33,7 @@ const fields = {
 export const Intention = struct('Who may talk to whom.', fields, { name: 'Intention' });
 export type Intention = Static<typeof Intention>;
 
-/** As clients write it; the servers know the rest better. */
+/** An intention in a write request. Server-computed fields are ignored. */
 export const IntentionDefinition = struct('', fields, {
   drops: ['Hash', 'DefaultAddr', 'DefaultPort', 'JWT'],
 });
@@ -53,7 +56,10 @@ export function sourcesOf(entry: ConfigEntryDefinition): readonly IntentionSourc
   return (entry.Sources ?? []) as readonly IntentionSource[];
 }
 
-/** What names a service beats what names all, and the destination counts more than the source. */
+/**
+ * Assigns precedence and sorts by it. An exact name outranks a wildcard, and the destination outweighs the
+ * source.
+ */
 export function byPrecedence<Source extends { readonly Name: string }>(
   destination: string,
   sources: readonly Source[],
@@ -64,7 +70,7 @@ export function byPrecedence<Source extends { readonly Name: string }>(
     .sort((a, b) => b.Precedence - a.Precedence);
 }
 
-/** What the entry says, one by one. */
+/** Expands a config entry into one intention per source. */
 export function intentionsOf(
   entry: ConfigEntryDefinition & { readonly CreateIndex: number; readonly ModifyIndex: number },
 ): Intention[] {

@@ -1,4 +1,4 @@
-/** Keys and values as on the wire. */
+/** The wire schema for KV entries. */
 
 import { INDEXES } from './catalog.ts';
 import { optional, orNull, type Static, struct, text, uint64 } from './shape.ts';

@@ -1,4 +1,4 @@
-/** Prepared queries as on the wire. */
+/** Wire schemas for prepared queries. */
 
 import { HealthEntry, INDEXES, SINCE_1_16 } from './catalog.ts';
 import { bool, int, listOf, mapOf, needed, orNull, type Static, struct, text } from './shape.ts';
@@ -56,7 +56,7 @@ export type PreparedQueryDefinition = Static<typeof PreparedQueryDefinition>;
 export const PreparedQuery = struct('A prepared query.', { ...query, ...INDEXES }, { name: 'PreparedQuery' });
 export type PreparedQuery = Static<typeof PreparedQuery>;
 
-/** What is known of the server that has answered a read that doesn't block. */
+/** Query metadata that these non-blocking reads embed in the response body. */
 export const EMBEDDED_META = {
   Index: int('', { min: 0 }),
   LastContact: int('Nanoseconds.', { min: 0 }),
@@ -89,17 +89,19 @@ export const QueryExplanation = struct(
 );
 export type QueryExplanation = Static<typeof QueryExplanation>;
 
-/** What an execution found, before the caller puts it in order and looks elsewhere. */
+/** The result of executing a query in one datacenter, before sorting and failover. */
 export interface QueryMatches {
   /** With templates filled in. */
   readonly service: QueryService;
   readonly dns: PreparedQuery['DNS'];
-  /** Healthy instances that fit, ordered by node and service ID. */
+  /** The matching healthy instances, ordered by node and service ID. */
   readonly nodes: readonly HealthEntry[];
-  /** Where each of them comes by distance from `near`, equal numbers for equal distances; null: no distance known. */
+  /**
+   * Each instance's rank by distance from `near`, with ties sharing a rank. Null if no distances are known.
+   */
   readonly ranks: readonly number[] | null;
-  /** The node that comes first; '' for none. */
+  /** The node to sort first, or ''. */
   readonly near: string;
-  /** The query wants to know who asks: ask again with `sourceAddress`. */
+  /** The query needs the client's address. The caller must repeat it with `sourceAddress`. */
   readonly wantsSource: boolean;
 }

@@ -33,7 +33,7 @@ function read(shape: StructShape, given: unknown, isHcl = false) {
   return readTree(shape, given, { isHcl });
 }
 
-test('keys in any case, in old spellings, in blocks of their own and beside their struct', () => {
+test('accepts keys in any case, aliases, nested blocks and inlined structs', () => {
   const { tree, unknownKeys } = read(Door, {
     OPEN: false,
     Size: { Width: 3 },
@@ -68,7 +68,7 @@ test('keys in any case, in old spellings, in blocks of their own and beside thei
   });
 });
 
-test('fields that are taken and not used leave no trace; what is made is made in turn', () => {
+test('drops ignored fields and applies nested transforms', () => {
   const Part = struct('', {
     name: made(
       made(text(), (given) => given.trim()),
@@ -85,7 +85,7 @@ test('fields that are taken and not used leave no trace; what is made is made in
   ]);
 });
 
-test('what is absent: the default, the zero value, null, or nothing', () => {
+test('absent fields become the default, the zero value, null or undefined', () => {
   const Part = struct('', {
     a: int('', { default: 7 }),
     b: orNull(listOf(text())),
@@ -114,7 +114,7 @@ test.each<[unknown, string]>([
   );
 });
 
-test('unknown keys are told as they were written', () => {
+test('reports unknown keys in their original spelling', () => {
   expect(read(Door, { Foo: 1, size: { depth: 1 }, locks: [{}, { Bar: 1 }] }).unknownKeys).toEqual([
     'Foo',
     'size.depth',

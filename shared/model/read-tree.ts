@@ -1,26 +1,26 @@
 /**
- * Reads objects from files (HCL, JSON) by their shape: keys in any case and in old spellings, one block where a list is
- * due, and Go's words for what doesn't fit.
+ * Decodes configuration files (HCL, JSON) against a schema. Keys are case-insensitive and may be aliases, a
+ * single block is accepted for a list, and type errors use Go's messages.
  *
- *     const { tree, unknownKeys } = readTree(Door, parsed, { isHcl: true });   // keys and types checked, nothing added
- *     const door = fromTree(Door, tree);                                        // typed; defaults filled in, durations read
+ * `readTree(schema, parsed, { isHcl: true })` checks keys and types. `fromTree(schema, tree)` then applies
+ * defaults, parses durations and returns a typed value. The steps are separate so that `mergeTrees` can
+ * combine several files in between.
  *
- * There are two steps, because several files may say something of the same object: `mergeTrees` goes between them.
- *
- * A field's key is its name in snake case without the unit: `CheckID` is `check_id`, `maxWaitMs` `max_wait`. The note
- * `file` names another. A dotted one lies in a block of its own (`limits.max_wait`); a struct with `file: ''` has none,
- * its fields stand beside it. `old` are further keys, seen from the object that has the field.
+ * A field's key is its name in snake case without the unit: `CheckID` is `check_id` and `maxWaitMs` is
+ * `max_wait`. The `file` annotation overrides it. A dotted key lies in a nested block (`limits.max_wait`),
+ * and a struct with `file: ''` is inlined into its parent. `old` lists aliases, relative to the object that
+ * has the field.
  */
 
 import { DurationSyntaxError, formatDurationNs, NS_PER_MS, parseDurationNs } from '../durations.ts';
 import { messageOf } from '../errors.ts';
 import { isList, isMap, isOmitted, isPlainObject, isStruct, type Shape, type StructShape } from './shape.ts';
 
-/** What a file says: plain data. Read ones have their keys in the one spelling that `keyOf` gives. */
+/** A file's content as plain data. After `readTree`, keys have the canonical spelling from `keyOf`. */
 export type Tree = { [key: string]: TreeValue };
 export type TreeValue = string | number | boolean | null | TreeValue[] | Tree;
 
-/** What was given doesn't fit the shape. `keys` are those at fault, dotted. */
+/** The input does not match the schema. `keys` lists the dotted paths of the invalid fields. */
 export class ShapeError extends Error {
   override readonly name = 'ShapeError';
   readonly keys: readonly string[];
@@ -34,7 +34,7 @@ export class ShapeError extends Error {
 export interface ReadOptions {
   /** HCL can't tell a block from a list of one. */
   readonly isHcl?: boolean;
-  /** As bodies of the API are read: names in CamelCase count too, and durations may be numbers of nanoseconds. */
+  /** Decodes an API request body, which may also use CamelCase names and durations in nanoseconds. */
   readonly isBody?: boolean;
 }
 
@@ -71,15 +71,18 @@ export function mergeTrees(base: Tree, over: Tree): Tree {
 }
 
 export interface Filling {
-  /** What an absent field stands for, when not for `notes.default`. */
+  /** Overrides `notes.default` for absent fields. */
   readonly defaultOf?: (shape: Shape) => unknown;
   /** Second argument of every `make`. */
   readonly context?: unknown;
-  /** Hears of every duration that is none, so that all can be told together. Without it the first is thrown. */
+  /**
+   * Called for every invalid duration, so that all can be reported together. Without it, the first one
+   * throws.
+   */
   readonly onBadDuration?: (key: string, text: string) => void;
 }
 
-/** @throws ShapeError for a number out of bounds, and for what a `make` refuses */
+/** @throws ShapeError if a number is out of range or a `make` function throws */
 export function fromTree<T>(shape: Shape<T>, given: TreeValue | undefined, filling: Filling = {}): T {
   return valueAt(shape, given, filling, '') as T;
 }
@@ -88,7 +91,7 @@ export function isTree(value: unknown): value is Tree {
   return isPlainObject(value);
 }
 
-/** What stands under a dotted key. */
+/** Returns the value at a dotted key. */
 export function valueIn(tree: Tree, key: string): TreeValue | undefined {
   let value: TreeValue | undefined = tree;
   for (const part of key.split('.'))
@@ -96,7 +99,7 @@ export function valueIn(tree: Tree, key: string): TreeValue | undefined {
   return value;
 }
 
-/** Changes the tree. */
+/** Sets the value at a dotted key, in place. */
 export function setIn(tree: Tree, key: string, value: TreeValue): void {
   const parts = key.split('.');
   const last = parts.pop() ?? '';
@@ -110,7 +113,7 @@ export function setIn(tree: Tree, key: string, value: TreeValue): void {
   at[last] = value;
 }
 
-/** The key of a field in files; see the head of this file. */
+/** A field's key in configuration files, as described at the top of this file. */
 export function keyOf(name: string, { notes, is }: Shape): string {
   if (notes.file !== undefined) return notes.file;
   return (is === 'duration-ms' ? name.replace(/Ms$/, '') : name)
@@ -119,7 +122,7 @@ export function keyOf(name: string, { notes, is }: Shape): string {
     .toLowerCase();
 }
 
-/** A field that is no struct, and where it is: by its dotted key in files, by names in code. */
+/** A non-struct field with its dotted key in files and its property path in code. */
 export interface Leaf {
   readonly key: string;
   readonly names: readonly string[];
@@ -147,12 +150,12 @@ export function acceptedKeys(shape: Shape): string[] {
 
 const joined = (...keys: string[]) => keys.filter(Boolean).join('.');
 
-/** Where a key leads: to a field, by its dotted key, or into a block that only dotted keys make. */
+/** The target of a key: a field, or an intermediate block implied by dotted keys. */
 type Place = Field | Block;
 interface Field {
   readonly key: string;
   readonly shape: Shape;
-  /** `old`: counts where the field itself says nothing. `single`: one more item of the list. */
+  /** `old` is an alias that applies only if the field is unset. `single` appends one item to a list. */
   readonly as: 'key' | 'old' | 'single';
 }
 type Block = Map<string, Place>;
@@ -194,7 +197,7 @@ function place(block: Block, [key = '', ...rest]: readonly string[], field: Fiel
   place(inner, rest, field);
 }
 
-/** Goes through one file and collects what doesn't fit. */
+/** Walks one file and collects type mismatches and unknown keys. */
 class Reader {
   readonly mismatches: { readonly path: string; readonly text: string }[] = [];
   readonly unknownKeys: string[] = [];
@@ -206,7 +209,7 @@ class Reader {
     this.#isBody = isBody;
   }
 
-  /** null where there is nothing, or nothing that fits. */
+  /** Returns null for an absent or mismatched value. */
   value(given: unknown, shape: Shape, path: string): TreeValue {
     if (given === null || given === undefined) return null;
     if (isList(shape)) {
@@ -323,7 +326,7 @@ function zeroOf(shape: Shape, filling: Filling, path: string): unknown {
   return shape.is in ZERO_VALUES ? ZERO_VALUES[shape.is] : 0;
 }
 
-/** Of what is no number. */
+/** The zero values of non-numeric types. */
 const ZERO_VALUES: Readonly<Record<string, unknown>> = {
   text: '',
   'duration-text': '',
@@ -342,7 +345,7 @@ function givenValue(shape: Shape, given: TreeValue, filling: Filling, path: stri
   return given;
 }
 
-/** Looks fields up where files have them, and puts them where code has them. */
+/** Reads each field by its file key and stores it under its property name. */
 function structValue(
   shape: StructShape,
   tree: Tree,

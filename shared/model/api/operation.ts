@@ -1,33 +1,33 @@
-/** What is said of one operation of the HTTP API, and short ways to say it. */
+/** The description of an HTTP API operation, and helpers to declare one. */
 
 import type { Shape } from '../shape.ts';
 import type { QueryParameter } from './parameters.ts';
 
 export type HttpMethod = 'GET' | 'PUT' | 'POST' | 'DELETE';
 
-/** JSON of a shape, or bytes of a media type. */
+/** A JSON body with a schema, or raw bytes of a media type. */
 export type Content = Shape | { readonly bytes: string };
 
 export interface Operation {
   readonly method: HttpMethod;
-  /** With `{…}` for what varies. The last of them may hold slashes. */
+  /** The path template with `{…}` parameters. The last parameter may contain slashes. */
   readonly path: string;
   readonly summary: string;
-  /** undefined: 200 without a body. */
+  /** The response body. Undefined means 200 without a body. */
   readonly answer: Content | undefined;
   readonly query: readonly QueryParameter[];
   readonly body?: Content;
-  /** What other statuses mean, where one status is part of the normal use. */
+  /** Descriptions of other statuses that occur in normal use. */
   readonly otherwise?: Readonly<Record<number, string>>;
 }
 
-/** By name; the first word is the group. */
+/** Operations by name. The first word of a name is its group. */
 export type Operations = Readonly<Record<string, Operation>>;
 
 export const CONSISTENCY = ['dc', 'stale', 'consistent', 'max_stale'] as const;
 /** The parameters that most reads take. */
 export const READ = [...CONSISTENCY, 'index', 'wait'] as const;
-/** Reads of catalog and health. */
+/** The parameters of catalog and health reads. */
 export const DISCOVERY = [...READ, 'filter', 'peer'] as const;
 export const LISTING = [...DISCOVERY, 'near', 'node-meta'] as const;
 export const INSTANCES = [...LISTING, 'cached', 'passing'] as const;

@@ -1,4 +1,4 @@
-/** The HTTP API as one table: agents route by it, and the OpenAPI document is made from it. */
+/** The table of all HTTP API operations. It drives both the agent's routing and the OpenAPI document. */
 
 import { UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../wire/http.ts';
 import { Holders } from '../floating.ts';
@@ -79,7 +79,7 @@ export const INTERNAL_OPERATIONS = {
   openApi: get('/openapi.json', 'This description.', mapOf(anything())),
 };
 
-/** What agents serve, and gateways pass on. */
+/** The operations that agents serve and gateways proxy. */
 export const OPERATIONS = {
   ...AGENT_OPERATIONS,
   ...SERVER_OPERATIONS,

@@ -1,4 +1,4 @@
-/** What operators ask and do: Raft, autopilot, gossip keys, snapshots, profiles. */
+/** The operator operations: Raft, autopilot, keyring, snapshots and profiling. */
 
 import { KeyringEntry, KeyringRequest, RaftConfiguration } from '../agent.ts';
 import { AutopilotConfiguration, AutopilotHealth, AutopilotSettings } from '../autopilot.ts';
@@ -7,7 +7,7 @@ import { get, post, put, READ, remove, WORDS } from './operation.ts';
 
 const ARCHIVE = { bytes: 'application/x-gzip' };
 
-/** Only with `enable_debug`; POST does what GET does. */
+/** Profiling requires `enable_debug`. POST behaves like GET. */
 const PROFILES = { otherwise: { 401: 'Profiles are off.' } };
 
 export const DEBUG_OPERATIONS = {
@@ -47,7 +47,10 @@ export const DEBUG_OPERATIONS = {
   ),
 };
 
-/** How much a datacenter holds. Billable are instances of services that serve no mesh, and Consul's own aside. */
+/**
+ * A datacenter's service and node counts. Billable instances exclude mesh proxies, gateways and the `consul`
+ * service.
+ */
 export const Usage = struct(
   'Services and nodes in numbers.',
   {

@@ -1,13 +1,16 @@
-/** The parameters of the API, by name: what they mean and how they look. */
+/** The types and descriptions of the API's query and path parameters. */
 
 import { anything, bool, int, listOf, type Notes, type Shape, text, uint64 } from '../shape.ts';
 
-/** May be given more than once. */
+/** A repeatable parameter. */
 const several = (doc: string, notes: Notes = {}) => listOf(text(), doc, notes);
-/** Counts by being there; its value is not looked at. */
+/** A flag that is enabled by its presence. Its value is ignored. */
 const presence = anything;
 
-/** The note `json` has the name as it is sent, where the same one means something else in another operation. */
+/**
+ * If a name has different meanings in different operations, its key has a prefix and `json` holds the actual
+ * name.
+ */
 export const QUERY_PARAMETERS = {
   'watch-health': several('Services whose instances are watched with their checks.', { json: 'health' }),
   'watch-index': text('The `id` of the last event, or an `X-Consul-Index`: goes on from there.', {
@@ -92,8 +95,9 @@ export const QUERY_PARAMETERS = {
 export type QueryParameter = keyof typeof QUERY_PARAMETERS;
 
 /**
- * An operation that doesn't know one of these refuses it: it would show or change more than the caller wants. `node-meta` is
- * passed over, as Consul's own commands send it along with questions about one node.
+ * Parameters that restrict an operation. An operation that does not support one rejects it, because ignoring
+ * it would return or change more than intended. `node-meta` is exempt, because Consul's CLI also sends it
+ * with single-node requests.
  */
 export const LIMITING: readonly QueryParameter[] = [
   'acquire',

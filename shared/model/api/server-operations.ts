@@ -1,4 +1,7 @@
-/** What servers answer and agents pass on: catalog, health, keys and values, sessions, queries, events, coordinates. */
+/**
+ * The operations that agents forward to servers: catalog, health, KV, sessions, queries, events and
+ * coordinates.
+ */
 
 import {
   CatalogDeregistration,
@@ -35,7 +38,7 @@ import {
 
 const CreatedId = struct('What was made.', { ID: text('', { format: 'uuid' }) }, { name: 'CreatedId' });
 const texts = listOf(text());
-/** Clients send the tag with each question for instances. */
+/** Clients send `tag` with every instance query, so these operations must accept it. */
 const OF_ANY_TAG = '`tag` is that of the service, and does not count.';
 
 export const SERVER_OPERATIONS = {
