@@ -56,7 +56,7 @@ export function acceptGateways(
           },
         }),
         closed(error) {
-          if (error instanceof WireError) log.warn('gateway connection broken off', { error: error.message });
+          if (error instanceof WireError) log.warn('gateway connection aborted', { error: error.message });
           open.delete(connection);
           endWhenEmpty();
         },

@@ -73,8 +73,7 @@ export async function openFront(options: FrontOptions, threads: number, log: Log
         options.openGateway(new PortStream(message.port, message), Buffer.alloc(0));
     }
   };
-  const failed = (error: unknown) =>
-    log.error('a thread of the HTTP API failed', { error: messageOf(error) });
+  const failed = (error: unknown) => log.error('HTTP worker thread failed', { error: messageOf(error) });
   const serving = await keepServing<ToFront, FromFront>({ clock, count: threads, start, heard, failed });
   let here: Listeners;
   try {
