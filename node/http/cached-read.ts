@@ -13,7 +13,6 @@ export function asksForCache(request: HttpRequest): boolean {
   return request.rawQuery !== '' && request.query.has('cached') && request.context.config.useCache;
 }
 
-/** A read endpoint through the cache. */
 export function readCached<Args, Result>(
   request: HttpRequest,
   endpoint: ReadEndpoint<Args, Result>,
@@ -23,7 +22,7 @@ export function readCached<Args, Result>(
 ): Promise<CachedJson> {
   const { config, dependencies } = request.context;
   const { backend } = dependencies;
-  // The agent cache knows catalog and health only, which is what is translated.
+  // Only catalog and health endpoints are cached here, and both need WAN address translation.
   const isTranslated = translatesWan(config, parsed.options.datacenter);
   return throughCache(request, [endpoint.name, args], kind, parsed, (options) =>
     isTranslated ? readWanJson(backend, endpoint, args, options) : backend.readJson(endpoint, args, options),
@@ -32,13 +31,13 @@ export function readCached<Args, Result>(
 
 export interface CachedJson {
   readonly reply: JsonReply;
-  /** Say whether the answer was there (`X-Cache`), and how old it is. */
+  /** The `X-Cache` and `Age` headers. */
   readonly headers: readonly string[];
 }
 
 /**
- * @param question what is asked: with the read options it names the answer
- * @param staleIfErrorMs how old an answer may stand in for one that cannot be had
+ * @param question identifies the query; together with the read options it forms the cache key
+ * @param staleIfErrorMs maximum age of a cached response that is served when the fetch fails
  */
 export async function throughCache(
   request: HttpRequest,
@@ -65,7 +64,7 @@ export async function throughCache(
   return { reply: found.reply, headers: found.isHit ? ['X-Cache', 'HIT', 'Age', age] : ['X-Cache', 'MISS'] };
 }
 
-/** What is kept is for many readers. */
+/** Makes a streamed body reusable, since a cached response has many readers. */
 async function keepable(reply: JsonReply): Promise<JsonReply> {
   const { body } = reply;
   if (!(body instanceof LongText)) return reply;
@@ -74,17 +73,17 @@ async function keepable(reply: JsonReply): Promise<JsonReply> {
   return { ...reply, body: kept };
 }
 
-/** `must-revalidate` and `max-age` of Cache-Control; the header has been checked before. */
+/** Reads `must-revalidate` and `max-age` from the already validated Cache-Control header. */
 function maxAgeMs(request: HttpRequest): number | undefined {
   return directives(request).includes('must-revalidate') ? 0 : secondsOf(request, 'max-age');
 }
 
-/** `stale-if-error` of Cache-Control, which Consul heeds for prepared queries alone. 0: not given. */
+/** Reads `stale-if-error` from Cache-Control, or 0 if absent. Consul honors it only for prepared queries. */
 export function staleIfErrorMs(request: HttpRequest): number {
   return secondsOf(request, 'stale-if-error') ?? 0;
 }
 
-/** As milliseconds. */
+/** Returns a directive's value, converted to milliseconds. */
 function secondsOf(request: HttpRequest, name: string): number | undefined {
   const found = directives(request).find((directive) => directive.startsWith(`${name}=`));
   return found === undefined ? undefined : Number(found.slice(name.length + 1)) * 1000;

@@ -30,17 +30,17 @@ describe('gzipBody', () => {
   const unpacked = async (body: Text | string) =>
     gunzipSync(await wholeText((await gzipBody(body)) ?? Buffer.alloc(0)));
 
-  test.each([1400, 5000, 100_000])('%i bytes come back', async (length) => {
+  test.each([1400, 5000, 100_000])('round-trips %i bytes', async (length) => {
     const body = Buffer.alloc(length, 'abcdefg');
     expect((await unpacked(body)).equals(body)).toBe(true);
   });
 
-  test('fewer bytes stay as they are', () => {
+  test('does not compress smaller bodies', () => {
     expect(gzipBody(Buffer.alloc(1399))).toBeUndefined();
     expect(gzipBody('ż'.repeat(699))).toBeUndefined();
   });
 
-  test('text is UTF-8', async () => {
+  test('encodes strings as UTF-8', async () => {
     expect((await unpacked('zażółć'.repeat(200))).toString()).toBe('zażółć'.repeat(200));
   });
 
@@ -51,12 +51,12 @@ describe('gzipBody', () => {
     },
   );
 
-  test('a long text is compressed as it comes', async () => {
+  test('compresses a streamed body incrementally', async () => {
     const pieces = Array.from({ length: 50 }, (_, i) => String(i).repeat(10_000));
     expect((await unpacked(longText(pieces))).toString()).toBe(pieces.join(''));
   });
 
-  test('of a text that can’t be had to its end there is no whole stream', async () => {
+  test('fails the gzip stream when the source fails', async () => {
     const text = new LongText(Buffer.alloc(10_000), () => Promise.reject(new Error('lost')));
     await expect(unpacked(text)).rejects.toThrow('lost');
   });

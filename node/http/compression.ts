@@ -1,4 +1,7 @@
-/** gzip of answers. Shared bodies are compressed once, large ones off the main thread, long ones as they are read. */
+/**
+ * Response gzip. Shared bodies are compressed once, large ones off the main thread, and streamed ones
+ * incrementally.
+ */
 
 import { pipeline } from 'node:stream';
 import { promisify } from 'node:util';
@@ -6,16 +9,16 @@ import { createGzip, gzip, gzipSync } from 'node:zlib';
 import type { MaybePromise } from '../../shared/maybe-promise.ts';
 import { LongText, piecesOf, type Text, textFrom } from '../rpc/long-text.ts';
 
-/** Smaller bodies are sent as they are: it would cost more than it saves. */
+/** Compressing smaller bodies costs more than it saves. */
 const PACKED_FROM_BYTES = 1400;
 const ASYNC_FROM_BYTES = 32 * 1024;
 
-/** Speed over ratio: the answers are short-lived and mostly local. */
+/** Favors speed over ratio: responses are short-lived and mostly local. */
 const OPTIONS = { level: 1 };
 
 const gzipAsync = promisify<Uint8Array, { level: number }, Buffer>(gzip);
 
-/** Results by the identity of the body, which the render cache shares among callers and drops in its own time. */
+/** Keyed by body identity. The render cache shares bodies among callers and controls their lifetime. */
 const compressed = new WeakMap<Uint8Array, Buffer>();
 const compressedTexts = new WeakMap<LongText, Promise<LongText>>();
 
@@ -34,7 +37,7 @@ export function acceptsGzip(header: string | undefined): boolean {
   });
 }
 
-/** The body as a gzip stream, at once unless it is large; undefined when it is too small for that. */
+/** Compresses a body, synchronously unless it is large. Returns undefined if it is too small to compress. */
 export function gzipBody(body: Text | string): MaybePromise<Text> | undefined {
   if (body instanceof LongText) {
     const text = compressedTexts.get(body) ?? gzipText(body);

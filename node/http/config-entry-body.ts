@@ -40,12 +40,12 @@ function entryOf(given: unknown): ConfigEntryDefinition {
   return { ...entry, ...settled(entry), Name: ONLY_NAMES[kind] ?? entry.Name };
 }
 
-/** Of kinds of which there is one entry. */
+/** The fixed names of singleton kinds. */
 const ONLY_NAMES: Partial<Record<ConfigEntryKind, string>> = { 'proxy-defaults': 'global', mesh: 'mesh' };
 
 const byDepth = (a: string, b: string) => a.split('.').length - b.split('.').length;
 
-/** Protocols of services and listeners in lower case, TCP if not given, and intentions by their precedence. */
+/** Lowercases protocols, defaults listeners to TCP and sorts intentions by precedence. */
 function settled({ Name, Protocol, Listeners, Sources }: ConfigEntryDefinition): Record<string, unknown> {
   if (typeof Protocol === 'string') return { Protocol: Protocol.toLowerCase() };
   if (Array.isArray(Sources)) return { Sources: byPrecedence(Name, Sources) };

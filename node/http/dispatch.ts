@@ -1,4 +1,4 @@
-/** The way of one request through the server: decode, clean, route, refuse or handle, answer, log. */
+/** The request pipeline: decode, normalize the path, route, authorize, handle, respond, log. */
 
 import { badRequest, ConsulError, toConsulError } from '../../shared/errors.ts';
 import { traced } from '../../shared/telemetry.ts';
@@ -26,13 +26,13 @@ const FOREIGN_ORIGIN: Reply = textReply(
   'Cross-origin browser request refused. To allow it, set Access-Control-Allow-Origin in http_config.response_headers.',
 );
 const UNPRINTABLE: Reply = { status: 400, headers: NO_HEADERS, body: '' };
-/** What Go's server says before any handler sees the request. */
+/** The response of Go's HTTP server to a malformed request. */
 const BAD_REQUEST: Reply = { ...textReply(400, '400 Bad Request'), closes: true };
 
-/** Everything that requests need while one configuration holds. */
+/** Handles requests under one configuration. A reload creates a new dispatcher. */
 export interface Dispatcher {
   dispatch(incoming: Incoming, response: Outgoing): void;
-  /** Counts requests that were answered as one of their kind had been before. */
+  /** Records metrics for requests that a worker thread served from its cache. */
   count(requests: Served): void;
 }
 
@@ -74,7 +74,7 @@ export function createDispatcher(
     try {
       sendReply(incoming, response, reply, rules.configured, false);
     } catch (error) {
-      // Such as a configured header that HTTP does not allow.
+      // For example, an invalid configured header.
       logFailed(log, incoming, toConsulError(error));
       sendReply(incoming, response, reply, NO_HEADERS, false);
     }
@@ -106,12 +106,12 @@ export function createDispatcher(
       try {
         if (isStream(reply)) sendStream(response, reply, rules.headers);
         else {
-          // Whatever is logged of requests is logged here.
+          // Disable worker caching while requests are logged, because only the main thread logs them.
           const sent = isLogged && reply.terms !== undefined ? { ...reply, terms: undefined } : reply;
           sendReply(incoming, response, closingWhenDone(sent), rules.headers, true);
         }
       } catch (error) {
-        // Such as a configured header that HTTP does not allow: this request ends, the agent goes on.
+        // For example, an invalid configured header. Fail this request without crashing the agent.
         logFailed(log, incoming, toConsulError(error));
         response.destroy();
       }
@@ -130,7 +130,7 @@ export function createDispatcher(
     }
   }
 
-  /** While the server closes, no connection is kept for a next request. */
+  /** Disables keep-alive during shutdown. */
   function closingWhenDone(reply: Reply): Reply {
     return lifetime.waits.isClosing ? { ...reply, closes: true, terms: undefined } : reply;
   }
@@ -151,7 +151,7 @@ export function createDispatcher(
   return { dispatch, count };
 }
 
-/** By which gateways say for whom they write. Whoever else says so can only lose by it. */
+/** Gateways send the original client address in this header. Spoofing it can only restrict access further. */
 const CLIENT_ADDRESS_HEADER = 'x-proconsul-client-address';
 
 function sendersOf(request: HttpRequest): readonly string[] {
@@ -159,7 +159,7 @@ function sendersOf(request: HttpRequest): readonly string[] {
   return client === undefined ? [request.remoteAddress] : [request.remoteAddress, client];
 }
 
-/** The steps before the handler, in Consul's order (reference: per-request order). */
+/** Runs the checks that precede the handler, in the same order as Consul. */
 function handle(
   request: HttpRequest,
   match: Route,
@@ -185,9 +185,11 @@ function handle(
   return asked === undefined ? handler(request) : asked.then(() => handler(request));
 }
 
-/** @throws ConsulError 400 for a parameter that limits what others do, but not this */
+/**
+ * @throws ConsulError 400 for a restricting parameter that other endpoints support but this one would ignore
+ */
 function refuseLimits({ method, query }: HttpRequest, { refused }: Route): void {
-  // An empty value asks for nothing, but for `passing`, which counts by being there.
+  // An empty value counts as unset, except for `passing`, which needs no value.
   const isAsked = (name: string) => query.text(name) !== '' || (name === 'passing' && query.has(name));
   const unknown = refused.get(method)?.find(isAsked);
   if (unknown !== undefined)

@@ -35,7 +35,7 @@ class Peer {
     this.connection.start(socket);
   }
 
-  /** @param goOn writes the body when it does not come along */
+  /** @param goOn writes the body if it is not sent with the head */
   ask(
     parts: readonly string[],
     body: Uint8Array = Buffer.alloc(0),
@@ -114,7 +114,7 @@ describe('the upgrade', () => {
     await blocked.server.close();
   });
 
-  test('to anything else is ignored, as Go ignores it', async () => {
+  test('to another protocol is ignored, as in Go', async () => {
     server.backend.answer('Status.Leader', () => '10.0.0.1:8300');
     const headers = { Connection: 'Upgrade', Upgrade: 'websocket' };
     expect((await send(server, 'GET', '/v1/status/leader', { headers })).status).toBe(200);
@@ -122,7 +122,7 @@ describe('the upgrade', () => {
 });
 
 describe('requests', () => {
-  test('are answered as by HTTP', async () => {
+  test('get the same responses as over HTTP', async () => {
     server.backend.answer('KVS.Get', ({ key }: { key: string }) => [{ Key: key, Value: 'dg==' }]);
     const answer = await peer.get('/v1/kv/a%2Fb?pretty', ['X-Consul-Token', 'secret']);
     expect(server.backend.calls[0]?.options).toMatchObject({ token: 'secret' });
@@ -139,7 +139,7 @@ describe('requests', () => {
     expect([head.body, head.head]).toEqual(['', expect.stringContaining('Content-Length\n')]);
   });
 
-  test('answer when they are done, in any order', async () => {
+  test('complete out of order', async () => {
     const release: (() => void)[] = [];
     server.backend.answer('KVS.Get', ({ key }: { key: string }) =>
       key === 'slow' ? new Promise((resolve) => release.push(() => resolve([]))) : [],
@@ -154,7 +154,7 @@ describe('requests', () => {
     expect((await slow).status).toBe(404);
   });
 
-  test('bring their body whole, or piece by piece', async () => {
+  test('carry buffered or streamed bodies', async () => {
     const seen: number[] = [];
     server.backend.answer('KVS.Apply', ({ value }: { value: Uint8Array }) => {
       seen.push(value.length);
@@ -183,16 +183,16 @@ describe('requests', () => {
     expect(stream?.write(Buffer.alloc(1))).toBe(false);
   });
 
-  test('with a long answer get it as far as they read it', async () => {
+  test('apply backpressure to long responses', async () => {
     server.backend.answer('Catalog.ListServices', () => ({ long: ['x'.repeat(3 * WINDOW_BYTES)] }));
     const services = peer.get('/v1/catalog/services');
-    // Others pass meanwhile.
+    // Other requests are not blocked.
     expect((await peer.get('/v1/nowhere')).status).toBe(404);
     const { body, head } = await services;
     expect(body.length).toBe(Number(/Content-Length\n(\d+)/.exec(head)?.[1]));
   });
 
-  test('that are cancelled end their wait', async () => {
+  test('abort their blocking query when cancelled', async () => {
     let reason: unknown;
     server.backend.answer('KVS.Get', (_args, { signal }) => {
       return new Promise((_resolve, reject) => {
@@ -210,7 +210,7 @@ describe('requests', () => {
   });
 });
 
-describe('a peer that breaks the protocol loses its connection, and only that', () => {
+describe("a protocol violation closes only that peer's connection", () => {
   test.each<[string, (frames: FrameWriter) => void]>([
     ['a request without a target', (frames) => frames.head(1, true, 0, 'GET', '', 0)],
     ['a header without a value', (frames) => frames.head(1, true, 0, 'GET\n/\nAccept', '', 0)],
@@ -222,8 +222,8 @@ describe('a peer that breaks the protocol loses its connection, and only that', 
   });
 });
 
-describe('the end of the agent', () => {
-  test('lets what is in progress finish and refuses what is new', async () => {
+describe('agent shutdown', () => {
+  test('finishes in-flight requests and rejects new ones', async () => {
     let finish: () => void = () => undefined;
     server.backend.answer('KVS.Get', () => new Promise((resolve) => (finish = () => resolve([]))));
     const last = peer.get('/v1/kv/a');
@@ -236,7 +236,7 @@ describe('the end of the agent', () => {
     await eventually(() => peer.isClosed);
   });
 
-  test('ends waits with an answer', async () => {
+  test('responds to pending blocking queries', async () => {
     server.backend.answer('KVS.Get', (_args, { signal }) => {
       return new Promise((_resolve, reject) =>
         signal?.addEventListener('abort', () => reject(signal.reason)),

@@ -1,4 +1,4 @@
-/** The connections of gateways at the HTTP port: which upgrades are taken, and their end with the server's. */
+/** Multiplexed gateway connections on the HTTP port: upgrade and shutdown. */
 
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
@@ -11,18 +11,18 @@ import { type Incoming, type Outgoing, type PeerAddress, readRequest, WireRespon
 
 const SWITCHING = `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${UPGRADE_PROTOCOL}\r\n\r\n`;
 const HELLO_LIMIT_MS = 5000;
-/** Clients of gateways differ little in their headers. */
+/** A small cache suffices because gateway clients send similar headers. */
 const MAX_KNOWN_HEADS = 1024;
 
 export interface Gateways {
   /** Takes over a connection whose upgrade was accepted. */
   open(socket: Duplex & PeerAddress, firstBytes: Buffer): void;
-  /** No new requests; resolves when the last connection is gone. */
+  /** Stops accepting requests. Resolves when the last connection has closed. */
   leave(): Promise<void>;
   destroyAll(): void;
 }
 
-/** Other upgrades are ignored, as Go ignores them: the request is answered as if it had not asked. */
+/** As in Go, any other upgrade is ignored and the request is served normally. */
 export function asksForWire({ headers, method, url }: IncomingMessage): boolean {
   return method === 'GET' && url === UPGRADE_PATH && headers.upgrade?.trim() === UPGRADE_PROTOCOL;
 }

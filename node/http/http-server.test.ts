@@ -56,7 +56,7 @@ describe('routing', () => {
     ['GET', '/v1//kv', '/v1/kv/'],
     ['PUT', '/v1/agent/service/deregister', '/v1/agent/service/deregister/'],
     ['GET', '/v1/kv/a%20b/./c', '/v1/kv/a%20b/c'],
-  ])('%s %s is sent to the clean path', async (method, path, location) => {
+  ])('%s %s redirects to the normalized path', async (method, path, location) => {
     const server = await start();
     const answer = await send(server, method, path);
     expect(answer.status).toBe(301);
@@ -66,19 +66,19 @@ describe('routing', () => {
     expect(server.backend.calls).toEqual([]);
   });
 
-  test('a method that an endpoint does not have', async () => {
+  test('an unsupported method gets 405', async () => {
     const answer = await send(await start(), 'POST', '/v1/status/leader', { body: 'x' });
     expect(answer).toMatchObject({ status: 405, text: 'method POST not allowed' });
     expect(answer.headers).toMatchObject({ allow: 'OPTIONS,GET', vary: 'Accept-Encoding' });
     expect(answer.headers['content-type']).toBe('text/plain; charset=utf-8');
   });
 
-  test('HEAD is no method of any endpoint', async () => {
+  test('HEAD gets 405', async () => {
     const answer = await send(await start(), 'HEAD', '/v1/status/leader');
     expect(answer).toMatchObject({ status: 405, text: '' });
   });
 
-  test('OPTIONS names the methods', async () => {
+  test('OPTIONS lists the allowed methods', async () => {
     const answer = await send(await start(), 'OPTIONS', '/v1/kv/x');
     expect(answer).toMatchObject({ status: 200, text: '' });
     expect(answer.headers.allow).toBe('OPTIONS,GET,PUT,DELETE');
@@ -118,7 +118,7 @@ describe('routing', () => {
     expect((await send(withUi, 'GET', '/robots.txt')).status).toBe(404);
   });
 
-  test('pages of the UI run nothing but its own files and are not sent twice', async () => {
+  test('UI pages have a restrictive CSP and support ETags', async () => {
     const asset = { body: Buffer.from('<html>'), contentType: 'text/html', etag: '"1"' };
     const server = await start({ uiEnabled: true, uiAssets: () => asset });
     const first = await send(server, 'GET', '/ui/');
@@ -129,7 +129,7 @@ describe('routing', () => {
     expect(again.headers['content-length']).toBeUndefined();
   });
 
-  test("what a user's own UI may load is the user's business", async () => {
+  test('a custom UI is served without the built-in CSP', async () => {
     const asset = { body: Buffer.from('<html>'), contentType: 'text/html', headers: ['X-Own', '1'] };
     const server = await start({ uiEnabled: true, uiAssets: () => asset });
     const { headers } = await send(server, 'GET', '/ui/');
@@ -164,7 +164,7 @@ describe('settings', () => {
     ]);
   });
 
-  test('a malformed CIDR block is named', async () => {
+  test('reports a malformed CIDR block', async () => {
     await expect(startTestServer({ allowWriteHttpFrom: ['10.0.0.0'] })).rejects.toThrow(
       'invalid CIDR address: 10.0.0.0',
     );
@@ -172,7 +172,7 @@ describe('settings', () => {
 });
 
 describe('framing', () => {
-  test('gzip on request, where it saves something', async () => {
+  test('gzips large responses on request', async () => {
     const server = await start();
     const answer = await send(server, 'GET', '/v1/status/leader', { headers: { 'Accept-Encoding': 'gzip' } });
     expect(answer).toMatchObject({ headers: { vary: 'Accept-Encoding' }, text: '"127.0.0.1:8300"' });
@@ -185,7 +185,7 @@ describe('framing', () => {
     expect(none.headers['content-encoding']).toBeUndefined();
   });
 
-  test('pretty by parameter or development mode', async () => {
+  test('pretty-prints with ?pretty or in dev mode', async () => {
     const plain = await send(await start(), 'GET', '/v1/status/peers');
     expect(plain.text).toBe('["127.0.0.1:8300"]');
     const pretty = '[\n    "127.0.0.1:8300"\n]\n';
@@ -210,7 +210,7 @@ describe('framing', () => {
   });
 });
 
-test('requests and failures are logged, tokens hidden', async () => {
+test('logs requests and failures with tokens redacted', async () => {
   const records: LogRecord[] = [];
   const log = createLogger(
     'agent.http',
@@ -249,7 +249,7 @@ describe('tokens', () => {
 });
 
 describe('connections', () => {
-  /** Bytes that a raw connection gets until its end. */
+  /** Sends `text` on a raw connection and returns everything received until it closes. */
   function raw(server: TestServer, text: string): Promise<string> {
     const { hostname, port } = new URL(server.url);
     return new Promise((resolve) => {
@@ -263,7 +263,7 @@ describe('connections', () => {
     });
   }
 
-  test('what is no HTTP gets 400', async () => {
+  test('malformed HTTP gets 400', async () => {
     expect(await raw(await start(), 'nonsense\r\n\r\n')).toMatch(/^HTTP\/1\.1 400 Bad Request\r\n/);
   });
 
@@ -275,7 +275,7 @@ describe('connections', () => {
     expect((await ask(8192)).status).toBe(431);
   });
 
-  test('large bodies that never end are refused when there are too many, short ones are not', async () => {
+  test('rejects large bodies but accepts small ones when too many bytes are in flight', async () => {
     const server = await start();
     const { hostname, port } = new URL(server.url);
     let refused = 0;
@@ -289,7 +289,7 @@ describe('connections', () => {
         if (answer.toString().startsWith('HTTP/1.1 503')) refused++;
       });
     });
-    // 128 MiB hold 70 of them.
+    // 70 of these bodies fit in 128 MiB.
     await expect.poll(() => refused).toBeGreaterThanOrEqual(9);
     expect(refused).toBeLessThan(20);
     expect((await send(server, 'PUT', '/v1/kv/a', { body: 'x' })).status).toBe(200);
@@ -298,7 +298,7 @@ describe('connections', () => {
     await expect.poll(async () => (await large()).status).toBe(200);
   });
 
-  test('more connections than allowed are closed without a byte', async () => {
+  test('closes connections above the limit without a response', async () => {
     const server = await start({ maxConnectionsPerClient: 1 });
     const { hostname, port } = new URL(server.url);
     const first = connect(Number(port), hostname);
@@ -315,7 +315,7 @@ describe('connections', () => {
       .toBe(200);
   });
 
-  test('an address in use is named', async () => {
+  test('reports an address that is in use', async () => {
     const server = await start();
     const port = server.server.addresses[0]?.port ?? 0;
     const again = startHttpServer({
@@ -336,7 +336,7 @@ describe('connections', () => {
   });
 });
 
-test('a unix socket is served too, over one that was left behind', async () => {
+test('listens on a Unix socket and replaces a stale socket file', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'proconsul-http-'));
   const path = join(directory, 'http.sock');
   const first = await start();
@@ -371,14 +371,14 @@ test('a unix socket is served too, over one that was left behind', async () => {
   await rm(directory, { recursive: true });
 });
 
-test('a header that HTTP does not allow ends the request, not the agent', async () => {
+test('an invalid header fails the request without crashing the agent', async () => {
   const server = await start({ responseHeaders: { 'x-bad': 'a\nb' } });
   await expect(send(server, 'GET', '/v1/status/leader')).rejects.toThrow();
   await expect(send(server, 'GET', '/v1/nope')).resolves.toMatchObject({ status: 404 });
 });
 
-describe('waits', () => {
-  /** Makes a read hang until its signal fires, and tells about it. */
+describe('blocking queries', () => {
+  /** Makes reads block until aborted, and records the calls and abort reasons. */
   function hanging(server: TestServer) {
     const state = { begun: 0, reasons: [] as unknown[] };
     server.backend.answer('KVS.Get', (_args, options: ReadOptions) => {
@@ -393,7 +393,7 @@ describe('waits', () => {
     return state;
   }
 
-  test('a wait ends when its client goes away', async () => {
+  test('a client disconnect aborts the query', async () => {
     const server = await start();
     const state = hanging(server);
     const client = new AbortController();
@@ -405,7 +405,7 @@ describe('waits', () => {
     expect(state.reasons[0]).toMatchObject({ message: 'client closed the connection' });
   });
 
-  test('closing ends waits with 503 and lets other requests finish', async () => {
+  test('closing fails blocking queries with 503 and lets other requests finish', async () => {
     const server = await start();
     const state = hanging(server);
     let finishRead = (_leader: string) => {};
@@ -438,7 +438,7 @@ describe('waits', () => {
     expect(server.agent.journal).toContain('monitor ended');
   });
 
-  test('what does not finish in time is dropped', async () => {
+  test('closing drops requests that outlast the grace period', async () => {
     const server = await start();
     server.backend.answer('Status.Leader', () => new Promise(() => {}));
     const reading = send(server, 'GET', '/v1/status/leader').catch(() => 'dropped');

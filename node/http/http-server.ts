@@ -1,4 +1,4 @@
-/** The agent's HTTP server: who listens, what answers, and their orderly end. */
+/** The agent's HTTP server: wires the listeners to the dispatcher and handles graceful shutdown. */
 
 import { AgentCache } from '../rpc/agent-cache.ts';
 import type { JsonReply } from '../rpc/backend.ts';

@@ -1,10 +1,10 @@
-/** A request over HTTP/2 and its answer, in the form that routes know. */
+/** Adapts HTTP/2 streams to the request and response interfaces of the routes. */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import { constants } from 'node:http2';
 import type { Outgoing, WireRequest } from './message.ts';
 
-/** They belong to connections, which HTTP/2 runs by itself (RFC 9113 §8.2.2). */
+/** Connection-specific headers, which HTTP/2 forbids (RFC 9113 §8.2.2). */
 const OF_CONNECTION: ReadonlySet<string> = new Set([
   'connection',
   'keep-alive',
@@ -19,7 +19,7 @@ export function http2Request(stream: ServerHttp2Stream, headers: IncomingHttpHea
   for (const [name, value] of Object.entries(headers))
     if (!name.startsWith(':') && name !== 'host')
       for (const each of [value ?? []].flat()) rawHeaders.push(name, each);
-  // A body of unknown length says so in HTTP/1.1.
+  // The body reader expects the HTTP/1.1 marker for a body of unknown length.
   if (!stream.endAfterHeaders && headers['content-length'] === undefined)
     rawHeaders.push('Transfer-Encoding', 'chunked');
   return {
@@ -39,7 +39,7 @@ export class Http2Response implements Outgoing {
   constructor(stream: ServerHttp2Stream, isHead: boolean) {
     this.#stream = stream;
     this.#isHead = isHead;
-    // Whoever waits for the answer hears of its end.
+    // Errors reach the handler through the 'close' event.
     stream.on('error', () => undefined);
   }
 

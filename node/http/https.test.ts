@@ -1,4 +1,4 @@
-/** The API over TLS, asked by curl. */
+/** Tests the HTTPS API with curl. */
 
 import { execFile } from 'node:child_process';
 import { mkdtempSync, writeFileSync } from 'node:fs';
@@ -45,7 +45,7 @@ async function start(tls: () => TlsOptions = () => MANNER): Promise<TestServer> 
   return server;
 }
 
-/** @returns what curl says: the answer and behind it version and status, or why there is none */
+/** @returns curl's output: the body, HTTP version and status, or an error message */
 function curl(url: string, ...args: readonly string[]): Promise<string> {
   const options = ['-sS', '--cacert', caFile, '-w', ' HTTP/%{http_version} %{http_code}', ...args, url];
   return new Promise((resolve) => {
@@ -53,7 +53,7 @@ function curl(url: string, ...args: readonly string[]): Promise<string> {
   });
 }
 
-test('HTTP/2 and HTTP/1.1 get the same answers, on a port that says https', async () => {
+test('HTTP/2 and HTTP/1.1 get the same responses on the HTTPS port', async () => {
   const { url } = await start();
   expect(url).toMatch(/^https:/);
   const leader = `${url}/v1/status/leader`;
@@ -64,7 +64,7 @@ test('HTTP/2 and HTTP/1.1 get the same answers, on a port that says https', asyn
 });
 
 test.each(['--http2', '--http1.1'])(
-  'a body arrives whole over %s, with and without its length',
+  'receives a complete body over %s, with and without Content-Length',
   async (version) => {
     const { backend, url } = await start();
     const value = fileOf('value', 'x'.repeat(300_000));
@@ -77,21 +77,21 @@ test.each(['--http2', '--http1.1'])(
   },
 );
 
-test('plain HTTP is told what it has met', async () => {
+test('plain HTTP gets an explanatory error', async () => {
   const { url } = await start();
   expect(await curl(url.replace('https:', 'http:'))).toBe(
     'Client sent an HTTP request to an HTTPS server.\n HTTP/1 400',
   );
 });
 
-test('who must show a certificate is not served without', async () => {
+test('rejects a client without a required certificate', async () => {
   const { url } = await start(() => ({ ...MANNER, requestCert: true, rejectUnauthorized: true }));
-  // The alert, or that the connection is gone: whichever curl meets first.
+  // curl may see either the TLS alert or the closed connection first.
   expect(await curl(`${url}/v1/status/leader`)).toMatch(/^curl: \(\d+\)/);
   expect(await curl(`${url}/v1/status/leader`, ...CLIENT)).toBe('"127.0.0.1:8300" HTTP/2 200');
 });
 
-test('another certificate is for who connects from then on; open connections go on', async () => {
+test('a new certificate applies to new connections and keeps existing ones open', async () => {
   let manner = MANNER;
   const { server, url } = await start(() => manner);
   const { host, port } = server.addresses[0] ?? expect.fail();

@@ -1,4 +1,4 @@
-/** HTTP over TLS: has a server of HTTP/1.1 take encrypted connections, and speaks HTTP/2 with whoever prefers it. */
+/** Adds TLS and ALPN-negotiated HTTP/2 to an HTTP/1.1 server. */
 
 import type { Server } from 'node:http';
 import {
@@ -15,7 +15,7 @@ import { Http2Response, http2Request } from './http2-message.ts';
 import type { Incoming, Outgoing } from './message.ts';
 
 export interface HttpsOptions {
-  /** Changes with a reload; undefined: nothing is understood. */
+  /** The current TLS options, which change on reload. While undefined, no handshake succeeds. */
   readonly tls: () => TlsOptions | undefined;
   readonly handshakeTimeoutMs: number;
   readonly maxHeaderBytes: number;
@@ -24,18 +24,18 @@ export interface HttpsOptions {
 }
 
 export interface Http2Sessions {
-  /** No new requests; each ends with its last answer. */
+  /** Stops accepting requests. Each session closes after its last response. */
   leave(): void;
   destroyAll(): void;
 }
 
-/** As many as Go's server allows. */
+/** The same limit as Go's server. */
 const MAX_STREAMS_PER_SESSION = 250;
 
-/** Go's answer, which people find by it. */
+/** Go's exact response, which users search for. */
 const PLAIN_ANSWER = 'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n';
 
-/** To be called before anybody else listens to the server's connections. */
+/** Must be called before other 'connection' listeners are added to the server. */
 export function speakHttps(server: Server, options: HttpsOptions): Http2Sessions {
   const { clock, dispatch, handshakeTimeoutMs, maxHeaderBytes, tls } = options;
   const sessions = new Set<ServerHttp2Session>();
@@ -49,7 +49,7 @@ export function speakHttps(server: Server, options: HttpsOptions): Http2Sessions
   http2.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
     dispatch(http2Request(stream, headers), new Http2Response(stream, headers[':method'] === 'HEAD'));
   });
-  // The server's own listener takes a connection for HTTP/1.1; from now on it gets only what is.
+  // Intercept the built-in listener, so that it receives only decrypted HTTP/1.1 connections.
   const [serve] = server.listeners('connection') as ((this: Server, socket: Socket) => void)[];
   server.removeAllListeners('connection');
   const accept = acceptSecurely({
@@ -58,7 +58,7 @@ export function speakHttps(server: Server, options: HttpsOptions): Http2Sessions
     clock,
     onPlain(socket) {
       socket.setTimeout(handshakeTimeoutMs, () => socket.destroy());
-      // What it has to say must be read, or the answer could be lost with it.
+      // Drain the request: closing with unread data resets the connection and may discard the response.
       socket.resume().end(PLAIN_ANSWER);
     },
     onSecure(socket) {

@@ -1,4 +1,4 @@
-/** Whoever connects to the agent's HTTP addresses: listeners, connection limits, TLS, and their orderly end. */
+/** The agent's HTTP listeners: binding, connection limits, TLS and graceful shutdown. */
 
 import {
   createServer,
@@ -29,21 +29,23 @@ export interface ListenersOptions {
     'blockEndpoints' | 'httpsHandshakeTimeoutMs' | 'maxConnectionsPerClient' | 'maxHeaderBytes'
   >;
   readonly clock: Clock;
-  /** How TLS is spoken with who connects now. */
+  /** The TLS options for new connections. */
   readonly tls: () => TlsOptions | undefined;
   readonly dispatch: (incoming: Incoming, response: Outgoing) => void;
   /** Takes over the connection of a gateway. */
   readonly openGateway: (socket: Duplex & PeerAddress, firstBytes: Buffer) => void;
-  /** Where several threads listen at the same addresses, they count together. */
+  /** The shared connection counter, if several threads listen on the same addresses. */
   readonly sharing?: { readonly count: CountConnections };
 }
 
 export interface Listeners {
-  /** In the order in which they were asked for. */
+  /** In the same order as `listen`. */
   readonly addresses: readonly BoundAddress[];
-  /** Open connections stay. */
+  /** Does not affect open connections. */
   setMaxConnectionsPerClient(limit: number): void;
-  /** Takes nothing new; after `graceMs` drops what is left. Resolves when all connections have ended. */
+  /**
+   * Stops accepting and destroys the connections still open after `graceMs`. Resolves when all have closed.
+   */
   close(graceMs: number): Promise<void>;
 }
 
@@ -57,7 +59,7 @@ const TCP_KEEP_ALIVE_MS = 15_000;
 export async function openListeners(options: ListenersOptions): Promise<Listeners> {
   const { clock, dispatch, listen, openGateway, settings, sharing, tls } = options;
   const connections = new ConnectionLimit(settings.maxConnectionsPerClient, sharing?.count);
-  // A blocked path is refused like any other; the gateway then stays with HTTP.
+  // If the upgrade path is blocked, gateways get the usual 403 and fall back to plain HTTP.
   const takesGateways = !settings.blockEndpoints.some((prefix) => UPGRADE_PATH.startsWith(prefix));
   const shouldUpgradeCallback = (incoming: IncomingMessage) => takesGateways && asksForWire(incoming);
 
@@ -78,10 +80,11 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
           dispatch,
         }),
       );
-    // Idle connections stay, as with Go; TCP keep-alive finds the dead ones and the limit bounds the rest.
+    // As in Go, idle connections have no timeout. TCP keepalive detects dead ones and the limit bounds the
+    // rest.
     server.keepAliveTimeout = 0;
     server.on('connection', (socket) => {
-      // One above the limit is closed without a byte.
+      // A connection above the limit is closed without a response.
       if (!connections.admit(socket, plainAddress(socket.remoteAddress ?? ''))) socket.destroy();
     });
     server.on('clientError', answerBrokenRequest);
@@ -103,7 +106,7 @@ const SERVER_OPTIONS = {
   noDelay: true,
 };
 
-/** Go's answers to what is no HTTP request. */
+/** Responds to malformed requests like Go's server. */
 function answerBrokenRequest(error: Error & { code?: string }, socket: Duplex): void {
   if (!socket.writable || error.code === 'ECONNRESET') {
     socket.destroy();
@@ -183,7 +186,7 @@ async function closeAll(
 
 const SWEEP_INTERVAL_MS = 50;
 
-/** Connections that were busy when the end began become idle one by one. */
+/** Keeps closing connections as they become idle during shutdown. */
 function sweepIdle(servers: readonly Server[], clock: Clock): Timer {
   let timer: Timer;
   const sweep = () => {

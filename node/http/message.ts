@@ -1,4 +1,4 @@
-/** A request and its answer as the dispatcher needs them, whether they came by HTTP/1.1 or over a gateway's connection. */
+/** Request and response interfaces common to HTTP/1.1 and multiplexed gateway connections. */
 
 import type { IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
@@ -8,34 +8,33 @@ import { MAX_BODY_BYTES, violation, type WireError } from '../../shared/wire/fra
 import { type HeaderLists, headText } from '../../shared/wire/http.ts';
 import type { Stream, StreamListener } from '../../shared/wire/stream.ts';
 
-/** Where a connection comes from. */
 export interface PeerAddress {
   readonly remoteAddress?: string | undefined;
   readonly remotePort?: number | undefined;
 }
 
-/** A request over the wire, shaped like what node:http hands out as far as routes look. */
+/** A multiplexed request, with the subset of `IncomingMessage` that routes use. */
 export interface WireRequest {
   readonly method: string;
   readonly url: string;
-  /** Names and values in turn; shared with other requests. */
+  /** Alternating names and values. Shared with other requests. */
   readonly rawHeaders: readonly string[];
   readonly socket: PeerAddress;
-  /** Bytes when the body came whole with the request, as nearly all do. */
+  /** A buffer if the whole body arrived with the head, which is the common case. */
   readonly body: Uint8Array | Readable;
 }
 
 export type Incoming = IncomingMessage | WireRequest;
 
-/** What of node:http's `ServerResponse` is used. */
+/** The subset of node:http's `ServerResponse` that the server uses. */
 export interface Outgoing {
-  /** The client is gone, or the answer was broken off. */
+  /** The client disconnected or the response was aborted. */
   readonly destroyed: boolean;
   readonly headersSent: boolean;
-  /** Everything was handed over before it closed. */
+  /** The whole response was flushed before it closed. */
   readonly writableFinished: boolean;
   writeHead(status: number, headers: string[]): unknown;
-  /** False: wait for 'drain'. */
+  /** Returns false if the caller should wait for 'drain'. */
   write(piece: string | Uint8Array): boolean;
   end(): unknown;
   end(body: Uint8Array): unknown;
@@ -45,7 +44,7 @@ export interface Outgoing {
   destroy(): unknown;
 }
 
-/** Looks through the raw header list: most requests ask for three names, which is cheaper than building the map. */
+/** Scans the raw headers. Most requests need only three lookups, which is cheaper than building a map. */
 export function findHeader(incoming: Incoming, lowerName: string): string | undefined {
   const raw = incoming.rawHeaders;
   for (let i = 0; i + 1 < raw.length; i += 2) {
@@ -55,7 +54,7 @@ export function findHeader(incoming: Incoming, lowerName: string): string | unde
   return undefined;
 }
 
-/** @throws WireError when the head is that of no request */
+/** @throws WireError if the head is malformed */
 export function readRequest(head: string, body: Body, lists: HeaderLists, socket: PeerAddress): WireRequest {
   const first = head.indexOf('\n');
   const second = head.indexOf('\n', first + 1);
@@ -71,21 +70,21 @@ export function readRequest(head: string, body: Body, lists: HeaderLists, socket
 
 function readable(body: ReadableStream<Uint8Array>): Readable {
   const stream = Readable.fromWeb(body as NodeReadableStream<Uint8Array>);
-  // Whoever reads it listens by himself; a request that ends unread breaks off unheard.
+  // Readers attach their own listener. This one prevents an unhandled error if the body is never read.
   return stream.on('error', () => undefined);
 }
 
 const NO_HEADERS: readonly string[] = [];
 const NO_BYTES = new Uint8Array(0);
 
-/** The answer to one request over the wire. */
+/** The response to one multiplexed request. */
 export class WireResponse implements Outgoing, StreamListener {
   destroyed = false;
   headersSent = false;
   writableFinished = false;
   readonly #stream: Stream;
   readonly #isHead: boolean;
-  /** What is said of the client's connection gets to it. */
+  /** Whether connection-level headers reach the client, as they do through a worker thread. */
   readonly isForClient: boolean;
   #status = 0;
   #headers = NO_HEADERS;
@@ -99,10 +98,10 @@ export class WireResponse implements Outgoing, StreamListener {
   }
 
   /**
-   * A whole answer at once.
+   * Sends a complete response.
    *
-   * @param lengthBytes of the body; text goes out as UTF-8
-   * @throws WireError when a header can't be sent
+   * @param lengthBytes body length; strings are sent as UTF-8
+   * @throws WireError if a header is invalid
    */
   answer(status: number, headers: readonly string[], body: Uint8Array | string, lengthBytes: number): void {
     const hasBody = !this.#isHead && status !== 204 && status !== 304;
@@ -140,11 +139,11 @@ export class WireResponse implements Outgoing, StreamListener {
   }
 
   once(event: 'close', listener: () => void): void {
-    // There is one end.
+    // 'close' fires only once.
     this.on(event, listener);
   }
 
-  /** Breaks the answer off; the gateway sees that something is missing. */
+  /** Aborts the response, so that the gateway sees it as truncated. */
   destroy(): void {
     this.#stream.cancel();
   }

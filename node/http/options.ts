@@ -1,4 +1,4 @@
-/** What the HTTP server is given: where to listen, whom to ask, and the settings of the agent that shape answers. */
+/** The HTTP server's options: listen addresses, dependencies and configuration. */
 
 import type { TlsOptions } from 'node:tls';
 import type { Env } from '../../shared/env.ts';
@@ -17,36 +17,36 @@ export type ListenAddress = (
   | { readonly host: string; readonly port: number }
   | { readonly path: string; readonly rights?: SocketRights }
 ) & {
-  /** HTTPS is spoken there. */
+  /** Serve HTTPS on this address. */
   readonly isSecure?: boolean;
 };
 
 export interface HttpDependencies {
   readonly backend: Backend;
   readonly agent: AgentApi;
-  /** Who asks with which secret. */
+  /** Resolves a token secret to its caller. */
   readonly callers: Callers;
-  /** This agent's own secrets. */
+  /** The agent's own tokens. */
   readonly tokens: AgentTokens;
   readonly env: Env;
-  /** Where request times are counted. */
+  /** Records request latencies. */
   readonly metrics?: Metrics;
-  /** Takes the lines of the audit log; never throws, nor waits. */
+  /** Receives audit log lines. Must not throw or block. */
   readonly audit?: ((line: string) => void) | undefined;
-  /** `agent.http`. */
+  /** The `agent.http` logger. */
   readonly log: Logger;
 }
 
 export interface UiAsset {
   readonly body: Uint8Array;
   readonly contentType: string;
-  /** Quoted; changes with the body. Without it nothing is cached. */
+  /** A quoted ETag. Without one, the asset is not cached. */
   readonly etag?: string;
-  /** Names and values in turn, in place of those that guard the built-in UI. */
+  /** Alternating names and values that replace the built-in UI's security headers. */
   readonly headers?: readonly string[];
 }
 
-/** The agent's configuration, and what else shapes answers. */
+/** The agent's configuration plus runtime options that affect responses. */
 export interface HttpConfig extends Config {
   /** One server span per request. */
   readonly isTracing: boolean;
@@ -58,11 +58,11 @@ export interface HttpServerOptions {
   readonly listen: readonly ListenAddress[];
   readonly dependencies: HttpDependencies;
   readonly config: HttpConfig;
-  /** How TLS is spoken with who connects now, where it is. */
+  /** The TLS options for new HTTPS connections. */
   readonly tls?: () => TlsOptions | undefined;
-  /** That take connections and read and write their requests. 0, the default: this one does. */
+  /** Number of HTTP worker threads. With 0, the default, the main thread handles connections. */
   readonly threads?: number;
-  /** Where they see which answers they may give again; undefined: they ask each time. */
+  /** Invalidates the workers' response caches. Undefined disables caching. */
   readonly standing?: Standing | undefined;
 }
 
@@ -76,15 +76,15 @@ export interface BoundAddress {
 }
 
 export interface HttpServer {
-  /** In the order in which they were asked for. */
+  /** In the same order as `listen`. */
   readonly addresses: readonly BoundAddress[];
-  /** Replaces what shapes answers; requests under way keep the old settings. */
+  /** Replaces the configuration. In-flight requests keep the old one. */
   configure(config: HttpConfig): void;
-  /** Open connections stay. */
+  /** Does not affect open connections. */
   setMaxConnectionsPerClient(limit: number): void;
   /**
-   * Stops accepting, ends blocking queries, lets other requests finish for at most `graceMs` (default 5000), then
-   * drops what is left. Idempotent.
+   * Stops accepting, aborts blocking queries, gives other requests `graceMs` (default 5000) to finish, then
+   * closes the remaining connections. Idempotent.
    */
   close(graceMs?: number): Promise<void>;
 }

@@ -1,6 +1,6 @@
 /**
- * What every operation of the HTTP API needs that the agent answers itself; servers decide about all others by the table
- * in `rpc/permissions.ts`. An operation without a row here doesn't compile.
+ * The permissions required by the HTTP operations that the agent handles locally. Servers authorize the
+ * others using `rpc/permissions.ts`. An operation without a row here does not compile.
  */
 
 import type { Member } from '../../shared/model/agent.ts';
@@ -14,17 +14,17 @@ import type { PoolAgent } from './agent-api.ts';
 import type { Needs } from './router.ts';
 import { forAll } from './routes/parts.ts';
 
-/** @param node the agent's own */
+/** In each function, `node` is the agent's node name. */
 interface Permission {
-  /** Before anything else is done. */
+  /** Checked before the handler runs. */
   readonly needs?: Needs;
-  /** When the handler knows what it is about: it calls `permit`. */
+  /** Permissions that depend on the target. The handler checks them with `permit`. */
   readonly about?: (subject: never, node: string) => readonly Need[];
-  /** What of a list is shown: the handler calls `visible`. */
+  /** Decides which list items the caller may read. The handler applies it with `visible`. */
   readonly shows?: (sieve: Sieve, item: never, node: string) => boolean;
 }
 
-/** `servers`: they are asked with the caller's token. `anybody`: there is nothing to protect. */
+/** `servers`: authorized by the servers with the caller's token. `anybody`: needs no permission. */
 type Row = Permission | 'servers' | 'anybody';
 
 const AGENT_READ = { needs: (node: string) => [reading('agent', node)] };
@@ -32,10 +32,10 @@ const AGENT_WRITE = { needs: (node: string) => [writing('agent', node)] };
 const OPERATOR_READ = { needs: () => [reading('operator')] };
 const KEYRING_WRITE = { needs: () => [writing('keyring')] };
 
-/** Names of services that are registered or replaced. */
+/** Takes the names of the services being registered or replaced. */
 const SERVICES_WRITE = { about: (names: readonly string[]) => names.map((name) => writing('service', name)) };
 const SERVICE_READ = { about: (name: string) => [reading('service', name)] };
-/** Who owns the checks that are registered, changed or replaced: names of services, '' for the node. */
+/** Takes the owners of the affected checks: service names, or '' for the node. */
 const CHECKS_WRITE = {
   about: (owners: readonly string[], node: string): readonly Right[] =>
     owners.map((service) => (service === '' ? writing('node', node) : writing('service', service))),
@@ -73,7 +73,7 @@ export const HTTP_PERMISSIONS = {
   agentHealthById: SERVICE_READ,
   agentHealthByName: SERVICE_READ,
   eventList: { shows: (sieve: Sieve, { name }: UserEvent) => sieve.sees('event', name) },
-  // The WAN pool is this agent's own.
+  // Checked locally because this agent operates on the WAN pool directly.
   operatorKeyringList: { needs: () => [reading('keyring')] },
   operatorKeyringInstall: KEYRING_WRITE,
   operatorKeyringUse: KEYRING_WRITE,
@@ -166,12 +166,12 @@ export const HTTP_PERMISSIONS = {
 } satisfies { readonly [Id in keyof typeof OPERATIONS]: Row };
 
 export type HttpPermissions = typeof HTTP_PERMISSIONS;
-/** Operations whose permission has this part. */
+/** The operations whose row defines `Part`. */
 export type WithPart<Part extends keyof Permission> = {
   [Id in keyof HttpPermissions]: HttpPermissions[Id] extends { readonly [P in Part]: unknown } ? Id : never;
 }[keyof HttpPermissions];
 
-/** What an operation needs before anything else is done. */
+/** Returns the permissions to check before an operation's handler runs. */
 export function needsOf(operation: string): Needs | undefined {
   const row: Row | undefined = (HTTP_PERMISSIONS as Readonly<Record<string, Row>>)[operation];
   return typeof row === 'object' ? row.needs : undefined;

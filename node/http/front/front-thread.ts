@@ -1,4 +1,7 @@
-/** A thread that takes HTTP connections: it reads requests, has the main thread answer them, and writes the answers. */
+/**
+ * An HTTP worker thread: it accepts connections, forwards requests to the main thread and writes the
+ * responses.
+ */
 
 import type { Duplex, Readable } from 'node:stream';
 import type { TlsOptions } from 'node:tls';
@@ -76,7 +79,7 @@ function dispatch(incoming: Incoming, response: Outgoing): void {
 }
 
 function passBody(source: Readable, stream: Stream): void {
-  // Once the answer is there, what still comes is dropped.
+  // After the response has arrived, the rest of the body is discarded.
   source.on('data', (chunk: Buffer) => {
     if (!stream.write(chunk) && !stream.isOver) source.pause();
   });
@@ -85,7 +88,7 @@ function passBody(source: Readable, stream: Stream): void {
   source.on('error', () => stream.cancel());
 }
 
-/** A request that breaks off is nobody's. */
+/** Buffers a body. An aborted request is dropped without calling back. */
 function collect(source: Readable, whole: (body: Uint8Array) => void): void {
   const chunks: Buffer[] = [];
   let size = 0;
@@ -98,13 +101,16 @@ function collect(source: Readable, whole: (body: Uint8Array) => void): void {
 }
 
 interface Asking {
-  /** Whose body may still be on its way: many a client reads no answer before it has sent all. */
+  /**
+   * A request whose body must be drained first: many clients read no response until they have sent
+   * everything.
+   */
   readonly arriving?: Incoming;
-  /** Told of an answer that came whole. */
+  /** Caches the response if it arrives in one piece. */
   readonly keep?: ReturnType<KeptAnswers['expect']> | undefined;
 }
 
-/** @param body undefined: it is to be written to the stream */
+/** @param body undefined if the caller writes the body to the returned stream */
 function ask(
   head: string,
   body: Uint8Array | undefined,
@@ -148,12 +154,12 @@ function writeOut(response: Outgoing, method: string, status: number, headers: s
       response.end();
     }
   } catch {
-    // Such as a configured header that HTTP does not allow: this request ends, others go on.
+    // For example, an invalid configured header. Only this request fails.
     response.destroy();
   }
 }
 
-/** From here on the main thread speaks with the gateway; this one only passes on. */
+/** Relays a gateway connection's raw bytes to and from the main thread. */
 function passOn(socket: Duplex & PeerAddress, firstBytes: Buffer): void {
   const { port1, port2 } = new MessageChannel();
   const { remoteAddress, remotePort } = socket;
@@ -177,7 +183,7 @@ async function run(): Promise<void> {
       try {
         dispatch(incoming, response);
       } catch {
-        // Such as a header that can't be passed on.
+        // For example, a header that cannot be forwarded.
         writeAnswer(response, 400, ['Connection', 'close'], BROKEN, BROKEN.length);
       }
     },
@@ -197,5 +203,5 @@ async function run(): Promise<void> {
   tell({ kind: 'listening' });
 }
 
-// A failure ends the thread, and the main one hears of it.
+// A rejection terminates the worker, which the main thread detects.
 void run();

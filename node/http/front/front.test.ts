@@ -23,8 +23,8 @@ afterEach(async () => {
   await Promise.all(started.splice(0).map((each) => each.server.close()));
 });
 
-describe('threads that take the connections', () => {
-  test('answer as the main thread does', async () => {
+describe('HTTP worker threads', () => {
+  test('respond like the main thread', async () => {
     const server = await start();
     server.backend.answer('Status.Leader', () => '127.0.0.1:8300');
     server.backend.answer('KVS.Apply', ({ value }: { value: Uint8Array }) => value.length === 100_000);
@@ -43,7 +43,7 @@ describe('threads that take the connections', () => {
     expect(await send(server, 'HEAD', '/v1/status/leader')).toMatchObject({ status: 405, text: '' });
   });
 
-  test('give an answer again for as long as it stands, and have it counted', async () => {
+  test('serve a cached response until it is invalidated, and report it in metrics', async () => {
     const standing = new Standing();
     const metrics = new Metrics();
     const server = await start({}, { metrics }, { threads: 1, standing });
@@ -80,7 +80,7 @@ describe('threads that take the connections', () => {
     }, 'all to be counted');
   });
 
-  test.each([0, 1])('%i threads carry out in its order what comes on one connection', async (threads) => {
+  test.each([0, 1])('%i threads execute pipelined requests in order', async (threads) => {
     const server = await start({}, {}, { threads });
     const asked: string[] = [];
     const written = Promise.withResolvers<boolean>();
@@ -103,7 +103,7 @@ describe('threads that take the connections', () => {
     socket.destroy();
   });
 
-  test('hand on long answers as they come', async () => {
+  test('stream long responses', async () => {
     const server = await start({ responseHeaders: { 'X-Test': 'ü' } });
     const entry = {
       Key: 'a',
@@ -121,7 +121,7 @@ describe('threads that take the connections', () => {
     expect(JSON.parse(bytes.toString())).toHaveLength(2000);
   });
 
-  test('tell who asks, and that nobody waits any more', async () => {
+  test('forward the client address and cancellation', async () => {
     const server = await start({ allowWriteHttpFrom: ['10.0.0.0/8'] });
     expect((await send(server, 'PUT', '/v1/kv/a')).text).toBe('Access is restricted');
     let signal: AbortSignal | undefined;
@@ -137,7 +137,7 @@ describe('threads that take the connections', () => {
     await eventually(async () => signal?.aborted === true, 'its end');
   });
 
-  test('answer clients that send all before they read anything', async () => {
+  test('respond to clients that send the whole body before reading', async () => {
     const server = await start();
     const { hostname, port } = new URL(server.url);
     const socket = createConnection({ host: hostname, port: Number(port) }).pause();
@@ -151,7 +151,7 @@ describe('threads that take the connections', () => {
     socket.destroy();
   });
 
-  test('have the same long answer for many who read slowly', { tags: 'long' }, async () => {
+  test('share one large body among many slow readers', { tags: 'long' }, async () => {
     const asset = { body: new Uint8Array(30_000_000), contentType: 'text/plain' };
     let asked = 0;
     const uiAssets = () => {
@@ -174,7 +174,7 @@ describe('threads that take the connections', () => {
     expect(await Promise.all(ends)).toEqual(sockets.map(() => true));
   });
 
-  test('lose one request by a header that HTTP does not allow, not those of others', async () => {
+  test('fail only the affected request on an invalid header', async () => {
     const server = await start({ responseHeaders: { 'not a name': 'x' } });
     server.backend.answer('Status.Leader', () => '127.0.0.1:8300');
     let signal: AbortSignal | undefined;
@@ -190,7 +190,7 @@ describe('threads that take the connections', () => {
     client.abort();
   });
 
-  test('take up the certificates of a reload at once', async () => {
+  test('use reloaded certificates immediately', async () => {
     const authority = testAuthority();
     const [before, after] = [await authority.issue('before'), await authority.issue('after')];
     let tls = { ...before };
@@ -210,7 +210,7 @@ describe('threads that take the connections', () => {
     await eventually(async () => (await shown()) === 'after', 'the other certificate');
   });
 
-  test('count the connections of an address together', async () => {
+  test('share the per-address connection limit', async () => {
     const server = await start({ maxConnectionsPerClient: 3 });
     const { hostname, port } = new URL(server.url);
     const open = () => createConnection({ host: hostname, port: Number(port) }).on('error', () => undefined);
@@ -221,7 +221,7 @@ describe('threads that take the connections', () => {
     for (const socket of sockets) socket.destroy();
   });
 
-  test('find out that somebody else has the address', async () => {
+  test('detect an address that is already in use', async () => {
     const server = await start();
     const { port } = new URL(server.url);
     await expect(startTestServer({}, {}, { threads: 1, port: Number(port) })).rejects.toThrow(
@@ -230,7 +230,7 @@ describe('threads that take the connections', () => {
   });
 });
 
-test('what a thread had counted ends with it', () => {
+test("releases a worker's connection counts when it exits", () => {
   const [all, first, second] = [1, 2, 3].map(() => new SharedArrayBuffer(COUNTS_BYTES));
   if (all === undefined || first === undefined || second === undefined) throw new Error('no memory');
   const [count, other] = [sharedCounts(all, first), sharedCounts(all, second)];

@@ -1,4 +1,4 @@
-/** Has threads take the HTTP connections, so that sockets, TLS and parsing don't cost the one that holds the state. */
+/** Runs the HTTP listeners on worker threads, to keep socket I/O, TLS and parsing off the main thread. */
 
 import { repeat } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
@@ -15,25 +15,26 @@ import { PortStream } from './port-stream.ts';
 import { COUNTS_BYTES, forgetCounts } from './shared-counts.ts';
 
 const MAX_KNOWN_HEADS = 4096;
-/** Certificates are renewed in files and by servers: that is looked at so often. */
+/** Polling interval for certificates renewed on disk or by the servers. */
 const TLS_LOOK_MS = 1000;
 
 export interface FrontOptions extends ListenersOptions {
-  /** Which answers the threads may give again; undefined: none. */
+  /** Invalidates the workers' response caches. Undefined disables caching. */
   readonly standing: Standing | undefined;
-  /** Told what they answered by themselves. */
+  /** Receives the counts of requests that workers served from their caches. */
   readonly served: (requests: Served) => void;
 }
 
 /**
- * As `openListeners`, by `threads` threads. Sockets in the file system stay with this one.
+ * Like `openListeners`, using `threads` workers. Unix sockets stay on the main thread.
  *
- * @throws Error as `openListeners`
+ * @throws Error see `openListeners`
  */
 export async function openFront(options: FrontOptions, threads: number, log: Logger): Promise<Listeners> {
   const { clock, listen, settings, tls } = options;
   const isHere = (address: ListenAddress) => 'path' in address;
-  // Threads share their addresses, which would hide that somebody else has them. Who binds alone finds out.
+  // Workers bind with SO_REUSEPORT, which could hide a conflict with another process. An exclusive trial bind
+  // detects it.
   const tried = await openListeners({ ...options, listen: listen.filter((each) => !isHere(each)) });
   await tried.close(0);
   const counts = new SharedArrayBuffer(COUNTS_BYTES);
@@ -77,7 +78,7 @@ export async function openFront(options: FrontOptions, threads: number, log: Log
   const serving = await keepServing<ToFront, FromFront>({ clock, count: threads, start, heard, failed });
   let here: Listeners;
   try {
-    // Last: whoever is answered at one address counts on the others.
+    // Open these last: a client that gets a response on one address expects the others to be ready.
     here = await openListeners({ ...options, listen: listen.filter(isHere) });
   } catch (error) {
     await serving.close({ kind: 'close', graceMs: 0 }, 0);
@@ -99,7 +100,7 @@ export async function openFront(options: FrontOptions, threads: number, log: Log
       ] as (typeof among)[0];
     }),
     setMaxConnectionsPerClient(maxConnectionsPerClient) {
-      // That comes with a reload, which may have changed both.
+      // Called on reload, which may also have changed the certificates.
       lookAtTls();
       shown.maxConnectionsPerClient = maxConnectionsPerClient;
       here.setMaxConnectionsPerClient(maxConnectionsPerClient);
@@ -112,14 +113,14 @@ export async function openFront(options: FrontOptions, threads: number, log: Log
   };
 }
 
-/** A head begins with a line that says where the client is. */
+/** Serves requests forwarded by a worker. The first line of each head is the client's address and port. */
 function answerRequests(port: PortStream, { clock, dispatch }: ListenersOptions): void {
   const lists = new HeaderLists(MAX_KNOWN_HEADS);
   const connection = new Connection({
     clock,
     hello: { service: 'http' },
     helloLimitMs: NEVER_MS,
-    // Who connects is bounded, and what they send where it is read. Answers are often the same bytes for many.
+    // Connections and request bodies are limited elsewhere, and many responses share the same buffer.
     maxHeldBytes: Number.POSITIVE_INFINITY,
     admit: () => ({
       request(stream, head, body) {

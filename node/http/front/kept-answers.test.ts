@@ -3,7 +3,7 @@ import { realEnv } from '../../../shared/env.ts';
 import { Standing, StandingView } from '../../rpc/standing.ts';
 import { type KeptAnswer, KeptAnswers } from './kept-answers.ts';
 
-test('kept answers take little memory, whatever was asked and whatever they came with', () => {
+test('cache memory stays bounded regardless of key size and backing buffers', () => {
   const standing = new Standing();
   standing.setLease(1e6);
   const terms = standing.terms(standing.begin() ?? 0);

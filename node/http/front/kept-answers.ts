@@ -1,11 +1,11 @@
-/** Answers that a thread gives again without asking the main one, for as long as they stand. */
+/** A worker thread's response cache, which avoids a round trip to the main thread while an entry is valid. */
 
 import type { Clock } from '../../../shared/env.ts';
 import { Newest } from '../../rpc/newest.ts';
 import type { StandingView, Stands } from '../../rpc/standing.ts';
 import type { Served } from './messages.ts';
 
-/** So long at most: the main thread is to know that somebody still asks, and may have begun to log. */
+/** Entry TTL. The main thread must see that a query is still in use, and may have enabled request logging. */
 const LONGEST_MS = 1000;
 const MAX_ANSWERS = 8192;
 const MAX_BYTES = 32 << 20;
@@ -34,7 +34,11 @@ export class KeptAnswers {
     this.#clock = clock;
   }
 
-  /** Has `write` give the answer again. @param request all of it: method, target, headers. @returns whether there is one */
+  /**
+   * Passes a valid cached response to `write`.
+   * @param request the cache key: method, target and all headers
+   * @returns whether it was a hit
+   */
   give(request: string, write: (answer: KeptAnswer) => void): boolean {
     const entry = this.#entries.get(request);
     if (entry === undefined) return false;
@@ -51,19 +55,19 @@ export class KeptAnswers {
     return true;
   }
 
-  /** To be called before the main thread is asked. @returns keeps the answer that comes */
+  /** Call before forwarding a request to the main thread. @returns a callback that caches the response */
   expect(request: string, url: string): (answer: KeptAnswer, terms: string) => void {
     const taken = this.#standing.ask();
     const endsMs = this.#clock.monotonicMs() + LONGEST_MS;
     return (answer, terms) => {
-      // In memory of its own: what it came in may have brought much else.
+      // Copy a slice so that the entry does not retain a much larger buffer.
       const isAlone = answer.body.buffer.byteLength === answer.body.length;
       const body = isAlone ? answer.body : new Uint8Array(answer.body);
       this.#entries.set(request, { ...answer, body, bytes: body.length, url, stands: taken(terms), endsMs });
     };
   }
 
-  /** What was given again since the last call. */
+  /** Returns and resets the hit counts. */
   takeServed(): readonly Served[] {
     const served = [...this.#served.values()];
     this.#served = new Map();

@@ -1,32 +1,35 @@
-/** What the agent's main thread and those that take its HTTP connections tell each other, beside requests. */
+/** Control messages between the main thread and the HTTP workers. */
 
 import type { TlsOptions } from 'node:tls';
 import type { MessagePort } from 'node:worker_threads';
 import type { FromServing } from '../../threads.ts';
 import type { ListenersOptions } from '../listeners.ts';
 
-/** A thread that is busy is not dead, and of one that is, its port tells: no silence is too long. The most that a timer takes. */
+/**
+ * The maximum timer delay, which disables timeouts between threads. A busy thread is not dead, and a dead one
+ * closes its port.
+ */
 export const NEVER_MS = 2 ** 31 - 1;
 
-/** Given to a thread when it begins. */
+/** A worker's startup data. */
 export interface FrontTask extends Pick<ListenersOptions, 'listen'> {
   readonly settings: Pick<
     ListenersOptions['settings'],
     'blockEndpoints' | 'httpsHandshakeTimeoutMs' | 'maxConnectionsPerClient' | 'maxHeaderBytes'
   >;
   readonly tls: TlsOptions | undefined;
-  /** Connections by address, of all threads and of this one. See `shared-counts.ts`. */
+  /** Connection counts per address, for all workers and for this one. See `shared-counts.ts`. */
   readonly counts: SharedArrayBuffer;
   readonly ownCounts: SharedArrayBuffer;
-  /** Which answers may be given again; undefined: none. See `rpc/standing.ts`. */
+  /** Shared memory that invalidates cached responses. Undefined disables caching. */
   readonly standing: SharedArrayBuffer | undefined;
 }
 
-/** Requests of one target that a thread answered by itself. */
+/** A worker's cache hits for one request target. */
 export interface Served {
   readonly url: string;
   times: number;
-  /** All of them together. */
+  /** Total over all hits. */
   tookMs: number;
 }
 
@@ -38,9 +41,9 @@ export type ToFront =
 export type FromFront =
   | FromServing
   | { readonly kind: 'served'; readonly requests: readonly Served[] }
-  /** Carries a connection of `shared/wire` on which the main thread is asked. */
+  /** Carries the `shared/wire` connection for forwarded requests. */
   | { readonly kind: 'requests'; readonly port: MessagePort }
-  /** The connection of a gateway, which speaks to the main thread from here on. */
+  /** A gateway connection that is relayed to the main thread. */
   | {
       readonly kind: 'gateway';
       readonly port: MessagePort;

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { PortStream } from './port-stream.ts';
 
-test('no more is on its way than a window, whatever is written at once', async () => {
+test('in-flight bytes stay within the window regardless of write size', async () => {
   const { port1, port2 } = new MessageChannel();
   const stream = new PortStream(port1);
   const answer = new Uint8Array(200_000);

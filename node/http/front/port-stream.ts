@@ -4,14 +4,17 @@ import { Duplex } from 'node:stream';
 import type { MessagePort } from 'node:worker_threads';
 import type { PeerAddress } from '../message.ts';
 
-/** How much may be on its way before its reader has taken some of it. */
+/** Flow control window: the limit on unacknowledged bytes. */
 const WINDOW_BYTES = 1024 * 1024;
-/** What is taken is told in such portions, bytes. */
+/** The reader acknowledges after consuming this many bytes. */
 const TOLD_BYTES = WINDOW_BYTES / 4;
 
 type Callback = (error?: Error | null) => void;
 
-/** Both ends of a `MessageChannel` get one. A message is bytes, how many bytes were taken, or null for the end. */
+/**
+ * Wraps one end of a `MessageChannel`. A message is data, an acknowledged byte count, or null for end of
+ * stream.
+ */
 export class PortStream extends Duplex {
   readonly remoteAddress: string | undefined;
   readonly remotePort: number | undefined;
@@ -69,11 +72,12 @@ export class PortStream extends Duplex {
     done(error);
   }
 
-  /** In memory of its own, which changes hands without another copy. */
+  /** Copies the chunks into a new buffer, which is transferred without a second copy. */
   #send(chunks: readonly Buffer[], done: Callback, from = 0): void {
     let length = 0;
     let to = from;
-    // Many chunks may be the same memory, and together far more than there is.
+    // Copy one window at a time: the chunks may alias one buffer and add up to more than the available
+    // memory.
     for (; to < chunks.length && length < WINDOW_BYTES; to++) length += chunks[to]?.length ?? 0;
     const bytes = new Uint8Array(length);
     let at = 0;

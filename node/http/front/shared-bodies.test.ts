@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { sharedBodies } from './shared-bodies.ts';
 
-test('equal bodies are the same memory, and hold nothing else', () => {
+test('equal bodies share one buffer of their exact size', () => {
   const shared = sharedBodies();
   const came = (byte: number) => new Uint8Array(1_000_000).fill(byte).subarray(5, 10_005);
   const first = shared(came(1));

@@ -1,19 +1,19 @@
-/** Bodies that came to a thread, each but once in its memory however many clients are being sent it. */
+/** Deduplicates response bodies in a worker, so that many clients share one copy. */
 
 import { crc32 } from 'node:zlib';
 import { Newest } from '../../rpc/newest.ts';
 
-/** Shorter ones are written with their head, in one text. */
+/** Smaller bodies are written together with their headers. */
 const SHARED_FROM_BYTES = 4096;
 const MAX_KNOWN = 4096;
 
 interface Known {
-  /** Its memory is not held here. */
+  /** The body is weakly referenced and does not count toward the size limit. */
   readonly bytes: 0;
   readonly body: WeakRef<Uint8Array>;
 }
 
-/** @returns gives the same bytes, which nothing else hangs on */
+/** @returns a function that interns a body in a buffer of its own */
 export function sharedBodies(): (body: Uint8Array) => Uint8Array {
   const known = new Newest<Known>(MAX_KNOWN, Number.POSITIVE_INFINITY);
   return (body) => {

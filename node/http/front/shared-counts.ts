@@ -1,17 +1,16 @@
-/** Counts by name that several threads keep together. */
+/** Named counters shared between threads. */
 
 import { crc32 } from 'node:zlib';
 
 const CELLS = 1 << 16;
-/** Of a `SharedArrayBuffer` for one table. */
+/** Size of the `SharedArrayBuffer` for one table. */
 export const COUNTS_BYTES = 2 * CELLS * Int32Array.BYTES_PER_ELEMENT;
 
 /**
- * A count-min sketch of two rows: names that share a cell in one of them still have their own count, which can only come
- * out too high for a name that shares both.
+ * A count-min sketch with two rows. A count is too high only if the name collides in both rows.
  *
- * @param own what this thread has added
- * @returns adds to the count of a name, and tells what it is then
+ * @param own this thread's contributions
+ * @returns a function that adds to a name's count and returns the new value
  */
 export function sharedCounts(
   memory: SharedArrayBuffer,
@@ -29,7 +28,7 @@ export function sharedCounts(
   };
 }
 
-/** What a thread had counted ends with it. */
+/** Subtracts the contributions of a thread that has exited. */
 export function forgetCounts(memory: SharedArrayBuffer, own: SharedArrayBuffer): void {
   const cells = new Int32Array(memory);
   for (const [cell, count] of new Int32Array(own).entries()) if (count !== 0) Atomics.sub(cells, cell, count);
