@@ -12,8 +12,8 @@ const counted = (path: string, name: string) => {
     defineMetric('counter', `client.${kind}.${name}`, 'requests', help);
   const counters = {
     calls: counter('api', `Requests to \`${path}\`.`),
-    successes: counter('api.success', `Those to \`${path}\` that succeeded.`),
-    failures: counter('rpc.error', `Those to \`${path}\` that failed at the servers.`),
+    successes: counter('api.success', `Requests to \`${path}\` that succeeded.`),
+    failures: counter('rpc.error', `Requests to \`${path}\` that failed at the servers.`),
   };
   return [path, counters] as const;
 };
@@ -66,7 +66,7 @@ const TIME = defineMetric(
   'sample',
   'http.<method>.<route>',
   'ms',
-  'Time until an answer, with the waits of blocking queries. A `_` in the route stands for any name: `http.GET.v1.kv._`.',
+  'Request latency, including the wait time of blocking queries. A `_` in the route stands for any name: `http.GET.v1.kv._`.',
 );
 
 /** Each sample is looked up by the route object itself, so that a request builds no text. */
