@@ -1,6 +1,6 @@
-/** The query part of a request URL, decoded once on first use, in the order sent. */
+/** A request's query string, decoded once on first use, with parameter order preserved. */
 
-/** The query holds an escape that is none; the request is answered with an empty 500. */
+/** The query contains a malformed percent-escape. The response is an empty 500. */
 export class QuerySyntaxError extends Error {
   override readonly name = 'QuerySyntaxError';
 }
@@ -27,7 +27,7 @@ export class QueryString {
     return at === -1 ? undefined : this.#values[at];
   }
 
-  /** The first value, '' when the key is absent: for keys whose empty value means nothing. */
+  /** The first value, or '' if absent. For parameters where an empty value means unset. */
   text(key: string): string {
     return this.get(key) ?? '';
   }
@@ -40,7 +40,7 @@ export class QueryString {
     return this.#values.filter((_, i) => this.#keys[i] === key);
   }
 
-  /** Go's `Values.Encode`: escaped again, sorted by key, values of a key in the order sent. */
+  /** Like Go's `Values.Encode`: re-escaped and stably sorted by key. */
   encode(): string {
     const order = this.#keys.map((_, i) => i);
     order.sort((a, b) => compare(this.#keys[a] ?? '', this.#keys[b] ?? '') || a - b);
@@ -59,7 +59,7 @@ export class QueryString {
 
 export const EMPTY_QUERY = new QueryString('');
 
-/** The same query with the values of `token` replaced, fit for a log. */
+/** Redacts token values for logging. */
 export function maskTokens(rawQuery: string): string {
   return rawQuery
     .split('&')
@@ -90,7 +90,7 @@ function unescapeComponent(raw: string): string {
   }
 }
 
-/** Escapes that are no UTF-8 become U+FFFD, as they would in Go's JSON. */
+/** Invalid UTF-8 sequences become U+FFFD, as in Go's JSON encoder. */
 function decodeLossy(text: string): string {
   return text.replace(/(?:%[0-9A-Fa-f]{2})+/g, (run) =>
     Buffer.from(run.replaceAll('%', ''), 'hex').toString('utf8'),

@@ -1,11 +1,14 @@
-/** The standard read parameters (reference: the standard read set), parsed in Consul's order with Consul's complaints. */
+/**
+ * Parses the consistency, cache and blocking parameters of reads, in Consul's order and with its error
+ * messages.
+ */
 
 import { DurationSyntaxError, parseDurationMs } from '../../shared/durations.ts';
 import { badRequest } from '../../shared/errors.ts';
 import type { ReadOptions } from '../rpc/backend.ts';
 import type { HttpRequest } from './request.ts';
 
-/** How reads of a group of endpoints differ. */
+/** Read behaviour that varies between endpoint groups. */
 export interface ReadStyle {
   /** `discovery_max_stale` applies (catalog and health). */
   readonly isDiscovery?: boolean;
@@ -15,7 +18,7 @@ export interface ReadStyle {
 
 export interface ParsedReadOptions {
   readonly options: ReadOptions & { readonly pretty: boolean };
-  /** What X-Consul-Effective-Consistency says. */
+  /** The value of X-Consul-Effective-Consistency. */
   readonly effective: 'leader' | 'stale' | 'consistent';
 }
 
@@ -49,7 +52,7 @@ export function readOptions(request: HttpRequest, style: ReadStyle): ParsedReadO
 
 const EFFECTIVE = { default: 'leader', stale: 'stale', consistent: 'consistent' } as const;
 
-/** The usual request without any parameter. */
+/** Fast path for requests without query parameters. */
 function bareReadOptions(request: HttpRequest, style: ReadStyle): ParsedReadOptions {
   const { discoveryMaxStaleMs } = request.context.config;
   const isStale = style.isDiscovery === true && discoveryMaxStaleMs > 0;
@@ -94,7 +97,7 @@ function parseConsistency(request: HttpRequest, style: ReadStyle): ParsedConsist
   return { mode: isStale ? 'stale' : isConsistent ? 'consistent' : 'default', maxStaleMs };
 }
 
-/** Its directives matter to cached reads only; a malformed number is refused everywhere. */
+/** The directives affect only cached reads, but every read rejects a malformed number. */
 function checkCacheControl(request: HttpRequest): void {
   const header = request.header('cache-control');
   if (header === undefined || header === '') return;
@@ -115,13 +118,13 @@ function parseWait(request: HttpRequest): { minIndex: number; waitMs: number } {
   return { minIndex: Number(index), waitMs: boundedWaitMs(requestedMs, request) };
 }
 
-/** Defaulted when not positive, and capped. */
+/** Applies the default to a non-positive wait and caps it at `max_query_time`. */
 export function boundedWaitMs(requestedMs: number, request: HttpRequest): number {
   const { defaultQueryTimeMs, maxQueryTimeMs } = request.context.config;
   return Math.min(requestedMs > 0 ? requestedMs : defaultQueryTimeMs, maxQueryTimeMs);
 }
 
-/** Milliseconds. @throws ConsulError 400 with the given text */
+/** Parses a duration to milliseconds. @throws ConsulError 400 with the given message */
 export function durationOr(text: string, complaint: string): number {
   try {
     return parseDurationMs(text);

@@ -1,4 +1,6 @@
-/** Answers a read endpoint: parameters in, rendered text and meta headers out. */
+/**
+ * Serves read endpoints: parses parameters and responds with the rendered body and query metadata headers.
+ */
 
 import { ConsulError } from '../../shared/errors.ts';
 import { emptyJson } from '../../shared/go-json.ts';
@@ -21,15 +23,17 @@ import type { HttpRequest } from './request.ts';
 import { readWanJson, translatesWan } from './wan-addresses.ts';
 
 export interface ServeStyle extends ReadStyle {
-  /** Index, KnownLeader and LastContact are sent, on failures of the call too (but not for `metaOnSuccessOnly`). */
+  /**
+   * Sends the Index, KnownLeader and LastContact headers, also on failure unless `metaOnSuccessOnly` is set.
+   */
   readonly meta: boolean;
   readonly metaOnSuccessOnly?: boolean;
-  /** Nor does a failure that means that there is no such object. */
+  /** Omits the metadata headers from not-found errors. */
   readonly noMetaOnMiss?: boolean;
   readonly effectiveConsistency?: boolean;
-  /** Without a leader the answer comes from whatever server is there. */
+  /** Falls back to a stale read if there is no leader. */
   readonly staleWithoutLeader?: boolean;
-  /** What `?cached` does; undefined: nothing. */
+  /** The cache type for `?cached`. If undefined, the parameter is ignored. */
   readonly cache?: CacheKind;
   /** As if `?cached` were always given. */
   readonly isAlwaysCached?: boolean;
@@ -37,7 +41,7 @@ export interface ServeStyle extends ReadStyle {
 
 /** Catalog and health. */
 export const DISCOVERY: ServeStyle = { isDiscovery: true, meta: true, effectiveConsistency: true };
-/** Those of them that the agent cache knows. */
+/** Catalog and health endpoints that support the agent cache. */
 export const CACHED_DISCOVERY: ServeStyle = { ...DISCOVERY, cache: 'refresh' };
 /** Sessions and coordinates. */
 export const PLAIN_READ: ServeStyle = { meta: true };
@@ -46,7 +50,7 @@ export const KV_READ: ServeStyle = { meta: true, metaOnSuccessOnly: true };
 /** Status and operator. */
 export const NO_META: ServeStyle = { meta: false, neverBlocks: true };
 
-/** Answers with the endpoint's text as the servers rendered it. */
+/** Responds with the JSON that the server rendered. */
 export function serveRead<Args, Result>(
   request: HttpRequest,
   endpoint: ReadEndpoint<Args, Result>,
@@ -73,7 +77,7 @@ export function serveRead<Args, Result>(
   }, failed);
 }
 
-/** `?peer`: what was imported from it, which is nothing. */
+/** Peering is unsupported, so a `?peer` query has an empty result. */
 function namesPeer(request: HttpRequest): boolean {
   return request.rawQuery !== '' && request.query.text('peer') !== '';
 }
@@ -83,7 +87,10 @@ function nothingOf(request: HttpRequest, { result }: Pick<AnyEndpoint, 'result'>
   return (_: JsonReply, headers: readonly string[]) => rawJsonReply(body, headers);
 }
 
-/** Answers with something made of the endpoint's value. `render` may give a miss of its own without meta headers. */
+/**
+ * Builds the response from the endpoint's decoded value. `render` may return its own 404 without metadata
+ * headers.
+ */
 export function serveValue<Args, Result>(
   request: HttpRequest,
   endpoint: ReadEndpoint<Args, Result>,
@@ -101,7 +108,7 @@ export function serveValue<Args, Result>(
 
 type StyledOptions = ParsedReadOptions['options'];
 
-/** Asks, and where the style says so asks again for a stale answer when there is no leader. */
+/** Reads, and retries as a stale read if there is no leader and the style allows it. */
 function orStale<R>(
   options: StyledOptions,
   style: ServeStyle,

@@ -1,4 +1,7 @@
-/** What a route answers, as a value: status, headers in order, body. Nothing is written before it is complete. */
+/**
+ * Route responses as values: status, ordered headers and body. Nothing is written until the value is
+ * complete.
+ */
 
 import { NS_PER_MS } from '../../shared/durations.ts';
 import { ConsulError, toConsulError } from '../../shared/errors.ts';
@@ -9,19 +12,19 @@ import type { Text } from '../rpc/long-text.ts';
 
 export interface Reply {
   readonly status: number;
-  /** Names and values in turn, without what the server itself adds (Vary, Content-Length, configured ones). */
+  /** Alternating names and values. The server adds Vary, Content-Length and the configured headers. */
   readonly headers: readonly string[];
-  /** Empty: no body. Bytes may be shared with other answers and are never changed. */
+  /** Empty for no body. The bytes may be shared between responses and must not be modified. */
   readonly body: Text | string;
-  /** The failure behind it, for the log. */
+  /** The underlying error, for logging. */
   readonly error?: ConsulError;
-  /** The connection ends after this answer. */
+  /** Close the connection after this response. */
   readonly closes?: boolean;
-  /** For as long as they hold, any thread may answer the same request like this; see `rpc/standing.ts`. */
+  /** Encoded validity conditions under which a worker thread may cache this response. */
   readonly terms?: string | undefined;
 }
 
-/** Writes a body of unknown length bit by bit, such as the log stream. The header is sent at once. */
+/** A streamed response of unknown length, such as the log stream. Headers are flushed immediately. */
 export interface StreamReply {
   readonly status: number;
   readonly headers: readonly string[];
@@ -29,12 +32,12 @@ export interface StreamReply {
 }
 
 export interface StreamSink {
-  /** False: the peer is slow; wait for `onDrain`. */
+  /** Returns false on backpressure; wait for `onDrain`. */
   write(piece: string | Uint8Array): boolean;
   onDrain(drained: () => void): void;
   onClose(closed: () => void): void;
   end(): void;
-  /** Breaks the connection off, so that the client knows that something is missing. */
+  /** Aborts the connection, so that the client sees the response as truncated. */
   abort(): void;
 }
 
@@ -78,18 +81,18 @@ const BOOLEANS: readonly Reply[] = [false, true].flatMap((value) => [
   jsonReply(value, true),
 ]);
 
-/** `true` or `false`, what most writes answer. */
+/** The `true` or `false` response of most writes. */
 export function booleanReply(value: boolean, pretty: boolean): Reply {
   return BOOLEANS[(value ? 2 : 0) + (pretty ? 1 : 0)] ?? jsonReply(value, pretty);
 }
 
-/** A plain sentence; an empty text is an empty body without a type. */
+/** A plain-text response. An empty body has no Content-Type. */
 export function textReply(status: number, text: string, headers: readonly string[] = NO_HEADERS): Reply {
   if (text === '') return { status, headers, body: '' };
   return { status, headers: headers.length === 0 ? TEXT_HEADERS : [...TEXT_HEADERS, ...headers], body: text };
 }
 
-/** Any failure as Consul answers it (reference: error status mapping). */
+/** Converts an error to a response. As in Consul, ACL errors map to 403 and rate limit errors to 429. */
 export function errorReply(thrown: unknown, headers: readonly string[] = NO_HEADERS): Reply {
   const error = toConsulError(thrown);
   const status = statusOf(error);
@@ -104,7 +107,7 @@ function statusOf(error: ConsulError): number {
   return error.status;
 }
 
-/** What is known of the server that answered, the index first. */
+/** The query metadata headers, starting with the index. */
 export function metaHeaders(meta: ReadMeta, effectiveConsistency: string | undefined): string[] {
   const headers = [
     'X-Consul-Index',
@@ -121,12 +124,12 @@ export function metaHeaders(meta: ReadMeta, effectiveConsistency: string | undef
   return headers;
 }
 
-/** Whoever brings none is not told that something is hidden. */
+/** Anonymous callers must not learn that results were filtered. */
 export function bringsToken(token: string): boolean {
   return token !== '' && token !== ANONYMOUS_SECRET;
 }
 
-/** Names and values in turn. */
+/** The header that marks results as filtered by ACLs, if applicable. */
 export function filteredHeaders(
   { isFiltered }: Pick<ReadMeta, 'isFiltered'>,
   token: string,
@@ -136,7 +139,9 @@ export function filteredHeaders(
 
 const FILTERED: readonly string[] = ['X-Consul-Results-Filtered-By-Acls', 'true'];
 
-/** What Consul embeds in answers of reads that it does not block; `LastContact` is nanoseconds. */
+/**
+ * The query metadata that Consul embeds in the body of non-blocking reads. `LastContact` is in nanoseconds.
+ */
 export function embeddedMeta(
   { isFiltered = false, knownLeader, lastContactMs }: ReadMeta,
   consistencyLevel: string,
@@ -153,13 +158,16 @@ export function embeddedMeta(
   };
 }
 
-/** What late header writers send when the call itself failed. */
+/** The default metadata headers that Consul sends even when a read fails. */
 export const FAILED_META_HEADERS: readonly string[] = metaHeaders(
   { index: 1, knownLeader: false, lastContactMs: 0 },
   undefined,
 );
 
-/** Text that may go into a header: control characters become blanks, the rest is UTF-8 as Node wants it. */
+/**
+ * Sanitizes a header value: replaces control characters with spaces and returns UTF-8 bytes as Latin-1, as
+ * Node requires.
+ */
 export function headerText(text: string): string {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: exactly these are what a header must not hold
   return Buffer.from(text.replace(/[\x00-\x1f\x7f]/g, ' '), 'utf8').toString('latin1');

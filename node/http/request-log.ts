@@ -1,4 +1,4 @@
-/** What the log says of requests, tokens hidden. */
+/** Request logging with tokens redacted. */
 
 import { formatDurationMs } from '../../shared/durations.ts';
 import { plainAddress } from '../../shared/ip.ts';

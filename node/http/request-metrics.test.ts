@@ -6,7 +6,7 @@ import { send, startTestServer, type TestServer } from './testing.ts';
 let server: TestServer | undefined;
 afterEach(() => server?.server.close());
 
-test('uses of the catalog are counted by how they end', async () => {
+test('counts catalog requests by outcome', async () => {
   const metrics = new Metrics();
   server = await startTestServer({}, { metrics });
   const { backend } = server;

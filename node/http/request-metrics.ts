@@ -1,6 +1,6 @@
 /**
- * What requests count: how often the catalog's endpoints are used and how that ends (`client.api.catalog_nodes` and its kin),
- * and their times by method and route, under Consul's names (`http.GET.v1.kv._`).
+ * Request metrics under Consul's names: catalog call counts by outcome (such as `client.api.catalog_nodes`)
+ * and latency by method and route (such as `http.GET.v1.kv._`).
  */
 
 import { type Counter, defineMetric, type Metrics, named, type Sample } from '../../shared/metrics.ts';
@@ -34,11 +34,14 @@ const COUNTED = [
 export interface ApiCounters {
   readonly calls: Counter;
   readonly successes: Counter;
-  /** The servers refused or could not be asked. */
+  /** The servers returned an error or were unreachable. */
   readonly failures: Counter;
 }
 
-/** @param node the agent's, which labels all of them. @returns undefined for routes that are not counted */
+/**
+ * @param node the agent's node name, used as a label. @returns a lookup that yields undefined for uncounted
+ * routes
+ */
 export function apiCounters(
   metrics: Metrics,
   node: string,
@@ -69,7 +72,7 @@ const TIME = defineMetric(
   'Request latency, including the wait time of blocking queries. A `_` in the route stands for any name: `http.GET.v1.kv._`.',
 );
 
-/** Each sample is looked up by the route object itself, so that a request builds no text. */
+/** Caches samples by route object, so that no metric name is built per request. */
 export function requestTimers(metrics: Metrics): (method: string, match: Route) => Sample | undefined {
   const known = new Map<Route, Map<string, Sample>>();
   return (method, match) => {
@@ -82,7 +85,7 @@ export function requestTimers(metrics: Metrics): (method: string, match: Route) 
   };
 }
 
-/** Slashes become dots; a prefix ends in a part that stands for whatever follows. */
+/** Replaces slashes with dots. A prefix route ends in the `_` wildcard. */
 function label(path: string): string {
   return path
     .slice(1)

@@ -1,4 +1,4 @@
-/** One request as routes see it: path, query and headers are looked at only when asked for. */
+/** The request object passed to routes. The query and headers are parsed lazily. */
 
 import { badRequest, ConsulError } from '../../shared/errors.ts';
 import { plainAddress } from '../../shared/ip.ts';
@@ -13,7 +13,7 @@ import { tooLarge } from './reply.ts';
 import type { RequestTarget } from './url-path.ts';
 import type { Waits } from './waits.ts';
 
-/** What lives as long as the server and every request shares. */
+/** Server state shared by all requests. */
 export interface HttpContext {
   readonly dependencies: HttpDependencies;
   readonly config: HttpConfig;
@@ -27,9 +27,9 @@ export const MAX_JSON_BODY_BYTES = 2 * 1024 * 1024;
 
 export class HttpRequest {
   readonly method: string;
-  /** Decoded and clean. */
+  /** Decoded and normalized. */
   readonly path: string;
-  /** What is behind the path of the route, decoded: may be empty and may hold slashes. */
+  /** The decoded path after the route prefix. May be empty or contain slashes. */
   readonly rest: string;
   readonly rawQuery: string;
   readonly context: HttpContext;
@@ -96,7 +96,10 @@ export class HttpRequest {
     this.#refuse('ns', 'X-Consul-Namespace', 'Namespaces');
   }
 
-  /** @throws ConsulError 400 when the request names an admin partition: the answer would be another than it wants */
+  /**
+   * @throws ConsulError 400 if the request names an admin partition, since ignoring it would return the wrong
+   * data
+   */
   refusePartition(): void {
     this.#refuse('partition', 'X-Consul-Partition', 'Partitions');
   }
@@ -111,7 +114,7 @@ export class HttpRequest {
     if (named !== undefined) throw badRequest(`Invalid ${named} - ${what} are a Consul Enterprise feature`);
   }
 
-  /** As announced; undefined when chunked or absent. */
+  /** Undefined if the body is chunked or the header is absent. */
   get contentLength(): number | undefined {
     const text = this.header('content-length');
     return text === undefined ? undefined : Number(text);
@@ -124,10 +127,10 @@ export class HttpRequest {
   }
 
   /**
-   * The whole body. One above the limit is read to the end (within bounds) and thrown away, so that the client gets to
-   * see the answer, which then closes the connection.
+   * Reads the whole body. An oversized body is drained, up to a limit, so that the client receives the 413
+   * before the connection closes.
    *
-   * @param describe the 413 text for a body announced with that length; undefined: found while reading a chunked one
+   * @param describe builds the 413 message from the Content-Length, which is undefined for a chunked body
    */
   async body(limitBytes: number, describe: (announced: number | undefined) => string): Promise<Uint8Array> {
     const announced = this.contentLength;
@@ -141,8 +144,8 @@ export class HttpRequest {
   }
 
   /**
-   * The body piece by piece, for what is too large to hold. Leaving it before its end does not end the connection;
-   * call `dropBody` then.
+   * Streams a body that is too large to buffer. Stopping early does not close the connection; call `dropBody`
+   * afterwards.
    */
   async *bodyStream(): AsyncGenerator<Uint8Array> {
     try {
@@ -152,18 +155,20 @@ export class HttpRequest {
     }
   }
 
-  /** Reads what is left of the body, within bounds, so that the client gets to see an answer that came early. */
+  /** Drains the rest of the body, up to a limit, so that the client receives an early response. */
   dropBody(): Promise<void> {
     return dropRest(this.#incoming);
   }
 
-  /** A signal for a wait: aborted when the client goes away or the server closes. */
+  /** A signal for blocking queries, aborted when the client disconnects or the server closes. */
   waitSignal(): AbortSignal {
     this.#wait ??= this.context.waits.begin(this.#response);
     return this.#wait;
   }
 
-  /** Why the request's wait was cut short, whatever failure that led to further down; undefined when it was not. */
+  /**
+   * The abort reason of the blocking query, if any. It takes precedence over the error it caused downstream.
+   */
   get interruption(): unknown {
     return this.#wait?.aborted === true ? this.#wait.reason : undefined;
   }

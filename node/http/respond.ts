@@ -1,4 +1,4 @@
-/** Puts a reply on the wire: one header write with a flat list, one body write. */
+/** Writes a reply with one flat header list and one body write. */
 
 import { LongText, piecesOf, type Text } from '../rpc/long-text.ts';
 import { acceptsGzip, gzipBody } from './compression.ts';
@@ -8,15 +8,15 @@ import type { Reply, StreamReply, StreamSink } from './reply.ts';
 /** Bodies up to this go out in one string together with the header, which saves a gather write. */
 const INLINE_BELOW_BYTES = 4096;
 
-/** Tells the thread that writes the answer on what terms it may do so again. */
+/** Passes the cache validity conditions to the worker thread that writes the response. */
 export const TERMS_HEADER = 'X-Proconsul-Terms';
 
 const PIECE_BYTES = 256 * 1024;
 const NO_BYTES = new Uint8Array(0);
 
 /**
- * @param extra header names and values that the endpoint's kind adds (Vary, configured ones)
- * @param mayCompress whether gzip is offered at all: on registered endpoints only
+ * @param extra additional header names and values, such as Vary and the configured headers
+ * @param mayCompress whether gzip is allowed; true only for API endpoints
  */
 export function sendReply(
   incoming: Incoming,
@@ -59,7 +59,7 @@ function write(response: Outgoing, reply: Reply, body: Text | string, extra: rea
   }
 }
 
-/** @param length of the body in bytes */
+/** @param length body length in bytes */
 export function writeAnswer(
   response: Outgoing,
   status: number,
@@ -67,7 +67,7 @@ export function writeAnswer(
   body: Uint8Array | string,
   length: number,
 ): void {
-  // On a 304 it would speak of the page that the client has, not of this answer.
+  // On a 304, Content-Length would describe the client's cached copy.
   if (status !== 304) headers.push('Content-Length', String(length));
   response.writeHead(status, headers);
   if (typeof body === 'string' || length < INLINE_BELOW_BYTES) response.end(latin1(body, length), 'latin1');
@@ -75,7 +75,7 @@ export function writeAnswer(
   else writePieces(response, body);
 }
 
-/** No faster than the client takes it. That something is missing can only be shown by breaking off. */
+/** Streams with backpressure. On error, aborts the response, which is the only way to signal truncation. */
 export async function writeAll(response: Outgoing, pieces: AsyncIterable<Uint8Array>): Promise<void> {
   let proceed: () => void = () => undefined;
   response.on('drain', () => proceed());
@@ -94,7 +94,7 @@ export async function writeAll(response: Outgoing, pieces: AsyncIterable<Uint8Ar
   }
 }
 
-/** The system, and TLS more so, is busy for long with a body of many megabytes: others get their turn in between. */
+/** Writes a large body in chunks, so that socket writes and TLS encryption do not block the event loop. */
 function writePieces(response: Outgoing, body: Uint8Array): void {
   let at = 0;
   const next = () => {
@@ -123,13 +123,13 @@ function latin1(body: Uint8Array | string, length: number): string {
   return isAscii ? body : Buffer.from(body, 'utf8').toString('latin1');
 }
 
-/** Sends the header at once. node:http's `flushHeaders` would make UTF-8 of it. */
+/** Flushes the headers. node:http's `flushHeaders` would re-encode them as UTF-8. */
 export function beginAnswer(response: Outgoing, status: number, headers: string[]): void {
   response.writeHead(status, headers);
   response.write(NO_BYTES);
 }
 
-/** Sends the header at once and hands the open response to the stream. */
+/** Flushes the headers and passes the open response to the stream. */
 export function sendStream(response: Outgoing, reply: StreamReply, extra: readonly string[]): void {
   beginAnswer(response, reply.status, [...reply.headers, ...extra]);
   if (typeof reply.stream !== 'function') {
@@ -146,7 +146,7 @@ export function sendStream(response: Outgoing, reply: StreamReply, extra: readon
   reply.stream(sink);
 }
 
-/** Go's redirect: a small page for GET, nothing for the rest. */
+/** A redirect like Go's, with a short HTML body for GET only. */
 export function redirectReply(method: string, location: string): Reply {
   const headers = ['Location', location];
   if (method === 'GET' || method === 'HEAD') headers.unshift('Content-Type', 'text/html; charset=utf-8');

@@ -55,7 +55,7 @@ describe('Router', () => {
     expect(router.match('/v1/query')).toMatchObject({ allow: 'OPTIONS,GET,POST' });
   });
 
-  test('two handlers for one route and method are a mistake', () => {
+  test('rejects two handlers for the same route and method', () => {
     const operations = {
       a: { method: 'GET', path: '/a/{b}' },
       b: { method: 'GET', path: '/a/{b}/c' },

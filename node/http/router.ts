@@ -1,4 +1,4 @@
-/** From a clean path to what answers there: exact paths in one lookup, prefixes by the longest that fits. */
+/** Routes a normalized path by exact match, then by longest prefix. */
 
 import type { Operation } from '../../shared/model/api/operation.ts';
 import { LIMITING } from '../../shared/model/api/parameters.ts';
@@ -8,28 +8,28 @@ import type { HttpRequest } from './request.ts';
 
 export interface Handler {
   (request: HttpRequest): Reply | StreamReply | Promise<Reply | StreamReply>;
-  /** It answers OPTIONS and refuses other methods itself. */
+  /** The handler deals with OPTIONS and unsupported methods itself. */
   readonly answersMethods?: true;
 }
 
-/** By the names of operations. */
+/** Keyed by operation ID. */
 export type Handlers<Id extends string = string> = Readonly<Record<Id, Handler>>;
 
-/** @param node the agent's own */
+/** Returns the required permissions, given the agent's node name. */
 export type Needs = (node: string) => readonly Need[];
 
 export interface Route {
-  /** Exact, or everything below when it ends in a slash. */
+  /** An exact path, or a prefix if it ends in a slash. */
   readonly path: string;
   /** By method. */
   readonly handlers: Map<string, Handler>;
-  /** The query parameters that limit an answer or a change and are not known to the method. */
+  /** Per method, the unsupported query parameters that would restrict a result or a write. */
   readonly refused: Map<string, readonly string[]>;
-  /** What callers need before the handler is asked, by method; see `permissions.ts`. */
+  /** Per method, the permissions checked before the handler runs. See `permissions.ts`. */
   readonly needs: Map<string, Needs>;
   /** `OPTIONS,GET,PUT`, in the order of the operations. */
   allow: string;
-  /** Answers all others too. */
+  /** Fallback handler for all other methods. */
   anyMethod?: Handler;
 }
 
@@ -43,9 +43,9 @@ export class Router {
   readonly #longestPrefix: number;
 
   /**
-   * A route is what comes before the first parameter of a path.
+   * Each operation is routed by the part of its path before the first parameter.
    *
-   * @throws Error when operations that share a route and a method have different handlers
+   * @throws Error if operations that share a route and a method have different handlers
    */
   constructor(
     operations: Readonly<Record<string, RoutedOperation>>,
@@ -87,11 +87,11 @@ export class Router {
     return route;
   }
 
-  /** 'add-slash': the path is a prefix without its slash and has no route of its own. */
+  /** Returns 'add-slash' if the path has no route but is a prefix route without its trailing slash. */
   match(path: string): RouteMatch {
     const exact = this.#exact.get(path);
     if (exact !== undefined) return exact;
-    // No prefix is longer than #longestPrefix, so a slash behind that cannot end one.
+    // No prefix is longer than #longestPrefix, so later slashes can be skipped.
     for (
       let slash = path.lastIndexOf('/', this.#longestPrefix - 1);
       slash >= 0;

@@ -1,4 +1,4 @@
-/** `/v1/acl/*` for those who come with a credential of somebody else's: auth methods, binding rules, login and logout. */
+/** `/v1/acl/*` routes for external credentials: auth methods, binding rules, login and logout. */
 
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
 import { AuthMethodRequest, BindingRuleRequest, LoginRequest } from '../../../shared/model/acl.ts';
@@ -78,7 +78,7 @@ export const aclLoginHandlers: Handlers<LoginOperation> = {
   },
 };
 
-/** Without a token: the credential is all that counts. */
+/** Ignores the request's token: only the bearer credential authenticates a login. */
 async function login(request: HttpRequest): Promise<Reply> {
   const body = await request.jsonBody();
   const given = decodeBytes(body, LoginRequest, 'Failed to decode request body: ');

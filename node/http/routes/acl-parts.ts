@@ -1,4 +1,4 @@
-/** What the routes of access control share. */
+/** Helpers shared by the ACL routes. */
 
 import { badRequest, ConsulError, notFound } from '../../../shared/errors.ts';
 import type { Shape } from '../../../shared/model/shape.ts';
@@ -13,7 +13,7 @@ export function aclDisabled(): never {
   throw new ConsulError('acl-disabled', 401, 'ACL support disabled');
 }
 
-/** Refuses everything while access control is off. */
+/** Wraps handlers to return 401 while ACLs are disabled. */
 export function whileOn<Id extends string>(handlers: Handlers<Id>): Handlers<Id> {
   const guarded = new Map(
     Object.values<Handler>(handlers).map((handler): [Handler, Handler] => [
@@ -25,7 +25,7 @@ export function whileOn<Id extends string>(handlers: Handlers<Id>): Handlers<Id>
   return Object.fromEntries(changed) as Handlers<Id>;
 }
 
-/** The path's. @throws ConsulError 400 when the body names another */
+/** Returns the ID from the path. @throws ConsulError 400 if the body has a different one */
 export function sameId(given: string, inPath: string, what: string): string {
   if (given === '' || given === inPath) return inPath;
   throw badRequest(`${what} in URL and payload do not match`);
@@ -41,7 +41,7 @@ export async function bodyOf<T>(request: HttpRequest, shape: Shape<T>, what: str
   }
 }
 
-/** One object, or 404 in the words of its kind. */
+/** Serves one object, or a 404 that names the object type. */
 export function serveOne<Args, Result>(
   request: HttpRequest,
   endpoint: ReadEndpoint<Args, Result | null>,

@@ -1,4 +1,4 @@
-/** `/v1/internal/acl/*`: what a token may do, and why. */
+/** `/v1/internal/acl/*`: checks and explains a token's permissions. */
 
 import { badRequest } from '../../../shared/errors.ts';
 import { AuthorizationQuestion } from '../../../shared/model/acl.ts';
@@ -48,7 +48,10 @@ function shown({ Access, Resource, Segment }: AuthorizationQuestion) {
   return { Resource, ...(Segment !== '' && { Segment }), Access };
 }
 
-/** Whoever sends the request, or the token of this accessor: servers say whether the request's may look at it. */
+/**
+ * Resolves the token with this accessor, which the servers authorize the requester to read. Defaults to the
+ * requester.
+ */
 async function callerMeant(request: HttpRequest, accessor: string): Promise<Caller> {
   const { config, dependencies } = request.context;
   if (accessor === '') return dependencies.callers(request.token());

@@ -1,4 +1,4 @@
-/** `/v1/acl/*` but logins: tokens, policies and roles. While access control is off, every endpoint says so. */
+/** `/v1/acl/*` routes for tokens, policies and roles. All return 401 while ACLs are disabled. */
 
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
 import { emptyJson } from '../../../shared/go-json.ts';
@@ -172,7 +172,7 @@ async function tokenIn(request: HttpRequest): Promise<AclTokenRequest> {
   );
 }
 
-/** `PUT /v1/acl/token/…`, also with `/clone` behind it. */
+/** `PUT /v1/acl/token/:accessor` and `PUT /v1/acl/token/:accessor/clone`. */
 async function changeToken(request: HttpRequest): Promise<Reply> {
   const rest = requiredPart(request, MISSING_ACCESSOR);
   const accessor = rest.replace(/\/clone$/, '');
@@ -199,7 +199,7 @@ function serveToken<Args>(
   });
 }
 
-/** A token with everything that it stands for, and what this agent makes of the rest. */
+/** Serves a token with its resolved policies and roles, and this agent's default and down policies. */
 function expanded(request: HttpRequest, accessor: string): Promise<Reply> {
   const { acl, nodeName } = request.context.config;
   return serveValue(request, aclTokenExpanded, { accessor }, PLAIN_READ, (found, headers) => {
@@ -220,7 +220,7 @@ function expanded(request: HttpRequest, accessor: string): Promise<Reply> {
   });
 }
 
-/** What identities stand for, as policies that nobody has stored. */
+/** Builds the synthetic policies of service and node identities. */
 function synthetic(holders: readonly Pick<AclToken, 'NodeIdentities' | 'ServiceIdentities'>[]): AclPolicy[] {
   const services = holders.flatMap(({ ServiceIdentities = [] }) => ServiceIdentities);
   const nodes = holders.flatMap(({ NodeIdentities = [] }) => NodeIdentities);
@@ -232,7 +232,7 @@ function synthetic(holders: readonly Pick<AclToken, 'NodeIdentities' | 'ServiceI
   });
 }
 
-/** The leader removes tokens a moment after their end: until then they count as gone. */
+/** Hides expired tokens that the leader has not reaped yet. */
 function isLiveFor(request: HttpRequest): (token: AclToken) => boolean {
   const nowMs = request.context.dependencies.env.clock.nowMs();
   return ({ ExpirationTime: end }) => end === undefined || Date.parse(end) > nowMs;

@@ -50,7 +50,10 @@ async function deregister(request: HttpRequest): Promise<Reply> {
   return done(agentOf(request).deregisterCheck(caller, request.rest));
 }
 
-/** The service that a check belongs to, '' for the node. An unknown one needs no right: the agent says so. */
+/**
+ * Returns the check's service name, or '' for a node check. An unknown check needs no permission and gets a
+ * 404.
+ */
 function ownersOf(request: HttpRequest, checkId: string): readonly string[] {
   const check = agentOf(request).checks().get(checkId);
   return check === undefined ? [] : [check.ServiceName];

@@ -17,7 +17,7 @@ const STATUS_CODES: Readonly<Record<Aggregate, number>> = {
   maintenance: 503,
 };
 
-/** Worst last. */
+/** In increasing order of severity. */
 const SEVERITY: readonly Aggregate[] = ['passing', 'warning', 'critical', 'maintenance'];
 
 export const agentHealthHandlers = withoutNamespaces({ agentHealthById: byId, agentHealthByName: byName });

@@ -34,7 +34,7 @@ async function list(request: HttpRequest): Promise<Reply> {
   return jsonReply(sortedByKey(Object.fromEntries(shown)), request.isPretty, headers);
 }
 
-/** Blocks while the content's hash is the caller's. */
+/** Blocks while the service's content hash equals `?hash`. */
 async function one(request: HttpRequest): Promise<Reply> {
   const { query, rest: id } = request;
   const known = query.text('hash');
@@ -56,12 +56,12 @@ function localService(request: HttpRequest, id: string): Service {
   return service;
 }
 
-/** 64 bits in hex; only equality means anything. */
+/** An opaque 64-bit hash in hex. */
 export function contentHash(service: Service): string {
   return hash('sha256', renderJson(agentService(service, ''), false), 'hex').slice(0, 16);
 }
 
-/** Consul spreads the ends of waits that began together over an extra sixteenth. */
+/** Like Consul, adds up to 1/16 of the wait as jitter, so that queries do not time out together. */
 const JITTER_FRACTION = 16;
 
 /** Resolves when the hash is no longer `known`, the service is gone or the time is up; rejects when aborted. */
@@ -91,7 +91,7 @@ async function register(request: HttpRequest): Promise<Reply> {
   );
 }
 
-/** The token in the body is the one for syncing; the request's own stands in when there is none. */
+/** Anti-entropy uses the token in the body, or else the request's token. */
 export function withToken<T extends { readonly Token?: string }>(definition: T, request: HttpRequest): T {
   const Token = request.token();
   const isExplicit = Token !== request.context.dependencies.tokens.default && Token !== '';
@@ -114,7 +114,7 @@ async function maintenance(request: HttpRequest): Promise<Reply> {
   );
 }
 
-/** What the ID stands for here. An unknown one needs no right: the agent says that it is unknown. */
+/** Returns the local service's name. An unknown ID needs no permission and gets a 404. */
 function namesOf(request: HttpRequest, id: string): readonly string[] {
   const service = agentOf(request).services().get(id);
   return service === undefined ? [] : [service.Service];

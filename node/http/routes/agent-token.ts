@@ -1,4 +1,4 @@
-/** `PUT /v1/agent/token/…`: the secrets that the agent itself uses. */
+/** `PUT /v1/agent/token/…`: sets the agent's own tokens. */
 
 import { notFound } from '../../../shared/errors.ts';
 import { AgentTokenRequest } from '../../../shared/model/agent.ts';
@@ -8,7 +8,7 @@ import type { HttpRequest } from '../request.ts';
 import { aclDisabled } from './acl-parts.ts';
 import { decodeBody } from './parts.ts';
 
-/** By their names of today and of old. */
+/** Keyed by current and legacy names. */
 const KINDS: Readonly<Record<string, AgentTokenKind>> = {
   default: 'default',
   acl_token: 'default',

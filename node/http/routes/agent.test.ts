@@ -20,8 +20,8 @@ beforeEach(() => {
 const get = (path: string, headers: Record<string, string> = {}) => send(server, 'GET', path, { headers });
 const put = (path: string, body?: string) => send(server, 'PUT', path, body === undefined ? {} : { body });
 
-describe('the agent itself', () => {
-  test('self, maps sorted', async () => {
+describe('agent endpoints', () => {
+  test('self has sorted map keys', async () => {
     const { text } = await get('/v1/agent/self');
     expect(JSON.parse(text)).toMatchObject({ Config: { NodeName: 'n1', Server: true, Version: '1.16.4' } });
     expect(text).toContain(
@@ -49,7 +49,7 @@ describe('the agent itself', () => {
     expect(await get(`/v1/agent/members${query}`)).toMatchObject({ status, text });
   });
 
-  test('who has a service or a check', async () => {
+  test('looks up the owners of a service or check', async () => {
     expect(await get('/v1/internal/proconsul/holders/service/')).toMatchObject({
       status: 400,
       text: 'Missing service ID',
@@ -72,7 +72,7 @@ describe('the agent itself', () => {
     expect(await names('Tags.role == nobody')).toEqual([]);
   });
 
-  test('the version is the level of the API', async () => {
+  test('version reports the Consul API version', async () => {
     expect(JSON.parse((await get('/v1/agent/version')).text)).toMatchObject({ HumanVersion: '1.16.4' });
   });
 
@@ -137,7 +137,7 @@ describe('the agent itself', () => {
     ]);
   });
 
-  test('the log is streamed until the client goes', async () => {
+  test('streams the log until the client disconnects', async () => {
     const client = new AbortController();
     const url = `${server.url}/v1/agent/monitor?loglevel=debug`;
     const answer = await fetch(url, { signal: client.signal });
@@ -185,7 +185,7 @@ describe('local services', () => {
     });
   });
 
-  test('filters run over the catalog form; complaints differ in one place', async () => {
+  test('filters use the catalog field names, and the checks endpoint has its own error text', async () => {
     server.agent.serviceTable.set('a', localService('a')).set('b', localService('b'));
     const { text } = await get('/v1/agent/services?filter=ID%3D%3Db');
     expect(Object.keys(JSON.parse(text))).toEqual(['b']);
@@ -199,7 +199,7 @@ describe('local services', () => {
     });
   });
 
-  test('one, with its hash', async () => {
+  test('returns one service with its content hash', async () => {
     server.agent.serviceTable.set('web', localService('web', { Port: 1 }));
     const answer = await get('/v1/agent/service/web');
     const hash = answer.headers['x-consul-contenthash'];
@@ -215,7 +215,7 @@ describe('local services', () => {
     });
   });
 
-  describe('waiting for a change of the hash', () => {
+  describe('hash-based blocking queries', () => {
     async function waiting(query = '') {
       server.agent.setService('web', localService('web', { Port: 1 }));
       const hash = String((await get('/v1/agent/service/web')).headers['x-consul-contenthash']);
@@ -224,7 +224,7 @@ describe('local services', () => {
       return { hash, answer };
     }
 
-    test('answers when the service changes, not when it is rewritten', async () => {
+    test('return on a change, but not on an identical re-registration', async () => {
       const { hash, answer } = await waiting();
       server.agent.setService('web', localService('web', { Port: 1 }));
       await eventually(() => server.agent.watcherCount('web') === 1);
@@ -233,13 +233,13 @@ describe('local services', () => {
       expect((await answer).headers['x-consul-contenthash']).not.toBe(hash);
     });
 
-    test('answers 404 when the service goes', async () => {
+    test('return 404 when the service is deregistered', async () => {
       const { answer } = await waiting();
       server.agent.setService('web', undefined);
       expect(await answer).toMatchObject({ status: 404, text: 'unknown service ID: web' });
     });
 
-    test('answers the same when the time is up, jitter included', async () => {
+    test('return the unchanged service after the wait plus jitter', async () => {
       const { hash, answer } = await waiting('&wait=16s');
       server.env.clock.advance(15_999);
       expect(server.agent.watcherCount('web')).toBe(1);
@@ -248,13 +248,13 @@ describe('local services', () => {
       expect(server.agent.watcherCount('web')).toBe(0);
     });
 
-    test('another hash answers at once', async () => {
+    test('return immediately for a different hash', async () => {
       server.agent.setService('web', localService('web'));
       expect((await get('/v1/agent/service/web?hash=nonsense&wait=5s')).status).toBe(200);
     });
   });
 
-  test('register, every field', async () => {
+  test('register accepts every field', async () => {
     const body = {
       id: 'web-1',
       name: 'web',
@@ -313,7 +313,7 @@ describe('local services', () => {
     });
   });
 
-  test('an empty Check is no check', async () => {
+  test('ignores an empty Check', async () => {
     await put('/v1/agent/service/register', '{"Name":"web","Check":{}}');
     const definition = server.agent.definitions.at(-1) as ServiceDefinition;
     expect(definition).toEqual({ Name: 'web', Check: {} });
@@ -343,7 +343,7 @@ describe('local services', () => {
     });
   });
 
-  test('a gateway registers and deregisters for the cluster', async () => {
+  test('a gateway registers and deregisters floating services', async () => {
     const headers = { 'X-Proconsul-Floating': '1' };
     await send(server, 'PUT', '/v1/agent/service/register', { headers, body: '{"Name":"web"}' });
     expect(server.agent.journal.at(-1)).toBe('register web false floating');
@@ -447,7 +447,7 @@ describe('local health', () => {
     }
   });
 
-  test('maintenance is worst, node checks count, the worst instance decides', async () => {
+  test('aggregates the worst status over instances, node checks and maintenance', async () => {
     server.agent.serviceTable.set('a', localService('a', { Service: 'web' }));
     server.agent.serviceTable.set('b', localService('b', { Service: 'web' }));
     server.agent.checkTable.set(
@@ -460,7 +460,7 @@ describe('local health', () => {
     expect(byName).toMatchObject({ status: 503, text: 'maintenance' });
   });
 
-  test('the shape of an entry', async () => {
+  test('entry format', async () => {
     server.agent.serviceTable.set('web', localService('web'));
     server.agent.checkTable.set('c', localCheck('c', { ServiceID: 'web', Output: 'o' }));
     const { text } = await get('/v1/agent/health/service/id/web');
@@ -479,7 +479,7 @@ describe('local health', () => {
     });
   });
 
-  test('what is not there', async () => {
+  test('unknown services', async () => {
     const byId = await get('/v1/agent/health/service/id/none');
     expect(byId.text).toBe('{"AggregatedStatus":"critical","Service":null,"Checks":null}');
     expect(byId).toMatchObject({ status: 404, headers: { 'x-consul-reason': 'ServiceId none not found' } });
@@ -495,7 +495,7 @@ describe('local health', () => {
     });
   });
 
-  test('a name beyond Latin-1 still fits into the header', async () => {
+  test('encodes a non-ASCII name in the reason header', async () => {
     const answer = await get('/v1/agent/health/service/id/caf%C3%A9');
     expect(Buffer.from(String(answer.headers['x-consul-reason']), 'latin1').toString()).toBe(
       'ServiceId café not found',
@@ -503,7 +503,7 @@ describe('local health', () => {
   });
 });
 
-test('an agent’s refusal is the answer', async () => {
+test('an agent error becomes the response', async () => {
   server.agent.reload = async () => {
     throw refused('config broken');
   };
