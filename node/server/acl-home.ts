@@ -1,4 +1,4 @@
-/** Which datacenter decides about access control: the primary one, but for what holds only in one's own. */
+/** Routes ACL requests: to the primary datacenter, except for objects local to this one. */
 
 import { refused } from '../../shared/errors.ts';
 import type { Config } from '../config/config.ts';
@@ -33,7 +33,7 @@ const named = (...endpoints: readonly { readonly name: string }[]) =>
 
 const OF_PRIMARY = named(aclPolicySet, aclPolicyDelete, aclRoleSet, aclRoleDelete);
 const TOKEN_READS = named(aclTokenList, aclTokenRead, aclTokenExpanded, aclTokenSelf);
-/** What makes tokens of the own datacenter. */
+/** The endpoints involved in logins, which create local tokens. */
 const LOGINS = named(
   aclAuthMethodDelete,
   aclAuthMethodList,
@@ -46,14 +46,15 @@ const LOGINS = named(
   aclLogin,
 );
 
-/** @returns a datacenter @throws ConsulError 500 for what needs tokens of this datacenter when it has none */
+/**
+ * @returns the datacenter that handles the request
+ * @throws ConsulError 500 if the request needs local tokens and token replication is disabled
+ */
 export type AclHome = (name: string, args: unknown) => string;
 
 type Datacenters = Pick<Config, 'acl' | 'datacenter' | 'primaryDatacenter'>;
 
-/**
- * @returns undefined where there is nothing to decide: access control is off, or this is the primary datacenter
- */
+/** @returns undefined if ACLs are disabled or this is the primary datacenter */
 export function aclHomes(
   { acl, datacenter, primaryDatacenter }: Datacenters,
   tables: () => Tables,

@@ -1,4 +1,6 @@
-/** What access control does beyond its tables: the first token, for which a file may vouch, and logins. */
+/**
+ * ACL operations that need more than the state store: bootstrap with its reset file, auth methods and login.
+ */
 
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -36,7 +38,7 @@ export function aclOperations(options: AclOperationsOptions): readonly ServerOpe
   ];
 }
 
-/** Whoever can write into the leader's data directory may have another first token. */
+/** Write access to the leader's data directory authorizes another bootstrap. */
 const RESET_FILE = 'acl-bootstrap-reset';
 const UUID_LENGTH = 36;
 const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
@@ -50,7 +52,7 @@ async function bootstrap(options: AclOperationsOptions, givenSecret: string): Pr
     throw permissionDenied(`ACL bootstrap no longer allowed (reset index: ${done})`);
   if (resetIndex !== done)
     throw refused(`Invalid bootstrap reset index (specified ${resetIndex}, reset index: ${done})`);
-  // Gone before it is used, so that it opens nothing again after a restored snapshot.
+  // Delete the file first, so that it cannot authorize another bootstrap after a snapshot restore.
   if (dataDir !== undefined && resetIndex !== 0) await rm(join(dataDir, RESET_FILE), { force: true });
   const secret = givenSecret || randomUuid(env.random);
   if (secret.length !== UUID_LENGTH) throw refused('uuid string is wrong length');
@@ -63,7 +65,7 @@ async function bootstrap(options: AclOperationsOptions, givenSecret: string): Pr
   return made as AclToken;
 }
 
-/** 0 when there is no such file, or nothing useful in it. */
+/** Returns 0 if the file is missing or invalid. */
 async function indexInFile(dataDir: string | undefined): Promise<number> {
   if (dataDir === undefined) return 0;
   try {

@@ -1,4 +1,4 @@
-/** Who is heard on the RPC port, over real sockets: by certificates, by the gossip key, by neither. */
+/** Authentication on the RPC port over real sockets: by certificate, by gossip key, or disabled. */
 
 import { afterEach, expect, test } from 'vitest';
 import { realEnv } from '../../shared/env.ts';
@@ -51,7 +51,7 @@ function securityOf({ ca = [], keys = [], own, verifies = '' }: Party): RpcSecur
 
 const ANSWERING: Service = { request: (stream) => stream.send(200, '', 'heard') };
 
-/** A server that knows the server `b`. @returns its address */
+/** Starts a server that knows the server `b`, and returns its address. */
 async function serve({ allowTls = false, ...party }: Party): Promise<string> {
   const security = securityOf(party);
   const listener = await listenForRpc({
@@ -73,7 +73,7 @@ async function serve({ allowTls = false, ...party }: Party): Promise<string> {
   return `127.0.0.1:${listener.port}`;
 }
 
-/** @returns as what the party is heard there, or why it is not */
+/** @returns the role that the party is granted, or the error */
 async function call(address: string, party: Party): Promise<string> {
   const pool = new ConnectionPool(realEnv, secureNetwork(securityOf(party)));
   cleanups.push(() => pool.close());
@@ -85,7 +85,7 @@ async function call(address: string, party: Party): Promise<string> {
   }
 }
 
-/** Whether it may send Raft's messages there. */
+/** Whether the party may open a Raft connection. */
 function speakRaft(address: string, party: Party, from: string): Promise<boolean> {
   const [host = '', port] = address.split(':');
   return new Promise((resolve) => {
@@ -112,25 +112,25 @@ const ofServerElsewhere = await ca.issue('server.dc2.consul');
 const ofClient = await ca.issue('client.dc1.consul');
 const ofStranger = await otherCa.issue('server.dc1.consul');
 
-test('a gossip key opens the port to those who know one of the keys, whichever they use first', async () => {
+test('any key in the gossip keyring authenticates a peer, regardless of its primary key', async () => {
   const [old, now, foreign] = KEYS;
   const address = await serve({ keys: [now, old] });
   expect(await call(address, { keys: [now] })).toBe('server');
   expect(await call(address, { keys: [old, now] })).toBe('server');
   expect(await call(address, { keys: [foreign] })).toBe('the server does not know the gossip key');
   expect(await call(address, {})).toBe('EOF');
-  // Who speaks TLS without a certificate of theirs proves nothing either.
+  // TLS with a certificate that the server does not trust authenticates nothing.
   expect(await call(address, { ca: [ca], own: ofClient, verifies: 'outgoing' })).not.toBe('server');
   expect(await speakRaft(address, { keys: [now] }, 'b')).toBe(true);
   expect(await speakRaft(address, { keys: [now] }, 'stranger')).toBe(false);
   expect(await speakRaft(address, {}, 'b')).toBe(false);
 });
 
-test('who has a key says nothing to a server that does not know it', async () => {
+test('a client with a gossip key refuses a server without it', async () => {
   expect(await call(await serve({}), { keys: [KEYS[0]] })).not.toBe('server');
 });
 
-test('certificates let in whom the authority has signed, and only servers speak Raft', async () => {
+test('certificates signed by the CA are accepted, and only servers may use Raft', async () => {
   const strict = { ca: [ca], verifies: 'incoming outgoing hostname' };
   const address = await serve({ ...strict, own: ofServer, keys: [KEYS[0]] });
   expect(await call(address, { ...strict, own: ofServer })).toBe('server');
@@ -144,7 +144,7 @@ test('certificates let in whom the authority has signed, and only servers speak 
   expect(await speakRaft(address, { ...strict, own: ofClient }, 'b')).toBe(false);
 });
 
-test('with auto_encrypt who has no certificate may come for one, encrypted, and with the gossip key where there is one', async () => {
+test('auto_encrypt lets a client request a certificate over TLS, with the gossip key if one is set', async () => {
   const strict = { ca: [ca], verifies: 'incoming outgoing hostname', own: ofServer, allowTls: true };
   const address = await serve(strict);
   const coming = { ca: [ca], verifies: 'outgoing hostname' };
@@ -157,7 +157,7 @@ test('with auto_encrypt who has no certificate may come for one, encrypted, and 
   expect(await call(closed, coming)).toBe('EOF');
 });
 
-test('a server is believed by who signed its certificate, and by its name where that counts', async () => {
+test('a server is verified by its CA and, if configured, its hostname', async () => {
   const elsewhere = await serve({ own: ofServerElsewhere });
   expect(await call(elsewhere, { ca: [ca], verifies: 'outgoing' })).toBe('server');
   expect(await call(elsewhere, { ca: [ca], verifies: 'outgoing hostname' })).toContain('server.dc1.consul');
@@ -166,7 +166,7 @@ test('a server is believed by who signed its certificate, and by its name where 
   expect(await call(stranger, { ca: [ca, otherCa], verifies: 'outgoing' })).toBe('server');
 });
 
-test('while a cluster moves over, plain and encrypted connections are heard on one port', async () => {
+test('one port accepts plaintext and TLS during a migration', async () => {
   const address = await serve({ own: ofServer, ca: [ca] });
   expect(await call(address, {})).toBe('server');
   expect(await call(address, { own: ofClient, ca: [ca], verifies: 'outgoing' })).toBe('server');

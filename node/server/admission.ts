@@ -1,4 +1,7 @@
-/** Who may open what on the RPC port. What a connection proves decides, not what its peer says of itself. */
+/**
+ * Authenticates connections on the RPC port and assigns their role, based on credentials rather than the
+ * peer's claims.
+ */
 
 import { ConsulError, refused } from '../../shared/errors.ts';
 import type { Connection, Hello, Service } from '../../shared/wire/connection.ts';
@@ -13,9 +16,9 @@ import type { RaftNetwork } from './raft-network.ts';
 
 export interface AdmissionOptions {
   readonly config: Pick<Config, 'autoEncrypt' | 'datacenter' | 'domain' | 'encryptVerifyIncoming'>;
-  /** Without it nobody has to prove anything. */
+  /** Undefined disables authentication. */
   readonly security: RpcSecurity | undefined;
-  /** Of all datacenters that are known. */
+  /** The names of all known datacenters. */
   readonly datacenters: () => readonly string[];
   /** Whether gossip or Raft's configuration knows a server with this node ID. */
   readonly isServer: (id: string) => boolean;
@@ -24,9 +27,9 @@ export interface AdmissionOptions {
 }
 
 /**
- * - `server`: calls everything.
- * - `client`: what is not for servers alone.
- * - `newcomer`: has no certificate yet, and may ask for one.
+ * - `server`: may call every endpoint.
+ * - `client`: may call all but the server-only endpoints.
+ * - `newcomer`: has no certificate and may only request one.
  */
 export type Caller = 'server' | 'client' | 'newcomer';
 
@@ -41,7 +44,7 @@ export function createAdmission(options: AdmissionOptions): RpcListenerOptions['
       throw new PeerRefused(problem);
     }
     const manner = security?.manner();
-    // Only then certificates tell servers from clients.
+    // Certificates distinguish servers from clients only with both settings.
     const isStrict = manner?.verifyIncoming === true && manner.verifyServerHostname;
     switch (peer.service) {
       case 'rpc':
@@ -58,7 +61,7 @@ export function createAdmission(options: AdmissionOptions): RpcListenerOptions['
   };
 }
 
-/** @returns why the peer is not heard at all, undefined when it is */
+/** @returns the reason if authentication fails, otherwise undefined */
 function strangeness(
   proof: PeerProof,
   { gossipKeys, manner }: RpcSecurity,
@@ -74,7 +77,7 @@ function strangeness(
     : undefined;
 }
 
-/** Encrypted, because a token comes along; and who has a gossip key wants it to be known. */
+/** Requires encryption, because the request carries a token, and the gossip key if one is configured. */
 function mayAskForCertificate(
   { isEncrypted, knowsGossipKey }: PeerProof,
   security: RpcSecurity | undefined,
@@ -84,10 +87,10 @@ function mayAskForCertificate(
   return autoEncrypt.allowTls && isEncrypted && (knowsGossipKey || !needsKey);
 }
 
-/** What only servers ask of each other. */
+/** Server-to-server endpoints. */
 const SERVERS_ONLY: ReadonlySet<string> = new Set([internalKeyringOperation.name]);
 
-/** The calls that somebody may make. */
+/** Restricts a service to the endpoints allowed for a role. */
 export function callsFor(caller: Caller, calls: RpcService): RpcService {
   if (caller === 'server') return calls;
   return {
@@ -100,7 +103,7 @@ export function callsFor(caller: Caller, calls: RpcService): RpcService {
   };
 }
 
-/** For who may not have any. */
+/** The snapshot service for peers without a certificate. */
 export const NO_SNAPSHOTS: SnapshotService = {
   save: async () => {
     throw refused('a newcomer may not have snapshots');

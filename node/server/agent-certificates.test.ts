@@ -1,4 +1,4 @@
-/** What client agents get signed, and what not. */
+/** Signing and validation of client agents' certificate requests. */
 
 import { generateKeyPairSync, X509Certificate } from 'node:crypto';
 import { expect, test } from 'vitest';
@@ -39,7 +39,7 @@ const sign = (request: Partial<SigningRequest>, allowTls = true) =>
     { node: 'c1', datacenter: 'dc1', publicKey, dnsNames: [], ipAddresses: [], ...request },
   );
 
-test('a certificate for three days, with the names that were asked for and none of a server', async () => {
+test('issues a three-day certificate with the requested names and no server name', async () => {
   const signed = await sign({ dnsNames: ['web.example'], ipAddresses: ['10.0.0.1'] });
   expect(signed).toMatchObject({ authorities: ['CA'], verifyServerHostname: true });
   const leaf = new X509Certificate(signed.cert);
@@ -67,10 +67,10 @@ test.each<[Partial<SigningRequest>, string]>([
     { datacenter: 'dc2' },
     "mismatched datacenter (client_dc='dc2' server_dc='dc1'); check client has same datacenter set as servers",
   ],
-])('%j is refused', async (request, text) => {
+])('rejects %j', async (request, text) => {
   await expect(sign(request)).rejects.toThrow(text);
 });
 
-test('nothing is signed where nobody allowed it', async () => {
+test('rejects requests unless allow_tls is enabled', async () => {
   await expect(sign({}, false)).rejects.toThrow('AutoEncrypt.AllowTLS must be enabled');
 });

@@ -1,4 +1,4 @@
-/** Signs the certificates of client agents with the authority of the servers (`auto_encrypt`). */
+/** Signs client agents' certificates with the built-in CA (`auto_encrypt`). */
 
 import { isIP } from 'node:net';
 import type { Clock } from '../../shared/env.ts';
@@ -13,16 +13,16 @@ export interface SigningOptions {
   readonly config: Pick<Config, 'autoEncrypt' | 'datacenter' | 'domain'>;
   readonly clock: Clock;
   readonly tables: () => Tables;
-  /** What the servers believe, for the agent to believe it too. */
+  /** The servers' trusted CAs and verification settings, which are passed on to the agent. */
   readonly manner: () => RpcTlsManner;
 }
 
 const VALID_DAYS = 3;
-/** Clocks may differ by so much. */
+/** Certificates are backdated by this much to allow for clock skew. */
 const EARLIER_MS = 60_000;
 const MAX_NAMES = 64;
 
-/** @throws ConsulError by rejection */
+/** @throws ConsulError */
 export async function signAgent(options: SigningOptions, request: SigningRequest): Promise<SignedAgent> {
   const { clock, config, manner, tables } = options;
   if (!config.autoEncrypt.allowTls)
@@ -57,7 +57,8 @@ export async function signAgent(options: SigningOptions, request: SigningRequest
 }
 
 /**
- * No name of the cluster's own domain: by such a name servers are known. Wildcards could mean one.
+ * Rejects names in the cluster's domain, which identify servers, and wildcards, which could match them.
+ *
  * @throws ConsulError 400
  */
 function requireHarmless({ dnsNames, ipAddresses }: SigningRequest, domain: string): void {

@@ -55,7 +55,7 @@ describe('removalRefusal', () => {
     expect(removalRefusal(peers, removals, minQuorum) === undefined).toBe(isAllowed);
   });
 
-  test('speaks in Consul’s words', () => {
+  test("uses Consul's messages", () => {
     expect(removalRefusal(3, 2, 0)).toBe('denied, because removing the majority of servers 2/3 is not safe');
     expect(removalRefusal(3, 1, 3)).toBe(
       'denied, because removing 1/3 servers would leave less then minimal allowed quorum of 3 servers',
@@ -108,7 +108,7 @@ describe('DeadServers', () => {
     ]);
   });
 
-  test('never a majority: two of three stay, and then neither goes by itself', async () => {
+  test('never removes a majority, not even one server at a time', async () => {
     startServers(3);
     lan.setStatus('n2', 'failed');
     lan.setStatus('n3', 'failed');
@@ -120,7 +120,7 @@ describe('DeadServers', () => {
     expect(removed).toEqual(['n2']);
   });
 
-  test('never below the least number that was asked for, and not at all when switched off', async () => {
+  test('respects MinQuorum and does nothing when disabled', async () => {
     startServers(5);
     settings = { ...DEFAULT_AUTOPILOT, MinQuorum: 5 };
     lan.setStatus('n2', 'failed');
@@ -133,7 +133,7 @@ describe('DeadServers', () => {
     expect(removed).toEqual(['n2']);
   });
 
-  test('servers without a vote go at once, whatever else has failed; clients are no business of it', async () => {
+  test('removes failed non-voters immediately and ignores clients', async () => {
     startServers(4, 2);
     lan.set(fakeMember('c1', clientTags('id-c1')));
     for (const name of ['n2', 'n3', 'n4', 'c1']) lan.setStatus(name, 'failed');
@@ -141,7 +141,7 @@ describe('DeadServers', () => {
     expect(removed).toEqual(['n3', 'n4']);
   });
 
-  test('a peer that gossip does not know goes only when Raft has not heard of it either', async () => {
+  test('removes a peer unknown to gossip only if Raft has lost contact too', async () => {
     startServers(3);
     lan.reap('n3');
     await env.clock.advanceAsync(10_000);
@@ -151,7 +151,7 @@ describe('DeadServers', () => {
     expect(removed).toEqual(['id-n3']);
   });
 
-  test('the end of leadership ends it', async () => {
+  test('stops when leadership is lost', async () => {
     startServers(3);
     lan.setStatus('n2', 'failed');
     deadServers.stop();
@@ -160,7 +160,7 @@ describe('DeadServers', () => {
     expect(removed).toEqual([]);
   });
 
-  test('a failure is logged and tried again', async () => {
+  test('logs and retries a failure', async () => {
     startServers(3);
     lan.setStatus('n2', 'failed');
     let failures = 1;
@@ -184,7 +184,7 @@ describe('ServerHealthMonitor', () => {
     return new ServerHealthMonitor(leaderParts({ raft, env, lan: lan.pool('n1'), settings: () => settings }));
   }
 
-  test('reports every server of the configuration, the leader as itself', () => {
+  test('reports every server in the configuration and marks the leader', () => {
     startServers(3, 2);
     const report = monitor().report();
     expect(report).toMatchObject({ Healthy: true, FailureTolerance: 0 });
@@ -228,13 +228,13 @@ describe('ServerHealthMonitor', () => {
     [3, 2, 0],
     [5, 0, 2],
     [5, 1, 1],
-  ])('%i voters of which %i are ill tolerate %i more', (voters, ill, tolerance) => {
+  ])('%i voters with %i unhealthy tolerate %i more failures', (voters, ill, tolerance) => {
     startServers(voters);
     for (let i = 0; i < ill; i++) lan.setStatus(`n${voters - i}`, 'failed');
     expect(monitor().report().FailureTolerance).toBe(tolerance);
   });
 
-  test('remembers since when a server is well or ill', async () => {
+  test("tracks when each server's health last changed", async () => {
     startServers(2);
     const health = monitor();
     health.start();
@@ -251,7 +251,7 @@ describe('ServerHealthMonitor', () => {
     health.stop();
   });
 
-  test('without any server nobody is well', () => {
+  test('reports unhealthy without any servers', () => {
     expect(monitor().report()).toEqual({ Healthy: false, FailureTolerance: 0, Servers: [] });
   });
 });

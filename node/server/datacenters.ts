@@ -1,4 +1,4 @@
-/** Servers by datacenter as the gossip pools show them: the own one from the LAN pool, the others from the WAN pool. */
+/** Lists servers by datacenter: the local ones from the LAN pool and remote ones from the WAN pool. */
 
 import { type Env, randomInt } from '../../shared/env.ts';
 import type { PoolMember, ServerMember } from '../rpc/server-members.ts';
@@ -21,7 +21,7 @@ export class Datacenters {
     this.#env = env;
   }
 
-  /** Servers of the own datacenter that are not gone for good, any other status included. */
+  /** The local datacenter's servers in any status, until they are reaped. */
   localServers(): readonly ServerMember[] {
     return serversOf(this.#lan).filter((server) => server.datacenter === this.#own);
   }
@@ -39,7 +39,7 @@ export class Datacenters {
     return datacenter === this.#own || this.#wanServers().some((server) => server.datacenter === datacenter);
   }
 
-  /** The own datacenter first, the others by name. */
+  /** The local datacenter first, then the others sorted by name. */
   names(): string[] {
     const others = new Set(this.#wanServers().map((server) => server.datacenter));
     others.delete(this.#own);

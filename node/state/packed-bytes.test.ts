@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { isSamePacked, packBytes, packedLength, packedToBase64, unpackBytes } from './packed-bytes.ts';
 
 describe('packed bytes', () => {
-  it.each([0, 1, 255, 2048, 2049, 70_000])('hold %i bytes as they were', (length) => {
+  it.each([0, 1, 255, 2048, 2049, 70_000])('round-trip %i bytes', (length) => {
     const bytes = Uint8Array.from({ length }, (_, i) => (i * 31) & 0xff);
     const packed = packBytes(bytes);
     expect(packedLength(packed)).toBe(length);
@@ -11,7 +11,7 @@ describe('packed bytes', () => {
     expect(isSamePacked(packed, packBytes(bytes))).toBe(true);
   });
 
-  it.each([10, 5000])('are copies: what they came from may be reused (%i bytes)', (length) => {
+  it.each([10, 5000])('are copies, so the source may be reused (%i bytes)', (length) => {
     const source = Buffer.alloc(length, 1);
     const packed = packBytes(source);
     source.fill(2);

@@ -1,14 +1,14 @@
-/** Values of keys in little memory: a small one is one flat string, a large one a buffer of its own. */
+/** Compact storage for KV values: a flat string for small ones and a dedicated buffer for large ones. */
 
 /**
- * A `Uint8Array` costs some 200 bytes beside its content, a string of one byte per character 16. From a few
- * kilobytes on that no longer matters, and bytes outside of the heap spare the garbage collector the copying.
+ * A `Uint8Array` has about 200 bytes of overhead, and a one-byte string 16. Above a few kilobytes that is
+ * negligible, and off-heap bytes need not be copied by the garbage collector.
  */
 export type PackedBytes = string | Uint8Array;
 
 export const LARGEST_STRING = 2048;
 
-/** A copy: what the bytes were cut from may be reused or freed. */
+/** Copies the bytes, so the source may be reused or freed. */
 export function packBytes(bytes: Uint8Array): PackedBytes {
   if (bytes.length === 0) return '';
   if (bytes.length > LARGEST_STRING) {
@@ -19,7 +19,7 @@ export function packBytes(bytes: Uint8Array): PackedBytes {
   return viewOf(bytes).toString('latin1');
 }
 
-/** Shared with the state when it is a buffer: never mutate. */
+/** The result may share memory with the state and must not be mutated. */
 export function unpackBytes(packed: PackedBytes): Uint8Array {
   return typeof packed === 'string' ? Buffer.from(packed, 'latin1') : packed;
 }

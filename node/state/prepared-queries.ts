@@ -1,4 +1,4 @@
-/** Prepared queries: storing them, finding what a name stands for, and what they find in the catalog. */
+/** Stores prepared queries and resolves them by ID, name or template prefix. */
 
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import { PreparedQuery, type PreparedQueryDefinition } from '../../shared/model/prepared-query.ts';
@@ -17,7 +17,11 @@ import { topic } from './topics.ts';
 const UUID_LENGTH = 36;
 const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 
-/** Creates or replaces a query. @throws Refusal when its name is taken, its session unknown or its template bad */
+/**
+ * Creates or replaces a query.
+ *
+ * @throws Refusal if its name is taken, its session is unknown or its template is invalid
+ */
 export function setQuery(change: Change, definition: PreparedQueryDefinition): void {
   const { tables, index } = change;
   const key = definition.ID.toLowerCase();
@@ -36,7 +40,7 @@ export function setQuery(change: Change, definition: PreparedQueryDefinition): v
   remember(change, existing === undefined ? 'created' : 'changed', made.query);
 }
 
-/** Removes a query if it is there. */
+/** Removes a query if it exists. */
 export function deleteQuery(change: Change, id: string): void {
   const { tables } = change;
   const key = id.toLowerCase();
@@ -47,12 +51,12 @@ export function deleteQuery(change: Change, id: string): void {
   remember(change, 'deleted', deleted.query);
 }
 
-/** One without a name is nobody's business but its maker's. */
+/** Unnamed queries are private to their creator, so they are left out of the history. */
 function remember(change: Change, action: HistoryEntry['Action'], { Name }: PreparedQuery): void {
   if (Name !== '') record(change, 'config', action, { Key: own(`prepared-query/${Name}`) });
 }
 
-/** The session has ended: so have the queries that are bound to it. */
+/** Deletes the queries bound to an invalidated session. */
 export function deleteQueriesOfSession(change: Change, session: string): void {
   const bound = change.tables.preparedQueriesBySession.values(keysUnder(session.toLowerCase()));
   for (const { query } of bound) deleteQuery(change, query.ID);
@@ -70,7 +74,11 @@ export function storeQuery(tables: Tables, record: PreparedQueryRecord): void {
   }
 }
 
-/** A query in memory of its own, its template compiled. @throws Refusal when the template is bad */
+/**
+ * Copies a query and compiles its template.
+ *
+ * @throws Refusal if the template is invalid
+ */
 export function recordOf(query: PreparedQuery): PreparedQueryRecord {
   const owned = ownShape(PreparedQuery, query);
   return { query: owned, render: isTemplate(owned) ? compiled(owned) : undefined };
@@ -89,7 +97,7 @@ function isTemplate(query: PreparedQueryDefinition): boolean {
   return query.Template.Type !== '';
 }
 
-/** Names may not lead to another query than the one that they are of, nor look like its ID. */
+/** Rejects a name that equals another query's name or an existing query ID. */
 function refuseAlias(tables: Tables, definition: PreparedQueryDefinition, key: string): void {
   const { Name: name } = definition;
   const isOther = (record: PreparedQueryRecord | undefined) =>
@@ -108,7 +116,7 @@ function refuseAlias(tables: Tables, definition: PreparedQueryDefinition, key: s
   }
 }
 
-/** What is wrong with the session that a query is to be bound to. */
+/** Returns an error message if the session to bind to does not exist. */
 export function sessionProblem({ sessions }: Tables, session: string): string | undefined {
   const isFine = session === '' || sessions.get(session.toLowerCase()) !== undefined;
   return isFine ? undefined : `invalid session ${JSON.stringify(session)}`;
@@ -129,7 +137,7 @@ function touchQuery({ tables, watches, index }: Change, key: string): void {
   watches.touch(topic.query(key));
 }
 
-/** @throws Refusal when the ID has another length than a UUID */
+/** @throws Refusal if the ID does not have the length of a UUID */
 export function findQuery(tables: Tables, id: string): PreparedQuery | undefined {
   if (id.length !== UUID_LENGTH) {
     throw new Refusal('failed prepared query lookup: index error: UUID must be 36 characters');
@@ -144,10 +152,9 @@ export function allQueries(tables: Tables): Answer<PreparedQuery[]> {
 }
 
 /**
- * The query that a name or ID stands for, filled in if it is a template: by ID, else by exact name, else the template
- * with the longest name that the text begins with.
+ * Resolves a query by ID, then by exact name, then by longest template prefix. Templates are rendered.
  *
- * @throws Refusal when it is the ID of a template
+ * @throws Refusal if given the ID of a template
  */
 export function resolveQuery(tables: Tables, nameOrId: string): PreparedQuery | undefined {
   if (nameOrId === '') return undefined;

@@ -1,4 +1,4 @@
-/** What prepared queries find in the catalog. Who asks puts it in a random order and looks elsewhere if need be. */
+/** Finds the instances matching a prepared query. The caller handles shuffling and failover. */
 
 import type { HealthEntry, Service } from '../../shared/model/catalog.ts';
 import type { PreparedQuery, QueryMatches, QueryService } from '../../shared/model/prepared-query.ts';
@@ -11,15 +11,18 @@ import type { Tables } from './tables.ts';
 import { type Topic, topic } from './topics.ts';
 
 export interface NearTo {
-  /** What the caller asked for, '' when it didn't: a node name or `_ip`. */
+  /** The request's `near` parameter: a node name, `_ip` or ''. */
   readonly near: string;
-  /** What `_agent` stands for. */
+  /** The node that `_agent` resolves to. */
   readonly agentNode: string;
-  /** What `_ip` stands for; '' when not known. */
+  /** The address that `_ip` resolves to, or '' if unknown. */
   readonly sourceAddress: string;
 }
 
-/** Instances that are healthy enough and fit, with their order of distance. The index is always 1. */
+/**
+ * Returns the instances that pass the query's health and other filters, with their distance ranks. The index
+ * is always 1.
+ */
 export function* queryMatches(
   tables: Tables,
   service: QueryService,
@@ -86,7 +89,7 @@ function nearNode(tables: Tables, wanted: string, { agentNode, sourceAddress }: 
   return tables.nodes.values().find(({ node }) => node.Address === sourceAddress)?.node.Node ?? '';
 }
 
-/** Positions in ascending order of distance, the same for equal ones. */
+/** Ranks distances in ascending order. Equal distances share a rank. */
 function ranked(distances: readonly number[]): number[] {
   const ascending = [...new Set(distances)].sort((a, b) => (a === b ? 0 : a - b));
   const rankOf = new Map(ascending.map((distance, rank) => [distance, rank]));

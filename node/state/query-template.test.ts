@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { PreparedQueryDefinition, QueryService } from '../../shared/model/prepared-query.ts';
 import { compileTemplate } from './query-template.ts';
 
-/** `#{x}` stands for the template language's own braces, which linters take for ours. */
+/** `#{x}` is a placeholder for the template syntax, which linters would mistake for a template literal. */
 const written = (text: string) => text.replaceAll('#{', '\u0024{');
 
 function template(
@@ -49,7 +49,7 @@ describe('a template', () => {
     expect(rendered(text, name)).toBe(expected);
   });
 
-  it('fills in what the groups of its pattern match', () => {
+  it('interpolates regexp capture groups', () => {
     const regexp = '^geo-(.*?)-([^-]+)$';
     expect(rendered('#{match(1)}.#{match(2)}', 'geo-a-b-master', regexp)).toBe('a-b.master');
     expect(rendered('#{match(0)}', 'geo-a-b', regexp)).toBe('geo-a-b');
@@ -57,7 +57,7 @@ describe('a template', () => {
     expect(rendered('<#{match(1)}>', 'other', regexp)).toBe('<>');
   });
 
-  it('fills in every text of the service, and leaves the rest alone', () => {
+  it('interpolates every string in the service and nothing else', () => {
     const text = written('#{name.suffix}');
     const render = compileTemplate(
       template({
@@ -84,7 +84,7 @@ describe('a template', () => {
     });
   });
 
-  it('has a list of tags even when none was given, without empty ones if so wished', () => {
+  it('always has a tag list, and removes empty tags on request', () => {
     expect(compileTemplate(template({}))('geo-').Tags).toEqual([]);
     const tags = { Tags: [written('#{name.suffix}'), 'y'] };
     expect(compileTemplate(template(tags))('geo-').Tags).toEqual(['', 'y']);
@@ -107,7 +107,7 @@ describe('a template', () => {
       "Bad evaluation for '#{f(1)}' in Service.NodeMeta[k]: unknown function called: f",
     ],
     [{ Near: '#{match(x)}' }, {}, 'Bad format \'#{match(x)}\' in Service.Near: cannot understand "match(x)"'],
-  ])('with %j %j is refused: %s', (service, rest, text) => {
+  ])('with %j %j is rejected: %s', (service, rest, text) => {
     const query = JSON.parse(written(JSON.stringify(template(service, rest))));
     expect(() => compileTemplate(query)).toThrow(written(text));
   });

@@ -1,4 +1,4 @@
-/** Templates of prepared queries: texts with `${…}` that are filled in from the name that was asked for. */
+/** Prepared query templates: strings with `${…}` expressions interpolated from the requested name. */
 
 import { messageOf } from '../../shared/errors.ts';
 import { compileGroups, PatternError } from '../../shared/filter/pattern.ts';
@@ -19,12 +19,12 @@ interface Scope {
   readonly groups: readonly string[];
 }
 
-/** A text, or a part of one that depends on the name. */
+/** A literal, or an expression that depends on the name. */
 type Part = string | ((scope: Scope) => string);
 
 const ONLY_TYPE = 'name_prefix_match';
 
-/** @throws Refusal saying what is wrong with the template */
+/** @throws Refusal if the template is invalid */
 export function compileTemplate(query: PreparedQueryDefinition): RenderTemplate {
   const { Name: prefix, Template: template } = query;
   if (template.Type !== ONLY_TYPE) throw new Refusal(`Bad Template.Type '${template.Type}'`);
@@ -67,7 +67,7 @@ function compileRegexp(source: string): (text: string) => readonly string[] | un
 
 type Fill = (scope: Scope) => unknown;
 
-/** Compiles all texts in a value of the shape; the result fills them in. */
+/** Compiles every string in a value, and returns a function that renders the value. */
 function filler(
   shape: Shape,
   value: unknown,

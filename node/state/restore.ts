@@ -1,11 +1,11 @@
 /**
- * Replaces the state by a snapshot that comes in pieces, each a command of the log.
+ * Restores a user's snapshot by replicating it in chunks, one per log command.
  *
- * Consul puts a restored snapshot into the leader's Raft storage past the end of the log, where no quorum has seen it:
- * a leader that fails then leaves servers with different states behind the same index. As commands, the snapshot is
- * agreed upon like everything else, survives a change of leaders, and needs nothing new of Raft. The pieces are part of
- * the replicated state until the last command makes them the state in one step, so a server that gets a Raft snapshot
- * in between can finish the restore too.
+ * Consul writes a restored snapshot into the leader's Raft storage past the end of the log, without a quorum,
+ * so a leader failure can leave servers with different states at the same index. As log commands, the
+ * snapshot goes through consensus, survives leader changes and needs no Raft extension. The chunks are
+ * replicated state until the final command atomically swaps them in, so a server that installs a Raft
+ * snapshot midway can still finish the restore.
  */
 
 import { inflateRawSync } from 'node:zlib';
@@ -19,33 +19,36 @@ import { highestIndex, indexOffset, markRestored } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { keepWriteSessions } from './write-sessions.ts';
 
-/** More than a state that fits a server's memory twice; keeps sequence numbers at eight digits. */
+/** Exceeds any state that fits in memory twice, and keeps sequence numbers within eight digits. */
 const MAX_PIECES = 65_536;
-/** Of one piece, unpacked. */
+/** Maximum decompressed size of one chunk. */
 export const MAX_PIECE_BYTES = 4 * 1024 * 1024;
-/** A snapshot that claims to be further on would make indexes run out of exact numbers. */
+/** A higher snapshot index could push later indexes beyond the safe integer range. */
 const MAX_INDEX = 2 ** 52;
 
-/** Invariant: `#reader` has taken the pieces `0 … #taken − 1` of restore `#id`, unless `#failure` says why it could not. */
+/** Invariant: `#reader` has consumed chunks `0 … #taken − 1` of restore `#id`, unless `#failure` is set. */
 export class Restore {
   #id = '';
   #taken = 0;
   #reader = new SnapshotReader();
   #failure: string | undefined;
 
-  /** The restore that was begun and has not ended; undefined when there is none. */
+  /** The ID of the restore in progress, if any. */
   static pendingId(tables: Tables): string | undefined {
     return tables.restorePieces.get(START)?.id;
   }
 
-  /** Takes the place of whatever was begun before. */
+  /** Starts a restore, discarding any in progress. */
   begin(tables: Tables, id: string): void {
     this.#forget(tables);
     tables.restorePieces.set(START, { id, bytes: NO_BYTES });
     this.#follow(id);
   }
 
-  /** @param bytes packed as raw deflate, which makes the log much shorter @throws Refusal when this is not the next piece of the pending restore, or no part of a snapshot */
+  /**
+   * @param bytes compressed with raw deflate, which keeps the log much smaller
+   * @throws Refusal if the chunk is out of order or invalid
+   */
   *add(tables: Tables, id: string, sequence: number, bytes: Uint8Array): Steps<void> {
     yield* this.#catchUp(tables, id);
     if (sequence !== this.#taken || sequence >= MAX_PIECES)
@@ -55,17 +58,17 @@ export class Restore {
     if (this.#failure !== undefined) throw new Refusal(this.#failure);
   }
 
-  /** Nothing happens when another restore is pending, or none. */
+  /** A no-op unless this restore is in progress. */
   abort(tables: Tables, id: string): void {
     if (Restore.pendingId(tables) === id) this.#forget(tables);
   }
 
   /**
-   * @param pieces        how many there must be
-   * @param snapshotIndex change index of the snapshot
-   * @param logIndex      index of the command in the log
-   * @returns the new tables: `restoredIndex` is above every index before it, of the old state and of the snapshot
-   * @throws Refusal when the snapshot is not whole; the old tables stay as they are
+   * @param pieces the expected number of chunks
+   * @param snapshotIndex the snapshot's state index
+   * @param logIndex the log index of this command
+   * @returns the new tables, whose `restoredIndex` exceeds every index in the old state and the snapshot
+   * @throws Refusal if the snapshot is incomplete; the old tables are unchanged
    */
   *finish(
     tables: Tables,
@@ -89,12 +92,12 @@ export class Restore {
     return restored;
   }
 
-  /** The tables were replaced: what was read of pieces may differ from what they hold now. */
+  /** Discards the decoding progress after the tables were replaced, since their chunks may differ. */
   reset(): void {
     this.#follow('');
   }
 
-  /** After a Raft snapshot nothing has been read of the pieces that came with it. */
+  /** Decodes the chunks that arrived as part of a Raft snapshot. */
   *#catchUp(tables: Tables, id: string): Steps<void> {
     if (id === '' || Restore.pendingId(tables) !== id) throw new Refusal('this restore is not under way');
     if (this.#id === id) {

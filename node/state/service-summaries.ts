@@ -1,19 +1,19 @@
-/** All services in numbers, as the UI lists them. */
+/** Per-service summaries for the UI's service list. */
 
 import type { Sliceable } from '../../shared/lazy-list.ts';
 import type { HealthCheck, HealthEntry, Service } from '../../shared/model/catalog.ts';
 import type { ServiceSummary } from '../../shared/model/ui.ts';
 import { type Steps, sorted } from '../../shared/steps.ts';
 
-/** Instances that are looked at in one go. */
+/** Instances processed between yields. */
 const A_STEP = 256;
 
-/** Sums up instances by service name, ordered by name. */
+/** Aggregates instances by service, ordered by name. */
 export function* summarizeServices(entries: Sliceable<HealthEntry>): Steps<ServiceSummary[]> {
   const byName = new Map<string, ServiceSum>();
   const proxied = new Set<string | undefined>();
   for (let at = 0; at < entries.length; at += A_STEP) {
-    // Nothing holds on to an entry, so that a hundred thousand of them are never in memory together.
+    // Entries are not retained, so a large catalog is never materialized at once.
     for (const entry of entries.slice(at, at + A_STEP)) {
       const { Proxy: proxy, Service: name } = entry.Service;
       const sum = byName.get(name) ?? new ServiceSum(entry);
@@ -33,7 +33,7 @@ export function* summarizeServices(entries: Sliceable<HealthEntry>): Steps<Servi
 
 const EXTERNAL_SOURCE = 'external-source';
 
-/** A service as far as its instances were looked at. */
+/** Accumulates the summary of one service. */
 class ServiceSum {
   readonly #first: Service;
   readonly #datacenter: string;
@@ -42,7 +42,10 @@ class ServiceSum {
   readonly #sources = new Set<string>();
   readonly #checks = { passing: 0, warning: 0, critical: 0 };
   readonly #instances = { warning: 0, critical: 0 };
-  /** What the service says itself is nearer to the cause than that its node fails. */
+  /**
+   * The check reported for each status. Service checks are preferred to node checks as the more specific
+   * cause.
+   */
   readonly #told: { [status in 'warning' | 'critical']?: HealthCheck } = {};
   #kind: Service['Kind'];
   #isTransparent = false;

@@ -1,21 +1,21 @@
-/** What a snapshot consists of: rows and bytes by table, and by the beginnings of keys. */
+/** Snapshot statistics: rows and bytes by table and by KV prefix. */
 
 import { checkedSection, checkRow, SnapshotReader } from './snapshot.ts';
 
-/** Rows of a table, or of a part of it, and their bytes in the snapshot. */
+/** A row count and its encoded size. */
 export interface RowSum {
   readonly rows: number;
   readonly bytes: number;
 }
 
 /**
- * Decodes a whole snapshot and keeps nothing of it: `push` its chunks, then `finish`. What they throw says what is wrong
- * when the stream is cut, damaged or of a newer version.
+ * Decodes a snapshot without retaining it. Call `push` for each chunk, then `finish`. They throw if the
+ * stream is truncated, corrupt or from a newer version.
  */
 export class SnapshotSums {
   /** Empty tables are left out. */
   readonly tables = new Map<string, RowSum>();
-  /** Of the key-value store, by what `partOf` makes of the key; undefined leaves a key out. */
+  /** KV statistics grouped by `partOf(key)`. Keys for which it returns undefined are skipped. */
   readonly keys = new Map<string, RowSum>();
   readonly #reader: SnapshotReader;
 

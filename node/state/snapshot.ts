@@ -1,4 +1,6 @@
-/** The state as a stream of bytes and back: frames of a length and a msgpack value, secondary indexes left out. */
+/**
+ * Serializes and restores the state as length-prefixed msgpack frames. Secondary indexes are rebuilt on load.
+ */
 
 import { Packr } from 'msgpackr';
 import type { AclPolicy, AclRole, AclToken, AuthMethod, BindingRule } from '../../shared/model/acl.ts';
@@ -41,7 +43,7 @@ import { Tables } from './tables.ts';
 
 const FORMAT = 'proconsul-state';
 
-/** Raised when a reader of the version before would misunderstand what is written now. */
+/** Increment on any change that older readers would misinterpret. */
 const VERSION = 1;
 
 /** Whole numbers come back as numbers while they are safe integers, as bigint above. The typings lack this value. */
@@ -59,17 +61,17 @@ type GeneralKvRow = readonly [
   modifyIndex: number,
 ];
 
-/** How one table is written, row by row in key order, and how a row comes back. Rows must not depend on later tables. */
+/** Serializes one table in key order and loads its rows. Rows must not depend on later tables. */
 interface Section {
   readonly name: string;
   /** The protocol level that introduced the table. Below that level it must stay empty. */
   readonly level: ProtocolLevel;
-  /** Takes the view at once; the rows are made while they are read. */
+  /** Snapshots the table immediately and generates the rows lazily. */
   rows(tables: Tables): Generator<unknown>;
-  /** The bytes of a row, which the next call may overwrite; without it the general encoder makes them. */
+  /** An optional specialized encoder. The next call may overwrite the returned bytes. */
   encode?(row: never): Uint8Array;
   load(tables: Tables, row: never): void;
-  /** Loads the row that stands there unless it needs the general decoder. @returns whether it did */
+  /** Loads a row directly from bytes. Returns false if it needs the general decoder. */
   loadBytes?(tables: Tables, bytes: Buffer, start: number, end: number): boolean;
 }
 
@@ -268,7 +270,7 @@ export const SECTIONS: readonly Section[] = [
   },
 ];
 
-/** Takes a view of the tables now, in constant time, and writes it out as it is read. */
+/** Snapshots the tables in constant time and serializes them lazily. */
 export function snapshotChunks(tables: Tables): {
   chunks(): AsyncIterable<Uint8Array>;
   release(): void;
@@ -286,9 +288,7 @@ export function snapshotChunks(tables: Tables): {
   };
 }
 
-/**
- * @throws Error that says what is wrong when the stream is cut, damaged or of a newer version
- */
+/** @throws Error if the stream is truncated, corrupt or from a newer version */
 export async function readSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<Tables> {
   const reader = new SnapshotReader();
   for await (const chunk of chunks) reader.push(chunk);
@@ -309,7 +309,7 @@ export function levelOfSnapshot(start: Uint8Array): number {
   }
 }
 
-/** Builds the tables of a snapshot while its chunks come. After an exception it must not be used any more. */
+/** Builds tables incrementally from snapshot chunks. Unusable after it throws. */
 export class SnapshotReader {
   readonly #frames = new FrameReader();
   readonly #tables = new Tables();
@@ -317,12 +317,12 @@ export class SnapshotReader {
   #expects: 'header' | 'table' | 'row' | 'nothing' = 'header';
   #loader: RowLoader = { load: () => undefined };
 
-  /** @param rowsOf what becomes of a table's rows, if not rows of the tables */
+  /** @param rowsOf overrides how a table's rows are consumed */
   constructor(rowsOf: typeof loaderOf = loaderOf) {
     this.#loaderOf = rowsOf;
   }
 
-  /** @throws Error that says what is wrong with the chunk */
+  /** @throws Error if the chunk is invalid */
   push(chunk: Uint8Array): void {
     this.#frames.take(chunk, (bytes, start, end) => {
       const isLoaded = this.#expects === 'row' && this.#loader.loadBytes?.(bytes, start, end) === true;
@@ -330,7 +330,7 @@ export class SnapshotReader {
     });
   }
 
-  /** @throws Error when the stream is cut */
+  /** @throws Error if the stream is truncated */
   finish(): Tables {
     this.#frames.end();
     if (this.#expects !== 'nothing') throw new Error('state snapshot: ends before its end');
@@ -351,20 +351,20 @@ export class SnapshotReader {
   }
 }
 
-/** The header, then per table that has any its name and rows, then null. */
+/** Yields the header, each non-empty table's name and rows, and a final null. */
 function* frames(
   sections: readonly { section: Section; rows: Generator<unknown> }[],
   level: number,
 ): Generator<Uint8Array> {
   yield packr.pack({ format: FORMAT, version: VERSION });
   for (const { section, rows } of sections) {
-    // A section's own rows are what it encodes.
+    // The cast below is safe because a section encodes only its own rows.
     const encode = section.encode ?? ((row: unknown) => packr.pack(row));
     let isNamed = false;
     for (const row of rows) {
       if (section.level > level)
         throw new Error(`table "${section.name}" has rows at protocol level ${level}`);
-      // A release that doesn't know a table can do without it as long as it is empty.
+      // Empty tables are omitted, so that releases that do not know them can read the snapshot.
       if (!isNamed) yield packr.pack(section.name);
       isNamed = true;
       yield encode(row as never);
@@ -383,10 +383,10 @@ function checkHeader(row: unknown): void {
   }
 }
 
-/** What becomes of a table's rows. */
+/** Consumes the rows of one table. */
 interface RowLoader {
   load(row: unknown): void;
-  /** @returns false when `load` must have it, decoded */
+  /** @returns false if the row must be decoded and passed to `load` */
   loadBytes?(bytes: Buffer, start: number, end: number): boolean;
 }
 
@@ -433,7 +433,7 @@ function entriesOf<V>(map: { entries(): Generator<readonly [string, V]> }): Gene
   return map.entries();
 }
 
-/** Keys in the tables are byte text already; this is a copy in memory of its own. */
+/** Copies a key that is already a binary string, so that it does not retain the decoder's buffer. */
 function byteCopy(key: string): string {
   return Buffer.from(key, 'latin1').toString('latin1');
 }

@@ -1,4 +1,4 @@
-/** The replicated state as its readers, its watchers and the log see it. */
+/** The state store: the replicated tables, with transactions, watches, snapshots and restore. */
 
 import type { Steps } from '../../shared/steps.ts';
 import type { Change } from './change.ts';
@@ -9,16 +9,16 @@ import { indexOffset, restoredIndex } from './table-indexes.ts';
 import { snapshotOf, Tables } from './tables.ts';
 import { WatchRegistry } from './watch-registry.ts';
 
-/** A point-in-time view of the state; `release` lets go of it. */
+/** A point-in-time view of the state. Call `release` when done. */
 export interface StoreSnapshot {
-  /** Pieces of at most 1 MiB, each good until the next is asked for. Equal states give equal bytes. */
+  /** Chunks of at most 1 MiB, each valid until the next is requested. Equal states yield equal bytes. */
   chunks(): AsyncIterable<Uint8Array>;
   release(): void;
 }
 
 /**
- * Only the state machine changes it. Invariant: `indexOffset` and `lowestIndex` are what the tables' `indexOffset` and
- * `restoredIndex` say.
+ * Only the state machine modifies the store. Invariant: `indexOffset` and `lowestIndex` mirror the tables'
+ * `indexOffset` and `restoredIndex`.
  */
 export class Store {
   #tables = new Tables();
@@ -28,32 +28,32 @@ export class Store {
   readonly #restore = new Restore();
   readonly watches = new WatchRegistry();
 
-  /** The state now, for the query functions of this folder. Don't keep it: `restore` replaces it. */
+  /** The current tables, for queries. Do not retain them, since `restore` replaces them. */
   get tables(): Tables {
     return this.#tables;
   }
 
-  /** The same for as long as nothing at all has changed. */
+  /** Incremented on every change. */
   get version(): number {
     return this.#version;
   }
 
-  /** How far the indexes of changes are ahead of those of the log, ≥ 0. See `restore`. */
+  /** The offset of state indexes from log indexes, ≥ 0. See `restore`. */
   get indexOffset(): number {
     return this.#indexOffset;
   }
 
-  /** What a watcher saw before a restore may be newer than what the snapshot says; it must not see time go back. */
+  /** A floor for response indexes, so that they never go backwards after an older snapshot is restored. */
   get lowestIndex(): number {
     return this.#lowestIndex;
   }
 
-  /** The user's restore that was begun and has not ended. */
+  /** The ID of the user restore in progress, if any. */
   get pendingRestore(): string | undefined {
     return Restore.pendingId(this.#tables);
   }
 
-  /** Makes a change at an index of the log. When `make` throws, nothing of it is left. */
+  /** Applies a change at a log index, and rolls it back if `make` throws. */
   change<T>(index: number, nowMs: number, make: (change: Change) => T, by = ''): T {
     this.#version++;
     return transact(() =>
@@ -62,8 +62,8 @@ export class Store {
   }
 
   /**
-   * As `change`, for what takes long: until the last step it is made to a copy, so that others read on in between. No other
-   * change may be made meanwhile.
+   * Like `change`, but incremental. It works on a copy until the last step, so that reads continue meanwhile.
+   * No other change may run concurrently.
    */
   *changeInSteps<T>(index: number, nowMs: number, make: (change: Change) => Steps<T>, by = ''): Steps<T> {
     const tables = snapshotOf(this.#tables);
@@ -71,12 +71,12 @@ export class Store {
     const made = yield* make({ tables, watches, index: index + this.#indexOffset, nowMs, by });
     this.#tables = tables;
     this.#version++;
-    // So much has changed that it is quicker to look at all who watch anything.
+    // After a bulk change it is faster to notify all watchers.
     if (watches.touches > 0) this.watches.touchAll('changed');
     return made;
   }
 
-  /** The steps of a user's restore. @throws Refusal, and the state stays */
+  /** Starts a user restore. Its later steps throw `Refusal` on failure and leave the data unchanged. */
   beginRestore(id: string): void {
     this.#restore.begin(this.#tables, id);
   }
@@ -89,7 +89,11 @@ export class Store {
     this.#restore.abort(this.#tables, id);
   }
 
-  /** Replaces the whole state. @returns the index of this change */
+  /**
+   * Replaces the whole state.
+   *
+   * @returns the index of this change
+   */
   *finishRestore(id: string, pieces: number, snapshotIndex: number, logIndex: number): Steps<number> {
     this.#replace(yield* this.#restore.finish(this.#tables, id, pieces, snapshotIndex, logIndex));
     return this.#lowestIndex;
@@ -99,7 +103,7 @@ export class Store {
     return snapshotChunks(this.#tables);
   }
 
-  /** Replaces the whole state. Rejects, and leaves the state, when the bytes are no snapshot. */
+  /** Replaces the whole state. If the snapshot is invalid, rejects and leaves the state unchanged. */
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
     this.#replace(await readSnapshot(chunks));
     this.#restore.reset();

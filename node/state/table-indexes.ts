@@ -1,4 +1,4 @@
-/** The index of last change per table, per service and per node: what `X-Consul-Index` is made of. */
+/** The last-change index per table, service and node, from which `X-Consul-Index` is derived. */
 
 import { nameKey } from './byte-text.ts';
 import type { Tables } from './tables.ts';
@@ -24,13 +24,13 @@ const EXTINCTION = 'extinction';
 /** When a node was last removed. */
 const NODE_REMOVAL = 'node-removal';
 
-/** The highest index of reaped tombstones: below it, deletions under a prefix are no longer known one by one. */
+/** The highest index of any reaped tombstone. */
 const REAPED = 'reaped';
 
-/** The index at which the state was last replaced by a restored snapshot: no answer has a lower one. */
+/** The index of the last snapshot restore. No response has a lower index. */
 const RESTORED = 'restored';
 
-/** How far this cluster's change indexes are ahead of its log, since it took over a snapshot with higher ones. */
+/** The offset of state indexes from log indexes, set by restoring a snapshot with higher indexes. */
 const OFFSET = 'offset';
 
 /** The newest change of any of the tables, ≥ 1. */
@@ -40,7 +40,7 @@ export function tableIndex(tables: Tables, ...names: readonly TableName[]): numb
   return highest;
 }
 
-/** Of which one at least is touched whenever `tableIndex` rises. */
+/** At least one of these topics is touched whenever `tableIndex` increases. */
 export function tableTopics(...names: readonly TableName[]): Topic[] {
   return names.flatMap((name) => TOPICS[name] ?? name);
 }
@@ -50,7 +50,7 @@ const TOPICS: Partial<Readonly<Record<TableName, readonly Topic[]>>> = {
   checks: [topic.checksInState('any')],
   kvs: [topic.kvTree('')],
   'prepared-queries': [topic.queries],
-  // A node's check is part of what its services show.
+  // Service results include node checks.
   services: [topic.services, topic.checksInState('any')],
 };
 
@@ -107,7 +107,7 @@ export function restoredIndex(tables: Tables): number {
   return tables.indexes.get(RESTORED) ?? 0;
 }
 
-/** ≥ 0. */
+/** The offset of state indexes from log indexes, ≥ 0. */
 export function indexOffset(tables: Tables): number {
   return tables.indexes.get(OFFSET) ?? 0;
 }

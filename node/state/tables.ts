@@ -23,9 +23,10 @@ import type {
 } from './records.ts';
 
 /**
- * Each key is given as (part, part): parts are `nameKey`s unless said otherwise, joined by `compoundKey`.
+ * The comments give each key as (part, part). Parts are `nameKey`s unless noted, joined by `compoundKey`.
  *
- * Invariant: a secondary index holds exactly the records of its table that its comment says, the same objects.
+ * Invariant: a secondary index holds exactly the records described in its comment, shared with the primary
+ * table.
  */
 export class Tables {
   /** One record, see `cluster-level`. Empty at the base level. */
@@ -40,7 +41,7 @@ export class Tables {
   readonly instances = new OrderedMap<InstanceRecord>();
   /** (service name, node, service ID) */
   readonly instancesByName = new OrderedMap<InstanceRecord>();
-  /** (service name that it stands for in the mesh, node, service ID), proxies and native instances. */
+  /** (destination service name, node, service ID), for proxies and Connect-native instances. */
   readonly instancesByConnect = new OrderedMap<InstanceRecord>();
   /** (exact service name) counts its instances; (exact service name, exact tag) those with the tag. */
   readonly serviceTags = new OrderedMap<TagRecord>();
@@ -84,9 +85,9 @@ export class Tables {
   readonly aclTokens = new OrderedMap<AclToken>();
   /** (exact secret) */
   readonly aclTokensBySecret = new OrderedMap<AclToken>();
-  /** (auth method, accessor), tokens that were made by one. */
+  /** (auth method, accessor), for login tokens. */
   readonly aclTokensByMethod = new OrderedMap<AclToken>();
-  /** (end in milliseconds, accessor), tokens that end. */
+  /** (expiration time in milliseconds, accessor), for tokens that expire. */
   readonly aclTokensByEnd = new OrderedMap<AclToken>();
   /** (policy ID) */
   readonly aclPolicies = new OrderedMap<AclPolicy>();
@@ -107,7 +108,7 @@ export class Tables {
   readonly floatingByService = new OrderedMap<FloatingRecord>();
   /** (check ID) of each of its checks. */
   readonly floatingByCheck = new OrderedMap<FloatingRecord>();
-  /** (node that carries it, service ID of the main service) */
+  /** (owner node, service ID of the main service) */
   readonly floatingByNode = new OrderedMap<FloatingRecord>();
 
   /** (node) */
@@ -121,22 +122,22 @@ export class Tables {
 
   /** (kind of change) */
   readonly history = new OrderedMap<HistoryRecord>();
-  /** One record under `bytes`: what the history may take. */
+  /** One record under `bytes`: the history's size limit. */
   readonly historyLimit = new OrderedMap<number>();
 
-  /** (sequence number, see `restore`): a snapshot to be restored, as far as it has come. */
+  /** (sequence number), the chunks received so far for a `restore`. */
   readonly restorePieces = new OrderedMap<RestorePiece>();
 
   /** (write session ID) */
   readonly writeSessions = new OrderedMap<WriteSession>();
-  /** (write session ID, sequence number), writes that may be sent again, with their results. */
+  /** (write session ID, sequence number), the results of writes that may be retried. */
   readonly rememberedWrites = new OrderedMap<RememberedWrite>();
 
   /** Highest change index per table and per service name; names are made by `table-indexes`. */
   readonly indexes = new OrderedMap<number>();
 }
 
-/** All tables as they are now; takes constant time. What is changed in one of the two is not in the other. */
+/** Returns an independent copy-on-write copy of all tables, in constant time. */
 export function snapshotOf(tables: Tables): Tables {
   const views = Object.entries(tables).map(([name, map]: [string, OrderedMap<unknown>]) => [
     name,

@@ -1,15 +1,14 @@
-/** Names of everything that can change. The functions here are the only makers of a `Topic`. */
+/** Watch topics. Every `Topic` is created in this file. */
 
 import { byteText, nameKey } from './byte-text.ts';
 
-/** Something that can change: `service:web`, `kv:prefix/`, `nodes`. */
+/** Names a watchable part of the state, such as `service:web`, `kv:prefix/` or `nodes`. */
 export type Topic = string;
 
-/** Prefixes of topics that `WatchRegistry` treats on their own. */
+/** Topic prefixes that `WatchRegistry` indexes separately. */
 export const KV_KEY_PREFIX = 'kv:';
 export const KV_TREE_PREFIX = 'kv-tree:';
 
-/** Where access control is stored. */
 export type AclTable = 'acl-tokens' | 'acl-policies' | 'acl-roles' | 'acl-auth-methods' | 'acl-binding-rules';
 
 export const topic = {
@@ -17,7 +16,7 @@ export const topic = {
   nodes: 'nodes',
   /** Any service instance. */
   services: 'services',
-  /** Any session created or ended. */
+  /** Any session created or invalidated. */
   sessions: 'sessions',
   /** Any coordinate. */
   coordinates: 'coordinates',
@@ -31,14 +30,14 @@ export const topic = {
   autopilot: 'autopilot',
   /** Any placement of a floating service. */
   floating: 'floating',
-  /** Deletions of keys that are no longer known one by one. */
+  /** Tombstones were reaped. */
   reaped: 'reaped',
-  /** Who leads. */
+  /** The leader changed. */
   leader: 'leader',
-  /** The history where it doesn't go along with what has changed: old entries that go, or one about many keys. */
+  /** History changes that no other topic covers: evictions and recursive deletes. */
   history: 'history',
 
-  /** The node's record, its services, its coming and going. */
+  /** The node's record and services, including its creation and removal. */
   node: (name: string): Topic => `node:${nameKey(name)}`,
   /** Instances of a service and the records of their nodes. */
   service: (name: string): Topic => `service:${nameKey(name)}`,

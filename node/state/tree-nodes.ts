@@ -1,6 +1,6 @@
-/** Nodes of the B+tree behind `OrderedMap`: looking up, and changing those that may be changed. */
+/** Node types and operations of the B+tree behind `OrderedMap`. */
 
-/** Most entries of a leaf and most children of an inner node. Wider: fewer objects; narrower: cheaper copies. */
+/** Maximum entries or children per node. Wider nodes mean fewer objects but costlier copies. */
 const MAX_WIDTH = 64;
 /** Below this a node is merged with, or filled from, its neighbour. */
 const MIN_WIDTH = 16;
@@ -18,7 +18,7 @@ export class Leaf<V> {
   }
 }
 
-/** Invariant: `keys[i]` separates: everything in `children[i]` is smaller, everything in `children[i + 1]` is not. */
+/** Invariant: keys in `children[i]` < `keys[i]` ≤ keys in `children[i + 1]`. */
 export class Inner<V> {
   readonly version: number;
   readonly keys: string[];
@@ -63,7 +63,9 @@ export function splitInner<V>(node: Inner<V>): Split<V> | undefined {
   return { key, right };
 }
 
-/** Where child `at` of an editable node got too narrow, merges it with a neighbour, or evens them out when one can't hold both. */
+/**
+ * If child `at` of an editable node is underfull, merges it with a sibling or redistributes their entries.
+ */
 export function widen<V>(node: Inner<V>, at: number): void {
   const child = node.children[at];
   if (child === undefined || widthOf(child) >= MIN_WIDTH || node.children.length === 1) return;
@@ -82,7 +84,7 @@ export function widen<V>(node: Inner<V>, at: number): void {
   node.keys[first] = key;
 }
 
-/** A copy without the keys from `from` on, up to and without `to`, and how many there were; no node when nothing is left. */
+/** Returns a copy without the keys in [from, to), and their count. `node` is undefined if no keys remain. */
 export function without<V>(
   node: TreeNode<V>,
   from: string,
@@ -208,7 +210,7 @@ export function scanNode<V>(
   return true;
 }
 
-/** Without recursion: each entry would pass through a generator a level. */
+/** Iterative, because recursion would pass each entry through one generator per level. */
 export function* walk<V>(root: TreeNode<V>): Generator<readonly [string, V]> {
   const ahead: TreeNode<V>[] = [root];
   for (let node = ahead.pop(); node !== undefined; node = ahead.pop()) {

@@ -22,11 +22,11 @@ import type { Tables } from './tables.ts';
 
 type CatalogOp = TxnNodeOp | TxnServiceOp | TxnCheckOp;
 
-/** What the verbs mean for one kind of object. */
+/** Implements the verbs for one kind of object. */
 interface Target {
-  /** As texts name it: `node "n"`. */
+  /** The name in error messages, such as `node "n"`. */
   readonly name: string;
-  /** The object now, as the result shows it. */
+  /** The current object in result form. */
   found(): TxnResult | undefined;
   /** For cas: found by name, even where `found` goes by ID. */
   modifyIndex(): number | undefined;
@@ -34,12 +34,18 @@ interface Target {
   remove(change: Change): Steps<void>;
 }
 
-/** undefined: the verb is none that reads. @throws Refusal */
+/**
+ * @returns undefined if the verb is not a read
+ * @throws Refusal
+ */
 export function readCatalogOp(tables: Tables, op: CatalogOp): readonly TxnResult[] | undefined {
   return op.verb === 'get' ? existing(targetOf(tables, op)) : undefined;
 }
 
-/** undefined: the verb is none that writes. @throws Refusal */
+/**
+ * @returns undefined if the verb is not a write
+ * @throws Refusal
+ */
 export function* applyCatalogOp(change: Change, op: CatalogOp): Steps<readonly TxnResult[] | undefined> {
   const target = targetOf(change.tables, op);
   switch (op.verb) {
@@ -54,7 +60,7 @@ export function* applyCatalogOp(change: Change, op: CatalogOp): Steps<readonly T
       yield* target.remove(change);
       return [];
     case 'delete-cas':
-      // Unlike with keys, what is missing has not been deleted by this.
+      // Unlike for KV, delete-cas fails on a missing object.
       if (String(target.modifyIndex() ?? -1) !== op.index) stale('delete', target);
       yield* target.remove(change);
       return [];
@@ -63,7 +69,7 @@ export function* applyCatalogOp(change: Change, op: CatalogOp): Steps<readonly T
   }
 }
 
-/** Whether a write to the catalog takes long. */
+/** Whether a catalog operation is large enough to need incremental apply. */
 export function changesMuchAsOp(tables: Tables, op: CatalogOp): boolean {
   const removes = op.verb.startsWith('delete');
   const removal = { Node: '', ServiceID: '', CheckID: '' };

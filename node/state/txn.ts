@@ -1,4 +1,4 @@
-/** Transactions: operations on keys and the catalog that take effect together or not at all. */
+/** Atomic transactions over KV and the catalog. */
 
 import type { KvEntry } from '../../shared/model/kv.ts';
 import type { TxnError, TxnKvOp, TxnOp, TxnOutcome, TxnResult } from '../../shared/model/txn.ts';
@@ -25,14 +25,18 @@ import type { Tables } from './tables.ts';
 import { type Topic, topic } from './topics.ts';
 import { applyCatalogOp, changesMuchAsOp, readCatalogOp } from './txn-catalog.ts';
 
-/** Applies all operations. @throws Undone when any fails, with an outcome that tells every failure */
+/**
+ * Applies all operations.
+ *
+ * @throws Undone if any fails, with an outcome that lists every error
+ */
 export function* applyTransaction(change: Change, ops: readonly TxnOp[]): Steps<TxnOutcome> {
   const { outcome } = yield* outcomeOf(ops, (op) => applyOp(change, op));
   if (outcome.Errors !== null) throw new Undone(outcome);
   return outcome;
 }
 
-/** Whether one of the operations reads so many keys, or changes so much, that it takes long. */
+/** Whether any operation reads or changes enough to need incremental apply. */
 export function takesLong(tables: Tables, ops: readonly TxnOp[]): boolean {
   return ops.some((op) => {
     if (op.kind !== 'kv') return op.verb !== 'get' && changesMuchAsOp(tables, op);
@@ -40,11 +44,11 @@ export function takesLong(tables: Tables, ops: readonly TxnOp[]): boolean {
   });
 }
 
-/** In memory, all results together: one transaction may read the same tree many times. */
+/** Limit on the total size of the results, since a transaction can read the same tree many times. */
 const MAX_RESULT_BYTES = 256 * 1024 * 1024;
 const RESULTS_A_STEP = 1024;
 
-/** The outcome of operations that only read. */
+/** Runs a read-only transaction. */
 export function* readTransaction(tables: Tables, ops: readonly TxnOp[]): Steps<Answer<TxnOutcome>> {
   const { bytes, outcome } = yield* outcomeOf(ops, (op) => readOp(tables, op) ?? unknownVerb(op));
   return {
@@ -87,7 +91,7 @@ function* applyOp(change: Change, op: TxnOp): Steps<readonly TxnResult[]> {
   return (op.kind === 'kv' ? applyKvOp(change, op) : yield* applyCatalogOp(change, op)) ?? unknownVerb(op);
 }
 
-/** undefined: the verb is none that reads. */
+/** Returns undefined if the verb is not a read. */
 function readOp(tables: Tables, op: TxnOp): Results | undefined {
   return op.kind === 'kv' ? readKvOp(tables, op) : readCatalogOp(tables, op);
 }
@@ -141,7 +145,7 @@ function checkedSession(record: KvRecord | undefined, { key, session }: TxnKvOp)
   );
 }
 
-/** undefined: the verb is none that writes. */
+/** Returns undefined if the verb is not a write. */
 function applyKvOp(change: Change, op: TxnKvOp): readonly TxnResult[] | undefined {
   const { key } = op;
   const write = { key, value: packBytes(op.value ?? NO_BYTES), flags: op.flags };

@@ -10,7 +10,7 @@ function watching(registry: WatchRegistry, topics: readonly string[]) {
 }
 
 describe('WatchRegistry', () => {
-  it('tells of every touch, at once', () => {
+  it('notifies synchronously on every touch', () => {
     const registry = new WatchRegistry();
     const both = watching(registry, ['a', 'b']);
     const other = watching(registry, ['c']);
@@ -20,7 +20,7 @@ describe('WatchRegistry', () => {
     expect([both.news, other.news]).toEqual([['changed', 'changed'], []]);
   });
 
-  it('does not tell who has left, be it while others are told', () => {
+  it('does not notify a removed watcher, even during notification', () => {
     const registry = new WatchRegistry();
     const stop = registry.watch(['a'], () => {
       stop();
@@ -53,7 +53,7 @@ describe('WatchRegistry', () => {
     expect(watchers.filter(({ seen }) => seen.news.length > 0).map(({ name }) => name)).toEqual(expected);
   });
 
-  it('still finds the prefixes that are left when others are given up', () => {
+  it('still matches the remaining prefixes after others are unwatched', () => {
     const registry = new WatchRegistry();
     const first = watching(registry, [topic.kvTree('a')]);
     const second = watching(registry, [topic.kvTree('b')]);
@@ -64,7 +64,7 @@ describe('WatchRegistry', () => {
     expect([first.news, second.news, longer.news]).toEqual([[], ['changed'], []]);
   });
 
-  it('tells of a reaped deletion those only who watch a prefix of the key, and what it is', () => {
+  it('notifies only prefix watchers of a reaped tombstone', () => {
     const registry = new WatchRegistry();
     const key = watching(registry, [topic.kvKey('a/b')]);
     const tree = watching(registry, [topic.kvTree('a/')]);
@@ -72,7 +72,7 @@ describe('WatchRegistry', () => {
     expect([key.news, tree.news]).toEqual([[], ['forgotten']]);
   });
 
-  it.each([1, 5000])('tells of a range of %i keys whom each of them concerns', (count) => {
+  it.each([1, 5000])('notifies the affected watchers of a range of %i keys', (count) => {
     const registry = new WatchRegistry();
     const keys = new OrderedMap<number>();
     for (const key of ['a', 'a/b/0', 'a/c', 'b']) keys.set(key, 0);
@@ -90,7 +90,7 @@ describe('WatchRegistry', () => {
     expect(registry.touchedSince(touches, [topic.kvKey('a/b/0')])).toBe(true);
   });
 
-  it('knows what was touched while somebody has it remembered, and takes all else for touched', () => {
+  it('tracks touches while enabled, and otherwise assumes that topics were touched', () => {
     const registry = new WatchRegistry();
     const since = (touches: number) =>
       [['a'], [topic.kvKey('k/1')], [topic.kvTree('k')], [topic.kvTree('l')]].map((topics) =>
@@ -109,7 +109,7 @@ describe('WatchRegistry', () => {
     expect(since(during)).toEqual([true, true, true, true]);
   });
 
-  it('tells everyone of a new state', () => {
+  it('notifies all watchers when the state is replaced', () => {
     const registry = new WatchRegistry();
     const all = [['a'], [topic.kvKey('k')], [topic.kvTree('p')]].map((topics) => watching(registry, topics));
     registry.touchAll('replaced');

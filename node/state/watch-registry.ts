@@ -1,34 +1,34 @@
-/** Who looked at what: finds those whom a change concerns without looking at those of other topics. */
+/** Indexes watchers by topic, so that a change visits only the affected ones. */
 
 import { keysFrom } from './byte-text.ts';
 import type { KeyRange, MapSnapshot } from './ordered-map.ts';
 import { KV_KEY_PREFIX, KV_TREE_PREFIX, type Topic } from './topics.ts';
 
 /**
- * `changed`: something under the topic. `replaced`: the whole state. `forgotten`: only what is known of a deletion, which
- * may change the index of an answer, but is no reason to wake anybody.
+ * - `changed`: data under the topic changed.
+ * - `replaced`: the whole state was replaced.
+ * - `forgotten`: a tombstone was removed. This may change a result's index but must not wake queries.
  */
 export type News = 'changed' | 'replaced' | 'forgotten';
 
 type Watcher = (news: News) => void;
 
-/** What was touched last, remembered for `touchedSince`. */
+/** Maximum topics tracked for `touchedSince`. */
 const MAX_REMEMBERED = 16_384;
 
-/** From so many on, keys that change together are no longer looked at one by one. */
+/** From this range size on, `touchRange` iterates over watchers instead of keys. */
 const MANY_KEYS = 1024;
 
-/** Who watches one topic. It exists while anyone does. */
+/** The watchers of one topic. */
 interface Slot {
   readonly watchers: Set<Watcher>;
   readonly remove: () => void;
 }
 
 /**
- * Invariants: a slot is registered exactly while it has a watcher; `#treeLengths` holds the lengths of all registered
- * prefixes and how many there are of each, so that those of a key are found in as many steps as there are lengths ≤ its
- * own. While anybody has it remembered, `#lastTouched` says when each topic and key was last touched, for all that was after
- * `#rememberedSince`.
+ * Invariants: a slot is registered exactly while it has watchers. `#treeLengths` counts the watched prefixes
+ * by length, so matching a key takes one lookup per distinct length. While tracking is enabled,
+ * `#lastTouched` holds the latest touch of each topic and key since `#rememberedSince`.
  */
 export class WatchRegistry {
   readonly #slots = new Map<Topic, Slot>();
@@ -41,12 +41,15 @@ export class WatchRegistry {
   #rememberedSince = 0;
   #rememberers = 0;
 
-  /** How often something was touched, ever. */
+  /** A monotonic touch counter. */
   get touches(): number {
     return this.#touches;
   }
 
-  /** From now on `touchedSince` knows what was touched. It costs each change more than all else here. @returns ends that */
+  /**
+   * Enables tracking for `touchedSince` until the returned function is called. Tracking dominates the cost of
+   * a touch.
+   */
   remember(): () => void {
     if (this.#rememberers++ === 0) this.#forgetTouches();
     return () => {
@@ -54,7 +57,10 @@ export class WatchRegistry {
     };
   }
 
-  /** Whether any of the topics was touched after there had been so many touches. What is not remembered counts as touched. */
+  /**
+   * Whether any topic was touched after the counter had this value. Conservatively true if that was not
+   * tracked.
+   */
   touchedSince(touches: number, topics: readonly Topic[]): boolean {
     if (touches === this.#touches) return false;
     if (this.#rememberers === 0 || touches < this.#rememberedSince) return true;
@@ -67,10 +73,10 @@ export class WatchRegistry {
   }
 
   /**
-   * Calls `told` whenever any of the topics is touched, in the middle of the change that does it: what it looks at then
-   * may be half done. It may end the watch, but begin none.
+   * Calls `told` synchronously whenever a topic is touched, so it may see a partly applied change. It may
+   * cancel the watch but must not start one.
    *
-   * @returns ends the watch
+   * @returns a function that cancels the watch
    */
   watch(topics: readonly Topic[], told: Watcher): () => void {
     const slots = topics.map((topic) => this.#slotOf(topic));
@@ -83,7 +89,7 @@ export class WatchRegistry {
     };
   }
 
-  /** Something under the topic has changed. For keys use `touchKey`. */
+  /** Notifies the watchers of a topic. For KV keys, use `touchKey`. */
   touch(topic: Topic): void {
     this.#note('', topic);
     tell(this.#slots.get(topic), 'changed');
@@ -96,16 +102,16 @@ export class WatchRegistry {
     this.#tellTrees(key, 'changed');
   }
 
-  /** What is known of a deleted key has changed, but no content. */
+  /** Reports the removal of a key's tombstone. */
   forgetKey(key: string): void {
     this.#note(KV_KEY_PREFIX, key);
     this.#tellTrees(key, 'forgotten');
   }
 
   /**
-   * As `touchKey` or `forgetKey` for each of the keys in the range. Where they are many, it looks at who watches instead.
+   * Like `touchKey` or `forgetKey` for every key in the range.
    *
-   * @param count how many there are
+   * @param count the number of keys in the range
    */
   touchRange(range: KeyRange, keys: MapSnapshot<unknown>, count: number, news: News): void {
     if (count < MANY_KEYS) {
@@ -122,7 +128,7 @@ export class WatchRegistry {
     for (const [prefix, slot] of this.#kvTrees) if (hasAny(keys, range, keysFrom(prefix))) tell(slot, news);
   }
 
-  /** Everything may have changed. */
+  /** Notifies all watchers. */
   touchAll(news: 'changed' | 'replaced'): void {
     this.#forgetTouches();
     for (const slots of [this.#slots, this.#kvKeys, this.#kvTrees]) {

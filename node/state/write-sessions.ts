@@ -1,6 +1,7 @@
 /**
- * Which writes of whom were applied, so that a write that is sent again gets its first result instead of a second
- * effect (Ongaro's thesis on Raft, §6.3). Part of the replicated state: all bounds count in terms of the log alone.
+ * Idempotent writes: records results by client session, so that a retry returns the original result instead
+ * of being applied again (Ongaro's thesis, §6.3). This is replicated state, so eviction depends only on the
+ * log.
  */
 
 import { Packr } from 'msgpackr';
@@ -8,15 +9,15 @@ import type { RequestId } from '../../shared/request-id.ts';
 import type { RememberedWrite, WriteSession } from './records.ts';
 import type { Tables } from './tables.ts';
 
-/** The least recently used session makes room for another. */
+/** Beyond this, the least recently used session is evicted. */
 export const MAX_WRITE_SESSIONS = 1024;
-/** Unsettled writes per session that are remembered; beyond it the oldest is forgotten. */
+/** Maximum unacknowledged writes stored per session. The oldest are evicted first. */
 export const MAX_REMEMBERED_WRITES = 4096;
-/** Bytes of results per session; beyond it the oldest are forgotten. */
+/** Maximum result bytes per session. The oldest are evicted first. */
 export const MAX_SESSION_BYTES = 256 * 1024;
-/** A longer result is not kept, only that the write was applied. */
+/** For a larger result, only the fact that the write was applied is stored. */
 export const MAX_RESULT_BYTES = 64 * 1024;
-/** A session without a write for as long, by the clocks of leaders, goes when the next one is opened. */
+/** Sessions idle for this long, by the leaders' clocks, are evicted when the next one is opened. */
 export const IDLE_MS = 3_600_000;
 
 export type WriteMemory =
@@ -26,7 +27,7 @@ export type WriteMemory =
   | { readonly kind: 'forgotten' }
   | { readonly kind: 'unknown-session' };
 
-/** @param id 16 hex digits that no other session has */
+/** @param id a unique ID of 16 hex digits */
 export function openWriteSession(tables: Tables, id: string, index: number, nowMs: number): void {
   if (tables.writeSessions.get(id) !== undefined) return;
   for (const session of expendable(tables, nowMs)) forgetSession(tables, session);
@@ -43,7 +44,11 @@ export function recallWrite(tables: Tables, { session, sequence }: RequestId): W
   return { kind: 'known', result: unpacked(found.result) };
 }
 
-/** For a write that `recallWrite` called new. @param nowMs the proposer's clock */
+/**
+ * Stores the result of a write that `recallWrite` reported as new.
+ *
+ * @param nowMs the proposer's clock
+ */
 export function rememberWrite(
   tables: Tables,
   { session, sequence, settledBelow }: RequestId,
@@ -65,7 +70,10 @@ export function rememberWrite(
   tables.writeSessions.set(session, withinBounds(tables, grown, settledBelow));
 }
 
-/** After a user's snapshot: sessions belong to the running cluster, not to the data that was put back. */
+/**
+ * Preserves write sessions across a restore, since they belong to the running cluster rather than the
+ * restored data.
+ */
 export function keepWriteSessions(from: Tables, to: Tables): void {
   to.writeSessions.clear();
   to.rememberedWrites.clear();
@@ -73,7 +81,7 @@ export function keepWriteSessions(from: Tables, to: Tables): void {
   for (const [key, write] of from.rememberedWrites.entries()) to.rememberedWrites.set(key, write);
 }
 
-/** Forgets what is settled, then what is too much, from the lowest sequence number on. */
+/** Evicts acknowledged writes, then the oldest ones until the session is within its limits. */
 function withinBounds(tables: Tables, session: WriteSession, settledBelow: number): WriteSession {
   let { floor, count, bytes } = session;
   const gone: string[] = [];
@@ -104,7 +112,7 @@ function forgetSession(tables: Tables, { id }: WriteSession): void {
   tables.writeSessions.delete(id);
 }
 
-/** Ordered as the numbers are: they have at most 15 digits. */
+/** Zero-pads to 15 digits, the maximum, so that keys sort numerically. */
 function keyOf(session: string, sequence: number): string {
   return `${session}/${String(sequence).padStart(15, '0')}`;
 }
@@ -118,7 +126,7 @@ function packed(result: unknown): RememberedWrite {
   if (typeof result === 'boolean') return { result, bytes: 1 };
   if (typeof result === 'string' && result.length <= MAX_RESULT_BYTES)
     return { result, bytes: result.length };
-  // A copy: what the packer returns is part of a larger buffer.
+  // Copy, because the packer returns a view of a larger buffer.
   const bytes = Uint8Array.from(packr.pack(result));
   return bytes.length > MAX_RESULT_BYTES
     ? { result: undefined, bytes: 1 }

@@ -1,4 +1,4 @@
-/** Decides about every request that this server answers, by the table of permissions. */
+/** Authorizes every request that this server handles, using the permissions table. */
 
 import { type Caller, type Need, refusalOf } from '../../acl/caller.ts';
 import { type Callers, createCallers } from '../../acl/callers.ts';
@@ -14,27 +14,30 @@ export interface GuardOptions {
   readonly tokens: StoredTokens;
   readonly nodeName: string;
   readonly recoveryToken: () => string;
-  /** Whether the first leader bootstraps access control, by `initial_management`. */
+  /** Whether `initial_management` is set, so that the first leader bootstraps ACLs. */
   readonly isBootstrapConfigured: boolean;
-  /** Tokens that are stored in the primary datacenter alone; undefined: all are here. */
+  /** Resolves tokens stored only in the primary datacenter. Undefined if all tokens are stored locally. */
   readonly elsewhere: Callers | undefined;
   readonly listsKeysByRight: boolean;
 }
 
-/** How a request goes on that was let in. */
+/** The result of authorizing a request. */
 export interface Admission {
   readonly caller: Caller;
-  /** undefined: the caller sees everything. */
+  /** The ACL filter for the response. Undefined if the caller may read everything. */
   readonly view: View | undefined;
-  /** The whole answer, where the endpoint has one that tells what is refused. */
+  /** A complete response, for endpoints that report denied permissions in the body. */
   readonly answer: unknown;
 }
 
 export class Guard {
   readonly #o: GuardOptions;
-  /** They look at the tables when they are asked. */
+  /** Cached per `Tables` instance. The lookups read the tables on each call. */
   #known: { readonly tables: Tables; readonly facts: Facts } | undefined;
-  /** @throws ConsulError 403 `ACL not found`, also by rejection; 500 before the first leader has stored tokens */
+  /**
+   * @throws ConsulError, synchronously or as a rejection: 403 `ACL not found`, or 500 before the first leader
+   * has stored tokens
+   */
   readonly callers: Callers;
 
   constructor(options: GuardOptions) {
@@ -52,7 +55,10 @@ export class Guard {
     });
   }
 
-  /** @throws ConsulError 403, also by rejection. undefined: whoever asks gets the same */
+  /**
+   * @returns undefined if the endpoint needs no authorization
+   * @throws ConsulError 403, synchronously or as a rejection
+   */
   admit(name: string, args: unknown, token: string): Admission | undefined | Promise<Admission> {
     if (isOpen(name)) return undefined;
     const caller = this.callers(actingToken(name, args, token, () => this.#facts()));
@@ -66,7 +72,7 @@ export class Guard {
     return { caller, answer: admit(name, args, caller, this.#facts()), view: viewOf(name, caller) };
   }
 
-  /** @throws ConsulError 403 by rejection */
+  /** Rejects with a 403 `ConsulError` if a permission is missing. */
   async require(token: string, ...needs: readonly Need[]): Promise<void> {
     const refusal = refusalOf(await this.callers(token), needs);
     if (refusal !== undefined) throw refusal;
@@ -79,7 +85,7 @@ export class Guard {
     return this.#known.facts;
   }
 
-  /** Aborted when the token stands for other rights than the caller has now. */
+  /** Returns a signal that aborts when the token's permissions change. */
   lapse(token: string, caller: Caller): AbortSignal {
     return this.#o.tokens.lapse(token, caller);
   }

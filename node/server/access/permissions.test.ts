@@ -1,4 +1,6 @@
-/** Goes through the table of permissions: every endpoint without rights, with less than it needs, and with just that. */
+/**
+ * Checks every endpoint in the permissions table with no, insufficient and exactly sufficient permissions.
+ */
 
 import { describe, expect, test } from 'vitest';
 import { emptyJson } from '../../../shared/go-json.ts';
@@ -20,7 +22,7 @@ import { check, kvWrite, preparedQuery, registration, service, sessionArgs } fro
 import { localReads } from '../local-endpoints.ts';
 import { factsOf } from './facts.ts';
 
-/** Stands in everything that is stored, and in no question. */
+/** A marker present in all stored data and in no request. */
 const MARK = 'marked';
 
 const harness = new Harness();
@@ -51,7 +53,7 @@ const { AccessorID } = harness.write(declared.aclTokenSet, {
 });
 harness.write(declared.configEntryApply, { op: 'upsert', entry: splitter as never });
 
-/** What fields of arguments are called, and what is stored under it. */
+/** The stored value to use for each argument field. */
 const KNOWN = {
   node: 'n1',
   service: 'web',
@@ -68,7 +70,7 @@ const KNOWN = {
   gateway: 'web',
   address: '10.0.0.1',
 };
-/** Where one name means different things. */
+/** Overrides for fields whose meaning depends on the endpoint. */
 const IDS: Readonly<Record<string, string>> = {
   Session: session,
   PreparedQuery: query,
@@ -117,12 +119,12 @@ const holding = (level: Level, resources: readonly Resource[]) =>
 
 const title = ({ args, endpoint }: Case) => `${endpoint.name} ${JSON.stringify(args).slice(0, 100)}`;
 
-describe('what is needed', () => {
+describe('required permissions', () => {
   const guarded = CASES.filter((each) => needsOf(each).length > 0).map(
     (each) => [title(each), each] as const,
   );
 
-  test('most endpoints need something', () => {
+  test('most endpoints require a permission', () => {
     expect(new Set(guarded.map(([, { endpoint }]) => endpoint.name)).size).toBeGreaterThan(40);
   });
 
@@ -142,10 +144,10 @@ describe('what is needed', () => {
   });
 });
 
-/** Of a transaction, each that writes. */
+/** One sample of each transaction write operation. */
 const OPERATIONS = samplesOf(TxnOp, { service: 'consul', verb: 'set' });
 
-test('a transaction needs rights for the service consul as for any other', () => {
+test('a transaction requires permissions for the consul service like any other', () => {
   const ops = OPERATIONS.filter((op) => (op as TxnOp).kind === 'service');
   const refusal = (resources: readonly Resource[]) =>
     admit('Txn.Apply', { ops }, holding('write', resources), facts);
@@ -153,7 +155,7 @@ test('a transaction needs rights for the service consul as for any other', () =>
   expect(refusal(['service'])).toBeUndefined();
 });
 
-test('who has no right changes nothing, nor makes the log longer by trying', () => {
+test('a caller without permissions can neither change state nor grow the log', () => {
   const isAdmitted = ({ args, endpoint }: Pick<Case, 'args' | 'endpoint'>) => {
     try {
       return admit(endpoint.name, args, callerWith([]), facts) === undefined;
@@ -171,16 +173,16 @@ test('who has no right changes nothing, nor makes the log longer by trying', () 
   const admitted = [...writes, ...unknown, ...transactions].filter(isAdmitted);
   expect(new Set(admitted.map(({ endpoint }) => endpoint.name))).toEqual(
     new Set([
-      // Takes the token that it ends.
+      // Requires the token that it deletes.
       'ACL.Logout',
-      // Fails for what isn't there, as does a query without a name for want of a session.
+      // These fail for a missing object, or for an unnamed query without a session.
       'PreparedQuery.Apply',
       'Session.Renew',
     ]),
   );
 });
 
-describe('what is seen', () => {
+describe('response filtering', () => {
   const stored = new Set(localReads({} as never).map(({ name }) => name));
   const everythingOf = ({ args, endpoint }: Case) =>
     renderJson(here(harness.answers.current(readHandler(endpoint), args)).found.value, false);
@@ -188,7 +190,7 @@ describe('what is seen', () => {
     ({ endpoint, row }) => endpoint.kind === 'read' && row.filter !== undefined && !stored.has(endpoint.name),
   ).map((each) => [title(each), each] as const);
 
-  test('most of it tells something of what is stored', () => {
+  test('most unfiltered responses contain stored data', () => {
     const telling = filtered.filter(([, each]) => everythingOf(each).includes(MARK));
     expect(new Set(telling.map(([, { endpoint }]) => endpoint.name)).size).toBeGreaterThan(20);
   });
@@ -216,7 +218,7 @@ describe('what is seen', () => {
   });
 });
 
-test('whoever asks may know who leads, and nothing of what is stored', () => {
+test('unauthenticated endpoints expose the leader but no stored data', () => {
   const open = CASES.filter(({ endpoint }) => isOpen(endpoint.name)).map(({ endpoint }) => endpoint.name);
   expect(new Set(open)).toEqual(
     new Set([

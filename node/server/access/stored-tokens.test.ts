@@ -4,7 +4,7 @@ import { Harness } from '../endpoints/harness.ts';
 import { bootstrapped } from '../writes/acl-commands.ts';
 import { unknownToken } from './stored-tokens.ts';
 
-test('a token is not refused before the first leader has stored those of the configuration', () => {
+test('a token is not denied before the first leader has stored the configured tokens', () => {
   const harness = new Harness();
   const answers = () =>
     [true, false].map((isConfigured) => unknownToken(harness.store.tables, isConfigured).message);

@@ -1,4 +1,7 @@
-/** Callers by their secrets, from the replicated state: a change holds at once, also for those who wait. */
+/**
+ * Resolves tokens from the replicated state. ACL changes take effect immediately, including for blocking
+ * queries.
+ */
 
 import type { Clock } from '../../../shared/env.ts';
 import { ConsulError, noClusterLeader } from '../../../shared/errors.ts';
@@ -11,11 +14,11 @@ import type { Store } from '../../state/store.ts';
 import type { Tables } from '../../state/tables.ts';
 import { topic } from '../../state/topics.ts';
 
-/** Ends a wait whose caller may see something else now: ask again what it may see. */
+/** Aborts a blocking query whose caller's permissions changed, so that it is authorized again. */
 export const LAPSED = new ConsulError('permission-denied', 403, 'the rights of the token have changed');
 
 const MAX_KEPT = 16_384;
-/** With whose changes rights change. */
+/** The topics that affect permissions. */
 export const RIGHTS_TOPICS = [topic.acl('acl-tokens'), topic.acl('acl-policies'), topic.acl('acl-roles')];
 
 interface Known {
@@ -23,7 +26,10 @@ interface Known {
   readonly endsMs: number | undefined;
 }
 
-/** Invariant: `#known` holds for the state as it is. `#lapses` are of secrets with which somebody waits or has waited. */
+/**
+ * Invariant: `#known` is consistent with the current state. `#lapses` holds the secrets used by current or
+ * past blocking queries.
+ */
 export class StoredTokens {
   readonly #store: Store;
   readonly #judges: Judges;
@@ -44,14 +50,14 @@ export class StoredTokens {
     this.#stopWatching();
   }
 
-  /** undefined: it is not stored here. */
+  /** Returns undefined if the token is not stored locally or has expired. */
   callerOf(secret: string): Caller | undefined {
     const known = this.#known.get(secret) ?? this.#lookUp(secret);
     if (known === undefined) return undefined;
     return known.endsMs !== undefined && known.endsMs <= this.#clock.nowMs() ? undefined : known.caller;
   }
 
-  /** Aborted with `LAPSED` once the secret stands for other rights than those of the caller. */
+  /** Returns a signal that aborts with `LAPSED` when the secret's permissions differ from the caller's. */
   lapse(secret: string, caller: Caller): AbortSignal {
     const known = this.#lapses.get(secret);
     if (known?.caller.authorizer === caller.authorizer) return known.controller.signal;
@@ -77,7 +83,7 @@ export class StoredTokens {
     return known;
   }
 
-  /** In the middle of a change: those who wait are looked at when it is complete. */
+  /** Called in the middle of a change, so blocking queries are rechecked in a microtask afterwards. */
   #changed(): void {
     this.#known.clear();
     if (this.#isChanged) return;
@@ -93,7 +99,7 @@ export class StoredTokens {
   }
 }
 
-/** Also one that has ended. @returns undefined when there is none */
+/** Resolves a token, even an expired one. Returns undefined if it does not exist. */
 export function storedToken(tables: Tables, secret: string): ResolvedToken | undefined {
   const token = tokenBySecret(tables, secret);
   if (token === undefined) return secret === ANONYMOUS_SECRET ? NO_RIGHTS : undefined;
@@ -105,9 +111,10 @@ export function storedToken(tables: Tables, secret: string): ResolvedToken | und
 }
 
 /**
- * Why a secret is refused that no token has.
+ * The error for an unknown secret.
  *
- * @param isConfigured the first leader stores a management token by itself: until then nobody can know who asks
+ * @param isConfigured whether the first leader creates a management token; until then no caller can be
+ * authenticated
  */
 export function unknownToken(tables: Tables, isConfigured: boolean): ConsulError {
   const error = aclNotFound();

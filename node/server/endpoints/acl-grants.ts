@@ -1,16 +1,18 @@
-/** What tokens and roles may do, as given and as stored: links by ID, every identity once. */
+/**
+ * Validates and normalizes the grants of tokens and roles: resolves links to IDs and deduplicates identities.
+ */
 
 import { refused } from '../../../shared/errors.ts';
 import type { AclLink, NodeIdentity, ServiceIdentity } from '../../../shared/model/acl.ts';
 import { type NamedKind, withId, withName } from '../../state/acl.ts';
 import type { Tables } from '../../state/tables.ts';
 
-/** Of services and nodes in identities. */
+/** Valid service and node names in identities. */
 export const IDENTITY_NAME = /^[a-z0-9]([a-z0-9_-]{0,254}[a-z0-9])?$/;
 export const ROLE_NAME = /^[A-Za-z0-9_-]{1,256}$/;
 const ALLOWED = "Only lowercase alphanumeric characters, '-' and '_' are allowed";
 
-/** @throws ConsulError 500 when one leads nowhere */
+/** @throws ConsulError 500 if a linked object does not exist */
 export function storedLinks<T extends { readonly ID: string }>(
   tables: Tables,
   kind: NamedKind<T>,
@@ -34,13 +36,17 @@ export function storedLinks<T extends { readonly ID: string }>(
   return [...new Set(ids)].map((ID) => ({ ID, Name: '' }));
 }
 
-/** @throws ConsulError 500 when it has another length than a UUID */
+/** @throws ConsulError 500 if the ID does not have the length of a UUID */
 export function checkedId(id: string, prefix: string, what: string): string {
   if (id.length === 36) return id;
   throw refused(`${prefix}failed acl ${what} lookup: index error: UUID must be 36 characters`);
 }
 
-/** The same service named twice holds where either does. @throws ConsulError 500 in Consul's words */
+/**
+ * A service listed twice gets the union of its datacenters.
+ *
+ * @throws ConsulError 500 with Consul's message
+ */
 export function storedServices(
   given: readonly ServiceIdentity[],
   of: 'token' | 'role',
@@ -62,7 +68,7 @@ export function storedServices(
   });
 }
 
-/** @throws ConsulError 500 in Consul's words */
+/** @throws ConsulError 500 with Consul's message */
 export function storedNodes(given: readonly NodeIdentity[], of: 'token' | 'role'): NodeIdentity[] {
   for (const { NodeName: name, Datacenter: datacenter } of given) {
     if (name === '') throw refused(`Node identity is missing the node name field on this ${of}`);
@@ -73,7 +79,7 @@ export function storedNodes(given: readonly NodeIdentity[], of: 'token' | 'role'
   return [...byKey.values()].map(({ NodeName, Datacenter }) => ({ NodeName, Datacenter }));
 }
 
-/** The same without empty lists, which stand for nothing. */
+/** Returns a copy without its empty lists. */
 export function withoutEmpty<T extends object>(given: T): T {
   const kept = Object.entries(given).filter(([, value]) => !Array.isArray(value) || value.length > 0);
   return Object.fromEntries(kept) as T;

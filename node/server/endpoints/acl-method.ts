@@ -1,4 +1,6 @@
-/** `ACL.AuthMethod*`, `ACL.BindingRule*` and `ACL.Logout`, in Consul's words and order of complaints. */
+/**
+ * `ACL.AuthMethod*`, `ACL.BindingRule*` and `ACL.Logout`, with Consul's error messages and validation order.
+ */
 
 import { notFound, permissionDenied, refused } from '../../../shared/errors.ts';
 import type { BindingRule, BindingRuleRequest } from '../../../shared/model/acl.ts';

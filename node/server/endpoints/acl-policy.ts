@@ -1,4 +1,4 @@
-/** `ACL.Policy*` and `ACL.Role*`, in Consul's words and order of complaints. */
+/** `ACL.Policy*` and `ACL.Role*`, with Consul's error messages and validation order. */
 
 import { notFound, refused } from '../../../shared/errors.ts';
 import type { AclPolicy, AclPolicyRequest, AclRole, AclRoleRequest } from '../../../shared/model/acl.ts';
@@ -144,7 +144,11 @@ function storedRole(
   return setObjects('acl-roles', withoutEmpty({ ID, Name, Description, ...grants, Hash }));
 }
 
-/** The ID of what is stored, and what it replaces. @throws ConsulError 500 when there is none, or another has the name */
+/**
+ * Returns the ID to write and the object that it replaces.
+ *
+ * @throws ConsulError 500 if the object to update is missing or the name is taken
+ */
 function placeOf<T extends { readonly Name: string }>(
   tables: Tables,
   kind: NamedKind<T>,

@@ -1,4 +1,4 @@
-/** `ACL.TokenResolve`: by which other agents learn what a secret stands for. */
+/** `ACL.TokenResolve`, which other agents call to resolve a token secret to its policies. */
 
 import { aclTokenResolve } from '../../rpc/endpoints.ts';
 import { answerFrom } from '../../state/answer.ts';

@@ -1,4 +1,4 @@
-/** `ACL.Token*`, in Consul's words and order of complaints. */
+/** `ACL.Token*`, with Consul's error messages and validation order. */
 
 import { formatDurationMs, formatDurationNs, NS_PER_MS } from '../../../shared/durations.ts';
 import { notFound, refused } from '../../../shared/errors.ts';
@@ -64,7 +64,7 @@ function expanded(tables: Tables, token: AclToken) {
   };
 }
 
-/** Names of what a token links to are theirs, not the token's. */
+/** Token responses include the current names of linked policies and roles. */
 const TABLES = ['acl-tokens', 'acl-policies', 'acl-roles'] as const;
 
 function answerOn(tokens: AclToken[], tables: Tables): Answer<AclToken[]>;
@@ -118,7 +118,11 @@ function created(given: AclTokenRequest, { env }: HandlerContext, tables: Tables
 const isTaken = (tables: Tables) => (id: string) =>
   tokenByAccessor(tables, id) !== undefined || tokenBySecret(tables, id) !== undefined;
 
-/** When the token is to end, by either way to say it. @throws ConsulError 500 */
+/**
+ * The expiration time, from `ExpirationTime` or `ExpirationTTL`.
+ *
+ * @throws ConsulError 500
+ */
 export function endOf(
   { ExpirationTime: end, ExpirationTTL: ttlNs }: Pick<AclTokenRequest, 'ExpirationTime' | 'ExpirationTTL'>,
   nowMs: number,
@@ -136,7 +140,7 @@ export function endOf(
   return new Date(Math.min(endMs, LATEST_MS)).toISOString();
 }
 
-/** The end of the year 9999, which is as far as such texts go. */
+/** RFC 3339 timestamps end with the year 9999. */
 const LATEST_MS = Date.UTC(9999, 11, 31);
 
 function changed(given: AclTokenRequest, { env }: HandlerContext, tables: Tables): Command<AclToken> {
@@ -166,7 +170,7 @@ function changed(given: AclTokenRequest, { env }: HandlerContext, tables: Tables
 type Grants = Pick<AclTokenRequest, 'NodeIdentities' | 'Policies' | 'Roles' | 'ServiceIdentities'>;
 type Content = Grants & Pick<AclTokenRequest, 'Description' | 'Local'>;
 
-/** @throws ConsulError 500 when a link leads nowhere or an identity is none */
+/** @throws ConsulError 500 on a dangling link or an invalid identity */
 function storedToken(
   { Description, Local, ...given }: Content,
   tables: Tables,
@@ -182,7 +186,7 @@ function storedToken(
   );
 }
 
-/** With its hash, in the order of the wire. */
+/** Builds a token with its hash, with fields in wire order. */
 export function tokenOf(
   content: Content,
   {

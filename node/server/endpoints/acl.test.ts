@@ -51,7 +51,7 @@ const makeRole = (given: Part<AclRoleRequest>) =>
 const link = (Name: string, ID = '') => ({ ID, Name });
 
 describe('a token', () => {
-  it('links by name or ID, and shows the present names', () => {
+  it('links by name or ID and shows the current names', () => {
     const { ID } = makePolicy('web');
     const token = makeToken({ Policies: [link('WEB'), link('', ID)], Roles: [] });
     expect(token.Policies).toEqual([link('web', ID)]);
@@ -61,7 +61,7 @@ describe('a token', () => {
     expect(harness.value(aclTokenSelf, { secret: token.SecretID })).not.toHaveProperty('Policies');
   });
 
-  it('is replaced by a change, but for what stays', () => {
+  it('is replaced on update, except for immutable fields', () => {
     const identity = { ServiceName: 'web' };
     const token = makeToken({
       Description: 'a',
@@ -84,14 +84,14 @@ describe('a token', () => {
     });
   });
 
-  it('is copied with its end under new IDs', () => {
+  it('is cloned with new IDs and the same expiration', () => {
     const original = makeToken({ Description: 'a', ExpirationTTL: 3600e9 });
     const copy = harness.write(aclTokenClone, { accessor: original.AccessorID, description: '' });
     expect(copy).toMatchObject({ Description: 'a', ExpirationTime: original.ExpirationTime });
     expect(copy.SecretID).not.toBe(original.SecretID);
   });
 
-  it('is listed by one thing that it has', () => {
+  it('is listed by one filter at a time', () => {
     const policy = makePolicy('p').ID;
     const role = makeRole({ Name: 'r' }).ID;
     makeToken({ Description: 'by policy', Policies: [link('p')] });
@@ -149,7 +149,7 @@ describe('a token', () => {
       'Node identity is missing the datacenter field on this token',
     ],
     [{ AuthMethod: 'x' }, 'AuthMethod field is disallowed outside of login'],
-  ])('is refused with %j', (given, text) => {
+  ])('is rejected with %j', (given, text) => {
     expect(harness.refusal(aclTokenSet, tokenArgs(given))).toBe(`500 ${text}`);
   });
 
@@ -166,7 +166,7 @@ describe('a token', () => {
     expect(harness.refusal(aclTokenSet, args)).toBe(`500 ${text(AccessorID)}`);
   });
 
-  it('is deleted, but not the anonymous one, and never the one that asks', () => {
+  it("can be deleted, unless it is the anonymous token or the caller's own", () => {
     const { AccessorID: accessor, SecretID } = makeToken();
     const refusal = (args: { accessor: string; requester: string }) => harness.refusal(aclTokenDelete, args);
     const other = { requester: '' };
@@ -192,7 +192,7 @@ describe('a policy', () => {
     ],
     [{ Name: 'web', Rules: '{' }, 'Invalid Policy: A Policy with Name "web" already exists'],
     [{ Name: 'x', Rules: 'acl = "list"' }, 'Invalid acl policy: "list"'],
-  ])('is refused with %j', (given, text) => {
+  ])('is rejected with %j', (given, text) => {
     makePolicy('web');
     expect(harness.refusal(aclPolicySet, policyArgs(given))).toBe(`500 ${text}`);
   });
@@ -235,7 +235,7 @@ describe('a role', () => {
     expect(harness.refusal(aclRoleDelete, { id: role.ID })).toBe('404 Cannot find role to delete');
   });
 
-  it('has a name of its own', () => {
+  it('must have a unique name', () => {
     makeRole({ Name: 'r' });
     const refusal = (Name: string) =>
       harness.refusal(aclRoleSet, { role: { ...emptyJson(AclRoleRequest), Name }, isNew: true });

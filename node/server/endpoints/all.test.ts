@@ -5,12 +5,12 @@ import { aclOperations } from '../acl-operations.ts';
 import { localOperations, localReads } from '../local-endpoints.ts';
 import { READ_HANDLERS, WRITE_HANDLERS } from './all.ts';
 
-test('every endpoint is answered, once', () => {
+test('every endpoint has exactly one handler', () => {
   const names = Object.values(declared).flatMap((each) => (isEndpoint(each) ? [each.name] : []));
   const stored = [...READ_HANDLERS, ...WRITE_HANDLERS].map(({ endpoint }) => endpoint.name);
   const operations = [...localOperations({} as never), ...aclOperations({} as never)];
   const local = [...localReads({} as never), ...operations].map(({ name }) => name);
-  // Only servers that prove who they are sign for others.
+  // The signing handler is registered only on servers with RPC security.
   local.push(declared.autoEncryptSign.name);
   expect([...stored, ...local].toSorted()).toEqual(names.toSorted());
 });

@@ -1,4 +1,4 @@
-/** Every endpoint that is answered from the state or through the log. */
+/** The handlers of all endpoints that read the state store or write through the Raft log. */
 
 import type { AnyHandler, AnyReadHandler, AnyWriteHandler } from '../handlers.ts';
 import { aclMethodHandlers } from './acl-method.ts';

@@ -11,10 +11,10 @@ import { autopilotConfig, setAutopilotConfig } from '../../state/autopilot.ts';
 import { logCommand } from '../writes/commands.ts';
 import { readFromTables, writeByCommand } from './define.ts';
 
-/** What holds until the first leader has stored the settings. */
+/** The defaults that apply until the first leader has stored the settings. */
 const NOT_STORED: AutopilotConfig = { ...DEFAULT_AUTOPILOT, CreateIndex: 0, ModifyIndex: 0 };
 
-/** Whether it took effect: false when `ifModifyIndex` is given and not the current one. */
+/** Returns false if `ifModifyIndex` is given and does not match. */
 export const setAutopilot = logCommand(
   'autopilot-set',
   2,

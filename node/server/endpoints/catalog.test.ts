@@ -132,7 +132,7 @@ describe('wire form', () => {
     );
   });
 
-  it('of what was not given', () => {
+  it('of omitted fields', () => {
     register('n2', { Service: service('x', 'x') });
     expect(nodeRecord('n2')).toMatchObject({ ID: '', TaggedAddresses: null, Meta: null });
     expect(harness.value(catalogServiceNodes, serviceArgs('x'))[0]).toMatchObject({
@@ -187,12 +187,12 @@ describe('registration', () => {
       { Service: service('y', 'y', { Meta: { 'a b': '1' } }) },
       "failed inserting service: Invalid Service Meta for node n1 and serviceID y: Couldn't load metadata pair ('a b', '1'): Key contains invalid characters",
     ],
-  ] as [Partial<RegisterRequest>, string][])('with %j is refused: %s', (rest, text) => {
+  ] as [Partial<RegisterRequest>, string][])('with %j is rejected: %s', (rest, text) => {
     expect(refusal('n1', rest)).toBe(`500 ${text}`);
     expect(nodeNames()).toEqual([]);
   });
 
-  it('is all or nothing', async () => {
+  it('is atomic', async () => {
     register('n1', { Service: service('a', 'a') });
     const before = await harness.snapshot();
     const bad = {
@@ -204,7 +204,7 @@ describe('registration', () => {
     expect(await harness.snapshot()).toEqual(before);
   });
 
-  it('fills in what was left out', () => {
+  it('fills in defaults', () => {
     register('n1', {
       Service: service('', 'web', { Weights: { Passing: -1, Warning: 0 } }),
       Checks: [
@@ -223,7 +223,7 @@ describe('registration', () => {
     ]);
   });
 
-  it('keeps all that it is told', async () => {
+  it('stores every supplied field', async () => {
     const told = {
       SocketPath: '/run/web.sock',
       Locality: { Region: 'eu', Zone: 'a' },
@@ -253,7 +253,7 @@ describe('registration', () => {
     expect(harness.value(healthServiceNodes, healthArgs('web'))[0]?.Service.ModifyIndex).toBe(index);
   });
 
-  it('changes only what differs', () => {
+  it('updates only the parts that differ', () => {
     const full = {
       NodeMeta: { a: '1', b: '2' },
       Service: service('web1', 'web', { Tags: ['x'] }),
@@ -273,7 +273,7 @@ describe('registration', () => {
     });
   });
 
-  it('replaces a node whole, unless told to skip it', () => {
+  it('replaces the node unless SkipNodeUpdate is set', () => {
     register('n1', { NodeMeta: { a: '1' } });
     register('n1', { Address: '10.9.9.9', NodeMeta: { a: '2' }, SkipNodeUpdate: true });
     expect(nodeRecord('n1')).toMatchObject({ Address: '10.0.0.1', Meta: { a: '1' } });
@@ -283,7 +283,7 @@ describe('registration', () => {
     expect(nodeNames()).toContain('new');
   });
 
-  it('looks names up in any case and stores them as given last', () => {
+  it('matches names case-insensitively and stores the latest spelling', () => {
     register('Node-A', { Service: service('Web1', 'Web') });
     register('node-a', { Address: '10.9.9.9', Service: service('WEB1', 'web') });
     expect(nodeNames()).toEqual(['node-a']);
@@ -321,7 +321,7 @@ describe('registration', () => {
 describe('node IDs', () => {
   const alive = { Check: check('serfHealth', 'passing') };
 
-  it('rename their node: what it had under the old name goes', () => {
+  it('rename their node and remove its records under the old name', () => {
     register('old', { ID: ID1, Service: service('web1', 'web'), ...alive });
     const created = harness.index;
     register('new', { ID: ID1 });
@@ -331,7 +331,7 @@ describe('node IDs', () => {
     expect(harness.value(healthChecksInState, { state: 'any', ...NO_MODIFIERS })).toEqual([]);
   });
 
-  it('keep what the node has when only the case of its name changes', () => {
+  it("preserve a node's records when only the case of its name changes", () => {
     register('node', { ID: ID1, Service: service('web1', 'web'), ...alive });
     register('Node', { ID: ID1 });
     expect(nodeNames()).toEqual(['Node']);
@@ -359,7 +359,7 @@ describe('node IDs', () => {
     expect(nodeNames()).toEqual(['anonymous', 'external']);
   });
 
-  it('find a node by a prefix that fits only one', () => {
+  it('find a node by unique prefix', () => {
     register('n1', { ID: ID1 });
     const find = (node: string) => harness.value(catalogNodeServiceList, { node, filter: '' }).Node?.Node;
     expect([find('aa'), find('AAAA'), find(ID1), find('a'), find('bb')]).toEqual([
@@ -386,7 +386,7 @@ describe('deregistration', () => {
   const checks = () =>
     harness.value(healthNodeChecks, { node: 'n1', filter: '' }).map(({ CheckID }) => CheckID);
 
-  it('of a service takes its checks along; a check named beside it is ignored', () => {
+  it('of a service removes its checks and ignores CheckID', () => {
     deregister('n1', { ServiceID: 'WEB1', CheckID: 'node' });
     expect(checks()).toEqual(['node']);
     expect(harness.value(catalogListServices, { nodeMeta: {}, filter: '' })).toEqual({});
@@ -397,7 +397,7 @@ describe('deregistration', () => {
     expect(checks()).toEqual(['up']);
   });
 
-  it('of a node takes everything along', () => {
+  it('of a node removes all its records', () => {
     harness.write(coordinateUpdate, {
       node: 'n1',
       coordinate: { Vec: Array(8).fill(0), Error: 1, Adjustment: 0, Height: 0 },
@@ -417,7 +417,7 @@ describe('deregistration', () => {
     }
   });
 
-  it('of what is unknown is fine; without a node it is refused', () => {
+  it('ignores unknown targets but requires a node', () => {
     expect(deregister('none')).toBe(true);
     expect(deregister('none', { ServiceID: 'x' })).toBe(true);
     expect(deregister('n1', { CheckID: 'x' })).toBe(true);
@@ -425,7 +425,7 @@ describe('deregistration', () => {
   });
 });
 
-describe('narrowing', () => {
+describe('filtering', () => {
   beforeEach(() => {
     register('a', {
       NodeMeta: { zone: 'z1', kind: 'small' },
@@ -502,7 +502,7 @@ describe('narrowing', () => {
     expect(() => harness.read(healthChecksInState, { state: 'any', ...bad })).toThrow(text);
   });
 
-  it('follows coordinates as they change, without waking anyone for it', () => {
+  it('reflects coordinate changes without waking blocking queries', () => {
     const args = serviceArgs('web', { near: 'c' });
     const before = harness.read(catalogServiceNodes, args);
     let wakes = 0;
@@ -538,7 +538,7 @@ describe('narrowing', () => {
 describe('coordinates', () => {
   const zero = { Vec: Array<number>(8).fill(0), Error: 1, Adjustment: 0, Height: 0 };
 
-  it('are kept for known nodes', () => {
+  it('are stored for known nodes', () => {
     register('N1');
     harness.write(coordinateUpdate, { node: 'n1', coordinate: zero });
     harness.write(coordinateUpdate, { node: 'nope', coordinate: zero });
@@ -565,7 +565,7 @@ it.each([
   expect(checkTypeOf(definition)).toBe(type);
 });
 
-it('as many checks as a request can hold stand by ID, whatever their order', () => {
+it('sorts 10,000 checks by ID regardless of request order', () => {
   const ids = Array.from({ length: 10_000 }, (_, i) => `c${(i * 7919) % 10_000}`);
   register('n1', { Checks: ids.map((id) => check(id, 'passing')) });
   const [node] = harness.value(internalNodeInfo, { node: 'n1' });

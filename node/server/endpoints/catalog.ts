@@ -98,7 +98,11 @@ export const catalogHandlers = [
   }),
 ];
 
-/** The request with Consul's defaults filled in. @throws ConsulError in Consul's words and order */
+/**
+ * Validates a request in Consul's order and fills in its defaults.
+ *
+ * @throws ConsulError with Consul's message
+ */
 function registration(args: RegisterRequest, datacenter: string): RegisterRequest {
   if (!args.Node) throw refused('Must provide node');
   if (!args.Address && !args.SkipNodeUpdate) {
@@ -134,7 +138,11 @@ function registration(args: RegisterRequest, datacenter: string): RegisterReques
 
 type ServiceRegistration = NonNullable<RegisterRequest['Service']>;
 
-/** The service with its ID defaulted. @throws ConsulError when it has no name or an address that is none */
+/**
+ * Defaults the service's ID to its name.
+ *
+ * @throws ConsulError if the name is missing or the address or ports are invalid
+ */
 export function namedService(service: ServiceRegistration): ServiceRegistration {
   const name = service.Service ?? '';
   const id = service.ID || name;
@@ -146,12 +154,12 @@ export function namedService(service: ServiceRegistration): ServiceRegistration 
   return { ...service, ID: id, Service: name };
 }
 
-/** What can be listened on but not connected to. */
+/** Whether this is a wildcard address, which can be bound but not dialed. */
 function isAnyAddress(address: string): boolean {
   return /^0\.0\.0\.0$/.test(address) || /^\[?(?:::|(?:0{1,4}:){7}0{1,4})\]?$/.test(address);
 }
 
-/** @throws ConsulError when it is no UUID */
+/** @throws ConsulError if the ID is not a UUID */
 export function checkNodeId(id: string): void {
   const problem = uuidProblem(id);
   if (problem !== undefined) throw refused(`Bad node ID: ${problem}`);

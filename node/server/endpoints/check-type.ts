@@ -1,8 +1,8 @@
-/** What kind of check a definition describes, for catalog registrations that don't say. */
+/** Infers a check's type from its definition, for catalog registrations that omit it. */
 
 import type { HealthCheckDefinition } from '../../../shared/model/catalog.ts';
 
-/** '' when it describes none. */
+/** Returns '' if no type matches. */
 export function checkTypeOf(definition: HealthCheckDefinition): string {
   const isRepeated = definition.Interval !== undefined && definition.Interval !== '';
   if (definition.GRPC && isRepeated) return 'grpc';

@@ -48,8 +48,8 @@ const setCheck = (node: string, id: string, status: string, rest: object = {}) =
     registration(node, { SkipNodeUpdate: true, Check: check(id, status, rest) }),
   );
 
-describe('a session of the cluster', () => {
-  it('has no node, and outlives every one', () => {
+describe('a cluster-scoped session', () => {
+  it('has no node and survives node removal', () => {
     const id = create();
     expect(info(id)).toMatchObject({ ID: id, Node: '', NodeChecks: [] });
     for (const node of ['n1', 'n2']) {
@@ -64,14 +64,14 @@ describe('a session of the cluster', () => {
     { Checks: ['serfHealth', 'alive'], NodeChecks: [] },
     { NodeChecks: ['Alive'] },
     { ServiceChecks: [{ ID: 'alive', Namespace: '' }] },
-  ])('moves with its check, and ends when that fails: %j', (rest) => {
+  ])('follows its check to another node and is invalidated when it fails: %j', (rest) => {
     const id = create(rest);
     expect(info(id)).toMatchObject({ Node: '' });
     harness.write(floatingAssign, { moves: [{ id: 'web', generation, node: 'n2' }] });
     harness.write(catalogDeregister, deregistration('n2'));
     expect(info(id)).toBeDefined();
     harness.write(floatingAssign, { moves: [{ id: 'web', generation: harness.index - 1, node: 'n1' }] });
-    // Another check of that name is nothing to it.
+    // An unrelated check with the same ID has no effect.
     harness.write(catalogRegister, registration('n2', { Check: check('alive', 'critical') }));
     expect(info(id)).toBeDefined();
     setCheck('n1', 'alive', 'critical', { ServiceID: 'web' });
@@ -97,7 +97,7 @@ describe('a session of the cluster', () => {
       () => harness.write(floatingChecks, { id: 'web', node: 'n1', set: [], remove: ['alive'] }),
     ],
   ];
-  it.each(ends)('ends when %s', (_, end) => {
+  it.each(ends)('is invalidated when %s', (_, end) => {
     const id = create({ NodeChecks: ['alive'] });
     const other = create();
     end();
@@ -113,7 +113,7 @@ describe('a session of the cluster', () => {
     expect(refusal('alive')).toBe("500 apply failed: Check 'alive' is in critical state");
   });
 
-  it('is that of an agent when it names a check which that agent has of its own', () => {
+  it("is bound to an agent if it names one of that agent's own checks", () => {
     setCheck('n2', 'disk', 'passing');
     const id = create({ NodeChecks: ['serfHealth', 'disk'] });
     expect(info(id)).toMatchObject({ Node: 'n2', NodeChecks: ['serfHealth', 'disk'] });

@@ -23,7 +23,7 @@ const put = (entry: ConfigEntryDefinition) => harness.write(configEntryApply, { 
 const get = (name: string) => harness.value(configEntryGet, { kind: 'service-defaults', name });
 
 describe('configuration entries', () => {
-  it('come back as they were given, in any case of the name, also from a snapshot', async () => {
+  it('are returned verbatim by case-insensitive name, also after a snapshot', async () => {
     expect(put(DEFAULTS)).toBe(true);
     const text = renderJson(get('WEB'), false);
     expect(text.replace(/"Hash":[0-9]+/, '"Hash":0')).toBe(
@@ -66,7 +66,7 @@ describe('configuration entries', () => {
     expect([remove(harness.index - 2), get('web')]).toEqual([true, null]);
   });
 
-  it('are listed if a filter holds for them', () => {
+  it('can be listed with a filter', () => {
     put(DEFAULTS);
     put({ ...DEFAULTS, Name: 'api', Protocol: 'tcp' });
     const names = (filter: string) =>
@@ -94,7 +94,7 @@ describe('gateways', () => {
   });
   const exposed = (gateway: string) => harness.value(catalogGatewayServices, { gateway });
 
-  it('expose what their entry lists', () => {
+  it('expose the services in their entry', () => {
     put({
       Kind: 'ingress-gateway',
       Name: 'in',
@@ -128,7 +128,7 @@ describe('gateways', () => {
     expect(instances('db')).toEqual([]);
   });
 
-  it('expose with * everything else but the servers', () => {
+  it('expand * to all other services except consul', () => {
     put({
       Kind: 'terminating-gateway',
       Name: 'out',

@@ -1,4 +1,4 @@
-/** `ConfigEntry.*`, and what gateways expose. */
+/** `ConfigEntry.*` and the gateway service queries. */
 
 import { refused } from '../../../shared/errors.ts';
 import { compileFilter } from '../../../shared/filter/apply.ts';
@@ -45,7 +45,10 @@ const deleteEntry = logCommand(
   },
 );
 
-/** Of a kind of its own: a server that doesn't know the condition stops instead of deleting what others keep. */
+/**
+ * A separate command, so that a server without CAS support stops instead of deleting unconditionally and
+ * diverging.
+ */
 const deleteUnchangedEntry = logCommand(
   'config-entry-delete-cas',
   2,
