@@ -201,7 +201,7 @@ async function change(
     );
     if (isDone) return;
   }
-  throw refused('too many others change the intentions of this service');
+  throw refused('too many concurrent updates to the intentions of this service');
 }
 
 function entryFields(entry: ConfigEntryDefinition | null): object {
