@@ -1,4 +1,4 @@
-/** `/v1/agent/*` but services, checks and health: what the agent says of itself and how it is steered. */
+/** `/v1/agent/*` routes for agent status and control. Services, checks and health have their own files. */
 
 import { badRequest, ConsulError, refused } from '../../../shared/errors.ts';
 import { applyFilter } from '../../../shared/filter/apply.ts';

@@ -1,4 +1,4 @@
-/** `/v1/operator/autopilot/*`: the settings, and how the servers are. */
+/** `/v1/operator/autopilot/*`: configuration and server health. */
 
 import { formatDurationMs, formatDurationNs } from '../../../shared/durations.ts';
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
@@ -54,7 +54,7 @@ async function setConfiguration(request: HttpRequest): Promise<Reply> {
   return booleanReply(isSet, request.isPretty);
 }
 
-/** undefined when the caller does not compare. */
+/** Returns undefined without `?cas`. */
 function casOf(request: HttpRequest): Uint64 | undefined {
   const given = request.query.get('cas');
   if (given === undefined) return undefined;
@@ -78,7 +78,10 @@ function configJson(config: AutopilotConfig): Record<string, unknown> {
   };
 }
 
-/** 429 while a server is unhealthy: Consul sends the status before the type of the body. */
+/**
+ * Responds with 429 if a server is unhealthy. That response is text/plain, because Consul writes the status
+ * before it sets Content-Type.
+ */
 function healthReply(report: ServerHealthReport, pretty: boolean): Reply {
   const servers = report.Servers.map((server) => {
     const times = { LastContact: lastContact(server), StableSince: stableSince(server) };
@@ -142,7 +145,7 @@ function lastContact({ LastContactMs, Leader }: ServerHealth): string {
   return typeof LastContactMs === 'number' ? formatDurationMs(LastContactMs) : '-1ns';
 }
 
-/** Whole seconds. */
+/** Truncated to seconds. */
 function stableSince({ StableSinceMs }: ServerHealth): string {
   return `${new Date(StableSinceMs).toISOString().slice(0, 19)}Z`;
 }

@@ -57,7 +57,7 @@ export const catalogHandlers = {
   }),
 };
 
-/** Of peers there are none, and who waits for the first waits as for any other change. */
+/** Peering is unsupported, so these lists are always empty. Blocking queries still block normally. */
 function nothing(request: HttpRequest): Promise<Reply> {
   const args = { kind: 'exported-services', filter: '' };
   return serveValue(request, configEntryList, args, PLAIN_READ, (_, headers) =>
@@ -73,7 +73,7 @@ function serviceNodes(request: HttpRequest, kind: 'service' | 'connect'): Promis
 
 const NO_TAGS: string[] = [];
 
-/** `?tag`, repeatable; proxies are found by the service that they serve, whatever its tags. */
+/** Reads the repeatable `?tag`. Proxy lookups match on the destination service and ignore tags. */
 export function tagsOf(request: HttpRequest, kind: 'service' | 'connect' | 'ingress'): string[] {
   return kind === 'service' ? request.query.all('tag') : NO_TAGS;
 }
@@ -93,7 +93,7 @@ async function deregister(request: HttpRequest): Promise<Reply> {
   return write(request, catalogDeregister, deregistration, Token);
 }
 
-/** The datacenter is that of the body. */
+/** Takes the datacenter from the request body. */
 async function write<Args extends { readonly Datacenter: string }>(
   request: HttpRequest,
   endpoint: WriteEndpoint<Args, true>,

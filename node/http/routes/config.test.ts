@@ -21,7 +21,7 @@ const put = (path: string, body?: unknown) =>
 const called = () => server.backend.calls.map(({ endpoint }) => endpoint);
 
 describe('configuration entries', () => {
-  test('are decoded by their kind, keys in any spelling', async () => {
+  test('are decoded by kind, with keys in any case style', async () => {
     server.backend.answer('ConfigEntry.Apply', () => true);
     const reply = await put('/v1/config?cas=5', {
       kind: 'service-resolver',
@@ -147,16 +147,13 @@ describe('configuration entries', () => {
   });
 });
 
-test.each(['PUT', 'DELETE'])(
-  '%s with a comparison that a script left empty changes nothing',
-  async (method) => {
-    const path = method === 'PUT' ? '/v1/config?cas=' : '/v1/config/service-defaults/a?cas=';
-    const body = JSON.stringify({ Kind: 'service-defaults', Name: 'a' });
-    const before = server.backend.calls.length;
-    expect(await send(server, method, path, method === 'PUT' ? { body } : {})).toMatchObject({
-      status: 500,
-      text: 'strconv.ParseUint: parsing "": invalid syntax',
-    });
-    expect(server.backend.calls).toHaveLength(before);
-  },
-);
+test.each(['PUT', 'DELETE'])('%s with an empty ?cas changes nothing', async (method) => {
+  const path = method === 'PUT' ? '/v1/config?cas=' : '/v1/config/service-defaults/a?cas=';
+  const body = JSON.stringify({ Kind: 'service-defaults', Name: 'a' });
+  const before = server.backend.calls.length;
+  expect(await send(server, method, path, method === 'PUT' ? { body } : {})).toMatchObject({
+    status: 500,
+    text: 'strconv.ParseUint: parsing "": invalid syntax',
+  });
+  expect(server.backend.calls).toHaveLength(before);
+});

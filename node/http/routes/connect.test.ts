@@ -30,14 +30,14 @@ test.each([
   ['GET', '/v1/discovery-chain/', 400, 'Missing chain name'],
   ['POST', '/v1/discovery-chain/web', 500, OFF],
   ['PUT', '/v1/connect/intentions', 405, 'method PUT not allowed'],
-])('%s %s is answered %i %s', async (method, path, status, text) => {
+])('%s %s returns %i %s', async (method, path, status, text) => {
   const answer = await send(server, method, path);
   expect(answer.status).toBe(status);
   expect(answer.text).toMatch(text);
 });
 
 test.each(['/v1/connect/ca/roots', '/v1/connect/ca/configuration', '/v1/connect/intentions'])(
-  '%s is closed by connect.enabled = false, and tells that nobody was asked',
+  '%s is disabled by connect.enabled = false and returns default metadata headers',
   async (path) => {
     expect(await send(meshless, 'GET', path)).toMatchObject({
       status: 500,
@@ -57,7 +57,7 @@ test.each([
   });
 });
 
-test('where no intention says anything, its own default counts before that of access control', async () => {
+test('default_intention_policy overrides the ACL default when no intention matches', async () => {
   const refusing = await startTestServer({ defaultIntentionPolicy: 'deny' });
   const path = '/v1/connect/intentions/check?source=a&destination=b';
   for (const { backend } of [server, refusing]) backend.answer('ConfigEntry.List', () => []);

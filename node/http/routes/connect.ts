@@ -1,4 +1,7 @@
-/** `/v1/connect/*` and its kin: what is data is stored; what needs proxies says that there is no service mesh. */
+/**
+ * `/v1/connect/*` and related routes. The CA and intentions work; endpoints that need proxies report that
+ * Connect is disabled.
+ */
 
 import { badRequest, refused } from '../../../shared/errors.ts';
 import { MESH_OPERATIONS } from '../../../shared/model/api/mesh-operations.ts';
@@ -28,7 +31,7 @@ export const meshHandlers = {
   ...whenOn(intentionHandlers),
 };
 
-/** `connect.enabled = false` closes them all. */
+/** Applies `ifOn` to every handler. */
 function whenOn<Id extends string>(handlers: Handlers<Id>): Handlers<Id> {
   const changed = Object.entries<Handler>(handlers).map(([id, handler]) => [id, ifOn(handler)]);
   return Object.fromEntries(changed) as Handlers<Id>;
@@ -45,7 +48,7 @@ function isOff(): Reply {
   return errorReply(refused(OFF));
 }
 
-/** As reads that send their meta headers whatever comes. */
+/** For reads that send metadata headers even on failure. */
 function isOffWithMeta(): Reply {
   return errorReply(refused(OFF), FAILED_META_HEADERS);
 }
@@ -62,7 +65,7 @@ async function authorize(request: HttpRequest): Promise<Reply> {
   return isOff();
 }
 
-/** `connect.enabled = false` closes them. */
+/** Disables a handler when `connect.enabled = false`. */
 function ifOn(handler: Handler): Handler {
   return (request) => (request.context.config.connectEnabled ? handler(request) : isOffWithMeta());
 }
@@ -81,7 +84,7 @@ function roots(request: HttpRequest): Promise<Reply> {
   }));
 }
 
-/** Always through the agent's cache, asked for or not. */
+/** Always uses the agent cache, even without `?cached`. */
 function agentRoots(request: HttpRequest): Promise<Reply> {
   return serveRead(request, connectCaRoots, {}, { ...PLAIN_READ, cache: 'refresh', isAlwaysCached: true });
 }

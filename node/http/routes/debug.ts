@@ -1,4 +1,4 @@
-/** `/debug/pprof/*`: what this runtime can say of itself in place of Go's profiles. Off unless `enable_debug` is set. */
+/** `/debug/pprof/*`: V8 diagnostics in place of Go's profiles. Requires `enable_debug` or ACLs. */
 
 import { once } from 'node:events';
 import { Session } from 'node:inspector/promises';
@@ -15,7 +15,7 @@ const DEFAULT_PROFILE_SECONDS = 30;
 const MAX_PROFILE_SECONDS = 300;
 const MAX_TRACE_EVENTS = 200_000;
 
-/** What there is, by the last part of the path. Go's formats do not fit this runtime, so they are V8's. */
+/** Profiles by last path segment, in V8's formats instead of Go's. */
 const PROFILES: Readonly<Record<string, (request: HttpRequest) => Reply | Promise<Reply>>> = {
   cmdline: () => textReply(200, process.argv.join('\0')),
   heap: (request) =>
@@ -27,7 +27,7 @@ const PROFILES: Readonly<Record<string, (request: HttpRequest) => Reply | Promis
 
 export const debugHandlers = forAll(DEBUG_OPERATIONS, (request) => {
   const { acl, enableDebug } = request.context.config;
-  // Where callers are asked for a right, those who have it need no other permission.
+  // With ACLs enabled, `operator:read` suffices and `enable_debug` is not required.
   if (!enableDebug && !acl.enabled) return aclDisabled();
   const name = request.path.slice('/debug/pprof/'.length);
   if (name === '') return textReply(200, `/debug/pprof/\n\n${Object.keys(PROFILES).join('\n')}\n`);
@@ -39,7 +39,7 @@ const running = new Set<Recording>();
 
 type Recording = (session: Session, pass: () => Promise<void>) => Promise<unknown>;
 
-/** What V8 tells about the next seconds; one recording of a kind at a time. */
+/** Records for `?seconds`. Only one recording of each kind runs at a time. */
 async function recorded(request: HttpRequest, record: Recording): Promise<Reply> {
   const given = request.query.text('seconds');
   const seconds = given === '' ? DEFAULT_PROFILE_SECONDS : Number(given);
@@ -59,7 +59,7 @@ async function recorded(request: HttpRequest, record: Recording): Promise<Reply>
   }
 }
 
-/** A `.cpuprofile`. */
+/** Records in the `.cpuprofile` format. */
 async function cpuProfile(session: Session, pass: () => Promise<void>): Promise<unknown> {
   await session.post('Profiler.enable');
   await session.post('Profiler.start');
@@ -67,7 +67,7 @@ async function cpuProfile(session: Session, pass: () => Promise<void>): Promise<
   return (await session.post('Profiler.stop')).profile;
 }
 
-/** Garbage collections, and work of the thread pool, as chrome://tracing shows them. */
+/** Records garbage collection and thread pool events in the chrome://tracing format. */
 async function trace(session: Session, pass: () => Promise<void>): Promise<unknown> {
   const traceEvents: object[] = [];
   session.on('NodeTracing.dataCollected', ({ params }) => {

@@ -1,4 +1,4 @@
-/** `/v1/event/*`: firing user events, and those that this agent has heard. */
+/** `/v1/event/*`: fires user events and lists those that this agent has received. */
 
 import { until } from '../../../shared/env.ts';
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
@@ -10,9 +10,9 @@ import { errorReply, jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import { callOptions } from './parts.ts';
 
-/** Far above what gossip carries: larger bodies are refused unread. */
+/** Far above the gossip payload limit. Larger bodies are rejected without buffering. */
 const MAX_BODY_BYTES = 64 * 1024;
-/** Default and limit of a wait, without regard to the limits of other blocking queries. */
+/** The default and maximum wait, independent of the settings for other blocking queries. */
 const MAX_WAIT_MS = 600_000;
 
 export const eventHandlers = { eventFire: fire, eventList: list };
@@ -33,13 +33,16 @@ async function fire(request: HttpRequest): Promise<Reply> {
   try {
     return jsonReply(eventJson(await agent.fireEvent(event, callOptions(request))), request.isPretty);
   } catch (error) {
-    // Here alone an unknown token is a failure of the server.
+    // On this endpoint only, an unknown token gives 500 instead of 403.
     const isUnknown = error instanceof ConsulError && error.message.endsWith(aclNotFound().message);
     return isUnknown ? { ...errorReply(error), status: 500 } : errorReply(error);
   }
 }
 
-/** The index is no sequence but a digest of the newest event, so a wait ends as soon as it differs. */
+/**
+ * The index is a digest of the newest event, not a sequence number, so a blocking query returns as soon as it
+ * differs.
+ */
 async function list(request: HttpRequest): Promise<Reply> {
   const { agent, env } = request.context.dependencies;
   const { query } = request;
@@ -65,7 +68,7 @@ async function list(request: HttpRequest): Promise<Reply> {
   }
 }
 
-/** Both halves of the newest event's ID, one over the other; 1 when there is none. */
+/** The XOR of the two halves of the newest event's ID, or 1 if there are no events. */
 function indexOf(events: readonly UserEvent[]): bigint {
   const newest = events.at(-1);
   if (newest === undefined) return 1n;

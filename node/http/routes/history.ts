@@ -39,12 +39,12 @@ function timeMs(request: HttpRequest, name: 'since' | 'until'): number {
 
 const nowMs = (request: HttpRequest) => request.context.dependencies.env.clock.nowMs();
 
-/** NaN: it is none, or in the future. */
+/** Returns NaN for an invalid or negative duration. */
 function agoMs(duration: string): number {
   try {
     return duration.startsWith('-') ? Number.NaN : parseDurationMs(duration);
   } catch {
-    // Told with what else it could have been.
+    // The caller's error message lists both accepted formats.
     return Number.NaN;
   }
 }

@@ -1,4 +1,4 @@
-/** `/v1/connect/intentions`: the entries of kind `service-intentions`, seen and changed one source at a time. */
+/** `/v1/connect/intentions`: a per-source view of the `service-intentions` config entries. */
 
 import { randomUuid } from '../../../shared/env.ts';
 import { badRequest, notFound, refused } from '../../../shared/errors.ts';
@@ -19,7 +19,7 @@ import { booleanReply, EMPTY_OK, errorReply, jsonReply, type Reply } from '../re
 import type { HttpRequest } from '../request.ts';
 import { callOptions, decodeBytes, write } from './parts.ts';
 
-/** Others may change the same entry meanwhile. */
+/** Limit on CAS attempts under concurrent updates. */
 const MAX_ATTEMPTS = 10;
 const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 
@@ -70,7 +70,7 @@ function shown(request: HttpRequest, intention: Intention | undefined, headers: 
     : jsonReply(intention, request.isPretty, headers);
 }
 
-/** The most exact one first. */
+/** Lists matching intentions, highest precedence first. */
 function match(request: HttpRequest): Promise<Reply> {
   const { query } = request;
   if (!query.has('by')) throw refused("required query parameter 'by' not set");
@@ -161,7 +161,7 @@ async function deleteExact(request: HttpRequest): Promise<Reply> {
   return EMPTY_OK;
 }
 
-/** All intentions, the most exact first, and what is made of them. */
+/** Reads all intentions, highest precedence first, and passes them to `render`. */
 function serveAll(
   request: HttpRequest,
   render: (all: Intention[], headers: readonly string[]) => Reply,
@@ -176,7 +176,7 @@ function serveAll(
   });
 }
 
-/** Changes the sources of one destination, however many others do so at the same time. */
+/** Updates the sources of one destination in a CAS loop. */
 async function change(
   request: HttpRequest,
   destination: string,
@@ -248,7 +248,7 @@ function ends({ query }: HttpRequest): { readonly source: string; readonly desti
   return { source: plainName(query.text('source')), destination: plainName(query.text('destination')) };
 }
 
-/** Without the one namespace that there is. */
+/** Strips the `default/` namespace prefix. */
 function plainName(name: string): string {
   return name.replace(/^default\//, '');
 }

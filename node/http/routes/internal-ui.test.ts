@@ -19,8 +19,8 @@ afterAll(() => server.server.close());
 const get = (path: string, headers = {}) => send(server, 'GET', path, { headers });
 const called = () => server.backend.calls.map(({ endpoint }) => endpoint);
 
-describe('the reads of the web UI', () => {
-  test('show one node, or none', async () => {
+describe('web UI reads', () => {
+  test('return one node or 404', async () => {
     server.backend.answer('Internal.NodeInfo', ({ node }: { node: string }) =>
       node === 'a' ? [{ Node: 'a' }] : [],
     );
@@ -34,7 +34,7 @@ describe('the reads of the web UI', () => {
     });
   });
 
-  test('are answered without a leader by whoever is there', async () => {
+  test('fall back to stale reads without a leader', async () => {
     server.backend.answer('Internal.NodeDump', (_, { consistency }) => {
       if (consistency !== 'stale') throw noClusterLeader();
       return [];

@@ -1,4 +1,4 @@
-/** What only gateways, the web UI and programs ask: `/v1/internal/*` and `/openapi.json`. */
+/** Routes for gateways, the web UI and tooling: `/v1/internal/*` and `/openapi.json`. */
 
 import { renderJson } from '../../../shared/json.ts';
 import { openApiDocument } from '../../../shared/model/api/openapi.ts';
@@ -20,7 +20,7 @@ import type { HttpRequest } from '../request.ts';
 import type { Handlers } from '../router.ts';
 import { requiredPart, withoutNamespaces, write } from './parts.ts';
 
-/** The UI shows what is known even while there is no leader. */
+/** The UI falls back to stale data while there is no leader. */
 const UI_READ: ServeStyle = { ...PLAIN_READ, staleWithoutLeader: true };
 
 export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
@@ -48,7 +48,7 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
   },
   internalServiceHolders: (request) => holders(request, 'service'),
   internalCheckHolders: (request) => holders(request, 'check'),
-  // With the right upgrade the connection never gets here.
+  // A valid upgrade request is handled before routing.
   internalMux: () =>
     textReply(426, `This path is for connections that upgrade to ${UPGRADE_PROTOCOL}.`, [
       'Upgrade',
@@ -57,7 +57,7 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
   internalWriteSession: async (request) =>
     jsonReply({ ID: await write(request, writeSessionOpen, {}) }, request.isPretty),
   openApi: () => {
-    // Made when first asked for: most agents never are.
+    // Rendered lazily, since most agents never serve it.
     rendered ??= Buffer.from(renderJson(openApiDocument(OPERATIONS), false));
     return rawJsonReply(rendered);
   },

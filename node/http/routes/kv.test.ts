@@ -43,7 +43,7 @@ describe('GET', () => {
     expect(server.backend.lastCall()).toMatchObject({ endpoint: 'KVS.Get', args: { key: 'dir/a b' } });
   });
 
-  test('raw bytes with a type that is never a page', async () => {
+  test('?raw returns bytes with a content type that browsers do not render as HTML', async () => {
     const text = await send(server, 'GET', '/v1/kv/a?raw=false');
     expect(text.text).toBe('hello');
     expect(text.headers).toMatchObject({
@@ -75,7 +75,7 @@ describe('GET', () => {
     expect(answer.headers['content-type']).toBeUndefined();
   });
 
-  test('all keys of an empty store are an empty list', async () => {
+  test('?keys on an empty store returns an empty list', async () => {
     server.backend.answer('KVS.ListKeys', () => []);
     expect(await send(server, 'GET', '/v1/kv/?keys')).toMatchObject({ status: 200, text: '[]' });
   });
@@ -100,7 +100,7 @@ describe('GET', () => {
     expect(answer.headers['x-consul-index']).toBeUndefined();
   });
 
-  test('malformed read parameters are named before the missing key', async () => {
+  test('reports malformed read parameters before a missing key', async () => {
     expect(await send(server, 'GET', '/v1/kv/')).toMatchObject({ status: 400, text: 'Missing key name' });
     expect(await send(server, 'GET', '/v1/kv/?index=x')).toMatchObject({ text: 'Invalid index' });
   });
@@ -122,7 +122,7 @@ describe('PUT', () => {
     expect(server.backend.lastCall().args).toMatchObject({ key: 'k', ...args });
   });
 
-  test('the value is the body as it came', async () => {
+  test('stores the body unchanged', async () => {
     const body = Uint8Array.from({ length: 100 }, (_, i) => i * 2);
     await send(server, 'PUT', '/v1/kv/k', { body });
     expect(server.backend.lastCall().args).toMatchObject({ value: Buffer.from(body) });
@@ -132,7 +132,7 @@ describe('PUT', () => {
     expect(server.backend.lastCall().args).toMatchObject({ value: new Uint8Array(0) });
   });
 
-  test('a lost cas is false, not an error', async () => {
+  test('a failed CAS returns false, not an error', async () => {
     server.backend.answer('KVS.Apply', () => false);
     expect(await send(server, 'PUT', '/v1/kv/k?cas=1')).toMatchObject({ status: 200, text: 'false' });
   });
@@ -158,7 +158,7 @@ describe('PUT', () => {
 
   const SEE = 'See https://www.consul.io/docs/agent/config/config-files#kv_max_value_size.';
 
-  test('a value above the limit', async () => {
+  test('rejects a value above the size limit', async () => {
     const announced = await send(server, 'PUT', '/v1/kv/k', { body: 'x'.repeat(101) });
     expect(announced).toMatchObject({
       status: 413,

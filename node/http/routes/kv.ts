@@ -1,4 +1,4 @@
-/** `/v1/kv/:key`. The key is everything behind the prefix, decoded. */
+/** `/v1/kv/:key`. The key is the decoded path after the prefix. */
 
 import { badRequest } from '../../../shared/errors.ts';
 import type { KvEntry } from '../../../shared/model/kv.ts';
@@ -25,7 +25,7 @@ function get(request: HttpRequest): Promise<Reply> {
   return serveRead(request, kvGet, { key }, KV_READ, renderedOrMiss);
 }
 
-/** A value must not become a page of the agent's own origin (CVE-2020-25864). */
+/** Prevents browsers from rendering a value as HTML on the agent's origin (CVE-2020-25864). */
 const NO_PAGE = [
   'Content-Type',
   'text/plain',
@@ -101,7 +101,7 @@ function putPlan(request: HttpRequest): Partial<KvApplyArgs> {
   return plan;
 }
 
-/** @throws ConsulError 400 naming the whole query when two of the keys are there */
+/** @throws ConsulError 400, quoting the query, if more than one of the parameters is present */
 function refuseConflicts(request: HttpRequest, keys: readonly string[]): void {
   if (keys.filter((key) => request.query.has(key)).length > 1)
     throw badRequest(`Conflicting flags: ${request.query.encode()}`);

@@ -1,4 +1,4 @@
-/** `GET /v1/agent/monitor` and `/v1/agent/metrics/stream`: the agent's log and its counters as endless answers. */
+/** `GET /v1/agent/monitor` and `/v1/agent/metrics/stream`: streaming logs and metrics. */
 
 import { badRequest } from '../../../shared/errors.ts';
 import { renderJson } from '../../../shared/json.ts';
@@ -6,7 +6,7 @@ import { formatLogJson, formatLogLine, parseLogLevel } from '../../../shared/log
 import type { StreamReply, StreamSink } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 
-/** Lines kept for a slow reader; what comes on top is dropped. */
+/** Lines buffered for a slow reader. Further lines are dropped. */
 const MAX_PENDING_LINES = 512;
 
 export function monitor(request: HttpRequest): StreamReply {
@@ -27,7 +27,7 @@ export function metricsStream(request: HttpRequest): StreamReply {
   );
 }
 
-/** @param follow tells of everything from now on. @returns what ends that */
+/** @param follow subscribes to new lines and returns an unsubscribe function */
 function endless(
   request: HttpRequest,
   headers: readonly string[],

@@ -11,7 +11,7 @@ beforeEach(async () => {
 afterEach(() => server.server.close(0));
 
 describe('events', () => {
-  test('are fired with what was asked for, and listed with their time', async () => {
+  test('are fired with payload and filters, and listed with their Lamport time', async () => {
     const path = '/v1/event/fire/deploy?node=n.*&service=web&tag=v1';
     const fired = await send(server, 'PUT', path, { body: 'now' });
     const shown = {
@@ -33,7 +33,7 @@ describe('events', () => {
     ]);
   });
 
-  test('the index is the newest ID folded, exact beyond doubles; 1 when there is none', async () => {
+  test('the index is the exact 64-bit fold of the newest ID, or 1 without events', async () => {
     const indexOf = async () => (await send(server, 'GET', '/v1/event/list')).headers['x-consul-index'];
     expect(await indexOf()).toBe('1');
     server.agent.eventList.push({
@@ -51,7 +51,7 @@ describe('events', () => {
     expect(list.text).toContain('"LTime":1152921504606846977}');
   });
 
-  test('a wait ends with the next event that counts, or with its time', async () => {
+  test('a blocking query returns on the next matching event or on timeout', async () => {
     const waiting = send(server, 'GET', '/v1/event/list?name=a&index=1&wait=10s');
     await eventually(() => server.agent.eventWaiterCount === 1);
     await send(server, 'PUT', '/v1/event/fire/b');
@@ -66,7 +66,7 @@ describe('events', () => {
     expect(server.agent.eventWaiterCount).toBe(0);
   });
 
-  test('a client that goes away leaves nobody waiting', async () => {
+  test('a client disconnect removes its waiter', async () => {
     const controller = new AbortController();
     const gone = send(server, 'GET', '/v1/event/list?index=1', { signal: controller.signal });
     await eventually(() => server.agent.eventWaiterCount === 1);
@@ -86,7 +86,7 @@ describe('events', () => {
 });
 
 describe('snapshots', () => {
-  test('come as they are and go back as they were', async () => {
+  test('are streamed unchanged in both directions', async () => {
     server.agent.archive = Buffer.alloc(300_000, 'ab');
     const saved = await send(server, 'GET', '/v1/snapshot?stale', { headers: { 'Accept-Encoding': 'gzip' } });
     expect(saved.bytes.equals(server.agent.archive)).toBe(true);
@@ -104,13 +104,13 @@ describe('snapshots', () => {
     expect(server.agent.archive.equals(saved.bytes)).toBe(true);
   });
 
-  test('a failure in the middle breaks the connection off', async () => {
+  test('a mid-stream failure aborts the connection', async () => {
     server.agent.archive = Buffer.alloc(300_000, 'ab');
     server.agent.snapshotFailure = new Error('lost');
     await expect(send(server, 'GET', '/v1/snapshot')).rejects.toThrow();
   });
 
-  test('a refusal reaches a client that is still sending', async () => {
+  test('an error response reaches a client that is still sending', async () => {
     server.agent.snapshotFailure = refused('failed to decompress snapshot: gzip: invalid header');
     const answer = await send(server, 'PUT', '/v1/snapshot', { body: Buffer.alloc(3_000_000, 'x') });
     expect(answer).toMatchObject({
@@ -119,7 +119,7 @@ describe('snapshots', () => {
     });
   });
 
-  test('of an unknown datacenter are refused without a body', async () => {
+  test('fail for an unknown datacenter', async () => {
     const answer = await send(server, 'GET', '/v1/snapshot?dc=nope');
     expect(answer).toMatchObject({ status: 500, text: 'No path to datacenter' });
   });
@@ -175,7 +175,7 @@ describe('autopilot', () => {
     StableSinceMs: 1_700_000_000_999,
   };
 
-  test('health: 200 as JSON when well, 429 as text when not, null without servers', async () => {
+  test('health returns 200 if healthy, 429 as text/plain if not, and null without servers', async () => {
     let report: unknown = { Healthy: true, FailureTolerance: 0, Servers: [SERVER] };
     server.backend.answer('Operator.ServerHealth', () => report);
     const well = await send(server, 'GET', '/v1/operator/autopilot/health');
@@ -200,7 +200,7 @@ describe('autopilot', () => {
     expect((await send(server, 'GET', '/v1/operator/autopilot/health')).text).toContain('"Servers":null');
   });
 
-  test('leadership goes where it is sent', async () => {
+  test('transfers leadership to the given server', async () => {
     server.backend.answer('Operator.TransferLeader', () => true);
     const answer = await send(server, 'POST', '/v1/operator/raft/transfer-leader?id=id-2');
     expect(answer.text).toBe('{"Success":true}');
@@ -211,7 +211,7 @@ describe('autopilot', () => {
 describe('the keyring', () => {
   const PATH = '/v1/operator/keyring';
 
-  test('lists keys sorted, empty parts left out; writes answer nothing', async () => {
+  test('lists sorted keys without empty fields, and writes return no body', async () => {
     expect((await send(server, 'GET', `${PATH}?relay-factor=2&local-only=true`)).text).toBe(
       '[{"WAN":false,"Datacenter":"dc1","Segment":"","Keys":{"a==":2,"b==":1},"PrimaryKeys":{},"NumNodes":2}]',
     );
@@ -272,14 +272,14 @@ describe('metrics for Prometheus', () => {
 
 describe('profiles', () => {
   test.each(['', 'cmdline', 'profile', 'symbol', 'trace', 'heap'])(
-    '/debug/pprof/%s is closed unless debugging is on',
+    '/debug/pprof/%s requires enable_debug',
     async (name) => {
       const answer = await send(server, 'GET', `/debug/pprof/${name}`);
       expect(answer).toMatchObject({ status: 401, text: 'ACL support disabled' });
     },
   );
 
-  test('say what this runtime knows of itself', async () => {
+  test('return V8 diagnostics', async () => {
     await server.server.close(0);
     server = await startTestServer({ enableDebug: true });
     expect((await send(server, 'GET', '/debug/pprof/')).text).toContain('profile');

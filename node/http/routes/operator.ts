@@ -1,4 +1,4 @@
-/** `/v1/operator/*`, `/v1/status/*` and what else operators ask. */
+/** `/v1/operator/*`, `/v1/status/*` and other operator routes. */
 
 import { NS_PER_MS } from '../../../shared/durations.ts';
 import { badRequest } from '../../../shared/errors.ts';
@@ -43,7 +43,7 @@ export const operatorHandlers: Handlers<keyof typeof OPERATOR_OPERATIONS> = {
     await write(request, operatorTransferLeader, { id: request.query.text('id') });
     return jsonReply({ Success: true }, request.isPretty);
   },
-  // Answered by whichever server is asked, leader or not.
+  // Any server handles these without forwarding to the leader.
   statusLeader: (request) => serveRead(request, statusLeader, {}, NO_META),
   statusPeers: (request) => serveRead(request, statusPeers, {}, NO_META),
   ...autopilotHandlers,

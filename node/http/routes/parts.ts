@@ -1,4 +1,4 @@
-/** Small steps that many routes share: path parts, JSON bodies, flags. */
+/** Request parsing shared by the routes: path parameters, JSON bodies and flags. */
 
 import { badRequest, ConsulError, refused } from '../../../shared/errors.ts';
 import { asUint64, GoJsonError, readJson } from '../../../shared/go-json.ts';
@@ -13,7 +13,7 @@ import { EMPTY_OK, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import type { Handler, Handlers } from '../router.ts';
 
-/** The same handlers, which first refuse requests that name a namespace. */
+/** Wraps handlers to reject requests that name a namespace. */
 export function withoutNamespaces<Id extends string>(handlers: Handlers<Id>): Handlers<Id> {
   const refusing = new Map(
     Object.values<Handler>(handlers).map((handler): [Handler, Handler] => [
@@ -28,7 +28,7 @@ export function withoutNamespaces<Id extends string>(handlers: Handlers<Id>): Ha
   return Object.fromEntries(changed) as Handlers<Id>;
 }
 
-/** One handler, or whatever else, for all of the operations. */
+/** Maps every operation to the same value, typically a handler. */
 export function forAll<Id extends string, T = Handler>(
   operations: Readonly<Record<Id, unknown>>,
   same: T,
@@ -37,8 +37,9 @@ export function forAll<Id extends string, T = Handler>(
 }
 
 /**
- * What varies in the path.
- * @throws ConsulError 400 `missing` when it is empty; malformed read parameters come first, as in Consul
+ * Returns the path parameter.
+ * @throws ConsulError 400 `missing` if it is empty. As in Consul, malformed read parameters are reported
+ * first.
  */
 export function requiredPart(request: HttpRequest, missing: string, style: ReadStyle = {}): string {
   if (request.rest !== '') return request.rest;
@@ -63,8 +64,8 @@ export async function done(work: Promise<void>): Promise<Reply> {
 }
 
 /**
- * Gateways say by this header that they stand for all agents: the service or session belongs to the cluster rather than
- * to the agent that was asked. It needs no more permission than the request itself.
+ * Set by gateways to mark a service or session as owned by the cluster instead of the receiving agent. It
+ * requires no additional permission.
  */
 const FLOATING_HEADER = 'x-proconsul-floating';
 
@@ -81,7 +82,7 @@ export function maintenanceFlag(request: HttpRequest): boolean {
   return enable;
 }
 
-/** Has the servers write, with the request's datacenter, token and ID. */
+/** Sends a write to the servers with the request's datacenter, token and ID. */
 export function write<Args, Result>(
   request: HttpRequest,
   endpoint: WriteEndpoint<Args, Result>,
@@ -95,7 +96,7 @@ export async function decodeBody<T>(request: HttpRequest, shape: Shape<T>): Prom
   return decodeBytes(await request.jsonBody(), shape);
 }
 
-/** @throws ConsulError 400 with Go's text behind `failure` */
+/** @throws ConsulError 400 with `failure` followed by Go's error message */
 export function decodeBytes<T>(body: Uint8Array, shape: Shape<T>, failure = 'Request decode failed: '): T {
   try {
     return readJson(body, shape);
@@ -104,7 +105,7 @@ export function decodeBytes<T>(body: Uint8Array, shape: Shape<T>, failure = 'Req
   }
 }
 
-/** As `decodeBody`, with the hint that Consul adds for the field `Namespace`. */
+/** Like `decodeBody`, with Consul's hint for a `Namespace` field. */
 export async function decodeCatalogBody<T>(request: HttpRequest, shape: Shape<T>): Promise<T> {
   try {
     return await decodeBody(request, shape);
@@ -114,7 +115,7 @@ export async function decodeCatalogBody<T>(request: HttpRequest, shape: Shape<T>
   }
 }
 
-/** Go's `strconv.ParseUint`. @throws ConsulError 500 in its words */
+/** Like Go's `strconv.ParseUint`. @throws ConsulError 500 with Go's message */
 export function parseGoUint(text: string): Uint64 {
   if (!/^\d+$/.test(text))
     throw refused(`strconv.ParseUint: parsing ${JSON.stringify(text)}: invalid syntax`);

@@ -66,7 +66,7 @@ describe('prepared queries', () => {
     expect(server.backend.lastCall().args).toEqual({ op: 'delete', id: 'abc' });
   });
 
-  test('an execution passes on who asks, and what for', async () => {
+  test('execute forwards the source address and parameters', async () => {
     server.backend.answer('PreparedQuery.Execute', ({ sourceAddress }: { sourceAddress: string }) => ({
       ...FOUND,
       wantsSource: sourceAddress === '',
@@ -90,7 +90,7 @@ describe('prepared queries', () => {
     });
   });
 
-  test('who asks is the peer when no proxy says otherwise', async () => {
+  test('the source is the peer address without a valid X-Forwarded-For', async () => {
     server.backend.answer('PreparedQuery.Execute', () => ({ ...FOUND, wantsSource: true }));
     await get('/v1/query/q/execute', { 'X-Forwarded-For': 'unknown' });
     expect(server.backend.lastCall().args).toMatchObject({ sourceAddress: '127.0.0.1' });
@@ -109,7 +109,7 @@ describe('prepared queries', () => {
     expect(called()).toHaveLength(2);
   });
 
-  test('an old answer stands in for a failure when the caller allows it', async () => {
+  test('serves a cached response on failure with stale-if-error', async () => {
     const headers = (text: string) => ({ 'Cache-Control': text });
     server.backend.answer('PreparedQuery.Execute', () => FOUND);
     await get('/v1/query/kept/execute?cached');
@@ -122,13 +122,13 @@ describe('prepared queries', () => {
     expect(await get(path, headers('max-age=0'))).toMatchObject({ status: 500, text: 'No cluster leader' });
   });
 
-  test('a query may be called as what is done with it', async () => {
+  test('a query may be named execute', async () => {
     server.backend.answer('PreparedQuery.Execute', () => FOUND);
     await get('/v1/query/execute');
     expect(server.backend.lastCall().args).toMatchObject({ query: 'execute' });
   });
 
-  test('an explanation shows the query that stands behind a name', async () => {
+  test('explain returns the query that a name resolves to', async () => {
     server.backend.answer('PreparedQuery.Explain', () => ({ ID: 'x' }));
     expect(await get('/v1/query/q/explain')).toMatchObject({
       status: 200,
@@ -136,7 +136,7 @@ describe('prepared queries', () => {
     });
   });
 
-  test('what is unknown is a plain 404, other failures tell that the call failed', async () => {
+  test('an unknown query is a plain 404, and other failures include metadata headers', async () => {
     const miss = () => {
       throw notFound('Query not found');
     };
@@ -184,7 +184,7 @@ describe('prepared queries', () => {
     ['POST', '/v1/query/x', 405, 'GET,PUT,DELETE', 'method POST not allowed'],
     ['PUT', '/v1/query/x/explain', 405, 'GET', 'method PUT not allowed'],
     ['PUT', '/v1/query', 405, 'OPTIONS,GET,POST', 'method PUT not allowed'],
-  ])('%s %s is answered %i with %s', async (method, path, status, allow, text) => {
+  ])('%s %s returns %i with %s', async (method, path, status, allow, text) => {
     expect(await send(server, method, path)).toMatchObject({ status, headers: { allow }, text });
   });
 });

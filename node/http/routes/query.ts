@@ -48,7 +48,7 @@ export const queryHandlers = {
 };
 below.answersMethods = true as const;
 
-/** Methods are told apart here: what is allowed depends on the end of the path. */
+/** Dispatches by method here, because the allowed methods depend on the path suffix. */
 function below(request: HttpRequest): Reply | Promise<Reply> {
   const path = request.rest;
   for (const [ending, handler] of [
@@ -56,7 +56,7 @@ function below(request: HttpRequest): Reply | Promise<Reply> {
     ['/explain', explain],
   ] as const) {
     if (!request.path.endsWith(ending)) continue;
-    // A query may be called as the ending is: then there is no slash left to cut it off at.
+    // A query named `execute` or `explain` has no suffix to strip.
     const query = path.endsWith(ending) ? path.slice(0, -ending.length) : path;
     return byMethod(request, { GET: () => handler(request, query) });
   }
@@ -75,7 +75,7 @@ function byMethod(
   const allowed = Object.keys(handlers).join(',');
   const handler = Object.hasOwn(handlers, method) ? handlers[method] : undefined;
   if (handler !== undefined) return handler();
-  // Consul answers with an empty object here, and forgets to list OPTIONS when it refuses.
+  // Consul responds with an empty object here, and omits OPTIONS from Allow in a 405.
   if (method === 'OPTIONS') return jsonReply({}, request.isPretty, ['Allow', `OPTIONS,${allowed}`]);
   const error = new ConsulError('method-not-allowed', 405, `method ${method} not allowed`);
   return errorReply(error, ['Allow', allowed]);
@@ -91,7 +91,7 @@ async function create(request: HttpRequest): Promise<Reply> {
 }
 
 async function update(request: HttpRequest, id: string): Promise<Reply> {
-  // A body that does not announce its length is not looked at, as in Consul.
+  // As in Consul, a body without Content-Length is ignored.
   const hasBody = (request.contentLength ?? 0) > 0;
   const body = hasBody
     ? await decodeBody(request, PreparedQueryDefinition)
@@ -197,7 +197,7 @@ function shown({ service, nodes, ttl, datacenter, peer, failovers }: ExecutedQue
   };
 }
 
-/** @throws ConsulError 500 in the words of Go's parser */
+/** @throws ConsulError 500 with Go's parse error */
 function limitOf(request: HttpRequest): number {
   const text = request.query.text('limit');
   if (text === '') return 0;
@@ -207,7 +207,7 @@ function limitOf(request: HttpRequest): number {
   return Number(text);
 }
 
-/** @throws ConsulError 500 in the words of Go's parser */
+/** @throws ConsulError 500 with Go's parse error */
 function connectOf(request: HttpRequest): boolean {
   const text = request.query.text('connect');
   const parsed = text === '' ? false : parseBool(text);
@@ -222,7 +222,7 @@ function nearOf(request: HttpRequest): string {
   return near === '_agent' ? request.context.config.nodeName : near;
 }
 
-/** Who asks: as the first proxy says, else the peer. */
+/** The client address: the first X-Forwarded-For entry, or else the peer. */
 function sourceAddress(request: HttpRequest): string {
   const forwarded = request.header('x-forwarded-for')?.split(',')[0]?.trim() ?? '';
   return isIP(forwarded) === 0 ? request.remoteAddress : plainAddress(forwarded);

@@ -36,7 +36,7 @@ beforeAll(async () => {
 
 afterAll(() => server.server.close());
 
-/** Options of the last read, without what every request has. */
+/** The options of the last read, without the signal. */
 function lastOptions(): Partial<ReadOptions> {
   const { signal, ...rest } = server.backend.lastCall().options as ReadOptions;
   return rest;
@@ -128,7 +128,7 @@ describe('meta headers', () => {
   );
 
   test.each(['/v1/catalog/nodes', '/v1/health/service/x', '/v1/session/list', '/v1/coordinate/nodes'])(
-    '%s sends them with failures of the call',
+    '%s sends them on failure too',
     async (path) => {
       const answer = await send(server, 'GET', `${path}?dc=zz`);
       expect(answer).toMatchObject({ status: 500, text: 'No path to datacenter' });
@@ -141,7 +141,7 @@ describe('meta headers', () => {
     },
   );
 
-  test('index 0 is sent as 1, parts of milliseconds are cut', async () => {
+  test('sends index 0 as 1 and truncates fractional milliseconds', async () => {
     const before = server.backend.meta;
     server.backend.meta = { index: 0, knownLeader: false, lastContactMs: 12.7 };
     const { headers } = await send(server, 'GET', '/v1/session/list');
@@ -300,7 +300,7 @@ test.each([
   for (const [name, answer] of usual) answers.set(name, answer);
 });
 
-test('a datacenter may be named in full', async () => {
+test('?datacenter takes precedence over ?dc', async () => {
   await send(server, 'GET', '/v1/catalog/nodes?dc=dc2&datacenter=dc3');
   expect(server.backend.lastCall().options).toMatchObject({ datacenter: 'dc3' });
 });
@@ -321,7 +321,7 @@ describe('the agent cache', () => {
     expect((await send(server, 'GET', '/v1/catalog/nodes?cached')).headers['x-cache']).toBeUndefined();
   });
 
-  test('failures of the first fetch are answered as ever', async () => {
+  test('a failed first fetch returns the usual error', async () => {
     const answer = await send(server, 'GET', '/v1/health/service/cached?cached&dc=zz');
     expect(answer).toMatchObject({ status: 500, text: 'No path to datacenter' });
     expect(answer.headers).toMatchObject({ 'x-consul-index': '1', 'x-consul-knownleader': 'false' });
@@ -339,7 +339,7 @@ test.each([
   ['/v1/catalog/service/web?passing', 'passing'],
   ['/v1/health/state/any?tag=a', 'tag'],
   ['/v1/coordinate/nodes?filter=a==b', 'filter'],
-])('%s would show more than was asked for', async (path, name) => {
+])('%s is rejected because its filter would be ignored', async (path, name) => {
   expect(await send(server, 'GET', path)).toMatchObject({
     status: 400,
     text: `Invalid query parameter: "${name}" has no effect on this endpoint`,
@@ -360,6 +360,6 @@ test.each([
   '/v1/session/list?filter=&tag=',
   '/v1/health/connect/web?tag=a&passing',
   '/v1/catalog/node/a?node-meta=a:b',
-])('%s limits nothing that it could not', async (path) => {
+])('%s has no unsupported filter and is accepted', async (path) => {
   expect(await send(server, 'GET', path)).toMatchObject({ status: 200 });
 });
