@@ -17,7 +17,7 @@ test('keys spread evenly', () => {
   expect(counts.size).toBe(5);
 });
 
-test('only the keys of a candidate that goes find another', () => {
+test('removing a candidate reassigns only its own keys', () => {
   for (const key of keys) {
     const before = owner(key, names(5));
     if (before !== 'client-2')

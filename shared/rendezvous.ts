@@ -1,9 +1,9 @@
 /** Rendezvous hashing (Thaler & Ravishankar 1998): gateways and leaders pick the same owner, and few owners move when the pool changes. */
 
 /**
- * Orders candidates by their score for a key, best first. A candidate that goes takes only its own keys with it.
+ * Orders candidates by their score for a key, best first. Removing a candidate reassigns only its own keys.
  *
- * @param nameOf a name that is the same for everyone who asks, and stable over restarts
+ * @param nameOf must return the same name in every process and across restarts
  */
 export function byRendezvous<T>(
   key: string,

@@ -1,8 +1,8 @@
 /**
- * Request IDs: how a gateway sends a write again without it being applied twice (Ongaro's thesis on Raft, §6.3).
+ * Request IDs: idempotency keys that let a gateway retry a write safely (Ongaro's thesis on Raft, §6.3).
  *
- * A gateway opens a write session, numbers its writes in it, and says with each which earlier ones it will never send
- * again. Servers keep the results of the others in the replicated state.
+ * A gateway opens a write session and gives each write a sequence number, along with the lowest number that
+ * it may still retry. Servers store the results of unsettled writes in the replicated state.
  */
 
 /** Lower case. */
@@ -12,23 +12,23 @@ export const REQUEST_ID_HEADER = 'x-proconsul-request-id';
 export const WRITE_SESSION_PATH = '/v1/internal/proconsul/write-session';
 
 export interface RequestId {
-  /** Of a write session, 16 lower-case hex digits. */
+  /** The write session ID: 16 lower-case hex digits. */
   readonly session: string;
-  /** ≥ 1, its own for each write of the session. */
+  /** Unique within the session, ≥ 1. */
   readonly sequence: number;
   /** ≤ `sequence`: the session never sends a lower sequence number again. */
   readonly settledBelow: number;
 }
 
-/** Answered with 409: the session was never opened or has been forgotten. This attempt was not applied. */
+/** A 409 error: the session was never opened or has been evicted. This attempt was not applied. */
 export const UNKNOWN_WRITE_SESSION =
   'Unknown write session: open one with PUT /v1/internal/proconsul/write-session';
 
-/** Answered with 409: an earlier attempt may have been applied, but nobody can tell any more. This one was not. */
+/** A 409 error: this attempt was not applied, and the outcome of earlier attempts is no longer known. */
 export const FORGOTTEN_REQUEST_ID =
   'This request ID was settled or is no longer remembered: read the data back to see whether the write was applied';
 
-/** Answered with 409: an earlier attempt was applied, once. */
+/** A 409 error: an earlier attempt was applied exactly once. */
 export const RESULT_NOT_KEPT =
   'The write with this request ID was applied, but its result was too large to be remembered';
 
@@ -39,7 +39,7 @@ export function formatRequestId({ session, sequence, settledBelow }: RequestId):
 /** Numbers of up to 15 digits are exact. */
 const FORM = /^([0-9a-f]{16})\.([1-9]\d{0,14})\.([1-9]\d{0,14})$/;
 
-/** @returns undefined when it is none */
+/** @returns undefined if the text is malformed */
 export function parseRequestId(text: string): RequestId | undefined {
   const [, session, sequenceText, settledText] = FORM.exec(text) ?? [];
   if (session === undefined) return undefined;
@@ -48,7 +48,7 @@ export function parseRequestId(text: string): RequestId | undefined {
   return settledBelow <= sequence ? { session, sequence, settledBelow } : undefined;
 }
 
-/** Writes that become exactly one command of the replicated log; only there does a request ID mean anything. */
+/** Request IDs apply only to these writes, which each produce exactly one Raft log command. */
 const LOGGED: readonly { readonly methods: readonly string[]; readonly path: RegExp }[] = [
   { methods: ['PUT', 'DELETE'], path: /^\/v1\/kv\// },
   { methods: ['PUT'], path: /^\/v1\/txn$/ },

@@ -4,7 +4,7 @@ import { defaultPort, portsProblem } from './service-ports.ts';
 const port = (Name: string, Port: number, Default = false) => ({ Name, Port, Default });
 const HTTP = port('http', 8080, true);
 
-test('the default one of several ports stands for the service', () => {
+test("the default port is the service's port", () => {
   expect(defaultPort({ Ports: [port('grpc', 9090), HTTP] })).toBe(8080);
   expect(defaultPort({ Port: 80 })).toBe(80);
   expect(defaultPort({})).toBe(0);

@@ -1,4 +1,4 @@
-/** The rules for services with several ports, wherever they come from. */
+/** Validation and defaults for services with multiple ports. */
 
 import type { ServicePort } from './model/catalog.ts';
 
@@ -9,12 +9,12 @@ interface Ported {
   readonly Ports?: readonly ServicePort[];
 }
 
-/** The port for those who don't ask for one by name; 0: the service has none. */
+/** The port to use if no port name is requested, or 0 if the service has no port. */
 export function defaultPort({ Port = 0, Ports = [] }: Ported): number {
   return Ports.find((port) => port.Default)?.Port ?? Port;
 }
 
-/** @returns what is wrong; undefined when nothing is */
+/** @returns an error message, or undefined if the ports are valid */
 export function portsProblem(service: Ported): string | undefined {
   const { Port = 0, Ports = [] } = service;
   if (Ports.length === 0) return undefined;
@@ -29,7 +29,7 @@ export function portsProblem(service: Ported): string | undefined {
   const defaults = Ports.filter((port) => port.Default).length;
   if (defaults > 1) return 'only one port can be marked as default';
   if (defaults === 0) return 'one of the Ports must be marked as Default';
-  // What was read, default port included, may be written again.
+  // Responses contain both fields, and clients must be able to write them back.
   if (Port !== 0 && Port !== defaultPort(service)) return 'Port and Ports cannot both be set';
   return undefined;
 }

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { randomUuid, shuffle, sleep } from './env.ts';
 import { SeededRandom, SimulatedClock, simulatedEnv } from './simulated-env.ts';
 
-test('timers fire in due order, those due together in the order set, cancelled ones never', () => {
+test('timers fire by deadline, then in creation order, unless cancelled', () => {
   const clock = new SimulatedClock();
   const fired: string[] = [];
   clock.setTimer(20, () => fired.push('late'));
@@ -29,7 +29,7 @@ test('many random timers come out sorted', () => {
   expect(fired).toEqual([...fired].sort((a, b) => a - b));
 });
 
-test('a sleep ends with its time or with its signal', async () => {
+test('sleep ends after its delay or when aborted', async () => {
   const { clock } = simulatedEnv(1);
   const slept = sleep(clock, 100);
   await clock.advanceAsync(100);
@@ -41,7 +41,7 @@ test('a sleep ends with its time or with its signal', async () => {
   expect(clock.nextDueMs()).toBeUndefined();
 });
 
-test('equal seeds give equal sequences, other seeds others, all within range', () => {
+test('random sequences are determined by the seed and stay in range', () => {
   const draw = (seed: number) =>
     Array.from({ length: 50 }, (_, i) => (i === 0 ? new SeededRandom(seed) : undefined)?.next());
   expect(draw(7)).toEqual(draw(7));
@@ -54,7 +54,7 @@ test('equal seeds give equal sequences, other seeds others, all within range', (
   expect(Math.abs(mean - 0.5)).toBeLessThan(0.05);
 });
 
-test('shuffle keeps the items; a UUID has its form', () => {
+test('shuffle preserves the items, and UUIDs are well-formed', () => {
   const random = new SeededRandom(5);
   const items = Array.from({ length: 20 }, (_, i) => i);
   expect(shuffle(random, [...items]).sort((a, b) => a - b)).toEqual(items);

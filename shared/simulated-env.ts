@@ -1,4 +1,4 @@
-/** An `Env` whose time moves only when told to and whose randomness comes from a seed. */
+/** An `Env` with a manually advanced clock and a seeded random source. */
 
 import type { Clock, Env, Random } from './env.ts';
 
@@ -53,7 +53,7 @@ export class SimulatedClock implements Clock {
     return true;
   }
 
-  /** Fires everything due within `ms` from now, in order, then stands at now + `ms`. Does not run promise jobs between. */
+  /** Advances the clock by `ms`, firing due timers in order. Microtasks do not run between timers. */
   advance(ms: number): void {
     const target = this.#elapsedMs + ms;
     for (let due = this.nextDueMs(); due !== undefined && due <= target; due = this.nextDueMs())

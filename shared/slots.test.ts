@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { SlotMap, Slots } from './slots.ts';
 
-test('a place that is free is used again', () => {
+test('reuses freed slots', () => {
   const slots = new Slots<string>();
   const [a, b] = [slots.add('a'), slots.add('b')];
   slots.remove(a);
@@ -11,7 +11,7 @@ test('a place that is free is used again', () => {
   expect(slots.all()).toEqual(['c']);
 });
 
-test('a map has what was set last and not deleted', () => {
+test('SlotMap returns the latest value until it is deleted', () => {
   const map = new SlotMap<number, string>();
   map.set(7, 'seven');
   map.set(8, 'eight');

@@ -1,7 +1,9 @@
 /**
- * What comes and goes with each request, in an array whose places are used again. A Map or Set leaves each table that it has
- * outgrown pointing to the next one: from the first that has grown old on, V8 keeps all that was ever in them until its next
- * full collection, and every small one takes several times as long.
+ * An array with a free list, for short-lived per-request objects.
+ *
+ * When a Map or Set rehashes, V8 links the old table to the new one. Once one table is promoted to old space,
+ * the chain retains all later entries until the next major GC, which makes every minor GC several times
+ * slower.
  */
 
 export class Slots<T> {
@@ -12,7 +14,7 @@ export class Slots<T> {
     return this.#items.length - this.#free.length;
   }
 
-  /** @returns its place, to take it out by */
+  /** @returns the slot index to pass to `remove` */
   add(item: T): number {
     const place = this.#free.pop() ?? this.#items.length;
     this.#items[place] = item;
@@ -23,19 +25,19 @@ export class Slots<T> {
     return this.#items[place];
   }
 
-  /** Once for each `add`. */
+  /** Must be called exactly once per `add`. */
   remove(place: number): void {
     this.#items[place] = undefined;
     this.#free.push(place);
   }
 
-  /** Those that are in it now, in no order. */
+  /** The current items in unspecified order. */
   all(): T[] {
     return this.#items.filter((item) => item !== undefined);
   }
 }
 
-/** By a key. Its tables hold keys and numbers only. */
+/** A map whose values live in `Slots`, so that its hash tables hold only keys and indexes. */
 export class SlotMap<K extends string | number | symbol, V> {
   readonly #places = new Map<K, number>();
   readonly #slots = new Slots<V>();

@@ -1,4 +1,4 @@
-/** Work that can take long, in steps between which something else may run. */
+/** A long computation as a generator that yields wherever other work may run. */
 
 import type { Sliceable } from './lazy-list.ts';
 
@@ -8,7 +8,7 @@ export function isSteps<T>(made: T | Steps<T>): made is Steps<T> {
   return typeof made === 'object' && made !== null && 'next' in made;
 }
 
-/** What is made, without a pause, whether it comes in steps or not. */
+/** Runs steps to completion without yielding. A plain value is returned unchanged. */
 export function atOnce<T>(made: T | Steps<T>): T {
   if (!isSteps(made)) return made;
   let step = made.next();
@@ -18,12 +18,16 @@ export function atOnce<T>(made: T | Steps<T>): T {
 
 const ITEMS_A_STEP = 64;
 
-/** As steps, whether it comes in any or not. */
+/** Converts a value or steps to steps. */
 export function* inSteps<T>(made: T | Steps<T>): Steps<T> {
   return isSteps(made) ? yield* made : made;
 }
 
-/** What is made of a list piece by piece. @param make must treat each item by itself */
+/**
+ * Maps a list in chunks, yielding after each.
+ *
+ * @param make must process each item independently of the others
+ */
 export function* inPieces<T, U>(
   items: Sliceable<T>,
   make: (piece: readonly T[]) => readonly U[],
@@ -38,7 +42,7 @@ export function* inPieces<T, U>(
 
 const SORTED_A_STEP = 512;
 
-/** A sorted copy; equal items stay in their order. */
+/** A stable merge sort that returns a copy. */
 export function* sorted<T>(items: readonly T[], compare: (a: T, b: T) => number): Steps<T[]> {
   let from = items.slice();
   for (let at = 0; at < items.length; at += SORTED_A_STEP) {

@@ -34,14 +34,11 @@ async function read(source: AsyncIterable<Uint8Array>): Promise<[string, string]
 }
 
 describe('tar', () => {
-  test.each([1, 7, 511, 512, 513, 100_000])(
-    'comes back whole from pieces of %i bytes',
-    async (pieceBytes) => {
-      expect(await read(cut(tar, pieceBytes))).toEqual(FILES);
-    },
-  );
+  test.each([1, 7, 511, 512, 513, 100_000])('round-trips in chunks of %i bytes', async (pieceBytes) => {
+    expect(await read(cut(tar, pieceBytes))).toEqual(FILES);
+  });
 
-  test('is what the system understands', () => {
+  test("is readable by the system's tar", () => {
     const listing = execFileSync('tar', ['-tvf', '-'], { input: tar, encoding: 'utf8' });
     expect(listing.split('\n').map((line) => line.split(/\s+/).at(-1))).toEqual([
       ...FILES.map(([name]) => name),
@@ -72,7 +69,7 @@ describe('tar', () => {
     await expect(read(cut(bytes, 4096))).rejects.toThrow(text);
   });
 
-  test('a changed byte of a header is noticed, links and folders are refused', async () => {
+  test('rejects a corrupt header, links and directories', async () => {
     const bytes = Buffer.from(tar);
     bytes[3] = 0x41;
     await expect(read(cut(bytes, 512))).rejects.toThrow('invalid tar header');

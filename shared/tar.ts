@@ -1,32 +1,36 @@
-/** Plain files in a tar stream (POSIX ustar), written and read piece by piece. */
+/** A streaming reader and writer for regular files in tar archives (POSIX ustar). */
 
 export interface TarFile {
   /** At most 100 bytes. */
   readonly name: string;
   /** Bytes. */
   readonly size: number;
-  /** When reading, it must be read to its end before the next file is asked for. */
+  /** A reader must consume it completely before requesting the next file. */
   readonly content: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 }
 
-/** The stream is no tar, or is cut; the message is Go's. */
+/** A malformed or truncated archive. The message matches Go's. */
 export class TarError extends Error {
   override readonly name = 'TarError';
 }
 
 const BLOCK_BYTES = 512;
-/** What may follow the end mark: writers fill their last record, which is 10 KiB by default. */
+/** Limits data after the end marker. Writers pad the last record, which is 10 KiB by default. */
 const MAX_TRAILING_BYTES = 1024 * 1024;
-/** What eleven octal digits can say. Larger ones take GNU's form: the top bit set, then the number big-endian. */
+/**
+ * The largest size that fits in eleven octal digits. Larger sizes use GNU's encoding: the top bit set, then a
+ * big-endian number.
+ */
 const LARGEST_OCTAL_SIZE = 8 ** 11 - 1;
 const SIZE_AT = 124;
 const CHECKSUM_AT = 148;
 const TYPE_AT = 156;
 
 /**
- * Pieces of the content are passed on as they are, one at a time: the next may lie in the same memory.
+ * Yields content chunks without copying. Consume each before requesting the next, because they may share a
+ * buffer.
  *
- * @param timeMs modification time of all, since the Unix epoch
+ * @param timeMs the modification time of all files, in Unix milliseconds
  */
 export async function* tarStream(files: Iterable<TarFile>, timeMs: number): AsyncGenerator<Uint8Array> {
   for (const { content, name, size } of files) {
@@ -61,7 +65,7 @@ function headerOf(name: string, size: number, timeMs: number): Uint8Array {
   return header;
 }
 
-/** The sum of all bytes, its own field counted as blanks. */
+/** The sum of all header bytes, counting the checksum field as spaces. */
 function checksumOf(header: Uint8Array): number {
   return header.reduce((sum, byte, at) => sum + (at >= CHECKSUM_AT && at < CHECKSUM_AT + 8 ? 0x20 : byte), 0);
 }
@@ -77,7 +81,7 @@ function paddingBytes(size: number): number {
  */
 export async function* tarFiles(source: AsyncIterable<Uint8Array>): AsyncGenerator<TarFile> {
   const chunks = source[Symbol.asyncIterator]();
-  /** Received and not yet taken. */
+  /** Bytes received but not yet consumed. */
   let held: Uint8Array = new Uint8Array(0);
 
   /** @returns false at the end of the source */
@@ -112,7 +116,7 @@ export async function* tarFiles(source: AsyncIterable<Uint8Array>): AsyncGenerat
     yield { name, size, content: take(size) };
     for await (const _ of take(paddingBytes(size)));
   }
-  // To the end, so that a checksum behind the archive is looked at.
+  // Drain the source, so that a trailing checksum such as gzip's is verified.
   for (let dropped = 0; await hasMore(); held = new Uint8Array(0)) {
     dropped += held.length;
     if (dropped > MAX_TRAILING_BYTES) throw new TarError('archive/tar: data after the end of the archive');

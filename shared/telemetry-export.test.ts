@@ -29,7 +29,7 @@ afterEach(() => {
   collector.closeAllConnections();
 });
 
-test('metrics are sent every interval and once at the end; a failure is told once', async () => {
+test('exports metrics periodically and on shutdown, and reports repeated failures once', async () => {
   const errors: string[] = [];
   let requests = 0;
   const stop = await registerMetricsExport(

@@ -3,7 +3,7 @@
 import { context, propagation, trace } from '@opentelemetry/api';
 import { realEnv, sleep } from './env.ts';
 
-/** A collector that doesn't answer must not hold up the end of the process for longer. */
+/** The maximum time for which an unresponsive collector can delay shutdown. */
 const FLUSH_LIMIT_MS = 3000;
 /** How long finished spans are collected, by default, before they are sent: the specification's value. */
 const DEFAULT_DELAY_MS = 5000;
@@ -49,26 +49,27 @@ export async function registerTraceExport(
   return () => flushed(provider);
 }
 
-/** Metrics with one label; `sum` only rises. */
+/** A metric with at most one label. A `sum` is monotonic. */
 export interface MetricFamily {
   readonly name: string;
-  /** What is counted, in words. */
+  /** The unit as a word. */
   readonly unit: string;
   readonly help: string;
   readonly kind: 'sum' | 'gauge';
-  /** '' when its only value has no label. */
+  /** The label name, or '' for a single unlabelled value. */
   readonly label: string;
   readonly values: readonly (readonly [label: string, value: number])[];
-  /** Every process of a gateway sees the same: together they have seen what each of them has. Otherwise they add up. */
+  /** All gateway processes observe the same value, so it must not be summed across them. */
   readonly isCommon?: boolean;
 }
 
 /**
- * Sends metrics every `OTEL_METRIC_EXPORT_INTERVAL`, cumulative. Endpoint and headers come from the same variables.
+ * Exports cumulative metrics every `OTEL_METRIC_EXPORT_INTERVAL`. Endpoint and headers come from
+ * `OTEL_EXPORTER_OTLP_*`.
  *
- * @param collect always gives the same families
- * @param onFailure is told of the first failure, and of the next after it worked again
- * @returns as `registerTraceExport`
+ * @param collect must return the same families on every call
+ * @param onFailure called once per run of consecutive failures
+ * @returns a shutdown function, like `registerTraceExport`
  */
 export async function registerMetricsExport(
   serviceName: string,
@@ -100,7 +101,7 @@ export async function registerMetricsExport(
   const provider = new sdk.MeterProvider({ resource: resourceFromAttributes(attributes), readers: [reader] });
   const meter = provider.getMeter(serviceName);
   for (const { help: description, kind, label, name, unit: words } of collect()) {
-    // Words in braces are a remark; without them collectors would look for a known unit.
+    // Braces mark a UCUM annotation. Without them, collectors would expect a standard unit.
     const unit = `{${words}}`;
     const instrument =
       kind === 'sum'
@@ -115,13 +116,13 @@ export async function registerMetricsExport(
   return () => flushed(provider);
 }
 
-/** What can't be delivered at the end is lost; that is no reason to fail the stop. */
+/** Flushes on a best-effort basis: an export failure must not fail the shutdown. */
 async function flushed(provider: { shutdown(): Promise<void> }): Promise<void> {
   const sent = provider.shutdown().catch(() => undefined);
   await Promise.race([sent, sleep(realEnv.clock, FLUSH_LIMIT_MS)]);
 }
 
-/** The samplers of the specification by their names; its default, `parentbased_always_on`, for any other. */
+/** Creates a sampler by its specification name. Unknown names get the default, `parentbased_always_on`. */
 function samplerOf(sdk: Sdk, name: string | undefined, argument: string | undefined) {
   const ratio = new sdk.TraceIdRatioBasedSampler(numberOr(argument, 1));
   switch (name) {

@@ -1,4 +1,4 @@
-/** Bodies of `/v1` requests as clients write them: everything optional but what a request can't do without. */
+/** Request body types for `/v1`. Fields are optional unless the request requires them. */
 
 import type { AutopilotSettings } from './autopilot.ts';
 import type * as catalog from './catalog.ts';
@@ -25,7 +25,7 @@ export type QueryRequest = Input<typeof PreparedQueryDefinition>;
 export type ServiceCheckRegistration = Input<typeof definitions.CheckDefinition>;
 export type ServiceRegistration = Input<typeof definitions.ServiceDefinition>;
 export type SessionRequest = Input<typeof session.SessionRequest>;
-/** Exactly one of the keys. */
+/** Exactly one property must be set. */
 export type TxnOperation = Omit<TypedTxnOperation, 'Check'> & {
   /** `get` and `delete` need only `Node` and `CheckID`. */
   Check?: NonNullable<TypedTxnOperation['Check']> | { Verb: string; Check: Record<string, unknown> };

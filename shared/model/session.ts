@@ -1,9 +1,9 @@
-/** Sessions as on the wire. */
+/** Wire schemas for sessions. */
 
 import { INDEXES } from './catalog.ts';
 import { duration, listOf, needed, optional, orNull, type Static, struct, text } from './shape.ts';
 
-/** What is given to make one. */
+/** The fields that a client sets when creating a session. */
 export const SESSION_FIELDS = {
   Name: text(),
   Node: text(),
@@ -22,7 +22,9 @@ export const Session = struct(
 );
 export type Session = Static<typeof Session>;
 
-/** `PUT /v1/session/create`. A list of checks that isn't given differs from an empty one, and from null. */
+/**
+ * The body of `PUT /v1/session/create`. An absent, empty and null check list each have a different meaning.
+ */
 export const SessionRequest = struct(
   'A session.',
   {

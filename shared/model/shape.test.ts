@@ -35,13 +35,13 @@ test.each([
   expect(problemOf(Door, value)).toBe(problem);
 });
 
-test('agents of an older level may leave out what they do not know', () => {
+test('fields from a newer API level may be absent', () => {
   const House = struct('', { Name: text(), Floors: int('', { since: '1.16' }) });
   expect(problemOf(House, { Name: 'a' })).toBeUndefined();
   expect(problemOf(House, { Name: 'a', Floors: 'b' })).toBe('Floors is not of type int');
 });
 
-test('a union is told apart by the field that is fixed', () => {
+test('a union is discriminated by its constant field', () => {
   const Change = unionOf(
     'A change.',
     struct('', { op: text('', { oneOf: ['set'] }), value: bytes(), flags: uint64() }),

@@ -1,10 +1,12 @@
 /**
- * Describes an object once: from one value come its TypeScript types, its readers (JSON bodies, configuration files), the
- * check of arguments that come over the network, its form on disk and its place in the OpenAPI description.
+ * The schema library. One schema per object yields its TypeScript types, its decoders for JSON bodies and
+ * configuration files, RPC argument validation, its storage form and its OpenAPI description.
  *
- *     export const Door = struct('A door.', { Name: needed(text('On the sign.')), Port: int('', { max: 65_535 }) });
- *     export type Door = Static<typeof Door>;       // { Name: string; Port: number }
- *     type NewDoor = Input<typeof Door>;            // { Name: string; Port?: number }
+ * ```ts
+ * const Listener = struct('A listener.', { Name: needed(text()), Port: int('', { max: 65_535 }) });
+ * type Listener = Static<typeof Listener>; // { Name: string; Port: number }
+ * type NewListener = Input<typeof Listener>; // { Name: string; Port?: number }
+ * ```
  */
 
 import { isEmptyJson } from '../json.ts';
@@ -16,51 +18,60 @@ export type Uint64 = number | bigint;
 declare const typeOfValue: unique symbol;
 declare const typeOfInput: unique symbol;
 
-/** What is said of a field beside its type. */
+/** Annotations on a schema. */
 export interface Notes {
-  /** What an absent one stands for; without it the zero value: '', 0, false, null or an empty list. */
+  /** The value of an absent field. Defaults to the zero value: '', 0, false, null or an empty list. */
   readonly default?: string | number | boolean;
-  /** The same in files, where it is another. */
+  /** Overrides `default` in configuration files. */
   readonly fileDefault?: number;
-  /** Bounds of a number, both included. */
+  /** Inclusive numeric bounds. */
   readonly min?: number;
   readonly max?: number;
-  /** The only texts that are allowed, see `choice`. */
+  /** The allowed string values. See `choice`. */
   readonly oneOf?: readonly string[];
-  /** What a text that comes over the network must fit. */
+  /** A pattern that strings in RPC arguments must match. */
   readonly pattern?: RegExp;
-  /** The texts that mean something. Readers take others too: whoever uses them refuses them in its own words. */
+  /**
+   * The documented string values. Decoders accept others, so that the consumer can reject them with its own
+   * error.
+   */
   readonly known?: readonly string[];
-  /** Further spellings that readers take. */
+  /** Aliases that decoders accept. */
   readonly old?: readonly string[];
-  /** The key in files, where it isn't the name in snake case; see `read-tree.ts` for dotted and empty ones. */
+  /** Overrides the snake-case key in configuration files. See `read-tree.ts` for dotted and empty keys. */
   readonly file?: string;
-  /** Of a list: the key under which files may have one more item of it, `check` beside `checks`. */
+  /** For lists: the singular key that adds one item in configuration files, such as `check` for `checks`. */
   readonly single?: string;
   /** See `unused`. */
   readonly withoutEffect?: string;
-  /** The first API level that has it; without it 1.8. Agents of an older one may leave it out among themselves. */
+  /** The Consul API level that added the field. Default: 1.8. RPCs from older agents may omit it. */
   readonly since?: string;
   /** The protocol level that added this optional field. An RPC that carries it is refused below that level. */
   readonly level?: ProtocolLevel;
-  /** The name in JSON bodies, where it isn't that of the field. */
+  /** Overrides the field name in JSON bodies. */
   readonly json?: string;
-  /** Of a text in the OpenAPI description. */
+  /** The string format in the OpenAPI document. */
   readonly format?: 'uuid' | 'base64' | 'date-time';
-  /** Of an object: its name in the OpenAPI description, which then has it once. */
+  /** For objects: the name of the shared component in the OpenAPI document. */
   readonly name?: string;
-  /** Of an object in JSON bodies: further names that are taken and dropped; 'all': every one. */
+  /** For objects in JSON bodies: extra fields to accept and ignore, or 'all' for any unknown field. */
   readonly drops?: readonly string[] | 'all';
-  /** Of an object in JSON bodies: Go decodes it apart. What is wrong in it ends everything, and is told as if it stood alone. */
+  /**
+   * For objects in JSON bodies: the Go type has its own decoder, so errors abort decoding and have paths
+   * relative to this object.
+   */
   readonly isApart?: true;
-  /** Of an object in JSON bodies: names in snake case count too. */
+  /** For objects in JSON bodies: also accept snake-case names. */
   readonly isSnakeToo?: true;
 }
 
 /**
- * - `int`: a whole number that a double holds exactly. `uint64`: see `Uint64`. `duration`: nanoseconds; readers also take
- *   text such as `10s`. `duration-ms`: the same in milliseconds. `duration-text`: Go's text; readers also take
- *   nanoseconds. `bytes`: base64 in JSON.
+ * - `int`: a safe integer.
+ * - `uint64`: see `Uint64`.
+ * - `duration`: nanoseconds; decoders also accept strings such as `10s`.
+ * - `duration-ms`: like `duration`, but held in milliseconds.
+ * - `duration-text`: a Go duration string; decoders also accept nanoseconds.
+ * - `bytes`: base64 in JSON.
  */
 export type ScalarKind =
   | 'text'
@@ -74,19 +85,22 @@ export type ScalarKind =
   | 'bytes'
   | 'anything';
 
-/** The type that a shape describes is `Static<typeof shape>`; what clients may write for it `Input<typeof shape>`. */
+/**
+ * A schema. `Static<typeof schema>` is its decoded type, and `Input<typeof schema>` the type that clients may
+ * send.
+ */
 export interface Shape<T = unknown, I = unknown> {
   readonly [typeOfValue]?: T;
   readonly [typeOfInput]?: I;
   readonly is: ScalarKind | 'list' | 'map' | 'struct' | 'union';
-  /** One line. */
+  /** A one-line description. */
   readonly doc: string;
   readonly notes: Notes;
-  /** null is a value, and the zero value. */
+  /** Null is valid and is the zero value. */
   readonly isNullable?: true;
-  /** As a field: absent when it has its zero value; an object when it wasn't given. */
+  /** The field is omitted if it has its zero value. An object is omitted only if it was not given. */
   readonly isOptional?: true;
-  /** As a field: clients must give it. */
+  /** The field is required in requests. */
   readonly isNeeded?: true;
   /** See `made`. */
   readonly make?: (given: never, context: never, key: string) => unknown;
@@ -105,7 +119,7 @@ export interface ListShape<T = unknown, I = unknown> extends Shape<T, I> {
   readonly of: Shape;
 }
 
-/** A map by text. */
+/** A map with string keys. */
 export interface MapShape<T = unknown, I = unknown> extends Shape<T, I> {
   readonly is: 'map';
   readonly of: Shape;
@@ -115,7 +129,7 @@ export type Fields = Readonly<Record<string, Shape>>;
 
 export interface StructShape<T = unknown, I = unknown, F extends Fields = Fields> extends Shape<T, I> {
   readonly is: 'struct';
-  /** In the order in which they are written. */
+  /** The fields in serialization order. */
   readonly fields: F;
 }
 
@@ -130,7 +144,7 @@ export type Input<S> = S extends Shape<infer _, infer I> ? I : never;
 type KeysOf<F, Wanted> = { [K in keyof F]: F[K] extends Wanted ? K : never }[keyof F];
 type OptionalKeys<F> = KeysOf<F, { readonly isOptional: true }>;
 type NeededKeys<F> = KeysOf<F, { readonly isNeeded: true }>;
-/** Shown as one object. */
+/** Flattens an intersection, so that editors display it as one object type. */
 type Flat<T> = T extends infer Both ? { [K in keyof Both]: Both[K] } : never;
 /** The type of an object with these fields. */
 export type StaticFields<F extends Fields> = Flat<
@@ -160,7 +174,7 @@ export const durationText = scalar<string, string | number>('duration-text');
 export const bytes = scalar<Uint8Array, string>('bytes');
 export const anything = scalar<unknown>('anything');
 
-/** One of several texts. */
+/** A string enum. */
 export function choice<W extends string>(doc: string, ...oneOf: readonly W[]): Shape<W, W> {
   return { is: 'text', doc, notes: { oneOf } };
 }
@@ -185,12 +199,12 @@ export function struct<F extends Fields>(
   return { is: 'struct', fields, doc, notes };
 }
 
-/** One of several. Objects are told apart by a field that has one value in each, a `choice`. */
+/** A union. Object members are discriminated by a single-valued `choice` field. */
 export function unionOf<S extends readonly Shape[]>(doc: string, ...of: S): UnionShape<Static<S[number]>> {
   return { is: 'union', of, doc, notes: {} };
 }
 
-/** Also null. */
+/** Makes a schema nullable. */
 export function orNull<T, I>(shape: Shape<T, I>): Shape<T | null, I | null> {
   return { ...shape, isNullable: true };
 }
@@ -200,15 +214,16 @@ export function optional<T, I>(shape: Shape<T, I>): OptionalShape<T, I> {
   return { ...shape, isOptional: true };
 }
 
-/** A field that a request can't do without. */
+/** Marks a field as required in requests. */
 export function needed<T, I>(shape: Shape<T, I>): NeededShape<T, I> {
   return { ...shape, isNeeded: true };
 }
 
 /**
- * A field whose value readers make from what is given (or from the default): in lower case, a list of several words …
+ * Adds a transform that decoders apply to the given or default value, for example to lowercase or split it.
  *
- * @param make throws an Error that says what is wrong. `context` is what the reader was called with, `key` the dotted key
+ * @param make receives the value, the decoder's context and the dotted key; throws an Error if the value is
+ * invalid
  */
 export function made<T, I, R, C = unknown>(
   shape: Shape<T, I>,
@@ -224,8 +239,9 @@ export function made<T, I, R, C = unknown>(
 }
 
 /**
- * Fields that readers take and leave out, so that no code can rely on them. Whoever sets one to another value than its
- * default is told why it has no effect. To be spread among the fields of a struct.
+ * Declares fields that decoders accept and discard, so that no code can depend on them. Setting one to a
+ * non-default value produces a warning with the reason `withoutEffect`. Spread the result into a struct's
+ * fields.
  */
 export function unused(withoutEffect: string, fields: Fields): object {
   return Object.fromEntries(
@@ -236,7 +252,7 @@ export function unused(withoutEffect: string, fields: Fields): object {
   );
 }
 
-/** Is the field left out when it has this value? What was given counts as given for objects, and where null is a value. */
+/** Whether the field is omitted for this value. Objects and nullable fields are omitted only if undefined. */
 export function isOmitted(field: Shape, value: unknown): boolean {
   if (value === undefined) return true;
   if (field.isOptional !== true || field.isNullable === true || isStruct(field)) return false;
@@ -245,7 +261,7 @@ export function isOmitted(field: Shape, value: unknown): boolean {
   return value === '' || value === 0 || value === false || isEmptyJson(value);
 }
 
-/** The fields that the shape has, in its order, without those that are left out for their value. */
+/** Copies the schema's fields in schema order, dropping omitted ones. */
 export function inShape<T>({ fields }: StructShape<T>, value: T): T {
   const given = value as Readonly<Record<string, unknown>>;
   const kept = Object.entries(fields).filter(([name, field]) => !isOmitted(field, given[name]));
@@ -262,15 +278,15 @@ export function isPlainObject(value: unknown): value is Record<string, unknown> 
 }
 
 /**
- * Where and how a value that came over the network isn't what the shape says, `Service.Port is not of type int`; undefined
- * when it is. Keys that the shape doesn't know are a problem too.
+ * Validates a value received over the network. Returns a message such as `Service.Port is not of type int`,
+ * or undefined if it is valid. Unknown keys are invalid.
  */
 export function problemOf(shape: Shape, value: unknown): string | undefined {
   const problem = problemAt(shape, value);
   return problem?.startsWith('.') ? problem.slice(1) : problem && `value${problem}`;
 }
 
-/** The place is put together on the way back, so that a value without a problem costs no text. */
+/** The path is built while unwinding, so valid values allocate no strings. */
 function problemAt(shape: Shape, value: unknown): string | undefined {
   if (value === null) return shape.isNullable === true || shape.is === 'anything' ? undefined : wrong(shape);
   if (isList(shape)) {

@@ -1,4 +1,4 @@
-/** Transactions: as clients write them, as they travel to the servers, and what comes back. */
+/** Schemas for transaction requests, their RPC form and their results. */
 
 import {
   CatalogCheck,
@@ -61,7 +61,7 @@ export type TxnCheckOp = Static<typeof TxnCheckOp>;
 export const TxnOp = unionOf('', TxnKvOp, TxnNodeOp, TxnServiceOp, TxnCheckOp);
 export type TxnOp = Static<typeof TxnOp>;
 
-/** A duration under its newer name in bodies, which wins over the older one. */
+/** A duration field named `<name>Duration` in bodies. That name takes precedence over the legacy `<name>`. */
 const newer = (name: string) => optional(durationText('', { json: `${name}Duration`, old: [name] }));
 
 /** `PUT /v1/txn` is a list of these. */
@@ -145,7 +145,7 @@ export const TxnError = struct(
 );
 export type TxnError = Static<typeof TxnError>;
 
-/** Exactly one of both is null. With errors nothing was applied. */
+/** Exactly one of the two is null. If there are errors, no operation was applied. */
 const outcome = { Results: orNull(listOf(TxnResult)), Errors: orNull(listOf(TxnError)) };
 const TxnOutcome = struct('', outcome);
 export type TxnOutcome = Static<typeof TxnOutcome>;
@@ -176,7 +176,10 @@ const KV_WRITES: ReadonlySet<string> = new Set([
   'delete-tree',
 ]);
 
-/** Whether the operation needs the log. Unknown verbs of keys count as reads, those of the catalog as writes. */
+/**
+ * Whether the operation must go through the Raft log. Unknown KV verbs count as reads, unknown catalog verbs
+ * as writes.
+ */
 export function isTxnWrite(op: { readonly kind: TxnOp['kind']; readonly verb: string }): boolean {
   return op.kind === 'kv' ? KV_WRITES.has(op.verb) : op.verb !== 'get';
 }

@@ -1,4 +1,4 @@
-/** The objects of `/v1/internal/ui` as on the wire. */
+/** Wire schemas for `/v1/internal/ui`. */
 
 import { HealthCheck, Node, Service } from './catalog.ts';
 import { bool, int, listOf, optional, orNull, type Static, struct, text } from './shape.ts';

@@ -1,12 +1,12 @@
-/** User events: as agents keep them, and as `/v1/event` shows them. */
+/** User events in the agent's internal form and in `/v1/event` responses. */
 
 import { int, orNull, type Static, struct, text, uint64 } from './shape.ts';
 
 export interface NewUserEvent {
   readonly name: string;
-  /** null: there was none. */
+  /** Null if the event has no payload. */
   readonly payload: Uint8Array | null;
-  /** Regular expressions over node name, service ID and tag; '' fits all. */
+  /** Regular expressions for the node name, service ID and tag. '' matches everything. */
   readonly nodeFilter: string;
   readonly serviceFilter: string;
   readonly tagFilter: string;
@@ -16,7 +16,7 @@ export interface UserEvent extends NewUserEvent {
   /** UUID, lower case. */
   readonly id: string;
   readonly version: number;
-  /** Lamport time at which it was heard; 0 for one that was only just fired. */
+  /** The Lamport time of a received event, or 0 for one that has just been fired. */
   readonly lTime: bigint;
 }
 

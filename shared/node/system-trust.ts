@@ -1,12 +1,12 @@
-/** Whom TLS connections believe that name no authorities of their own. */
+/** The default trust store for TLS connections that configure no CA. */
 
 import { getCACertificates, setDefaultCACertificates } from 'node:tls';
 
 let isDone = false;
 
 /**
- * Believes whom this machine believes, too: an organisation's own authority stands there, and Node knows only the public
- * ones. To be called before such a connection; reads hundreds of files, once.
+ * Adds the operating system's CAs, which include private ones, to Node's bundled public CAs. Call it before
+ * connecting. The first call reads hundreds of files.
  */
 export function trustSystem(): void {
   if (isDone) return;
