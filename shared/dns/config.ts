@@ -5,41 +5,49 @@ import { bool, durationMs, int, mapOf, type Static, struct, text, unused } from 
 
 /** TTLs on the wire are whole seconds, rounded down. */
 export const DNS_SETTINGS = struct(
-  'How the DNS server answers.',
+  'DNS server settings.',
   {
     nodeTtlMs: durationMs('TTL of node answers, NS, glue, `.addr.` and the node-meta TXT of node queries.'),
     serviceTtlMs: mapOf(
       durationMs(),
-      'TTL by name of service, or prefix with a final `*`. The exact name wins, then the longest prefix.',
+      'TTL per service name, or per prefix ending in `*`. An exact name wins, then the longest prefix.',
       { file: 'service_ttl' },
     ),
-    onlyPassing: bool('Leaves out what is not passing; without it what is critical.'),
-    enableTruncate: bool('Sets TC when answers were cut.'),
-    udpAnswerLimit: int('Most answers over UDP while the client takes only 512 bytes; above 8 counts as 8.', {
-      default: 3,
-      min: 0,
-    }),
-    aRecordLimit: int('Most addresses of a service over every transport; 0 for no limit. Not for SRV.', {
-      min: 0,
-    }),
-    disableCompression: bool('Writes every name out.'),
+    onlyPassing: bool('Excludes instances with a warning check as well as critical ones.'),
+    enableTruncate: bool('Sets the TC flag when answers are omitted.'),
+    udpAnswerLimit: int(
+      'Maximum number of answers in a 512-byte UDP response. Values above 8 are treated as 8.',
+      {
+        default: 3,
+        min: 0,
+      },
+    ),
+    aRecordLimit: int(
+      'Maximum number of A or AAAA records for a service, on any transport; 0 means unlimited. Does not apply to SRV.',
+      {
+        min: 0,
+      },
+    ),
+    disableCompression: bool('Disables name compression.'),
     soa: struct('The SOA record, in seconds.', {
       refresh: int('', { default: 3600 }),
       retry: int('', { default: 600 }),
       expire: int('', { default: 86_400 }),
-      minTtl: int('Also its TTL: how long others remember that a name is absent.'),
+      minTtl: int('The negative-caching TTL, which is also the TTL of the SOA record.'),
     }),
-    enableAdditionalNodeMetaTxt: bool('Node meta as TXT beside A, AAAA and SRV answers.', { default: true }),
-    recursorStrategy: text<'sequential' | 'random'>('In which order upstream servers are tried.', {
+    enableAdditionalNodeMetaTxt: bool('Adds node metadata as TXT records to A, AAAA and SRV answers.', {
+      default: true,
+    }),
+    recursorStrategy: text<'sequential' | 'random'>('The order in which recursors are tried.', {
       default: 'sequential',
       oneOf: ['sequential', 'random'],
     }),
-    recursorTimeoutMs: durationMs('For an attempt on one upstream server.', { default: 2000 }),
-    allowStale: bool('Lets any server answer.', { default: true }),
-    maxStaleMs: durationMs('An answer that is older is asked again of the leader.', {
+    recursorTimeoutMs: durationMs('Timeout of one attempt on one recursor.', { default: 2000 }),
+    allowStale: bool('Allows stale reads from any server.', { default: true }),
+    maxStaleMs: durationMs('A result staler than this is read again from the leader.', {
       default: 87_600 * 3_600_000,
     }),
-    ...unused('answers are not kept by the agent', { useCache: bool(), cacheMaxAgeMs: durationMs() }),
+    ...unused('DNS lookups do not use the agent cache', { useCache: bool(), cacheMaxAgeMs: durationMs() }),
     ...unused('it belongs to Consul Enterprise', { preferNamespace: bool() }),
   },
   { file: 'dns_config' },

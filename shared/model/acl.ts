@@ -17,25 +17,29 @@ import {
 } from './shape.ts';
 
 const uuid = text('', { format: 'uuid' });
-const hash = text('Changes with the content.', { format: 'base64' });
+const hash = text('A hash of the content.', { format: 'base64' });
 
 /** A link to a policy or role. Servers store only the ID and fill in the current name on reads. */
-export const AclLink = struct('A policy or role.', { ID: text(), Name: text() }, { name: 'AclLink' });
+export const AclLink = struct(
+  'A link to a policy or role.',
+  { ID: text(), Name: text() },
+  { name: 'AclLink' },
+);
 export type AclLink = Static<typeof AclLink>;
 
 export const ServiceIdentity = struct(
-  'The rights of an instance of a service.',
+  'Grants the permissions that a service instance needs.',
   {
     ServiceName: needed(text()),
-    Datacenters: optional(listOf(text(), 'Where it holds; without any, everywhere.')),
+    Datacenters: optional(listOf(text(), 'The datacenters in which the identity applies. Empty means all.')),
   },
   { name: 'ServiceIdentity' },
 );
 export type ServiceIdentity = Static<typeof ServiceIdentity>;
 
 export const NodeIdentity = struct(
-  'The rights of an agent.',
-  { NodeName: needed(text()), Datacenter: needed(text('Where it holds.')) },
+  'Grants the permissions that an agent needs.',
+  { NodeName: needed(text()), Datacenter: needed(text('The datacenter in which the identity applies.')) },
   { name: 'NodeIdentity' },
 );
 export type NodeIdentity = Static<typeof NodeIdentity>;
@@ -50,8 +54,8 @@ const grants = { Policies: optional(listOf(AclLink)), Roles: optional(listOf(Acl
 
 const tokenFields = {
   ...grants,
-  Local: bool('Holds only in its own datacenter.'),
-  AuthMethod: optional(text('By which it was made.')),
+  Local: bool('Whether the token is valid only in its own datacenter.'),
+  AuthMethod: optional(text('The auth method that created the token.')),
   ExpirationTime: optional(text('RFC 3339, UTC.', { format: 'date-time' })),
   CreateTime: text('RFC 3339, UTC.', { format: 'date-time' }),
   Hash: hash,
@@ -59,7 +63,7 @@ const tokenFields = {
 };
 
 export const AclToken = struct(
-  'A token: who sends its secret may do what it links to.',
+  'An ACL token. Its secret grants the permissions of the linked policies, roles and identities.',
   { AccessorID: uuid, SecretID: text(), Description: text(), ...tokenFields },
   { name: 'Token' },
 );
@@ -68,7 +72,7 @@ export type AclToken = Static<typeof AclToken>;
 const drops = ['Hash', ...Object.keys(INDEXES)];
 
 export const AclTokenRequest = struct(
-  'A token to be made, or what becomes of one: what is left out, it loses.',
+  'A token to create or update. An update removes omitted links.',
   {
     AccessorID: text('', { format: 'uuid' }),
     SecretID: text('', { format: 'uuid' }),
@@ -80,7 +84,7 @@ export const AclTokenRequest = struct(
     Local: tokenFields.Local,
     AuthMethod: text(),
     ExpirationTime: text('RFC 3339.', { format: 'date-time' }),
-    ExpirationTTL: duration('In place of `ExpirationTime`.'),
+    ExpirationTTL: duration("The token's lifetime, as an alternative to `ExpirationTime`."),
   },
   { name: 'TokenRequest', drops: ['CreateTime', ...drops] },
 );
@@ -88,24 +92,24 @@ export type AclTokenRequest = Static<typeof AclTokenRequest>;
 
 /** `PUT /v1/acl/bootstrap`. */
 export const BootstrapRequest = struct(
-  'How the first management token is to be.',
-  { BootstrapSecret: text('Its secret; any if not given.', { format: 'uuid' }) },
+  'Options for the initial management token.',
+  { BootstrapSecret: text("The token's secret ID. Generated if omitted.", { format: 'uuid' }) },
   { name: 'BootstrapRequest' },
 );
 export const BootstrapToken = struct(
-  'The first management token.',
-  { ID: text('Its secret.'), ...AclToken.fields },
+  'The initial management token.',
+  { ID: text('The secret ID.'), ...AclToken.fields },
   { name: 'BootstrapToken' },
 );
 
 const policyHead = { ID: uuid, Name: text(), Description: text() };
 
 export const AclPolicy = struct(
-  'Named rules.',
+  'A named set of ACL rules.',
   {
     ...policyHead,
     Rules: text('HCL or JSON.'),
-    Datacenters: optional(listOf(text(), 'Where they hold; without any, everywhere.')),
+    Datacenters: optional(listOf(text(), 'The datacenters in which the policy applies. Empty means all.')),
     Hash: hash,
     ...INDEXES,
   },
@@ -114,7 +118,7 @@ export const AclPolicy = struct(
 export type AclPolicy = Static<typeof AclPolicy>;
 
 export const AclPolicyRequest = struct(
-  'A policy to be made, or what becomes of one.',
+  'A policy to create or update.',
   {
     ID: text(),
     Name: needed(text()),
@@ -142,11 +146,11 @@ export type AclRole = Static<typeof AclRole>;
 
 /** The response of `GET /v1/acl/token/…`. The extra fields are present only with `?expanded`. */
 export const ExpandedToken = struct(
-  'A token, and what all of its links lead to.',
+  'A token with its linked policies and roles resolved.',
   {
     ...AclToken.fields,
     ExpandedPolicies: optional(
-      orNull(listOf(AclPolicy, 'Its own, those of its roles, and those of all identities.')),
+      orNull(listOf(AclPolicy, 'The policies of the token, its roles and all identities.')),
     ),
     ExpandedRoles: optional(orNull(listOf(AclRole))),
     NamespaceDefaultPolicyIDs: optional(orNull(listOf(text()))),
@@ -159,7 +163,7 @@ export const ExpandedToken = struct(
 );
 
 export const AclRoleRequest = struct(
-  'A role to be made, or what becomes of one.',
+  'A role to create or update.',
   {
     ID: text(),
     Name: needed(text()),
@@ -173,12 +177,12 @@ export const AclRoleRequest = struct(
 export type AclRoleRequest = Static<typeof AclRoleRequest>;
 
 const methodHead = {
-  MaxTokenTTL: optional(text('How long its tokens hold, `1h`.')),
+  MaxTokenTTL: optional(text('The lifetime of issued tokens, such as `1h`.')),
   Name: text(),
   Type: text(),
   DisplayName: optional(text()),
   Description: optional(text()),
-  TokenLocality: optional(text('`local` unless it is `global`.')),
+  TokenLocality: optional(text('`local` (default) or `global`.')),
 };
 
 export const AuthMethodListItem = struct(
@@ -189,14 +193,14 @@ export const AuthMethodListItem = struct(
 export type AuthMethodListItem = Static<typeof AuthMethodListItem>;
 
 export const AuthMethod = struct(
-  'Who vouches for others, and how that is checked.',
-  { ...methodHead, Config: mapOf(anything(), 'As the type wants it.'), ...INDEXES },
+  'An external identity provider and the settings to verify its credentials.',
+  { ...methodHead, Config: mapOf(anything(), "Settings specific to the auth method's type."), ...INDEXES },
   { name: 'AuthMethod' },
 );
 export type AuthMethod = Static<typeof AuthMethod>;
 
 export const AuthMethodRequest = struct(
-  'An auth method to be made, or what becomes of one.',
+  'An auth method to create or update.',
   {
     MaxTokenTTL: duration(methodHead.MaxTokenTTL.doc),
     Name: needed(text()),
@@ -204,7 +208,7 @@ export const AuthMethodRequest = struct(
     DisplayName: text(),
     Description: text(),
     TokenLocality: text(methodHead.TokenLocality.doc),
-    Config: mapOf(anything(), 'As the type wants it.'),
+    Config: mapOf(anything(), "Settings specific to the auth method's type."),
   },
   { name: 'AuthMethodRequest', drops: Object.keys(INDEXES) },
 );
@@ -214,45 +218,45 @@ const ruleFields = {
   ID: uuid,
   Description: text(),
   AuthMethod: text(),
-  Selector: text('A filter expression over what the method says; empty: everybody.'),
+  Selector: text("A filter expression on the identity's attributes. Empty matches every identity."),
   BindType: text('`service`, `node` or `role`.'),
-  BindName: text('Variables in braces stand for what the method says.'),
+  BindName: text("The name to bind. It can interpolate the identity's attributes."),
 };
 
-export const BindingRuleRequest = struct('A binding rule to be made, or what becomes of one.', ruleFields, {
+export const BindingRuleRequest = struct('A binding rule to create or update.', ruleFields, {
   name: 'BindingRuleRequest',
   drops: Object.keys(INDEXES),
 });
 export type BindingRuleRequest = Static<typeof BindingRuleRequest>;
 
 export const BindingRule = struct(
-  'What a login gives.',
+  'A rule that grants a role or identity to matching logins.',
   { ...ruleFields, ...INDEXES },
   { name: 'BindingRule' },
 );
 export type BindingRule = Static<typeof BindingRule>;
 
 export const LoginRequest = struct(
-  'A credential, and for whom.',
+  'A credential and the auth method that verifies it.',
   {
     AuthMethod: needed(text()),
     BearerToken: needed(text()),
-    Meta: orNull(mapOf(text(), 'Kept in the description of the token.')),
+    Meta: orNull(mapOf(text(), "Metadata stored in the token's description.")),
   },
   { name: 'LoginRequest' },
 );
 
 const question = {
-  Resource: needed(text('`key`, `service` …')),
-  Segment: text('A name or, for `write-prefix`, the beginning of names.'),
-  Access: needed(text('`read`, `write`, of keys `list` and `write-prefix` too.')),
+  Resource: needed(text('The resource type, such as `key` or `service`.')),
+  Segment: text('The resource name, or a prefix for `write-prefix`.'),
+  Access: needed(text('`read` or `write`. Keys also support `list` and `write-prefix`.')),
 };
-export const AuthorizationQuestion = struct('Something that a token might do.', question, {
+export const AuthorizationQuestion = struct('A permission to check.', question, {
   name: 'AuthorizationQuestion',
 });
 export type AuthorizationQuestion = Static<typeof AuthorizationQuestion>;
 export const AuthorizationAnswer = struct(
-  'Whether it may.',
+  'The result of a permission check.',
   { ...question, Allow: bool() },
   {
     name: 'AuthorizationAnswer',
@@ -260,29 +264,29 @@ export const AuthorizationAnswer = struct(
 );
 
 export const AuthorizationExplanation = struct(
-  'Why a token may do something or not.',
+  'The reason why a permission is granted or denied.',
   {
     ...AuthorizationAnswer.fields,
-    Rule: text('The rule that decides. Empty: none does, and the default policy counts.'),
-    Policies: listOf(text(), 'Names of the policies that have it.'),
+    Rule: text('The deciding rule. Empty if the default policy applies.'),
+    Policies: listOf(text(), 'Names of the policies that contain the rule.'),
     Missing: text(
-      'The smallest rule that would allow it. Empty when it is allowed, and when the rule that decides must go: nothing outweighs a `deny` for the same name.',
+      'The narrowest rule that would grant the permission. Empty if it is granted, or if a `deny` rule for the same name must be removed first.',
     ),
   },
   { name: 'AuthorizationExplanation' },
 );
 export type AuthorizationExplanation = Static<typeof AuthorizationExplanation>;
 
-const time = text('RFC 3339; the year 1 stands for never.', { format: 'date-time' });
+const time = text('RFC 3339. The year 1 means never.', { format: 'date-time' });
 /** `GET /v1/acl/replication`. */
 export const ReplicationStatus = struct(
-  'How far a datacenter is with copying from the primary one.',
+  'The status of ACL replication from the primary datacenter.',
   {
     Enabled: bool(),
     Running: bool(),
     SourceDatacenter: text(),
     ReplicationType: text('`policies` or `tokens`.'),
-    ReplicatedIndex: int('Of policies.'),
+    ReplicatedIndex: int('The last replicated policy index.'),
     ReplicatedRoleIndex: int(),
     ReplicatedTokenIndex: int(),
     LastSuccess: time,

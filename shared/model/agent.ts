@@ -31,7 +31,7 @@ export const CONSUL_API_VERSION = '1.16.4';
 export const BUILD_DATE = '1970-01-01T00:00:01Z';
 
 export const AgentVersion = struct(
-  'What a client may expect.',
+  'Version and build information.',
   { SHA: text(), BuildDate: text('', { format: 'date-time' }), HumanVersion: text(), FIPS: text() },
   { name: 'AgentVersion' },
 );
@@ -96,7 +96,7 @@ export const AgentServiceHealth = struct(
 export type AgentServiceHealth = Static<typeof AgentServiceHealth>;
 
 export const AgentSelf = struct(
-  'This agent.',
+  "The agent's configuration and state.",
   {
     Config: struct('', {
       Datacenter: text(),
@@ -105,7 +105,7 @@ export const AgentSelf = struct(
       NodeID: text('', { format: 'uuid' }),
       Revision: text(),
       Server: bool(),
-      Version: text('The level of the API.'),
+      Version: text('The Consul API version.'),
       BuildDate: text(),
     }),
     DebugConfig: mapOf(anything()),
@@ -136,7 +136,7 @@ export const MetricSummary = struct(
 export type MetricSummary = Static<typeof MetricSummary>;
 
 export const AgentMetrics = struct(
-  'The last finished ten seconds.',
+  'The metrics of the last completed ten-second interval.',
   {
     Timestamp: text(),
     Gauges: listOf(struct('', { Name: text(), Value: float(), Labels: mapOf(text()) })),
@@ -157,7 +157,7 @@ export const RaftServer = struct(
     Leader: bool(),
     ProtocolVersion: text(),
     Voter: bool(),
-    LastIndex: optional(int('How far its log is by what the leader knows.')),
+    LastIndex: optional(int("The server's last log index, as known to the leader.")),
   },
   { name: 'RaftServer' },
 );
@@ -171,7 +171,7 @@ export const RaftConfiguration = struct(
 export type RaftConfiguration = Static<typeof RaftConfiguration>;
 
 export const KeyringEntry = struct(
-  'The gossip keys of a pool, each with how many members have it.',
+  'The gossip keys of a pool, with the number of members that have each key.',
   {
     WAN: bool(),
     Datacenter: text(),
@@ -195,4 +195,6 @@ export const KeyringRequest = struct('', {
 });
 
 /** `PUT /v1/agent/token/…`. */
-export const AgentTokenRequest = struct('A secret; empty takes it away.', { Token: text() });
+export const AgentTokenRequest = struct('The secret ID to use. An empty string clears the token.', {
+  Token: text(),
+});

@@ -19,12 +19,15 @@ import {
 
 const settings = <Time extends Shape>(time: (doc: string, notes?: Notes) => Time) => ({
   CleanupDeadServers: bool('Removes failed servers.', { default: true }),
-  LastContactThreshold: time('A server that the leader has not heard for longer is unhealthy.', {
+  LastContactThreshold: time('The longest time without leader contact before a server is unhealthy.', {
     default: 200e6,
   }),
-  MaxTrailingLogs: int('So is one that is more entries behind.', { min: 0, default: 250 }),
-  MinQuorum: int('Never leaves fewer servers than this.'),
-  ServerStabilizationTime: time('A new server has no vote until it was healthy for so long.', {
+  MaxTrailingLogs: int('The largest replication lag, in log entries, before a server is unhealthy.', {
+    min: 0,
+    default: 250,
+  }),
+  MinQuorum: int('Dead-server cleanup never reduces the cluster below this size.'),
+  ServerStabilizationTime: time('How long a new server must be healthy before it becomes a voter.', {
     default: 10e9,
   }),
   RedundancyZoneTag: text(),
@@ -34,7 +37,7 @@ const settings = <Time extends Shape>(time: (doc: string, notes?: Notes) => Time
 
 /** The stored form, with durations in nanoseconds. */
 export const AutopilotSettings = struct(
-  'How servers are looked after; what is left out is set to its default.',
+  'The autopilot configuration. Omitted fields are reset to their defaults.',
   settings(duration),
   { name: 'AutopilotRequest', drops: Object.keys(INDEXES) },
 );
@@ -56,7 +59,7 @@ export const DEFAULT_AUTOPILOT: AutopilotSettings = {
 
 /** `GET /v1/operator/autopilot/configuration`. */
 export const AutopilotConfiguration = struct(
-  'How servers are looked after.',
+  'The autopilot configuration.',
   { ...settings(durationText), ...INDEXES },
   { name: 'AutopilotConfiguration' },
 );
@@ -79,29 +82,29 @@ const server = <Contact extends Fields, Stable extends Fields>(contact: Contact,
 
 const report = <Servers extends Shape>(Servers: Servers) => ({
   Healthy: bool(),
-  FailureTolerance: int('Servers that may still fail without loss of the quorum.'),
+  FailureTolerance: int('The number of servers that can fail without losing quorum.'),
   Servers,
 });
 
 const ServerHealth = struct(
-  'How one server is.',
+  'The health of one server.',
   server(
     {
-      LastContactMs: orNull(float('null: not reachable.')),
-      ReadReplica: bool('It is not to get a vote.'),
+      LastContactMs: orNull(float('Null if the server is unreachable.')),
+      ReadReplica: bool('The server is never promoted to voter.'),
     },
-    { StableSinceMs: float('Since when `Healthy` has this value, wall-clock milliseconds.') },
+    { StableSinceMs: float('When `Healthy` last changed, in Unix milliseconds.') },
   ),
 );
 export type ServerHealth = Static<typeof ServerHealth>;
 
-export const ServerHealthReport = struct('How the servers are.', report(listOf(ServerHealth)));
+export const ServerHealthReport = struct('The health of the servers.', report(listOf(ServerHealth)));
 export type ServerHealthReport = Static<typeof ServerHealthReport>;
 
 export const AutopilotServer = struct(
-  'How one server is.',
+  'The health of one server.',
   server(
-    { LastContact: text('Go text; `-1ns`: not reachable.') },
+    { LastContact: text('A Go duration. `-1ns` means unreachable.') },
     { StableSince: text('', { format: 'date-time' }) },
   ),
   { name: 'AutopilotServerHealth' },
@@ -109,7 +112,7 @@ export const AutopilotServer = struct(
 export type AutopilotServer = Static<typeof AutopilotServer>;
 
 /** `GET /v1/operator/autopilot/health`. */
-export const AutopilotHealth = struct('How the servers are.', report(orNull(listOf(AutopilotServer))), {
+export const AutopilotHealth = struct('The health of the servers.', report(orNull(listOf(AutopilotServer))), {
   name: 'AutopilotHealth',
 });
 export type AutopilotHealth = Static<typeof AutopilotHealth>;

@@ -23,8 +23,8 @@ export type CheckStatus = 'passing' | 'warning' | 'critical';
 
 /** The Raft indexes of every stored object. They are accepted and ignored in request bodies. */
 export const INDEXES = {
-  CreateIndex: int('Raft index at which it was made.', { min: 0 }),
-  ModifyIndex: int('Raft index of its last change.', { min: 0 }),
+  CreateIndex: int('Raft index at which the object was created.', { min: 0 }),
+  ModifyIndex: int('Raft index of the last modification.', { min: 0 }),
 };
 /** The indexes of an object that has not been stored. */
 export const NO_INDEXES = { CreateIndex: 0, ModifyIndex: 0 };
@@ -35,7 +35,7 @@ const texts = listOf(text());
 const textMap = mapOf(text());
 
 export const Locality = struct(
-  'Where something runs.',
+  'The region and zone of a node or service.',
   { Region: optional(text()), Zone: optional(text()) },
   { name: 'Locality' },
 );
@@ -77,7 +77,7 @@ export const ServicePort = struct(
   {
     Name: needed(text()),
     Port: needed(int()),
-    Default: bool('Who asks for the port of the service is given this one.'),
+    Default: bool('Whether this port is used when no port name is requested.'),
   },
   { name: 'ServicePort' },
 );
@@ -106,7 +106,7 @@ export const AccessLogs = struct(
 );
 
 export const ServiceProxy = struct(
-  'Mesh settings: kept and given back.',
+  'Mesh settings. They are stored and returned but have no effect.',
   {
     EnvoyExtensions: optional(
       listOf(
@@ -131,7 +131,7 @@ export const ServiceProxy = struct(
         struct(
           '',
           {
-            DestinationType: text('`service` or `prepared_query`; agents fill in the former.'),
+            DestinationType: text('`service` or `prepared_query`. Agents default to `service`.'),
             DestinationNamespace: optional(text()),
             DestinationPartition: optional(text()),
             DestinationPeer: optional(text()),
@@ -176,7 +176,7 @@ export type ServiceProxy = Static<typeof ServiceProxy>;
 export const EMPTY_PROXY: ServiceProxy = { Mode: '', MeshGateway: {}, Expose: {} };
 
 export const ServiceConnect = struct(
-  'Mesh settings: kept and given back.',
+  'Mesh settings. They are stored and returned but have no effect.',
   { Native: optional(bool()) },
   { name: 'ServiceConnect', ...MESH, drops: 'all' },
 );
@@ -187,18 +187,20 @@ const service = {
   ID: text(),
   Service: needed(text('The service name.')),
   Tags: orNull(texts),
-  Address: text("Empty: the node's address."),
+  Address: text("If empty, the node's address applies."),
   TaggedAddresses: optional(mapOf(ServiceAddress)),
   Meta: orNull(textMap),
-  Port: optional(int('The default one of several.')),
-  Ports: optional(listOf(ServicePort, 'Several ports, instead of one.', { since: '1.22' })),
+  Port: optional(int('The port. With `Ports`, the default port.')),
+  Ports: optional(
+    listOf(ServicePort, 'Multiple named ports, as an alternative to `Port`.', { since: '1.22' }),
+  ),
   SocketPath: optional(text('A unix socket instead of address and port.')),
   Weights,
   EnableTagOverride: bool(),
   Locality: optional(Locality),
   Proxy: ServiceProxy,
   Connect: ServiceConnect,
-  PeerName: text('Always empty: nothing is imported from peers.', SINCE_1_16),
+  PeerName: text('Always empty, because peering is not supported.', SINCE_1_16),
 };
 
 export const Service = struct('One service instance.', { ...service, ...INDEXES }, { name: 'Service' });
@@ -249,7 +251,7 @@ export const ServiceNode = struct(
 export type ServiceNode = Static<typeof ServiceNode>;
 
 export const HealthCheckDefinition = struct(
-  'How a check is done, as far as the catalog was told.',
+  'The check definition, if it was registered in the catalog.',
   {
     Interval: optional(durationText()),
     OutputMaxSize: optional(int()),
@@ -285,14 +287,14 @@ const check = {
   Node: text(),
   CheckID: text(),
   Name: text(),
-  Status: text('`passing`, `warning` or `critical`; the catalog does not check it.'),
+  Status: text('`passing`, `warning` or `critical`. The catalog does not validate it.'),
   Notes: text(),
   Output: text(),
   ServiceID: text('Empty for a check of the node itself.'),
   ServiceName: text(),
   ServiceTags: orNull(texts),
   Type: text(),
-  Interval: text("Of the agent's check, as Go prints it; empty when there is none.", SINCE_1_16),
+  Interval: text('The check interval as a Go duration, or empty.', SINCE_1_16),
   Timeout: text('', SINCE_1_16),
   ExposedPort: int('', SINCE_1_16),
   Definition: HealthCheckDefinition,
@@ -372,7 +374,7 @@ export type CatalogService = Static<typeof CatalogService>;
 
 export const CatalogCheck = struct(
   'A check for the catalog.',
-  { ...check, Name: needed(text()), PeerName: optional(text('Refused: nothing is imported from peers.')) },
+  { ...check, Name: needed(text()), PeerName: optional(text('Rejected, because peering is not supported.')) },
   { name: 'CatalogCheck', drops },
 );
 export type CatalogCheck = Static<typeof CatalogCheck>;
@@ -381,7 +383,7 @@ const registration = {
   Datacenter: text(),
   ID: text(),
   Node: needed(text()),
-  Address: text('Needed unless `SkipNodeUpdate`.'),
+  Address: text('Required unless `SkipNodeUpdate` is set.'),
   TaggedAddresses: orNull(textMap),
   NodeMeta: orNull(textMap),
   Service: orNull(CatalogService),
@@ -389,7 +391,7 @@ const registration = {
   Checks: orNull(listOf(CatalogCheck)),
   Locality: optional(Locality),
   SkipNodeUpdate: bool(),
-  PeerName: optional(text('Refused: nothing is imported from peers.')),
+  PeerName: optional(text('Rejected, because peering is not supported.')),
 };
 
 /** `PUT /v1/catalog/register`. */
@@ -410,7 +412,9 @@ export type FloatingFence = Static<typeof FloatingFence>;
 export const RegisterRequest = struct('', {
   ...registration,
   Floating: optional(FloatingFence),
-  UnlessFloating: optional(bool('Of the leader: refused while floating services are placed on the node.')),
+  UnlessFloating: optional(
+    bool('Set by the leader. Rejects the request if floating services are placed on the node.'),
+  ),
 });
 export type RegisterRequest = Static<typeof RegisterRequest>;
 
@@ -418,7 +422,7 @@ const deregistration = { Datacenter: text(), Node: needed(text()), ServiceID: te
 
 /** `PUT /v1/catalog/deregister`. */
 export const CatalogDeregistration = struct(
-  'A service, else a check, else the whole node.',
+  'Deregisters the service if given, otherwise the check if given, otherwise the node.',
   { ...deregistration, Token: text() },
   { name: 'CatalogDeregistration', drops: ['Address'] },
 );
@@ -426,7 +430,7 @@ export const CatalogDeregistration = struct(
 export const DeregisterRequest = struct('', {
   ...deregistration,
   KeepFloating: optional(
-    bool('Of an agent that tidies up, or of the leader: what is placed on the node stays.'),
+    bool('Set by anti-entropy and by the leader. Preserves the floating services placed on the node.'),
   ),
 });
 export type DeregisterRequest = Static<typeof DeregisterRequest>;

@@ -281,7 +281,7 @@ export const CONFIG_ENTRY_FIELDS = {
         }),
         JWT: tokenRequirement,
       }),
-      Precedence: int('Of several that fit the highest counts. Set by the servers.'),
+      Precedence: int('The matching source with the highest precedence applies. Set by the servers.'),
       LegacyID: some,
       Type: text('', { default: 'consul' }),
       Description: some,

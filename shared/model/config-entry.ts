@@ -65,7 +65,7 @@ export const GatewayService = struct('A service behind a gateway.', {
   CertFile: some,
   KeyFile: some,
   SNI: some,
-  FromWildcard: optional(bool('It was not listed by name, but fits `*`.')),
+  FromWildcard: optional(bool('Whether the service is included through the wildcard `*`.')),
   ...INDEXES,
 });
 export type GatewayService = Static<typeof GatewayService>;

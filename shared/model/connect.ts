@@ -6,7 +6,7 @@ import { anything, bool, int, listOf, mapOf, orNull, type Static, struct, text, 
 export const CaRoot = struct(
   'A root certificate.',
   {
-    ID: text('Its SHA-1 fingerprint.'),
+    ID: text("The certificate's SHA-1 fingerprint."),
     Name: text(),
     SerialNumber: uint64(),
     SigningKeyID: text(),
@@ -15,7 +15,7 @@ export const CaRoot = struct(
     NotAfter: text('', { format: 'date-time' }),
     RootCert: text('PEM.'),
     IntermediateCerts: orNull(listOf(text())),
-    Active: bool('New certificates are signed with it.'),
+    Active: bool('Whether this root signs new certificates.'),
     PrivateKeyType: text(),
     PrivateKeyBits: int(),
     ...INDEXES,
@@ -25,20 +25,20 @@ export const CaRoot = struct(
 export type CaRoot = Static<typeof CaRoot>;
 
 export const CaRoots = struct(
-  'Whom to trust.',
+  'The trusted CA roots.',
   { ActiveRootID: text(), TrustDomain: text(), Roots: listOf(CaRoot) },
   { name: 'CaRoots' },
 );
 export type CaRoots = Static<typeof CaRoots>;
 
 const configuration = {
-  Provider: text('`consul`: the servers themselves.'),
+  Provider: text('`consul`, the built-in CA.'),
   Config: mapOf(anything(), '`LeafCertTTL`, `RootCertTTL` and more.'),
   State: orNull(mapOf(text(), 'Read-only.')),
   ForceWithoutCrossSigning: bool(),
 };
 export const CaConfiguration = struct(
-  'How the authority signs.',
+  'The CA configuration.',
   { ...configuration, ...INDEXES },
   { name: 'CaConfiguration' },
 );

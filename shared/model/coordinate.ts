@@ -15,14 +15,14 @@ export const Coordinate = struct(
 export type Coordinate = Static<typeof Coordinate>;
 
 export const NodeCoordinate = struct(
-  'Where a node is.',
+  "A node's network coordinate.",
   { Node: text(), Segment: text(), Coord: Coordinate },
   { name: 'NodeCoordinate' },
 );
 export type NodeCoordinate = Static<typeof NodeCoordinate>;
 
 export const DatacenterCoordinates = struct(
-  'Where the servers of a datacenter are.',
+  "The network coordinates of a datacenter's servers.",
   { Datacenter: text(), AreaID: text(), Coordinates: listOf(NodeCoordinate) },
   { name: 'DatacenterCoordinates' },
 );
@@ -30,7 +30,7 @@ export type DatacenterCoordinates = Static<typeof DatacenterCoordinates>;
 
 /** `PUT /v1/coordinate/update`. */
 export const CoordinateUpdate = struct(
-  'Where a node is.',
+  "A node's network coordinate.",
   {
     Datacenter: text(),
     Node: needed(text()),

@@ -24,14 +24,14 @@ const status = text('', { known: ['passing', 'warning', 'critical'] });
 const check = {
   Name: optional(text()),
   Notes: optional(text()),
-  Token: optional(text("For changes in the catalog; the agent's own if not given.")),
+  Token: optional(text("The ACL token for catalog updates. Default: the agent's token.")),
   Status: optional({ ...status, doc: 'Initial state; `critical` if not given.' }),
-  TTL: optional(duration('The application reports at least this often.')),
+  TTL: optional(duration('The check becomes critical unless it is updated within this time.')),
   HTTP: optional(text('URL.')),
   Method: optional(text('GET if not given.')),
   Header: optional(mapOf(listOf(text()))),
   Body: optional(text()),
-  DisableRedirects: optional(bool('Takes a redirect for the answer.')),
+  DisableRedirects: optional(bool('Does not follow HTTP redirects.')),
   TLSSkipVerify: optional(bool('', { old: ['tls_skip_verify', 'tlsskipverify'] })),
   TLSServerName: optional(text()),
   TCP: optional(text('`host:port`.')),
@@ -42,31 +42,38 @@ const check = {
   H2PING: optional(text('`host:port`.', { file: 'h2ping' })),
   H2PingUseTLS: optional(bool('', { file: 'h2ping_use_tls', default: true })),
   OSService: optional(text('Name of a systemd unit.', { file: 'os_service' })),
-  ScriptArgs: optional(listOf(text(), 'A command.', { old: ['Args', 'script_args', 'scriptargs'] })),
+  ScriptArgs: optional(
+    listOf(text(), 'The command and its arguments.', { old: ['Args', 'script_args', 'scriptargs'] }),
+  ),
   DockerContainerID: optional(text('', { old: ['docker_container_id', 'dockercontainerid'] })),
   Shell: optional(text()),
   AliasNode: optional(text()),
   AliasService: optional(text()),
-  Interval: optional(duration('Between two probes.')),
+  Interval: optional(duration('The time between probes.')),
   Timeout: optional(duration()),
   SuccessBeforePassing: optional(int()),
   FailuresBeforeWarning: optional(int('`FailuresBeforeCritical` if not given.')),
   FailuresBeforeCritical: optional(int()),
   DeregisterCriticalServiceAfter: optional(
-    duration('At least a minute.', {
-      old: ['deregister_critical_service_after', 'deregistercriticalserviceafter'],
-    }),
+    duration(
+      'Deregisters the service after the check has been critical for this long. Minimum: one minute.',
+      {
+        old: ['deregister_critical_service_after', 'deregistercriticalserviceafter'],
+      },
+    ),
   ),
-  OutputMaxSize: optional(int("Bytes; the agent's limit if not given.")),
+  OutputMaxSize: optional(int("Maximum output size in bytes. Default: the agent's limit.")),
 };
-const serviceId = optional(text('Binds it to a service of the agent.', { old: ['service_id', 'serviceid'] }));
+const serviceId = optional(
+  text("Associates the check with one of the agent's services.", { old: ['service_id', 'serviceid'] }),
+);
 
 /**
  * The body of `PUT /v1/agent/check/register`, the only place where the ID field is `ID` instead of `CheckID`.
  */
 export const CheckRegistration = struct(
   'A check for an agent: `TTL`, or one probe with an `Interval`.',
-  { ID: optional(text('The name if not given.')), ServiceID: serviceId, ...check, Name: needed(text()) },
+  { ID: optional(text('Defaults to the name.')), ServiceID: serviceId, ...check, Name: needed(text()) },
   { name: 'CheckRegistration', isApart: true },
 );
 
@@ -87,14 +94,16 @@ export const CheckUpdate = struct(
 
 const service = {
   Kind: optional(text()),
-  ID: optional(text('The name if not given; the same ID again replaces the service.')),
+  ID: optional(text('Defaults to the name. Registering an existing ID replaces that service.')),
   Name: needed(text()),
   Tags: optional(listOf(text())),
   Address: optional(text()),
   TaggedAddresses: optional(mapOf(ServiceAddress)),
   Meta: optional(mapOf(text())),
   Port: optional(int()),
-  Ports: optional(listOf(ServicePort, 'Several ports, instead of one.', { since: '1.22' })),
+  Ports: optional(
+    listOf(ServicePort, 'Multiple named ports, as an alternative to `Port`.', { since: '1.22' }),
+  ),
   SocketPath: optional(text('A unix socket instead of address and port.')),
   Check: optional(CheckDefinition),
   Checks: optional(listOf(CheckDefinition)),

@@ -18,10 +18,10 @@ import {
 /** The agent's check definition, which is opaque to servers. */
 const definition = mapOf(anything()) as Shape as Shape<CheckDefinition>;
 
-export const FloatingCheck = struct('How a check stands in the catalog, and how an agent runs it.', {
+export const FloatingCheck = struct("A check's catalog entry and its definition.", {
   check: {
     ...HealthCheck,
-    doc: "`Node` and the indexes are those of the catalog entry; in a registration they don't count.",
+    doc: '`Node` and the indexes come from the catalog entry and are ignored in a registration.',
   },
   definition: orNull(definition),
 });
@@ -30,67 +30,67 @@ export type FloatingCheck = Static<typeof FloatingCheck>;
 
 export const FloatingPart = struct('A service, or the sidecar that was registered with it, and its checks.', {
   service: Service,
-  token: text("For changes in the catalog; '' is the agent's own."),
+  token: text("The ACL token for catalog updates. Empty means the agent's token."),
   isSidecar: bool(),
   checks: listOf(FloatingCheck),
 });
 export type FloatingPart = Static<typeof FloatingPart>;
 
-export const FloatingPlace = struct('Where a floating service is, and nothing else of it.', {
+export const FloatingPlace = struct('The placement of a floating service.', {
   id: text('Service ID.'),
-  node: text('Name of the node whose agent carries it.'),
+  node: text('Name of the assigned node.'),
   generation: int(
-    'Index of the last change of the placement or of its definition: fences what the carrier tells the catalog.',
+    "Index of the last change to the placement or definition. It fences the assigned agent's catalog updates.",
   ),
 });
 export type FloatingPlace = Static<typeof FloatingPlace>;
 
-export const Holders = struct('Who has the service or check of an ID.', {
-  Nodes: listOf(text(), 'Names of the nodes on which the catalog has it.'),
-  Services: listOf(
-    text(),
-    "Names of what has the ID there, in the order of the nodes; '' for a check of the node.",
-  ),
-  Carrier: orNull(text('Name of the node whose agent carries it, if it is floating.')),
+export const Holders = struct('The nodes that have a service or check with a given ID.', {
+  Nodes: listOf(text(), 'Names of the nodes that have the ID in the catalog.'),
+  Services: listOf(text(), 'The service name on each node, in the same order. Empty for a node check.'),
+  Carrier: orNull(text('Name of the assigned node, if the service is floating.')),
 });
 export type Holders = Static<typeof Holders>;
 
 export const PlacedService = struct(
-  'A floating service as its carrier needs it: every check with the status that the catalog has.',
+  "A floating service as sent to its assigned agent, with each check's status from the catalog.",
   {
     ...FloatingPlace.fields,
-    since: int('Index since when it is on this node without a break.'),
+    since: int('Index since which the service has been continuously assigned to this node.'),
     parts: listOf(FloatingPart, 'The service itself, then its sidecar if it has one.'),
   },
 );
 export type PlacedService = Static<typeof PlacedService>;
 
 export const FloatingRegistration = struct('', {
-  node: { ...RegisterRequest, doc: "The carrier's own entry, without services and checks." },
+  node: { ...RegisterRequest, doc: "The assigned node's registration, without services and checks." },
   parts: listOf(FloatingPart),
-  replaceChecks: bool("Checks that the service has and the registration doesn't name go."),
+  replaceChecks: bool('Removes existing checks that the registration omits.'),
 });
 export type FloatingRegistration = Static<typeof FloatingRegistration>;
 
-export const FloatingCheckChange = struct('Changes checks of a service while it is on this node.', {
-  id: text(),
-  node: text(),
-  set: listOf(FloatingCheck),
-  remove: listOf(text('IDs of checks to be removed.')),
-});
+export const FloatingCheckChange = struct(
+  "Changes a service's checks, provided that it is assigned to this node.",
+  {
+    id: text(),
+    node: text(),
+    set: listOf(FloatingCheck),
+    remove: listOf(text('IDs of checks to be removed.')),
+  },
+);
 export type FloatingCheckChange = Static<typeof FloatingCheckChange>;
 
 export const FloatingMove = struct('', {
   id: text(),
-  generation: int('The placement that is to be moved: nothing happens when it has changed.'),
-  node: text('Where to.'),
+  generation: int('The expected generation. The move is skipped if the placement has changed.'),
+  node: text('The destination node.'),
 });
 export type FloatingMove = Static<typeof FloatingMove>;
 
 export const FloatingDeregistration = struct('', {
-  id: text('ID of the service, or of a sidecar, which then goes alone.'),
-  generation: int("Only while this is the placement's generation; 0: always."),
-  release: bool('The catalog entry stays: the service belongs to the agent that carries it from now on.'),
+  id: text("The service ID. A sidecar's ID deregisters only the sidecar."),
+  generation: int('The expected generation, or 0 to deregister unconditionally.'),
+  release: bool('Keeps the catalog entry and transfers ownership of the service to its assigned agent.'),
 });
 export type FloatingDeregistration = Static<typeof FloatingDeregistration>;
 

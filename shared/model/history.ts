@@ -19,24 +19,26 @@ export function isHistoryKind(word: string): word is HistoryKind {
 }
 
 export const HistoryEntry = struct(
-  'Something that has changed.',
+  'A recorded change.',
   {
-    Index: int('Of the change: entries of one command share it.'),
-    Time: text('By the clock of the leader that took the change.', { format: 'date-time' }),
+    Index: int('The Raft index, shared by all entries of one command.'),
+    Time: text('The time according to the leader that accepted the change.', { format: 'date-time' }),
     Kind: choice('', ...HISTORY_KINDS),
     Action: choice('', 'created', 'changed', 'deleted'),
     Node: optional(text()),
     Service: optional(text('Name of the service.')),
     ServiceID: optional(text()),
     CheckID: optional(text()),
-    Key: optional(
-      text('A key, or the beginning of deleted ones. Of configuration and access control `KIND/NAME`.'),
-    ),
-    Session: optional(text('Of a key: who holds it now.')),
-    From: optional(text('A status, or who led.')),
+    Key: optional(text('The key or deleted prefix. `KIND/NAME` for configuration entries and ACL objects.')),
+    Session: optional(text('The session. For a key, the current lock holder.')),
+    From: optional(text('The previous status or leader.')),
     To: optional(text()),
-    Detail: optional(text('First line of a check’s output, or a few words. At most 200 characters.')),
-    Count: optional(int('How many changes of the key within a minute this stands for, if several.')),
+    Detail: optional(
+      text('The first line of a check’s output, or a short description. At most 200 characters.'),
+    ),
+    Count: optional(
+      int('The number of changes to the key within one minute that this entry combines, if more than one.'),
+    ),
     Accessor: optional(text('Accessor ID of the token that was used.', { format: 'uuid' })),
     By: optional(text('Description of that token.')),
   },
@@ -49,12 +51,12 @@ export const MOST_HISTORY = 10_000;
 
 /** A history query. Empty and zero fields match everything. Times are Unix milliseconds. */
 export const HistoryQuestion = struct('', {
-  service: text('Name, any case.'),
-  node: text('Name, any case.'),
-  key: text('Ending in a slash: all that begin so.'),
+  service: text('A case-insensitive name.'),
+  node: text('A case-insensitive name.'),
+  key: text('A key, or a prefix if it ends with a slash.'),
   kinds: listOf(choice('', ...HISTORY_KINDS)),
-  sinceMs: int('Not before.'),
-  untilMs: int('Not after.'),
+  sinceMs: int('Start of the time range, inclusive.'),
+  untilMs: int('End of the time range, inclusive.'),
   limit: int('', { min: 1, max: MOST_HISTORY }),
 });
 export type HistoryQuestion = Static<typeof HistoryQuestion>;

@@ -13,24 +13,24 @@ const fields = {
   ID: optional(text()),
   Description: optional(text()),
   SourceNS: text(),
-  SourceName: text('`*` for all.'),
+  SourceName: text('A service name, or `*` for all services.'),
   DestinationNS: text(),
-  DestinationName: text('`*` for all.'),
+  DestinationName: text('A service name, or `*` for all services.'),
   SourcePartition: optional(text()),
   DestinationPartition: optional(text()),
   SourcePeer: optional(text()),
   SourceSamenessGroup: optional(text()),
   SourceType: text('', { default: 'consul' }),
   Action: optional(text('`allow` or `deny`.')),
-  Permissions: optional(listOf(anything(), 'For single requests, in place of `Action`.')),
+  Permissions: optional(listOf(anything(), 'Per-request (L7) rules, as an alternative to `Action`.')),
   Meta: optional(mapOf(text())),
-  Precedence: int('Of several that fit, the highest counts.'),
+  Precedence: int('The matching intention with the highest precedence applies.'),
   CreatedAt: text('', { format: 'date-time' }),
   UpdatedAt: text('', { format: 'date-time' }),
   CreateIndex: uint64(),
   ModifyIndex: uint64(),
 };
-export const Intention = struct('Who may talk to whom.', fields, { name: 'Intention' });
+export const Intention = struct('An access rule between two services.', fields, { name: 'Intention' });
 export type Intention = Static<typeof Intention>;
 
 /** An intention in a write request. Server-computed fields are ignored. */

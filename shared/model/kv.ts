@@ -6,7 +6,7 @@ import { optional, orNull, type Static, struct, text, uint64 } from './shape.ts'
 export const KvEntry = struct(
   'A key and its value.',
   {
-    LockIndex: uint64('How often the lock on it was taken.'),
+    LockIndex: uint64("The number of times that the key's lock has been acquired."),
     Key: text(),
     Flags: uint64(),
     Value: orNull(text('null when empty.', { format: 'base64' })),

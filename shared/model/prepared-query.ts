@@ -4,29 +4,35 @@ import { HealthEntry, INDEXES, SINCE_1_16 } from './catalog.ts';
 import { bool, int, listOf, mapOf, needed, orNull, type Static, struct, text } from './shape.ts';
 
 export const QueryService = struct(
-  'What a prepared query looks for.',
+  'The service selection of a prepared query.',
   {
     Service: needed(text()),
-    SamenessGroup: text('Refused: there are none.', SINCE_1_16),
+    SamenessGroup: text('Rejected, because sameness groups are not supported.', SINCE_1_16),
     Failover: struct('', {
       NearestN: int('How many of the nearest other datacenters are tried.'),
-      Datacenters: orNull(listOf(text(), 'Tried after those, in this order.')),
+      Datacenters: orNull(listOf(text(), 'Datacenters to try in order after the nearest ones.')),
       Targets: orNull(
         listOf(
-          struct('', { Peer: text('Never has anything: there are no peers.'), Datacenter: text() }),
-          'Instead of both: tried in this order.',
+          struct('', {
+            Peer: text('Never returns instances, because peering is not supported.'),
+            Datacenter: text(),
+          }),
+          'Failover targets to try in order, instead of `NearestN` and `Datacenters`.',
           SINCE_1_16,
         ),
       ),
     }),
-    OnlyPassing: bool('Warnings disqualify too.'),
-    IgnoreCheckIDs: orNull(listOf(text(), "Checks that don't count.")),
-    Near: text('A node name, `_agent`, `_ip` or nothing.'),
-    Tags: orNull(listOf(text(), 'All must be there, any case; `!x`: must not.')),
+    OnlyPassing: bool('Also excludes instances with a warning check.'),
+    IgnoreCheckIDs: orNull(listOf(text(), 'IDs of checks to ignore when filtering by health.')),
+    Near: text('A node name, `_agent`, `_ip` or empty.'),
+    Tags: orNull(listOf(text(), 'Required tags, case-insensitive. A `!` prefix excludes a tag.')),
     NodeMeta: orNull(mapOf(text())),
     ServiceMeta: orNull(mapOf(text())),
     Connect: bool(),
-    Peer: text('Looks for what was imported from it, which is nothing.', SINCE_1_16),
+    Peer: text(
+      'Selects instances imported from this peer. There are none, because peering is not supported.',
+      SINCE_1_16,
+    ),
   },
   { name: 'QueryService' },
 );
@@ -36,15 +42,15 @@ export type QueryFailover = QueryService['Failover'];
 const query = {
   ID: text(),
   Name: text(),
-  Session: text('The query ends with it.'),
+  Session: text('The query is deleted when this session is invalidated.'),
   Token: text(),
   Template: struct('', {
-    Type: needed(text('Empty: it is no template.')),
+    Type: needed(text('Empty if the query is not a template.')),
     Regexp: text(),
     RemoveEmptyTags: bool(),
   }),
   Service: needed(QueryService),
-  DNS: struct('', { TTL: text('A duration, or nothing.') }),
+  DNS: struct('', { TTL: text('A duration, or empty.') }),
 };
 
 export const PreparedQueryDefinition = struct('A prepared query.', query, {
@@ -63,19 +69,19 @@ export const EMBEDDED_META = {
   KnownLeader: bool(),
   ConsistencyLevel: text(),
   NotModified: bool(),
-  Backend: int('0: the answer comes from a query.'),
+  Backend: int('Always 0, the blocking-query backend.'),
   ResultsFilteredByACLs: bool(),
 };
 
 export const QueryResult = struct(
-  'What a prepared query found.',
+  'The result of a prepared query.',
   {
     Service: text(),
     Nodes: listOf(HealthEntry),
     DNS: struct('', { TTL: text() }),
-    Datacenter: text('The one that answered; empty when a peer was asked last.'),
-    PeerName: text('The peer that was asked last.'),
-    Failovers: int('How many others were tried after the first.'),
+    Datacenter: text('The datacenter that produced the result. Empty if the last target was a peer.'),
+    PeerName: text('The peer name, if the last target was a peer.'),
+    Failovers: int('The number of failover targets that were tried.'),
     ...EMBEDDED_META,
   },
   { name: 'QueryResult' },

@@ -7,12 +7,12 @@ import { duration, listOf, needed, optional, orNull, type Static, struct, text }
 export const SESSION_FIELDS = {
   Name: text(),
   Node: text(),
-  LockDelay: duration('How long its locks stay closed after it ended against its will.'),
+  LockDelay: duration("How long the session's locks cannot be acquired after it is invalidated."),
   Behavior: text(),
   TTL: text('Empty, or `10s` to `24h`.'),
   NodeChecks: orNull(listOf(text())),
   ServiceChecks: orNull(listOf(struct('', { ID: needed(text()), Namespace: text() }, { drops: 'all' }))),
-  Checks: optional(listOf(text('The old form.'))),
+  Checks: optional(listOf(text('The legacy form of `NodeChecks`.'))),
 };
 
 export const Session = struct(
@@ -29,7 +29,7 @@ export const SessionRequest = struct(
   'A session.',
   {
     ...SESSION_FIELDS,
-    Node: optional(orNull(text("The agent's own if not given; through a gateway none."))),
+    Node: optional(orNull(text("Defaults to the agent's node, or to no node through a gateway."))),
     LockDelay: duration(SESSION_FIELDS.LockDelay.doc, { default: 15e9 }),
     Behavior: text('', { known: ['release', 'delete'], default: 'release' }),
     NodeChecks: optional(orNull(listOf(text()))),

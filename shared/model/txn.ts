@@ -26,7 +26,7 @@ import {
   unionOf,
 } from './shape.ts';
 
-const verb = text('Not checked yet.');
+const verb = text("The operation's verb. It is validated later.");
 const index = text('An unsigned number, as text so that operations are plain JSON data.', {
   pattern: /^(?:0|[1-9]\d{0,19})$/,
 });
@@ -36,7 +36,7 @@ const TxnKvOp = struct('', {
   kind: choice('', 'kv'),
   verb,
   key: text('Key, or prefix for the tree verbs.'),
-  value: orNull(bytes('null: empty, and for verbs that write nothing.')),
+  value: orNull(bytes('Null for an empty value and for verbs that write no value.')),
   flags: uint64(),
   index,
   session: text(),
@@ -66,7 +66,7 @@ const newer = (name: string) => optional(durationText('', { json: `${name}Durati
 
 /** `PUT /v1/txn` is a list of these. */
 export const TxnOperation = struct(
-  'One operation of a transaction: exactly one of the keys.',
+  'One operation of a transaction. Exactly one property must be set.',
   {
     KV: optional(
       struct(
@@ -132,15 +132,15 @@ export const TxnOperation = struct(
 export type TxnOperation = Static<typeof TxnOperation>;
 
 export const TxnResult = struct(
-  'What one operation of a transaction gave; has exactly one key.',
+  'The result of one operation. Exactly one property is set.',
   { KV: optional(KvEntry), Node: optional(Node), Service: optional(Service), Check: optional(HealthCheck) },
   { name: 'TxnResult' },
 );
 export type TxnResult = Static<typeof TxnResult>;
 
 export const TxnError = struct(
-  'Why one operation failed.',
-  { OpIndex: int('Its position in the request.'), What: text() },
+  'The error of one operation.',
+  { OpIndex: int("The operation's position in the request."), What: text() },
   { name: 'TxnError' },
 );
 export type TxnError = Static<typeof TxnError>;
@@ -151,7 +151,7 @@ const TxnOutcome = struct('', outcome);
 export type TxnOutcome = Static<typeof TxnOutcome>;
 
 export const TxnAnswer = struct(
-  'A transaction was applied whole, or, with errors, not at all. One that only reads says more.',
+  'The results of a committed transaction, or the errors of a rolled-back one. Read-only transactions include query metadata.',
   {
     ...outcome,
     Index: optional(EMBEDDED_META.Index),

@@ -6,14 +6,14 @@ import { bool, int, listOf, optional, orNull, type Static, struct, text } from '
 const { ID, Node: name, Address, TaggedAddresses, Meta } = Node.fields;
 
 export const NodeInfo = struct(
-  'A node with everything on it.',
+  'A node with its services and checks.',
   { ID, Node: name, Address, TaggedAddresses, Meta, Services: listOf(Service), Checks: listOf(HealthCheck) },
   { name: 'UiNode' },
 );
 export type NodeInfo = Static<typeof NodeInfo>;
 
 export const ServiceSummary = struct(
-  'All instances of a service in numbers.',
+  'Instance and check counts of a service.',
   {
     Kind: optional(text()),
     Name: text(),
@@ -22,19 +22,19 @@ export const ServiceSummary = struct(
     Nodes: listOf(text(), 'Sorted; a node is repeated for each of its instances.'),
     ExternalSources: orNull(listOf(text())),
     InstanceCount: int(),
-    ChecksPassing: int('Checks of instances, and those of their nodes once for each instance.'),
+    ChecksPassing: int('The number of passing checks. Node checks count once per instance.'),
     ChecksWarning: int(),
     ChecksCritical: int(),
     GatewayConfig: struct('', { Addresses: optional(listOf(text())) }),
-    TransparentProxy: bool('Some instance is such a proxy.'),
-    ConnectNative: bool('Some instance takes part in the mesh by itself.'),
-    ConnectedWithProxy: bool('Some proxy stands for the service.'),
-    ConnectedWithGateway: bool('Always false: gateways are data.'),
-    InstancesWarning: int('Whose worst check, or that of their node, is so.'),
+    TransparentProxy: bool('Whether any instance is a transparent proxy.'),
+    ConnectNative: bool('Whether any instance is mesh-native.'),
+    ConnectedWithProxy: bool('Whether a proxy exists for the service.'),
+    ConnectedWithGateway: bool('Always false, because gateway configuration entries have no effect.'),
+    InstancesWarning: int('The number of instances whose worst service or node check is warning.'),
     InstancesCritical: int(),
-    ProxyFor: optional(text('Of sidecars: the service whose traffic they take.')),
+    ProxyFor: optional(text('For a sidecar, its destination service.')),
     FailingCheck: optional(text('Name of one of the worst checks.')),
-    FailingOutput: optional(text('First line of what it says, at most 200 characters.')),
+    FailingOutput: optional(text("The first line of that check's output, at most 200 characters.")),
   },
   { name: 'UiServiceSummary' },
 );
@@ -57,7 +57,7 @@ const Tally = struct('', {
 export type Tally = Static<typeof Tally>;
 
 export const CatalogOverview = struct(
-  'How many there are of everything, by state.',
+  'Node, service and check counts by status.',
   { Nodes: listOf(Tally), Services: listOf(Tally), Checks: listOf(Tally) },
   { name: 'UiCatalogOverview' },
 );

@@ -25,18 +25,18 @@ import {
 import { bool, listOf } from '../shape.ts';
 import { get, post, put, READ, remove, TOKEN_NEEDED } from './operation.ts';
 
-const otherwise = { ...TOKEN_NEEDED, 403: 'The token may not, or is none.' };
-const PERHAPS = { otherwise: { ...otherwise, 404: 'There is none.' } };
+const otherwise = { ...TOKEN_NEEDED, 403: 'The token is invalid or lacks the permission.' };
+const PERHAPS = { otherwise: { ...otherwise, 404: 'Not found.' } };
 const ALWAYS = { otherwise };
 const DONE = bool('True.');
 const DC = ['dc'] as const;
 
 export const ACL_OPERATIONS = {
-  aclBootstrap: put('/v1/acl/bootstrap', 'Makes the first management token.', BootstrapToken, DC, {
+  aclBootstrap: put('/v1/acl/bootstrap', 'Creates the initial management token.', BootstrapToken, DC, {
     body: BootstrapRequest,
     otherwise,
   }),
-  aclReplication: get('/v1/acl/replication', 'How replication is going.', ReplicationStatus, DC, {
+  aclReplication: get('/v1/acl/replication', 'The ACL replication status.', ReplicationStatus, DC, {
     otherwise: TOKEN_NEEDED,
   }),
 
@@ -47,52 +47,55 @@ export const ACL_OPERATIONS = {
     [...READ, 'policy', 'role', 'authmethod', 'servicename'],
     ALWAYS,
   ),
-  aclTokenCreate: put('/v1/acl/token', 'Makes a token.', AclToken, DC, { body: AclTokenRequest, otherwise }),
-  aclTokenSelf: get('/v1/acl/token/self', 'The token of the request.', AclToken, READ, ALWAYS),
-  aclToken: get('/v1/acl/token/{accessor}', 'One token.', ExpandedToken, [...READ, 'expanded'], ALWAYS),
-  aclTokenUpdate: put('/v1/acl/token/{accessor}', 'Changes a token.', AclToken, DC, {
+  aclTokenCreate: put('/v1/acl/token', 'Creates a token.', AclToken, DC, {
     body: AclTokenRequest,
     otherwise,
   }),
-  aclTokenClone: put('/v1/acl/token/{accessor}/clone', 'Copies a token.', AclToken, DC, {
+  aclTokenSelf: get('/v1/acl/token/self', "The request's own token.", AclToken, READ, ALWAYS),
+  aclToken: get('/v1/acl/token/{accessor}', 'One token.', ExpandedToken, [...READ, 'expanded'], ALWAYS),
+  aclTokenUpdate: put('/v1/acl/token/{accessor}', 'Updates a token.', AclToken, DC, {
+    body: AclTokenRequest,
+    otherwise,
+  }),
+  aclTokenClone: put('/v1/acl/token/{accessor}/clone', 'Clones a token.', AclToken, DC, {
     body: AclTokenRequest,
     otherwise,
   }),
   aclTokenDelete: remove('/v1/acl/token/{accessor}', 'Deletes a token.', DONE, DC, PERHAPS),
 
   aclPolicies: get('/v1/acl/policies', 'All policies.', listOf(AclPolicyListItem), READ, ALWAYS),
-  aclPolicyCreate: put('/v1/acl/policy', 'Makes a policy.', AclPolicy, [...DC, 'keep-id'], {
+  aclPolicyCreate: put('/v1/acl/policy', 'Creates a policy.', AclPolicy, [...DC, 'keep-id'], {
     body: AclPolicyRequest,
     otherwise,
   }),
   aclPolicyByName: get('/v1/acl/policy/name/{name}', 'One policy by name.', AclPolicy, READ, PERHAPS),
   aclPolicy: get('/v1/acl/policy/{id}', 'One policy.', AclPolicy, READ, PERHAPS),
-  aclPolicyUpdate: put('/v1/acl/policy/{id}', 'Changes a policy.', AclPolicy, DC, {
+  aclPolicyUpdate: put('/v1/acl/policy/{id}', 'Updates a policy.', AclPolicy, DC, {
     body: AclPolicyRequest,
     otherwise,
   }),
   aclPolicyDelete: remove('/v1/acl/policy/{id}', 'Deletes a policy.', DONE, DC, PERHAPS),
 
   aclRoles: get('/v1/acl/roles', 'All roles.', listOf(AclRole), [...READ, 'policy'], ALWAYS),
-  aclRoleCreate: put('/v1/acl/role', 'Makes a role.', AclRole, [...DC, 'keep-id'], {
+  aclRoleCreate: put('/v1/acl/role', 'Creates a role.', AclRole, [...DC, 'keep-id'], {
     body: AclRoleRequest,
     otherwise,
   }),
   aclRoleByName: get('/v1/acl/role/name/{name}', 'One role by name.', AclRole, READ, PERHAPS),
   aclRole: get('/v1/acl/role/{id}', 'One role.', AclRole, READ, PERHAPS),
-  aclRoleUpdate: put('/v1/acl/role/{id}', 'Changes a role.', AclRole, DC, {
+  aclRoleUpdate: put('/v1/acl/role/{id}', 'Updates a role.', AclRole, DC, {
     body: AclRoleRequest,
     otherwise,
   }),
   aclRoleDelete: remove('/v1/acl/role/{id}', 'Deletes a role.', DONE, DC, PERHAPS),
 
   aclAuthMethods: get('/v1/acl/auth-methods', 'All auth methods.', listOf(AuthMethodListItem), READ, ALWAYS),
-  aclAuthMethodCreate: put('/v1/acl/auth-method', 'Makes an auth method.', AuthMethod, DC, {
+  aclAuthMethodCreate: put('/v1/acl/auth-method', 'Creates an auth method.', AuthMethod, DC, {
     body: AuthMethodRequest,
     otherwise,
   }),
   aclAuthMethod: get('/v1/acl/auth-method/{name}', 'One auth method.', AuthMethod, READ, PERHAPS),
-  aclAuthMethodUpdate: put('/v1/acl/auth-method/{name}', 'Changes an auth method.', AuthMethod, DC, {
+  aclAuthMethodUpdate: put('/v1/acl/auth-method/{name}', 'Updates an auth method.', AuthMethod, DC, {
     body: AuthMethodRequest,
     otherwise,
   }),
@@ -112,7 +115,7 @@ export const ACL_OPERATIONS = {
   ),
   aclBindingRuleCreate: put(
     '/v1/acl/binding-rule',
-    'Makes a binding rule.',
+    'Creates a binding rule.',
     BindingRule,
     [...DC, 'keep-id'],
     {
@@ -121,27 +124,27 @@ export const ACL_OPERATIONS = {
     },
   ),
   aclBindingRule: get('/v1/acl/binding-rule/{id}', 'One binding rule.', BindingRule, READ, PERHAPS),
-  aclBindingRuleUpdate: put('/v1/acl/binding-rule/{id}', 'Changes a binding rule.', BindingRule, DC, {
+  aclBindingRuleUpdate: put('/v1/acl/binding-rule/{id}', 'Updates a binding rule.', BindingRule, DC, {
     body: BindingRuleRequest,
     otherwise,
   }),
   aclBindingRuleDelete: remove('/v1/acl/binding-rule/{id}', 'Deletes a binding rule.', DONE, DC, PERHAPS),
 
-  aclLogin: post('/v1/acl/login', 'Trades a credential for a token.', AclToken, DC, {
+  aclLogin: post('/v1/acl/login', 'Exchanges a credential for a token.', AclToken, DC, {
     body: LoginRequest,
     otherwise,
   }),
-  aclLogout: post('/v1/acl/logout', 'Ends a token made by a login.', DONE, DC, ALWAYS),
+  aclLogout: post('/v1/acl/logout', 'Revokes a token created by a login.', DONE, DC, ALWAYS),
   aclAuthorize: post(
     '/v1/internal/acl/authorize',
-    'What the token of the request may do.',
+    "Checks the permissions of the request's token.",
     listOf(AuthorizationAnswer),
     DC,
     { body: listOf(AuthorizationQuestion), otherwise },
   ),
   aclExplain: post(
     '/v1/internal/acl/explain',
-    'Which rules decide what a token may do, and which are missing.',
+    "Explains which rules grant or deny a token's permissions.",
     listOf(AuthorizationExplanation),
     [...DC, 'accessor'],
     { body: listOf(AuthorizationQuestion), otherwise },

@@ -17,32 +17,31 @@ import { get, MISSING, put, TOKEN_NEEDED, WORDS } from './operation.ts';
 const HEALTH = { otherwise: { 429: 'Warning.', 503: 'Critical, or in maintenance.', ...MISSING } };
 
 export const AGENT_OPERATIONS = {
-  agentSelf: get('/v1/agent/self', 'What the agent is and how it is set up.', AgentSelf),
-  agentVersion: get('/v1/agent/version', 'The level of the API.', AgentVersion),
-  agentHost: get('/v1/agent/host', 'Memory, processors and disk of its machine.', mapOf(anything())),
-  agentMembers: get('/v1/agent/members', 'Members of its gossip pool.', orNull(listOf(Member)), [
+  agentSelf: get('/v1/agent/self', "The agent's configuration and state.", AgentSelf),
+  agentVersion: get('/v1/agent/version', 'The Consul API version.', AgentVersion),
+  agentHost: get('/v1/agent/host', "The host's memory, CPU and disk information.", mapOf(anything())),
+  agentMembers: get('/v1/agent/members', 'The members of the gossip pool.', orNull(listOf(Member)), [
     'wan',
     'segment',
     'filter',
   ]),
-  agentMetrics: get('/v1/agent/metrics', 'Its counters.', AgentMetrics, ['format']),
+  agentMetrics: get('/v1/agent/metrics', "The agent's metrics.", AgentMetrics, ['format']),
   agentMetricsStream: get(
     '/v1/agent/metrics/stream',
-    'Its counters every ten seconds, without end.',
+    "Streams the agent's metrics every ten seconds.",
     AgentMetrics,
   ),
-  agentMonitor: get('/v1/agent/monitor', 'Its log as it is written, without end.', WORDS, [
-    'loglevel',
-    'logjson',
-  ]),
-  agentMaintenance: put('/v1/agent/maintenance', 'Takes the node out of service, or back.', undefined, [
-    'enable',
-    'reason',
-  ]),
-  agentReload: put('/v1/agent/reload', 'Reads the configuration files again.'),
-  agentJoin: put('/v1/agent/join/{address}', 'Joins the pool of another agent.', undefined, ['wan']),
-  agentLeave: put('/v1/agent/leave', 'Leaves the pool and ends the agent.'),
-  agentForceLeave: put('/v1/agent/force-leave/{node}', 'Declares a failed member gone.', undefined, [
+  agentMonitor: get('/v1/agent/monitor', "Streams the agent's log.", WORDS, ['loglevel', 'logjson']),
+  agentMaintenance: put(
+    '/v1/agent/maintenance',
+    'Enables or disables maintenance mode for the node.',
+    undefined,
+    ['enable', 'reason'],
+  ),
+  agentReload: put('/v1/agent/reload', 'Reloads the configuration files.'),
+  agentJoin: put('/v1/agent/join/{address}', 'Joins the cluster of another agent.', undefined, ['wan']),
+  agentLeave: put('/v1/agent/leave', 'Leaves the cluster gracefully and stops the agent.'),
+  agentForceLeave: put('/v1/agent/force-leave/{node}', 'Marks a failed member as left.', undefined, [
     'prune',
     'wan',
   ]),
@@ -67,11 +66,11 @@ export const AGENT_OPERATIONS = {
   ),
   agentServiceDeregister: put(
     '/v1/agent/service/deregister/{serviceId}',
-    'Removes a service and its checks.',
+    'Deregisters a service and its checks.',
   ),
   agentServiceMaintenance: put(
     '/v1/agent/service/maintenance/{serviceId}',
-    'Takes a service out of service, or back.',
+    'Enables or disables maintenance mode for a service.',
     undefined,
     ['enable', 'reason'],
     { otherwise: MISSING },
@@ -80,23 +79,29 @@ export const AGENT_OPERATIONS = {
   agentCheckRegister: put('/v1/agent/check/register', 'Registers a check.', undefined, [], {
     body: CheckRegistration,
   }),
-  agentCheckDeregister: put('/v1/agent/check/deregister/{check}', 'Removes a check.'),
-  agentCheckPass: put('/v1/agent/check/pass/{check}', 'A TTL check passes.', undefined, ['note']),
-  agentCheckWarn: put('/v1/agent/check/warn/{check}', 'A TTL check warns.', undefined, ['note']),
-  agentCheckFail: put('/v1/agent/check/fail/{check}', 'A TTL check fails.', undefined, ['note']),
-  agentCheckUpdate: put('/v1/agent/check/update/{check}', 'State and output of a TTL check.', undefined, [], {
-    body: CheckUpdate,
-  }),
+  agentCheckDeregister: put('/v1/agent/check/deregister/{check}', 'Deregisters a check.'),
+  agentCheckPass: put('/v1/agent/check/pass/{check}', 'Sets a TTL check to passing.', undefined, ['note']),
+  agentCheckWarn: put('/v1/agent/check/warn/{check}', 'Sets a TTL check to warning.', undefined, ['note']),
+  agentCheckFail: put('/v1/agent/check/fail/{check}', 'Sets a TTL check to critical.', undefined, ['note']),
+  agentCheckUpdate: put(
+    '/v1/agent/check/update/{check}',
+    'Sets the status and output of a TTL check.',
+    undefined,
+    [],
+    {
+      body: CheckUpdate,
+    },
+  ),
   agentHealthById: get(
     '/v1/agent/health/service/id/{serviceId}',
-    'Health of one service of the agent; the status says it too.',
+    'The health of a local service instance, also reflected in the HTTP status.',
     AgentServiceHealth,
     ['format'],
     HEALTH,
   ),
   agentHealthByName: get(
     '/v1/agent/health/service/name/{service}',
-    'Health of all instances of a service of the agent; the status is that of the worst.',
+    'The health of all local instances of a service. The HTTP status reflects the worst one.',
     listOf(AgentServiceHealth),
     ['format'],
     HEALTH,

@@ -58,7 +58,7 @@ describe('the OpenAPI document', () => {
     expect(paths['/v1/kv/{key}']?.put).toEqual({
       operationId: 'kvPut',
       tags: ['kv'],
-      summary: 'Writes a value; `false` if a condition did not hold.',
+      summary: 'Writes a value. Returns `false` if the `cas`, `acquire` or `release` condition fails.',
       parameters: [
         {
           name: 'key',
@@ -76,7 +76,7 @@ describe('the OpenAPI document', () => {
       ],
       requestBody: { content: { 'application/octet-stream': {} } },
       responses: {
-        200: { description: 'The answer.', content: { 'application/json': { schema: { type: 'boolean' } } } },
+        200: { description: 'Success.', content: { 'application/json': { schema: { type: 'boolean' } } } },
         413: { description: 'The value is too large.' },
         default: { $ref: '#/components/responses/Refused' },
       },

@@ -15,8 +15,8 @@ const PINNED_IDS: Readonly<Record<string, string>> = operationIds;
 
 const DESCRIPTION = [
   "Consul's HTTP API.",
-  'Answers are compact JSON, indented with `?pretty`. Refusals are plain text.',
-  'Reads that take `index` send `X-Consul-Index`; given back as `index`, it makes the next read wait for news.',
+  'Responses are compact JSON, or indented with `?pretty`. Errors are plain text.',
+  'Reads that accept `index` return `X-Consul-Index`. Pass it as `index` to block until the result changes.',
 ].join(' ');
 
 /** @throws Error if a path parameter is undocumented */
@@ -62,7 +62,7 @@ function operationObject(collection: SchemaCollection, id: string, operation: Op
     ...(body !== undefined && { requestBody: { content: contentObject(collection, body, 'request') } }),
     responses: {
       200: {
-        description: answer === undefined ? 'Done.' : 'The answer.',
+        description: 'Success.',
         ...(query.includes('index') && { headers: META_HEADERS }),
         ...(answer !== undefined && { content: contentObject(collection, answer, 'answer') }),
       },
@@ -111,16 +111,19 @@ const COMPONENTS = {
     ...Object.fromEntries(
       Object.entries<Shape>(QUERY_PARAMETERS).map(([name, shape]) => [name, parameterObject(name, shape)]),
     ),
-    pretty: parameterObject('pretty', { is: 'anything', doc: 'Indents the answer.', notes: {} }),
+    pretty: parameterObject('pretty', { is: 'anything', doc: 'Indents the JSON response.', notes: {} }),
   },
   headers: {
-    'X-Consul-Index': header('Index of the answer, for `index` of the next request.', 'integer'),
-    'X-Consul-KnownLeader': header('Whether the server that answered knows a leader.', 'boolean'),
-    'X-Consul-LastContact': header('Milliseconds since that server heard from it.', 'integer'),
+    'X-Consul-Index': header('The index to pass as `index` in the next blocking query.', 'integer'),
+    'X-Consul-KnownLeader': header('Whether the responding server knows a leader.', 'boolean'),
+    'X-Consul-LastContact': header(
+      "Milliseconds since the responding server's last contact with the leader.",
+      'integer',
+    ),
   },
   responses: {
     Refused: {
-      description: 'Refused or failed; the text says why.',
+      description: 'An error. The body contains the reason.',
       content: { 'text/plain': { schema: { type: 'string' } } },
     },
   },

@@ -34,8 +34,8 @@ export const INSTANCES = [...LISTING, 'cached', 'passing'] as const;
 
 export const BYTES = { bytes: 'application/octet-stream' };
 export const WORDS = { bytes: 'text/plain' };
-export const MISSING = { 404: 'There is none.' };
-export const TOKEN_NEEDED = { 401: 'Access control is off.' };
+export const MISSING = { 404: 'Not found.' };
+export const TOKEN_NEEDED = { 401: 'ACLs are disabled.' };
 
 const operation =
   (method: HttpMethod) =>

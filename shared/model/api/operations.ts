@@ -12,34 +12,44 @@ import { OPERATOR_OPERATIONS } from './operator-operations.ts';
 import { SERVER_OPERATIONS } from './server-operations.ts';
 
 export const INTERNAL_OPERATIONS = {
-  internalNodeInfos: get('/v1/internal/ui/nodes', 'Nodes with everything on them.', listOf(NodeInfo), [
-    ...READ,
-    'filter',
-  ]),
-  internalNodeInfo: get('/v1/internal/ui/node/{node}', 'One node with everything on it.', NodeInfo, READ, {
-    otherwise: MISSING,
-  }),
-  internalUiServices: get('/v1/internal/ui/services', 'Services in numbers.', listOf(ServiceSummary), [
-    ...READ,
-    'filter',
-  ]),
+  internalNodeInfos: get(
+    '/v1/internal/ui/nodes',
+    'All nodes with their services and checks.',
+    listOf(NodeInfo),
+    [...READ, 'filter'],
+  ),
+  internalNodeInfo: get(
+    '/v1/internal/ui/node/{node}',
+    'One node with its services and checks.',
+    NodeInfo,
+    READ,
+    {
+      otherwise: MISSING,
+    },
+  ),
+  internalUiServices: get(
+    '/v1/internal/ui/services',
+    'Instance and check counts per service.',
+    listOf(ServiceSummary),
+    [...READ, 'filter'],
+  ),
   internalUiGatewayServices: get(
     '/v1/internal/ui/gateway-services-nodes/{gateway}',
-    'Services behind a mesh gateway in numbers.',
+    'Instance and check counts for the services behind a mesh gateway.',
     listOf(ServiceSummary),
     READ,
   ),
-  internalUiLocks: get('/v1/internal/ui/locks', 'Keys that sessions hold.', listOf(Lock), READ),
+  internalUiLocks: get('/v1/internal/ui/locks', 'The locked keys and their sessions.', listOf(Lock), READ),
   internalPool: get(
     '/v1/internal/proconsul/pool',
-    'How a gateway follows the pool.',
+    "The cluster's agents, for upstream discovery by gateways.",
     listOf(
       struct('', {
         node: text(),
         id: text(),
         role: text(),
         status: text(),
-        isSuspect: bool('Alive, but it gives no answer.'),
+        isSuspect: bool('The agent is not responding but has not been declared failed.'),
         version: text(),
         httpAddress: text(),
         httpsAddress: text(),
@@ -49,34 +59,34 @@ export const INTERNAL_OPERATIONS = {
   ),
   internalServiceHolders: get(
     '/v1/internal/proconsul/holders/service/{serviceId}',
-    'Which nodes have a service of this ID.',
+    'The nodes that have a service with this ID.',
     Holders,
     READ,
   ),
   internalCheckHolders: get(
     '/v1/internal/proconsul/holders/check/{check}',
-    'Which nodes have a check of this ID.',
+    'The nodes that have a check with this ID.',
     Holders,
     READ,
   ),
   internalMux: get(
     UPGRADE_PATH,
-    'Where a gateway turns a connection into a multiplexed one; any other request is answered with 426.',
+    "Upgrades a gateway's connection to the multiplexed protocol.",
     undefined,
     [],
     {
       otherwise: {
-        101: 'The connection goes on in frames.',
+        101: 'The connection switches to the multiplexed protocol.',
         426: `The request lacks \`Upgrade: ${UPGRADE_PROTOCOL}\`.`,
       },
     },
   ),
   internalWriteSession: put(
     '/v1/internal/proconsul/write-session',
-    'Opens a session in which a gateway numbers its writes.',
+    "Opens a write session, which scopes a gateway's idempotency keys.",
     struct('', { ID: text() }),
   ),
-  openApi: get('/openapi.json', 'This description.', mapOf(anything())),
+  openApi: get('/openapi.json', 'The OpenAPI document.', mapOf(anything())),
 };
 
 /** The operations that agents serve and gateways proxy. */

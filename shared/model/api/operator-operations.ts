@@ -8,39 +8,39 @@ import { get, post, put, READ, remove, WORDS } from './operation.ts';
 const ARCHIVE = { bytes: 'application/x-gzip' };
 
 /** Profiling requires `enable_debug`. POST behaves like GET. */
-const PROFILES = { otherwise: { 401: 'Profiles are off.' } };
+const PROFILES = { otherwise: { 401: 'Profiling is disabled.' } };
 
 export const DEBUG_OPERATIONS = {
   debugGetIndex: get('/debug/pprof/', 'Names of the profiles.', WORDS, [], PROFILES),
   debugPostIndex: post('/debug/pprof/', 'Names of the profiles.', WORDS, [], PROFILES),
-  debugGetCmdline: get('/debug/pprof/cmdline', 'How the agent was started.', WORDS, [], PROFILES),
-  debugPostCmdline: post('/debug/pprof/cmdline', 'How the agent was started.', WORDS, [], PROFILES),
+  debugGetCmdline: get('/debug/pprof/cmdline', "The agent's command line.", WORDS, [], PROFILES),
+  debugPostCmdline: post('/debug/pprof/cmdline', "The agent's command line.", WORDS, [], PROFILES),
   debugGetProfile: get(
     '/debug/pprof/profile',
-    'A CPU profile of the next seconds, as V8 writes it.',
+    "Records a CPU profile in V8's format.",
     anything(),
     ['seconds'],
     PROFILES,
   ),
   debugPostProfile: post(
     '/debug/pprof/profile',
-    'A CPU profile of the next seconds, as V8 writes it.',
+    "Records a CPU profile in V8's format.",
     anything(),
     ['seconds'],
     PROFILES,
   ),
-  debugGetSymbol: get('/debug/pprof/symbol', 'Not there: it answers 404.', WORDS, [], PROFILES),
-  debugPostSymbol: post('/debug/pprof/symbol', 'Not there: it answers 404.', WORDS, [], PROFILES),
+  debugGetSymbol: get('/debug/pprof/symbol', 'Not supported: responds with 404.', WORDS, [], PROFILES),
+  debugPostSymbol: post('/debug/pprof/symbol', 'Not supported: responds with 404.', WORDS, [], PROFILES),
   debugGetTrace: get(
     '/debug/pprof/trace',
-    'What the program does in the next seconds, for chrome://tracing.',
+    'Records an execution trace for chrome://tracing.',
     anything(),
     ['seconds'],
     PROFILES,
   ),
   debugPostTrace: post(
     '/debug/pprof/trace',
-    'What the program does in the next seconds, for chrome://tracing.',
+    'Records an execution trace for chrome://tracing.',
     anything(),
     ['seconds'],
     PROFILES,
@@ -52,11 +52,11 @@ export const DEBUG_OPERATIONS = {
  * service.
  */
 export const Usage = struct(
-  'Services and nodes in numbers.',
+  'Service and node counts.',
   {
     Services: int(),
     ServiceInstances: int(),
-    ConnectServiceInstances: mapOf(int(), 'Instances that serve the mesh, by kind.'),
+    ConnectServiceInstances: mapOf(int(), 'The number of mesh instances per kind.'),
     BillableServiceInstances: int(),
     Nodes: int(),
   },
@@ -66,7 +66,7 @@ export const Usage = struct(
 export const OPERATOR_OPERATIONS = {
   operatorUsage: get(
     '/v1/operator/usage',
-    'Services and nodes in numbers, by datacenter.',
+    'Service and node counts per datacenter.',
     struct('', {
       Usage: mapOf(Usage),
       Index: uint64(),
@@ -83,40 +83,41 @@ export const OPERATOR_OPERATIONS = {
     'dc',
     'stale',
   ]),
-  operatorRaftRemove: remove('/v1/operator/raft/peer', 'Takes a server out.', undefined, [
-    'dc',
-    'id',
-    'address',
-  ]),
+  operatorRaftRemove: remove(
+    '/v1/operator/raft/peer',
+    'Removes a server from the Raft configuration.',
+    undefined,
+    ['dc', 'id', 'address'],
+  ),
   operatorTransferLeader: post(
     '/v1/operator/raft/transfer-leader',
-    'Makes another server the leader.',
+    'Transfers leadership to another server.',
     struct('', { Success: bool() }),
     ['dc', 'id'],
   ),
   operatorAutopilot: get(
     '/v1/operator/autopilot/configuration',
-    'How servers are looked after.',
+    'The autopilot configuration.',
     AutopilotConfiguration,
     READ,
   ),
   operatorAutopilotSet: put(
     '/v1/operator/autopilot/configuration',
-    'Changes how servers are looked after; `false` if a condition did not hold.',
+    'Updates the autopilot configuration. Returns `false` if the check-and-set fails.',
     bool(),
     ['dc', 'cas'],
     { body: AutopilotSettings },
   ),
   operatorAutopilotHealth: get(
     '/v1/operator/autopilot/health',
-    'How the servers are.',
+    'The health of the servers.',
     AutopilotHealth,
     READ,
-    { otherwise: { 429: 'Not all are well; the body is the same.' } },
+    { otherwise: { 429: 'At least one server is unhealthy. The body has the same format as for 200.' } },
   ),
   operatorAutopilotState: get(
     '/v1/operator/autopilot/state',
-    'How the servers are, in detail.',
+    'The detailed autopilot state.',
     mapOf(anything()),
     READ,
   ),
@@ -129,28 +130,34 @@ export const OPERATOR_OPERATIONS = {
   ]),
   operatorKeyringInstall: post(
     '/v1/operator/keyring',
-    'Gives a key to all members.',
+    'Installs a gossip key on all members.',
     undefined,
     ['relay-factor'],
     { body: KeyringRequest },
   ),
   operatorKeyringUse: put(
     '/v1/operator/keyring',
-    'Makes an installed key the primary one.',
+    'Makes an installed gossip key the primary key.',
     undefined,
     ['relay-factor'],
     { body: KeyringRequest },
   ),
   operatorKeyringRemove: remove(
     '/v1/operator/keyring',
-    'Takes a key from all members.',
+    'Removes a gossip key from all members.',
     undefined,
     ['relay-factor'],
     { body: KeyringRequest },
   ),
-  snapshotSave: get('/v1/snapshot', 'The whole state as an archive.', ARCHIVE, ['dc', 'stale']),
-  snapshotRestore: put('/v1/snapshot', 'Replaces the whole state by that of an archive.', undefined, ['dc'], {
-    body: ARCHIVE,
-  }),
+  snapshotSave: get('/v1/snapshot', 'Saves a snapshot of the cluster state.', ARCHIVE, ['dc', 'stale']),
+  snapshotRestore: put(
+    '/v1/snapshot',
+    'Restores a snapshot, replacing the cluster state.',
+    undefined,
+    ['dc'],
+    {
+      body: ARCHIVE,
+    },
+  ),
   ...DEBUG_OPERATIONS,
 };

@@ -36,16 +36,20 @@ import {
   remove,
 } from './operation.ts';
 
-const CreatedId = struct('What was made.', { ID: text('', { format: 'uuid' }) }, { name: 'CreatedId' });
+const CreatedId = struct(
+  'The ID of the created object.',
+  { ID: text('', { format: 'uuid' }) },
+  { name: 'CreatedId' },
+);
 const texts = listOf(text());
 /** Clients send `tag` with every instance query, so these operations must accept it. */
-const OF_ANY_TAG = '`tag` is that of the service, and does not count.';
+const OF_ANY_TAG = '`tag` is accepted and ignored.';
 
 export const SERVER_OPERATIONS = {
-  catalogRegister: put('/v1/catalog/register', 'Writes a node, a service and checks.', bool(), [], {
+  catalogRegister: put('/v1/catalog/register', 'Registers a node, a service and checks.', bool(), [], {
     body: CatalogRegistration,
   }),
-  catalogDeregister: put('/v1/catalog/deregister', 'Removes a service, a check or a node.', bool(), [], {
+  catalogDeregister: put('/v1/catalog/deregister', 'Deregisters a service, a check or a node.', bool(), [], {
     body: CatalogDeregistration,
   }),
   catalogDatacenters: get('/v1/catalog/datacenters', 'Known datacenters, the nearest first.', texts, [
@@ -87,8 +91,13 @@ export const SERVER_OPERATIONS = {
     [...READ, 'peer'],
   ),
 
-  exportedServices: get('/v1/exported-services', 'What peers may see: nothing.', listOf(anything()), READ),
-  peerings: get('/v1/peerings', 'Peers: none.', listOf(anything()), READ),
+  exportedServices: get(
+    '/v1/exported-services',
+    'The services exported to peers. Always empty.',
+    listOf(anything()),
+    READ,
+  ),
+  peerings: get('/v1/peerings', 'The peerings. Always empty.', listOf(anything()), READ),
 
   healthNode: get('/v1/health/node/{node}', 'Checks of a node.', listOf(HealthCheck), DISCOVERY),
   healthChecks: get('/v1/health/checks/{service}', 'Checks of a service.', listOf(HealthCheck), LISTING),
@@ -114,41 +123,44 @@ export const SERVER_OPERATIONS = {
 
   kvGet: get(
     '/v1/kv/{key}',
-    'A value, with `recurse` all below it, with `keys` their names, with `raw` only its bytes.',
+    'Reads a key. `recurse` reads a prefix, `keys` lists key names, and `raw` returns only the value.',
     unionOf('', listOf(KvEntry), texts),
     [...READ, 'recurse', 'keys', 'separator', 'raw'],
     { otherwise: MISSING },
   ),
   kvPut: put(
     '/v1/kv/{key}',
-    'Writes a value; `false` if a condition did not hold.',
+    'Writes a value. Returns `false` if the `cas`, `acquire` or `release` condition fails.',
     bool(),
     ['dc', 'flags', 'cas', 'acquire', 'release'],
     { body: BYTES, otherwise: { 413: 'The value is too large.' } },
   ),
-  kvDelete: remove('/v1/kv/{key}', 'Deletes a key, with `recurse` all below it.', bool(), [
+  kvDelete: remove('/v1/kv/{key}', 'Deletes a key, or a prefix with `recurse`.', bool(), [
     'dc',
     'recurse',
     'cas',
   ]),
-  txn: put('/v1/txn', 'Applies operations together or not at all.', TxnAnswer, CONSISTENCY, {
+  txn: put('/v1/txn', 'Applies several operations atomically.', TxnAnswer, CONSISTENCY, {
     body: listOf(TxnOperation),
-    otherwise: { 409: 'Refused, and nothing was applied: `Errors` says why.', 413: 'Too large.' },
+    otherwise: {
+      409: 'The transaction was rolled back. `Errors` lists the reasons.',
+      413: 'The transaction is too large.',
+    },
   }),
 
-  sessionCreate: put('/v1/session/create', 'Opens a session.', CreatedId, ['dc'], { body: SessionRequest }),
-  sessionDestroy: put('/v1/session/destroy/{session}', 'Ends a session; its locks fall free.', bool(), [
+  sessionCreate: put('/v1/session/create', 'Creates a session.', CreatedId, ['dc'], { body: SessionRequest }),
+  sessionDestroy: put('/v1/session/destroy/{session}', 'Destroys a session and releases its locks.', bool(), [
     'dc',
   ]),
-  sessionRenew: put('/v1/session/renew/{session}', 'Keeps a session alive.', listOf(Session), ['dc'], {
+  sessionRenew: put('/v1/session/renew/{session}', "Renews a session's TTL.", listOf(Session), ['dc'], {
     otherwise: MISSING,
   }),
-  sessionInfo: get('/v1/session/info/{session}', 'One session, or none.', listOf(Session), READ),
+  sessionInfo: get('/v1/session/info/{session}', 'One session, or an empty list.', listOf(Session), READ),
   sessionNode: get('/v1/session/node/{node}', 'Sessions of a node.', listOf(Session), READ),
   sessionList: get('/v1/session/list', 'All sessions.', listOf(Session), READ),
 
   queryList: get('/v1/query', 'All prepared queries.', listOf(PreparedQuery), READ),
-  queryCreate: post('/v1/query', 'Makes a prepared query.', CreatedId, ['dc', 'keep-id'], {
+  queryCreate: post('/v1/query', 'Creates a prepared query.', CreatedId, ['dc', 'keep-id'], {
     body: PreparedQueryDefinition,
   }),
   queryGet: get('/v1/query/{id}', 'One prepared query.', listOf(PreparedQuery), READ, { otherwise: MISSING }),
@@ -158,14 +170,14 @@ export const SERVER_OPERATIONS = {
   queryDelete: remove('/v1/query/{id}', 'Deletes a prepared query.', undefined, ['dc']),
   queryExecute: get(
     '/v1/query/{query}/execute',
-    'Finds what it looks for.',
+    'Executes a prepared query.',
     QueryResult,
     [...CONSISTENCY, 'cached', 'near', 'limit', 'connect'],
     { otherwise: MISSING },
   ),
   queryExplain: get(
     '/v1/query/{query}/explain',
-    'What it would look for.',
+    'Shows a prepared query with its template resolved.',
     QueryExplanation,
     [...CONSISTENCY, 'near', 'limit'],
     { otherwise: MISSING },
@@ -173,18 +185,19 @@ export const SERVER_OPERATIONS = {
 
   eventFire: put(
     '/v1/event/fire/{name}',
-    'Tells an event to all agents.',
+    'Fires a user event.',
     EventEntry,
     ['dc', 'node', 'service', 'tag'],
     { body: BYTES },
   ),
-  eventList: get('/v1/event/list', 'Events that the agent has heard, oldest first.', listOf(EventEntry), [
-    'name',
-    'index',
-    'wait',
-  ]),
+  eventList: get(
+    '/v1/event/list',
+    'The events that the agent has received, oldest first.',
+    listOf(EventEntry),
+    ['name', 'index', 'wait'],
+  ),
 
-  history: get('/v1/history', 'What has changed lately, the newest first.', listOf(HistoryEntry), [
+  history: get('/v1/history', 'Recent changes, newest first.', listOf(HistoryEntry), [
     ...READ,
     'history-service',
     'history-node',
@@ -197,28 +210,38 @@ export const SERVER_OPERATIONS = {
 
   coordinateDatacenters: get(
     '/v1/coordinate/datacenters',
-    'Where the servers of all datacenters are.',
+    'The WAN coordinates of the servers in all datacenters.',
     listOf(DatacenterCoordinates),
   ),
-  coordinateNodes: get('/v1/coordinate/nodes', 'Where all nodes are.', listOf(NodeCoordinate), [
-    ...READ,
-    'segment',
-  ]),
+  coordinateNodes: get(
+    '/v1/coordinate/nodes',
+    'The network coordinates of all nodes.',
+    listOf(NodeCoordinate),
+    [...READ, 'segment'],
+  ),
   coordinateNode: get(
     '/v1/coordinate/node/{node}',
-    'Where a node is.',
+    "A node's network coordinate.",
     listOf(NodeCoordinate),
     [...READ, 'segment'],
     { otherwise: MISSING },
   ),
-  coordinateUpdate: put('/v1/coordinate/update', 'Moves a node.', undefined, ['dc'], {
+  coordinateUpdate: put('/v1/coordinate/update', "Updates a node's network coordinate.", undefined, ['dc'], {
     body: CoordinateUpdate,
   }),
 
   configPut: put('/v1/config', 'Writes a configuration entry.', bool(), ['dc', 'cas'], {
     body: mapOf(anything()),
   }),
-  configList: get('/v1/config/{kind}', 'Entries of a kind.', listOf(mapOf(anything())), [...READ, 'filter']),
-  configGet: get('/v1/config/{kind}/{name}', 'One entry.', mapOf(anything()), READ, { otherwise: MISSING }),
-  configDelete: remove('/v1/config/{kind}/{name}', 'Deletes an entry.', mapOf(anything()), ['dc', 'cas']),
+  configList: get('/v1/config/{kind}', 'The configuration entries of a kind.', listOf(mapOf(anything())), [
+    ...READ,
+    'filter',
+  ]),
+  configGet: get('/v1/config/{kind}/{name}', 'One configuration entry.', mapOf(anything()), READ, {
+    otherwise: MISSING,
+  }),
+  configDelete: remove('/v1/config/{kind}/{name}', 'Deletes a configuration entry.', mapOf(anything()), [
+    'dc',
+    'cas',
+  ]),
 };
