@@ -1,11 +1,11 @@
 /**
- * One development agent on one core: the workloads of the load benchmark against it and, side by side, against peers
- * that the caller has started the same way. Prints rates, ratios and the agent's resident memory at the end.
+ * Runs the load benchmark's workloads against one dev agent on one core, and against peers that the caller
+ * has started the same way. Prints throughput, ratios and the agent's final resident memory.
  *
- *   npm run bench:agent -- [--seconds 3] [--connections 64] [--peer consul=http://127.0.0.1:9500,9600]
- *     [--plot FILE.svg]
+ * npm run bench:agent -- [--seconds 3] [--connections 64] [--peer consul=http://127.0.0.1:9500,9600] [--plot
+ * FILE.svg]
  *
- * With `taskset` (Linux) the agent gets core 0 and this program core 1.
+ * If `taskset` is available (Linux), the agent runs on core 0 and the load generator on core 1.
  */
 
 import { spawnSync } from 'node:child_process';

@@ -1,8 +1,7 @@
 /**
- * The least that waking watchers can take on a machine: whoever asks with an index waits, and any PUT sends all of them the same
- * ready answer. No HTTP is understood beyond that. Prints the port on which it listens.
- *
- *   node bench/bare-answers.ts BYTES
+ * A minimal server that gives a lower bound for blocking-query fan-out on this machine. A GET with an index
+ * blocks, and any PUT sends all blocked clients the same prebuilt response. Prints its port. The only
+ * argument is the response body size in bytes.
  */
 
 import { type AddressInfo, createServer, type Socket } from 'node:net';

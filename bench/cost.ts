@@ -1,9 +1,10 @@
 /**
- * What a request through the gateway costs: a fixed number of requests of each workload against a pool (three servers,
- * two clients, a gateway), and the CPU time that the gateway and the agents spent on them. Unlike a rate it hardly
- * depends on what else the machine does. Linux only: times are read from /proc.
+ * Measures CPU time per request in the gateway and the agents. Sends a fixed number of requests per workload
+ * to a cluster of three servers, two clients and a gateway. Unlike throughput, the result barely depends on
+ * other load. Linux only: times are read from /proc.
  *
- *   npm run bench:cost -- [--requests 20000] [--connections 64] [--only kv-get] [--path /v1/kv/bench/1?stale] [--gateway-env NAME=VALUE]
+ * npm run bench:cost -- [--requests 20000] [--connections 64] [--only kv-get] [--path /v1/kv/bench/1?stale]
+ * [--gateway-env NAME=VALUE]
  */
 
 import { mkdtempSync, rmSync } from 'node:fs';

@@ -1,4 +1,7 @@
-/** A closed-loop DNS load over UDP: a fixed number of questions in flight, lost ones asked again after a second. */
+/**
+ * A closed-loop UDP DNS load generator with a fixed number of queries in flight. Lost queries are retried
+ * after a second.
+ */
 
 import dgram from 'node:dgram';
 import { type LoadResult, summarise } from './http-load.ts';

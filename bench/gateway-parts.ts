@@ -1,4 +1,7 @@
-/** What the gateway's benchmark measures through each front: requests, crowds of watchers, writers while a leader fails. */
+/**
+ * The gateway benchmark's scenarios: request throughput, blocking-query fan-out and writes during leader
+ * failure.
+ */
 
 import type { LocalAgentProcess, LocalPool } from '../launch/pool.ts';
 import { fetchJson, waitUntilReady } from '../launch/pool.ts';
@@ -15,13 +18,13 @@ import {
 } from './workloads.ts';
 import { startWriters, type WriteGaps } from './write-gaps.ts';
 
-/** What clients connect to: the gateway, nginx, or a peer. */
+/** The front end that clients connect to: the gateway, nginx or a peer. */
 export interface Front {
   readonly name: string;
   readonly url: URL;
   /** Its processes on this machine; empty for a peer. */
   readonly pids: () => readonly number[];
-  /** Whether the pool that this benchmark has started is behind it. */
+  /** Whether it proxies the cluster that this benchmark started. */
   readonly isOurs: boolean;
 }
 
@@ -34,7 +37,7 @@ export interface RequestOptions {
 
 const HEAD = ['workload', 'through', 'req/s', 'p50 ms', 'p99 ms', 'errors', 'ratio'];
 
-/** Each workload through all fronts in turn, several times; the median round counts. */
+/** Runs each workload through all front ends in alternating rounds and reports the medians. */
 export async function measureRequests(fronts: readonly Front[], options: RequestOptions): Promise<void> {
   console.log(
     `\n${options.connections} connections, ${options.rounds} rounds of ${options.seconds} s through each in turn; the median round`,
@@ -94,7 +97,7 @@ export interface WatcherOptions {
   readonly say: (line: string) => void;
 }
 
-/** The same crowd through one front after the other. */
+/** Measures blocking-query fan-out through each front end in turn. */
 export async function measureWatchers(
   fronts: readonly Front[],
   pool: LocalPool,
@@ -146,7 +149,7 @@ const QUIET_SHARE = 0.25;
 const QUIET_WITHIN_MS = 60_000;
 const PEER_PAUSE_MS = 5000;
 
-/** Until these processes have done what they were asked for; a while where they are not known. */
+/** Waits until the processes are mostly idle, or for a fixed time if their PIDs are unknown. */
 async function untilQuiet(pids: readonly number[]): Promise<void> {
   if (pids.length === 0) return pause(PEER_PAUSE_MS);
   const until = performance.now() + QUIET_WITHIN_MS;
@@ -160,16 +163,16 @@ async function untilQuiet(pids: readonly number[]): Promise<void> {
 export interface FailoverOptions {
   readonly writers: number;
   readonly patienceMs: number;
-  /** How often the leader fails under each front. */
+  /** The number of leader failures per front end. */
   readonly failures: number;
   readonly say: (line: string) => void;
 }
 
-/** `killed`: kill -9. `hung`: stopped, so that its connections stay and say nothing. */
+/** `killed` sends SIGKILL. `hung` sends SIGSTOP, which leaves connections open but unresponsive. */
 export type LeaderFault = 'killed' | 'hung';
 
 const BEFORE_FAULT_MS = 2000;
-/** Longer than the writers' patience, so that a write that meets the fault has ended. */
+/** Exceeds the writers' timeout, so that every write affected by the fault has finished. */
 const AFTER_FAULT_MS = 8000;
 const SETTLE_MS = 3000;
 

@@ -1,13 +1,13 @@
 /**
- * The gateway beside nginx: three durable servers, two client agents, and both in front of the same pool, measured in
- * turn on this machine. nginx (its stream module, round robin over the client agents) is left out where it isn't
- * installed; `--peer` adds any other endpoint. Linux only.
+ * Compares the gateway with nginx in front of the same cluster of three durable servers and two client
+ * agents. nginx (stream module, round robin over the client agents) is skipped if it is not installed.
+ * `--peer` adds other endpoints. Linux only.
  *
- *   npm run bench:gateway -- [--part requests] [--only kv-get] [--seconds 3] [--rounds 3] [--connections 64]
- *       [--watchers 5000] [--failures 3] [--peer consul=http://127.0.0.1:9500] [--gateway-env NAME=VALUE]
+ * npm run bench:gateway -- [--part requests] [--only kv-get] [--seconds 3] [--rounds 3] [--connections 64]
+ * [--watchers 5000] [--failures 3] [--peer consul=http://127.0.0.1:9500] [--gateway-env NAME=VALUE]
  *
- * Parts: `requests`, `watchers`, `killed` (kill -9 of the leader under writers), `hung` (SIGSTOP of it). Gateway, nginx
- * and watchers each need a file descriptor per watcher (`ulimit -n`), nginx two.
+ * Parts: `requests`, `watchers`, `killed` (SIGKILL to the leader during writes) and `hung` (SIGSTOP). The
+ * gateway and this process each need one file descriptor per watcher (`ulimit -n`), and nginx needs two.
  */
 
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -81,7 +81,7 @@ try {
   if (parts.includes('requests')) await measureRequests([...fronts, ...peers], requests);
   if (parts.includes('watchers'))
     await measureWatchers([...fronts, ...peers], pool, { watchers, rounds: requests.rounds, say });
-  // Leaders of this pool can be failed, and only who stands before it is told apart by that.
+  // Peers are excluded, because only the local cluster's leader can be made to fail.
   if (parts.includes('killed')) await measureFailover('killed', fronts, pool, failover);
   if (parts.includes('hung')) await measureFailover('hung', fronts, pool, failover);
 } finally {

@@ -1,15 +1,18 @@
-/** A closed-loop HTTP/1.1 load: every connection sends its next request when the answer to the last is complete. */
+/**
+ * A closed-loop HTTP/1.1 load generator: each connection sends its next request after the previous response
+ * completes.
+ */
 
 import net from 'node:net';
 
 export interface HttpLoad {
   readonly url: URL;
   readonly connections: number;
-  /** How long requests are started; without it until `requests` have been. */
+  /** Stops sending after this time. Default: unlimited. */
   readonly durationMs?: number;
-  /** How many requests are started; without it as many as the time allows. */
+  /** Stops after this many requests. Default: unlimited. */
   readonly requests?: number;
-  /** The n-th request of all, as bytes on the wire. */
+  /** Returns the bytes of the n-th request. */
   readonly request: (n: number) => Buffer;
 }
 
@@ -43,7 +46,7 @@ interface Counts {
   errors: number;
 }
 
-/** Answers are looked at where they arrive: all connections read into the same memory, one after the other. */
+/** All connections share one receive buffer, and responses are parsed in place. */
 const RECEIVE_BYTES = 64 * 1024;
 
 function runConnection(load: HttpLoad, until: number, histogram: Uint32Array, counts: Counts): Promise<void> {
@@ -82,7 +85,7 @@ function runConnection(load: HttpLoad, until: number, histogram: Uint32Array, co
       counts.errors++;
       resolve();
     });
-    // Whoever closes under a request has failed it.
+    // A connection closed during a request counts as an error.
     socket.on('end', () => counts.errors++);
     socket.on('close', () => resolve());
   });
@@ -93,8 +96,8 @@ const HEAD_END = Buffer.from('\r\n\r\n', 'latin1');
 const LAST_CHUNK = '0\r\n\r\n';
 
 /**
- * Finds the end of one response at a time. Invariant: `#need` is the bytes still missing once the head is known, or -1;
- * `#head` is what came before it was.
+ * Finds the end of each response. Invariant: `#need` is the number of missing body bytes, or -1 until the
+ * headers are complete; `#head` holds the header bytes received so far.
  */
 class ResponseReader {
   #head = '';
@@ -163,7 +166,7 @@ function quantile(histogram: Uint32Array, total: number, q: number): number {
   return Number.NaN;
 }
 
-/** A request's bytes; `body` for writes. */
+/** Encodes a request with an optional body. */
 export function httpRequestBytes(method: string, url: URL, path: string, body?: Buffer): Buffer {
   const length = body === undefined ? '' : `Content-Length: ${body.length}\r\n`;
   const head = Buffer.from(`${method} ${path} HTTP/1.1\r\nHost: ${url.host}\r\n${length}\r\n`);

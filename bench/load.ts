@@ -1,9 +1,10 @@
 /**
- * The load benchmark: starts a pool (three servers, two clients, a gateway), fills it, and drives each workload through
- * a server, a client and the gateway in turn, and through any endpoint named with `--peer NAME=URL`. Prints rates and
- * ratios measured side by side in one run.
+ * The load benchmark. Starts and populates a cluster (three servers, two clients, a gateway), then runs each
+ * workload through a server, a client, the gateway and every `--peer NAME=URL`. Prints throughput and ratios
+ * from the same run.
  *
- *   npm run bench -- [--seconds 3] [--connections 64] [--peer consul=http://127.0.0.1:9500,9600] [--only kv-get]
+ * npm run bench -- [--seconds 3] [--connections 64] [--peer consul=http://127.0.0.1:9500,9600] [--only
+ * kv-get]
  */
 
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -32,7 +33,7 @@ try {
   const [first] = targets;
   for (const target of targets)
     if (target === first || target.name.startsWith('peer:')) await fill(target.url);
-  // What was just written reaches the followers.
+  // Let the writes replicate to the followers.
   await new Promise((resolve) => setTimeout(resolve, 1000));
   console.log(
     `pool: 3 durable servers, 2 clients, gateway; ${options.connections} connections, ${flags.seconds} s each\n`,

@@ -1,4 +1,7 @@
-/** nginx as people put it before a pool: the stream module, round robin over the HTTP ports of the client agents. */
+/**
+ * Runs nginx as a typical TCP load balancer: the stream module, round robin over the client agents' HTTP
+ * ports.
+ */
 
 import { spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -7,7 +10,7 @@ import { join } from 'node:path';
 import { childrenOf } from './process-use.ts';
 
 const PROGRAM = process.env.NGINX ?? '/usr/sbin/nginx';
-/** Debian's package keeps the module apart; elsewhere it is usually compiled in. */
+/** Debian ships the stream module separately. Elsewhere it is usually compiled in. */
 const MODULE = '/usr/lib/nginx/modules/ngx_stream_module.so';
 const READY_WITHIN_MS = 10_000;
 
@@ -22,9 +25,9 @@ export interface NginxOptions {
   readonly port: number;
   /** Ports of the agents on this machine. */
   readonly upstreamPorts: readonly number[];
-  /** For its configuration and its log. */
+  /** The directory for the configuration and log. */
   readonly folder: string;
-  /** Most clients at once; each takes two connections. */
+  /** The maximum number of concurrent clients. Each uses two connections. */
   readonly maxClients: number;
 }
 
@@ -32,7 +35,7 @@ export function isNginxInstalled(): boolean {
   return existsSync(PROGRAM);
 }
 
-/** @throws Error when it does not listen, with its last words */
+/** @throws Error with the end of the log if nginx does not start listening */
 export async function startNginx(options: NginxOptions): Promise<Nginx> {
   const { folder, port } = options;
   mkdirSync(folder, { recursive: true });

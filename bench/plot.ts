@@ -1,4 +1,4 @@
-/** Draws what a benchmark measured as a bar chart, for the docs. */
+/** Renders benchmark results as an SVG bar chart for the docs. */
 
 import { writeFileSync } from 'node:fs';
 
@@ -7,7 +7,7 @@ export interface Chart {
   readonly unit: string;
   /** For values that differ by orders of magnitude. */
   readonly isLogarithmic?: boolean;
-  /** Such as a workload, with a value for each product. */
+  /** Bar groups, such as workloads, with one value per product. */
   readonly groups: readonly { readonly name: string; readonly values: ReadonlyMap<string, number> }[];
 }
 

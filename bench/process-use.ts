@@ -1,4 +1,4 @@
-/** What processes have used so far, read from /proc; nothing where there is none. */
+/** Reads process resource usage from /proc. Reports zero if it is unavailable. */
 
 import { readdirSync, readFileSync } from 'node:fs';
 
@@ -16,12 +16,12 @@ export function cpuUs(pids: readonly number[]): number {
   return ticks * TICK_US;
 }
 
-/** For how long its first thread was ready to go on, and the machine had no core for it, milliseconds. */
+/** The total time that the main thread was runnable but waiting for a core. */
 export function starvedMs(pid: number): number {
   return Number(readProc(pid, `task/${pid}/schedstat`).split(' ')[1] ?? 0) / 1e6;
 }
 
-/** Processes that this one has started and that still run. */
+/** The running child processes. */
 export function childrenOf(pid: number): number[] {
   const text = readProc(pid, `task/${pid}/children`).trim();
   return text === '' ? [] : text.split(' ').map(Number);
@@ -36,12 +36,12 @@ function readProc(pid: number, file: string): string {
   try {
     return readFileSync(`/proc/${pid}/${file}`, 'utf8');
   } catch {
-    // The process has ended, or this is no Linux: nothing to count.
+    // The process has exited or the system is not Linux.
     return '';
   }
 }
 
-/** CPU time of each thread so far by its ID, microseconds; the first one has the ID of the process. */
+/** CPU time in microseconds by thread ID. The main thread's ID equals the PID. */
 export function threadUs(pid: number): ReadonlyMap<number, number> {
   return new Map(
     readdirSync(`/proc/${pid}/task`).map((thread) => {

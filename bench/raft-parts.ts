@@ -1,4 +1,4 @@
-/** What the benchmark of consensus measures, part by part. */
+/** The scenarios of the Raft benchmark. */
 
 import { closeSync, existsSync, fdatasyncSync, openSync, readdirSync, writeSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
@@ -24,11 +24,11 @@ const KEYS = 1000;
 /** Operations in one transaction, Consul's limit. */
 const TXN_OPS = 64;
 const ENTRIES_BEFORE_RESTART = 100_000;
-/** Eight connections, so that the processor is not what the leader waits for. */
+/** Few enough connections that the leader is not CPU-bound. */
 const QUIET_CONNECTIONS = 8;
-/** By then a process has all its threads. */
+/** The time after which a new process has started all its threads. */
 const STARTED_MS = 200;
-/** What both programs log about their own snapshots. */
+/** Log messages that both Proconsul and Consul write for automatic snapshots. */
 const SNAPSHOT_BEGUN = 'starting snapshot up to';
 const SNAPSHOT_COMPLETE = 'snapshot complete up to';
 
@@ -40,7 +40,7 @@ export async function measurePuts(
 ): Promise<void> {
   const url = new URL((await pool.leader()).url);
   const request = (n: number) => httpRequestBytes('PUT', url, `/v1/kv/bench/${n % KEYS}`, VALUE);
-  // Long enough for the compilers of the servers to have done their work.
+  // Warm up the servers' JIT compilers.
   await runHttpLoad({
     url,
     connections: options.connections,
@@ -70,7 +70,7 @@ export async function measurePuts(
   report.set('put p50, one connection, less two syncs', { value: one.p50 - 2 * sync, unit: 'ms' });
 }
 
-/** What it takes to make one small record durable, the median of a hundred. */
+/** The median latency of 100 small writes with fdatasync. */
 function syncMs(directory: string): number {
   const file = openSync(join(directory, 'sync-probe'), 'a');
   const times: number[] = [];
@@ -86,7 +86,7 @@ function syncMs(directory: string): number {
 
 const KILLS = 5;
 
-/** From the kill of the leader until a write through a survivor succeeds. */
+/** Measures the time from killing the leader to the first successful write through another server. */
 export async function measureFailover(pool: BenchPool, options: PartOptions, report: Report): Promise<void> {
   const times: number[] = [];
   for (let i = 0; i < KILLS; i++) {
@@ -100,7 +100,7 @@ export async function measureFailover(pool: BenchPool, options: PartOptions, rep
     times.push(performance.now() - start);
     options.say(`killed ${leader.name}: ${times.at(-1)?.toFixed(0)} ms`);
     leader.restart();
-    // Until it follows again, so that the next kill leaves a quorum.
+    // Wait until it has caught up, so that the next kill leaves a quorum.
     await untilApplied(leader, await appliedIndex(survivor));
     await new Promise((resolve) => setTimeout(resolve, 2000));
   }
@@ -113,7 +113,7 @@ async function succeeds(server: BenchServer, kill: number): Promise<boolean> {
     await put(server, 'bench/failover', `after ${kill}`);
     return true;
   } catch {
-    // No leader yet, or its outcome is not known.
+    // There is no leader yet, or the write's outcome is unknown.
     return false;
   }
 }
@@ -145,7 +145,7 @@ export async function measureSnapshot(pool: BenchPool, options: PartOptions, rep
   report.set('memory of the leader', { value: residentKib(leader.pid()) / 1024, unit: 'MiB' });
 }
 
-/** Writes on a few connections until the server has completed one more snapshot of its own. */
+/** Writes on a few connections until the server completes another automatic snapshot. */
 async function putUntilSnapshot(leader: BenchServer): Promise<void> {
   const url = new URL(leader.url);
   const before = countOf(leader, SNAPSHOT_COMPLETE);
@@ -157,7 +157,7 @@ async function putUntilSnapshot(leader: BenchServer): Promise<void> {
   }
 }
 
-/** Until no snapshot that was begun is still being written. */
+/** Waits until no snapshot is in progress. */
 async function untilNothingIsWritten(leader: BenchServer): Promise<void> {
   const until = performance.now() + 60_000;
   while (countOf(leader, SNAPSHOT_COMPLETE) < countOf(leader, SNAPSHOT_BEGUN)) {
@@ -226,7 +226,10 @@ async function put(server: BenchServer, key: string, value: string): Promise<voi
   if (!response.ok) throw new Error(`put: ${response.status} ${await response.text()}`);
 }
 
-/** How far the server itself has applied the log: a read would be answered by the leader while it has nothing. */
+/**
+ * The server's own applied index. A read cannot measure it, because a server without state forwards reads to
+ * the leader.
+ */
 async function appliedIndex(server: BenchServer): Promise<number> {
   const self = await fetchJson<{ Stats: { raft?: { applied_index?: string } } }>(
     `${server.url}/v1/agent/self`,
@@ -260,7 +263,7 @@ export async function measureFollower(pool: BenchPool, options: PartOptions, rep
     return performance.now();
   });
   const histories: number[] = [];
-  // In slices, so that the load ends soon after the follower has caught up.
+  // Run the load in short slices, so that it ends soon after the follower catches up.
   while (!isCaughtUp) histories.push((await runHttpLoad({ ...load, durationMs: 1000 })).p99);
   const took = ((await caughtUp) - start) / 1000;
   report.set('new follower caught up, process start included', { value: took, unit: 's' });
@@ -270,8 +273,9 @@ export async function measureFollower(pool: BenchPool, options: PartOptions, rep
 }
 
 /**
- * Its own start and restore would take the cores from the leader, which they don't where servers have machines of their
- * own: with the least priority, what is left is what the transfer costs the leader.
+ * Gives the new server the lowest priority. Its startup and restore would otherwise compete with the leader
+ * for CPU, which does not happen on separate machines. The measurement then shows only the leader's cost of
+ * the transfer.
  */
 function leaveCoresToOthers(pid: number): void {
   const tasks = `/proc/${pid}/task`;

@@ -1,4 +1,4 @@
-/** Three servers to compare: this program's, or a real Consul's with the same flags. */
+/** Starts a three-server cluster of Proconsul or Consul with the same flags. */
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
@@ -11,7 +11,7 @@ export interface BenchServer {
   readonly dataDir: string;
   pid(): number;
   output(): string;
-  /** Kills it at once. */
+  /** Kills the server with SIGKILL. */
   crash(): Promise<void>;
   /** Starts it again after a crash. */
   restart(): void;
@@ -21,7 +21,7 @@ export interface BenchPool {
   readonly name: string;
   readonly servers: readonly BenchServer[];
   leader(): Promise<BenchServer>;
-  /** Starts a fourth server with nothing on its disk. */
+  /** Starts a fourth server with an empty data directory. */
   addServer(): Promise<BenchServer>;
   stop(): Promise<void>;
 }
@@ -63,7 +63,7 @@ export async function startProconsul(dataRoot: string, settings: BenchSettings):
     servers,
     leader: () => findLeader(servers, (i) => portsOf(i)),
     async addServer() {
-      // The fourth takes the ports behind the first three, and joins the first.
+      // The fourth server uses the next port set and joins the first.
       const joiner = startPool({
         ...options,
         servers: 1,
@@ -159,7 +159,7 @@ async function ended(child: ChildProcess): Promise<void> {
   await exited;
 }
 
-/** Asks all in turn: any of them may be down. */
+/** Queries each server in turn, because any of them may be down. */
 async function findLeader(
   servers: readonly BenchServer[],
   portsOf: (index: number) => AgentPorts,

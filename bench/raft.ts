@@ -1,12 +1,16 @@
 /**
- * The benchmark of consensus: three durable servers as processes on this machine, loaded from this one.
+ * The Raft benchmark, which runs three durable servers as local processes.
  *
- *   npm run bench:raft -- [--seconds 3] [--connections 64] [--keys 1000000] [--only puts] [--peer consul]
+ * npm run bench:raft -- [--seconds 3] [--connections 64] [--keys 1000000] [--only puts] [--peer consul]
  *
- * Parts, each to be chosen by `--only`: `puts` (rate, latency and processor time a put at the leader, many connections
- * and one), `failover` (how long after the leader is killed a write succeeds), `snapshot` (fills `--keys` keys, then the longest pause in serving while snapshots are taken), `restart`
- * (with that state and 100,000 entries after it), `follower` (a new server catches up while the leader serves).
- * `--peer consul` does the same with three real ones; PROCONSUL_CONSUL names the binary.
+ * `--only` selects parts:
+ * - `puts`: throughput, latency and CPU time per write at the leader, with many connections and with one
+ * - `failover`: time from killing the leader to the next successful write
+ * - `snapshot`: writes `--keys` keys, then measures the longest serving pause during snapshots
+ * - `restart`: restart time with that state plus 100,000 log entries
+ * - `follower`: a new server catches up while the leader serves writes
+ *
+ * `--peer consul` repeats the run with three Consul servers. PROCONSUL_CONSUL names the binary.
  */
 
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -25,7 +29,7 @@ import { type BenchPool, startConsul, startProconsul } from './raft-pool.ts';
 
 const PARTS = ['puts', 'failover', 'snapshot', 'restart', 'follower'];
 
-/** What a ratio says something about. */
+/** Matches the measurements for which a ratio is meaningful. */
 const COMPARABLE = /^(?!fdatasync|put p50, one connection, less|snapshots of its own)/;
 
 const { values: flags } = parseArgs({
@@ -44,7 +48,8 @@ const options = {
   keys: Number(flags.keys),
   say: (line: string) => console.error(`  … ${line}`),
 };
-// The threshold lets the fill be snapshotted by size, and the entries after it stay for the restart.
+// With this threshold, log size triggers snapshots during the fill, while later entries stay in the log for
+// the restart.
 const SETTINGS = { snapshotThreshold: 150_000, snapshotInterval: '5s', raftMultiplier: 5 };
 
 const own = await run('proconsul', (dataRoot) => startProconsul(dataRoot, SETTINGS));

@@ -1,9 +1,9 @@
 /**
- * Service registration at size, in one server agent: many instances with checks on many nodes, then listing them, then
- * one blocking query each for many watchers on different services, then one change for each. Prints throughput and
+ * Measures one server with a large catalog. Registers many instances with checks, lists them, opens one
+ * blocking query per watcher on distinct services, and changes each service once. Prints throughput and
  * memory per instance and per watcher.
  *
- *   npm run bench:scale -- [--instances 100000] [--nodes 1000] [--watchers 10000]
+ * npm run bench:scale -- [--instances 100000] [--nodes 1000] [--watchers 10000]
  */
 
 import { parseArgs } from 'node:util';
@@ -21,7 +21,7 @@ const { values: flags } = parseArgs({
 const instances = Number(flags.instances);
 const nodes = Number(flags.nodes);
 const watchers = Number(flags.watchers);
-/** Ten instances a service. */
+/** Ten instances per service. */
 const services = Math.max(1, Math.floor(instances / 10));
 const WRITERS = 64;
 

@@ -1,4 +1,4 @@
-/** Asks a server for one key all the time and remembers the longest wait. */
+/** Reads one key continuously and records the maximum latency. */
 
 import net from 'node:net';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
@@ -7,7 +7,7 @@ import { httpRequestBytes } from './http-load.ts';
 const PAUSE_MS = 2;
 const NS_PER_MS = 1e6;
 
-/** One connection, one request at a time. What this process's own event loop was late is taken off. */
+/** Sends one request at a time on one connection. This process's own event-loop delay is subtracted. */
 export class Probe {
   readonly #socket: net.Socket;
   readonly #request: Buffer;
@@ -23,11 +23,11 @@ export class Probe {
     this.#socket.on('connect', () => this.#send());
     this.#socket.on('data', () => this.#answered());
     this.#socket.on('error', () => {
-      // The server is gone; what was measured until then counts.
+      // The server has exited. Earlier measurements remain valid.
     });
   }
 
-  /** Milliseconds; starts over. */
+  /** Returns the maximum latency and resets it. */
   takeLongestMs(): number {
     const longest = this.#longestMs;
     this.#longestMs = 0;

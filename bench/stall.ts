@@ -1,13 +1,13 @@
 /**
- * How long a short read waits while a long one runs: one server agent with many instances and keys, asked for everything
- * it has again and again, and for one small service in between, while
- * something changes twenty times a second. Beside a Consul when given one.
+ * Measures the latency of short reads during expensive requests. One server with many instances and keys
+ * repeatedly serves a large request while a small service is read and a check changes twenty times per
+ * second. `--consul` adds a Consul run.
  *
- * `own` leaves out for how long the machine had no core for the agent's first thread or for this program: what a short read
- * would wait on a machine that does nothing else.
+ * The `own` columns exclude the time that the agent's main thread or this process waited for a core, which
+ * approximates an otherwise idle machine.
  *
- *   npm run bench:stall -- [--instances 100000] [--keys 1000000] [--seconds 5] [--consul PROGRAM]
- *     [--plot FILE.svg]
+ * npm run bench:stall -- [--instances 100000] [--keys 1000000] [--seconds 5] [--consul PROGRAM] [--plot
+ * FILE.svg]
  */
 
 import { spawn } from 'node:child_process';
@@ -33,7 +33,7 @@ const WRITERS = 32;
 const OPERATIONS = 64;
 const SERVICES = Math.max(1, Math.floor(instances / 10));
 
-/** By what the table calls them; the one that deletes comes last. */
+/** The expensive requests by table label. The deletion must come last. */
 const LONG_REQUESTS = {
   'nothing else': '',
   'all checks': '/v1/health/state/any',
@@ -47,12 +47,12 @@ const LONG_REQUESTS = {
   'the deletion of all keys': 'DELETE /v1/kv/?recurse',
 };
 
-/** Starts programs in place of this one, which would stand still for it. */
+/** A shell spawns curl, because spawning it from this process would block the event loop. */
 const READ_EACH_LINE =
   'while read -r method url; do curl -sf -X "$method" -o /dev/null -w "%{time_total}\\n" "$url" || exit; done';
 const dispatcher = new Agent({ connections: WRITERS });
 
-/** What one short read in a thousand takes beside each long one, by product. */
+/** The p99.9 latency of short reads, by expensive request and product. */
 const waited = new Map<string, Map<string, number>>();
 await measure('proconsul');
 if (flags.consul !== undefined) await measure('consul', flags.consul);
@@ -82,7 +82,10 @@ async function measure(name: string, program?: string): Promise<void> {
   }
 }
 
-/** Short reads one after the other while the long one runs without a break; '' for none. */
+/**
+ * Runs sequential short reads while the expensive request repeats continuously. '' runs the short reads
+ * alone.
+ */
 async function compete(
   base: string,
   pid: number,
@@ -120,7 +123,7 @@ async function compete(
     await (await request(`${base}/v1/health/service/service-1`, { dispatcher })).body.dump();
     const tookMs = performance.now() - startMs;
     shortMs.push(tookMs);
-    // They may have been ready at the same time.
+    // Subtract only the larger wait, because the two may overlap.
     ownMs.push(tookMs - Math.max(starvedMs(pid) - before[0], starvedMs(process.pid) - before[1]));
     await new Promise((resolve) => setTimeout(resolve, 1));
   }

@@ -1,8 +1,9 @@
 /**
- * What each thread of an agent spends on a request, by the number of threads that take HTTP connections and answer DNS: so
- * a machine with two cores can tell where many would end. Linux only: times are read from /proc.
+ * Measures CPU time per request in each agent thread for different numbers of HTTP and DNS worker threads.
+ * This lets a two-core machine estimate the throughput limit with more cores. Linux only: times are read from
+ * /proc.
  *
- *   npm run bench:threads -- [--requests 40000] [--connections 64] [--threads 0,1,2]
+ * npm run bench:threads -- [--requests 40000] [--connections 64] [--threads 0,1,2]
  */
 
 import { parseArgs } from 'node:util';
@@ -63,7 +64,9 @@ async function measure(threads: string): Promise<void> {
   }
 }
 
-/** From a socket for each question in flight: which thread gets it hangs on where it comes from. */
+/**
+ * Uses one socket per in-flight query, because the source address and port determine the receiving thread.
+ */
 async function askDns(port: number, type: number, durationMs: number): ReturnType<Run> {
   const load = { host: '127.0.0.1', port, name: 'bench.service.consul', type, inFlight: 1, durationMs };
   const results = await Promise.all(Array.from({ length: connections }, () => runDnsLoad(load)));

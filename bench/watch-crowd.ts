@@ -1,11 +1,11 @@
-/** Many blocking queries of one service, each on a connection of its own, that ask again whenever they are woken. */
+/** A group of blocking queries on one service, each on its own connection. */
 
 import { readFileSync } from 'node:fs';
 import net from 'node:net';
 
 export interface CrowdOptions {
   readonly url: URL;
-  /** What is watched; a path without a query. */
+  /** The path to watch, without a query string. */
   readonly path: string;
   readonly watchers: number;
   readonly say: (line: string) => void;
@@ -13,19 +13,19 @@ export interface CrowdOptions {
 
 export interface Wake {
   readonly woken: number;
-  /** Watchers that got anything but the whole answer with news. */
+  /** The number of watchers that did not receive a complete response with a new index. */
   readonly errors: number;
-  /** Milliseconds since the change was sent, ascending, one for each that was woken. */
+  /** Each woken watcher's latency since the change was sent, ascending. */
   readonly tookMs: Float64Array;
 }
 
 /** Connections being opened at a time. */
 const OPENING = 100;
-/** For what else a process has open. */
+/** File descriptors reserved for other uses. */
 const SPARE_DESCRIPTORS = 100;
 const WOKEN_WITHIN_MS = 30_000;
 
-/** As many of the wanted watchers as this process, and another with the same limit, have descriptors for. */
+/** Caps the number of watchers at the process's file descriptor limit. */
 export function affordableWatchers(wanted: number): number {
   const limit = Number(/Max open files\s+(\d+)/.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1]);
   return Math.min(wanted, limit - SPARE_DESCRIPTORS);
@@ -46,7 +46,9 @@ export class WatchCrowd {
     this.#tookMs = new Float64Array(options.watchers);
   }
 
-  /** Opens the connections. They have asked when this returns; whether they wait yet is the other side's to say. */
+  /**
+   * Opens the connections and sends the queries. The server may not have processed them when this returns.
+   */
   async open(): Promise<void> {
     const { watchers } = this.#options;
     this.#index = await this.#currentIndex();
@@ -80,7 +82,7 @@ export class WatchCrowd {
     };
   }
 
-  /** All ask again. */
+  /** Sends a new blocking query on every connection. */
   async watch(): Promise<void> {
     this.#index = await this.#currentIndex();
     for (const socket of this.#sockets) if (!socket.destroyed) socket.write(this.#question());
@@ -121,7 +123,7 @@ export class WatchCrowd {
     });
   }
 
-  /** Counts whole answers with news as wake-ups, everything else as an error. */
+  /** Counts complete responses with a new index as wake-ups and all others as errors. */
   #reader(): (size: number, bytes: Uint8Array) => boolean {
     let head = '';
     let missing = 0;
@@ -144,10 +146,10 @@ export class WatchCrowd {
   }
 }
 
-/** Answers are looked at where they arrive: all connections read into the same memory, one after the other. */
+/** All connections share one receive buffer, and responses are parsed in place. */
 const received = Buffer.allocUnsafeSlow(64 * 1024);
 
-/** Nearest rank; NaN of nothing. */
+/** The nearest-rank quantile, or NaN for an empty array. */
 export function quantileOf(ascending: Float64Array, q: number): number {
   return ascending[Math.ceil(ascending.length * q) - 1] ?? Number.NaN;
 }
