@@ -23,16 +23,21 @@ export function metricsFilter(settings: Config['telemetry']): MetricsFilter {
 }
 
 const gauge = (name: string, unit: string, help: string) => defineMetric('gauge', name, unit, help);
-const ALLOCATED = gauge('runtime.alloc_bytes', 'bytes', 'Memory that objects take.');
-const RESIDENT = gauge('runtime.sys_bytes', 'bytes', 'Memory that the process takes of the machine.');
+const ALLOCATED = gauge('runtime.alloc_bytes', 'bytes', 'JavaScript heap in use.');
+const RESIDENT = gauge('runtime.sys_bytes', 'bytes', 'Resident memory of the process.');
 const HANDLES = gauge(
   'runtime.num_goroutines',
   'handles',
-  'Open sockets, timers and requests to the system.',
+  'Open sockets, timers and pending system requests.',
 );
 const GC_RUNS = gauge('runtime.total_gc_runs', 'runs', 'Garbage collections since the start.');
-const GC_TIME = gauge('runtime.total_gc_pause_ns', 'ns', 'Time that all garbage collections took together.');
-const GC_PAUSE = defineMetric('sample', 'runtime.gc_pause_ns', 'ns', 'Time that a garbage collection took.');
+const GC_TIME = gauge('runtime.total_gc_pause_ns', 'ns', 'Total garbage collection pause time.');
+const GC_PAUSE = defineMetric(
+  'sample',
+  'runtime.gc_pause_ns',
+  'ns',
+  'Duration of a garbage collection pause.',
+);
 
 /** Follows the process. @returns ends that */
 export function collectRuntime(metrics: Metrics): () => void {
@@ -66,9 +71,9 @@ const members = (name: string, help: string) =>
 const MEMBER_COUNTERS = {
   'member-join': members('join', 'Agents that joined, or came back.'),
   'member-leave': members('left', 'Agents that left.'),
-  'member-failed': members('failed', 'Agents that failed. Many at once: look at the network.'),
+  'member-failed': members('failed', 'Agents that failed. A spike suggests a network problem.'),
   'member-update': members('update', 'Agents that changed their tags.'),
-  'member-reap': members('reap', 'Agents that were forgotten after they had been away for long.'),
+  'member-reap': members('reap', 'Failed or departed agents that were reaped from the member list.'),
 };
 const EVENTS = defineMetric('counter', 'serf.events', 'events', 'User events that arrived.');
 
@@ -85,7 +90,7 @@ export function collectPool(metrics: Metrics, pool: GossipPool): void {
 }
 
 const queue = (name: string, what: string) =>
-  defineMetric('sample', `serf.queue.${name}`, 'messages', `${what} that still have to be passed on.`);
+  defineMetric('sample', `serf.queue.${name}`, 'messages', `${what} queued for gossip.`);
 /** By the name in a pool's statistics. */
 const QUEUES = {
   event_queue: queue('Event', 'User events'),
@@ -95,7 +100,7 @@ const QUEUES = {
 const HEALTH = gauge(
   'memberlist.health.score',
   '0 to 7',
-  'How late this agent is with its own gossip: 0 is well, more means a busy machine or lost packets.',
+  'Local gossip health. 0 is healthy; higher values indicate an overloaded host or packet loss.',
 );
 
 /** Looks at a pool's queues and health before every report. */
