@@ -1,4 +1,4 @@
-/** The process around the commands: when it ends, and what a signal does to it. */
+/** Process exit and signal handling of the CLI. */
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -30,7 +30,7 @@ function start(args: readonly string[]) {
   return { child, ended };
 }
 
-test('a signal ends a command that waits for an answer', async () => {
+test('a signal terminates a command that is waiting for a response', async () => {
   const asked = Promise.withResolvers<void>();
   agent = await startFakeAgent({
     'GET /v1/kv/*': () => {
@@ -44,7 +44,7 @@ test('a signal ends a command that waits for an answer', async () => {
   expect(await ended).toEqual({ code: null, signal: 'SIGINT', err: '' });
 });
 
-test('SIGUSR1 opens no debugger', async () => {
+test('SIGUSR1 does not start the inspector', async () => {
   const asked = Promise.withResolvers<void>();
   const answer = Promise.withResolvers<Answer>();
   agent = await startFakeAgent({
@@ -60,7 +60,7 @@ test('SIGUSR1 opens no debugger', async () => {
   expect(await ended).toEqual({ code: 1, signal: null, err: 'Error! No key exists at: a\n' });
 });
 
-test('a command that has failed ends though its answer still comes', async () => {
+test('a failed command exits while its response is still streaming', async () => {
   agent = await startFakeAgent({ 'GET /v1/snapshot': { body: 'begin', staysOpen: true } });
   const { ended } = start(['snapshot', 'save', '/nonexistent/folder/x']);
   expect(await ended).toEqual({

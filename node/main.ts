@@ -9,8 +9,8 @@ import { rootCommand } from './cli/root.ts';
 const args = process.argv.slice(2);
 
 /**
- * From the first look at it on, signals interrupt the command instead of ending the process. Commands that never look,
- * such as a plain request to an agent that hangs, end at once.
+ * Installs the signal handlers on first use, after which signals abort the command instead of killing the
+ * process. Commands that never use it, such as a simple request to a hung agent, terminate immediately.
  */
 const interrupted = once((): AbortSignal => {
   const interruption = new AbortController();
@@ -34,18 +34,18 @@ const io: CliIo = {
   },
 };
 
-// A reader that goes away, such as `head`, is no failure.
+// A closed pipe, as with `head`, is not an error.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code !== 'EPIPE') throw error;
 });
 
-// Node would open a debugger for everybody on this machine. What agents do with this signal is theirs to say.
+// By default Node would open an inspector to all local users. The agent adds its own handler for this signal.
 process.on('SIGUSR1', () => undefined);
 
-// Not awaited here: the single executable is no ES module, which alone may.
+// No top-level await: the single executable is bundled as CommonJS.
 void dispatch(rootCommand, args, io).then((code) => {
   process.exitCode = code;
-  // Whatever still holds the event loop open must not keep a command alive that is done; what is written must get out.
+  // Exit once the output is flushed, even if open handles would keep the event loop alive.
   if (args[0] === 'agent') realEnv.clock.setTimer(200, () => process.exit());
   process.stdout.write('', () => process.stderr.write('', () => process.exit()));
 });

@@ -4,7 +4,7 @@ import { SimulatedClock } from '../shared/simulated-env.ts';
 import { eventually } from '../shared/testing/eventually.ts';
 import { keepServing } from './threads.ts';
 
-/** Does as it is told; whoever is to be `broken` never gets to listen. */
+/** A worker controlled by messages. A `broken` one fails before it listens. */
 const PROGRAM = `
   const { parentPort, workerData } = require('node:worker_threads');
   if (workerData === 'broken') throw new Error('no way');
@@ -30,7 +30,7 @@ function keep(count: number, workerData: () => unknown = () => undefined) {
   return { clock, failures, heard, serving };
 }
 
-test('a thread that ends is replaced until all are told to close', async () => {
+test('replaces an exited worker until the pool closes', async () => {
   const { clock, heard, ...kept } = keep(2);
   const serving = await kept.serving;
   serving.tell({ kind: 'hello' });
@@ -46,7 +46,7 @@ test('a thread that ends is replaced until all are told to close', async () => {
   expect(clock.fireNext()).toBe(false);
 });
 
-test('one that ends after it has served for a while is replaced at once', async () => {
+test('replaces a long-running worker without delay', async () => {
   const { clock, heard, ...kept } = keep(1);
   const serving = await kept.serving;
   clock.advance(1000);
@@ -59,7 +59,7 @@ test('one that ends after it has served for a while is replaced at once', async 
   await serving.close({ kind: 'close' }, 0);
 });
 
-test('one that hangs is not waited for', async () => {
+test('terminates a worker that hangs on close', async () => {
   const { clock, ...kept } = keep(1);
   const serving = await kept.serving;
   serving.tell({ kind: 'hang' });
@@ -68,7 +68,7 @@ test('one that hangs is not waited for', async () => {
   await closed;
 });
 
-test('one that fails before it listens ends them all', async () => {
+test('a startup failure terminates all workers', async () => {
   let started = 0;
   const { clock, failures, serving } = keep(2, () => (started++ === 1 ? 'broken' : 'good'));
   await expect(serving).rejects.toThrow('no way');

@@ -1,4 +1,4 @@
-/** Threads that run a program of their own. */
+/** Starts and supervises worker threads. */
 
 import { basename } from 'node:path';
 import { getAsset, isSea } from 'node:sea';
@@ -6,9 +6,9 @@ import { Worker } from 'node:worker_threads';
 import type { Clock } from '../shared/env.ts';
 
 /**
- * @param source of the program, seen from the file that starts it; built, the two lie beside each other, and the single
- *   executable carries the program inside itself
- * @param from `import.meta.url` of that file
+ * @param source the worker's entry file, relative to the calling module. In a build the two are siblings, and
+ * the single executable embeds the worker as an asset.
+ * @param from `import.meta.url` of the calling module
  */
 export function startThread(source: string, from: string, workerData: unknown): Worker {
   const built = `${basename(source, '.ts')}.js`;
@@ -16,32 +16,35 @@ export function startThread(source: string, from: string, workerData: unknown): 
   return new Worker(new URL(from.endsWith('.ts') ? source : built, from), { workerData });
 }
 
-/** Between the start of a thread and that of the one in its place. */
+/** Minimum time between the start of a worker and the start of its replacement. */
 const RESTART_MS = 1000;
 const HANGS_MS = 2000;
 
-/** What every thread that serves somebody says: once it listens, and once it has closed. */
+/** The lifecycle messages that every supervised worker sends. */
 export type FromServing = { readonly kind: 'listening' } | { readonly kind: 'closed' };
 
 export interface ServingOptions<From> {
   readonly count: number;
   readonly clock: Clock;
   readonly start: () => Worker;
-  /** Told whatever else they say. */
+  /** Receives all other messages from the workers. */
   readonly heard: (message: Exclude<From, FromServing>, worker: Worker) => void;
   readonly failed: (error: unknown) => void;
 }
 
 export interface ServingThreads<To> {
   tell(message: To): void;
-  /** Resolves when all have ended. @param graceMs what they may take for it; who hangs is ended soon after */
+  /**
+   * Resolves when all workers have exited. @param graceMs shutdown time; hung workers are terminated shortly
+   * after
+   */
   close(message: To, graceMs: number): Promise<void>;
 }
 
 /**
- * Has threads serve until they are told to close. One that ends before is replaced.
+ * Runs workers until the pool is closed, and replaces any that exit earlier.
  *
- * @throws what the first ones fail with before they listen
+ * @throws the error of an initial worker that fails before it listens
  */
 export async function keepServing<To, From extends { readonly kind: string }>({
   clock,
@@ -73,7 +76,7 @@ export async function keepServing<To, From extends { readonly kind: string }>({
       const waitMs = Math.max(0, startedMs + RESTART_MS - clock.monotonicMs());
       if (!isClosing) clock.setTimer(waitMs, () => !isClosing && begin());
     });
-    // One that takes the place of another is not waited for.
+    // The promise of a replacement worker is never awaited.
     listening.promise.catch(() => undefined);
     return listening.promise;
   };

@@ -1,4 +1,4 @@
-/** What the agent itself counts: its process, and the members of its gossip pools. */
+/** Runtime and gossip pool metrics. */
 
 import { hostname } from 'node:os';
 import { PerformanceObserver } from 'node:perf_hooks';
@@ -8,7 +8,7 @@ import type { GossipPool } from '../gossip/types.ts';
 
 export function createMetrics(settings: Config['telemetry']): Metrics {
   const { dogstatsd, prometheusRetentionMs, statsd, statsite } = settings;
-  // Only who collects from many agents needs to be told which one it is.
+  // The hostname is needed only by external collectors, to distinguish agents.
   const isCollected = prometheusRetentionMs > 0 || [dogstatsd, statsd, statsite].some(Boolean);
   return new Metrics({
     prefix: settings.prefix,
@@ -39,7 +39,7 @@ const GC_PAUSE = defineMetric(
   'Duration of a garbage collection pause.',
 );
 
-/** Follows the process. @returns ends that */
+/** Collects process metrics. @returns a stop function */
 export function collectRuntime(metrics: Metrics): () => void {
   const [allocated, system] = [metrics.gauge(ALLOCATED), metrics.gauge(RESIDENT)];
   const [handles, runs, pauses] = [metrics.gauge(HANDLES), metrics.gauge(GC_RUNS), metrics.gauge(GC_TIME)];
@@ -77,7 +77,7 @@ const MEMBER_COUNTERS = {
 };
 const EVENTS = defineMetric('counter', 'serf.events', 'events', 'User events that arrived.');
 
-/** Follows a pool until it is shut down. */
+/** Counts a pool's events until it shuts down. */
 export function collectPool(metrics: Metrics, pool: GossipPool): void {
   const counters = new Map(
     Object.entries(MEMBER_COUNTERS).map(([kind, definition]) => [kind, metrics.counter(definition)]),
@@ -91,7 +91,7 @@ export function collectPool(metrics: Metrics, pool: GossipPool): void {
 
 const queue = (name: string, what: string) =>
   defineMetric('sample', `serf.queue.${name}`, 'messages', `${what} queued for gossip.`);
-/** By the name in a pool's statistics. */
+/** Keyed by the name in the pool's statistics. */
 const QUEUES = {
   event_queue: queue('Event', 'User events'),
   intent_queue: queue('Intent', 'Joins and leaves'),
@@ -103,7 +103,7 @@ const HEALTH = gauge(
   'Local gossip health. 0 is healthy; higher values indicate an overloaded host or packet loss.',
 );
 
-/** Looks at a pool's queues and health before every report. */
+/** Samples a pool's queue lengths and health score before every report. */
 export function collectPoolStats(metrics: Metrics, pool: GossipPool): void {
   const queues = Object.entries(QUEUES).map(
     ([row, definition]) => [row, metrics.sample(definition)] as const,

@@ -1,4 +1,4 @@
-/** Hand-written stand-ins for what the HTTP routes talk to, and a server of them on a free port. */
+/** Fakes for the dependencies of the HTTP routes, and a test server that uses them. */
 
 import { request as httpRequest, type IncomingHttpHeaders } from 'node:http';
 import { noPathToDatacenter, notFound, refused } from '../../shared/errors.ts';
@@ -35,15 +35,15 @@ export interface BackendCall {
 
 type Answer = (args: never, options: ReadOptions) => unknown;
 
-/** Answers from a table of functions by endpoint name; remembers every call. */
+/** Responds from a table of stubs keyed by endpoint name, and records every call. */
 export class FakeBackend implements Backend {
   readonly calls: BackendCall[] = [];
   readonly answers = new Map<string, Answer>();
   meta: ReadMeta = { index: 7, knownLeader: true, lastContactMs: 0 };
-  /** On which its JSON stands; undefined: it may be given once. */
+  /** The cache validity conditions of JSON replies. Undefined makes them uncacheable. */
   terms: string | undefined;
 
-  /** What an endpoint gives from now on: a value, or a function that may throw or return a promise. */
+  /** Stubs an endpoint with a function that may throw or return a promise. */
   answer(endpoint: string, answer: Answer): void {
     this.answers.set(endpoint, answer);
   }
@@ -94,7 +94,7 @@ export class FakeBackend implements Backend {
   }
 }
 
-/** A bare agent that keeps what it is given. Calls with nothing to keep are noted in `journal`. */
+/** A minimal in-memory agent. Calls that store nothing are recorded in `journal`. */
 export class FakeAgent implements AgentApi {
   readonly journal: string[] = [];
   readonly serviceTable = new Map<string, Service>();
@@ -177,7 +177,7 @@ export class FakeAgent implements AgentApi {
     return this.#watchers.get(serviceId)?.size ?? 0;
   }
 
-  /** Puts or (undefined) drops a local service and wakes who waits for it. */
+  /** Sets a local service, or removes it if undefined, and notifies its watchers. */
   setService(id: string, service: Service | undefined): void {
     if (service === undefined) this.serviceTable.delete(id);
     else this.serviceTable.set(id, service);
@@ -247,9 +247,9 @@ export class FakeAgent implements AgentApi {
     return this.#eventWaiters.size;
   }
 
-  /** What `saveSnapshot` gives and `restoreSnapshot` got. */
+  /** Returned by `saveSnapshot` and overwritten by `restoreSnapshot`. */
   archive: Buffer = Buffer.alloc(0);
-  /** Thrown in the middle of the archive, or in place of taking it. */
+  /** Thrown midway through a save, or at the start of a restore. */
   snapshotFailure: Error | undefined;
 
   async saveSnapshot(options: SnapshotOptions): Promise<SavedSnapshot> {
@@ -363,10 +363,9 @@ export function localCheck(id: string, changes: Partial<HealthCheck> = {}): Heal
   };
 }
 
-/** Everybody may do everything. */
+/** Dependencies for an agent with ACLs disabled. */
 export const NO_ACCESS_CONTROL = { callers: EVERYBODY, tokens: new AgentTokens(DEFAULT_CONFIG.acl.tokens) };
 
-/** Of an agent that was told nothing. */
 export const DEFAULT_HTTP_CONFIG: HttpConfig = {
   ...DEFAULT_CONFIG,
   nodeName: '',
@@ -381,12 +380,12 @@ export interface TestServer {
   readonly env: ReturnType<typeof simulatedEnv>;
 }
 
-/** Who takes the connections, and where; port 0, the default, is a free one. With `tls` HTTPS is spoken. */
+/** Listener options. The default port 0 picks a free port, and `tls` enables HTTPS. */
 interface TestFront extends Pick<HttpServerOptions, 'standing' | 'threads' | 'tls'> {
   readonly port?: number;
 }
 
-/** A server on the loopback whose time stands still. */
+/** Starts a loopback server with a simulated clock. */
 export async function startTestServer(
   config: Partial<HttpConfig> = {},
   overrides: Partial<HttpDependencies> = {},
@@ -421,13 +420,13 @@ export interface TestAnswer {
 
 export interface TestRequest {
   readonly headers?: Readonly<Record<string, string>>;
-  /** Sent with its length announced; a list of pieces is sent chunked. */
+  /** Sent with Content-Length, or chunked if it is a list. */
   readonly body?: string | Uint8Array | readonly string[];
-  /** The client gives up when it fires. */
+  /** Aborts the request. */
   readonly signal?: AbortSignal;
 }
 
-/** Sends one request on a connection of its own, with the path as it stands. */
+/** Sends one request on a new connection, without normalizing the path. */
 export function send(
   server: TestServer,
   method: string,

@@ -9,9 +9,9 @@ const UI_DISABLED =
   'Consul Agent: UI disabled. To enable, set ui_config.enabled=true in the agent configuration and restart.';
 
 /**
- * What a path without an endpoint answers.
+ * Responds to a path that matches no API endpoint.
  *
- * @param ifNoneMatch the request's header of that name
+ * @param ifNoneMatch the request's If-None-Match header
  */
 export function unroutedReply(
   method: string,

@@ -1,14 +1,14 @@
-/** Unix sockets on which the API is served: whose they are, and who may use them. */
+/** Unix socket listeners with configurable ownership and permissions. */
 
 import { execFileSync } from 'node:child_process';
 import { chmodSync, chownSync, lstatSync, unlinkSync } from 'node:fs';
 import type { Server } from 'node:net';
 
-/** Each '' leaves it as the system makes it. */
+/** An empty field keeps the system default. */
 export interface SocketRights {
-  /** Name or number. */
+  /** User name or numeric ID. */
   readonly user: string;
-  /** Number. */
+  /** Numeric group ID. */
   readonly group: string;
   /** Octal. */
   readonly mode: string;
@@ -17,8 +17,9 @@ export interface SocketRights {
 const NOBODY_CARES: SocketRights = { user: '', group: '', mode: '' };
 
 /**
- * Begins to listen; `listening` follows. Nobody can connect before the socket has its owner and rights.
- * @throws Error when it can't be given to that owner
+ * Starts listening; the server then emits 'listening'. No client can connect until the owner and mode are
+ * set.
+ * @throws Error if the owner cannot be set
  */
 export function listenAtPath(server: Server, path: string, rights?: SocketRights): void {
   removeStaleSocket(path);
@@ -33,12 +34,12 @@ export function listenAtPath(server: Server, path: string, rights?: SocketRights
   } finally {
     process.umask(usual);
   }
-  if (lstatSync(path, { throwIfNoEntry: false }) === undefined) return; // `error` follows.
+  if (lstatSync(path, { throwIfNoEntry: false }) === undefined) return; // The server emits 'error'.
   chownSync(path, userNumber(user), group === '' ? -1 : Number(group));
   chmodSync(path, mode === '' ? 0o777 & ~usual : Number.parseInt(mode, 8));
 }
 
-/** A socket that an earlier run left behind would stand in the way, as would nothing else of that name. */
+/** Removes a socket left by an earlier run. Other file types are never removed. */
 function removeStaleSocket(path: string): void {
   const found = lstatSync(path, { throwIfNoEntry: false });
   if (found?.isSocket()) unlinkSync(path);

@@ -1,21 +1,24 @@
-/** Request paths as Go's server sees them: decoded once, cleaned by redirect, checked for characters nobody can print. */
+/**
+ * Request path handling as in Go's server: decode once, normalize by redirect, detect non-printable
+ * characters.
+ */
 
 /** A request target split at the first `?`; `path` is decoded. */
 export interface RequestTarget {
   readonly path: string;
   /** '' when there is none. */
   readonly rawQuery: string;
-  /** The path may not be what `cleanPath` makes of it. */
+  /** `cleanPath` may change the path. */
   readonly mayBeUnclean: boolean;
   /** Every character is printable. */
   readonly isPrintable: boolean;
 }
 
 /**
- * Splits and decodes a request target. One pass over the characters serves the usual case.
+ * Splits and decodes a request target, in a single pass in the common case.
  *
- * @returns undefined when an escape is malformed, or the decoded bytes are no UTF-8: keys are text here, and replacing
- *   bytes would let two keys fall together
+ * @returns undefined for a malformed escape or invalid UTF-8. Keys are strings, so replacing invalid bytes
+ * could make distinct keys collide.
  */
 export function parseTarget(url: string): RequestTarget | undefined {
   const target = url.charCodeAt(0) === SLASH ? url : withoutOrigin(url);
@@ -62,7 +65,7 @@ const DELETE = 0x7f;
 /** Go's `unicode.IsPrint`: letters, marks, numbers, punctuation, symbols and the plain space. */
 const NOT_PRINTABLE = /[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/u;
 
-/** The absolute form (`http://host/path`) that proxies send. Anything else is not a path that we serve. */
+/** Strips the origin from the absolute form (`http://host/path`) that proxies send. */
 function withoutOrigin(url: string): string {
   const authority = url.indexOf('://');
   if (authority === -1) return url;
@@ -78,7 +81,7 @@ function decodeTarget(rawPath: string, rawQuery: string): RequestTarget | undefi
 
 function decodePath(raw: string): string | undefined {
   try {
-    // Node hands over bytes above 127 as Latin-1; on the wire they are UTF-8.
+    // Node decodes bytes above 127 as Latin-1, but clients send UTF-8.
     const text = /[\x80-\xff]/.test(raw) ? utf8FromLatin1(raw) : raw;
     return decodeURIComponent(text);
   } catch {

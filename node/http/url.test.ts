@@ -57,7 +57,7 @@ describe('QueryString', () => {
     expect(() => new QueryString(raw)).toThrow(QuerySyntaxError);
   });
 
-  test('escapes that are no UTF-8 are replaced', () => {
+  test('replaces escapes that are invalid UTF-8', () => {
     expect(new QueryString('note=a%ffb').get('note')).toBe('a\ufffdb');
   });
 

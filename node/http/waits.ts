@@ -1,4 +1,4 @@
-/** The waits of blocking queries: each ends when its client goes away, all end when the server closes. */
+/** Tracks blocking queries and aborts them on client disconnect or server shutdown. */
 
 import { ConsulError } from '../../shared/errors.ts';
 import type { Outgoing } from './message.ts';
@@ -8,12 +8,12 @@ export class Waits {
   #isClosing = false;
   readonly #open = new Set<AbortController>();
 
-  /** Nothing new may wait; answers close their connection. */
+  /** While closing, new blocking queries are aborted and responses close their connection. */
   get isClosing(): boolean {
     return this.#isClosing;
   }
 
-  /** A signal whose abort reason is a `ConsulError` that says what to answer. */
+  /** Returns a signal whose abort reason is the `ConsulError` to respond with. */
   begin(response: Outgoing): AbortSignal {
     const controller = new AbortController();
     if (this.#isClosing) {
@@ -34,7 +34,7 @@ export class Waits {
   }
 }
 
-/** The answer to this failure has nobody to read it. */
+/** Never sent, since the client has disconnected. */
 function clientGone(): ConsulError {
   return new ConsulError('internal', 500, 'client closed the connection', { applied: 'no' });
 }

@@ -15,7 +15,7 @@ const SERVICE = {
   TaggedAddresses: { wan: { Address: '203.0.113.9', Port: 8080 } },
 };
 
-test('only for another datacenter, and only when configured', () => {
+test('translates only for a remote datacenter and only when enabled', () => {
   const config = { ...DEFAULT_HTTP_CONFIG, datacenter: 'dc1', translateWanAddrs: true };
   expect(translatesWan(config, 'dc2')).toBe(true);
   expect(translatesWan(config, 'dc1')).toBe(false);
@@ -23,7 +23,7 @@ test('only for another datacenter, and only when configured', () => {
   expect(translatesWan({ ...config, translateWanAddrs: false }, 'dc2')).toBe(false);
 });
 
-test('nodes and services of health entries, whose originals stay', () => {
+test('translates health entries without mutating the input', () => {
   const entries = [{ Node: NODE, Service: SERVICE, Checks: [] }];
   expect(withWanAddresses(entries)).toEqual([
     {
@@ -35,7 +35,7 @@ test('nodes and services of health entries, whose originals stay', () => {
   expect(NODE.Address).toBe('10.0.0.1');
 });
 
-test('catalog rows: the node’s address and the service’s apart', () => {
+test('translates the node and service addresses of catalog rows separately', () => {
   const row = {
     Node: 'n',
     Address: '10.0.0.1',
@@ -52,7 +52,7 @@ test('catalog rows: the node’s address and the service’s apart', () => {
   ]);
 });
 
-test('a node’s services by ID or as a list', () => {
+test("translates a node's services in a map or a list", () => {
   const moved = { ...SERVICE, Address: '203.0.113.9', Port: 8080 };
   expect(withWanAddresses({ Node: NODE, Services: { web: SERVICE } })).toMatchObject({
     Services: { web: moved },
@@ -61,7 +61,7 @@ test('a node’s services by ID or as a list', () => {
   expect(withWanAddresses(null)).toBeNull();
 });
 
-test('what has no tagged addresses stays', () => {
+test('leaves entries without tagged addresses unchanged', () => {
   const bare = { Node: 'n', Address: '10.0.0.1', TaggedAddresses: null };
   expect(withWanAddresses([bare])).toEqual([bare]);
   expect(withWanAddresses({ consul: [] })).toEqual({ consul: [] });

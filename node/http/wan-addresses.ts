@@ -1,16 +1,16 @@
-/** `translate_wan_addrs`: answers about another datacenter show the addresses under which it is reached from here. */
+/** `translate_wan_addrs`: substitutes WAN addresses in responses from other datacenters. */
 
 import { isEmptyJson, renderJson } from '../../shared/json.ts';
 import type { Backend, JsonReply, ReadOptions } from '../rpc/backend.ts';
 import type { ReadEndpoint } from '../rpc/endpoint.ts';
 import type { HttpConfig } from './options.ts';
 
-/** Whether what comes from this datacenter ('' is the agent's own) is shown with its WAN addresses. */
+/** Whether results from this datacenter ('' for the local one) need translation. */
 export function translatesWan(config: HttpConfig, datacenter: string): boolean {
   return config.translateWanAddrs && datacenter !== '' && datacenter !== config.datacenter;
 }
 
-/** `Backend.readJson` with the addresses replaced. The text is not shared with other callers: it is made for this agent alone. */
+/** Like `Backend.readJson`, with addresses translated. The body is rendered per call and is not shared. */
 export async function readWanJson<Args, Result>(
   backend: Backend,
   endpoint: ReadEndpoint<Args, Result>,
@@ -23,8 +23,8 @@ export async function readWanJson<Args, Result>(
 }
 
 /**
- * A copy in which every node, service and catalog row with tagged addresses has its address, and a service its port,
- * replaced; whatever else is in the value stays as it is.
+ * Returns a copy in which every node, service and catalog row with tagged addresses has its address
+ * translated. Services also get their WAN port.
  */
 export function withWanAddresses(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withWanAddresses);
@@ -36,7 +36,7 @@ export function withWanAddresses(value: unknown): unknown {
   return copy;
 }
 
-/** Answers hold one node or service, or several as a list or by ID. */
+/** Recurses into fields that hold a node or service, or a list or map of them. */
 function insideOf(key: string, item: unknown): unknown {
   if (key === 'Node' || key === 'Service') return withWanAddresses(item);
   if (key !== 'Nodes' && key !== 'Services') return item;
@@ -44,7 +44,10 @@ function insideOf(key: string, item: unknown): unknown {
   return Object.fromEntries(Object.entries(item).map(([id, entry]) => [id, withWanAddresses(entry)]));
 }
 
-/** IPv6 before IPv4 before the plain `wan`, each by its WAN form or else its LAN form, as Consul prefers them. */
+/**
+ * Uses Consul's order of preference: IPv6, IPv4, then `wan`, with the WAN tag before the LAN tag in each
+ * family.
+ */
 function translate(row: Record<string, unknown>, prefix: '' | 'Service', taggedKey: string): void {
   const tagged = row[taggedKey];
   if (typeof tagged !== 'object' || tagged === null) return;
@@ -61,7 +64,7 @@ function translate(row: Record<string, unknown>, prefix: '' | 'Service', taggedK
   if (typeof port === 'number' && port !== 0 && `${prefix}Port` in row) row[`${prefix}Port`] = port;
 }
 
-/** Nodes tag with texts, services with address and port. */
+/** Tagged addresses are strings on nodes and address/port objects on services. */
 function addressText(tagged: unknown): string {
   if (typeof tagged === 'string') return tagged;
   if (typeof tagged !== 'object' || tagged === null) return '';

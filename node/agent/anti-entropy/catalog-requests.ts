@@ -1,4 +1,4 @@
-/** Anti-entropy's calls to the servers: what the catalog holds of this node, and changes to it. */
+/** Anti-entropy RPCs that read and update this node's catalog entries. */
 
 import type { Clock, Env } from '../../../shared/env.ts';
 import { noClusterLeader } from '../../../shared/errors.ts';
@@ -23,18 +23,18 @@ export interface CatalogRequestOptions {
   readonly agentToken: () => string;
   /** For items registered without a token. */
   readonly defaultToken: () => string;
-  /** For those of them that come from files. */
+  /** For items from config files that have no token. */
   readonly fileToken: () => string;
 }
 
 export interface RemoteInventory extends Inventory {
-  /** null: the catalog does not know the node. */
+  /** Null if the node is not in the catalog. */
   readonly node: Node | null;
 }
 
-/** How old the answer may be that the full sync compares with. */
+/** Maximum staleness of the catalog read for a full sync. */
 const FULL_SYNC_MAX_STALE_MS = 2_000;
-/** A registration is answered after this long even when the servers keep silent. */
+/** Bounds how long a registration waits for unresponsive servers. */
 const REQUEST_TIMEOUT_MS = 30_000;
 
 export class CatalogRequests {
@@ -58,7 +58,7 @@ export class CatalogRequests {
         backend.read(catalogNodeServices, args, read),
         backend.read(healthNodeChecks, args, read),
       ]);
-      // Without a leader a server may not have caught up with anything yet.
+      // A server without a leader may be arbitrarily stale.
       if (!services.meta.knownLeader || !checks.meta.knownLeader) throw noClusterLeader();
       const local = this.#options.state.services();
       const misnamed = Object.values(services.value?.Services ?? {}).filter(
@@ -80,7 +80,9 @@ export class CatalogRequests {
     return held !== null && isSameNode({ id, taggedAddresses, meta, locality }, held);
   }
 
-  /** Sends the items as they are now; one that is gone meanwhile is left out. @throws ConsulError */
+  /**
+   * Sends the current state of the items, skipping any that were removed in the meantime. @throws ConsulError
+   */
   async send(operation: Operation, withNode: boolean): Promise<void> {
     const isMisnamed = operation.kind === 'register-service' && this.#misnamed.delete(operation.service);
     try {

@@ -1,4 +1,7 @@
-/** Sends this node's network coordinate to the servers, at a rate that stays level while the cluster grows. */
+/**
+ * Sends this node's network coordinate to the servers, keeping the total update rate constant as the cluster
+ * grows.
+ */
 
 import type { Env, Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
@@ -14,15 +17,15 @@ export interface CoordinateSenderOptions {
   readonly backend: Backend;
   readonly nodeName: string;
   readonly datacenter: string;
-  /** null while there is none yet. */
+  /** Null until a coordinate is available. */
   readonly coordinate: () => Coordinate | null;
   readonly clusterSize: () => number;
-  /** Until the first update; one interval when absent. */
+  /** Delay before the first update. Defaults to one interval. */
   readonly firstDelayMs: number | undefined;
   readonly agentToken: () => string;
 }
 
-/** @returns what stops it */
+/** @returns a stop function */
 export function startCoordinateSender(options: CoordinateSenderOptions): () => void {
   const { env, log, backend } = options;
   let isStopped = false;

@@ -56,7 +56,7 @@ function brief(operation: Operation): string {
   }
 }
 
-/** Restores the local items, compares, and says what is to be sent. */
+/** Restores the local items, compares them with the catalog and returns the resulting operations. */
 function operationsAfterCompare(local: Inventory, remote: Inventory, compareOutput = false): string[] {
   const core = new SyncCore();
   for (const id of local.services.keys()) core.serviceSet(id, false);
@@ -119,12 +119,12 @@ describe('the comparison with the catalog', () => {
     expect(operationsAfterCompare(local, remote)).toEqual(expected);
   });
 
-  it('looks at the output when output is not deferred', () => {
+  it('compares check output when it is not deferred', () => {
     const remote = inventory([], [{ ...mem, Output: 'old' }]);
     expect(operationsAfterCompare(inventory([], [mem]), remote, true)).toEqual(['check mem']);
   });
 
-  it('takes tags over from the catalog where the service allows it, and nothing else', () => {
+  it('adopts only the tags from the catalog with EnableTagOverride', () => {
     const core = new SyncCore();
     const local = inventory(
       [service('web', { Tags: ['mine'], EnableTagOverride: true })],
@@ -140,7 +140,7 @@ describe('the comparison with the catalog', () => {
     expect(core.take(10)).toEqual([]);
   });
 
-  it('does not take tags over while an own change waits to be told', () => {
+  it('does not adopt tags while a local change is pending', () => {
     const core = new SyncCore();
     core.serviceSet('web', true);
     const mine = inventory([service('web', { Tags: ['new'], EnableTagOverride: true })]);
@@ -172,7 +172,7 @@ describe('the order of operations', () => {
     expect(core.take(10)).toEqual([]);
   });
 
-  it('holds a check back while its service is under way', () => {
+  it('holds back a check while its service is in flight', () => {
     const core = new SyncCore();
     core.serviceSet('web', true);
     const [registration] = core.take(10);
@@ -182,7 +182,7 @@ describe('the order of operations', () => {
     expect(core.take(10).map(brief)).toEqual(['check a']);
   });
 
-  it('does not deregister a service while a check of it is under way, so that the check cannot bring it back', () => {
+  it('delays deregistering a service while one of its checks is in flight', () => {
     const core = new SyncCore();
     core.serviceSet('web', false);
     core.checkSet('a', 'web', false);
@@ -202,7 +202,7 @@ describe('the order of operations', () => {
     expect(core.take(10).map(brief)).toEqual(['deregister web']);
   });
 
-  it('sends again what changed while it was under way, but never twice at once', () => {
+  it('resends an item that changed in flight, but never concurrently', () => {
     const core = new SyncCore();
     core.serviceSet('web', true);
     const [first] = core.take(10);
@@ -213,7 +213,7 @@ describe('the order of operations', () => {
     expect(core.take(10).map(brief)).toEqual(['deregister web']);
   });
 
-  it('removes the checks of a service that came back without them before it was deregistered', () => {
+  it('removes the old checks of a service that was re-registered before its deregistration was sent', () => {
     const core = new SyncCore();
     core.serviceSet('web', true);
     core.checkSet('a', 'web', true);
@@ -230,14 +230,14 @@ describe('the order of operations', () => {
     expect(core.take(10).map(brief)).toEqual(['deregister-check a']);
   });
 
-  it('tells a check of an unverified service together with the service', () => {
+  it('sends an unverified service along with its changed check', () => {
     const core = new SyncCore();
     core.serviceSet('web', false);
     core.checkSet('a', 'web', true);
     expect(core.take(10).map(brief)).toEqual(['register web a']);
   });
 
-  it('keeps what nobody answered, and forgets what was given up or refused until the next comparison', () => {
+  it('retries failed operations, and defers denied or rejected ones to the next comparison', () => {
     const core = new SyncCore();
     const outcomes = { kept: 'failed', blocked: 'given-up', bad: 'refused' } as const;
     for (const id of Object.keys(outcomes)) core.serviceSet(id, true);
@@ -274,7 +274,7 @@ describe('the order of operations', () => {
 });
 
 describe('waiting for an item', () => {
-  it('ends when the version that was asked about was tried, not an earlier one', () => {
+  it('completes when the awaited version was attempted, not an earlier one', () => {
     const core = new SyncCore();
     let tried = 0;
     core.serviceSet('web', true);
@@ -288,7 +288,7 @@ describe('waiting for an item', () => {
     expect(tried).toBe(1);
   });
 
-  it('is over at once for what is told already or unknown', () => {
+  it('completes immediately for a synced or unknown item', () => {
     const core = new SyncCore();
     let tried = 0;
     core.onServiceTried('nope', () => tried++);
@@ -299,7 +299,7 @@ describe('waiting for an item', () => {
     expect(tried).toBe(2);
   });
 
-  it('ends for everything that is not under way when nobody answers', () => {
+  it('completes for all items not in flight when the servers are unreachable', () => {
     const core = new SyncCore();
     let tried = 0;
     core.serviceSet('a', true);

@@ -1,13 +1,13 @@
 /**
- * What has to be told to the catalog: which local items it is not known to hold, and in which order they may go.
- * Knows only IDs; the driver looks the items up when it sends them.
+ * The anti-entropy state machine: tracks which local items are out of sync with the catalog and orders their
+ * updates. It stores only IDs; the driver looks up the items when it sends them.
  */
 
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import { isSameCheck, isSameService } from './same.ts';
 
 export type Operation =
-  /** A service with those of its checks that are to be told too. */
+  /** A service together with its out-of-sync checks. */
   | { readonly kind: 'register-service'; readonly service: string; readonly checks: readonly string[] }
   /** One check; its service, if any, is in the catalog. */
   | { readonly kind: 'register-check'; readonly check: string; readonly service: string }
@@ -18,55 +18,60 @@ export type Operation =
 type ItemOperation = Exclude<Operation, { kind: 'update-node' }>;
 
 /**
- * `done`: the catalog has it. `given-up`: it will not take it (permission); asking again would only be noise, so it
- * counts as told. `refused`: it would not take this one; tried again with the next full sync. `failed`: nobody answered.
+ * - `done`: the catalog was updated.
+ * - `given-up`: denied by ACLs. Retrying would only add noise, so the item counts as synced.
+ * - `refused`: rejected by the servers. Retried by the next full sync.
+ * - `failed`: no server responded.
  */
 export type Outcome = 'done' | 'given-up' | 'refused' | 'failed';
 
-/** What the agent wants, and what the catalog has, of one node. */
+/** A node's services and checks, either local or in the catalog. */
 export interface Inventory {
   readonly services: ReadonlyMap<string, Service>;
   readonly checks: ReadonlyMap<string, HealthCheck>;
 }
 
 export interface CompareOptions {
-  /** Whether an output that differs is reason enough. */
+  /** Whether a difference in check output alone triggers a sync. */
   readonly compareOutput: boolean;
   readonly nodeIsSame: boolean;
 }
 
 interface Item {
-  /** Of a service or of a check. */
+  /** A service ID or check ID. */
   readonly id: string;
   unit: Unit;
-  /** `unverified`: restored, the catalog may well have it. `removed`: gone here, not yet there. */
+  /**
+   * `unverified`: restored, and possibly in the catalog already. `told`: in sync. `removed`: deleted locally,
+   * but not yet in the catalog.
+   */
   wish: 'unverified' | 'changed' | 'told' | 'removed' | 'refused';
-  /** Bumped by each local change, so that an answer to an older one does not count. */
+  /** Incremented on each local change, so that a response for an older version is ignored. */
   version: number;
-  /** Version under way; 0 when none. */
+  /** The version in flight, or 0. */
   sending: number;
   onTried: (() => void)[];
 }
 
 /**
- * A service with its checks, or a check of the node itself: at most one operation of it is under way, so that a late check
- * cannot bring back a service that was just removed.
+ * A service with its checks, or a single node check. At most one operation per unit is in flight, so that a
+ * late check update cannot resurrect a removed service.
  */
 interface Unit {
-  /** undefined for a check of the node. */
+  /** Undefined for a node check. */
   service: Item | undefined;
-  /** By ID; those that went with their service until the catalog is told. */
+  /** Keyed by ID. Includes the checks of a removed service until the removal is synced. */
   readonly checks: Map<string, Item>;
   isBusy: boolean;
 }
 
-/** Gone items remembered at most; beyond, the next full sync finds what is left over in the catalog. */
+/** Limit on tracked removals. Beyond it, the next full sync finds the leftover catalog entries. */
 const MAX_REMOVED = 65_536;
 /** Registered by the servers themselves. */
 const SERVERS_OWN_SERVICE = 'consul';
 const SERVERS_OWN_CHECK = 'serfHealth';
 
-/** Invariant: an item with wish `changed` or `removed` that is not being sent is in a unit that is in `#dirty`. */
+/** Invariant: every `changed` or `removed` item that is not in flight belongs to a unit in `#dirty`. */
 export class SyncCore {
   readonly #services = new Map<string, Item>();
   readonly #checks = new Map<string, Item>();
@@ -77,12 +82,12 @@ export class SyncCore {
   #node: 'unverified' | 'changed' | 'told' | 'sending' = 'unverified';
   #nodeVersion = 1;
 
-  /** Version of the node's own entry that a registration is to carry; 0 when the catalog is known to have it. */
+  /** The version of the node entry to include in the next registration, or 0 if it is in sync. */
   get nodeVersionToTell(): number {
     return this.#node === 'told' ? 0 : this.#nodeVersion;
   }
 
-  /** @param isNew false for an item that was restored: it waits for the comparison */
+  /** @param isNew false for a restored item, which is not sent before the next comparison */
   serviceSet(id: string, isNew: boolean): void {
     this.#wish(this.#service(id), isNew ? 'changed' : 'unverified');
   }
@@ -101,7 +106,7 @@ export class SyncCore {
     this.#wish(this.#service(id), 'removed');
   }
 
-  /** The catalog has it as it is here, whatever was to be told. */
+  /** Marks a service as in sync and discards its pending updates. */
   serviceKnown(id: string): void {
     const service = this.#service(id);
     for (const check of service.unit.checks.values()) if (check.wish === 'removed') this.#drop(check);
@@ -112,7 +117,7 @@ export class SyncCore {
     this.#known(this.#check(id, serviceId));
   }
 
-  /** It is gone here, and the catalog needs no telling. */
+  /** Stops tracking a service without deregistering it from the catalog. */
   serviceForgotten(id: string, checkIds: readonly string[]): void {
     for (const checkId of checkIds) this.checkForgotten(checkId);
     this.#forget(this.#services.get(id));
@@ -127,7 +132,7 @@ export class SyncCore {
     this.#nodeVersion++;
   }
 
-  /** Calls back when this version of the item has been tried, or when it is known to need no trying. */
+  /** Calls back once the item's current version has been attempted or needs no sync. */
   onServiceTried(id: string, tried: () => void): void {
     addWaiter(this.#services.get(id), tried);
   }
@@ -136,7 +141,7 @@ export class SyncCore {
     addWaiter(this.#checks.get(id), tried);
   }
 
-  /** Takes up to `limit` operations that may go now and counts them as under way. */
+  /** Returns up to `limit` ready operations and marks them as in flight. */
   take(limit: number): Operation[] {
     const operations: Operation[] = [];
     for (const unit of this.#dirty) {
@@ -160,7 +165,7 @@ export class SyncCore {
     return operations;
   }
 
-  /** @param nodeVersion of the node's entry that the operation carried, 0 when none */
+  /** @param nodeVersion version of the node entry sent with the operation, or 0 */
   finished(operation: Operation, outcome: Outcome, nodeVersion: number): void {
     this.#settleNode(operation, outcome, nodeVersion);
     const sent = this.#underWay.get(operation);
@@ -171,23 +176,25 @@ export class SyncCore {
     for (const item of sent.items) this.#settle(item, outcome);
   }
 
-  /** Nobody answers: whoever waits for an item that is not under way is told that it was tried. */
+  /**
+   * Releases the waiters of all items that are not in flight, for example when the servers are unreachable.
+   */
   abandonWaiters(): void {
     for (const { checks, service } of this.#dirty)
       for (const item of service === undefined ? checks.values() : [service, ...checks.values()])
         if (item.sending === 0) tellWaiters(item);
   }
 
-  /** A check was refused because the catalog lost its service: the service goes again, with the check. */
+  /** Re-registers a service after the catalog rejected one of its checks because the service was missing. */
   serviceIsMissing(serviceId: string): void {
     const service = this.#services.get(serviceId);
     if (service !== undefined && service.wish !== 'removed') this.#wish(service, 'changed');
   }
 
   /**
-   * Compares with what the catalog holds. Items under way or already waiting to be sent are left alone.
+   * Compares local state with the catalog, skipping items that are pending or in flight.
    *
-   * @returns IDs of services whose tags are to be taken over from the catalog
+   * @returns IDs of the services that should adopt their tags from the catalog
    */
   compare(local: Inventory, remote: Inventory, options: CompareOptions): string[] {
     const tagsToAdopt: string[] = [];
@@ -242,7 +249,7 @@ export class SyncCore {
     return unit.service;
   }
 
-  /** @param serviceId '' for a check of the node; one that changes hands goes over to the other service */
+  /** @param serviceId '' for a node check. A check whose service changed moves to the new service's unit. */
   #check(id: string, serviceId: string): Item {
     const known = this.#checks.get(id);
     if (known !== undefined && (known.unit.service?.id ?? '') === serviceId) return known;
@@ -273,7 +280,7 @@ export class SyncCore {
   #known(item: Item): void {
     this.#removed.delete(item);
     item.wish = 'told';
-    // What is under way says something older.
+    // Any operation in flight is now outdated.
     item.version++;
     tellWaiters(item);
   }
@@ -284,7 +291,7 @@ export class SyncCore {
     this.#drop(item);
   }
 
-  /** A service goes with its checks. What is under way about them settles nothing any more. */
+  /** Dropping a service also drops its checks. The results of their in-flight operations no longer matter. */
   #drop(item: Item): void {
     this.#removed.delete(item);
     item.wish = 'told';
@@ -327,10 +334,10 @@ export class SyncCore {
   }
 }
 
-/** What is to be told first of a unit that is not busy. */
+/** Returns the next operation of an idle unit. */
 function nextOf({ checks, service }: Unit): ItemOperation | undefined {
   const all = [...checks.values()];
-  // A check may still be told as one of another unit's that it has been.
+  // A check may still be in flight as part of its previous unit.
   if (all.some((check) => check.sending !== 0)) return undefined;
   if (service?.wish === 'removed') return { kind: 'deregister-service', service: service.id };
   const changed = all.filter((check) => check.wish === 'changed').map((check) => check.id);
@@ -343,7 +350,7 @@ function nextOf({ checks, service }: Unit): ItemOperation | undefined {
   return gone && { kind: 'deregister-check', check: gone.id, ...at };
 }
 
-/** Carries the node's own entry when that has to be told. */
+/** Whether the operation can carry the node entry. */
 export function isRegistration(operation: Operation): boolean {
   return operation.kind !== 'deregister-service' && operation.kind !== 'deregister-check';
 }
@@ -352,7 +359,7 @@ function newItem(id: string, unit: Unit): Item {
   return { id, unit, wish: 'unverified', version: 0, sending: 0, onTried: [] };
 }
 
-/** To be told, or being told. */
+/** Whether the item is waiting to be sent or in flight. */
 function isPending(item: Item): boolean {
   return item.sending !== 0 || item.wish === 'changed' || item.wish === 'removed';
 }

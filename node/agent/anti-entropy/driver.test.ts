@@ -97,7 +97,7 @@ function setCheck(id: string, serviceId = '', status = 'critical'): void {
 const settle = () => env.clock.advanceAsync(0);
 
 describe('the first full sync', () => {
-  it('registers what was restored and removes what is unknown', async () => {
+  it('registers restored items and removes unknown ones', async () => {
     setService('web');
     setCheck('c', 'web');
     backend.services.set('old', { ...structuredClone(state.services().get('web') as Service), ID: 'old' });
@@ -122,7 +122,7 @@ describe('the first full sync', () => {
     ]);
   });
 
-  it('leaves alone what the catalog has already', async () => {
+  it('skips items that are already in the catalog', async () => {
     setService('web');
     sync.start();
     await settle();
@@ -139,7 +139,7 @@ describe('the first full sync', () => {
     expect(again.log()).toEqual([]);
   });
 
-  it('tells the node itself when there is nothing else', async () => {
+  it('registers the node even without services or checks', async () => {
     sync.start();
     await settle();
     expect(backend.log()).toEqual(['node']);
@@ -199,7 +199,7 @@ describe('full syncs', () => {
     expect(backend.services.size).toBe(1);
   });
 
-  it('do not trust a server that knows no leader', async () => {
+  it('ignore a server that has no leader', async () => {
     backend.knownLeader = false;
     setService('web');
     sync.start();
@@ -238,7 +238,7 @@ describe('changes', () => {
     backend.writes.length = 0;
   });
 
-  it('of one turn travel together', async () => {
+  it('in one event loop turn are batched', async () => {
     setService('web');
     setCheck('a', 'web');
     setCheck('b', 'web');
@@ -247,13 +247,13 @@ describe('changes', () => {
     expect(backend.log()).toEqual(['register web+a', 'deregister check:b']);
   });
 
-  it('are pushed before the one who made them is answered', async () => {
+  it('are pushed before the caller gets a response', async () => {
     setService('web');
     await sync.pushed(['web'], []);
     expect([...backend.services.keys()]).toEqual(['web']);
   });
 
-  it('of many at once are concurrent within the bound', async () => {
+  it('are sent concurrently up to the limit', async () => {
     let open = () => {};
     backend.gate = new Promise((resolve) => {
       open = resolve;
@@ -269,7 +269,7 @@ describe('changes', () => {
     expect(backend.services.size).toBe(200);
   });
 
-  it('of a status go at once, of the output alone later', async () => {
+  it('are sent immediately for status and deferred for output only', async () => {
     setCheck('mem', '', 'passing');
     await settle();
     backend.writes.length = 0;
@@ -285,7 +285,7 @@ describe('changes', () => {
     expect(backend.checks.get('mem')?.Status).toBe('warning');
   });
 
-  it('of the output take the way of a status change that follows', async () => {
+  it('to output are sent with a subsequent status change', async () => {
     setCheck('mem', '', 'passing');
     await settle();
     backend.writes.length = 0;
@@ -295,7 +295,7 @@ describe('changes', () => {
     expect(backend.log()).toEqual(['register check:mem']);
   });
 
-  it('of the output go at once when the interval is 0', async () => {
+  it('to output are sent immediately when the interval is 0', async () => {
     sync.stop();
     state = new LocalState();
     sync = createSync(1, 0);
@@ -307,7 +307,7 @@ describe('changes', () => {
     expect(backend.checks.get('mem')?.Output).toBe('one');
   });
 
-  it('wait while paused; the resume brings them with a full sync', async () => {
+  it('are held while paused and sent by a full sync on resume', async () => {
     sync.pause();
     setService('web');
     await sync.pushed(['web'], []);
@@ -325,7 +325,7 @@ describe('changes', () => {
     expect(backend.writes.map((write) => write.token)).toEqual(['secret', 'default']);
   });
 
-  it('are answered and kept when nobody answers; one request probes, the retry brings them all', async () => {
+  it('stay pending while the servers are down, with one probe in flight, and are all sent on retry', async () => {
     backend.failure = noClusterLeader();
     setService('a');
     setService('b');
@@ -342,7 +342,7 @@ describe('changes', () => {
     expect([...backend.services.keys()].sort()).toEqual(['a', 'b', 'c']);
   });
 
-  it('that ACLs forbid are told once and not repeated', async () => {
+  it('denied by ACLs are logged once and not retried', async () => {
     backend.refuse = ({ name }) => (name === 'Catalog.Register' ? permissionDenied() : undefined);
     setCheck('mem');
     await sync.pushed([], ['mem']);
@@ -353,7 +353,7 @@ describe('changes', () => {
     expect(backend.log()).toEqual(['register check:other']);
   });
 
-  it('that are refused do not hold up the others', async () => {
+  it('that are rejected do not block others', async () => {
     backend.refuse = ({ args }) =>
       (args as { Service?: { ID: string } | null }).Service?.ID === 'bad' ? refused('no') : undefined;
     setService('bad');
@@ -363,7 +363,7 @@ describe('changes', () => {
     expect(lines).toContain('[ERROR] agent.anti_entropy: failed to sync changes: service=bad error=no');
   });
 
-  it('of a check bring its service back when the catalog lost it', async () => {
+  it('to a check re-register a service missing from the catalog', async () => {
     setService('web');
     setCheck('c', 'web');
     await settle();
@@ -376,7 +376,7 @@ describe('changes', () => {
   });
 });
 
-it('takes over tags from the catalog for services that allow it', async () => {
+it('adopts tags from the catalog with EnableTagOverride', async () => {
   setService('web', { Tags: ['mine'], EnableTagOverride: true });
   sync.start();
   await settle();
@@ -390,7 +390,7 @@ it('takes over tags from the catalog for services that allow it', async () => {
   expect(woken).toBe(1);
 });
 
-/** Random changes of few services and checks, so that they get into each other's way while requests are slow. */
+/** Makes random changes to a few services and checks, so that they conflict while requests are slow. */
 async function changeAtRandom(steps: number): Promise<void> {
   const { clock, random } = env;
   const below = (bound: number) => Math.floor(random.next() * bound);
@@ -423,7 +423,7 @@ describe.each(Array.from({ length: 30 }, (_, seed) => seed))('after random chang
     state = new LocalState();
   });
 
-  it('the catalog equals the agent by pushes alone', async () => {
+  it('the catalog converges without a full sync', async () => {
     sync = createSync(1, 300_000, 1e9);
     sync.start();
     await changeAtRandom(300);
@@ -431,7 +431,7 @@ describe.each(Array.from({ length: 30 }, (_, seed) => seed))('after random chang
     expectCatalogToEqualAgent();
   });
 
-  it('the catalog equals the agent also when requests failed, and stays so without further writes', async () => {
+  it('the catalog converges despite failed requests and then needs no further writes', async () => {
     sync = createSync(1, 10_000);
     setService('restored');
     sync.start();

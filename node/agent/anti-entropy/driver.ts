@@ -1,4 +1,6 @@
-/** Keeps the catalog's entry of this node as the agent wants it: pushes changes at once, compares everything now and then. */
+/**
+ * Keeps this node's catalog entries in sync with local state, by immediate pushes and periodic full syncs.
+ */
 
 import type { Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
@@ -15,26 +17,31 @@ export interface AntiEntropyOptions extends CatalogRequestOptions {
   readonly fullSyncIntervalMs: number;
   /** 0: output-only changes are pushed at once. */
   readonly checkUpdateIntervalMs: number;
-  /** A floating service is not placed here as this agent believed. */
+  /** Called when the servers report that a floating service is no longer placed on this agent. */
   readonly onMisplaced: () => void;
 }
 
 export interface AntiEntropy {
-  /** The first full sync starts now. Changes from before count as restored: they are compared before they are pushed. */
+  /**
+   * Starts the first full sync. Earlier changes count as restored and are compared before they are pushed.
+   */
   start(): void;
   stop(): void;
-  /** Nested. Nothing is sent meanwhile; the last resume starts a full sync. */
+  /** Suspends syncing. Calls nest, and the last `resume` starts a full sync. */
   pause(): void;
   resume(): void;
   /** A full sync follows within 3 s. */
   serverJoined(): void;
   /** The node's own entry changed. */
   nodeChanged(): void;
-  /** Resolves when these items, as they are now, were tried once or nothing can be sent. Never rejects. */
+  /**
+   * Resolves once the current state of these items has been attempted, or syncing is not possible. Never
+   * rejects.
+   */
   pushed(services: readonly string[], checks: readonly string[]): Promise<void>;
 }
 
-/** Requests under way at once; what one turn brings travels together as far as that. */
+/** Limit on concurrent requests, and thus on the batch sent in one event loop turn. */
 const MAX_IN_FLIGHT = 64;
 /** Time for the leader to hand the node's name to this agent. */
 const NAME_RETRY_MS = 3000;
@@ -44,8 +51,8 @@ export function createAntiEntropy(options: AntiEntropyOptions): AntiEntropy {
 }
 
 /**
- * Invariants: at most `MAX_IN_FLIGHT` requests are under way, one while the servers are not known to answer; one full
- * sync at a time; while stopped or paused nothing new is sent and nobody waits.
+ * Invariants: at most `MAX_IN_FLIGHT` requests are in flight, or one while the servers are unreachable. One
+ * full sync runs at a time. While stopped or paused, nothing new is sent and no caller waits.
  */
 class SyncDriver implements AntiEntropy {
   readonly #options: AntiEntropyOptions;
@@ -171,7 +178,7 @@ class SyncDriver implements AntiEntropy {
     this.#deferred.delete(checkId);
   }
 
-  /** Everything that changes in this turn is looked at once, when the turn's own work is done. */
+  /** Coalesces all changes of the current event loop turn into one flush. */
   #scheduleFlush(): void {
     if (this.#isFlushScheduled || this.#state !== 'running') return;
     this.#isFlushScheduled = true;
@@ -208,7 +215,7 @@ class SyncDriver implements AntiEntropy {
     this.#inFlight--;
     this.#core.finished(operation, outcome, nodeVersion);
     if (this.#state === 'stopped') return;
-    // When the servers go, everything under way fails with them: one line says it.
+    // When the servers become unreachable, all in-flight requests fail. Log only the first.
     const isMisplaced = outcome === 'refused' && isNotPlaced(failure);
     if (isMisplaced) this.#options.onMisplaced();
     else if (outcome !== 'failed' || this.#isAnswering || isProbe)
@@ -222,7 +229,7 @@ class SyncDriver implements AntiEntropy {
     this.#flush();
   }
 
-  /** What waits is tried again after a while, or sooner by a single request with the next change. */
+  /** Pending items are retried after a delay, or earlier if a probe triggered by the next change succeeds. */
   #onNoAnswer(): void {
     this.#isAnswering = false;
     this.#core.abandonWaiters();
@@ -276,7 +283,7 @@ class SyncDriver implements AntiEntropy {
     for (const id of tagsToAdopt) state.adoptTags(id, services.get(id)?.Tags ?? []);
   }
 
-  /** The sooner of what is planned and what is asked for. */
+  /** Keeps the existing timer if it fires sooner. */
   #scheduleFullSync(delayMs: number): void {
     if (this.#state !== 'running') return;
     const { clock } = this.#options.env;
@@ -295,7 +302,7 @@ class SyncDriver implements AntiEntropy {
   }
 }
 
-/** What was done, and what ACLs forbade, in Consul's words. */
+/** Consul's log messages for a success and for an ACL denial. */
 const LOG_TEXTS = {
   'register-service': ['Synced service', 'Service registration'],
   'register-check': ['Synced check', 'Check registration'],

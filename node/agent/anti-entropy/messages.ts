@@ -1,4 +1,4 @@
-/** The requests that anti-entropy sends, and what to make of the answers. */
+/** Builds anti-entropy requests and classifies their errors. */
 
 import { type ConsulError, toConsulError } from '../../../shared/errors.ts';
 import type {
@@ -12,7 +12,7 @@ import type {
 import { NOT_PLACED } from '../../../shared/model/floating.ts';
 import type { Outcome } from './core.ts';
 
-/** How the node itself goes into the catalog. */
+/** The node's own catalog entry. */
 export interface NodeEntry {
   readonly nodeName: string;
   readonly nodeId: string;
@@ -24,8 +24,8 @@ export interface NodeEntry {
 }
 
 /**
- * @param withNode false leaves the node's entry as the catalog has it
- * @param fence    for a floating service: the placement by which this agent carries it
+ * @param withNode false leaves the node's catalog entry unchanged
+ * @param fence for a floating service, the placement generation that this agent holds
  */
 export function registerRequest(
   node: NodeEntry,
@@ -57,12 +57,12 @@ export function deregisterRequest(node: NodeEntry, serviceId: string, checkId: s
     Node: node.nodeName,
     ServiceID: serviceId,
     CheckID: checkId,
-    // What is placed here and was not learnt yet is not left over.
+    // Keep floating services that were placed on this node but that the agent has not seen yet.
     KeepFloating: true,
   };
 }
 
-/** What a failure means for the item that was sent. */
+/** Classifies a failed operation. */
 export function outcomeOf(thrown: unknown): Exclude<Outcome, 'done'> {
   const error = toConsulError(thrown);
   switch (error.code) {
@@ -79,12 +79,12 @@ export function outcomeOf(thrown: unknown): Exclude<Outcome, 'done'> {
   }
 }
 
-/** The catalog has no such service, so it cannot take a check of it. */
+/** The catalog rejected a check because its service is not registered. */
 export function isMissingService(thrown: unknown): boolean {
   return toConsulError(thrown).message.includes('Missing service registration');
 }
 
-/** The catalog takes nothing about this floating service from this agent, or not by this placement. */
+/** The floating service is placed on another agent or under another generation. */
 export function isNotPlaced(thrown: unknown): boolean {
   return toConsulError(thrown).message.includes(NOT_PLACED);
 }

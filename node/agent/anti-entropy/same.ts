@@ -1,17 +1,17 @@
-/** Whether what the catalog holds is what this agent wants it to hold. */
+/** Compares local services, checks and node data with their catalog entries. */
 
 import { HealthCheck, INDEXES, type Locality, type Node, Service } from '../../../shared/model/catalog.ts';
 
 const SERVICE_FIELDS = compared(Service.fields, 'PeerName');
 const CHECK_FIELDS = compared(HealthCheck.fields, 'Node', 'Output', 'ServiceTags');
 
-/** Everything but the indexes. Null, absent and empty count as the same; the order of tags matters. */
+/** Compares all fields except indexes. Null, absent and empty are equal, and tag order matters. */
 export function isSameService(a: Service, b: Service): boolean {
   return SERVICE_FIELDS.every((name) => isSameValue(a[name], b[name]));
 }
 
 export interface CheckComparison {
-  /** False when output travels on its own, slower schedule. */
+  /** False when output is synced on its own, slower schedule. */
   readonly compareOutput: boolean;
   /** False for services whose tags may be changed in the catalog. */
   readonly compareTags: boolean;
@@ -37,7 +37,7 @@ export interface NodeWish {
   readonly locality?: Locality | undefined;
 }
 
-/** ID, tagged addresses, meta and locality; the leader sees to the address. */
+/** Compares ID, tagged addresses, metadata and locality. The leader maintains the address. */
 export function isSameNode(wish: NodeWish, node: Node): boolean {
   return (
     wish.id === node.ID &&
@@ -47,7 +47,7 @@ export function isSameNode(wish: NodeWish, node: Node): boolean {
   );
 }
 
-/** Deep equality of plain data in which null, undefined, '', 0, false, `[]` and `{}` stand for one another as fields. */
+/** Deep equality that treats null, undefined, '', 0, false, `[]` and `{}` as equal. */
 function isSameValue(a: unknown, b: unknown): boolean {
   if (a === b) return true;
   if (isEmptyValue(a) || isEmptyValue(b)) return isEmptyValue(a) && isEmptyValue(b);
@@ -61,7 +61,7 @@ function isSameValue(a: unknown, b: unknown): boolean {
   return true;
 }
 
-/** A key that is there with text differs from one that is not, even when the text is empty: `{a: ''}` is not `{}`. */
+/** A string field differs from an absent one even if it is empty: `{a: ''}` is not `{}`. */
 function isSameField(a: Record<string, unknown>, b: Record<string, unknown>, key: string): boolean {
   const left = a[key];
   const right = b[key];

@@ -1,16 +1,16 @@
-/** How often an agent talks to the servers, so that their load stays level while the cluster grows. */
+/** Sync intervals, scaled with cluster size to limit server load. */
 
 import type { Random } from '../../../shared/env.ts';
 
 export const FULL_SYNC_INTERVAL_MS = 60_000;
 export const RETRY_MIN_MS = 15_000;
 const SERVER_JOINED_STAGGER_MAX_MS = 3_000;
-/** What one more agent adds to the stagger after a server joined: a small cluster need not wait. */
+/** Stagger per agent after a server joins, so that small clusters sync promptly. */
 const SERVER_JOINED_STAGGER_PER_AGENT_MS = 25;
 export const COORDINATE_INTERVAL_MIN_MS = 15_000;
-/** Coordinate updates per second that all agents together aim at. */
+/** Target rate of coordinate updates for the whole cluster. */
 const COORDINATE_RATE_PER_S = 64;
-/** Up to as many agents the base interval is kept. */
+/** The largest cluster that uses the base interval. */
 const SCALE_THRESHOLD = 128;
 
 /** 1 up to 128 agents, then one more for each doubling. */
@@ -19,7 +19,7 @@ export function scaleFactor(clusterSize: number): number {
   return Math.ceil(Math.log2(clusterSize) - Math.log2(SCALE_THRESHOLD)) + 1;
 }
 
-/** Time to the next regular full sync: the scaled interval plus as much again at random. */
+/** Delay until the next full sync: the scaled interval plus up to 100% jitter. */
 export function fullSyncDelayMs(intervalMs: number, clusterSize: number, random: Random): number {
   const scaled = intervalMs * scaleFactor(clusterSize);
   return scaled + random.next() * scaled;
@@ -36,12 +36,12 @@ export function serverJoinedDelayMs(clusterSize: number, random: Random): number
   );
 }
 
-/** How long an output-only change waits: half to one and a half of `check_update_interval`. */
+/** Delay for an output-only change: 0.5 to 1.5 times `check_update_interval`. */
 export function outputDelayMs(checkUpdateIntervalMs: number, random: Random): number {
   return checkUpdateIntervalMs / 2 + random.next() * checkUpdateIntervalMs;
 }
 
-/** Time to the next coordinate update: what keeps the rate for this many agents, plus as much again at random. */
+/** Delay until the next coordinate update: the interval for the target rate plus up to 100% jitter. */
 export function coordinateDelayMs(minMs: number, clusterSize: number, random: Random): number {
   const scaled = Math.max(minMs, (clusterSize / COORDINATE_RATE_PER_S) * 1000);
   return scaled + random.next() * scaled;

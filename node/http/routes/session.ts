@@ -39,7 +39,7 @@ export const sessionHandlers = withoutNamespaces({
 
 async function create(request: HttpRequest): Promise<Reply> {
   const body = await request.jsonBody();
-  // A body that does not announce its length is not looked at, as in Consul.
+  // As in Consul, a body without Content-Length is ignored.
   const isGiven = body.length > 0 && (request.contentLength ?? 0) > 0;
   const given = isGiven ? decodeBytes(body, SessionRequest) : emptyJson(SessionRequest);
   const { NodeChecks, Checks, ...rest } = given;
@@ -57,7 +57,7 @@ async function create(request: HttpRequest): Promise<Reply> {
 
 const DEFAULT_CHECKS = ['serfHealth'];
 
-/** How the old `Checks` and the new `NodeChecks` go together. */
+/** Reconciles the deprecated `Checks` with `NodeChecks`. */
 function effectiveChecks(
   NodeChecks: string[] | null = DEFAULT_CHECKS,
   Checks: string[] | null = DEFAULT_CHECKS,
@@ -70,7 +70,10 @@ function effectiveChecks(
 
 const SECOND_NS = 1e9;
 
-/** Clients that mean seconds send small plain numbers: what is below 1000 ns counts as seconds. Wraps like an int64. */
+/**
+ * Treats values below 1000 as seconds instead of nanoseconds, as some clients intend. Overflows like an
+ * int64.
+ */
 function lockDelay(ns: number): number {
   if (ns >= 1000) return ns;
   return Number(BigInt.asIntN(64, BigInt(ns) * BigInt(SECOND_NS)));

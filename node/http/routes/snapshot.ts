@@ -1,4 +1,4 @@
-/** `/v1/snapshot`: the servers' whole state as an archive, and back. */
+/** `/v1/snapshot`: saves and restores the server state as an archive. */
 
 import type { SnapshotOptions } from '../../rpc/snapshots.ts';
 import { EMPTY_OK, errorReply, metaHeaders, type Reply, type StreamReply } from '../reply.ts';

@@ -14,7 +14,7 @@ test.each(ALL.map(({ method, path }) => `${method} ${path}`))('%s has a route of
   expect(found.path).toMatch(/^\/(?:v1\/|debug\/|openapi\.json$)/);
 });
 
-test('the description covers every operation once', () => {
+test('the OpenAPI document covers every operation once', () => {
   const { paths } = openApiDocument(OPERATIONS) as { paths: Record<string, Record<string, object>> };
   const lines = Object.entries(paths).flatMap(([path, item]) =>
     Object.keys(item).map((method) => `${method.toUpperCase()} ${path}`),

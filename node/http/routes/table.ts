@@ -1,4 +1,4 @@
-/** What answers each operation of the API. */
+/** Maps every API operation to its handler. */
 
 import { OPERATIONS } from '../../../shared/model/api/operations.ts';
 import { needsOf } from '../permissions.ts';

@@ -22,7 +22,7 @@ const called = () => server.backend.calls.map(({ endpoint }) => endpoint);
 describe('transactions', () => {
   const OUTCOME = { Results: [], Errors: null };
 
-  test('have the same text however much they read', async () => {
+  test('render large results in the same format as small ones', async () => {
     const outcome = {
       Results: Array.from({ length: 5000 }, (_, i) => ({ KV: { Key: `é${i}` } })),
       Errors: null,
@@ -33,7 +33,7 @@ describe('transactions', () => {
     expect((await put('/v1/txn?pretty', write)).text).toBe(`${JSON.stringify(outcome, undefined, 4)}\n`);
   });
 
-  test('with a write go to the log, with exactly what was sent', async () => {
+  test('with a write are applied through Raft with the operations unchanged', async () => {
     server.backend.answer('Txn.Apply', () => OUTCOME);
     const reply = await put('/v1/txn?dc=dc2&token=t', [
       { KV: { Verb: 'set', Key: 'k', Value: 'aGk=', Flags: 7 } },
@@ -82,7 +82,7 @@ describe('transactions', () => {
     });
   });
 
-  test('without one are reads, with what reads embed', async () => {
+  test('without a write are reads and embed query metadata', async () => {
     server.backend.answer('Txn.Read', () => OUTCOME);
     server.backend.meta = { index: 7, knownLeader: true, lastContactMs: 1.5 };
     const reply = await put('/v1/txn?consistent', [{ KV: { Verb: 'get', Key: 'k' } }]);
@@ -94,7 +94,7 @@ describe('transactions', () => {
     expect(server.backend.lastCall().options).toMatchObject({ consistency: 'consistent' });
   });
 
-  test('that fail are 409', async () => {
+  test('return 409 on failure', async () => {
     server.backend.answer('Txn.Apply', () => ({ Results: null, Errors: [{ OpIndex: 0, What: 'no' }] }));
     expect(await put('/v1/txn?pretty', [{ KV: { Verb: 'delete', Key: 'k' } }])).toMatchObject({
       status: 409,

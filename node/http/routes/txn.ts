@@ -20,7 +20,7 @@ export async function transact(request: HttpRequest): Promise<Reply> {
     return outcomeReply(await write(request, txnApply, { ops }), request.isPretty, []);
   const { options } = readOptions(request, { neverBlocks: true });
   const { meta, value } = await request.context.dependencies.backend.read(txnRead, { ops }, options);
-  // What is refused is refused before a leader has said anything.
+  // A permission error precedes the leader check, so the embedded metadata reports no leader.
   const isRefused = value.Errors?.some(({ What }) => What.startsWith(permissionDenied().message)) ?? false;
   const told = isRefused ? { ...meta, knownLeader: false, lastContactMs: 0 } : meta;
   const embedded = embeddedMeta(told, '', options.token);
@@ -38,7 +38,7 @@ async function outcomeReply(
     : jsonReply(outcome, pretty, headers, status);
 }
 
-/** KnownLeader and LastContact alone. */
+/** Only the KnownLeader and LastContact headers. */
 function leaderHeaders(meta: ReadMeta): readonly string[] {
   return metaHeaders(meta, undefined).slice(2, 6);
 }
@@ -63,12 +63,12 @@ async function operations(request: HttpRequest): Promise<TxnOp[]> {
   return ops;
 }
 
-/** The body has been read whole, so the connection may go on. */
+/** A 413 that keeps the connection open, since the body was fully read. */
 function tooMuch(text: string): ConsulError {
   return new ConsulError('refused', 413, text);
 }
 
-/** The first kind that is there counts; undefined: none is, and the operation is none. */
+/** Uses the first operation type that is set. Returns undefined for an empty operation. */
 function toTxnOp({ KV, Node, Service, Check }: TxnOperation): TxnOp | undefined {
   if (KV !== undefined) {
     const { Verb: verb, Key: key, Index, Session: session } = KV;

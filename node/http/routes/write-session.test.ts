@@ -1,4 +1,4 @@
-/** Request IDs on their way in: every write that takes one hands it on, and a session is opened by one call. */
+/** Idempotency keys: each eligible write forwards its request ID, and one call opens a write session. */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { OPERATIONS } from '../../../shared/model/api/operations.ts';
@@ -28,8 +28,8 @@ const BODIES: Readonly<Record<string, string>> = {
 
 const LOGGED = Object.entries(OPERATIONS).filter(([, { method, path }]) => takesRequestId(method, path));
 
-describe('writes that become one command of the log', () => {
-  test('are known by method and path', () => {
+describe('writes that map to one Raft command', () => {
+  test('are identified by method and path', () => {
     expect(LOGGED.map(([id]) => id).toSorted()).toMatchInlineSnapshot(`
       [
         "catalogDeregister",
@@ -50,7 +50,7 @@ describe('writes that become one command of the log', () => {
   });
 
   test.each(LOGGED.map(([, { method, path }]) => [method, path.replace(/\{\w+\}/g, 'x')] as const))(
-    '%s %s hands its request ID on',
+    '%s %s forwards its request ID',
     async (method, path) => {
       const { backend } = server;
       for (const name of WRITES)
@@ -83,7 +83,7 @@ test('a session is opened', async () => {
   });
 });
 
-test('IDs are written and read', () => {
+test('request IDs round-trip', () => {
   const id = { session: '0123456789abcdef', sequence: 12, settledBelow: 7 };
   expect(formatRequestId(id)).toBe(ID);
   expect(parseRequestId(ID)).toEqual(id);

@@ -52,7 +52,7 @@ describe('catalog register', () => {
         Address: '',
         Meta: null,
         Port: 80,
-        // The servers put right what can't be.
+        // The servers normalize invalid weights.
         Weights: { Passing: -1, Warning: 0 },
         EnableTagOverride: false,
         Proxy: { Mode: '', MeshGateway: {}, Expose: {} },
@@ -96,7 +96,7 @@ describe('catalog register', () => {
         });
   });
 
-  test('the servers’ refusal comes through', async () => {
+  test('passes on the server error', async () => {
     server.backend.answer('Catalog.Register', () => {
       throw refused('Must provide node');
     });
@@ -139,7 +139,7 @@ describe('session', () => {
     ['{"Checks":["b"]}', { Checks: ['b'] }],
     ['{"Checks":["b"],"NodeChecks":[]}', { NodeChecks: [] }],
     ['{"Checks":null,"NodeChecks":null}', { NodeChecks: [] }],
-    // An empty name is passed on, and refused there.
+    // An empty node name is forwarded for the servers to reject.
     ['{"Node":""}', { Node: '' }],
     ['{"Node":null}', {}],
     [
