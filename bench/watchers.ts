@@ -1,12 +1,14 @@
 /**
- * Many blocking queries of one service, each on a connection of its own, then a change: prints how long after the change was
- * sent the watchers had the whole answer, of one agent and of a gateway in front of a pool, and what a watcher costs the
- * gateway in memory. Beside a Consul when given one, by itself and with nginx in front if that is installed, and beside a program
- * that does nothing but send. Watchers that are woken watch again, for several rounds. Linux only.
+ * Measures blocking-query fan-out: the time from sending a change until each watcher has its complete
+ * response, and the memory per watcher. Each watcher has its own connection, and the change repeats for
+ * several rounds.
  *
- *   npm run bench:watchers -- [--watchers 5000] [--rounds 3] [--consul PROGRAM] [--gateway-env NAME=VALUE]
+ * The targets are one agent, a gateway in front of a cluster, and a bare socket server as a lower bound.
+ * `--consul` adds Consul, alone and behind nginx if that is installed. Linux only.
  *
- * Each of them and the watchers need a file descriptor per watcher (`ulimit -n`).
+ * npm run bench:watchers -- [--watchers 5000] [--rounds 3] [--consul PROGRAM] [--gateway-env NAME=VALUE]
+ *
+ * Each target and this process need one file descriptor per watcher (`ulimit -n`).
  */
 
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -33,7 +35,7 @@ const { values: flags } = parseArgs({
 const watchers = affordableWatchers(Number(flags.watchers));
 if (watchers < Number(flags.watchers)) console.log(`file descriptors for ${watchers} watchers only`);
 
-/** Requests begin to wait a moment after they were sent. */
+/** Time for the server to receive all queries and start blocking. */
 const SETTLE_MS = 2000;
 const settled = () => new Promise<void>((resolve) => setTimeout(resolve, SETTLE_MS));
 const BARE_ANSWERS = fileURLToPath(new URL('./bare-answers.ts', import.meta.url));
@@ -72,7 +74,7 @@ async function measureGateway(): Promise<void> {
   const dataRoot = mkdtempSync(join(tmpdir(), 'proconsul-watchers-'));
   const portsOf = await freePorts(6);
   const given = Object.fromEntries(flags['gateway-env'].map((pair) => pair.split(/=(.*)/s).slice(0, 2)));
-  // As many processes as it takes by itself.
+  // Use the gateway's default number of processes.
   const gatewayEnv = { GATEWAY_PROCESSES: '0', ...given };
   const gatewayPort = portsOf(5).http;
   const pool = startPool({ servers: 3, clients: 2, dataRoot, portsOf, gatewayPort, gatewayEnv });
@@ -87,7 +89,7 @@ async function measureGateway(): Promise<void> {
   }
 }
 
-/** What is left when nothing is done but to send an answer of the usual length. */
+/** Measures the lower bound: only writing a response of typical size to each socket. */
 async function measureSystem(): Promise<void> {
   const port = Promise.withResolvers<string>();
   const sender = startProcess({ name: 'sender', args: [BARE_ANSWERS, '1000'], onOutput: port.resolve });
@@ -99,7 +101,7 @@ async function measureSystem(): Promise<void> {
   }
 }
 
-/** @param settled when all watchers wait */
+/** @param settled resolves when all watchers are blocking */
 async function wakeAll(name: string, url: URL, pid: number, settled: () => Promise<void>): Promise<void> {
   await changeWatched(url, 1);
   const pids = [pid, ...childrenOf(pid)];

@@ -1,4 +1,4 @@
-/** What the load benchmarks do: ten instances of a service with checks, a thousand keys, and six ways to ask. */
+/** The load benchmarks' six workloads and their data: ten service instances with checks and 1,000 keys. */
 
 import { runDnsLoad } from './dns-load.ts';
 import { httpRequestBytes, type LoadResult, runHttpLoad } from './http-load.ts';
@@ -16,7 +16,7 @@ export interface LoadOptions {
 
 export interface Workload {
   readonly name: string;
-  /** undefined where the target has no such interface. */
+  /** Returns undefined if the target does not support the workload's protocol. */
   readonly run: (target: Target, options: LoadOptions) => Promise<LoadResult> | undefined;
 }
 
@@ -40,7 +40,7 @@ const dns =
 
 export interface HttpWorkload {
   readonly name: string;
-  /** What gives the n-th request as bytes on the wire. All of them are made beforehand. */
+  /** Pre-encodes the requests and returns a function that gives the n-th one. */
   readonly requests: (url: URL) => (n: number) => Buffer;
 }
 
@@ -72,18 +72,18 @@ function onKeys(method: string, keyOf: (n: number) => number, body?: Buffer): Ht
     const all = Array.from({ length: KEYS }, (_, key) =>
       httpRequestBytes(method, url, `/v1/kv/bench/${key}`, body),
     );
-    // Keys are below as many as there are.
+    // `keyOf` always returns an index below `KEYS`.
     return (n) => all[keyOf(n)] as Buffer;
   };
 }
 
-/** The same keys in every run, in an order without a pattern (a multiplicative hash; Knuth, TAOCP 3, §6.4). */
+/** A deterministic pseudo-random key order (multiplicative hashing; Knuth, TAOCP 3, §6.4). */
 function randomKey(n: number): number {
   const mixed = Math.imul(n ^ (n >>> 7), 2654435761);
   return ((mixed ^ (mixed >>> 15)) >>> 0) % KEYS;
 }
 
-/** Writes what the workloads ask for. */
+/** Writes the data that the workloads read. */
 export async function fill(base: URL): Promise<void> {
   for (let i = 0; i < INSTANCES; i++) {
     await put(base, '/v1/catalog/register', {
@@ -97,10 +97,10 @@ export async function fill(base: URL): Promise<void> {
     await fetch(new URL(`/v1/kv/bench/${i}`, base), { method: 'PUT', body: VALUE });
 }
 
-/** What crowds of watchers watch: one service with one instance. */
+/** The path that the fan-out benchmarks watch: a service with one instance. */
 export const WATCHED_PATH = '/v1/health/service/watched';
 
-/** Registers it with another port. */
+/** Changes the watched service by registering it with a new port. */
 export function changeWatched(base: URL, port: number): Promise<void> {
   const service = { Service: 'watched', Port: port };
   return put(base, '/v1/catalog/register', { Node: 'watched', Address: '10.0.0.1', Service: service });
@@ -111,12 +111,12 @@ export async function put(base: URL, path: string, body: unknown): Promise<void>
   if (!response.ok) throw new Error(`${path}: ${response.status} ${await response.text()}`);
 }
 
-/** Targets take turns this short, so that a machine that is busy for a while slows all of them. */
+/** Targets alternate in short turns, so that temporary background load affects them equally. */
 const TURN_MS = 250;
 
 /**
- * One workload on all targets. Medians of their turns; ratios are those within a round, against the first peer when there
- * is one, else the first target.
+ * Runs one workload on all targets and prints the medians of their turns. Ratios are computed per round,
+ * relative to the first peer or else the first target.
  *
  * @returns requests per second by target
  */
@@ -128,7 +128,7 @@ export async function compare(
   const turn = { connections, durationMs: Math.min(TURN_MS, durationMs) };
   const turns = new Map<Target, LoadResult[]>();
   for (let round = 0; round * turn.durationMs < durationMs; round++) {
-    // Who comes second may find the machine warm, or tired.
+    // Alternate the order to cancel out warm-up and throttling effects.
     for (const target of round % 2 === 0 ? all : all.toReversed()) {
       const result = await workload.run(target, turn);
       if (result !== undefined) turns.set(target, [...(turns.get(target) ?? []), result]);

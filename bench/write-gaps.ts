@@ -1,14 +1,14 @@
-/** Writers that wait some seconds for each answer and go on after an error: what they see while a leader fails. */
+/** Continuous writers that measure errors and write unavailability during a leader failure. */
 
 import http from 'node:http';
 
 export interface WriteGaps {
   readonly acknowledged: number;
-  /** Answers other than 200, broken connections, and answers that took longer than the patience. */
+  /** The number of non-200 responses, connection errors and timeouts. */
   readonly errors: number;
-  /** The first few, in words. */
+  /** The first few distinct error messages, with counts. */
   readonly reasons: readonly string[];
-  /** Longest time between any two acknowledged writes that followed each other, milliseconds. */
+  /** The longest time between two consecutive acknowledged writes. */
   readonly longestGapMs: number;
 }
 
@@ -18,7 +18,7 @@ export interface WritersOptions {
   readonly patienceMs: number;
 }
 
-/** Nobody hammers a server that has just refused him. */
+/** Backoff after a failed write. */
 const PAUSE_AFTER_ERROR_MS = 20;
 const MAX_REASONS = 3;
 
@@ -27,7 +27,7 @@ export interface Writers {
   stop(): Promise<WriteGaps>;
 }
 
-/** Each writer keeps a connection and a key of its own. */
+/** Each writer has its own connection and key. */
 export function startWriters({ url, writers, patienceMs }: WritersOptions): Writers {
   const agent = new http.Agent({ keepAlive: true, maxSockets: writers });
   const counts = { acknowledged: 0, errors: 0, longestGapMs: 0, lastMs: performance.now() };
@@ -73,7 +73,7 @@ export function startWriters({ url, writers, patienceMs }: WritersOptions): Writ
   };
 }
 
-/** @returns what went wrong, if anything */
+/** @returns an error message, or undefined on success */
 function put(agent: http.Agent, url: URL, value: string, patienceMs: number): Promise<string | undefined> {
   return new Promise((resolve) => {
     const headers = { 'Content-Length': value.length };

@@ -7,7 +7,7 @@ afterAll(() => {
   context.disable();
 });
 
-test('without an SDK the work runs and nothing is carried', async () => {
+test('without an SDK, the work runs and no trace context is propagated', async () => {
   expect(activeTraceparent()).toBeUndefined();
   expect(await traced('x', 'internal', { a: 1 }, async () => activeTraceparent() ?? 'none')).toBe('none');
   await expect(traced('x', 'internal', {}, () => Promise.reject(new Error('no')))).rejects.toThrow('no');
@@ -40,7 +40,7 @@ interface Recorded {
   isEnded: boolean;
 }
 
-/** The smallest provider that records: the SDK itself is no dependency of the product's core. */
+/** A minimal recording provider, because the core does not depend on the SDK. */
 function useRecordingProvider(): Recorded[] {
   const spans: Recorded[] = [];
   const spanContext: SpanContext = { traceId: '1'.repeat(32), spanId: '2'.repeat(16), traceFlags: 1 };

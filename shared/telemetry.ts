@@ -1,4 +1,4 @@
-/** Spans through the OpenTelemetry API: without a registered SDK they cost next to nothing and go nowhere. */
+/** Tracing through the OpenTelemetry API. Without a registered SDK, spans are cheap no-ops. */
 
 import {
   context,
@@ -37,7 +37,7 @@ export async function traced<T>(
   const remote = parent === undefined ? undefined : parseTraceparent(parent);
   const outer = remote === undefined ? context.active() : trace.setSpanContext(context.active(), remote);
   const span = tracer.startSpan(name, { kind: KINDS[kind] }, outer);
-  // A span that isn't sampled still stands for the decision not to: what happens below it must not start a trace.
+  // Propagate an unsampled span too, so that its children do not start a new trace.
   if (!span.isRecording())
     return isSpanContextValid(span.spanContext()) ? context.with(trace.setSpan(outer, span), work) : work();
   span.setAttributes(attributes);

@@ -5,7 +5,7 @@ const page = '<!doctype html><base href="/ui/"><script src="app.js"></script>';
 const read = (name: string) => new TextEncoder().encode(name === 'index.html' ? page : name);
 const text = (body: Uint8Array | undefined) => new TextDecoder().decode(body);
 
-test('a complete bundle: every file with its type and a tag of its content', () => {
+test('serves every file of a complete bundle with its content type and ETag', () => {
   const files = assembleUi(read, '/ui/');
   for (const [name, contentType] of Object.entries(UI_FILE_TYPES))
     expect(files?.(name)).toMatchObject({ contentType });
@@ -15,14 +15,14 @@ test('a complete bundle: every file with its type and a tag of its content', () 
   expect(files?.('constructor')).toBeUndefined();
 });
 
-test('the page knows where it is served, whatever the path is', () => {
+test('sets and escapes the base path in index.html', () => {
   expect(text(assembleUi(read, '/consul/ui/')?.('index.html')?.body)).toContain('<base href="/consul/ui/">');
   expect(text(assembleUi(read, '/"><b>$&/')?.('index.html')?.body)).toContain(
     '<base href="/%22%3E%3Cb%3E$&amp;/">',
   );
 });
 
-test('an incomplete bundle is none; in its place there is a page that says so', () => {
+test('rejects an incomplete bundle and provides a placeholder page', () => {
   expect(assembleUi((name) => (name === 'app.js' ? undefined : read(name)), '/ui/')).toBeUndefined();
   expect(text(missingUi()('index.html')?.body)).toContain('npm run build');
   expect(missingUi()('app.js')).toBeUndefined();

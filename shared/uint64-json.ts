@@ -1,4 +1,4 @@
-/** JSON whose integers may exceed 2^53: they come as bigint instead of losing digits. */
+/** Parses JSON, returning integers beyond 2^53 as bigints instead of rounding them. */
 
 /** @throws SyntaxError as `JSON.parse` */
 export function parseUint64Json(text: string): unknown {

@@ -1,10 +1,10 @@
-/** The rule for DNS weights of a service, wherever they come from. */
+/** Validates a service's DNS weights. */
 
 import type { Weights } from './model/catalog.ts';
 
 const MAX_WEIGHT = 65_535;
 
-/** @returns what is wrong, in Consul's words; undefined when nothing is */
+/** @returns Consul's error message, or undefined if the weights are valid */
 export function weightsProblem(weights: Weights | undefined): string | undefined {
   if (weights === undefined) return undefined;
   if (weights.Passing < 1) return 'Passing must be greater than 0';

@@ -1,17 +1,18 @@
-/** The one way in which tests wait for what real sockets, files and processes do: by asking again, never by a guess at how long it takes. */
+/** Polling helpers with which tests wait for real sockets, files and processes, instead of fixed sleeps. */
 
-/** Only what hangs takes so long, on a machine with ten other things to do as well. */
+/** Long enough that only a hang reaches it, even on a heavily loaded machine. */
 const HANG_MS = 120_000;
 const SLOWEST_MS = 50;
 
-/** Thrown by a probe that knows that what it waits for can't come any more. */
+/** Thrown by a probe to stop polling when the condition can no longer become true. */
 export class Hopeless extends Error {}
 
 /**
- * @param probe asked until it gives something other than undefined or false; what it throws counts as "not yet"
- * @param what  is waited for; the probe's own text when it says enough
- * @returns what the probe gave
- * @throws Error with the last failure as its cause, when it looks like a hang
+ * @param probe polled until it returns a value other than undefined or false; an exception counts as "not
+ * yet"
+ * @param what describes the condition; defaults to the probe's source text
+ * @returns the probe's value
+ * @throws Error on timeout, with the last failure as its cause
  */
 export async function eventually<T>(
   probe: () => T | Promise<T>,
@@ -33,7 +34,7 @@ export async function eventually<T>(
   throw new Error(`never came true within ${HANG_MS / 1000} s: ${what}`, { cause: last });
 }
 
-/** Waits until expectations hold that may fail at first. */
+/** Retries the expectations until they pass. */
 export async function eventuallyHolds(expectations: () => unknown): Promise<void> {
   await eventually(async () => {
     await expectations();
@@ -41,7 +42,7 @@ export async function eventuallyHolds(expectations: () => unknown): Promise<void
   }, String(expectations));
 }
 
-/** Lets what is under way in this process get on: sockets are read between any two turns. */
+/** Yields for `count` event-loop turns, so that pending socket I/O can complete. */
 export async function turns(count: number): Promise<void> {
   for (let i = 0; i < count; i++) await new Promise((resolve) => setImmediate(resolve));
 }

@@ -1,4 +1,4 @@
-/** Metrics as tests make them up; they are not on the page of real ones. */
+/** Metric definitions for tests. They are not registered, so they stay out of the documentation. */
 
 import type { MetricDefinition, MetricKind } from '../metrics.ts';
 

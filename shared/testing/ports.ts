@@ -1,17 +1,17 @@
-/** Ports for programs that tests start: no two test processes on this machine are given the same. */
+/** Allocates ports for tests without collisions between concurrent test processes. */
 
 import { createSocket } from 'node:dgram';
 import { createServer } from 'node:net';
 
-/** Above where services have theirs, below where Linux takes ports for outgoing connections from (32768). */
+/** The range lies above common service ports and below Linux's ephemeral ports (32768). */
 const FIRST_PORT = 10_500;
 const BLOCK_SIZE = 100;
 const BLOCKS = 220;
 
-/** Ports that are this process's to give, from its blocks. */
+/** The unallocated ports of this process's blocks. */
 const own: number[] = [];
 
-/** @returns `count` ports that are free now, for TCP and UDP, and that the system gives to no outgoing connection */
+/** @returns `count` non-ephemeral ports that are currently free for TCP and UDP */
 export async function freePorts(count: number): Promise<number[]> {
   const ports: number[] = [];
   while (ports.length < count) {
@@ -22,7 +22,10 @@ export async function freePorts(count: number): Promise<number[]> {
   return ports;
 }
 
-/** A block belongs to the process that listens on its first port, as long as it lives: what is started again finds its port free. */
+/**
+ * Reserves a block for this process's lifetime by listening on its first port. A restarted program therefore
+ * finds its ports free.
+ */
 async function takeBlock(): Promise<void> {
   for (let i = 0; i < BLOCKS; i++) {
     const first = FIRST_PORT + ((process.pid + i) % BLOCKS) * BLOCK_SIZE;

@@ -1,11 +1,11 @@
-/** Values made from shapes, for tests that go through everything that is declared. */
+/** Generates sample values from schemas, for tests that cover every declared endpoint. */
 
 import { isList, isMap, isStruct, isUnion, type Shape } from '../model/shape.ts';
 
 /**
- * Values that fit a shape: one for each alternative that it has at its top, in its union or its choices.
+ * Returns one valid value for each top-level union member and enum value.
  *
- * @param known texts by the name of their field, in any case; others are ''
+ * @param known string values by lower-case field name; other strings are ''
  */
 export function samplesOf(shape: Shape, known: Readonly<Record<string, string>>): readonly unknown[] {
   if (isUnion(shape)) return shape.of.flatMap((each) => samplesOf(each, known));

@@ -4,12 +4,12 @@ import { expect, test } from 'vitest';
 import { sleep } from '../env.ts';
 import { unhurriedEnv } from './unhurried-env.ts';
 
-/** As when the machine gives the process no time. */
+/** Blocks the event loop, as if the process were starved of CPU. */
 function standStill(ms: number): void {
   for (const startMs = performance.now(); performance.now() - startMs < ms; );
 }
 
-test('goes with real time and fires in order', async () => {
+test('follows real time and fires timers in order', async () => {
   const { clock } = unhurriedEnv();
   const fired: string[] = [];
   const startMs = performance.now();
@@ -23,7 +23,7 @@ test('goes with real time and fires in order', async () => {
   expect(performance.now() - startMs).toBeGreaterThanOrEqual(45);
 });
 
-test('what others in the process said is heard before a timeout passes, even if the process stood still', async () => {
+test('delivers in-process messages before a timeout fires, even after a stall', async () => {
   const { clock } = unhurriedEnv();
   const server = createServer((socket) => {
     const beat = () => clock.setTimer(10, () => socket.write('.') && beat());

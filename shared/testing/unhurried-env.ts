@@ -1,21 +1,24 @@
-/** Real time for what talks over real sockets within one process, except that it stands still while the process does. */
+/**
+ * A clock for in-process tests over real sockets. It follows real time but pauses while the process is
+ * stalled.
+ */
 
 import { type Clock, type Env, realEnv } from '../env.ts';
 import { SimulatedClock } from '../simulated-env.ts';
 
 /**
- * A busy machine lets a process stand still, or crawl, for longer than its timeouts, and what would have kept them from
- * passing comes too late. With this clock, shared by all that talk to each other, time goes on by small steps, with a
- * turn of the event loop between any two: a question has its answer long before its timeout, however long that takes.
+ * On a busy machine, a process can stall for longer than its timeouts, which then fire spuriously. This clock
+ * advances in small steps with an event-loop turn between them. If all peers share it, a response arrives
+ * before its timeout however slow the machine is.
  */
 export function unhurriedEnv(): Env {
   return { clock: new UnhurriedClock(), random: realEnv.random };
 }
 
-/** Into how many steps the time to the next timer is divided, each time anew. */
+/** Each step covers this fraction (1/n) of the remaining time to the next timer. */
 const STEPS = 20;
 const MIN_STEP_MS = 1;
-/** How near time comes to a timer without a step. */
+/** Between steps, the clock stops this far short of the next timer. */
 const BEFORE_MS = 0.001;
 
 /** Invariant: `#time` follows real time up to `#untilMs`, the end of the step, and passes timers only between steps. */
@@ -49,7 +52,7 @@ class UnhurriedClock implements Clock {
     this.#time.advance(this.#elapsedMs(nextMs));
   }
 
-  /** Since it was asked last, but no further than the step and `limitMs`. */
+  /** The real time since the previous call, capped at the end of the step and at `limitMs`. */
   #elapsedMs(limitMs: number): number {
     const realMs = performance.now();
     const roomMs = Math.min(limitMs, this.#untilMs) - this.#time.monotonicMs();

@@ -14,7 +14,7 @@ afterEach(() => {
   env = simulatedEnv(1);
 });
 
-/** Lets everything that is on its way arrive. */
+/** Waits for all in-flight frames to arrive. */
 async function settle(): Promise<void> {
   for (let i = 0; i < 40; i++) await new Promise(setImmediate);
 }
@@ -22,7 +22,7 @@ async function settle(): Promise<void> {
 interface End {
   readonly connection: Connection;
   readonly socket: PipeEnd;
-  /** Why it ended. */
+  /** The errors with which the connection closed. */
   readonly ends: string[];
 }
 
@@ -38,7 +38,7 @@ function end(socket: PipeEnd, options: Partial<ConnectionOptions>): End {
   return { connection, socket, ends };
 }
 
-/** Two ends that are connected, the second serving the first. */
+/** Creates a connected client and server. */
 function pair(service: Service, options: Partial<ConnectionOptions> = {}): [End, End] {
   const [near, far] = PipeEnd.pair();
   const ends: [End, End] = [end(near, options), end(far, { ...options, admit: () => service })];
@@ -48,7 +48,7 @@ function pair(service: Service, options: Partial<ConnectionOptions> = {}): [End,
 
 type Answered = { status: number; head: string; size: number; text: string };
 
-/** Asks, and waits for the whole answer. */
+/** Sends a request and waits for the complete response. */
 function ask(connection: Connection, head: string, body: Uint8Array = Buffer.alloc(0)): Promise<Answered> {
   return new Promise((resolve, reject) => {
     connection.request(head, body, {
@@ -70,7 +70,7 @@ const failure = (promise: Promise<unknown>): Promise<string> =>
     (error: WireError) => `${error.kind}: ${error.message}`,
   );
 
-/** Answers with the head, and how long the body was. */
+/** Responds with the request's head and body length. */
 const echo: Service = {
   request: (stream, head, body) =>
     void collect(body, LIMIT).then(
@@ -80,7 +80,7 @@ const echo: Service = {
 };
 
 describe('requests', () => {
-  test('wait until the other end has said who it is, and it hears who asks', async () => {
+  test('wait for the handshake, which identifies the client', async () => {
     const [near, far] = PipeEnd.pair();
     const dialler = end(near, {});
     const early = ask(dialler.connection, 'early');
@@ -98,7 +98,7 @@ describe('requests', () => {
     expect(heard).toEqual({ ...HELLO, level: 3 });
   });
 
-  test('of all lengths travel side by side, and so do answers', async () => {
+  test('and responses of any size are multiplexed', async () => {
     const [{ connection, socket }] = pair({
       request: (stream, head, body) =>
         void collect(body, LIMIT).then((bytes) => stream.send(200, head, bytes as Uint8Array)),
@@ -111,7 +111,7 @@ describe('requests', () => {
     expect(socket.destroyed).toBe(false);
   });
 
-  test('go on when their numbers are used up, and none is used twice at once', async () => {
+  test('wrap their stream IDs without reusing an open one', async () => {
     const streams = new Set<number>();
     const held: Stream[] = [];
     const [{ connection }] = pair({
@@ -129,7 +129,7 @@ describe('requests', () => {
     expect((await last).head).toBe('at last');
   });
 
-  test('leave the process in one write, and so do the answers', async () => {
+  test('and responses are batched into one socket write', async () => {
     const [asking, answering] = pair(echo);
     await ask(asking.connection, 'first');
     const before = [asking.socket.writes, answering.socket.writes];
@@ -138,7 +138,7 @@ describe('requests', () => {
     expect(answering.socket.writes - (before[1] ?? 0)).toBeLessThanOrEqual(2);
   });
 
-  test('are refused beyond what a peer takes, and nothing was done', async () => {
+  test('beyond the stream limit fail as not sent', async () => {
     const [{ connection, socket }] = pair({ request: () => undefined });
     const open = Array.from({ length: MAX_STREAMS }, () => failure(ask(connection, '')));
     expect(await failure(ask(connection, ''))).toBe('not-sent: too many requests in progress');
@@ -147,12 +147,12 @@ describe('requests', () => {
     expect(new Set(await Promise.all(open))).toEqual(new Set(['broken: EOF']));
   });
 
-  test('that a program does not serve are not sent', async () => {
+  test('fail as not sent if the peer has no request handler', async () => {
     const [{ connection }] = pair({});
     expect(await failure(ask(connection, ''))).toBe('not-sent: the peer took no more requests');
   });
 
-  test('that are cancelled are heard of, at either end', async () => {
+  test('notify the other side when either side cancels', async () => {
     const ended: (string | undefined)[] = [];
     const streams: Stream[] = [];
     const [{ connection }] = pair({
@@ -173,8 +173,8 @@ describe('requests', () => {
   });
 });
 
-describe('long bodies', () => {
-  test('are sent as far as they are read, and hold nobody up', async () => {
+describe('large bodies', () => {
+  test('are flow-controlled and do not block other streams', async () => {
     const long = Buffer.alloc(8 * WINDOW_BYTES, 'x');
     let isGone = false;
     const [{ connection }] = pair({
@@ -200,7 +200,7 @@ describe('long bodies', () => {
     expect([size, isGone]).toEqual([long.length, true]);
   });
 
-  test('let short ones pass between their pieces', async () => {
+  test('are interleaved with small ones', async () => {
     const order: string[] = [];
     const [{ connection }, { socket }] = pair(
       {
@@ -218,7 +218,7 @@ describe('long bodies', () => {
     expect(order).toEqual(['short', 'long']);
   });
 
-  test('break off where the source does, or the answer came early', async () => {
+  test('are aborted if the source fails or the response arrives early', async () => {
     const bodies: Promise<string>[] = [];
     const [{ connection }] = pair({
       request: (stream, head, body) => {
@@ -241,7 +241,7 @@ describe('long bodies', () => {
     expect(await Promise.all(bodies)).toEqual(['broken: the stream is over', 'broken: canceled']);
   });
 
-  test('nobody reads are broken off before they fill the memory', async () => {
+  test('are aborted at the buffer limit if they are not read', async () => {
     const answer = Buffer.alloc(16 * 1024 * 1024);
     const [{ connection }] = pair({ request: (stream) => stream.send(200, '', answer) });
     const ends: string[] = [];
@@ -257,7 +257,7 @@ describe('long bodies', () => {
 });
 
 describe('messages', () => {
-  test('arrive in order, at once and in one piece', async () => {
+  test('arrive immediately, in order and intact', async () => {
     const heard: string[] = [];
     const [{ connection, socket }] = pair({ message: (bytes) => void heard.push(bytes.toString()) });
     expect(connection.message(Buffer.from('waits '), Buffer.from('for the greeting'))).toBe(true);
@@ -272,7 +272,7 @@ describe('messages', () => {
     expect(connection.message(Buffer.from('c'))).toBe(false);
   });
 
-  test('are lost rather than kept when the peer takes none', async () => {
+  test('are dropped if the peer stops reading', async () => {
     const [{ connection, socket }] = pair({ message: () => undefined });
     await settle();
     socket.bytesPerTurn = 0;
@@ -282,8 +282,8 @@ describe('messages', () => {
   });
 });
 
-describe('the end', () => {
-  test('what was not written is known not to be done, the rest is not', async () => {
+describe('closing', () => {
+  test('fails unwritten requests as not sent and the others as broken', async () => {
     const [{ connection, socket }] = pair({ request: () => undefined });
     const sent = failure(ask(connection, ''));
     await settle();
@@ -296,7 +296,7 @@ describe('the end', () => {
     ]);
   });
 
-  test('in good order lets what is in progress finish, and takes nothing new', async () => {
+  test('a graceful shutdown finishes open requests and rejects new ones', async () => {
     const streams: Stream[] = [];
     const [asking, answering] = pair({ request: (stream) => void streams.push(stream) });
     const last = ask(asking.connection, '');
@@ -313,7 +313,7 @@ describe('the end', () => {
     expect([asking.ends, answering.ends]).toEqual([['EOF'], ['EOF']]);
   });
 
-  test('in good order refuses what was sent before it was heard of, also where nothing is in progress', async () => {
+  test('a graceful shutdown rejects requests that race with it, even on an idle connection', async () => {
     const [asking, answering] = pair(echo);
     await ask(asking.connection, '');
     answering.connection.leave();
@@ -322,7 +322,7 @@ describe('the end', () => {
     expect([asking.ends, answering.ends]).toEqual([['EOF'], ['EOF']]);
   });
 
-  test('a peer that gives no sign of life counts as dead; one that does may take its time', async () => {
+  test('closes if the peer misses keepalives, but tolerates slow responses', async () => {
     const [{ connection, socket, ends }] = pair({ request: () => undefined });
     const answer = failure(ask(connection, ''));
     for (let second = 0; second < 60; second++) {
@@ -338,7 +338,7 @@ describe('the end', () => {
     expect(await answer).toBe('broken: i/o timeout');
   });
 
-  test('a peer that others say is gone has a second to answer', async () => {
+  test('a probed peer has one second to respond', async () => {
     const [{ connection, socket }] = pair({ request: () => undefined });
     const answer = failure(ask(connection, ''));
     await settle();
@@ -352,7 +352,7 @@ describe('the end', () => {
     expect(await answer).toBe('broken: i/o timeout');
   });
 
-  test('comes when it was not used for five minutes, and not before', async () => {
+  test('closes after five idle minutes, and not before', async () => {
     const [asking] = pair(echo);
     await ask(asking.connection, '');
     env.clock.advance(200_000);
@@ -364,7 +364,7 @@ describe('the end', () => {
   });
 });
 
-describe('a peer that breaks the protocol loses its connection without a word', () => {
+describe('a protocol violation closes the connection without a response', () => {
   const written = (write: (frames: FrameWriter) => void): Buffer => {
     const frames = new FrameWriter();
     write(frames);
@@ -373,7 +373,7 @@ describe('a peer that breaks the protocol loses its connection without a word', 
   const hello = (said: object) =>
     written((frames) => frames.frame(KIND.hello, Buffer.from(JSON.stringify(said))));
 
-  /** The accepting end, and what speaks to it. */
+  /** Creates a server and a raw socket connected to it. */
   function stranger(service: Service = { request: () => undefined }): { socket: PipeEnd; far: End } {
     const [socket, far] = PipeEnd.pair();
     const admit = (peer: Hello) => {
@@ -401,7 +401,7 @@ describe('a peer that breaks the protocol loses its connection without a word', 
     expect(socket.destroyed).toBe(true);
   });
 
-  test('silence', () => {
+  test('handshake timeout', () => {
     const { far } = stranger();
     env.clock.advance(1001);
     expect(far.ends).toEqual(['i/o timeout']);
@@ -455,7 +455,7 @@ describe('a peer that breaks the protocol loses its connection without a word', 
       },
     ],
     ['a ping', (frames) => frames.frame(KIND.ping)],
-  ])('at the asking end: %s', async (_what, write) => {
+  ])('at the client: %s', async (_what, write) => {
     const [near, far] = PipeEnd.pair();
     const asking = end(near, {});
     asking.connection.start(near);
@@ -471,7 +471,7 @@ describe('a peer that breaks the protocol loses its connection without a word', 
     expect(asking.ends).toHaveLength(1);
   });
 
-  test('noise and changed bytes, without anything worse', async () => {
+  test('random and corrupted bytes cause no other failure', async () => {
     const good = Buffer.concat([
       hello(HELLO),
       written((frames) => {

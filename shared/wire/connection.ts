@@ -1,4 +1,4 @@
-/** One connection between two programs: who is at the other end, what it may open, and everything that travels on it. */
+/** A multiplexed connection: handshake, admission, streams, messages and keepalive. */
 
 import type { Body } from '../body.ts';
 import type { Clock, Timer } from '../env.ts';
@@ -20,31 +20,31 @@ import {
 import { BASE_LEVEL, SUPPORTED_LEVEL } from './protocol-level.ts';
 import { type Carrier, Stream, type StreamListener } from './stream.ts';
 
-/** What a side says of itself before anything else. Proofs of it belong here as well. */
+/** The handshake message with which each side identifies itself. */
 export interface Hello {
-  /** What the dialler came for: the requests of HTTP clients, calls and snapshots, or Raft's messages. */
+  /** The requested service: HTTP requests, RPCs and snapshots, or Raft messages. */
   readonly service: 'http' | 'rpc' | 'raft';
-  /** Node UUID of the speaker. */
+  /** The sender's node UUID. */
   readonly from?: string;
-  /** Node UUID of whom it means to reach, so that a call to an address that changed hands does no harm. */
+  /** The intended recipient's node UUID. It guards against an address that now belongs to another node. */
   readonly to?: string;
-  /** `host:port` where the speaker takes connections. */
+  /** The `host:port` on which the sender accepts connections. */
   readonly address?: string;
   /** The sender's protocol level, filled in by `Connection`. 0.2.0 neither sends nor reads it. */
   readonly level?: number;
 }
 
-/** What a peer may open here: what is missing, it may not. */
+/** The handlers available to a peer. Traffic without a handler is rejected. */
 export interface Service {
-  /** Answers by `stream.send`; what is heard of the stream from then on goes to `stream.listener`. */
+  /** Handles a request and responds with `stream.send`. Later stream events go to `stream.listener`. */
   readonly request?: (stream: Stream, head: string, body: Body) => void;
-  /** The bytes are a view of what came in. */
+  /** Handles a one-way message. `bytes` is a view of the receive buffer. */
   readonly message?: (bytes: Buffer) => void;
-  /** The connection has ended. */
+  /** Called when the connection closes. */
   readonly closed?: () => void;
 }
 
-/** A connected byte stream, or one that is being connected. Sockets of node:net and node:tls are such. */
+/** A connected or connecting byte stream, such as a node:net or node:tls socket. */
 export interface WireSocket {
   readonly writableLength: number;
   /** @returns false when the writer should wait for `drain` */
@@ -64,48 +64,54 @@ export interface ConnectionOptions {
   readonly clock: Clock;
   readonly hello: Hello;
   /**
-   * Makes this the accepting end: says what a peer may open, by what it said of itself and whatever the socket proves.
-   * The one place where that is decided. Throws to refuse, which the peer is not told the reason of.
+   * Makes this the server side. It is the single authorization point, which selects the peer's handlers from
+   * its hello and the socket's credentials. Throw to reject the peer; the reason is not sent to it.
    */
   readonly admit?: (peer: Hello, connection: Connection) => Service;
   /** Called with the peer's protocol level before any message is exchanged. Throws to refuse the peer. */
   readonly verifyLevel?: (level: number) => void;
-  /** Until the other end must have said who it is, milliseconds. */
+  /** The handshake timeout. */
   readonly helloLimitMs: number;
-  /** An end that owes something and is silent for so long counts as dead, milliseconds; default 9000. */
+  /** The keepalive timeout, which applies while requests or messages are outstanding. Default: 9000. */
   readonly silenceMs?: number;
-  /** How much of a long body may wait for its reader, bytes; default `WINDOW_BYTES`. */
+  /** The receive window per stream. Default: `WINDOW_BYTES`. */
   readonly windowBytes?: number;
-  /** Of bodies that wait at the answering end, its own answers included; beyond it they are refused. Default 256 MiB. */
+  /**
+   * Limits the request and response bodies buffered on the server side. Streams that exceed it are rejected.
+   * Default: 256 MiB.
+   */
   readonly maxHeldBytes?: number;
-  /** Called once, when it is over. */
+  /** Called once when the connection closes. */
   readonly closed: (error: Error) => void;
 }
 
-/** Requests in progress on one connection, waits included. */
+/** The maximum number of concurrent requests per connection, including blocking queries. */
 export const MAX_STREAMS = 16_384;
 const MAX_HELD_BYTES = 256 * 1024 * 1024;
-/** A peer that does not take what it is sent is sent no more requests and messages. */
+/** Above this send backlog, new requests and messages are rejected. */
 const MAX_UNSENT_BYTES = 64 * 1024 * 1024;
-/** Above this many unsent bytes the answering end reads no more requests. */
+/** Above this send backlog, the server side stops reading requests. */
 const CONGESTED_BYTES = 1024 * 1024;
-/** Of long bodies in one write. */
+/** Limits the streamed body data per socket write. */
 const BURST_BYTES = 256 * 1024;
 const SILENCE_MS = 9000;
-/** Looks at an end that owes something, during the time after which its silence means death. */
+/** The number of keepalive ticks per keepalive timeout. */
 const LOOKS = 3;
 const PROBE_MS = 1000;
-/** A dialler ends a connection that was not used for so long. */
+/** The client side closes a connection that is idle for this long. */
 const IDLE_MS = 300_000;
-/** The last number is close to the first one used, as in Linux's count of ticks: so what happens there is tested. */
+/**
+ * Stream IDs start just below the maximum, like Linux's jiffies, so that wraparound is exercised routinely.
+ */
 const MAX_STREAM = 2 ** 32 - 1;
 const FIRST_STREAM = MAX_STREAM - 1000;
 
 /**
- * It may be used before the other end has said who it is, even before there is a socket: what is sent waits.
+ * A connection is usable before the handshake, and even before it has a socket. Outgoing data is queued until
+ * then.
  *
- * Invariant: `#streams` has the streams whose answer isn't complete, `#sending` those of them that have more to send
- * than fits a frame and are allowed to, in the order of their turns. Nothing happens once `#isClosed`.
+ * Invariant: `#streams` holds the streams whose response is incomplete. `#sending` holds those with queued
+ * body data and an open window, in round-robin order. Once `#isClosed` is set, the connection is inert.
  */
 export class Connection implements Carrier {
   /** The peer's protocol level; undefined before the handshake. */
@@ -128,12 +134,12 @@ export class Connection implements Carrier {
   #isSocketFull = false;
   #lastStream = FIRST_STREAM;
   #heldBytes = 0;
-  /** Streams opened since the last write: nothing of them has left the process. */
+  /** Streams opened since the last socket write. None of their bytes have been sent. */
   #unsent: Stream[] = [];
   #timer: Timer;
-  /** Since something was heard, or since there was nothing to be heard. */
+  /** Keepalive ticks since data was last received or the connection became active. */
   #looks = 0;
-  /** A message was sent since the last look. */
+  /** Whether a message was sent since the last keepalive tick. */
   #hasSpoken = false;
   #isProbed = false;
   readonly #flush = () => this.flush();
@@ -146,22 +152,22 @@ export class Connection implements Carrier {
     this.#timer = options.clock.setTimer(options.helloLimitMs, () => this.close(new Error('i/o timeout')));
   }
 
-  /** Whether the other end has said who it is. */
+  /** Whether the handshake is complete. */
   get isGreeted(): boolean {
     return this.#service !== undefined;
   }
 
-  /** It takes requests and messages. */
+  /** Whether the connection accepts new requests and messages. */
   get isUsable(): boolean {
     return !this.#isClosed && !this.#isLeaving;
   }
 
-  /** As many requests are in progress as there may be. */
+  /** Whether the stream limit has been reached. */
   get isFull(): boolean {
     return this.#streams.size >= MAX_STREAMS;
   }
 
-  /** Goes on over this socket. */
+  /** Attaches the socket and starts the handshake. */
   start(socket: WireSocket): void {
     if (this.#isClosed) {
       socket.on('error', () => undefined);
@@ -182,9 +188,9 @@ export class Connection implements Carrier {
   }
 
   /**
-   * Asks. What can't be sent ends like what is lost on the way.
+   * Sends a request. All failures, including a failure to send, are reported to the listener.
    *
-   * @param isEnd the body is complete; otherwise it goes on by `stream.write`
+   * @param isEnd whether the body is complete; otherwise continue it with `stream.write`
    */
   request(head: string, body: Uint8Array, listener: StreamListener, isEnd = true): Stream {
     do this.#lastStream = this.#lastStream === MAX_STREAM ? 1 : this.#lastStream + 1;
@@ -202,7 +208,11 @@ export class Connection implements Carrier {
     return stream;
   }
 
-  /** Sends a message at once. @returns false when it is lost: the connection has ended, or too much waits already */
+  /**
+   * Sends a one-way message immediately.
+   *
+   * @returns false if it was dropped because the connection is closing or overloaded
+   */
   message(...parts: readonly Uint8Array[]): boolean {
     if (this.#refusal('') !== undefined) return false;
     if (this.#streams.size === 0 && !this.#hasSpoken) this.#looks = 0;
@@ -212,7 +222,10 @@ export class Connection implements Carrier {
     return true;
   }
 
-  /** No new requests; the end that dialled ends it with the last answer. */
+  /**
+   * Starts a graceful shutdown. New requests are rejected, and the client side closes after the last
+   * response.
+   */
   leave(): void {
     if (!this.isUsable) return;
     if (this.#options.admit !== undefined) this.#writer.frame(KIND.leave);
@@ -220,7 +233,9 @@ export class Connection implements Carrier {
     this.frames();
   }
 
-  /** The other end is said to be gone: it is, unless it shows within a second that it isn't. */
+  /**
+   * Pings a peer that is reported as failed, and closes the connection unless it responds within a second.
+   */
   probe(): void {
     if (this.#streams.size === 0) return;
     this.#isProbed = true;
@@ -242,7 +257,9 @@ export class Connection implements Carrier {
       stream.fail(new WireError(unsent.has(stream) ? 'not-sent' : 'broken', error.message, error));
   }
 
-  /** Everything that this turn of the event loop had to say, in one write, with long bodies taking turns. */
+  /**
+   * Writes all frames queued in this event-loop turn in one batch. Large bodies are interleaved round-robin.
+   */
   flush(): void {
     this.#isFlushing = false;
     const socket = this.#socket;
@@ -261,7 +278,8 @@ export class Connection implements Carrier {
       for (const piece of pieces) this.#isSocketFull = !socket.write(piece);
       socket.uncork();
     }
-    // The accepting end leaves that to the other one: what is on its way can still be refused, and so is known not to be done.
+    // Only the client side closes. The server can then still reject in-flight requests, which tells the
+    // client that they were not processed.
     const isEnding = this.#isLeaving && this.#options.admit === undefined;
     if (isEnding && this.#streams.size === 0) socket.end();
     else if (this.#options.admit !== undefined && socket.writableLength > CONGESTED_BYTES) socket.pause();
@@ -342,7 +360,7 @@ export class Connection implements Carrier {
       this.#greet(kind, bytes.subarray(at, end));
       return;
     }
-    // Frames of a stream that is over may have been on their way.
+    // The stream may be unknown, because frames can be in flight when it closes.
     const stream = this.#streams.get(id);
     const isAccepting = this.#options.admit !== undefined;
     if (kind === KIND.head) {
@@ -362,7 +380,7 @@ export class Connection implements Carrier {
 
   #accept(id: number, part: HeadPart): void {
     const request = this.#service?.request;
-    // A body in pieces may fill its window before anyone reads it.
+    // Reserve a full window for a streamed body, which can fill it before it is read.
     const heldBytes = part.body.length + (part.isEnd ? 0 : this.windowBytes);
     const isTaken = request !== undefined && !this.#isLeaving && !this.isFull;
     if (!isTaken || !this.hold(heldBytes)) {
@@ -374,7 +392,7 @@ export class Connection implements Carrier {
     request(stream, part.head, stream.receiveHead(part, heldBytes));
   }
 
-  /** Asks for a sign of life where something is owed, and ends what is dead or was not used for long. */
+  /** The keepalive tick: pings while traffic is outstanding, and closes a dead or idle connection. */
   #look(): void {
     const isOwed = this.#hasSpoken || this.#streams.size > 0;
     const everyMs = this.#silenceMs / LOOKS;
@@ -392,7 +410,7 @@ const NOBODY: StreamListener = { closed: () => undefined };
 
 const SERVICES: readonly unknown[] = ['http', 'rpc', 'raft'] satisfies Hello['service'][];
 
-/** @throws Error when it is none */
+/** @throws Error if the hello is malformed */
 function readHello(payload: Buffer): Hello {
   const { address, from, level, service, to } = JSON.parse(payload.toString()) as Record<
     keyof Hello,

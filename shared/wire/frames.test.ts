@@ -16,7 +16,7 @@ import { HeaderLists, headText } from './http.ts';
 
 const NAMES = new Map(Object.entries(KIND).map(([name, kind]) => [kind as number, name]));
 
-/** Writes down every frame as a line. */
+/** Records each frame as a line. */
 function transcript(isGreeted = true): { lines: string[]; reader: FrameReader } {
   const lines: string[] = [];
   const reader = new FrameReader((kind, stream, bytes, at, end) => {
@@ -81,20 +81,20 @@ const ONE_OF_EACH = [
 ];
 
 describe('frames', () => {
-  test('come out as they went in', () => {
+  test('round-trip', () => {
     const { lines, reader } = transcript();
     reader.push(written(writeOneOfEach));
     expect(lines).toEqual(ONE_OF_EACH);
   });
 
-  test.each([1, 2, 3, 8, 9, 10, 100, 4096])('in pieces of %i bytes as well', (size) => {
+  test.each([1, 2, 3, 8, 9, 10, 100, 4096])('round-trip in chunks of %i bytes', (size) => {
     const { lines, reader } = transcript();
     const bytes = written(writeOneOfEach);
     for (let at = 0; at < bytes.length; at += size) reader.push(bytes.subarray(at, at + size));
     expect(lines).toEqual(ONE_OF_EACH);
   });
 
-  test('in pieces of every random size', () => {
+  test('round-trip in chunks of random sizes', () => {
     const { random } = simulatedEnv(7);
     for (let round = 0; round < 200; round++) {
       const { lines, reader } = transcript();
@@ -120,8 +120,8 @@ describe('frames', () => {
     expect(frames.take()).toEqual([]);
   });
 
-  test('what was taken stays as it was while more is written', () => {
-    // Writers go on where others have left off.
+  test('taken frames are not modified by later writes', () => {
+    // Writers allocate from the same buffer pool.
     const writers = [new FrameWriter(), new FrameWriter()];
     const taken: string[] = [];
     const kept: (readonly Uint8Array[])[] = [];
@@ -137,7 +137,7 @@ describe('frames', () => {
   });
 });
 
-describe('refused', () => {
+describe('invalid input', () => {
   const frame = (kind: number, payload: number[], length = payload.length) =>
     Buffer.from(
       [0, 0, 0, 0, kind, 0, 0, 0, 1, ...payload].map((byte, i) =>
@@ -159,30 +159,30 @@ describe('refused', () => {
     expect(() => transcript().reader.push(bytes)).toThrow(WireError);
   });
 
-  test('a body longer than a frame may bring', () => {
+  test('rejects a body above the frame limit', () => {
     const frames = new FrameWriter();
     frames.head(1, true, 0, '', Buffer.alloc(MAX_BODY_BYTES + 1), MAX_BODY_BYTES + 1);
     expect(() => transcript().reader.push(Buffer.concat(frames.take()))).toThrow(WireError);
   });
 
-  test('anything but a short frame from who has not said who he is', () => {
+  test('rejects large frames before the handshake', () => {
     expect(() => transcript(false).reader.push(frame(KIND.head, [], 5000))).toThrow(WireError);
     expect(() => transcript(false).reader.push(Buffer.from('GET / HTTP/1.1\r\n'))).toThrow(WireError);
   });
 
-  test('memory for what is only announced', () => {
+  test('does not allocate memory for a declared length', () => {
     const before = process.memoryUsage().arrayBuffers;
     const { reader } = transcript();
     reader.push(frame(KIND.message, [], MAX_MESSAGE_BYTES));
     expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(MAX_MESSAGE_BYTES / 4);
   });
 
-  test('noise, without anything but that error', () => {
+  test('random bytes throw only WireError', () => {
     const { random } = simulatedEnv(11);
     let refused = 0;
     for (let round = 0; round < 2000; round++) {
       const bytes = Buffer.from(random.bytes(1 + Math.floor(random.next() * 60)));
-      // Half the time a plausible length, so that the kinds get their share.
+      // Use a plausible length half of the time, so that the frame kinds are exercised.
       if (random.next() < 0.5) bytes.fill(0, 0, Math.min(3, bytes.length));
       if (random.next() < 0.5 && bytes.length > 4) bytes[4] = 1 + Math.floor(random.next() * 9);
       try {
@@ -195,7 +195,7 @@ describe('refused', () => {
     expect(refused).toBeGreaterThan(500);
   });
 
-  test('changed bytes of good frames, without anything but that error', () => {
+  test('corrupted frames throw only WireError', () => {
     const { random } = simulatedEnv(13);
     const good = written(writeOneOfEach);
     for (let round = 0; round < 2000; round++) {
@@ -210,13 +210,13 @@ describe('refused', () => {
   });
 });
 
-describe('heads of HTTP', () => {
-  test.each(['a\nb', 'a\rb', 'a\0b', '\u0100', '\u{1f600}'])('%j is no part of one', (part) => {
+describe('HTTP heads', () => {
+  test.each(['a\nb', 'a\rb', 'a\0b', '\u0100', '\u{1f600}'])('reject %j', (part) => {
     expect(() => headText(['GET', '/', 'X', part])).toThrow(WireError);
     expect(() => headText(['GET', part])).toThrow(WireError);
   });
 
-  test('become lists, the same list for the same text, and names need values', () => {
+  test('parse to cached lists and require a value for every name', () => {
     const lists = new HeaderLists(1000);
     expect(lists.parse('')).toEqual([]);
     expect(lists.parse('A\n1\nB\n')).toEqual(['A', '1', 'B', '']);

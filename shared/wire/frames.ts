@@ -1,26 +1,26 @@
 /**
- * The one protocol between programs: servers and client agents on the RPC port, and gateways at an agent's HTTP port,
- * where a connection begins with an upgrade (see http.ts). HTTP requests, calls, snapshots and Raft's messages are what
- * travels on it. Both sides send frames, all numbers big-endian:
+ * The framing of the internal protocol. It carries RPCs, snapshots and Raft messages on the RPC port, and a
+ * gateway's HTTP requests after an upgrade on an agent's HTTP port (see http.ts). Numbers are big-endian, and
+ * sizes in parentheses are bytes. Each frame is:
  *
- *     length of the payload (4) · kind (1) · stream (4) · payload
+ * payload length (4) · kind (1) · stream (4) · payload
  *
- * | kind    | from     | payload                                                                                       |
- * |---------|----------|-----------------------------------------------------------------------------------------------|
- * | hello   | both     | who speaks (`Hello` as JSON); the first frame of each side, the dialler's before the other's    |
- * | head    | both     | flags (1) · status (2), 0 in a request · length of the head (4) · head, as Latin-1 · body       |
- * | data    | both     | flags (1) · more of the body                                                                  |
- * | window  | both     | bytes of `data` that the receiver takes beyond what it took before (4)                          |
- * | reset   | both     | reason (4); the stream is over                                                                 |
- * | message | dialler  | anything; it belongs to no stream and is not answered                                           |
- * | ping    | dialler  | nothing; to be answered by a pong                                                              |
- * | pong    | acceptor | nothing                                                                                       |
- * | leave   | acceptor | nothing; it takes no more requests                                                             |
+ * | kind | sender | payload |
+ * |---|---|---|
+ * | hello | both | `Hello` as JSON; each side's first frame, the client's first |
+ * | head | both | flags (1) · status (2), 0 in a request · head length (4) · head in Latin-1 · body |
+ * | data | both | flags (1) · the next body chunk |
+ * | window | both | flow-control window increment in bytes (4) |
+ * | reset | both | reason (4); closes the stream |
+ * | message | client | opaque bytes; has no stream and no response |
+ * | ping | client | empty; the server replies with a pong |
+ * | pong | server | empty |
+ * | leave | server | empty; the server accepts no more requests |
  *
- * Who dialled asks, who accepted answers. A request opens a stream under a number that no open one has; the end of the
- * answer ends the stream, whatever is left of the request. The body in a `head` is at most `MAX_BODY_BYTES` and counts
- * against no window; `data` may be sent as far as the window goes, which starts at `WINDOW_BYTES` for each stream and
- * direction.
+ * The client is the side that opened the connection. Each request opens a stream with an unused ID. The end
+ * of the response closes the stream, even if the request body is unfinished. The body in a `head` frame is
+ * limited to `MAX_BODY_BYTES` and is exempt from flow control. `data` frames are limited by a window per
+ * stream and direction, initially `WINDOW_BYTES`.
  */
 
 export const KIND = {
@@ -36,34 +36,37 @@ export const KIND = {
 } as const;
 
 export const RESET = {
-  /** Nobody waits for the rest any more. */
+  /** The client cancelled the request. */
   cancelled: 1,
-  /** Nothing was done with the request: there were too many, or the program is about to end. */
+  /** The request was not processed, because the server is overloaded or shutting down. */
   refused: 2,
-  /** The answer could not be finished. */
+  /** The server could not complete the response. */
   broken: 3,
 } as const;
 
 export const FRAME_HEADER_BYTES = 9;
-/** Longest head, as long as an agent's longest header block. */
+/** Matches the agent's maximum HTTP header size. */
 export const MAX_HEAD_BYTES = 1024 * 1024;
-/** Longest body that goes along with its head. Longer ones take turns with others, piece by piece. */
+/**
+ * The largest body sent in its `head` frame. Larger ones are split into `data` frames and interleaved with
+ * other streams.
+ */
 export const MAX_BODY_BYTES = 256 * 1024;
-/** Holds an append of the largest entry beside the usual bound. */
+/** Fits a Raft append with a maximum-size entry on top of the usual batch limit. */
 export const MAX_MESSAGE_BYTES = 64 * 1024 * 1024;
 const MAX_HELLO_BYTES = 4096;
-/** What may be sent as `data` before the receiver asks for more. */
+/** The initial flow-control window. */
 export const WINDOW_BYTES = 256 * 1024;
 
 /** Flags (1), status (2) and length (4) before a head. */
 const HEAD_FIELDS_BYTES = 7;
-/** Nothing follows on this stream from this side. */
+/** Marks the sender's last frame on a stream. */
 const FLAG_END = 1;
 
 /**
- * - `not-sent`: no byte of the request left this process, or the peer refused it: certainly nothing was done.
- * - `broken`: it was sent, and what would tell more did not come.
- * - `timeout`: it was sent, and no answer began in time.
+ * - `not-sent`: the request was not written or the peer rejected it, so it was certainly not processed.
+ * - `broken`: the request was sent and its outcome is unknown.
+ * - `timeout`: the request was sent and the response did not start in time.
  */
 export type WireErrorKind = 'not-sent' | 'broken' | 'timeout';
 
@@ -77,37 +80,38 @@ export class WireError extends Error {
   }
 }
 
-/** The peer sent what is no frame, or one that has no place here: the connection ends. */
+/** A protocol violation, such as a malformed or unexpected frame. It closes the connection. */
 export function violation(what: string): WireError {
   return new WireError('broken', `the peer sent ${what}`);
 }
 
-/** The payload is what lies from `at` to `end`. */
+/** Receives a frame whose payload is `bytes` from `at` to `end`. */
 export type ReceiveFrame = (kind: number, stream: number, bytes: Buffer, at: number, end: number) => void;
 
-/** Pieces of an incomplete frame, before they are joined: who sends byte by byte must not make them many. */
+/**
+ * Buffered chunks are concatenated at this count, so that a peer sending single bytes cannot grow the list.
+ */
 const MAX_PIECES = 1000;
 
 /**
- * Cuts what comes in into frames, whatever pieces it comes in. Memory grows with what has arrived, not with what a length
- * claims.
+ * Splits a byte stream into frames. Memory use depends on the bytes received, not on declared lengths.
  *
- * Invariant: `#held` are the bytes of at most one incomplete frame, `#heldBytes` in all, of which `#wanted` are needed
- * before another look is worth it.
+ * Invariant: `#held` contains `#heldBytes` bytes of at most one incomplete frame. Parsing resumes at
+ * `#wanted` bytes.
  */
 export class FrameReader {
   readonly #receive: ReceiveFrame;
   #held: Buffer[] = [];
   #heldBytes = 0;
   #wanted = FRAME_HEADER_BYTES;
-  /** What the peer may send before it has said who it is is little. */
+  /** Only small frames are accepted until the handshake completes. */
   isGreeted = false;
 
   constructor(receive: ReceiveFrame) {
     this.#receive = receive;
   }
 
-  /** @throws WireError, after which the connection is of no more use */
+  /** @throws WireError, after which the connection must be closed */
   push(chunk: Buffer): void {
     this.#held.push(chunk);
     this.#heldBytes += chunk.length;
@@ -139,11 +143,11 @@ export class FrameReader {
   }
 }
 
-/** What a `head` or `data` frame brings. */
+/** The content of a `head` or `data` frame. */
 export interface Part {
-  /** Nothing follows. */
+  /** Whether this is the sender's last frame on the stream. */
   readonly isEnd: boolean;
-  /** A view of the bytes that came in. */
+  /** A view of the receive buffer. */
   readonly body: Buffer;
 }
 
@@ -180,25 +184,28 @@ export function readNumber(bytes: Buffer, at: number, end: number): number {
   return bytes.readUInt32BE(at);
 }
 
-/** Flags that nobody knows would mean something that is not understood. */
+/** Rejects unknown flags, because they could change the frame's meaning. */
 function isEnd(bytes: Buffer, at: number): boolean {
   const flags = bytes[at] ?? 0;
   if (flags > FLAG_END) throw violation(`flags ${flags}`);
   return flags === FLAG_END;
 }
 
-/** Bytes from this size on are handed to the socket as they are; copying fewer costs less than a vector of their own. */
+/**
+ * Buffers of this size or more are written without copying. For smaller ones, a copy is cheaper than a
+ * separate iovec.
+ */
 const OWN_PIECE_FROM_BYTES = 4096;
 
 /** Collects the frames of one turn of the event loop for one write. Bodies must not change until then. */
 export class FrameWriter {
   #pieces: Uint8Array[] = [];
-  /** Short ones, which are going to be one piece. */
+  /** Consecutive small buffers that will be concatenated. */
   #run: Uint8Array[] = [];
-  /** Since the last `take`. */
+  /** The number of bytes added since the last `take`. */
   bytes = 0;
 
-  /** Everything so far, in order. */
+  /** Removes and returns all queued buffers in order. */
   take(): readonly Uint8Array[] {
     this.#endRun();
     const pieces = this.#pieces;
@@ -207,7 +214,7 @@ export class FrameWriter {
     return pieces;
   }
 
-  /** A frame of no stream, whose payload is these parts. */
+  /** Adds a connection-level frame whose payload is the concatenation of `parts`. */
   frame(kind: number, ...parts: readonly Uint8Array[]): void {
     const length = parts.reduce((sum, part) => sum + part.length, 0);
     this.#open(kind, 0, length, 0);
@@ -248,7 +255,7 @@ export class FrameWriter {
     this.#add(body);
   }
 
-  /** The beginning of a frame, with room for so many bytes behind its header. */
+  /** Starts a frame and reserves `room` bytes after its header. */
   #open(kind: number, stream: number, length: number, room: number): Buffer {
     const frame = Buffer.allocUnsafe(FRAME_HEADER_BYTES + room);
     frame.writeUInt32BE(length, 0);

@@ -1,8 +1,10 @@
 /**
- * HTTP on the wire. A gateway's connection begins as HTTP/1.1 at an agent's HTTP port: `GET` on `UPGRADE_PATH` with
- * `Connection: Upgrade` and `Upgrade: proconsul/1`, answered by 101; from then on it is like any other.
+ * HTTP over the multiplexed protocol. A gateway connects to an agent's HTTP port and sends an HTTP/1.1 `GET`
+ * for `UPGRADE_PATH` with `Connection: Upgrade` and `Upgrade: proconsul/1`. Framing starts after the 101
+ * response.
  *
- * A head is text with one part a line: method, target, then names and values in turn; in an answer names and values only.
+ * A request head has one item per line: method, target, then alternating header names and values. A response
+ * head has only names and values.
  */
 
 import { REQUEST_ID_HEADER } from '../request-id.ts';
@@ -11,13 +13,13 @@ import { violation, WireError } from './frames.ts';
 export const UPGRADE_PATH = '/v1/internal/proconsul/mux';
 export const UPGRADE_PROTOCOL = 'proconsul/1';
 
-/** What HTTP does not allow in a header; the line feed is between parts. */
+/** Characters that HTTP forbids in headers, except the line feed that separates items. */
 const FOREIGN = /[^\t\n\x20-\x7e\x80-\xff]/;
 
 /**
- * Parts as lines.
+ * Joins the items of a head with line feeds.
  *
- * @throws WireError `not-sent`, when a part could pass as two or holds a character that HTTP does not allow
+ * @throws WireError `not-sent` if an item contains a line feed or another character that HTTP forbids
  */
 export function headText(parts: readonly string[]): string {
   const text = parts.join('\n');
@@ -30,20 +32,20 @@ export function headText(parts: readonly string[]): string {
 
 const NO_HEADERS: readonly string[] = [];
 const MAX_KNOWN_TEXT = 1024;
-/** A head with a request ID comes once: remembering it would push out what comes again. */
+/** Heads with a request ID are unique. Caching them would only evict useful entries. */
 const NEVER_AGAIN = `\n${REQUEST_ID_HEADER}\n`;
 
 /**
- * Heads repeat: the same client asks with the same headers, the same object is answered with the same ones.
- * Names and values of a head's text; the lists are shared, so nobody may change them.
+ * Parses heads into name and value lists, and caches them because the same headers recur. Callers must not
+ * modify the returned lists.
  */
 export class HeaderLists {
-  /** Two generations: what was not asked for while the young one filled up is forgotten. */
+  /** A two-generation cache: entries that are unused while the young generation fills are evicted. */
   #young = new Map<string, readonly string[]>();
   #old = this.#young;
   readonly #maxKnown: number;
 
-  /** @param maxKnown how many lists are kept for the next time */
+  /** @param maxKnown the cache capacity */
   constructor(maxKnown: number) {
     this.#maxKnown = maxKnown;
   }

@@ -1,4 +1,4 @@
-/** One request and its answer on a connection, at either end. */
+/** One request and its response on a multiplexed connection, on either side. */
 
 import type { Body } from '../body.ts';
 import {
@@ -14,28 +14,32 @@ import {
 } from './frames.ts';
 
 export interface StreamListener {
-  /** The answer. One with status 100 says that the request's body is welcome, and another follows. */
+  /** Called with the response. Status 100 (Continue) is followed by the final response. */
   answered?(status: number, head: string, body: Body): void;
-  /** Called once, when it is over. `error`: before the end of the answer. */
+  /** Called once when the stream closes. `error` is set if the response was incomplete. */
   closed(error: WireError | undefined): void;
 }
 
-/** The connection as its streams use it. */
+/** The connection's interface to its streams. */
 export interface Carrier {
-  /** How much of a body may wait for its reader, bytes. */
+  /** The receive window per stream. */
   readonly windowBytes: number;
   /** Frames to be sent at the end of this turn of the event loop. */
   frames(): FrameWriter;
-  /** The stream has something to send when its turn comes. */
+  /** Schedules a stream that has data to send. */
   enqueue(stream: Stream): void;
-  /** So many more bytes wait here, or fewer when negative. @returns false when there are too many, which then don't count */
+  /**
+   * Reserves buffer space, or releases it if `bytes` is negative.
+   *
+   * @returns false, without reserving, if the limit would be exceeded
+   */
   hold(bytes: number): boolean;
   forget(stream: Stream): void;
 }
 
-/** Longer bodies go in pieces of this size, so that others pass between them. */
+/** Large bodies are split into chunks of this size, so that streams can interleave. */
 const PIECE_BYTES = 64 * 1024;
-/** No window grows beyond this; a peer that says so is broken. */
+/** A window update beyond this size is a protocol violation. */
 const MAX_WINDOW_BYTES = 2 ** 31 - 1;
 const NO_BYTES = new Uint8Array(0);
 
@@ -43,9 +47,9 @@ const NO_BYTES = new Uint8Array(0);
 export class Stream {
   readonly id: number;
   isOver = false;
-  /** Of long bodies, in either direction. */
+  /** The number of streamed body bytes sent or received. */
   movedBytes = 0;
-  /** What goes on when there is room for more, or when the stream is over. */
+  /** Called when the send queue drains or the stream closes. */
   onDrain: (() => void) | undefined;
   listener: StreamListener;
   readonly #carrier: Carrier;
@@ -54,9 +58,9 @@ export class Stream {
   #queuedBytes = 0;
   #isQueueEnded = false;
   #heldBytes = 0;
-  /** What the peer takes. */
+  /** The remaining send window. */
   #windowBytes = WINDOW_BYTES;
-  /** What the peer may still send. */
+  /** The remaining receive window. */
   #creditBytes = WINDOW_BYTES;
   #source: ReadableStreamDefaultController<Uint8Array> | undefined;
   #isAnswered = false;
@@ -69,11 +73,11 @@ export class Stream {
   }
 
   /**
-   * The request, or its answer.
+   * Sends the request or the response.
    *
    * @param status 0 for a request
-   * @param isEnd  nothing is going to be written after it
-   * @param length of the body in bytes; text goes out as UTF-8
+   * @param isEnd whether the body is complete
+   * @param length the body size in bytes; a string is sent as UTF-8
    */
   send(status: number, head: string, body: Uint8Array | string, isEnd = true, length = body.length): void {
     if (this.isOver) return;
@@ -87,7 +91,11 @@ export class Stream {
     else if (this.#isAnswering) this.#finish();
   }
 
-  /** More of the body. @returns false when the writer should wait for `onDrain` */
+  /**
+   * Appends to the body.
+   *
+   * @returns false if the writer should wait for `onDrain`
+   */
   write(bytes: Uint8Array): boolean {
     if (this.isOver || bytes.length === 0) return !this.isOver;
     if (!this.#carrier.hold(bytes.length)) {
@@ -107,7 +115,10 @@ export class Stream {
     this.#carrier.enqueue(this);
   }
 
-  /** Writes all, no faster than it goes out, until the stream is over. Rejects with the failure of the source only. */
+  /**
+   * Writes all chunks with backpressure, stopping early if the stream closes. Rejects only if the source
+   * fails.
+   */
   async writeAll(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<void> {
     for await (const chunk of chunks) {
       if (!this.write(chunk) && !this.isOver)
@@ -119,14 +130,18 @@ export class Stream {
     this.end();
   }
 
-  /** Nobody here waits for the rest, or has more to say. */
+  /** Aborts the stream and notifies the peer. */
   cancel(): void {
     if (this.isOver) return;
     this.#carrier.frames().number(KIND.reset, this.id, this.#isAnswering ? RESET.broken : RESET.cancelled);
     this.fail(new WireError('broken', 'canceled'));
   }
 
-  /** For the connection: puts the next piece among the frames. @returns whether more could follow */
+  /**
+   * Called by the connection to write the next chunk.
+   *
+   * @returns whether the stream should be scheduled again
+   */
   sendPiece(frames: FrameWriter): boolean {
     const [first] = this.#queue;
     const size = Math.min(first?.length ?? 0, this.#windowBytes, PIECE_BYTES);
@@ -145,14 +160,20 @@ export class Stream {
     return this.#queuedBytes > 0;
   }
 
-  /** For the connection: the peer takes so much more. @throws WireError */
+  /**
+   * Called by the connection to apply a window update.
+   *
+   * @throws WireError
+   */
   widen(bytes: number): void {
     this.#windowBytes += bytes;
     if (this.#windowBytes > MAX_WINDOW_BYTES) throw violation('a window without bounds');
     if (this.#queuedBytes > 0) this.#carrier.enqueue(this);
   }
 
-  /** For the connection: the body that begins with this part. Holds `heldBytes` at the connection until the stream is over. */
+  /**
+   * Called by the connection to start an incoming body. `heldBytes` stay reserved until the stream closes.
+   */
   receiveHead({ body, isEnd }: Part, heldBytes = 0): Body {
     this.#heldBytes += heldBytes;
     if (isEnd) return body;
@@ -173,7 +194,11 @@ export class Stream {
     );
   }
 
-  /** For the connection, at the end that asked. @throws WireError */
+  /**
+   * Called by the client-side connection with a response head.
+   *
+   * @throws WireError
+   */
   receiveAnswer(part: HeadPart): void {
     const { head, status } = part;
     const isWelcome = status === 100 && !part.isEnd;
@@ -185,7 +210,11 @@ export class Stream {
     if (part.isEnd) this.#finish();
   }
 
-  /** For the connection. @throws WireError */
+  /**
+   * Called by the connection with a `data` frame.
+   *
+   * @throws WireError
+   */
   receive({ body, isEnd }: Part): void {
     if (!this.#isAnswering && !this.#isAnswered) throw violation('data before an answer');
     this.#creditBytes -= body.length;
@@ -199,14 +228,14 @@ export class Stream {
     if (!this.#isAnswering) this.#finish();
   }
 
-  /** It ends without the rest. */
+  /** Closes the stream with an error. */
   fail(error: WireError): void {
     if (this.isOver) return;
     this.#leave(error);
     this.listener.closed(error);
   }
 
-  /** Asks for as much as the reader has room for, in large steps. */
+  /** Sends a window update once the reader has room for at least half a window. */
   #ask(): void {
     const moreBytes = (this.#source?.desiredSize ?? 0) - this.#creditBytes;
     if (moreBytes < this.#carrier.windowBytes / 2) return;
