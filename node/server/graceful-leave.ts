@@ -1,4 +1,4 @@
-/** How a server leaves for good without hurting the others (reference: signals, leaving, exit codes). */
+/** Gracefully removes a server from Raft and the gossip pools. */
 
 import { type Env, sleep } from '../../shared/env.ts';
 import { toConsulError } from '../../shared/errors.ts';
@@ -19,7 +19,7 @@ export interface LeaveOptions {
   readonly drainMs: number;
 }
 
-/** Steps that fail are logged and passed over: leaving goes on. */
+/** A failed step is logged and does not stop the leave. */
 export async function leaveCluster(options: LeaveOptions): Promise<void> {
   const { drainMs, env, lan, log, raft, wan } = options;
   const wasLeader = raft.status().role === 'leader';

@@ -1,4 +1,4 @@
-/** Which index each read has, and what wakes who waits for it: the reference's tables, row by row. */
+/** Consul's blocking-query semantics: the index of each read, and which changes wake it. */
 
 import { describe, expect, it } from 'vitest';
 import type { ReadEndpoint } from '../rpc/endpoint.ts';
@@ -135,7 +135,7 @@ const thisSession: Ask = (harness) => harness.read(sessionGet, { id: session });
 const sessionsOfNode = ask(sessionNodeSessions, { node: 'n1' });
 const allCoordinates = ask(coordinateListNodes, {});
 
-/** What happens to the waiting read: woken (and its index is higher), only raised, or neither. */
+/** The effect on a blocking query: it wakes with a higher index, only its index increases, or neither. */
 type Effect = 'wakes' | 'raises' | 'nothing';
 
 const ROWS: readonly (readonly [string, Ask, readonly (readonly [Effect, string, Act])[]])[] = [
@@ -400,7 +400,7 @@ const ROWS: readonly (readonly [string, Ask, readonly (readonly [Effect, string,
   ],
 ];
 
-describe.each(ROWS)('waiting on %s', (_, query, effects) => {
+describe.each(ROWS)('a blocking query on %s', (_, query, effects) => {
   it.each(effects)('%s: %s', (expected, __, act) => {
     const harness = populated();
     const before = query(harness);
@@ -445,7 +445,7 @@ describe('indexes', () => {
     expect(ask(catalogListServices, { nodeMeta: { a: 'b' }, filter: '' })(harness).index).toBe(harness.index);
   });
 
-  it('of a key is its ModifyIndex whatever else is written', () => {
+  it('of a key is its ModifyIndex regardless of other writes', () => {
     const harness = populated();
     const before = key(harness).index;
     anyKey(harness);

@@ -52,7 +52,7 @@ describe('SessionTimers', () => {
     timers = new SessionTimers(parts, () => void ended++);
   });
 
-  test('a lifetime is twice the TTL, never below twice the minimum, endless without one', () => {
+  test('the lifetime is twice the TTL, at least twice the minimum, and unlimited without a TTL', () => {
     expect(lifetimeMs('15s', 10_000)).toBe(30_000);
     expect(lifetimeMs('1s', 10_000)).toBe(20_000);
     expect(['', '0s', 'nonsense'].map((ttl) => lifetimeMs(ttl, 10_000))).toEqual([
@@ -62,7 +62,7 @@ describe('SessionTimers', () => {
     ]);
   });
 
-  test('ends a session at twice its TTL, counted from the last renewal', async () => {
+  test('expires a session two TTLs after its last renewal', async () => {
     living.add('s');
     timers.restart({ ID: 's', TTL: '10s' });
     await env.clock.advanceAsync(15_000);
@@ -73,7 +73,7 @@ describe('SessionTimers', () => {
     expect([destroyed, timers.size, ended]).toEqual([['session-destroy s'], 0, 1]);
   });
 
-  test('tries again after failures, ten seconds and doubling', async () => {
+  test('retries with exponential backoff from ten seconds', async () => {
     living.add('s');
     failures = 2;
     timers.restart({ ID: 's', TTL: '10s' });
@@ -91,7 +91,7 @@ describe('SessionTimers', () => {
     expect(1000 - failures).toBe(6);
   });
 
-  test('leaves alone what has ended otherwise, was forgotten, or outlived the leader', async () => {
+  test('does nothing for destroyed or untracked sessions, or after leadership is lost', async () => {
     timers.restart({ ID: 'gone', TTL: '10s' });
     living.add('forgotten').add('late');
     timers.restart({ ID: 'forgotten', TTL: '10s' });
@@ -106,7 +106,7 @@ describe('SessionTimers', () => {
 });
 
 describe('TombstoneReaper', () => {
-  test('forgets what was deleted a quarter of an hour ago, and logs nothing when nothing was', async () => {
+  test('reaps tombstones after 15 minutes and logs nothing without deletions', async () => {
     let index = 100;
     const reaped: unknown[] = [];
     const reaper = new TombstoneReaper(
@@ -146,7 +146,7 @@ describe('RaftMembership', () => {
     );
   });
 
-  test('a server that has begun to leave is not taken in, though gossip still shows it alive', async () => {
+  test('a leaving server is not added although gossip shows it alive', async () => {
     servers.push(server('leaving', 3));
     await membership.add(server('leaving', 3));
     expect(raft.calls).toEqual([]);
@@ -171,7 +171,7 @@ describe('RaftMembership', () => {
     membership.stop();
   });
 
-  test('known servers change nothing, a moved one keeps its vote, a successor replaces its address', async () => {
+  test('a known server is a no-op, a moved one keeps its vote, and a replacement takes over its address', async () => {
     raft.peers.push({ id: 'id-n2' as NodeId, address: '127.0.0.1:2', isVoter: true });
     await membership.add(server('n2', 2));
     expect(raft.calls).toEqual([]);
@@ -192,7 +192,7 @@ describe('RaftMembership', () => {
     expect(raft.calls).toEqual(['add id-n1@127.0.0.1:11 voter']);
   });
 
-  test('servers that moved into the places of others keep their votes as far as there is a free place', async () => {
+  test("servers that take each other's addresses keep their votes if an address is free", async () => {
     raft.peers.push({ id: 'id-n2' as NodeId, address: '127.0.0.1:2', isVoter: true });
     raft.peers.push({ id: 'id-n3' as NodeId, address: '127.0.0.1:3', isVoter: true });
     servers = [server('n1', 2), server('n2', 3), server('n3', 33)];
@@ -205,7 +205,7 @@ describe('RaftMembership', () => {
     ]);
   });
 
-  test('servers that swapped addresses with the leader: the leader is never taken out', async () => {
+  test('the leader is never removed when it swaps addresses with a peer', async () => {
     raft.peers.push({ id: 'id-n2' as NodeId, address: '127.0.0.1:2', isVoter: true });
     servers = [server('n1', 2), server('n2', 1)];
     for (const moved of [...servers].reverse()) await membership.add(moved);
@@ -221,7 +221,7 @@ describe('RaftMembership', () => {
     expect(raft.calls).toEqual([]);
   });
 
-  test('removal: never itself, never a stranger, never one that lives under another name', async () => {
+  test('never removes itself, an unknown server or a renamed live server', async () => {
     raft.peers.push({ id: 'id-n2' as NodeId, address: '127.0.0.1:2', isVoter: true });
     await membership.remove('id-n1');
     await membership.remove('id-x');
@@ -232,7 +232,7 @@ describe('RaftMembership', () => {
     expect(raft.calls).toEqual(['remove id-n2']);
   });
 
-  test('a read replica never gets a vote, and one that had it loses it when the others can do without', async () => {
+  test('a read replica is never promoted, and is demoted once quorum allows', async () => {
     const replica = { read_replica: '1' };
     servers = [server('n1', 1), server('n2', 2, 0, replica), server('n3', 3), server('n4', 4, 0, replica)];
     for (const [name, lastContactMs] of [['n2', 1] as const, ['n3', 9000] as const, ['n4', 1] as const]) {
@@ -249,7 +249,7 @@ describe('RaftMembership', () => {
     membership.stop();
   });
 
-  test('a leader that is to be a read replica hands over, unless it is the only one with a vote', async () => {
+  test('a leader that becomes a read replica transfers leadership unless it is the sole voter', async () => {
     servers = [server('n1', 1, 0, { read_replica: '1' }), server('n2', 2)];
     membership.start();
     await env.clock.advanceAsync(5000);
@@ -291,7 +291,7 @@ describe('ExpectBootstrap', () => {
     bootstrap.start();
   });
 
-  test('waits for all, then writes one configuration in one order', async () => {
+  test('waits for all servers, then writes one sorted configuration', async () => {
     servers.push(server('n3', 3, 3));
     await env.clock.advanceAsync(5000);
     expect(raft.calls).toEqual([]);
@@ -302,7 +302,7 @@ describe('ExpectBootstrap', () => {
     expect(raft.calls).toHaveLength(1);
   });
 
-  test('a server that cannot be asked is asked again', async () => {
+  test('retries an unreachable server', async () => {
     servers.push(server('n2', 2, 3), server('n3', 3, 3));
     peers['127.0.0.1:3'] = new Error('refused');
     await env.clock.advanceAsync(3000);
@@ -312,7 +312,7 @@ describe('ExpectBootstrap', () => {
     expect(raft.calls).toHaveLength(1);
   });
 
-  test('an existing cluster disables it for good', async () => {
+  test('an existing cluster disables it permanently', async () => {
     servers.push(server('n2', 2, 3), server('n3', 3, 3));
     peers['127.0.0.1:2'] = ['127.0.0.1:2'];
     await env.clock.advanceAsync(2000);
@@ -324,7 +324,7 @@ describe('ExpectBootstrap', () => {
   test.each([
     ['another number', { expect: '5' }],
     ['bootstrap mode', { expect: '3', bootstrap: '1' }],
-  ])('a member with %s holds it up', async (_name, tags) => {
+  ])('a member with %s blocks bootstrap', async (_name, tags) => {
     servers.push(server('n2', 2, 3, tags), server('n3', 3, 3));
     await env.clock.advanceAsync(5000);
     expect(raft.calls).toEqual([]);
@@ -336,7 +336,7 @@ describe('ExpectBootstrap', () => {
     expect(raft.calls).toEqual([]);
   });
 
-  test('state that came from a leader ends it', async () => {
+  test('stops after receiving state from a leader', async () => {
     raft.peers = [{ id: 'x' as NodeId, address: 'y', isVoter: true }];
     servers.push(server('n2', 2, 3), server('n3', 3, 3));
     await env.clock.advanceAsync(5000);
@@ -363,7 +363,7 @@ describe('Leadership', () => {
     expect([leadership.isReady, leadership.leaderAddress]).toEqual([false, '']);
   });
 
-  test('a server that has heard its leader but got nothing yet has nothing to show', () => {
+  test('reports no leader contact until an entry has been applied', () => {
     const leadership = new Leadership(raft, env);
     raft.lastContactMs = 5;
     raft.appliedIndex = 0;
@@ -373,7 +373,7 @@ describe('Leadership', () => {
     expect(leadership.contact().ms).toBe(5);
   });
 
-  test('the last contact ages between looks at Raft', () => {
+  test('the cached last contact ages between Raft status reads', () => {
     const leadership = new Leadership(raft, env);
     expect(leadership.contact()).toEqual({ ms: undefined, knownLeader: false });
     leadership.update(event('follower', leader));
@@ -389,7 +389,7 @@ describe('Leadership', () => {
     expect(leadership.contact()).toEqual({ ms: 0, knownLeader: true });
   });
 
-  test('waits end by a change, by time, by the signal and at the end', async () => {
+  test('waiting ends on a change, timeout, abort or close', async () => {
     const leadership = new Leadership(raft, env);
     const changed = leadership.changed(1000);
     leadership.update(event('follower', leader));

@@ -25,12 +25,12 @@ import type { Datacenters } from './datacenters.ts';
 import { NO_REPLICATION } from './leader/acl-replication.ts';
 import type { LeaderDuties } from './leader/leader-duties.ts';
 
-/** A read that is computed on the spot: it never blocks and is not kept. */
+/** A read computed on demand. It never blocks and is not cached. */
 export interface LiveRead {
   readonly name: string;
-  /** False: answered by whichever server is asked, leader or not. */
+  /** If false, any server handles the request. */
   readonly needsLeader: boolean;
-  /** False: the datacenter argument makes no difference. */
+  /** If false, the datacenter argument is ignored. */
   readonly isPerDatacenter: boolean;
   read(): unknown;
 }
@@ -38,9 +38,12 @@ export interface LiveRead {
 /** A write that does not go through the log as one command. */
 export interface ServerOperation {
   readonly name: string;
-  /** False: carried out by whichever server is asked, leader or not. */
+  /** If false, any server handles the request. */
   readonly needsLeader: boolean;
-  /** @param by accessor of the caller's token, if there is one @throws ConsulError, also by rejection */
+  /**
+   * @param by the accessor ID of the caller's token, if any
+   * @throws ConsulError, synchronously or as a rejection
+   */
   run(args: never, by?: string): Promise<unknown>;
 }
 
@@ -102,7 +105,7 @@ export function localOperations(options: LocalEndpointsOptions): readonly Server
   ];
 }
 
-/** Only the leader knows how far the others are. */
+/** `LastIndex` is available only on the leader. */
 function raftConfiguration({ datacenters, raft }: LocalEndpointsOptions) {
   const { configurationIndex, lastLogIndex, leader, peers, progress, role } = raft.status();
   const byId = new Map(datacenters.localServers().map((server) => [server.id, server]));
@@ -153,7 +156,7 @@ function datacenterCoordinates(wan: GossipPool | undefined): DatacenterCoordinat
     }));
 }
 
-/** What gossip calls a user event: this, then its name. */
+/** The prefix of user event names in gossip. */
 const USER_EVENT_PREFIX = 'consul:event:';
 
 /** @throws ConsulError 500 */
@@ -167,7 +170,7 @@ function fireEvent(lan: GossipPool, name: string, payload: Uint8Array): true {
   }
 }
 
-/** One pool's answers as operators see them. */
+/** Converts one pool's result to the API format. */
 export function keyringAnswer(result: KeyOperationResult, datacenter: string, isWan: boolean): KeyringAnswer {
   return {
     WAN: isWan,

@@ -1,4 +1,4 @@
-/** What the composition root gives a server and what it gets back. */
+/** A server's options and public interface. */
 
 import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
@@ -18,7 +18,7 @@ import type { SnapshotAccess } from '../rpc/snapshots.ts';
 import type { Standing } from '../rpc/standing.ts';
 import type { SnapshotStore } from './snapshot/snapshot-store.ts';
 
-/** What stands between a server and the machine. A simulator puts its own network and disk there. */
+/** The server's platform dependencies. The simulator substitutes its own network and disk. */
 export interface ServerPlatform {
   readonly network: RpcNetwork;
   readonly createRaft: (options: RaftNodeOptions) => RaftNode;
@@ -26,10 +26,10 @@ export interface ServerPlatform {
   readonly reconcileIntervalMs: number;
 }
 
-/** The agent's configuration, and what a server is made of beside it. `nodeId` is the one in use. */
+/** The agent's configuration plus the server's dependencies. `nodeId` is the resolved ID. */
 export interface ServerOptions extends Config {
   readonly raftTiming: CoreTiming;
-  /** The secrets of this agent as they are now; default: as configured. */
+  /** The agent's current tokens. Defaults to the configured ones. */
   readonly agentTokens?: AgentTokens;
   /** Created by the agent, started and joined by the agent; the server only listens and fires events. */
   readonly lan: GossipPool;
@@ -37,19 +37,18 @@ export interface ServerOptions extends Config {
   readonly env: Env;
   /** `agent.server`. */
   readonly log: Logger;
-  /** Where this server counts what it does. */
   readonly metrics: Metrics;
-  /** Where other threads see which answers of this server still stand. */
+  /** Shared memory through which worker threads validate their cached responses. */
   readonly standing?: Standing | undefined;
   /** Called once when Raft's storage or an invariant failed; the process must stop. */
   readonly onFatal: (error: Error) => void;
-  /** How peers on the RPC port prove who they are; without it everybody is believed. */
+  /** Authentication on the RPC port. Without it, all peers are trusted. */
   readonly security?: RpcSecurity;
-  /** Makes the certificate authority of a new cluster; without it there is none. */
+  /** Generates the built-in CA for a new cluster. Without it, no CA is created. */
   readonly newAuthority?: (spec: AuthoritySpec) => Promise<Authority>;
-  /** Where the leader saves snapshots by itself; without it it doesn't. */
+  /** The destination of scheduled snapshots. Without it, they are disabled. */
   readonly openSnapshotStore?: (() => Promise<SnapshotStore>) | undefined;
-  /** The real network and disk unless given. */
+  /** Defaults to the real network and disk. */
   readonly platform?: ServerPlatform;
 }
 
@@ -62,11 +61,11 @@ export interface ServerStats {
 }
 
 export interface Server extends Backend, SnapshotAccess {
-  /** Who asks with which secret; valid after `start`. */
+  /** Resolves token secrets to callers. Valid after `start`. */
   readonly callers: Callers;
-  /** Binds the RPC port, opens Raft, starts the duties. Rejects with the system's error when the port is taken. */
+  /** Binds the RPC port, opens Raft and starts background tasks. Rejects if the port is in use. */
   start(): Promise<void>;
-  /** Ends everything without telling anyone; the pools stay open. Idempotent. */
+  /** Stops without leaving the cluster. The gossip pools stay open. Idempotent. */
   stop(): Promise<void>;
   /**
    * Graceful leave: gives up leadership and Raft membership where that is safe, leaves both pools, drains, and waits

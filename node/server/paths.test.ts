@@ -111,7 +111,7 @@ const notLeader = () => new ConsulError('not-leader', 500, 'node is not the lead
 const lost = () => new ConsulError('outcome-unknown', 500, 'leadership lost while committing log');
 
 describe('writes', () => {
-  test('what was not appended is proposed again', async () => {
+  test('are retried if they were not appended', async () => {
     become('leader');
     leadership.markReady();
     raft.failures.push(notLeader(), notLeader());
@@ -122,7 +122,7 @@ describe('writes', () => {
     expect(applied).toEqual(['Test.Write']);
   });
 
-  test('what may have been applied is not', async () => {
+  test('are not retried if the outcome is unknown', async () => {
     become('leader');
     leadership.markReady();
     raft.failures.push(lost());
@@ -134,7 +134,7 @@ describe('writes', () => {
     expect(applied).toEqual([]);
   });
 
-  test('what may have been applied is proposed again under its request ID', async () => {
+  test('with a request ID are retried even if the outcome is unknown', async () => {
     become('leader');
     leadership.markReady();
     store.tables.writeSessions.set(SESSION, {
@@ -159,7 +159,7 @@ describe('writes', () => {
     expect(raft.calls).toHaveLength(3);
   });
 
-  test('without a leader the caller hears so after the hold time, not before', async () => {
+  test('without a leader fail only after the hold timeout', async () => {
     let failure: unknown;
     const write = writes.apply(WRITE_CALL).catch((error: unknown) => {
       failure = error;
@@ -224,7 +224,7 @@ describe('reads', () => {
     expect(raft.calls).toEqual(['barrier', 'barrier']);
   });
 
-  test('consistent ones at a follower are answered there once the leader has confirmed them', async () => {
+  test('consistent reads are served by a follower after the leader confirms the read index', async () => {
     become('follower', 'h1:8300');
     raft.failures.push(notLeader());
     const read = reads.answer({ ...READ_CALL, consistency: 'consistent' });
@@ -233,7 +233,7 @@ describe('reads', () => {
     expect(raft.calls).toEqual(['barrier', 'barrier']);
   });
 
-  test('any failure of leadership is tried again', async () => {
+  test('are retried after any leadership error', async () => {
     become('leader');
     raft.failures.push(notLeader(), lost());
     const read = reads.answer(READ_CALL);
@@ -244,7 +244,7 @@ describe('reads', () => {
     });
   });
 
-  test('stale ones need a leader once, and only then', async () => {
+  test('stale reads require only one earlier leader contact', async () => {
     become('follower');
     expect(reads.local('Test.Read', {}, '')).toBeUndefined();
     raft.lastContactMs = 30_000.7;
@@ -254,7 +254,7 @@ describe('reads', () => {
     expect(reads.local('Test.Read', {}, '')?.meta.lastContactMs).toBe(30_000);
   });
 
-  test('stale ones beyond their bound go to the leader', async () => {
+  test('stale reads beyond their staleness bound go to the leader', async () => {
     become('follower');
     raft.lastContactMs = 30_000;
     const read = reads
@@ -271,7 +271,7 @@ describe('reads', () => {
     await expect(read).rejects.toThrow('left');
   });
 
-  test('a blocking one on a leader that is deposed goes on elsewhere with the rest of its time', async () => {
+  test('a blocking query on a deposed leader continues elsewhere with its remaining wait', async () => {
     become('leader');
     leadership.markReady();
     const read = reads.answer({ ...READ_CALL, minIndex: 7, waitMs: 60_000 }).catch((error: Error) => error);

@@ -1,4 +1,4 @@
-/** Where Raft dials a peer: where gossip shows it alive, else where the log says it is. */
+/** Raft dials a peer at its gossip address, and falls back to the configured one. */
 
 import { createServer, type Server } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
@@ -12,7 +12,7 @@ afterEach(async () => {
   await Promise.all(servers.splice(0).map((server) => new Promise((resolve) => server.close(resolve))));
 });
 
-/** A listener that greets and ends, and how many have connected to it. */
+/** Starts a listener that sends its hello and closes, and counts connections. */
 async function listener() {
   let connections = 0;
   const server = createServer((socket) => {
@@ -38,7 +38,7 @@ async function listener() {
 
 const peer = (address: string) => ({ id: 'b' as NodeId, address, isVoter: true });
 
-/** Connects so often, each time until the other end has ended it. */
+/** Connects `times` times, waiting for the peer to close each connection. */
 async function connect(live: string | undefined, configured: string, times = 1): Promise<void> {
   const network = createRaftNetwork({
     env: realEnv,
@@ -49,20 +49,20 @@ async function connect(live: string | undefined, configured: string, times = 1):
     await new Promise<void>((closed) => network.connect(peer(configured), closed));
 }
 
-test('gossip goes before the log', async () => {
+test('prefers the gossip address', async () => {
   const [old, now] = [await listener(), await listener()];
   await connect(now.address, old.address);
   expect([old.count(), now.count()]).toEqual([0, 1]);
 });
 
-test('the log serves when gossip does not know the peer, or is behind', async () => {
+test('uses the configured address if gossip has none or is stale', async () => {
   const old = await listener();
   await connect(undefined, old.address);
   await connect('127.0.0.1:1', old.address, 2);
   expect(old.count()).toBe(2);
 });
 
-test('only servers that mean this one are heard, and only once Raft is open', () => {
+test('accepts only connections addressed to this server, and only once Raft is open', () => {
   const network = createRaftNetwork({ env: realEnv, addressOf: () => undefined, silenceMs: 5000 });
   const connection = new Connection({
     clock: realEnv.clock,

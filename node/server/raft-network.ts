@@ -1,4 +1,7 @@
-/** Raft's messages over the RPC port: a connection of their own each way, so that they never wait behind a long answer. */
+/**
+ * The Raft transport on the RPC port. Each direction has a dedicated connection, to avoid head-of-line
+ * blocking by large responses.
+ */
 
 import type { Env } from '../../shared/env.ts';
 import { splitHostPort } from '../../shared/go-errors.ts';
@@ -9,29 +12,33 @@ import { PeerRefused } from '../rpc/listener.ts';
 import { type RpcNetwork, tcpNetwork } from '../rpc/network.ts';
 
 export interface RaftNetwork extends PeerNetwork {
-  /** Lets another server speak here. @throws Error when it means another one, or Raft isn't open yet */
+  /**
+   * Accepts an inbound Raft connection.
+   *
+   * @throws Error if it is addressed to another server or Raft is not open yet
+   */
   admit(peer: Hello, connection: Connection): Service;
 }
 
 export interface RaftNetworkOptions {
   readonly env: Env;
   /**
-   * Where gossip shows the server with this id alive, `host:port`. It goes before the address that the log gives: after
-   * a restart of all servers at new addresses, nothing else tells where they are.
+   * The `host:port` of a live server according to gossip. It overrides the address in the log, because it is
+   * the only source after all servers restart with new addresses.
    */
   readonly addressOf: (id: string) => string | undefined;
-  /** After so long without a sign of life a peer counts as gone. */
+  /** The keepalive timeout. */
   readonly silenceMs: number;
   /** Why a server of this protocol level must neither vote nor receive entries; undefined when it may. */
   readonly refusalOf?: (id: string, level: number) => string | undefined;
-  /** TCP unless given. */
+  /** Defaults to TCP. */
   readonly network?: RpcNetwork | undefined;
 }
 
 export function createRaftNetwork(options: RaftNetworkOptions): RaftNetwork {
   const { addressOf, env, network = tcpNetwork, silenceMs } = options;
   let joined: Parameters<PeerNetwork['join']> | undefined;
-  /** Where gossip shows a server and nobody answered: gossip may be behind. */
+  /** Gossip addresses that did not respond and may be stale. */
   const deserted = new Map<NodeId, string>();
   const verifyLevel = (id: string, level: number): void => {
     const refusal = options.refusalOf?.(id, level);

@@ -10,7 +10,7 @@ import { Harness, streamOf } from './harness.ts';
 const nowMs = Date.UTC(2026, 0, 1);
 const authority = (clusterId: string) => newAuthority({ clusterId, nowMs, config: { LeafCertTTL: '2h' } });
 
-test('a cluster keeps its first authority, which signs certificates that its root vouches for', async () => {
+test('a cluster keeps its first CA, whose certificates verify against its root', async () => {
   const harness = new Harness();
   expect(harness.value(connectCaRoots, {})).toEqual({ ActiveRootID: '', TrustDomain: '', Roots: [] });
   harness.apply(authorityMade({ authority: authority('one') }));
@@ -30,7 +30,7 @@ test('a cluster keeps its first authority, which signs certificates that its roo
   expect(new X509Certificate(leaf.cert).verify(root.publicKey)).toBe(true);
 });
 
-test('the authority can be configured, but not replaced', () => {
+test('the CA can be configured but not replaced', () => {
   const harness = new Harness();
   harness.apply(authorityMade({ authority: authority('one') }));
   const given = { Provider: 'consul', Config: {}, State: null, ForceWithoutCrossSigning: false };

@@ -1,4 +1,4 @@
-/** `ConnectCA.*`: the servers' own certificate authority. */
+/** `ConnectCA.*`: the built-in CA. */
 
 import { isDeepStrictEqual } from 'node:util';
 import { parseDurationNs } from '../../../shared/durations.ts';
@@ -46,7 +46,7 @@ export const connectHandlers = [
     if (replaced !== undefined)
       throw refused(`error configuring provider: ${replaced} cannot be replaced: the servers keep their own`);
     requireLeafTtl(config.LeafCertTTL ?? '72h');
-    // Consul's provider has none either, but for what tests of clients set.
+    // As in Consul, the provider has no state except the `test_state` that client test suites set.
     const State = isTree(config.test_state) ? asTexts(config.test_state) : kept;
     return authorityConfigured({ configuration: { ...given, State } });
   }),
@@ -55,7 +55,7 @@ export const connectHandlers = [
 const asTexts = (given: object) =>
   Object.fromEntries(Object.entries(given).map(([key, value]) => [key, String(value)]));
 
-/** @throws ConsulError in Consul's words */
+/** @throws ConsulError with Consul's message */
 function requireLeafTtl(given: unknown): void {
   const ttlNs = typeof given === 'string' ? parseDurationNs(given) : Number(given);
   const problem =

@@ -32,7 +32,7 @@ export const coordinateHandlers = [
   }),
 ];
 
-/** @throws ConsulError when it has other dimensions than ours or is not finite */
+/** @throws ConsulError if the coordinate has the wrong dimensions or is not finite */
 function checkCoordinate(coordinate: Coordinate): void {
   const { Vec, Adjustment, Height } = coordinate;
   const isSound = [...Vec, coordinate.Error, Adjustment, Height].every(Number.isFinite);

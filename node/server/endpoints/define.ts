@@ -1,4 +1,4 @@
-/** How the endpoints of this folder are put together. */
+/** Builders for read and write handlers. */
 
 import { filterInSteps } from '../../../shared/filter/apply.ts';
 import type { Shape } from '../../../shared/model/shape.ts';
@@ -19,7 +19,11 @@ export function readFromTables<Args, Result>(
   return { endpoint, ask };
 }
 
-/** An answer that sums up another one. @param argsFor undefined: this is not summed up */
+/**
+ * Declares that a result aggregates another endpoint's, so that ACL filtering can run before aggregation.
+ *
+ * @param argsFor returns undefined if the request needs no aggregation
+ */
 export function summedUp<Args, Result, PartArgs, Parts>(
   handler: ReadHandler<Args, Result>,
   parts: ReadHandler<PartArgs, Parts>,
@@ -35,7 +39,7 @@ export function summedUp<Args, Result, PartArgs, Parts>(
   };
 }
 
-/** @param logs all that `command` may make */
+/** @param logs every log command that `command` can return */
 export function writeByCommand<Args, Result>(
   endpoint: WriteEndpoint<Args, Result>,
   logs: readonly AnyLogCommand[],
@@ -45,7 +49,11 @@ export function writeByCommand<Args, Result>(
   return { endpoint, logs, command, ...(settled && { settled }) };
 }
 
-/** Applies `filter` and then `near` to the list of an answer. @throws ConsulError for a bad filter */
+/**
+ * Applies `filter` and then `near` to a list result.
+ *
+ * @throws ConsulError for an invalid filter
+ */
 export function* narrowed<T>(
   tables: Tables,
   asked: Answer<T[]> | Steps<Answer<T[]>>,

@@ -45,7 +45,7 @@ describe('dumps', () => {
     expect(filtered.map((entry) => entry.Service.ID)).toEqual(['web2']);
   });
 
-  it('are counted, billable ones without the mesh', () => {
+  it('count instances, excluding mesh ones from the billable count', () => {
     expect(harness.value(operatorUsage, {})).toMatchObject({
       Services: 2,
       ServiceInstances: 3,
@@ -55,7 +55,7 @@ describe('dumps', () => {
     });
   });
 
-  it('have every node with all that is on it, empty lists included', () => {
+  it('list every node with its services and checks, including empty lists', () => {
     harness.write(catalogRegister, registration('n3'));
     const dump = harness.value(internalNodeDump, { filter: '' });
     expect(dump.map((node) => [node.Node, node.Services.length, node.Checks.length])).toEqual([
@@ -78,7 +78,7 @@ describe('dumps', () => {
     expect(harness.value(internalNodeInfo, { node: 'n9' })).toEqual([]);
   });
 
-  it('show tags that were not given as null, and filters take them for empty', () => {
+  it('show omitted tags as null, which filters treat as empty', () => {
     const untagged = {
       Service: service('db', 'db', { Tags: [] }),
       Check: check('up', 'passing', { ServiceID: 'db' }),
@@ -92,7 +92,7 @@ describe('dumps', () => {
     ]);
   });
 
-  it('are summed up by service name', () => {
+  it('are summarized by service name', () => {
     expect(JSON.stringify(harness.value(internalServiceSummary, { filter: '' }))).toBe(
       '[{"Kind":"connect-proxy","Name":"proxy","Datacenter":"dc1","Tags":null,"Nodes":["n1"],"ExternalSources":null,' +
         '"InstanceCount":1,"ChecksPassing":0,"ChecksWarning":0,"ChecksCritical":0,"GatewayConfig":{},' +
@@ -106,7 +106,7 @@ describe('dumps', () => {
   });
 });
 
-it('a summary tells what a failing service says itself, and otherwise what its node does', () => {
+it('a summary prefers the output of a failing service check to that of a node check', () => {
   const failing = () =>
     harness.value(internalServiceSummary, { filter: 'Service.Service == web' })[0]?.FailingOutput;
   const report = (more: object) =>
@@ -128,7 +128,7 @@ describe('a service address', () => {
     expect(at('')).toBe('');
   });
 
-  it('is followed as services come and go', () => {
+  it('tracks registrations and deregistrations', () => {
     const db = service('db', 'db', { Address: '10.9.0.2' });
     harness.write(catalogRegister, registration('n2', { Service: db }));
     expect(at('10.9.0.2')).toBe('db');

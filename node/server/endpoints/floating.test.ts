@@ -73,7 +73,7 @@ describe('a floating service', () => {
     expect(harness.value(floatingGet, { node: 'n1', ids: ['web', 'db'] })).toEqual([placed]);
   });
 
-  it('and all others are found by an ID, whoever has it', () => {
+  it('is found by ID, like any other service', () => {
     harness.write(floatingRegister, web('n1'));
     harness.write(catalogRegister, registration('n2', { Service: service('WEB', 'web') }));
     const find = (kind: 'service' | 'check', id: string) => harness.value(catalogHolders, { kind, id });
@@ -108,7 +108,7 @@ describe('a floating service', () => {
     });
   });
 
-  it('is not told of by whoever carried it before', () => {
+  it('rejects updates from its previous owner', () => {
     const { generation } = harness.write(floatingRegister, web('n1'));
     harness.write(floatingAssign, { moves: [{ id: 'web', generation, node: 'n2' }] });
     expect(report('n1', 'passing', generation)).toMatch(/^500 floating service is not placed so/);
@@ -118,7 +118,7 @@ describe('a floating service', () => {
     expect(shown()).toEqual(['n2:critical']);
   });
 
-  it('is gone when it was deregistered, and a late word does not bring it back', () => {
+  it('is not resurrected by a late update after deregistration', () => {
     const { generation } = harness.write(floatingRegister, web('n1'));
     expect(harness.write(floatingDeregister, { id: 'web', generation: generation + 1, release: false })).toBe(
       0,
@@ -132,13 +132,13 @@ describe('a floating service', () => {
     expect(harness.write(floatingDeregister, { id: 'web', generation: 0, release: false })).toBe(0);
   });
 
-  it('is gone as well when somebody takes its entry out of the catalog', () => {
+  it('is removed when its catalog entry is deregistered', () => {
     harness.write(floatingRegister, web('n1'));
     harness.write(catalogDeregister, deregistration('n1', { ServiceID: 'web' }));
     expect(harness.value(floatingList, {})).toEqual([]);
   });
 
-  it('stays where it is when it cannot go: unknown node, dead node, node with such a service or check', () => {
+  it('does not move to an unknown or failed node, or one with a conflicting ID', () => {
     const { generation } = harness.write(floatingRegister, web('n1'));
     const move = (node: string) =>
       harness.write(floatingAssign, { moves: [{ id: 'web', generation, node }] });
@@ -153,7 +153,7 @@ describe('a floating service', () => {
     expect(shown()).toEqual(['n1:critical']);
   });
 
-  it('goes where it is registered next, keeping the status of checks that stay', () => {
+  it('moves on re-registration and preserves the status of retained checks', () => {
     const first = harness.write(floatingRegister, web('n1'));
     report('n1', 'passing', first.generation);
     harness.write(floatingChecks, {
@@ -185,7 +185,7 @@ describe('a floating service', () => {
     expect(shown()).toEqual(['n2:passing']);
   });
 
-  it('is not placed on a node that is taken for dead, nor is a node declared dead that carries something', () => {
+  it('is not placed on a failed node, and keeps its own node from being marked failed', () => {
     harness.write(floatingRegister, web('n1'));
     const critical = registration('n1', { Check: check('serfHealth', 'critical'), UnlessFloating: true });
     expect(harness.refusal(catalogRegister, critical)).toMatch(/still carries floating services/);
@@ -194,7 +194,7 @@ describe('a floating service', () => {
     expect(shown()).toEqual(['n1:critical']);
   });
 
-  it('has its IDs to itself', () => {
+  it('owns its IDs exclusively', () => {
     const sidecar = { ...floatingPart(service('web-proxy', 'web-proxy'), []), isSidecar: true };
     const [main] = web('n1').parts;
     if (main === undefined) throw new Error('a part is expected');
@@ -210,7 +210,7 @@ describe('a floating service', () => {
     expect(shown()).toEqual(['n1:critical']);
   });
 
-  it('can be given to the agent that carries it', () => {
+  it('can be released to its owner agent', () => {
     harness.write(floatingRegister, web('n1'));
     harness.write(floatingDeregister, { id: 'web', generation: 0, release: true });
     expect(harness.value(floatingList, {})).toEqual([]);
@@ -218,7 +218,7 @@ describe('a floating service', () => {
   });
 });
 
-it('placements are in snapshots, and snapshots from before there were any can be read', async () => {
+it('placements survive a snapshot, and snapshots without placements still load', async () => {
   const empty = await harness.snapshot();
   const { generation } = harness.write(floatingRegister, web('n1'));
   const bytes = await harness.snapshot();

@@ -8,7 +8,7 @@ let drawn = 0;
 const random: Random = { next: () => 0, bytes: (length) => new Uint8Array(length).fill(++drawn) };
 const isTaken = (id: string) => id === ONES;
 
-test('an ID that was asked for is kept when it is good and free', () => {
+test('uses a requested ID if it is valid and unused', () => {
   expect(freeId(TWOS, 'Policy: ID', isTaken, random)).toBe(TWOS);
   expect(() => freeId(ONES, 'Policy: ID', isTaken, random)).toThrow('Invalid Policy: ID is already in use');
   expect(() => freeId('junk', 'Policy: ID', isTaken, random)).toThrow(
@@ -18,6 +18,6 @@ test('an ID that was asked for is kept when it is good and free', () => {
   expect(() => freeId(reserved, 'Policy: ID', isTaken, random)).toThrow('are reserved');
 });
 
-test('a new one is drawn until it is free', () => {
+test('generates IDs until one is unused', () => {
   expect(freeId('', 'Policy: ID', isTaken, random)).toBe(TWOS);
 });

@@ -7,9 +7,9 @@ import { RESERVED_PREFIX } from '../../../shared/model/acl.ts';
 export const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 
 /**
- * The ID that was asked for, if it is good and free; a new one if none was.
+ * Validates a requested ID, or generates an unused one if none was requested.
  *
- * @param what `Token: AccessorID`, for the refusal
+ * @param what the field name for error messages, such as `Token: AccessorID`
  * @throws ConsulError 500 `Invalid Token: AccessorID is already in use`
  */
 export function freeId(

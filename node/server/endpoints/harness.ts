@@ -1,4 +1,4 @@
-/** Drives the endpoints against a state machine of their own, one command after the other. For tests. */
+/** A test harness that runs endpoints directly against a private state machine. */
 
 import { ConsulError } from '../../../shared/errors.ts';
 import { whole } from '../../../shared/lazy-list.ts';
@@ -27,18 +27,18 @@ interface Found<Result> {
   readonly topics: readonly Topic[];
 }
 
-/** A real log begins with its membership and its first leader's own entry: no command has index 1. */
+/** A real log starts with a configuration and a no-op, so no command has index 1. */
 export const BEFORE_FIRST = 10;
 
 export class Harness {
   readonly env: SimulatedEnv;
   readonly store = new Store();
   readonly machine: StateMachine = createStateMachine(this.store);
-  /** Everything that was applied, as bytes: for a second machine. */
+  /** The encoded commands applied so far, for replay on a second state machine. */
   readonly log: Uint8Array[] = [];
   readonly context: HandlerContext;
   readonly answers: Answers;
-  /** Accessor of who writes. */
+  /** The accessor ID attributed to writes. */
   by = '';
 
   constructor(seed = 1) {
@@ -77,7 +77,7 @@ export class Harness {
     return described(endpoint, resultOf(this.apply(handler.command(args, this.context, this.store.tables))));
   }
 
-  /** As `write`, but what it refuses with is returned. */
+  /** Like `write`, but returns the error as a string. */
   refusal<Args, Result>(endpoint: WriteEndpoint<Args, Result>, args: Args): string | undefined {
     try {
       this.write(endpoint, args);
@@ -88,7 +88,7 @@ export class Harness {
     }
   }
 
-  /** As the leader logs it. */
+  /** Applies a command with the timestamp and accessor that the leader would add. */
   apply(command: Command): unknown {
     const stamp = { nowMs: this.env.clock.nowMs(), ...(this.by !== '' && { by: this.by }) };
     const bytes = encodeCommand({ ...stamp, ...command });
@@ -106,21 +106,21 @@ export class Harness {
   }
 }
 
-/** @throws Error when the endpoint promises something else */
+/** @throws Error if the value does not match the endpoint's result schema */
 function described<Result>({ name, result }: Pick<AnyEndpoint, 'name' | 'result'>, value: unknown): Result {
   const problem = problemOf(result, value);
   if (problem !== undefined) throw new Error(`${name} answers what it doesn't describe: ${problem}`);
   return value as Result;
 }
 
-/** What answers an endpoint; types are not known. */
+/** Finds an endpoint's untyped read handler. */
 export function readHandler(endpoint: { readonly name: string }): AnyReadHandler {
   const found = READ_HANDLERS.find((handler) => handler.endpoint.name === endpoint.name);
   if (found === undefined) throw new Error(`no handler for ${endpoint.name}`);
   return found;
 }
 
-/** Bytes as a stream, in pieces. */
+/** Streams bytes in chunks. */
 export async function* streamOf(bytes: Uint8Array, pieceBytes = 10_000): AsyncGenerator<Uint8Array> {
   for (let at = 0; at < bytes.length; at += pieceBytes) yield bytes.subarray(at, at + pieceBytes);
 }

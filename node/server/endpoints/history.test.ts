@@ -56,8 +56,8 @@ const registerWeb = (status: string, Output = '', rest = {}) =>
     }),
   );
 
-describe('what is remembered', () => {
-  it('is each real change, the newest first', () => {
+describe('the history', () => {
+  it('records each effective change, newest first', () => {
     registerWeb('passing', 'fine');
     registerWeb('passing', 'still fine');
     registerWeb('critical', '\nconnection refused\nat line 2', { Tags: ['v2'], Port: 80 });
@@ -73,7 +73,7 @@ describe('what is remembered', () => {
     ]);
   });
 
-  it('says who holds a key, and which session that was', () => {
+  it('records lock changes with their session', () => {
     registerWeb('passing');
     const session = harness.write(sessionCreate, sessionArgs('n1', { Name: 'backup', NodeChecks: [] }));
     harness.write(kvApply, kvWrite('lock', 'jobs/backup', 'v', { session }));
@@ -106,7 +106,7 @@ describe('what is remembered', () => {
     expect(words({ kinds: ['acl'] })).toEqual([`acl token/${AccessorID} created Deployer`]);
   });
 
-  it('is nothing when the leader says so, and forgotten then', () => {
+  it('is disabled and cleared by a size limit of 0', () => {
     registerWeb('passing');
     harness.apply(leaderRecorded({ node: 'n2', historyBytes: 0 }));
     registerWeb('critical');
@@ -114,8 +114,8 @@ describe('what is remembered', () => {
   });
 });
 
-describe('a question', () => {
-  it('may name a service, a node, a key or keys below one, in the case that counts', () => {
+describe('a history query', () => {
+  it('filters by service, node, key or prefix, with the appropriate case sensitivity', () => {
     registerWeb('passing');
     for (const key of ['app/a', 'app/a/b', 'other']) harness.write(kvApply, kvWrite('set', key, 'v'));
     harness.write(kvApply, kvWrite('delete-tree', 'app/'));
@@ -130,7 +130,7 @@ describe('a question', () => {
     expect(words({ key: 'other', service: 'web' })).toEqual([]);
   });
 
-  it('may set a time and a number', () => {
+  it('accepts a time range and a limit', () => {
     harness.write(kvApply, kvWrite('set', 'old', 'v'));
     harness.env.clock.advance(60_000);
     const sinceMs = harness.env.clock.nowMs();
@@ -140,7 +140,7 @@ describe('a question', () => {
     expect(words({ untilMs: sinceMs - 1, kinds: ['key'] })).toEqual(['key old created']);
   });
 
-  it('gets the index of the newest entry that fits, which never falls', () => {
+  it('has the index of the newest matching entry, which never decreases', () => {
     harness.write(kvApply, kvWrite('set', 'mine', 'v'));
     const { index } = ask({ key: 'mine' });
     expect(index).toBe(harness.index);
@@ -150,7 +150,7 @@ describe('a question', () => {
   });
 });
 
-it('is answered from memory as if it were looked up each time', { tags: 'long' }, () => {
+it('returns the same result cached and uncached', { tags: 'long' }, () => {
   const { random } = harness.env;
   const one = <T>(items: readonly T[]) => items[randomInt(random, items.length)] as T;
   const questions = [{}, ...HISTORY_KINDS.map((kind) => ({ kinds: [kind] }))].flatMap((kinds) => [
@@ -213,7 +213,7 @@ describe('memory', () => {
     expect(words({ kinds: ['health'] })[0]).toContain('the one that matters');
   });
 
-  it('is not taken by one busy key', () => {
+  it('is not exhausted by one busy key', () => {
     harness.write(kvApply, kvWrite('set', 'quiet', 'v'));
     for (let i = 0; i < 1000; i++) harness.write(kvApply, kvWrite('set', 'counter', String(i)));
     const entries = found({ kinds: ['key'] });
@@ -230,7 +230,7 @@ describe('memory', () => {
   });
 });
 
-it('shows callers what they may read, and who it was to those who may see tokens', () => {
+it('filters entries by ACL and shows authors only to callers who can read tokens', () => {
   registerWeb('passing');
   harness.by = 'a-token';
   for (let i = 0; i < 1200; i++) harness.write(kvApply, kvWrite('set', `key/${i}`, 'v'));

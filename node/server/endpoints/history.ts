@@ -1,4 +1,4 @@
-/** `History.*`: what has changed lately. */
+/** `History.*`: recent changes. */
 
 import { type HistoryQuestion, MOST_HISTORY } from '../../../shared/model/history.ts';
 import { historyList } from '../../rpc/endpoints.ts';
@@ -7,7 +7,7 @@ import { recentChanges } from '../../state/history-queries.ts';
 import { logCommand } from '../writes/commands.ts';
 import { readFromTables, summedUp } from './define.ts';
 
-/** A server has begun to lead, and says how much history there is to be. */
+/** Records a new leader and sets the history's size limit. */
 export const leaderRecorded = logCommand(
   'leader',
   2,
@@ -20,7 +20,7 @@ export const leaderRecorded = logCommand(
 const list = readFromTables(historyList, recentChanges);
 
 export const historyHandlers = [
-  // What a caller may see is often not among the newest entries.
+  // Apply the limit after ACL filtering, since the newest entries may not be visible to the caller.
   summedUp(
     list,
     list,

@@ -56,7 +56,7 @@ describe('an entry', () => {
 });
 
 describe('check-and-set', () => {
-  it('with 0 writes only what is new, with N only what is at N', () => {
+  it('with 0 only creates, and with N requires ModifyIndex N', () => {
     expect(put('cas', 'k', 'new')).toBe(true);
     expect(put('cas', 'k', 'again')).toBe(false);
     const index = harness.value(kvGet, { key: 'k' })[0]?.ModifyIndex ?? 0;
@@ -68,7 +68,7 @@ describe('check-and-set', () => {
     expect(entry('missing')).toBeUndefined();
   });
 
-  it('deletes what is at N or missing, and nothing with 0', () => {
+  it('delete succeeds for a matching or missing key, and deletes nothing with 0', () => {
     put('set', 'k', 'x');
     const index = harness.index;
     expect(put('delete-cas', 'k', '', { index: 1 })).toBe(false);
@@ -123,7 +123,7 @@ describe('locks', () => {
     expect(entry('k')).toBeUndefined();
   });
 
-  it('cannot be taken for the lock delay after their session ended, at most a minute', () => {
+  it('cannot be acquired during the lock delay, which is capped at a minute', () => {
     for (const [LockDelay, delayMs] of [
       [1e9, 1000],
       [3600e9, 60_000],
@@ -150,7 +150,7 @@ describe('locks', () => {
     expect(put('lock', 'k', '', { session: first })).toBe(true);
   });
 
-  it('are not held up for long by a clock that was set back', () => {
+  it('ignore the lock delay after the clock is set back', () => {
     const [ended, next] = [newSession({ LockDelay: 10e9 }), newSession()];
     const write = kvWrite('lock', 'k', '', { session: ended });
     harness.apply({ type: 'kv', ...write, nowMs: 0 });
@@ -159,7 +159,7 @@ describe('locks', () => {
     expect(harness.apply({ type: 'kv', ...write, session: next, nowMs: 9_000_000 })).toBe(true);
   });
 
-  it('forget delays that are over when tombstones are reaped', () => {
+  it('drop expired delays when tombstones are reaped', () => {
     const session = newSession({ LockDelay: 1e9 });
     put('lock', 'k', '', { session });
     harness.write(sessionDestroy, { id: session });

@@ -1,4 +1,4 @@
-/** `KVS.*`: the keys. */
+/** `KVS.*`: the KV store. */
 
 import { refused } from '../../../shared/errors.ts';
 import { internalLocks, type KvApplyArgs, kvApply, kvGet, kvList, kvListKeys } from '../../rpc/endpoints.ts';
@@ -17,7 +17,7 @@ import { packBytes } from '../../state/packed-bytes.ts';
 import { logCommand } from '../writes/commands.ts';
 import { readFromTables, summedUp, writeByCommand } from './define.ts';
 
-/** With the fields that the verb needs, since this is the most frequent entry of the log. */
+/** Carries only the fields that the verb needs, since this is the most frequent log entry. */
 type KvFields = Pick<KvApplyArgs, 'verb' | 'key'> & Partial<KvApplyArgs> & { readonly nowMs?: number };
 
 const kv = logCommand('kv', 2, (change, fields: KvFields) =>
@@ -58,7 +58,7 @@ export const kvHandlers = [
   }),
 ];
 
-/** As `keysStarting` does it while it reads. */
+/** Truncates keys at the separator and deduplicates them, as `keysStarting` does. */
 function cutKeys(
   keys: readonly string[],
   { prefix, separator }: { readonly prefix: string; readonly separator: string },

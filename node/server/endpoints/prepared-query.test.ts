@@ -28,7 +28,7 @@ const TEMPLATE = { Type: 'name_prefix_match', Regexp: '', RemoveEmptyTags: false
 const UNKNOWN_ID = '3f6c9a2e-0000-4000-8000-333333333333';
 
 describe('a prepared query', () => {
-  it('has its keys in wire order and null for what was not given', () => {
+  it('has its keys in wire order and null for omitted fields', () => {
     const id = create(preparedQuery('q', {}, { NodeMeta: { b: '1', a: '2' } }));
     expect(JSON.stringify(harness.value(preparedQueryGet, { id }))).toBe(
       `[{"ID":"${id}","Name":"q","Session":"","Token":"",` +
@@ -78,19 +78,19 @@ describe('a prepared query', () => {
       "raft apply failed: failed compiling template: Bad Template.Type 'zz'",
     ],
     [{ Name: 'TAKEN' }, {}, "raft apply failed: name 'TAKEN' aliases an existing query name"],
-  ])('is refused with %j %j: %s', (rest, looksFor, text) => {
+  ])('is rejected with %j %j: %s', (rest, looksFor, text) => {
     create(preparedQuery('taken'));
     expect(refusal(preparedQuery('q', rest, looksFor))).toBe(`500 ${text}`);
     expect(harness.value(preparedQueryList, {})).toHaveLength(1);
   });
 
-  it('leaves the log alone when it is for a session that is not there', () => {
+  it('is not logged if its session does not exist', () => {
     const { index } = harness;
     refusal(preparedQuery('', { Session: UNKNOWN_ID }));
     expect(harness.index).toBe(index);
   });
 
-  it('can only be changed when it is there', () => {
+  it('can be updated only if it exists', () => {
     const update = (ID: string) =>
       harness.refusal(preparedQueryApply, { op: 'update', query: preparedQuery('q', { ID }) });
     const missing = `500 Cannot modify non-existent prepared query: '${UNKNOWN_ID}'`;
@@ -103,14 +103,14 @@ describe('a prepared query', () => {
     expect(() => harness.value(preparedQueryGet, { id: 'junk' })).toThrow('UUID must be 36 characters');
   });
 
-  it('may not be called like the ID of another', () => {
+  it("cannot use another query's ID as its name", () => {
     const id = create(preparedQuery('q'));
     expect(refusal(preparedQuery(id))).toBe(
       `500 raft apply failed: name '${id}' aliases an existing query ID`,
     );
   });
 
-  it('ends with its session', () => {
+  it('is deleted with its session', () => {
     harness.write(catalogRegister, registration('n1'));
     const session = harness.write(sessionCreate, sessionArgs('n1'));
     create(preparedQuery('', { Session: session.toUpperCase() }));
@@ -122,7 +122,7 @@ describe('a prepared query', () => {
 });
 
 describe('a name', () => {
-  it('leads to the query of that ID, then of that name, then to the longest template', async () => {
+  it('resolves by ID, then by name, then by longest template prefix', async () => {
     const id = create(preparedQuery('geo-exact', {}, { Service: 'exact' }));
     create(preparedQuery('', { Template: TEMPLATE }, { Service: 'any' }));
     create(preparedQuery('geo-', { Template: TEMPLATE }, { Service: 'geo' }));
@@ -144,7 +144,7 @@ describe('a name', () => {
     );
   });
 
-  it('of nothing is not found', () => {
+  it('without a match is not found', () => {
     expect(() => explain('')).toThrow('Query not found');
     expect(() => explain(UNKNOWN_ID)).toThrow('Query not found');
   });
@@ -178,7 +178,7 @@ describe('an execution', () => {
     return names.join('');
   };
 
-  it('finds what is healthy enough and fits', () => {
+  it("filters instances by health and the query's criteria", () => {
     expect(found({})).toBe('ab');
     expect(found({ Service: 'WEB' })).toBe('ab');
     expect(found({ OnlyPassing: true })).toBe('a');
@@ -191,7 +191,7 @@ describe('an execution', () => {
     expect(found({ Connect: true })).toBe('');
   });
 
-  it('is the same answer until something that it looked at changes', () => {
+  it('is cached until its dependencies change', () => {
     create(preparedQuery('q', {}, { Near: '_agent' }));
     const before = execute();
     harness.write(catalogRegister, registration('elsewhere'));
@@ -200,7 +200,7 @@ describe('an execution', () => {
     expect(execute().nodes).toHaveLength(1);
   });
 
-  it('knows distances from what it is to be near to', () => {
+  it('ranks instances by distance from Near', () => {
     create(preparedQuery('q', {}, { IgnoreCheckIDs: ['up'], Near: '_agent' }));
     expect(execute()).toMatchObject({ near: 'b', ranks: null });
     const at = (node: string, x: number) =>
@@ -218,7 +218,7 @@ describe('an execution', () => {
     expect(execute({ near: '_ip', sourceAddress: '10.9.9.9' })).toMatchObject({ near: '', ranks: null });
   });
 
-  it('for another datacenter knows no distance', () => {
+  it('from another datacenter ignores distance', () => {
     const { Service: wanted, DNS: dns } = preparedQuery('q', { DNS: { TTL: '3s' } }, { Near: '_ip' });
     const matches = harness.value(preparedQueryExecuteRemote, { service: wanted, dns, connect: false });
     expect(matches).toMatchObject({ near: '', wantsSource: false, dns: { TTL: '3s' } });

@@ -34,7 +34,7 @@ import { freeId } from './free-id.ts';
 const UNKNOWN = 'Query not found';
 const REDACTED_TOKEN = '<hidden>';
 
-/** Distances are for the datacenter that was asked first. */
+/** Distance sorting applies only in the originating datacenter. */
 const NOT_NEAR = { near: '', agentNode: '', sourceAddress: '' };
 
 const querySet = logCommand('query-set', 2, (change, { query }: { query: PreparedQueryDefinition }) => {
@@ -74,7 +74,7 @@ function resolved(tables: Tables, nameOrId: string): PreparedQuery {
   return query;
 }
 
-/** @throws ConsulError in Consul's words and order */
+/** @throws ConsulError with Consul's messages and validation order */
 function applyCommand(args: QueryApplyArgs, context: HandlerContext, tables: Tables): Command<string> {
   if (args.op === 'delete') {
     refuseUnknown(tables, args.id);
@@ -87,7 +87,7 @@ function applyCommand(args: QueryApplyArgs, context: HandlerContext, tables: Tab
   if (op === 'update') refuseUnknown(tables, query.ID);
   const problem = problemOf(query);
   if (problem !== undefined) throw refused(`Invalid prepared query: ${problem}`);
-  // Asked again when it is applied. Here it keeps out of the log what takes no right.
+  // Apply checks this again. Checking here keeps requests that need no permission from growing the log.
   const ofSession = sessionProblem(tables, query.Session);
   if (ofSession !== undefined) throw refused(`raft apply failed: ${ofSession}`);
   if (op === 'update') return querySet({ query });

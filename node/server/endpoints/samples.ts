@@ -1,4 +1,4 @@
-/** Requests with everything that tests rarely care about filled in. For tests. */
+/** Request builders with defaults, for tests. */
 
 import type { DeregisterRequest, RegisterRequest } from '../../../shared/model/catalog.ts';
 import { BLANK_CHECK, BLANK_SERVICE } from '../../../shared/model/catalog.ts';

@@ -76,7 +76,7 @@ describe('a session', () => {
     [{ TTL: '9s' }, "Invalid Session TTL '9000000000', must be between [10s=24h0m0s]"],
     [{ TTL: '9999ms' }, "Invalid Session TTL '9999000000', must be between [10s=24h0m0s]"],
     [{ TTL: '86401s' }, "Invalid Session TTL '86401000000000', must be between [10s=24h0m0s]"],
-  ])('is refused with %j: %s', (rest, text) => {
+  ])('is rejected with %j: %s', (rest, text) => {
     expect(harness.refusal(sessionCreate, sessionArgs('n1', rest))).toBe(`500 ${text}`);
     expect(harness.value(sessionList, {})).toEqual([]);
   });
@@ -91,7 +91,7 @@ describe('a session', () => {
   });
 });
 
-describe('ending a session', () => {
+describe('session invalidation', () => {
   it('releases its keys and leaves others', () => {
     const [id, other] = [create(), create()];
     lock('a', id);
@@ -106,7 +106,7 @@ describe('ending a session', () => {
     expect(harness.value(kvGet, { key: 'c' })[0]).toMatchObject({ Session: other });
   });
 
-  it('deletes its keys when it is to, but not those that it has let go', () => {
+  it('with the delete behavior deletes held keys but not released ones', () => {
     const id = create({ Behavior: 'delete' });
     lock('a', id);
     lock('b', id);
@@ -150,13 +150,10 @@ describe('ending a session', () => {
   });
 });
 
-it.each([1, 9])(
-  'a deleted tree of %i keys is locked no longer, and everything else stays locked',
-  (count) => {
-    const id = create();
-    for (const key of ['a/0', 'b', 'c']) lock(key, id);
-    for (let i = 1; i < count; i++) harness.write(kvApply, kvWrite('set', `a/${i}`, 'v'));
-    harness.write(kvApply, kvWrite('delete-tree', 'a/'));
-    expect(harness.value(internalLocks, {}).map(({ Key }) => Key)).toEqual(['b', 'c']);
-  },
-);
+it.each([1, 9])('deleting a tree of %i keys releases only their locks', (count) => {
+  const id = create();
+  for (const key of ['a/0', 'b', 'c']) lock(key, id);
+  for (let i = 1; i < count; i++) harness.write(kvApply, kvWrite('set', `a/${i}`, 'v'));
+  harness.write(kvApply, kvWrite('delete-tree', 'a/'));
+  expect(harness.value(internalLocks, {}).map(({ Key }) => Key)).toEqual(['b', 'c']);
+});

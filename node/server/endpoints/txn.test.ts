@@ -62,7 +62,7 @@ describe('a transaction', () => {
     ]);
   });
 
-  it('with a failing operation changes nothing at all and tells every failure', async () => {
+  it('with a failing operation rolls back and reports every error', async () => {
     harness.write(kvApply, kvWrite('set', 'keep', 'x'));
     const before = await harness.snapshot();
     const outcome = apply(
@@ -133,7 +133,7 @@ describe('key verbs', () => {
     expect(apply(txnKv('lock', 'l', { session: other })).Errors).toBeNull();
   });
 
-  it('delete, a tree too, but not what is at another index', () => {
+  it('delete keys and trees, and reject a stale index', () => {
     for (const key of ['a/1', 'a/2', 'b']) harness.write(kvApply, kvWrite('set', key, 'x'));
     expect(problems(apply(txnKv('delete-cas', 'b', { index: '1' })))).toEqual([
       '0 failed to delete key "b", index is stale',
@@ -190,7 +190,7 @@ describe('key verbs', () => {
     ]);
   });
 
-  it('are read anew after a change', () => {
+  it('return fresh results after a change', () => {
     const before = read(txnKv('get-or-empty', 'k'));
     expect(read(txnKv('get-or-empty', 'k'))).toBe(before);
     harness.write(kvApply, kvWrite('set', 'k', 'v'));
@@ -201,7 +201,7 @@ describe('key verbs', () => {
 describe('catalog verbs', () => {
   const services = () => harness.value(catalogNodeServices, { node: 'n1', filter: '' })?.Services;
 
-  it('change only what is at the given index', () => {
+  it('cas requires a matching index', () => {
     const now = String(services()?.w?.ModifyIndex);
     const changed = service('w', 'web', { Port: 81 });
     expect(problems(apply(txnService('cas', 'n1', changed, '1')))).toEqual([
@@ -215,7 +215,7 @@ describe('catalog verbs', () => {
     ]);
   });
 
-  it('delete, and with an index only what is there', () => {
+  it('delete-cas requires an existing object', () => {
     const now = String(services()?.w?.ModifyIndex);
     expect(problems(apply(txnService('delete-cas', 'n1', service('none', 'web'), '0')))).toEqual([
       '0 failed to delete service "none" on node "n1", index is stale',
@@ -230,7 +230,7 @@ describe('catalog verbs', () => {
     expect(services()).toEqual({});
   });
 
-  it('get, or say what is missing', () => {
+  it('get returns the object or names the missing one', () => {
     expect(read(txnNode('get', 'N1'), txnService('get', 'n1', service('w', ''))).Results).toMatchObject([
       { Node: { Node: 'n1' } },
       { Service: { ID: 'w' } },
@@ -251,8 +251,8 @@ describe('catalog verbs', () => {
   });
 });
 
-it('a write may read a tree that is longer than any list of arguments', () => {
-  // Straight into the state: a command for each would take long.
+it('a write transaction can read a tree larger than the call argument limit', () => {
+  // Write directly to the store, since one command per key would be slow.
   harness.store.change(harness.index, 0, (change) => {
     for (let i = 0; i < 200_000; i++) setKey(change, { key: `tree/${i}`, value: '', flags: 0 });
   });

@@ -1,4 +1,4 @@
-/** `Txn.*`: several operations as one. */
+/** `Txn.*`: atomic transactions. */
 
 import { ConsulError } from '../../../shared/errors.ts';
 import type { TxnError, TxnKvOp, TxnOp, TxnOutcome } from '../../../shared/model/txn.ts';
@@ -32,7 +32,7 @@ export const txnHandlers = [
   ),
 ];
 
-/** What is wrong with the operations before anything is tried; it is reported alone. */
+/** Validates the operations up front. If any is invalid, only these errors are reported. */
 function problemsOf(tables: Tables, ops: readonly TxnOp[], nowMs: number): TxnOutcome | undefined {
   const errors = ops.flatMap((op, i): TxnError[] => {
     const problem = problemOf(tables, op, nowMs);

@@ -1,11 +1,11 @@
-/** `WriteSession.Open`: what request IDs are numbered in. */
+/** `WriteSession.Open`: creates the session that scopes a client's idempotency keys. */
 
 import { writeSessionOpen } from '../../rpc/endpoints.ts';
 import { openWriteSession } from '../../state/write-sessions.ts';
 import { logCommand } from '../writes/commands.ts';
 import { writeByCommand } from './define.ts';
 
-/** Four hex digits at a time, so that no number is drawn that is not exact. */
+/** Generate four hex digits at a time, to stay within floating-point precision. */
 const DIGIT_GROUPS = [0, 1, 2, 3];
 
 export const opened = logCommand(

@@ -1,4 +1,4 @@
-/** Two datacenters, each a state machine of its own; the second copies from the first. */
+/** ACL replication between a primary and a secondary datacenter, each with its own state machine. */
 
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { emptyJson } from '../../../shared/go-json.ts';
@@ -17,7 +17,7 @@ let primary: Harness;
 let secondary: Harness;
 let tokens: AgentTokens;
 let replication: AclReplication;
-/** What reads of the primary came with; `failure` is thrown instead of an answer. */
+/** The options of each read from the primary. If `failure` is set, reads throw it. */
 let asked: ReadOptions[];
 let failure: Error | undefined;
 
@@ -36,7 +36,7 @@ beforeEach(() => {
     read: async (endpoint, args, options) => {
       asked.push(options);
       if (failure !== undefined) throw failure;
-      // Time passes by the tests' clock; a read that waits ends at once.
+      // Time is simulated, so blocking queries return immediately.
       const { index, value } = primary.read(endpoint, args);
       return { meta: { index, knownLeader: true, lastContactMs: 0 }, value };
     },
@@ -52,14 +52,14 @@ const content = ({ store: { tables } }: Harness) =>
   [tables.aclPolicies, tables.aclRoles, tables.aclTokens].map((map) =>
     map.values().map(({ CreateIndex: _created, ModifyIndex: _modified, ...rest }) => rest),
   );
-/** Lets time pass until both hold the same. */
+/** Advances time until the datacenters converge. */
 const settle = () =>
   eventually(() => {
     secondary.env.clock.advance(1000);
     return JSON.stringify(content(secondary)) === JSON.stringify(content(primary));
   });
 
-test('nothing runs without a token; with one everything global is copied and kept so', async () => {
+test('requires a replication token, then keeps global objects in sync', async () => {
   const { ID } = primary.write(aclPolicySet, policy('web', { Rules: 'operator = "read"' }));
   const Policies = [{ ID, Name: '' }];
   primary.write(aclRoleSet, { role: { ...emptyJson(AclRoleRequest), Name: 'ops', Policies }, isNew: true });
@@ -79,7 +79,7 @@ test('nothing runs without a token; with one everything global is copied and kep
   await settle();
 });
 
-test('names may change hands between two looks', async () => {
+test('handles names swapped between two rounds', async () => {
   const [a, b] = ['a', 'b'].map((name) => primary.write(aclPolicySet, policy(name)).ID);
   tokens.set('replication', 'secret');
   await settle();
@@ -89,7 +89,7 @@ test('names may change hands between two looks', async () => {
   await settle();
 });
 
-test("local tokens stay where they are, and those of the primary's don't come", async () => {
+test("preserves local tokens and does not replicate the primary's", async () => {
   const token = (n: number, Local: boolean) => ({
     AccessorID: `3f6c9a2e-0000-4000-8000-00000000000${n}`,
     SecretID: `s${n}`,
@@ -108,7 +108,7 @@ test("local tokens stay where they are, and those of the primary's don't come", 
   });
 });
 
-test('failures are told, and hidden secrets are one', async () => {
+test('reports failures, including redacted secrets', async () => {
   failure = new Error('no path');
   tokens.set('replication', 'secret');
   await eventually(() => replication.status.LastErrorMessage === 'no path');

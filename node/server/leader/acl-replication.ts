@@ -1,4 +1,7 @@
-/** Copies policies, roles and perhaps global tokens from the primary datacenter, on the leader of another one. */
+/**
+ * Replicates policies, roles and optionally global tokens from the primary datacenter. Runs on a secondary's
+ * leader.
+ */
 
 import { sleep } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
@@ -13,10 +16,10 @@ import type { LeaderParts } from './parts.ts';
 
 type Replicated = 'acl-policies' | 'acl-roles' | 'acl-tokens';
 
-/** One blocking query; bursts of changes are gathered in between. */
+/** The blocking-query wait, and the pause between queries that coalesces bursts of changes. */
 const WAIT_MS = 300_000;
 const GATHER_MS = 1000;
-/** Of objects in one command. */
+/** Maximum size of the objects in one command. */
 const BATCH_BYTES = 512 * 1024;
 const HIDDEN = '<hidden>';
 
@@ -44,7 +47,7 @@ const INDEXES = {
   'acl-tokens': 'ReplicatedTokenIndex',
 } as const;
 
-/** Invariant: while there is a token to ask with, each kind is followed once; without one nothing runs. */
+/** Invariant: while a replication token is set, one loop runs per table. Without a token, none does. */
 export class AclReplication {
   readonly #parts: LeaderParts;
   readonly #unsubscribe: () => void;
@@ -125,7 +128,7 @@ export class AclReplication {
     });
   }
 
-  /** Those whose content is known already come without their rules, which are known too. */
+  /** Lists the policies and fetches the rules of only those whose hash has changed. */
   async #policies(options: ReadOptions): Promise<ReadReply<AclObjects['acl-policies'][]>> {
     const { read, tables } = this.#parts;
     const { meta, value: listed } = await read(aclPolicyList, {}, options);
@@ -135,13 +138,13 @@ export class AclReplication {
       const { minIndex: _min, waitMs: _wait, ...now } = options;
       const policy =
         known?.Hash === Hash ? known : (await read(aclPolicyRead, { id: ID, name: '' }, now)).value;
-      // Deleted since: the next round will say so.
+      // The policy is null if it was deleted after being listed.
       if (policy !== null) value.push(policy);
     }
     return { meta, value };
   }
 
-  /** Makes what is stored here the same. */
+  /** Updates the local table to match the primary's. */
   async #take<T extends Replicated>(
     table: T,
     wanted: readonly AclObjects[T][],
@@ -158,7 +161,7 @@ export class AclReplication {
       const command = setObjects(table, ...batch.map(withoutIndexes));
       const applied = await propose(command);
       if (!isRefused(applied)) continue;
-      // Names have changed hands: they are free once those that had them are gone.
+      // A conflict means that names were swapped. Deleting the old objects frees them.
       await propose(deleteObjects(table, ...batch.map(idOf)));
       resultOf(await propose(command));
     }
@@ -187,7 +190,7 @@ interface Stored {
 
 const idOf = ({ AccessorID, ID = '' }: Pick<Stored, 'AccessorID' | 'ID'>) => AccessorID ?? ID;
 
-/** Hashes by ID of what the primary datacenter decides about. */
+/** The hashes of the locally stored replicated objects, by ID. */
 function storedHashes(table: Replicated, tables: Tables): ReadonlyMap<string, string> {
   const stored: readonly Stored[] = {
     'acl-tokens': tables.aclTokens,

@@ -6,7 +6,7 @@ import { leaderParts } from '../testing/leader-parts.ts';
 import { deleteObjects } from '../writes/acl-commands.ts';
 import { initializeAcls } from './acl-start.ts';
 
-test('configured tokens work from the first start, and those that were taken away stay away', async () => {
+test('configured tokens work from the first start and are not recreated after deletion', async () => {
   const harness = new Harness();
   const { tables } = harness.store;
   const tokens = {

@@ -1,4 +1,7 @@
-/** What a new leader of the primary datacenter makes sure of: built-in policies, configured tokens, the anonymous one. */
+/**
+ * ACL initialization by a new leader in the primary datacenter: built-in policies, configured tokens and the
+ * anonymous token.
+ */
 
 import { randomUuid } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
@@ -18,7 +21,7 @@ import { bootstrapped, setObjects } from '../writes/acl-commands.ts';
 import { resultOf } from '../writes/commands.ts';
 import type { LeaderParts } from './parts.ts';
 
-/** Logs nothing when all is there. A failure is told and left to the next leader. */
+/** Proposes nothing if everything exists. A failure is logged and left to the next leader. */
 export async function initializeAcls(parts: LeaderParts): Promise<void> {
   const { acl, datacenter, log, primaryDatacenter } = parts;
   if (!acl.enabled || datacenter !== primaryDatacenter) return;
@@ -33,7 +36,7 @@ export async function initializeAcls(parts: LeaderParts): Promise<void> {
   }
 }
 
-/** Names and descriptions are the operators', rules are this program's. */
+/** Updates the built-in rules while preserving names and descriptions set by operators. */
 async function keepBuiltInPolicies({ log, propose, tables }: LeaderParts): Promise<void> {
   for (const policy of BUILT_IN_POLICIES) {
     const stored = withId(tables(), POLICIES, policy.ID);
@@ -46,8 +49,8 @@ async function keepBuiltInPolicies({ log, propose, tables }: LeaderParts): Promi
 }
 
 /**
- * Tokens that work from the first start on, each with a policy. Only until there is a management token, which comes after
- * them: what its holders take away then stays away.
+ * Creates the initial agent, gateway and discovery tokens with their policies. Runs only before bootstrap,
+ * which follows it, so tokens that an operator deletes later are not recreated.
  */
 async function makeLesserTokens({ acl: { tokens }, env, log, propose, tables }: LeaderParts): Promise<void> {
   if (bootstrapIndex(tables()) !== 0) return;

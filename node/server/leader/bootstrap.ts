@@ -1,4 +1,4 @@
-/** The first Raft configuration of a cluster: alone, or together with the expected number of servers. */
+/** Creates a cluster's first Raft configuration, for `bootstrap` and `bootstrap_expect`. */
 
 import type { Env, Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
@@ -10,12 +10,12 @@ const CHECK_INTERVAL_MS = 1000;
 
 export interface BootstrapOptions {
   readonly ownId: string;
-  /** ≥ 2. */
+  /** The expected number of servers, ≥ 2. */
   readonly expect: number;
   readonly raft: RaftNode;
   readonly env: Env;
   readonly log: Logger;
-  /** Servers of the own datacenter by gossip, this one included. */
+  /** The local datacenter's servers according to gossip, including this one. */
   readonly servers: () => readonly ServerMember[];
   /** Asks another server for its Raft peers. Rejects when it can't be reached. */
   readonly peersOf: (address: string) => Promise<readonly string[]>;
@@ -27,9 +27,9 @@ export async function bootstrapAlone(raft: RaftNode, id: string, address: string
 }
 
 /**
- * Waits for the expected servers, makes sure that none of them belongs to a cluster, and writes a configuration of
- * all. Every expected server does the same on its own: the configurations are equal. Ends for good once there is any
- * Raft state, by its own doing or because a leader has added this server.
+ * Waits for the expected servers, verifies that none belongs to a cluster, and writes a configuration with
+ * all of them. Each server does this independently, with the same result. Stops permanently once Raft state
+ * exists, whether from bootstrapping or from a leader.
  */
 export class ExpectBootstrap {
   readonly #o: BootstrapOptions;
@@ -51,7 +51,7 @@ export class ExpectBootstrap {
     this.#timer?.cancel();
   }
 
-  /** Looks now, for instance because a member joined. */
+  /** Checks immediately, for example after a member joins. */
   async check(): Promise<void> {
     if (this.#isDone || this.#isChecking) return;
     this.#isChecking = true;
@@ -74,7 +74,7 @@ export class ExpectBootstrap {
     const servers = this.#candidates();
     if (servers === undefined || servers.length < expect) return;
     if (!(await this.#areAllNew(servers))) return;
-    // Something may have arrived while the others were asked.
+    // Raft state may have arrived while the peers were queried.
     if (this.#isDone || raft.hasState()) return;
     log.info('Found expected number of peers, attempting bootstrap', {
       peers: servers.map((server) => server.address).join(','),
@@ -84,8 +84,8 @@ export class ExpectBootstrap {
   }
 
   /**
-   * The live servers to bootstrap with; undefined when one of them makes that impossible. Read replicas, which some may
-   * not have met yet, are added by the leader.
+   * The live servers to bootstrap with, or undefined if one has conflicting settings. Read replicas are
+   * excluded because not every server may know them yet; the leader adds them later.
    */
   #candidates(): readonly ServerMember[] | undefined {
     const alive = this.#o

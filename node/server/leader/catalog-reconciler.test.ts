@@ -145,7 +145,7 @@ describe('reconcile', () => {
     expect(catalog.node('n2')?.Services.consul?.Port).toBe(8301);
   });
 
-  test('what the agent said about its node stays', async () => {
+  test('preserves the node fields registered by the agent', async () => {
     await catalog.write(catalogRegister, external('c1'));
     await reconciler.reconcile(client('alive'));
     expect(catalog.node('c1')?.Node).toMatchObject({ Address: '10.9.9.9', Meta: { a: 'b' } });
@@ -178,7 +178,7 @@ describe('reconcile', () => {
     expect(catalog.writes).toBe(writes);
   });
 
-  test('the leader never takes itself away', async () => {
+  test('the leader never deregisters itself', async () => {
     const own = fakeMember('n1', serverTags(ID_N1, 8300));
     await reconciler.reconcile(own);
     await reconciler.reconcile({ ...own, status: 'left' });
@@ -187,7 +187,7 @@ describe('reconcile', () => {
     expect(roster).toEqual([`add ${ID_N1}`]);
   });
 
-  test('members of other datacenters and other programs are left alone', async () => {
+  test('ignores members of other datacenters and with unknown roles', async () => {
     await reconciler.reconcile(fakeMember('x', { ...clientTags('x'), dc: 'dc2' }));
     await reconciler.reconcile(fakeMember('y', { ...clientTags('y'), role: 'guest' }));
     expect(catalog.writes).toBe(0);
@@ -195,7 +195,7 @@ describe('reconcile', () => {
 });
 
 describe('reapStrangers', () => {
-  test('takes away agents that the pool no longer knows, and nothing else', async () => {
+  test('deregisters only agents that are no longer in the pool', async () => {
     for (const member of [client('alive'), server('alive'), fakeMember('n1', serverTags(ID_N1, 8300))])
       await reconciler.reconcile(member);
     await catalog.write(catalogRegister, external('by-api'));
@@ -230,7 +230,7 @@ describe('floating services', () => {
     for (const member of members) await reconciler.reconcile(member);
   });
 
-  test('leave a failed agent before it is marked critical, for the next owner', async () => {
+  test('move to the next owner before a failed agent is marked critical', async () => {
     for (const id of ['a', 'b', 'c', 'd', 'e', 'f']) await place('c1', id);
     const seen: string[] = [];
     const stop = catalog.store.watches.watch(['node-checks:c1'], () => {
@@ -243,7 +243,7 @@ describe('floating services', () => {
     expect(seen).toEqual(places());
   });
 
-  test('go to servers only when no client is left, and wait while nobody can take them', async () => {
+  test('move to servers only if no client remains, and wait if no agent is available', async () => {
     await place('c1', 'web');
     members = members.filter(({ name }) => name === 'c1' || name === 'n2');
     await become('c1', 'failed');
@@ -256,7 +256,7 @@ describe('floating services', () => {
     expect([places(), mover.isStranded]).toEqual([['web@c3'], false]);
   });
 
-  test('avoid an agent that has such a service of its own', async () => {
+  test('skip an agent with a conflicting service ID', async () => {
     await place('c1', 'web');
     for (const name of ['c2', 'c3'])
       await catalog.write(catalogRegister, {
@@ -268,7 +268,7 @@ describe('floating services', () => {
     expect(places()).toEqual(['web@n2']);
   });
 
-  test('leave with an agent that leaves, and with one that nobody knows any more', async () => {
+  test('move off an agent that has left or is no longer in the pool', async () => {
     await place('c1', 'web');
     await become('c1', 'left');
     expect(catalog.node('c1')).toBeNull();
@@ -280,7 +280,7 @@ describe('floating services', () => {
     expect(places()).not.toEqual([`web@${home}`]);
   });
 
-  test('stay for a while with an agent that failed, when that is wanted', async () => {
+  test('stay on a failed agent during the configured grace period', async () => {
     reconcilerWith(3000);
     await place('c1', 'web');
     await become('c1', 'failed');
@@ -294,7 +294,7 @@ describe('floating services', () => {
     expect([places().includes('web@c1'), catalog.serfHealth('c1')]).toEqual([false, 'critical']);
   });
 
-  test('stay with an agent that was back in time', async () => {
+  test('stay on an agent that recovers within the grace period', async () => {
     reconcilerWith(3000);
     await place('c1', 'web');
     await become('c1', 'failed');

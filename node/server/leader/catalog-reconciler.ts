@@ -1,4 +1,4 @@
-/** Brings members of the LAN pool and the catalog into line. Used by the leader only (reference: leader duties). */
+/** Reconciles the catalog with the members of the LAN pool. Runs only on the leader. */
 
 import { refused, toConsulError } from '../../../shared/errors.ts';
 import {
@@ -28,10 +28,13 @@ const ALIVE_OUTPUT = 'Agent alive and reachable';
 const FAILED_OUTPUT = 'Agent not live or unreachable';
 const CONSUL_SERVICE = 'consul';
 
-/** A carrier may get another service while it is cleared; so often that this many rounds don't do is no accident. */
+/**
+ * A node can receive another floating service while being drained, so draining is retried up to this many
+ * times.
+ */
 const MAX_CLEARINGS = 4;
 
-/** Raft's side of servers that come and go. */
+/** Adds and removes Raft peers. */
 export interface ServerRoster {
   add(server: ServerMember): Promise<void>;
   remove(id: string): Promise<void>;
@@ -48,7 +51,7 @@ export class CatalogReconciler {
     this.#floating = floating;
   }
 
-  /** One member by its status. Idempotent: writes only what differs. Rejects with a `ConsulError`. */
+  /** Reconciles one member according to its status. Idempotent. Rejects with a `ConsulError`. */
   async reconcile(member: GossipMember): Promise<void> {
     if (!this.#isOurs(member)) return;
     switch (member.status) {
@@ -64,13 +67,13 @@ export class CatalogReconciler {
     }
   }
 
-  /** A member that the pool has forgotten. */
+  /** Deregisters a member that the pool has reaped. */
   async reaped(member: GossipMember): Promise<void> {
     if (!this.#isOurs(member)) return;
     return this.#gone(member.name, member.tags.id, serverMember(member) !== undefined, 'reaped');
   }
 
-  /** Nodes that an agent once stood for (they carry the serf check) and that the pool no longer knows. */
+  /** Deregisters nodes that have a `serfHealth` check but are no longer in the pool. */
   async reapStrangers(members: readonly GossipMember[]): Promise<void> {
     const known = new Set(members.map((member) => member.name.toLowerCase()));
     const strangers = this.#o
@@ -136,8 +139,8 @@ export class CatalogReconciler {
   }
 
   /**
-   * What floats moves first, so that nobody ever sees it critical or gone because its carrier is. The write refuses
-   * while the node carries something; then that is moved too.
+   * Moves floating services before the write, so that they never appear critical or missing because of their
+   * node. The write is rejected if the node has received another one, which is then moved too.
    */
   async #afterClearing(
     clear: () => Promise<Clearance>,
@@ -147,7 +150,7 @@ export class CatalogReconciler {
       const clearance = await clear();
       if (clearance === 'wait') return;
       if (clearance === 'stuck' && round === 1) {
-        // Who could take over may be back for so short a time that the catalog still has it for dead.
+        // A possible target may have recovered so recently that the catalog still marks it as failed.
         for (const member of this.#floating.able()) await this.#alive(member);
         continue;
       }
@@ -166,7 +169,7 @@ export class CatalogReconciler {
     isServer: boolean,
     reason: 'left' | 'reaped',
   ): Promise<void> {
-    // Whoever leads is alive: an old rumour about itself must not take its own node away.
+    // The leader is alive, so stale gossip must not deregister it.
     if (name === this.#o.nodeName) {
       this.#o.log.warn('deregistering self should be done by follower', { name });
       return;
@@ -185,7 +188,7 @@ export class CatalogReconciler {
 
   #isRegistered(member: GossipMember, service: RegisterRequest['Service']): boolean {
     const found = this.#o.state.read(catalogNodeServices, { node: member.name, filter: '' });
-    // The address is the agent's to keep right: `SkipNodeUpdate` would not change it anyway.
+    // The address is not compared: the agent maintains it, and `SkipNodeUpdate` would not change it.
     if (found === null) return false;
     if (this.#serfCheck(member.name)?.Status !== 'passing') return false;
     if (service === null) return true;
@@ -216,7 +219,7 @@ export class CatalogReconciler {
         Output: output,
       },
       Checks: null,
-      // What the agent itself has said about its node (meta, tagged addresses) stays.
+      // Preserve the node fields set by the agent, such as meta and tagged addresses.
       SkipNodeUpdate: true,
     };
   }

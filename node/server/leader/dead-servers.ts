@@ -1,4 +1,7 @@
-/** Takes servers that have failed out of the pool and out of Raft, as long as that is safe. Used by the leader only. */
+/**
+ * Autopilot's dead server cleanup: removes failed servers from gossip and Raft when that is safe. Runs only
+ * on the leader.
+ */
 
 import { repeat, type Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
@@ -9,7 +12,7 @@ import type { RaftMembership } from './raft-membership.ts';
 
 const CHECK_INTERVAL_MS = 10_000;
 
-/** Invariant: one check is under way at a time. */
+/** Invariant: at most one check runs at a time. */
 export class DeadServers {
   readonly #parts: LeaderParts;
   readonly #membership: Pick<RaftMembership, 'remove'>;
@@ -31,7 +34,7 @@ export class DeadServers {
     this.#timer?.cancel();
   }
 
-  /** Removes what may be removed now. Failures are logged; the next check tries again. */
+  /** Removes the dead servers that are safe to remove. Failures are logged and retried by the next check. */
   async check(): Promise<void> {
     if (this.#isChecking || this.#isStopped || !this.#parts.settings().CleanupDeadServers) return;
     this.#isChecking = true;
@@ -48,7 +51,7 @@ export class DeadServers {
   async #remove(): Promise<void> {
     const { log, settings } = this.#parts;
     const { failedVoters, failedOthers, stale } = this.#dead();
-    // They have no vote: nothing depends on them.
+    // Non-voters do not affect the quorum.
     for (const name of failedOthers) await this.#forceLeave(name);
     const removals = failedVoters.length + stale.length;
     if (removals === 0) return;
@@ -65,7 +68,7 @@ export class DeadServers {
     }
   }
 
-  /** Declares that a failed member has left; the rest (catalog, Raft) follows from that. */
+  /** Force-leaves a failed member. Reconciliation then removes it from the catalog and Raft. */
   async #forceLeave(name: string): Promise<void> {
     if (this.#isStopped) return;
     const { datacenter, lan, log, wan } = this.#parts;
@@ -89,7 +92,7 @@ export class DeadServers {
       if (member.status === 'failed') (voters.has(server.id) ? failedVoters : failedOthers).push(member.name);
     }
     const { peers, progress } = raft.status();
-    // Gossip may only not have met them yet, so they must be silent in Raft as well.
+    // Gossip may not have discovered a peer yet, so it must also be unresponsive in Raft.
     const isSilent = ({ id }: RaftPeer) => (progress.get(id)?.lastContactMs ?? 0) >= CHECK_INTERVAL_MS;
     const stale = peers.filter((peer) => peer.id !== nodeId && !known.has(peer.id) && isSilent(peer));
     return { failedVoters, failedOthers, stale };
@@ -101,16 +104,16 @@ export class DeadServers {
 }
 
 /**
- * Why so many servers must not be removed at once, in Consul's words; undefined when they may.
+ * Returns Consul's error message if removing this many servers is unsafe.
  *
- * @param peers     voters now
- * @param removals  how many are dead
- * @param minQuorum fewer than that must never be left
+ * @param peers the current number of voters
+ * @param removals the number of dead servers
+ * @param minQuorum the minimum number that must remain
  */
 export function removalRefusal(peers: number, removals: number, minQuorum: number): string | undefined {
   if (peers - removals < minQuorum)
     return `denied, because removing ${removals}/${peers} servers would leave less then minimal allowed quorum of ${minQuorum} servers`;
-  // With n = 2f + 1 servers, f may go.
+  // Of 2f + 1 servers, at most f may be removed.
   if (removals > Math.floor((peers - 1) / 2))
     return `denied, because removing the majority of servers ${removals}/${peers} is not safe`;
   return undefined;

@@ -53,7 +53,7 @@ test.each<[string, RaftEvent[], boolean]>([
 });
 
 test.each(['member-leave', 'member-failed', 'member-reap', 'member-join'] as const)(
-  '%s ends the waiting: what comes later is a new beginning',
+  '%s clears the leaving state',
   (kind) => {
     feed(peers('n1', 'n2'), leads('n1'), peers('n2'));
     departed.onGossip(gossip(kind, 'n2'));
@@ -64,7 +64,7 @@ test.each(['member-leave', 'member-failed', 'member-reap', 'member-join'] as con
   },
 );
 
-test('a leader that stays after all is waited for no longer than a leave may take', async () => {
+test('the leaving state expires after the leave timeout', async () => {
   feed(peers('n1', 'n2'), leads('n1'), peers('n2'));
   await env.clock.advanceAsync(14_999);
   expect(departed.isLeaving('id-n1')).toBe(true);

@@ -1,18 +1,19 @@
 /**
- * Remembers the leader that took itself out of the Raft configuration: it is about to leave the gossip pool too, and
- * until it has, it looks alive there. Whoever leads next must not take it in again for that moment.
+ * Tracks a leader that removed itself from the Raft configuration. It appears alive in gossip until its leave
+ * completes, and the next leader must not add it back in the meantime.
  */
 
 import type { Clock } from '../../../shared/env.ts';
 import type { GossipEvent } from '../../gossip/types.ts';
 import type { NodeId, RaftEvent } from '../../raft/types.ts';
 
-/** A graceful leave that takes longer is given up (reference: leaving); whoever is still there then has stayed. */
+/** A graceful leave times out after 15 s. A server still alive by then is no longer treated as leaving. */
 const LEAVE_LIMIT_MS = 15_000;
 
 /**
- * Fed on every server, because each may lead next. While a server still catches up, it may take a leader for departed
- * that its log has not added yet; that is corrected before it can lead. Invariant: `#departed` is not in `#peers`.
+ * Runs on every server, since any may become leader. A server that is catching up may mistake a leader not
+ * yet in its log for a departed one, but that is corrected before it can lead. Invariant: `#departed` is not
+ * in `#peers`.
  */
 export class DepartedLeader {
   readonly #clock: Clock;
@@ -26,8 +27,8 @@ export class DepartedLeader {
   }
 
   /**
-   * Every change of the configuration goes through the leader: one without it is its own doing. Leader and
-   * configuration may become known in either order, as when one message tells of both.
+   * Only the leader changes the configuration, so a configuration without it means that it removed itself.
+   * The leadership and configuration events may arrive in either order.
    */
   onRaft(event: RaftEvent): void {
     if (event.kind === 'leadership') {
@@ -43,7 +44,7 @@ export class DepartedLeader {
     this.#departed = { id: this.#leader, untilMs: this.#clock.monotonicMs() + LEAVE_LIMIT_MS };
   }
 
-  /** Once it has gone, whatever comes under its id is a new beginning. */
+  /** Any change in the member's status ends the leave, so that it can join again. */
   onGossip(event: GossipEvent): void {
     if (event.kind === 'user' || event.kind === 'member-update') return;
     if (event.members.some(({ tags }) => tags.id === this.#departed?.id)) this.#departed = undefined;

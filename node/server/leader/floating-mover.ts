@@ -9,13 +9,20 @@ import { hasHttpApi } from '../../rpc/server-members.ts';
 import { MAX_MOVES } from '../endpoints/floating.ts';
 import type { LeaderParts } from './parts.ts';
 
-/** Owners tried for one service: more than that all having another service of its ID is nobody's plan. */
+/** Maximum owners tried per service. ID conflicts on more agents than this are implausible. */
 const MAX_TRIES = 8;
 
-/** `clear`: it carries nothing. `wait`: its time is not over, `onDue` will say so. `stuck`: there is nowhere to go. */
+/**
+ * - `clear`: the node hosts no floating services.
+ * - `wait`: its grace period is running; `onDue` fires when it ends.
+ * - `stuck`: no agent can take the services.
+ */
 export type Clearance = 'clear' | 'wait' | 'stuck';
 
-/** Invariant: `#failedSince` names failed members only, those that carried something when they were seen to fail. */
+/**
+ * Invariant: `#failedSince` holds only failed members that hosted floating services when the failure was
+ * observed.
+ */
 export class FloatingMover {
   readonly #o: LeaderParts;
   readonly #onDue: () => void;
@@ -23,13 +30,13 @@ export class FloatingMover {
   #timer: Timer | undefined;
   #isStranded = false;
 
-  /** @param onDue called when a failed agent's time is over: reconcile again */
+  /** @param onDue triggers reconciliation when a failed agent's grace period ends */
   constructor(parts: LeaderParts, onDue: () => void) {
     this.#o = parts;
     this.#onDue = onDue;
   }
 
-  /** Something is carried by an agent that is gone, because there was nowhere to move it. */
+  /** Whether a service remains on a departed agent because no target was available. */
   get isStranded(): boolean {
     return this.#isStranded;
   }
@@ -39,12 +46,12 @@ export class FloatingMover {
     this.#timer = undefined;
   }
 
-  /** It lives: should it fail again, its time begins anew. */
+  /** Resets the grace period of a recovered node. */
   alive(node: string): void {
     this.#failedSince.delete(keyOf(node));
   }
 
-  /** Moves everything away from a failed agent once its time is over. @throws ConsulError by rejection */
+  /** Drains a failed agent once its grace period has ended. Rejects with a `ConsulError`. */
   async clearFailed(node: string): Promise<Clearance> {
     if (this.#carriedBy(node).length === 0) return 'clear';
     if (this.#leftMs(node) <= 0) return this.clear(node);
@@ -52,7 +59,7 @@ export class FloatingMover {
     return 'wait';
   }
 
-  /** Moves everything away from an agent that is gone for good. @throws ConsulError by rejection */
+  /** Drains an agent immediately. Rejects with a `ConsulError`. */
   async clear(node: string): Promise<Clearance> {
     this.#failedSince.delete(keyOf(node));
     const carried = this.#carriedBy(node);
@@ -63,7 +70,7 @@ export class FloatingMover {
     return 'stuck';
   }
 
-  /** Moves everything that is carried by nobody who lives. @throws ConsulError by rejection */
+  /** Moves all services without a live owner. Rejects with a `ConsulError`. */
   async sweep(): Promise<void> {
     const carriers = new Set(
       this.#o.lan
@@ -77,7 +84,7 @@ export class FloatingMover {
     this.#isStranded = left.length > 0;
   }
 
-  /** @returns what could not be moved */
+  /** @returns the placements that could not be moved */
   async #move(places: readonly FloatingPlace[]): Promise<readonly FloatingPlace[]> {
     const plans = places.map((place) => ({ place, owners: this.#ownersFor(place) }));
     let left = plans;
@@ -86,7 +93,7 @@ export class FloatingMover {
       left = left.filter(({ place }) => !moved.has(place.id));
     }
     if (left.length === 0) return [];
-    // What has changed meanwhile was somebody else's move.
+    // A changed generation means that a concurrent request moved the service.
     const now = new Map(this.#places().map(({ id, generation }) => [id, generation]));
     const stuck = left.map(({ place }) => place).filter(({ id, generation }) => now.get(id) === generation);
     if (stuck.length > 0)
@@ -111,17 +118,17 @@ export class FloatingMover {
     return moved;
   }
 
-  /** Agents that live and can carry something. */
+  /** The live agents that can host floating services. */
   able(): readonly GossipMember[] {
     const { datacenter, lan } = this.#o;
     return lan.members().filter(
       (member) =>
-        // Who announces no address of its API is none of ours, or can't be reached by gateways.
+        // A member that advertises no API address is not a Proconsul agent, or is unreachable for gateways.
         member.status === 'alive' && member.tags.dc === datacenter && hasHttpApi(member),
     );
   }
 
-  /** Live client agents in the order of their scores, then live servers. */
+  /** Candidate owners in rendezvous-hash order: client agents first, then servers. */
   #ownersFor({ id, node }: FloatingPlace): readonly string[] {
     const able = this.able().filter(({ name }) => keyOf(name) !== keyOf(node));
     const ranked = (role: string) =>
@@ -147,7 +154,7 @@ export class FloatingMover {
       .some(({ name, status }) => keyOf(name) === keyOf(node) && status === 'failed');
   }
 
-  /** Of the time that a failed agent keeps what it carries; it begins with the first question. */
+  /** A failed agent's remaining grace period, which starts with the first call. */
   #leftMs(node: string): number {
     const { env, floatingMoveAfterMs } = this.#o;
     const nowMs = env.clock.monotonicMs();
@@ -167,7 +174,7 @@ export class FloatingMover {
   }
 }
 
-/** Node names differ by more than case. */
+/** Node names are case-insensitive. */
 function keyOf(name: string): string {
   return name.toLowerCase();
 }

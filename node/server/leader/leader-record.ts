@@ -1,4 +1,4 @@
-/** A new leader writes itself into the history, and how much of that there is to be. */
+/** Records a new leader in the history, along with the history's size limit. */
 
 import { sleep } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';

@@ -1,24 +1,27 @@
-/** Who leads, as this server knows it, and a way to wait until that may have changed. */
+/** Tracks the current leader and lets callers wait for leadership changes. */
 
 import { type Env, randomInt, repeat, type Timer, until } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import type { RaftEvent, RaftNode } from '../../raft/types.ts';
 import type { Standing } from '../../rpc/standing.ts';
 
-/** How long an answer about the last contact is taken for current: asking Raft for each stale read costs more. */
+/** How long the last-contact time is cached, to avoid computing the Raft status for every stale read. */
 const CONTACT_CACHE_MS = 10;
-/** Other threads are told of it so often. */
+/** How often the last contact is published to worker threads. */
 const CONTACT_TOLD_MS = 100;
 
 export interface LastContact {
-  /** Milliseconds since a leader was heard of; undefined when never, or when nothing came from it yet. 0 on the leader. */
+  /**
+   * Milliseconds since the last leader contact, 0 on the leader. Undefined before the first contact or
+   * applied entry.
+   */
   readonly ms: number | undefined;
   readonly knownLeader: boolean;
 }
 
 /**
- * Invariant: `isReady` implies `isLeader`; it becomes true once everything that earlier leaders committed is applied
- * here. `leaderAddress` is '' when nobody is known to lead, and never this server's unless it leads.
+ * Invariant: `isReady` implies `isLeader`, and becomes true once the entries of earlier leaders are applied.
+ * `leaderAddress` is '' if the leader is unknown, and is this server's only while it leads.
  */
 export class Leadership {
   readonly #raft: RaftNode;
@@ -33,7 +36,7 @@ export class Leadership {
   #isClosed = false;
   readonly #telling: Timer | undefined;
 
-  /** @param standing told of the lease whenever it was looked at, and always of the last contact */
+  /** @param standing receives the lease whenever it is checked, and the last contact periodically */
   constructor(raft: RaftNode, env: Env, standing?: Standing) {
     this.#standing = standing;
     this.#raft = raft;
@@ -54,7 +57,11 @@ export class Leadership {
     return this.#leaderAddress;
   }
 
-  /** Takes over what Raft reports. @returns whether this server has just lost leadership */
+  /**
+   * Applies a Raft leadership event.
+   *
+   * @returns whether this server has just lost leadership
+   */
   update(event: Extract<RaftEvent, { kind: 'leadership' }>): boolean {
     const wasLeader = this.#isLeader;
     this.#isLeader = event.role === 'leader';
@@ -72,7 +79,7 @@ export class Leadership {
     this.#wake();
   }
 
-  /** Whether reads may be answered from memory under the leader's lease. */
+  /** Whether the leader lease allows serving reads locally. */
   canReadUnderLease(): boolean {
     if (!this.#isReady) return false;
     const leftMs = this.#raft.leaseLeftMs();
@@ -92,7 +99,7 @@ export class Leadership {
       return { ms: ms === undefined ? undefined : ms + ageMs, knownLeader };
     }
     const status = this.#raft.status();
-    // A new server that has heard its leader, but has got nothing from it yet, knows less than none.
+    // A new server must not serve stale reads from its empty state, even after leader contact.
     const ms = status.appliedIndex === 0 ? undefined : status.lastContactMs;
     this.#contact = { ms, knownLeader: status.leader !== undefined };
     this.#contactAtMs = nowMs;
@@ -101,8 +108,8 @@ export class Leadership {
   }
 
   /**
-   * Resolves when anything about leadership changed, at the latest after a random part of `atMostMs`.
-   * Rejects with the signal's reason, or when this server stops.
+   * Resolves on a leadership change, or after a random delay of up to `atMostMs`. Rejects on abort or
+   * shutdown.
    */
   async changed(atMostMs: number, signal?: AbortSignal): Promise<void> {
     const { clock, random } = this.#env;
@@ -114,7 +121,7 @@ export class Leadership {
     if (this.#isClosed) throw new ConsulError('shutting-down', 500, 'agent is shutting down');
   }
 
-  /** Ends every wait. */
+  /** Rejects all waiters. */
   close(): void {
     this.#isClosed = true;
     this.#telling?.cancel();
@@ -126,7 +133,7 @@ export class Leadership {
   }
 }
 
-/** Nothing was appended or read: somebody else leads. */
+/** Nothing was appended or read, because this server is not the leader. */
 export function notLeader(): ConsulError {
   return new ConsulError('not-leader', 500, 'node is not the leader');
 }

@@ -1,4 +1,4 @@
-/** Looks at members of the pool as they come and go, and at all of them now and then, one after the other. */
+/** A serial queue that reconciles members on gossip events, and all members periodically. */
 
 import { repeat, type Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
@@ -16,7 +16,7 @@ interface Task {
   readonly isReaped: boolean;
 }
 
-/** Invariant: one member is worked on at a time; nothing is begun after `stop`. */
+/** Invariant: one member is reconciled at a time, and no work starts after `stop`. */
 export class MemberWork {
   readonly #o: LeaderParts;
   readonly #reconciler: CatalogReconciler;
@@ -29,7 +29,7 @@ export class MemberWork {
   #isWorking = false;
   #isStopped = false;
 
-  /** @param serverJoined a server that has come may be there for one that has gone */
+  /** @param serverJoined called when a server joins, since it may replace a dead one */
   constructor(parts: LeaderParts, roster: ServerRoster, serverJoined: () => void) {
     this.#o = parts;
     this.#serverJoined = serverJoined;
@@ -51,7 +51,7 @@ export class MemberWork {
     this.#floating.stop();
   }
 
-  /** Looks at every member again, as soon as what is under way is done. */
+  /** Schedules a full reconciliation after the queued work. */
   reconcileAll(): void {
     this.#needsFull = true;
     void this.#work();
@@ -79,7 +79,7 @@ export class MemberWork {
         await this.#runFull();
       } else {
         await this.#runTask(task);
-        // Whoever came may take over what had nowhere to go.
+        // A new member may be able to take the stranded services.
         if (this.#floating.isStranded) await this.#sweep();
       }
     }
@@ -93,7 +93,7 @@ export class MemberWork {
     await this.#sweep();
   }
 
-  /** What an earlier leader left, and what never had a node. */
+  /** Moves floating services left behind by an earlier leader or without a catalog node. */
   #sweep(): Promise<void> {
     return this.#attempt('failed to move floating services', {}, () => this.#floating.sweep());
   }

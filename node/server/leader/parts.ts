@@ -1,4 +1,4 @@
-/** What the duties of a leader work with. */
+/** The dependencies of the leader's background tasks. */
 
 import type { AutopilotSettings } from '../../../shared/model/autopilot.ts';
 import type { AgentTokens } from '../../acl/agent-tokens.ts';
@@ -11,7 +11,7 @@ import type { Tables } from '../../state/tables.ts';
 import type { ServerOptions } from '../options.ts';
 import type { Command } from '../writes/commands.ts';
 
-/** The leader's own reads and writes, without detours. */
+/** Direct local reads and writes, without forwarding or ACL checks. */
 export interface LocalState {
   read<Args, Result>(endpoint: ReadEndpoint<Args, Result>, args: Args): Result;
   write<Args, Result>(endpoint: WriteEndpoint<Args, Result>, args: Args): Promise<Result>;
@@ -22,23 +22,23 @@ export interface LeaderParts extends Omit<ServerOptions, 'raftTiming' | 'onFatal
   readonly state: LocalState;
   /** The replicated state as it is now. */
   readonly tables: () => Tables;
-  /** As any client reads, also from other datacenters. */
+  /** The regular read path, which can reach other datacenters. */
   readonly read: Backend['read'];
   readonly agentTokens: AgentTokens;
-  /** The state of this moment; nobody is asked whether that is allowed. */
+  /** Takes a snapshot without an ACL check. */
   readonly saveSnapshot: () => Promise<SavedSnapshot>;
-  /** Logs a command. @returns what `apply` returned */
+  /** Proposes a command and resolves with the result of `apply`. */
   readonly propose: (command: Command) => Promise<unknown>;
-  /** The autopilot settings that hold now. */
+  /** The current autopilot settings. */
   readonly settings: () => AutopilotSettings;
-  /** Servers of the own datacenter by gossip, in any status. */
+  /** The local datacenter's servers according to gossip, in any status. */
   readonly servers: () => readonly ServerMember[];
   /** Whether the server has begun to leave, though gossip may still show it alive. */
   readonly isLeaving: (id: string) => boolean;
-  /** The newest index that a change may have had. */
+  /** An upper bound on the index of any change so far. */
   readonly newestIndex: () => number;
-  /** Between two messages to an idle follower: silence for so long means nothing. */
+  /** The Raft heartbeat interval. A healthy idle follower can be silent for this long. */
   readonly heartbeatMs: number;
-  /** Between two looks at all members. */
+  /** The interval between full reconciliations. */
   readonly reconcileIntervalMs: number;
 }

@@ -14,7 +14,7 @@ const PROMOTION_CHECK_MS = 1000;
 /** A learner that was silent for longer is not stable. */
 const MAX_SILENCE_MS = 2000;
 
-/** Invariant: one change is under way at a time; `#caughtUpSinceMs` holds learners only. */
+/** Invariant: at most one change is in progress, and `#caughtUpSinceMs` holds only learners. */
 export class RaftMembership {
   readonly #o: LeaderParts;
   readonly #levels: LevelGate;
@@ -57,7 +57,7 @@ export class RaftMembership {
     this.#timer?.cancel();
   }
 
-  /** A live server: joins as a learner, or has its address brought up to date. Rejects with a `ConsulError`. */
+  /** Adds a live server as a learner, or updates its address. Rejects with a `ConsulError`. */
   async add(server: ServerMember): Promise<void> {
     const { log, nodeId: ownId, raft } = this.#o;
     if (server.id === '') return;
@@ -73,7 +73,7 @@ export class RaftMembership {
     if (peers.some((peer) => peer.id === server.id && peer.address === server.address)) return;
     const holder = peers.find((peer) => peer.address === server.address && peer.id !== server.id);
     if (holder !== undefined) await this.#vacate(holder);
-    // Making room may have taken this server out: then it comes back as a learner.
+    // Freeing the address may have removed this server, in which case it rejoins as a learner.
     const isVoter = raft.status().peers.find((peer) => peer.id === server.id)?.isVoter ?? false;
     await this.#serialized(async () => {
       // The level may have risen while this change was queued.
@@ -92,7 +92,7 @@ export class RaftMembership {
     return refusal !== undefined;
   }
 
-  /** The leader itself has come back at another address. */
+  /** Updates the leader's own address after a restart. */
   async #moveSelf(address: string): Promise<void> {
     const { log, nodeId: ownId, raft } = this.#o;
     const { peers } = raft.status();
@@ -105,15 +105,16 @@ export class RaftMembership {
   }
 
   /**
-   * Another server has the address of this one now. If it lives elsewhere it keeps its vote and gets its new address;
-   * if that is taken as well, as when servers swap addresses, it is taken out and comes back by its own `add`.
+   * Frees an address that another server now uses. If the previous holder is alive elsewhere, it keeps its
+   * vote at its new address. If that is taken too, as in an address swap, it is removed and rejoins through
+   * `add`.
    */
   async #vacate(holder: RaftPeer): Promise<void> {
     const { log, nodeId: ownId, raft } = this.#o;
     const isTaken = (address: string) => raft.status().peers.some((peer) => peer.address === address);
     const live = this.#o.servers().find(({ id, status }) => id === holder.id && status === 'alive');
     if (live !== undefined && live.address !== holder.address) {
-      // The leader must not take itself out: whoever holds its new address goes instead.
+      // The leader must not remove itself, so the holder of its new address is displaced instead.
       if (holder.id === ownId) return this.#moveSelf(live.address);
       if (!isTaken(live.address)) {
         await this.#change({ kind: 'add', peer: { ...holder, address: live.address } });
@@ -126,7 +127,7 @@ export class RaftMembership {
     await this.#change({ kind: 'remove', id: holder.id });
   }
 
-  /** A server that left for good. The leader never removes itself here. Rejects with a `ConsulError`. */
+  /** Removes a server that has left, except the leader itself. Rejects with a `ConsulError`. */
   async remove(id: string): Promise<void> {
     if (id === this.#o.nodeId) return;
     const peer = this.#o.raft.status().peers.find((known) => known.id === id);
@@ -161,13 +162,13 @@ export class RaftMembership {
     }
   }
 
-  /** A server that had a vote has come back as a read replica. It keeps the vote as long as the others need it. */
+  /** Demotes a voter that restarted as a read replica, once the other voters form a live quorum. */
   async #demote(): Promise<void> {
     const { log, nodeId: ownId, raft } = this.#o;
     const { peers, progress } = raft.status();
     const replicas = new Set(this.#o.servers().flatMap(({ id, isNonVoter }) => (isNonVoter ? [id] : [])));
     const demotable = peers.filter(({ id, isVoter }) => isVoter && replicas.has(id));
-    // The leader itself comes last, and leaves it to the next one.
+    // The leader goes last: it transfers leadership, and its successor demotes it.
     const peer = demotable.find(({ id }) => id !== ownId) ?? demotable[0];
     if (peer === undefined) return;
     const rest = peers.filter(({ id, isVoter }) => isVoter && id !== peer.id);

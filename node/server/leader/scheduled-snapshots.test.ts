@@ -42,7 +42,7 @@ function duty(retain = 2): ScheduledSnapshots {
 
 const own = () => kept.filter((name) => /^consul-\d/.test(name));
 
-test('one at once and one each hour; the newest are kept, and what others put there', async () => {
+test('saves immediately and hourly, retaining the newest snapshots and unrelated files', async () => {
   const leader = duty();
   await env.clock.advanceAsync(1);
   const first = own();
@@ -55,7 +55,7 @@ test('one at once and one each hour; the newest are kept, and what others put th
   expect(attempts).toBe(4);
 });
 
-test('the next leader goes on where the last one was', async () => {
+test('a new leader continues the schedule', async () => {
   const first = duty();
   await env.clock.advanceAsync(HOUR_MS / 2);
   first.stop();
@@ -66,7 +66,7 @@ test('the next leader goes on where the last one was', async () => {
   expect(attempts).toBe(2);
 });
 
-test('a failure is tried again, ever later, at most as often as snapshots are due', async () => {
+test('retries with exponential backoff, capped at the interval', async () => {
   failures = 1000;
   duty();
   await env.clock.advanceAsync(10_000 + 20_000 + 40_000 + 1);
@@ -78,7 +78,7 @@ test('a failure is tried again, ever later, at most as often as snapshots are du
   expect(own()).toHaveLength(1);
 });
 
-test('all are kept when that is asked for', async () => {
+test('retains all snapshots if retain is 0', async () => {
   duty(0);
   await env.clock.advanceAsync(40 * HOUR_MS);
   expect(own()).toHaveLength(41);

@@ -1,4 +1,7 @@
-/** Saves a snapshot whenever one is due, and drops the oldest. A duty of the leader, so that exactly one server saves. */
+/**
+ * Saves scheduled snapshots and deletes the oldest. Runs on the leader, so that exactly one server saves
+ * them.
+ */
 
 import { sleep } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
@@ -21,7 +24,7 @@ const FAILED = defineMetric(
 const FIRST_RETRY_MS = 10_000;
 const MOST_RETRY_MS = 3_600_000;
 
-/** What is kept says when the next one is due: it doesn't matter how often the leader changes. */
+/** The schedule is derived from the stored snapshots, so leader changes do not affect it. */
 export class ScheduledSnapshots {
   readonly #o: LeaderParts;
   readonly #stopped = new AbortController();
@@ -46,7 +49,7 @@ export class ScheduledSnapshots {
       await sleep(this.#o.env.clock, await this.#step(open), signal).catch(() => undefined);
   }
 
-  /** @returns milliseconds until the next look */
+  /** @returns milliseconds until the next check */
   async #step(open: () => Promise<SnapshotStore>): Promise<number> {
     const { env, log, metrics, snapshotAgent } = this.#o;
     const { intervalMs } = snapshotAgent.snapshot;
@@ -54,7 +57,7 @@ export class ScheduledSnapshots {
       const store = await open();
       const newestMs = (await this.#kept(store)).at(-1)?.savedMs;
       const leftMs = newestMs === undefined ? 0 : newestMs + intervalMs - env.clock.nowMs();
-      // A clock that was wrong once must not put the next one off for years.
+      // Cap the delay, in case a wrong clock produced a timestamp far in the future.
       if (leftMs > 0) return Math.min(leftMs, intervalMs);
       const startMs = env.clock.monotonicMs();
       const name = nameOf(env.clock.nowMs());
@@ -79,7 +82,7 @@ export class ScheduledSnapshots {
       for (const { name } of (await this.#kept(store)).slice(0, -retain)) await store.remove(name);
   }
 
-  /** Oldest first. Files of others are left alone. */
+  /** Lists the stored snapshots oldest first, ignoring unrelated files. */
   async #kept(store: SnapshotStore): Promise<{ name: string; savedMs: number }[]> {
     return (await store.names())
       .flatMap((name) => {
@@ -90,7 +93,7 @@ export class ScheduledSnapshots {
   }
 }
 
-/** `consul-2026-12-24T06-30-00.000Z.snap`: no colons, which some systems have no place for. */
+/** Such as `consul-2026-12-24T06-30-00.000Z.snap`. Some file systems do not allow colons. */
 function nameOf(nowMs: number): string {
   return `consul-${new Date(nowMs).toISOString().replaceAll(':', '-')}.snap`;
 }

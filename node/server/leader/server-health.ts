@@ -1,4 +1,4 @@
-/** How well each server follows the leader. Kept by the leader only (reference: autopilot). */
+/** Autopilot's server health, based on gossip status, last contact and log lag. Runs only on the leader. */
 
 import { NS_PER_MS } from '../../../shared/durations.ts';
 import { repeat, type Timer } from '../../../shared/env.ts';
@@ -33,7 +33,7 @@ export class ServerHealthMonitor {
     this.#timer?.cancel();
   }
 
-  /** As of now. */
+  /** Computes the current report. */
   report(): ServerHealthReport {
     const status = this.#o.raft.status();
     const members = new Map(this.#o.servers().map((server) => [server.id, server]));
@@ -73,7 +73,7 @@ export class ServerHealthMonitor {
     };
   }
 
-  /** The leader sees a follower's silence from its own side, where a heartbeat's interval comes on top. */
+  /** Last contact is measured on the leader, so one heartbeat interval is subtracted. */
   #isClose(lastContactMs: number | undefined, lastIndex: number, status: RaftStatus): boolean {
     const { LastContactThreshold, MaxTrailingLogs } = this.#o.settings();
     const silenceMs = Math.max(0, (lastContactMs ?? Number.POSITIVE_INFINITY) - this.#o.heartbeatMs);

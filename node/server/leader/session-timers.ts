@@ -1,4 +1,4 @@
-/** Ends sessions that nobody renews. Lives on the leader only; a new leader gives every session a fresh time. */
+/** Expires sessions that are not renewed. Runs only on the leader; a new leader resets every TTL. */
 
 import { DurationSyntaxError, NS_PER_MS, parseDurationNs } from '../../../shared/durations.ts';
 import type { Timer } from '../../../shared/env.ts';
@@ -20,7 +20,7 @@ export class SessionTimers {
   readonly #timers = new Map<string, Timer>();
   #isStopped = false;
 
-  /** @param ended told when a session has been ended, and with it perhaps the keys that it held */
+  /** @param ended called after a session expires, which may have deleted its keys */
   constructor(parts: LeaderParts, ended: () => void) {
     this.#parts = { ...parts, log: parts.log.named('session') };
     this.#ended = ended;
@@ -30,7 +30,7 @@ export class SessionTimers {
     return this.#timers.size;
   }
 
-  /** Starts or restarts the time of a session. @param ttl Go duration text; '' means that it lives for ever */
+  /** Starts or resets a session's timer. A session without a TTL never expires. */
   restart(session: Pick<Session, 'ID' | 'TTL'>): void {
     const lifeMs = lifetimeMs(session.TTL, this.#parts.sessionTtlMinMs);
     if (lifeMs === undefined || this.#isStopped) return;
@@ -64,7 +64,7 @@ export class SessionTimers {
     this.#timers.delete(id);
     const { env, log, propose, state } = this.#parts;
     try {
-      // It may have ended by other ways in the meantime.
+      // The session may already have been invalidated.
       if (state.read(sessionGet, { id }).length === 0) return;
       await propose(sessionEnded({ id, nowMs: env.clock.nowMs() }));
       this.#ended();
@@ -79,9 +79,9 @@ export class SessionTimers {
 }
 
 /**
- * How long a session lives without renewal, milliseconds; undefined: for ever.
+ * A session's lifetime without renewal, in milliseconds, or undefined if it never expires.
  *
- * @param ttl Go duration text as the session has it
+ * @param ttl a Go duration string
  */
 export function lifetimeMs(ttl: string, ttlMinMs: number): number | undefined {
   if (ttl === '') return undefined;
@@ -90,7 +90,7 @@ export function lifetimeMs(ttl: string, ttlMinMs: number): number | undefined {
   return TTL_MULTIPLIER * Math.max(ms, ttlMinMs);
 }
 
-/** A text that does not parse came from a restored snapshot, not from validation: the session lives until destroyed. */
+/** An invalid TTL can come only from a restored snapshot, and is treated as no TTL. */
 function durationMs(ttl: string): number {
   try {
     return parseDurationNs(ttl) / NS_PER_MS;

@@ -18,7 +18,7 @@ const token = (secret: string, Local: boolean, endMs?: number) => ({
 test.each([
   ['dc1', 'later,never'],
   ['dc2', 'global,later,never'],
-])('tokens that have ended are removed where they belong: %s', async (datacenter, left) => {
+])('expired tokens are reaped by the datacenter that owns them: %s', async (datacenter, left) => {
   const harness = new Harness();
   const { clock } = harness.env;
   const endMs = clock.nowMs() + 60_000;

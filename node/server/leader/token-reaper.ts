@@ -1,4 +1,4 @@
-/** Removes tokens that have ended, in batches, on the leader of the datacenter that they belong to. */
+/** Deletes expired tokens in batches. Runs on the leader of the datacenter that owns them. */
 
 import { repeat, type Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
@@ -31,7 +31,7 @@ export class TokenReaper {
     const { datacenter, env, log, primaryDatacenter, propose, tables } = this.#parts;
     if (this.#isRemoving || tables().aclTokensByEnd.size === 0) return;
     const isPrimary = datacenter === primaryDatacenter;
-    // Global ones are replicated: their end is the primary datacenter's to say.
+    // Global tokens are replicated, so only the primary datacenter deletes them.
     const isOurs = ({ Local }: { readonly Local: boolean }) => isPrimary || Local;
     const ended = endedTokens(tables(), env.clock.nowMs(), MOST_AT_A_TIME, isOurs);
     if (ended.length === 0) return;

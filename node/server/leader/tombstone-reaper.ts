@@ -1,4 +1,4 @@
-/** Forgets deletions of keys after a quarter of an hour, in steps, on the leader. */
+/** Reaps KV tombstones after 15 minutes. Runs only on the leader. */
 
 import { repeat, type Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
@@ -7,10 +7,10 @@ import { logCommand } from '../writes/commands.ts';
 import type { LeaderParts } from './parts.ts';
 
 const STEP_MS = 30_000;
-/** How long a deletion is remembered: blocking queries on the prefix must see it (reference: sessions, tombstones). */
+/** Tombstones are retained so that blocking queries on a prefix observe the deletion. */
 const KEEP_MS = 15 * 60_000;
 
-/** Forgets deletions up to and including a log index, and lock delays that are over. */
+/** Removes tombstones up to and including an index, and expired lock delays. */
 export const tombstonesReaped = logCommand(
   'tombstone-reap',
   2,
@@ -39,7 +39,10 @@ export class TombstoneReaper {
     this.#timer?.cancel();
   }
 
-  /** Something was applied that may have deleted keys. Idle clusters must not log anything. */
+  /**
+   * Records that a write may have deleted keys. Reaping depends on this, so that an idle cluster logs
+   * nothing.
+   */
   noteDeletion(): void {
     this.#hasNewDeletions = true;
   }

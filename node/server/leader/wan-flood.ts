@@ -1,4 +1,4 @@
-/** Keeps the servers of the own datacenter in the WAN pool, so that joining any one of them is enough. */
+/** Joins all local servers to the WAN pool, so that a WAN join with any one of them is enough. */
 
 import type { Env, Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
@@ -17,7 +17,7 @@ export interface WanFloodOptions {
   readonly log: Logger;
 }
 
-/** Invariant: one round of joins is under way at a time; none begins after `stop`. */
+/** Invariant: at most one round of joins runs at a time, and none starts after `stop`. */
 export class WanFlood {
   readonly #o: WanFloodOptions;
   #timer: Timer | undefined;

@@ -1,4 +1,4 @@
-/** Binding rules: what a login gives, and which names a rule may make. */
+/** Validates binding rules and computes the roles and identities that a login grants. */
 
 import { messageOf, refused } from '../../../shared/errors.ts';
 import { compileFilter } from '../../../shared/filter/apply.ts';
@@ -15,7 +15,7 @@ const BIND_TYPES: Readonly<Record<string, RegExp>> = {
   role: ROLE_NAME,
 };
 
-/** @throws ConsulError 500 in Consul's words when the rule can never be of use */
+/** @throws ConsulError 500 with Consul's message if the rule is invalid */
 export function checkRule(
   { BindName, BindType, Selector }: Pick<BindingRule, 'BindName' | 'BindType' | 'Selector'>,
   { selectable, variables }: Validator,
@@ -43,7 +43,7 @@ export function checkRule(
 
 type Bindings = Required<Pick<AclToken, 'NodeIdentities' | 'Roles' | 'ServiceIdentities'>>;
 
-/** @throws ConsulError 500 when a rule makes a name that is none */
+/** @throws ConsulError 500 if a rule produces an invalid name */
 export function bindingsOf(
   tables: Tables,
   method: string,
@@ -69,7 +69,11 @@ export function bindingsOf(
   return bindings;
 }
 
-/** Values go in in lower case. @throws Error for an unknown variable */
+/**
+ * Interpolates variables in lower case.
+ *
+ * @throws Error for an unknown variable
+ */
 function filledIn(text: string, variables: Readonly<Record<string, string>>): string {
   const parts = piecesOf(text).map((piece) => {
     if (typeof piece === 'string') return piece;

@@ -1,4 +1,4 @@
-/** What a signed token claims: whether it holds, and what of it binding rules get to see. */
+/** Validates JWT claims and maps them to the values visible to binding rules. */
 
 /** As decoded from JSON. */
 export interface JwtClaims {
@@ -20,7 +20,7 @@ export interface ClaimRules {
 const DEFAULT_LEEWAY_MS = 150_000;
 const DEFAULT_SKEW_MS = 60_000;
 
-/** Why the claims don't hold now, in Consul's words; undefined: they do. */
+/** Returns Consul's error message if the claims are invalid at `nowMs`. */
 export function claimsProblem(claims: JwtClaims, rules: ClaimRules, nowMs: number): string | undefined {
   const [issued, begins, ends] = [claims.iat, claims.nbf, claims.exp].map(secondsOf);
   if (issued === undefined || begins === undefined || ends === undefined)
@@ -54,7 +54,7 @@ function audienceProblem(
   return failed('aud claim does not match any bound audience');
 }
 
-/** 0 when absent, undefined when it is no time. */
+/** Returns 0 for an absent claim and undefined for a non-numeric one. */
 function secondsOf(claim: unknown): number | undefined {
   if (claim === undefined || claim === null) return 0;
   return typeof claim === 'number' && Number.isFinite(claim) ? claim : undefined;
@@ -64,7 +64,11 @@ function leewayMs(given: number, usual: number): number {
   return given === 0 ? usual : Math.max(0, given);
 }
 
-/** What binding rules see of the claims, as text. @throws Error for a claim that is no text, number or boolean */
+/**
+ * Maps claims to strings for binding rules.
+ *
+ * @throws Error if a claim is not a string, number or boolean
+ */
 export function mappedClaims(
   claims: JwtClaims,
   {

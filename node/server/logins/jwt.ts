@@ -1,4 +1,4 @@
-/** Auth methods of type `jwt`: tokens signed by a key that is given, published, or found by OIDC discovery. */
+/** The `jwt` auth method, with static keys, a JWKS URL or OIDC discovery. */
 
 import { createPublicKey, type KeyObject } from 'node:crypto';
 import {
@@ -35,7 +35,7 @@ export type JwtConfig = Static<typeof JwtConfig>;
 const ALGORITHMS = ['RS256', 'RS384', 'RS512', 'ES256', 'ES384', 'ES512', 'PS256', 'PS384', 'PS512'];
 const SELECTABLE = struct('', { value: mapOf(text()), list: mapOf(listOf(text())) });
 
-/** @throws ConsulError 500 in Consul's words when the configuration is none */
+/** @throws ConsulError 500 with Consul's message if the configuration is invalid */
 export function jwtValidator(given: Readonly<Record<string, unknown>>, clock: Clock): Validator {
   const config = readConfig(JwtConfig, given);
   const problem = configProblem(config);
@@ -83,7 +83,7 @@ function configProblem(config: JwtConfig): string | undefined {
 
 interface KeySource {
   probe(): Promise<unknown>;
-  /** The claims of a token that one of the keys has signed. */
+  /** Verifies a token's signature and returns its claims. */
   verified(token: string): Promise<JwtClaims>;
 }
 
@@ -106,7 +106,7 @@ function keySource(config: JwtConfig): KeySource {
   }
   if (OIDCDiscoveryURL !== '') {
     const ca = OIDCDiscoveryCACert || undefined;
-    // Looked up once, and again after a failure.
+    // Discovery is cached, and retried after a failure.
     let discovered: Promise<ReturnType<typeof publishedKeys>> | undefined;
     const keys = () => {
       discovered ??= discoveredUrl(OIDCDiscoveryURL, ca).then((url) => publishedKeys(url, ca));
@@ -163,7 +163,7 @@ function claimsIn(payload: Uint8Array): JwtClaims {
   throw new Error('failed to unmarshal claims: not an object');
 }
 
-/** Fetched when needed, kept for a while, and again when a token names a key that is not among them. */
+/** A JWKS that is fetched lazily, cached, and refreshed when a token has an unknown key ID. */
 function publishedKeys(url: string, ca: string | undefined) {
   const fetched = async (from: string) => new Response(await fetchText(from, { ca }));
   return {
@@ -194,7 +194,7 @@ async function asking(what: string, ask: () => Promise<unknown>): Promise<void> 
   }
 }
 
-/** Of a key or a certificate; undefined when the text is neither. */
+/** Parses a PEM key or certificate. Returns undefined if it is invalid or unsupported. */
 function publicKey(pem: string): KeyObject | undefined {
   try {
     const key = createPublicKey(pem);

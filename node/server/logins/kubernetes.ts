@@ -1,4 +1,4 @@
-/** Auth methods of type `kubernetes`: service accounts, for whose tokens the cluster's API server vouches. */
+/** The `kubernetes` auth method, which authenticates service account tokens with the TokenReview API. */
 
 import { X509Certificate } from 'node:crypto';
 import { messageOf, refused } from '../../../shared/errors.ts';
@@ -16,7 +16,7 @@ const SELECTABLE = struct('', {
   serviceaccount: struct('', { namespace: text(), name: text(), uid: text() }),
 });
 
-/** On a service account: what is used in place of its name. */
+/** A service account annotation that overrides its name. */
 const NAME_ANNOTATION = 'consul.hashicorp.com/service-name';
 const JWT = /^[\w-]+\.[\w-]+\.[\w-]*$/;
 
@@ -32,7 +32,7 @@ interface ServiceAccount {
   readonly metadata?: { readonly annotations?: Readonly<Record<string, string>> };
 }
 
-/** @throws ConsulError 500 in Consul's words when the configuration is none */
+/** @throws ConsulError 500 with Consul's message if the configuration is invalid */
 export function kubernetesValidator(given: Readonly<Record<string, unknown>>): Validator {
   const { CACert: ca, Host: host, ServiceAccountJWT: bearer } = readConfig(KubernetesConfig, given);
   const problem = configProblem(host, ca, bearer);
@@ -76,7 +76,7 @@ function configProblem(host: string, ca: string, bearer: string): string | undef
   return JWT.test(bearer) ? undefined : 'Config.ServiceAccountJWT is not a valid JWT: not a JWT';
 }
 
-/** @throws Error when the API server doesn't know the token, or not as a service account's */
+/** @throws Error unless the token authenticates a service account */
 function reviewed({ status }: TokenReview): { namespace: string; name: string; uid: string } {
   if (status?.error) throw new Error(`lookup failed: ${status.error}`);
   if (status?.authenticated !== true) throw new Error('lookup failed: service account jwt not valid');

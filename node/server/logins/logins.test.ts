@@ -1,4 +1,4 @@
-/** Logins as they happen: tokens signed here, keys and reviews by a small HTTPS server of the test's own. */
+/** Logins with locally signed JWTs and a test HTTPS server for keys and token reviews. */
 
 import { createServer, type Server } from 'node:https';
 import type { AddressInfo } from 'node:net';
@@ -18,7 +18,7 @@ const authority = testAuthority();
 
 let server: Server;
 let url: string;
-/** What the server answers by path; what isn't there is 404. */
+/** Response bodies by path. Other paths return 404. */
 let pages: Record<string, unknown>;
 /** Path, authorization and body of every request. */
 let asked: string[][];
@@ -80,8 +80,8 @@ const STATIC = {
 };
 const GOOD = { iss: 'https://ci', aud: 'consul', name: 'Web', team: { x: 7 }, groups: 'dev' };
 
-describe('a signed token', () => {
-  it('gives what all fitting rules say, for as long as the method lets it', async () => {
+describe('a JWT', () => {
+  it("gets the grants of all matching rules and the method's TTL", async () => {
     await setMethod({ Config: STATIC, MaxTokenTTL: 3600e9 });
     const role = harness.write(aclRoleSet, {
       role: { ...emptyJson(AclRoleRequest), Name: 'team-7' },
@@ -135,7 +135,7 @@ describe('a signed token', () => {
       () => signed({ ...GOOD, name: 'a b' }),
       'bind name for bind target is invalid: "s-a b"',
     ],
-  ])('with %s is refused', async (_, credential, text) => {
+  ])('with %s is rejected', async (_, credential, text) => {
     await setMethod({ Config: STATIC });
     // biome-ignore lint/suspicious/noTemplateCurlyInString: the language of binding rules.
     bind({ BindName: 's-${value.name}' });
@@ -143,7 +143,7 @@ describe('a signed token', () => {
     expect(failure).toContain(text);
   });
 
-  it('that no rule fits gives nothing, as does a method that is gone', async () => {
+  it('is denied if no rule matches or the method was deleted', async () => {
     await setMethod({ Config: STATIC });
     await expect(login(await signed(GOOD))).rejects.toMatchObject({
       status: 403,
@@ -154,18 +154,18 @@ describe('a signed token', () => {
   });
 });
 
-describe('published keys', () => {
+describe('JWKS keys', () => {
   const published = async () => ({
     keys: [{ ...(await exportJWK(keys.publicKey)), kid: 'k1', alg: 'RS256' }],
   });
 
-  it('are fetched from where the method says, once', async () => {
+  it('are fetched from the configured URL and cached', async () => {
     pages = { '/keys': await published() };
     await setMethod({ Config: { JWKSURL: `${url}/keys`, JWKSCACert: authority.cert } });
     bind({ BindName: 'web' });
     await login(await signed({}));
     await login(await signed({}));
-    // Once to see whether they are there.
+    // One of the requests is the probe when the method is created.
     expect(asked).toHaveLength(2);
     await expect(login(await signed({}, strangers.privateKey))).rejects.toThrow('error verifying token: ');
   });
@@ -181,7 +181,7 @@ describe('published keys', () => {
     await expect(login(await signed({ iss: 'x' }))).rejects.toThrow('issued by a different provider');
   });
 
-  it('that cannot be had, or not from somebody trusted, make no method', async () => {
+  it('from an unavailable or untrusted server make the method invalid', async () => {
     const refusal = (Config: object) => setMethod({ Config: { ...Config } }).catch(({ message }) => message);
     const missing = await refusal({ JWKSURL: `${url}/none`, JWKSCACert: authority.cert });
     expect(missing).toContain('Invalid Auth Method: error checking JWKSURL: 404');
@@ -193,7 +193,7 @@ describe('published keys', () => {
   });
 });
 
-describe('a service account of Kubernetes', () => {
+describe('a Kubernetes service account', () => {
   const ACCOUNT = '/api/v1/namespaces/shop/serviceaccounts/web';
   const REVIEWS = '/apis/authentication.k8s.io/v1/tokenreviews';
   const review = (status: object) => ({ [REVIEWS]: { status }, [ACCOUNT]: { metadata: {} } });
@@ -207,7 +207,7 @@ describe('a service account of Kubernetes', () => {
     bind({ BindName: '${serviceaccount.name}', Selector: 'serviceaccount.namespace == shop' });
   });
 
-  it('is reviewed by the API server, and may have a name of its own for services', async () => {
+  it('is verified by TokenReview and can override its service name', async () => {
     pages = review({ authenticated: true, user });
     expect(await login('d.e.f')).toMatchObject({ ServiceIdentities: [{ ServiceName: 'web' }] });
     const spec = { token: 'd.e.f' };
@@ -225,7 +225,7 @@ describe('a service account of Kubernetes', () => {
     [{ error: 'bad' }, 'lookup failed: bad'],
     [{ authenticated: true, user: { username: 'admin' } }, 'lookup failed: unexpected username format'],
     [{ authenticated: true, user: { username: 'a:b:c:d' } }, 'username returned is not a service account'],
-  ])('that the server reviews as %j is refused', async (status, text) => {
+  ])('with review status %j is rejected', async (status, text) => {
     pages = review(status);
     await expect(login('d.e.f')).rejects.toThrow(text);
   });
@@ -245,7 +245,7 @@ it.each<[Partial<AuthMethodRequest>, string]>([
   [{ Config: { JWTValidationPubKeys: ['x'] } }, 'error parsing public key JWTValidationPubKeys[0]: '],
   [{ Config: { ...STATIC, JWTSupportedAlgs: ['HS256'] } }, 'Invalid supported algorithm: HS256'],
   [{ Type: 'kubernetes', Config: {} }, 'Invalid Auth Method: Config.Host is required'],
-])('a method is refused with %j', async (given, text) => {
+])('a method is rejected with %j', async (given, text) => {
   await expect((async () => setMethod({ Config: STATIC, ...given }))()).rejects.toThrow(text);
 });
 
@@ -257,7 +257,7 @@ it.each<[Partial<BindingRuleRequest>, string]>([
   // biome-ignore lint/suspicious/noTemplateCurlyInString: the language of binding rules.
   [{ BindName: '${value.nope}' }, 'invalid BindName: unknown variable accessed: value.nope'],
   [{ Selector: '==' }, 'invalid Binding Rule: Selector is invalid: 1:1 (0): no match found, expected: '],
-])('a binding rule is refused with %j', async (given, text) => {
+])('a binding rule is rejected with %j', async (given, text) => {
   await setMethod({ Config: STATIC });
   expect(() => bind({ BindName: 'a', ...given })).toThrow(text);
 });

@@ -1,4 +1,4 @@
-/** Auth methods at work: who shows one a good credential gets a token. On the leader. */
+/** Stores auth methods and exchanges valid credentials for ACL tokens. Runs on the leader. */
 
 import { formatDurationNs, parseDurationNs } from '../../../shared/durations.ts';
 import { type Env, randomUuid } from '../../../shared/env.ts';
@@ -16,7 +16,7 @@ import { kubernetesValidator } from './kubernetes.ts';
 import type { Validator } from './validator.ts';
 
 const TYPES = ['jwt', 'kubernetes'];
-/** More than that many methods are read anew now and then. */
+/** The validator cache is cleared when it reaches this size. */
 const MOST_KEPT = 256;
 
 export interface LoginsOptions {
@@ -44,7 +44,11 @@ const unknownType = () => refused(`Invalid Auth Method: Type should be one of: [
 const METHOD_NAME = /^[A-Za-z0-9_-]{1,128}$/;
 const SHORTEST_LIFE_NS = 60e9;
 
-/** As it is stored. @throws ConsulError 500 in Consul's words and order */
+/**
+ * Validates a method and returns its stored form.
+ *
+ * @throws ConsulError 500 with Consul's messages and validation order
+ */
 export function storedMethod(
   given: AuthMethodRequest,
   {
@@ -86,14 +90,18 @@ export function storedMethod(
 
 export class Logins {
   readonly #o: LoginsOptions;
-  /** By name, with the change that they were made of. They keep keys that they have fetched. */
+  /** Validators by method name, with the method's ModifyIndex. They cache fetched keys. */
   readonly #validators = new Map<string, { readonly index: number; readonly validator: Validator }>();
 
   constructor(options: LoginsOptions) {
     this.#o = options;
   }
 
-  /** Stores a method once whom it relies on has answered. @throws ConsulError 500 by rejection */
+  /**
+   * Stores a method after probing its identity provider.
+   *
+   * @throws ConsulError 500
+   */
   async setMethod(method: Omit<AuthMethod, 'CreateIndex' | 'ModifyIndex'>, by?: string): Promise<AuthMethod> {
     const { env, propose } = this.#o;
     const validator = validatorOf(method, env);
@@ -105,7 +113,7 @@ export class Logins {
     return resultOf(await propose(setObjects('acl-auth-methods', method), by)) as AuthMethod;
   }
 
-  /** @throws ConsulError by rejection: 403 when the credential is good and gives nothing, 500 when it is bad */
+  /** @throws ConsulError 403 if the credential is valid but grants nothing, or 500 if it is invalid */
   async login({ credential, meta, method: name }: LoginArgs): Promise<AclToken> {
     const { datacenter, env, propose, tables } = this.#o;
     const method = tables().authMethods.get(nameKey(name));

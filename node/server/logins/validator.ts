@@ -1,30 +1,30 @@
-/** What auth methods have in common: each vouches for whoever shows it a credential. */
+/** The interface through which auth methods authenticate credentials. */
 
 import { refused } from '../../../shared/errors.ts';
 import { fromTree, readTree, ShapeError } from '../../../shared/model/read-tree.ts';
 import type { Shape, StructShape } from '../../../shared/model/shape.ts';
 
-/** What is known of who logs in. */
+/** An authenticated identity. */
 export interface Identity {
-  /** Of the shape `selectable` of its validator. */
+  /** The fields available to selectors, matching the validator's `selectable` schema. */
   readonly selectable: unknown;
-  /** What binding rules may put into names. */
+  /** The variables that binding rules can interpolate into names. */
   readonly variables: Readonly<Record<string, string>>;
 }
 
-/** An auth method with its configuration read. */
+/** An auth method with its parsed configuration. */
 export interface Validator {
-  /** What selectors of binding rules see. */
+  /** The schema of the fields available to binding rule selectors. */
   readonly selectable: Shape;
   /** Names of the variables that every identity has. */
   readonly variables: readonly string[];
-  /** Whether whom it asks can be asked. @throws Error by rejection, which says why not */
+  /** Checks that the identity provider is reachable, and rejects with the reason if not. */
   probe(): Promise<void>;
-  /** @throws Error by rejection when the credential proves nothing */
+  /** Rejects if the credential is invalid. */
   identify(credential: string): Promise<Identity>;
 }
 
-/** @throws ConsulError 500 for keys that the type doesn't know, and for values that don't fit */
+/** @throws ConsulError 500 for unknown keys and invalid values */
 export function readConfig<T>(shape: StructShape<T>, config: Readonly<Record<string, unknown>>): T {
   const bad = (text: string) => refused(`Invalid Auth Method: error decoding config: ${text}`);
   try {

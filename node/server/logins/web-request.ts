@@ -1,21 +1,21 @@
-/** Asks those whom auth methods rely on, over HTTPS with a CA of their own where one is given. */
+/** An HTTP client for identity providers, with an optional custom CA. */
 
 import http from 'node:http';
 import https from 'node:https';
 import { trustSystem } from '../../../shared/node/system-trust.ts';
 
 export interface WebRequest {
-  /** PEM; undefined: those that the system trusts. */
+  /** PEM. Defaults to the system trust store. */
   readonly ca?: string | undefined;
   readonly bearer?: string;
-  /** Makes it a POST of JSON. */
+  /** If set, it is sent as JSON in a POST request. */
   readonly body?: unknown;
 }
 
 const TIMEOUT_MS = 10_000;
 const MAX_BYTES = 1024 * 1024;
 
-/** @returns the body of a successful answer @throws Error by rejection for everything else */
+/** Resolves with the body of a 2xx response, and rejects otherwise. */
 export function fetchText(url: string, { bearer, body, ca }: WebRequest = {}): Promise<string> {
   const target = new URL(url);
   const { request } = target.protocol === 'http:' ? http : https;

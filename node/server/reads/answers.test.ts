@@ -11,7 +11,7 @@ import { type AnswerLimits, Answers } from './answers.ts';
 import type { SharedAnswer } from './shared-answer.ts';
 import type { BlockOptions } from './waits.ts';
 
-/** Cells, each a topic of its own; counts how often they are asked for. */
+/** A test state with one topic per cell, which counts evaluations. */
 class Cells {
   readonly cells = new Map<string, Answer<unknown>>();
   readonly store = new Store();
@@ -67,13 +67,13 @@ async function settled(): Promise<void> {
   for (let i = 0; i < 20; i++) await undefined;
 }
 
-test('thousands of changed answers let others have their turn', async () => {
+test('waking many queries yields to the event loop', async () => {
   const state = new Cells();
   const cells = Array.from({ length: 200 }, (_, i) => `c${i}`);
   for (const cell of cells) state.set(cell, 1, 1);
   let woken = 0;
   const waiting = cells.map((cell) => state.block(cell).then(() => woken++));
-  // From now on each look at the clock takes a millisecond.
+  // From here on, each clock read advances time by a millisecond.
   let nowMs = 0;
   Object.assign(state.env.clock, { monotonicMs: () => nowMs++ });
   for (const cell of cells) state.set(cell, 2, 2);
@@ -83,8 +83,8 @@ test('thousands of changed answers let others have their turn', async () => {
   expect(woken).toBe(cells.length);
 });
 
-describe('answers', () => {
-  test('are kept until something that they looked at changes', () => {
+describe('read results', () => {
+  test('are cached until a dependency changes', () => {
     const state = new Cells();
     state.set('a', ['x'], 5);
     const first = state.current('a');
@@ -97,7 +97,7 @@ describe('answers', () => {
     expect(state.asked).toBe(2);
   });
 
-  test('are asked for anew when an unwatched topic moves, which they do not name', () => {
+  test('are invalidated by an unwatched topic', () => {
     const state = new Cells();
     state.set('a', ['x'], 5, { unwatched: ['z'] });
     expect(state.current('a').found.topics).toEqual(['a']);
@@ -106,7 +106,7 @@ describe('answers', () => {
     expect(state.asked).toBe(2);
   });
 
-  test('a leader hands out the same promise and the same bytes', async () => {
+  test('a leader returns the same promise and the same bytes', async () => {
     const state = new Cells();
     state.set('a', [{ A: '<' }], 5);
     const answer = state.current('a');
@@ -139,7 +139,7 @@ describe('answers', () => {
     expect(state.current('a').index).toBe(1);
   });
 
-  test('failures are thrown and not kept; what the state refuses is a failure of the caller', () => {
+  test('errors are thrown and not cached, and state rejections become caller errors', () => {
     const state = new Cells();
     expect(() => state.current('a')).toThrow('no cell a');
     const refusing: AnyReadHandler = {
@@ -152,14 +152,14 @@ describe('answers', () => {
     expect(state.answers.size).toBe(0);
   });
 
-  test('results without topics are not kept', () => {
+  test('results without topics are not cached', () => {
     const state = new Cells();
     state.set('a', 1, 1, { topics: [] });
     state.current('a');
     expect(state.answers.size).toBe(0);
   });
 
-  test('what nobody asks for any more is let go', () => {
+  test('idle entries are evicted', () => {
     const state = new Cells();
     state.set('a', 1, 1);
     state.set('b', 1, 1);
@@ -194,7 +194,7 @@ describe('answers', () => {
     expect(state.answers.size).toBe(1);
   });
 
-  test('what is asked for often survives eviction', () => {
+  test('frequently used entries survive eviction', () => {
     const state = new Cells({ maxEntries: 4, maxBytes: 1e9, maxWaiters: 10 });
     state.set('hot', ['x'], 5);
     state.current('hot');
@@ -210,14 +210,14 @@ describe('answers', () => {
 });
 
 describe('blocking', () => {
-  test('answers at once when the index is passed already', async () => {
+  test('returns immediately if the index is already higher', async () => {
     const state = new Cells();
     state.set('a', 1, 5);
     expect((await state.block('a', { minIndex: 4 })).index).toBe(5);
     expect(state.answers.waiting).toBe(0);
   });
 
-  test('wakes on a change, and evaluates once for all who wait', async () => {
+  test('wakes on a change and evaluates once for all waiters', async () => {
     const state = new Cells();
     state.set('a', ['old'], 5);
     const calls = Array.from({ length: 100 }, () => state.block('a', { minIndex: 5 }));
@@ -231,7 +231,7 @@ describe('blocking', () => {
     expect(state.answers.waiting).toBe(0);
   });
 
-  test('goes on waiting when woken without its index being passed', async () => {
+  test('keeps waiting if the index has not passed its minimum', async () => {
     const state = new Cells();
     state.set('a', 'old', 5);
     const call = state.block('a', { minIndex: 10 });
@@ -273,7 +273,7 @@ describe('blocking', () => {
     expect(state.answers.waiting).toBe(1);
   });
 
-  test('a restore ends every wait, even with a lower index', async () => {
+  test('a restore wakes every query, even with a lower index', async () => {
     const state = new Cells();
     state.set('a', 'old', 50);
     const call = state.block('a', { minIndex: 50 });
@@ -283,7 +283,7 @@ describe('blocking', () => {
     expect([answer.index, answer.found.value]).toEqual([7, 'restored']);
   });
 
-  test('lost leadership ends only the waits that need it', async () => {
+  test('losing leadership fails only the queries that need the leader', async () => {
     const state = new Cells();
     state.set('a', 'old', 5);
     const strict = state.block('a', { minIndex: 5, needsLeader: true });
@@ -293,7 +293,7 @@ describe('blocking', () => {
     expect(await isSettled(stale)).toBe(false);
   });
 
-  test('a failure of the query reaches everyone', async () => {
+  test('a query error reaches every waiter', async () => {
     const state = new Cells();
     state.set('a', 'old', 5);
     const call = state.block('a', { minIndex: 5 });
@@ -302,14 +302,14 @@ describe('blocking', () => {
     await expect(call).rejects.toThrow('no cell a');
   });
 
-  test('the number of waits is bounded', async () => {
+  test('the number of blocking queries is bounded', async () => {
     const state = new Cells({ maxEntries: 10, maxBytes: 1e9, maxWaiters: 1 });
     state.set('a', 'old', 5);
     void state.block('a', { minIndex: 5 });
     await expect(state.block('a', { minIndex: 5 })).rejects.toMatchObject({ code: 'rate-limited' });
   });
 
-  test('waits survive the eviction of answers', async () => {
+  test('blocking queries survive cache eviction', async () => {
     const state = new Cells({ maxEntries: 2, maxBytes: 1e9, maxWaiters: 10 });
     state.set('a', 'old', 5);
     const call = state.block('a', { minIndex: 5 });
@@ -321,7 +321,7 @@ describe('blocking', () => {
     expect((await call).index).toBe(7);
   });
 
-  test('answers that are waited on push out no others, and count again once nobody waits', async () => {
+  test('entries count toward the cache limit only while they have no waiters', async () => {
     const state = new Cells({ maxEntries: 2, maxBytes: 1e9, maxWaiters: 10 });
     const names = ['a', 'b', 'c', 'd', 'e'];
     for (const name of names) state.set(name, 'old', 5);
@@ -339,7 +339,7 @@ describe('blocking', () => {
     expect(state.answers.size).toBeLessThanOrEqual(2);
   });
 
-  test('close ends every wait', async () => {
+  test('close rejects every blocking query', async () => {
     const state = new Cells();
     state.set('a', 'old', 5);
     const call = state.block('a', { minIndex: 5 });

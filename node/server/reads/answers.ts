@@ -1,7 +1,6 @@
 /**
- * Answers what is asked of the local state: keeps answers with their rendered text until something that they looked at
- * changes, and lets blocking queries for the same thing wait together, so that a change is evaluated and rendered once
- * however many watch it.
+ * The server's read cache. It holds query results and their rendered bodies until a dependency changes, and
+ * coalesces identical blocking queries, so that each change is evaluated and rendered once for all waiters.
  */
 
 import type { Clock, Env } from '../../../shared/env.ts';
@@ -31,10 +30,10 @@ const DEFAULT_LIMITS: AnswerLimits = {
   maxWaiters: 262_144,
 };
 
-/** Whoever is released has an answer to be sent, which takes longer than this. */
+/** The time slice for waking waiters. It is short because sending their responses takes longer still. */
 const RELEASE_MS = 2;
 
-/** Of a value that does not say what it weighs. */
+/** The size assumed for a result without `weightBytes`. */
 const USUAL_WEIGHT_BYTES = 512;
 
 interface Shared {
@@ -46,23 +45,23 @@ interface Entry extends Question {
   readonly key: string;
   readonly keeper: Keeper;
   answer: SharedAnswer;
-  /** The state's version for which `answer` is known to hold. */
+  /** The store version at which the cached result was last known to be valid. */
   version: number;
-  /** What `answer` looked at has changed since: only while there are waiters. */
+  /** Whether a dependency has changed. Only entries with waiters stay cached in this state. */
   isOutdated: boolean;
   stopWatching: () => void;
-  /** On what terms other threads give the answer; undefined: they don't. */
+  /** The validity stamps under which worker threads cache this result, if they do. */
   readonly shared: { [part in SharedPart]?: Shared | undefined };
   readonly waiters: Set<Waiter>;
-  /** Asked for since `#idle` last looked. */
+  /** Whether the entry was used since the last sweep of `#idle`. */
   isUsed: boolean;
   bytes: number;
 }
 
 /**
- * Invariants: an entry that nobody waits on is not outdated, and is in `#idle` too. Every entry watches the topics of its
- * answer. `#moved` holds what is to be looked at when the changes of this turn are complete, and whether its waits end in
- * any case.
+ * Invariants: an entry without waiters is up to date and is also in `#idle`. Every entry watches its result's
+ * topics. `#moved` holds the entries to re-evaluate after this turn's changes, and whether to wake their
+ * waiters unconditionally.
  */
 export class Answers {
   readonly #store: Store;
@@ -75,7 +74,7 @@ export class Answers {
   readonly #standing: Standing | undefined;
   readonly #moved = new Map<Entry, boolean>();
 
-  /** @param standing where other threads see which answers stand */
+  /** @param standing shared memory through which worker threads validate their caches */
   constructor(store: Store, env: Env, limits: AnswerLimits = DEFAULT_LIMITS, standing?: Standing) {
     this.#store = store;
     this.#standing = standing;
@@ -91,40 +90,48 @@ export class Answers {
     });
   }
 
-  /** Blocking queries that wait now. */
+  /** The number of waiting blocking queries. */
   get waiting(): number {
     return this.#waits.count;
   }
 
-  /** Answers that are kept now. */
+  /** The number of cached results. */
   get size(): number {
     return this.#entries.size;
   }
 
-  /** Estimated memory of the answers that are kept and that nobody waits on. */
+  /** Estimated size of the cached results without waiters. */
   get idleBytes(): number {
     return this.#idle.bytes;
   }
 
-  /** The answer as of now. @throws ConsulError, also by rejection */
+  /**
+   * Returns the current result.
+   *
+   * @throws ConsulError, synchronously or as a rejection
+   */
   current(handler: AnyReadHandler, args: unknown, view?: View): MaybePromise<SharedAnswer> {
     return chain(this.#entryOf({ handler, args, view }), ({ answer }) => answer);
   }
 
-  /** What is there now, without a pause: for what this server does itself. @throws ConsulError */
+  /**
+   * Evaluates a query synchronously, for the server's internal use.
+   *
+   * @throws ConsulError
+   */
   value(handler: AnyReadHandler, args: unknown): unknown {
     return whole(this.#searches.findNow({ handler, args, view: undefined }).value);
   }
 
-  /** An answer that comes of nothing in the state. */
+  /** Wraps a value that does not depend on the state. */
   told(value: unknown): SharedAnswer {
     const found = { value, indexOf: () => 1, topics: [] };
     return new SharedAnswer(found, 1, { slices: this.#slices, rendered: () => undefined });
   }
 
   /**
-   * The answer once its index is above `minIndex`, or whatever it is when the time is over.
-   * Rejects with the signal's reason, `not-leader`, or what the handler throws.
+   * Runs a blocking query: resolves when the index exceeds `minIndex`, or with the current result on timeout.
+   * Rejects with the signal's reason, `not-leader` or the handler's error.
    */
   block(handler: AnyReadHandler, args: unknown, options: BlockOptions, view?: View): Promise<SharedAnswer> {
     if (options.signal?.aborted) return Promise.reject(options.signal.reason);
@@ -139,7 +146,7 @@ export class Answers {
     }
   }
 
-  /** `block` for what takes long to find: what is found may be outdated by then. */
+  /** `block` for an incremental query, whose result may be outdated by the time it completes. */
   async #blockAfter(
     asked: Promise<Entry>,
     question: Question,
@@ -157,25 +164,29 @@ export class Answers {
     }
   }
 
-  /** undefined: the caller has to wait. */
+  /** Returns undefined if the caller must wait. */
   #settled({ answer }: Entry, { minIndex, waitMs }: BlockOptions): Promise<SharedAnswer> | undefined {
     // Without topics nothing could ever wake the caller.
     const isFinal = answer.found.topics.length === 0;
     return isFinal || answer.index > minIndex || waitMs <= 0 ? Promise.resolve(answer) : undefined;
   }
 
-  /** Ends the waits that only a leader may answer. */
+  /** Rejects the blocking queries that require the leader. */
   leadershipLost(): void {
     this.#endWaits(new ConsulError('not-leader', 500, 'leadership lost'), (waiter) => waiter.needsLeader);
   }
 
-  /** Ends every wait and forgets every answer. */
+  /** Rejects all blocking queries and clears the cache. */
   close(): void {
     this.#endWaits(new ConsulError('shutting-down', 500, 'agent is shutting down'), () => true);
     for (const entry of this.#entries.values()) this.#forget(entry);
   }
 
-  /** With a right answer, and kept unless that names no topics. @throws ConsulError, also by rejection */
+  /**
+   * Returns an up-to-date entry, which is cached unless it has no topics.
+   *
+   * @throws ConsulError, synchronously or as a rejection
+   */
   #entryOf(question: Question): MaybePromise<Entry> {
     const key = keyOf(question);
     const known = this.#entries.get(key);
@@ -218,7 +229,7 @@ export class Answers {
     return entry;
   }
 
-  /** What is kept is at least as new as the moment, and right when it was the same then. */
+  /** Returns the cached result if it is unchanged since `moment`, and therefore valid for it. */
   #knownAt(moment: Moment, key: string): Answer<unknown> | undefined {
     const known = this.#entries.get(key);
     if (known === undefined || known.isOutdated || !this.#holdsSince(moment, known.answer.found))
@@ -227,13 +238,13 @@ export class Answers {
     return known.answer.found;
   }
 
-  /** Whether the answer is the same now as at the moment, but for its index. */
+  /** Whether the result is unchanged since the given moment, apart from its index. */
   #holdsSince({ touches }: Found['moment'], { topics, unwatched = [] }: Answer<unknown>): boolean {
     const { watches } = this.#store;
     return !watches.touchedSince(touches, topics) && !watches.touchedSince(touches, unwatched);
   }
 
-  /** @throws ConsulError, also by rejection */
+  /** @throws ConsulError, synchronously or as a rejection */
   #refresh(entry: Entry): MaybePromise<Entry> {
     const { version } = this.#store;
     if (entry.version === version) return entry;
@@ -270,7 +281,10 @@ export class Answers {
     };
   }
 
-  /** On what terms other threads may give the answer, or its value: while nothing can have changed of it. */
+  /**
+   * Returns a validity stamp that lets worker threads cache the response, or only its value, until it may
+   * have changed.
+   */
   #termsOf(entry: Entry, answer: SharedAnswer, part: SharedPart): string | undefined {
     const topics = part === 'value' ? [] : answer.found.indexTopics;
     const isCurrent = entry.answer === answer && !entry.isOutdated && entry.version === this.#store.version;
@@ -292,7 +306,7 @@ export class Answers {
     return { terms: standing.terms(mark), end };
   }
 
-  /** In the middle of a change: what comes of it is looked at when the whole turn's changes are there. */
+  /** Called in the middle of a change, so re-evaluation is deferred until the turn's changes are complete. */
   #touched(entry: Entry, news: News): void {
     endShared(entry);
     if (entry.waiters.size === 0) {
@@ -305,7 +319,7 @@ export class Answers {
     this.#moved.set(entry, news === 'replaced' || this.#moved.get(entry) === true);
   }
 
-  /** For a moment; when thousands of answers have changed, others have their turn before the rest. */
+  /** Re-evaluates changed entries for one time slice, then yields to the event loop. */
   #releaseMoved(): void {
     const endMs = this.#clock.monotonicMs() + RELEASE_MS;
     for (const [entry, endsAll] of this.#moved) {
@@ -318,9 +332,10 @@ export class Answers {
     }
   }
 
-  /** Settles those waiters of an entry who are to get its current answer; the others go on waiting. */
+  /** Resolves the waiters that the entry's current result satisfies. */
   #release(entry: Entry, endsAll: boolean): void {
-    // Who comes while the answer is made may know of what ended the other waits.
+    // Waiters that arrive during re-evaluation may already have seen the restore, so they are not woken
+    // unconditionally.
     const ended = new Set(endsAll ? entry.waiters : []);
     this.#whenFresh(
       entry,

@@ -1,22 +1,22 @@
-/** Which of the answers that nobody waits on are kept: a bounded number, of bounded memory, for as long as they are asked for. */
+/** The eviction policy for cached results without waiters: bounded by count, size and idle time. */
 
 import type { Clock, Timer } from '../../../shared/env.ts';
 
 export interface IdleLimits {
   readonly maxEntries: number;
-  /** Their estimated memory. */
+  /** The limit on the entries' estimated size. */
   readonly maxBytes: number;
 }
 
 interface IdleEntry {
   readonly key: string;
-  /** Asked for since somebody last looked. */
+  /** Whether the entry was used since the last sweep. */
   isUsed: boolean;
-  /** Estimated. */
+  /** Estimated size. */
   bytes: number;
 }
 
-/** What nobody asked for in this time is let go in the next. */
+/** The sweep interval. An entry unused for a whole interval is evicted. */
 const LOOK_MS = 60_000;
 
 /** Invariants: `#bytes` is the sum over the entries. There is a timer while there are any. */
@@ -28,7 +28,7 @@ export class IdleEntries<Entry extends IdleEntry> {
   #bytes = 0;
   #timer: Timer | undefined;
 
-  /** @param forget is to delete what it is given, among other things */
+  /** @param forget evicts an entry from the owning cache, and must call `delete` */
   constructor(limits: IdleLimits, clock: Clock, forget: (entry: Entry) => void) {
     this.#limits = limits;
     this.#clock = clock;
@@ -52,7 +52,7 @@ export class IdleEntries<Entry extends IdleEntry> {
     this.#bytes -= entry.bytes;
   }
 
-  /** An entry, idle or not, takes so much more. */
+  /** Increases an entry's size, whether it is idle or not. */
   grow(entry: Entry, bytes: number): void {
     entry.bytes += bytes;
     if (this.#entries.get(entry.key) !== entry) return;
@@ -68,13 +68,13 @@ export class IdleEntries<Entry extends IdleEntry> {
   }
 
   /**
-   * Second chance: the oldest that nobody asked for since the last look goes first. Answers that somebody waits on do
-   * not count: their number is bounded, and looking past them would cost each read.
+   * Second-chance eviction: the oldest unused entry goes first. Entries with waiters are excluded, because
+   * their number is bounded separately and skipping them would slow every read.
    */
   #evict(keep: Entry): void {
     const { maxBytes, maxEntries } = this.#limits;
     let steps = 2 * this.#entries.size;
-    // What is put back comes up again at the end of this very loop.
+    // Reinserted entries are visited again at the end of this loop.
     for (const oldest of this.#entries.values()) {
       if ((this.#entries.size <= maxEntries && this.#bytes <= maxBytes) || steps-- <= 0) return;
       if (oldest === keep || oldest.isUsed) {

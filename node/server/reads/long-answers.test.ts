@@ -14,7 +14,7 @@ import { Answers } from './answers.ts';
 import { SharedAnswer } from './shared-answer.ts';
 import { Slices } from './slices.ts';
 
-/** Each look at the clock takes a millisecond: whatever has more than a few steps goes on in slices. */
+/** Each clock read advances time by a millisecond, which forces longer queries to run in time slices. */
 class Slow {
   readonly store = new Store();
   readonly answers: Answers;
@@ -62,8 +62,8 @@ class Slow {
 
 const countOf = ({ found }: SharedAnswer) => (found.value as unknown[]).length;
 
-describe('an answer that takes long', () => {
-  test('is that of the moment when it was asked for, whatever changes meanwhile', async () => {
+describe('an incremental query result', () => {
+  test('reflects the state at request time despite concurrent changes', async () => {
     const state = new Slow();
     const asked = state.get();
     expect(asked).toBeInstanceOf(Promise);
@@ -76,18 +76,18 @@ describe('an answer that takes long', () => {
     expect(JSON.parse((await wholeText(body)).toString())).toHaveLength(1001);
   });
 
-  test('is shared by who asks before anything changes; who comes later shares the next', async () => {
+  test('is shared by requests before a change, while later ones share the next result', async () => {
     const state = new Slow();
     const first = [state.get(), state.get()];
     state.set('a/new');
     const second = [state.get(), state.get(), state.get()];
     expect((await Promise.all(first)).map(countOf)).toEqual([1000, 1000]);
     expect((await Promise.all(second)).map(countOf)).toEqual([1001, 1001, 1001]);
-    // One that was too long to be had at once, and the two that were carried out.
+    // One abandoned synchronous attempt and two complete runs.
     expect(state.begun).toBe(3);
   });
 
-  test('shows each caller what it may see, and nothing else', async () => {
+  test('is ACL-filtered per caller', async () => {
     const state = new Slow();
     const rules = [{ resource: 'key', name: 'a/1', isPrefix: true, level: 'read' }] as const;
     const authorizer = createAuthorizer([{ name: 'p', rules }], 'deny');
@@ -99,7 +99,7 @@ describe('an answer that takes long', () => {
     expect(countOf(await state.get())).toBe(1001);
   });
 
-  test('is kept while the tables that it looked at stay as they are', async () => {
+  test('is cached while its tables are unchanged', async () => {
     const state = new Slow();
     const asked = state.get();
     state.store.change(5000, 0, ({ tables }) => tables.lockDelays.set('b', { untilMs: 1 }));
@@ -107,7 +107,7 @@ describe('an answer that takes long', () => {
     expect(state.get()).toBe(found);
   });
 
-  test('for who may see a part is not kept when the whole has changed meanwhile', async () => {
+  test('is not cached in filtered form if the unfiltered result changed meanwhile', async () => {
     const state = new Slow();
     const rules = [{ resource: 'key', name: 'a/', isPrefix: true, level: 'read' }] as const;
     const view = { key: 'p', authorizer: createAuthorizer([{ name: 'p', rules }], 'deny') };
@@ -119,7 +119,7 @@ describe('an answer that takes long', () => {
     expect(countOf(await state.get(view))).toBe(1001);
   });
 
-  test('is not made again for a change that does not concern it', async () => {
+  test('is not recomputed after an unrelated change', async () => {
     const state = new Slow();
     const { index } = await state.get();
     state.set('a/1', 'x');
@@ -133,7 +133,7 @@ describe('an answer that takes long', () => {
     expect(countOf(await waiting)).toBe(1001);
   });
 
-  test('that has begun goes on while there is too much to do, and is rendered once for all who read it', async () => {
+  test('keeps streaming under overload and is rendered once for all readers', async () => {
     let nowMs = 0;
     const slices = new Slices({ monotonicMs: () => nowMs++ });
     let rendered = 0;
@@ -159,7 +159,7 @@ describe('an answer that takes long', () => {
     for (const text of texts) expect(JSON.parse(text.toString())).toEqual(value.map((each) => each.toJSON()));
   });
 
-  test('is rendered again for who comes later, and kept from then on', async () => {
+  test('is rendered again for a later reader and then cached', async () => {
     let nowMs = 0;
     const slices = new Slices({ monotonicMs: () => nowMs++ });
     const kept: number[] = [];
@@ -173,7 +173,7 @@ describe('an answer that takes long', () => {
     }
   });
 
-  test('that somebody else keeps is there for all who read it then', async () => {
+  test('stays available to current readers when it is cached elsewhere', async () => {
     let nowMs = 0;
     const slices = new Slices({ monotonicMs: () => nowMs++ });
     const value = Array.from({ length: 100 }, () => 'x'.repeat(10_000));
@@ -185,7 +185,7 @@ describe('an answer that takes long', () => {
       expect(JSON.parse((await wholeText(kept)).toString())).toEqual(value);
   });
 
-  test('that is short is whole, however slow the machine', async () => {
+  test('is rendered in one piece if it is short, even on a slow machine', async () => {
     let nowMs = 0;
     const slices = new Slices({ monotonicMs: () => (nowMs += 1000) });
     const value = Array.from({ length: 100 }, (_, i) => `item ${i}`);
@@ -195,7 +195,7 @@ describe('an answer that takes long', () => {
     expect(JSON.parse((await wholeText(body)).toString())).toEqual(value);
   });
 
-  test('wakes who waits for it', async () => {
+  test('wakes its blocking queries', async () => {
     const state = new Slow();
     const { index } = await state.get();
     const waits = [state.block(index), state.block(index)];
