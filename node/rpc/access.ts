@@ -45,7 +45,7 @@ export function actingToken(name: string, args: unknown, token: string, facts: (
  */
 export function admit(name: string, args: unknown, caller: Caller, facts: Facts): unknown {
   const { needs, refuse } = permission(name);
-  const refusal = needs && refusalOf(caller, needs(args, facts));
+  const refusal = needs && refusalOf(caller, needs(args, facts, caller.accessor));
   if (refusal !== undefined) throw refusal;
   return refuse?.(args, (wanted: readonly Need[]) => refusalOf(caller, wanted)?.message, facts);
 }

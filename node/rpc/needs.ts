@@ -1,6 +1,6 @@
 /** What endpoints need where that depends on more than their name. */
 
-import { refused } from '../../shared/errors.ts';
+import { permissionDenied, refused } from '../../shared/errors.ts';
 import type { RegisterRequest } from '../../shared/model/catalog.ts';
 import type { ConfigEntryDefinition } from '../../shared/model/config-entry.ts';
 import {
@@ -35,6 +35,8 @@ export interface Facts {
   otherCheckOwner(checkId: string, serviceId: string): string | undefined;
   /** undefined: unknown. */
   nodeOfSession(id: string): string | undefined;
+  /** Whether the session has an owner for which this token does not act. */
+  isForeignSession(id: string, accessor: string): boolean;
   /** The secret with which a query is executed, found by name or ID; '' is the caller's. */
   tokenOfQuery(query: string): string;
   /** By ID. */
@@ -134,6 +136,19 @@ export const writingTree = (prefix: string): Right => ({ resource: 'key', access
 
 export function listing(prefix: string, { listsKeysByRight }: Facts): readonly Need[] {
   return listsKeysByRight ? [{ resource: 'key', access: 'list', name: prefix }] : [];
+}
+
+export function sessionDestroyNeeds(
+  { id }: { readonly id: string },
+  facts: Facts,
+  accessor: string,
+): readonly Need[] {
+  const needs = ofSession(id, facts);
+  if (!facts.isForeignSession(id, accessor)) return needs;
+  const refusal = permissionDenied(
+    "destroying a session created by a token with other policies requires 'operator:write'",
+  );
+  return [...needs, { ...writing('operator'), refusal }];
 }
 
 export function ofSession(id: string, facts: Facts): readonly Need[] {

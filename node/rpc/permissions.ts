@@ -18,6 +18,7 @@ import {
   ofSession,
   refusedOperations,
   registrationNeeds,
+  sessionDestroyNeeds,
   transactionNeeds,
   writingEntry,
   writingTree,
@@ -45,7 +46,7 @@ export interface ReadPermission<Args, Result> {
   readonly isOpen?: true;
   /** Whose rights count in place of the caller's; '' is the caller's own. */
   readonly actsAs?: (args: Args, facts: Facts) => string;
-  readonly needs?: (args: Args, facts: Facts) => readonly Need[];
+  readonly needs?: (args: Args, facts: Facts, accessor: string) => readonly Need[];
   /** As of writes. */
   readonly refuse?: WritePermission<Args, Result>['refuse'];
   /**
@@ -61,7 +62,7 @@ export interface ReadPermission<Args, Result> {
 export interface WritePermission<Args, Result> {
   /** No token is needed, and one that doesn't exist does no harm. */
   readonly isOpen?: true;
-  readonly needs: (args: Args, facts: Facts) => readonly Need[];
+  readonly needs: (args: Args, facts: Facts, accessor: string) => readonly Need[];
   /** What the caller gets to see of the result. */
   readonly keep?: (value: Result, sieve: Sieve) => Result;
   /** The answer that says what is refused, where that is no error of the whole request. */
@@ -259,7 +260,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
 
   sessionCreate: { needs: ({ Node }, facts) => [writing('session', facts.nodeName(Node) ?? Node)] },
   sessionDestroy: {
-    needs: ({ id }, facts) => ofSession(id, facts),
+    needs: sessionDestroyNeeds,
     // As Consul says of a session that isn't there, but without a word in the log.
     refuse: ({ id }, refusal, facts) =>
       facts.nodeOfSession(id) === undefined && refusal([WRITING_ANYTHING]) !== undefined ? true : undefined,

@@ -58,7 +58,14 @@ export interface TagRecord {
   readonly count: number;
 }
 
-export type SessionRecord = Session;
+/** `owner` is set for sessions created through a gateway with ACLs enabled, from protocol level 3. */
+export type SessionRecord = Session & { readonly owner?: SessionOwner };
+
+export interface SessionOwner {
+  readonly accessor: string;
+  /** The token's policies, roles and identities at the time; null if only the primary datacenter stores the token. */
+  readonly grants: readonly string[] | null;
+}
 
 export interface PreparedQueryRecord {
   readonly query: PreparedQuery;

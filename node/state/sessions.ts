@@ -11,7 +11,7 @@ import { briefly, type HistoryFields, record } from './history.ts';
 import { own } from './interning.ts';
 import { delayLock, deleteKey, lockedKeys, releaseKey } from './kv.ts';
 import { deleteQueriesOfSession } from './prepared-queries.ts';
-import type { SessionRecord } from './records.ts';
+import type { SessionOwner, SessionRecord } from './records.ts';
 import { raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
@@ -26,7 +26,7 @@ export const CLUSTER = '';
 const LONGEST_LOCK_DELAY_MS = 60_000;
 
 /** @throws Refusal when its node or a check is missing or critical */
-export function createSession(change: Change, created: NewSession): void {
+export function createSession(change: Change, created: NewSession, owner?: SessionOwner): void {
   const { tables, index } = change;
   const isClusters = created.Node === CLUSTER;
   const nodeKey = nameKey(created.Node);
@@ -39,7 +39,7 @@ export function createSession(change: Change, created: NewSession): void {
     if (check.Status === 'critical') throw new Refusal(`Check '${checkId}' is in critical state`);
   }
   const session = sessionRecord(created, index);
-  storeSession(tables, session);
+  storeSession(tables, owner === undefined ? session : { ...session, owner });
   raiseTable(tables, 'sessions', index);
   touchSession(change, created);
   record(change, 'session', 'created', entryOf(session));
@@ -93,18 +93,24 @@ export function storeSession(tables: Tables, session: SessionRecord): void {
 
 export function sessionById(tables: Tables, id: string): Answer<Session[]> {
   const session = tables.sessions.get(id.toLowerCase());
-  return answerFrom(['sessions'], [topic.session(id)], session === undefined ? [] : [session]);
+  return answerFrom(['sessions'], [topic.session(id)], session === undefined ? [] : [withoutOwner(session)]);
 }
 
 /** All sessions, ordered by ID. */
 export function allSessions(tables: Tables): Answer<Session[]> {
-  return answerFrom(['sessions'], [topic.sessions], tables.sessions.values());
+  return answerFrom(['sessions'], [topic.sessions], tables.sessions.values().map(withoutOwner));
 }
 
 /** Sessions of a node, ordered by ID. */
 export function sessionsOfNode(tables: Tables, node: string): Answer<Session[]> {
   const found = tables.sessionsByNode.values(keysUnder(nameKey(node)));
-  return answerFrom(['sessions'], [topic.nodeSessions(node)], found);
+  return answerFrom(['sessions'], [topic.nodeSessions(node)], found.map(withoutOwner));
+}
+
+function withoutOwner(record: SessionRecord): Session {
+  if (record.owner === undefined) return record;
+  const { owner: _, ...session } = record;
+  return session;
 }
 
 function entryOf({ ID, Name, Node }: SessionRecord): HistoryFields {

@@ -7,6 +7,7 @@ import { changesNode } from '../../state/catalog-writes.ts';
 import { Refusal } from '../../state/change.ts';
 import { otherCheckOwner, placedPart, restatesPlacement } from '../../state/floating-records.ts';
 import { resolveQuery } from '../../state/prepared-queries.ts';
+import { actsForOwner } from '../../state/session-owners.ts';
 import type { Tables } from '../../state/tables.ts';
 
 export function factsOf(tables: Tables, listsKeysByRight: boolean): Facts {
@@ -33,6 +34,10 @@ export function factsOf(tables: Tables, listsKeysByRight: boolean): Facts {
     placedServices: (id) =>
       tables.floatingByService.get(nameKey(id))?.parts.map(({ service }) => service.Service) ?? [],
     nodeOfSession: (id) => tables.sessions.get(id.toLowerCase())?.Node,
+    isForeignSession(id, accessor) {
+      const owner = tables.sessions.get(id.toLowerCase())?.owner;
+      return owner !== undefined && !actsForOwner(tables, accessor, owner);
+    },
     tokenOfQuery: (query) => executedQuery(tables, query)?.Token ?? '',
     query: (id) => tables.preparedQueries.get(id.toLowerCase())?.query,
   };

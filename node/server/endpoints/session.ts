@@ -19,6 +19,8 @@ import {
 import { compoundKey, nameKey } from '../../state/byte-text.ts';
 import { SERF_HEALTH } from '../../state/catalog-writes.ts';
 import { prefixed } from '../../state/change.ts';
+import { clusterLevel } from '../../state/cluster-level.ts';
+import { sessionOwner } from '../../state/session-owners.ts';
 import type { NewSession } from '../../state/sessions.ts';
 import {
   allSessions,
@@ -59,6 +61,16 @@ const clusterSessionCreated = logCommand(
   },
 );
 
+const ownedSessionCreated = logCommand(
+  'owned-session-create',
+  3,
+  (change, { session }: { session: NewSession }) => {
+    const owner = change.by === '' ? undefined : sessionOwner(change.tables, change.by);
+    prefixed('apply failed: ', () => createSession(change, session, owner));
+    return session.ID;
+  },
+);
+
 export const sessionEnded = logCommand(
   'session-destroy',
   2,
@@ -73,12 +85,17 @@ export const sessionHandlers = [
   readFromTables(sessionGet, (tables, args) => sessionById(tables, args.id)),
   readFromTables(sessionList, allSessions),
   readFromTables(sessionNodeSessions, (tables, args) => sessionsOfNode(tables, args.node)),
-  writeByCommand(sessionCreate, [sessionCreated, clusterSessionCreated], (args, context, tables) => {
-    const { Floating, ...given } = args;
-    if (Floating !== true && given.Node === '') throw refused('Must provide Node');
-    const session = newSession(Floating === true ? settled(given, tables) : given, context, tables);
-    return session.Node === CLUSTER ? clusterSessionCreated({ session }) : sessionCreated({ session });
-  }),
+  writeByCommand(
+    sessionCreate,
+    [sessionCreated, clusterSessionCreated, ownedSessionCreated],
+    (args, context, tables) => {
+      const { Floating, ...given } = args;
+      if (Floating !== true && given.Node === '') throw refused('Must provide Node');
+      const session = newSession(Floating === true ? settled(given, tables) : given, context, tables);
+      if (Floating === true && clusterLevel(tables) >= 3) return ownedSessionCreated({ session });
+      return session.Node === CLUSTER ? clusterSessionCreated({ session }) : sessionCreated({ session });
+    },
+  ),
   writeByCommand(sessionDestroy, [sessionEnded], ({ id }, { env }) => {
     if (id === '') throw refused('Must provide ID');
     return sessionEnded({ id, nowMs: env.clock.nowMs() });
