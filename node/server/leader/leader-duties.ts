@@ -34,6 +34,8 @@ import { TokenReaper } from './token-reaper.ts';
 import { TombstoneReaper } from './tombstone-reaper.ts';
 
 const BARRIER_RETRY_MS = 500;
+/** Agents compare with a follower's state, which may be this old. */
+const RESYNC_DELAY_MS = 2000;
 /** Every agent hears it and logs who leads. */
 const NEW_LEADER_EVENT = 'consul:new-leader';
 
@@ -84,8 +86,7 @@ export class LeaderDuties {
 
   /** Begins when everything committed before is applied here. */
   async start(): Promise<void> {
-    const { lan, log, nodeName } = this.#o;
-    log.info('cluster leadership acquired');
+    this.#o.log.info('cluster leadership acquired');
     if (!(await this.#passBarrier())) return;
     this.#startSessions();
     this.#tombstones.start();
@@ -102,11 +103,7 @@ export class LeaderDuties {
     this.#snapshots.start();
     const { acl, datacenter, primaryDatacenter } = this.#o;
     if (acl.enabled && datacenter !== primaryDatacenter) this.#replication = new AclReplication(this.#o);
-    try {
-      lan.fireEvent(NEW_LEADER_EVENT, Buffer.from(nodeName), false);
-    } catch (error) {
-      log.error('failed to broadcast new leader event', { error: toConsulError(error).message });
-    }
+    this.#announce();
     await this.#settle();
   }
 
@@ -152,6 +149,23 @@ export class LeaderDuties {
     this.#startSessions();
     this.#tombstones.noteDeletion();
     this.#members.reconcileAll();
+    void this.#resumeAfterRestore();
+  }
+
+  /** Keeps the configured management token valid, and makes every agent compare its services with the catalog. */
+  async #resumeAfterRestore(): Promise<void> {
+    await initializeAcls(this.#o);
+    await sleep(this.#o.env.clock, RESYNC_DELAY_MS);
+    if (!this.#isStopped) this.#announce();
+  }
+
+  #announce(): void {
+    const { lan, log, nodeName } = this.#o;
+    try {
+      lan.fireEvent(NEW_LEADER_EVENT, Buffer.from(nodeName), false);
+    } catch (error) {
+      log.error('failed to broadcast new leader event', { error: toConsulError(error).message });
+    }
   }
 
   health(): ServerHealthReport {
