@@ -51,6 +51,11 @@ export interface WriteHandler<Args, Result> {
    * Runs on the leader, before `command`.
    */
   settled?(args: Args, context: HandlerContext, tables: Tables): Result | undefined;
+  /**
+   * The objects whose owner decides who may make this write. Writes that share a key are authorized and applied one
+   * after the other, so that none replaces an object that was still uncommitted when it was authorized.
+   */
+  ownershipKeys?(args: Args): readonly string[];
 }
 
 /** A handler whose argument and result types are not known: for tables by name. */

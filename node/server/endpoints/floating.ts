@@ -2,6 +2,7 @@
 
 import { refused } from '../../../shared/errors.ts';
 import type {
+  FloatingCheck,
   FloatingCheckChange,
   FloatingDeregistration,
   FloatingMove,
@@ -60,22 +61,38 @@ export const floatingHandlers = [
   readFromTables(floatingGet, (tables, { node, ids }) => placedServices(tables, node, ids)),
   readFromTables(catalogHolders, (tables, { kind, id }) => holders(tables, kind, id)),
   readFromTables(floatingList, floatingPlaces),
-  writeByCommand(floatingRegister, [registered], (args, { datacenter, env }) => {
-    if (args.node.Node === '') throw refused('Must provide node');
-    if (args.node.ID !== '') checkNodeId(args.node.ID);
-    if (args.parts.length === 0) throw refused('Must provide service');
-    for (const { service } of args.parts) namedService(service);
-    const node = { ...args.node, Datacenter: args.node.Datacenter || datacenter };
-    return registered({ registration: { ...args, node }, nowMs: env.clock.nowMs() });
-  }),
-  writeByCommand(floatingChecks, [checksChanged], (wanted, { env }) =>
-    checksChanged({ wanted, nowMs: env.clock.nowMs() }),
-  ),
+  {
+    ownershipKeys: ({ parts }: FloatingRegistration) =>
+      parts.flatMap(({ service, checks }) => keysOf(service.ID, checks)),
+    ...writeByCommand(floatingRegister, [registered], (args, { datacenter, env }) => {
+      if (args.node.Node === '') throw refused('Must provide node');
+      if (args.node.ID !== '') checkNodeId(args.node.ID);
+      if (args.parts.length === 0) throw refused('Must provide service');
+      for (const { service } of args.parts) namedService(service);
+      const node = { ...args.node, Datacenter: args.node.Datacenter || datacenter };
+      return registered({ registration: { ...args, node }, nowMs: env.clock.nowMs() });
+    }),
+  },
+  {
+    ownershipKeys: ({ id, set }: FloatingCheckChange) => keysOf(id, set),
+    ...writeByCommand(floatingChecks, [checksChanged], (wanted, { env }) =>
+      checksChanged({ wanted, nowMs: env.clock.nowMs() }),
+    ),
+  },
   writeByCommand(floatingAssign, [assigned], ({ moves }, { env }) => {
     if (moves.length > MAX_MOVES) throw refused(`at most ${MAX_MOVES} floating services move in one command`);
     return assigned({ moves, nowMs: env.clock.nowMs() });
   }),
-  writeByCommand(floatingDeregister, [deregistered], (request, { env }) =>
-    deregistered({ request, nowMs: env.clock.nowMs() }),
-  ),
+  {
+    ownershipKeys: ({ id }: FloatingDeregistration) => keysOf(id, []),
+    ...writeByCommand(floatingDeregister, [deregistered], (request, { env }) =>
+      deregistered({ request, nowMs: env.clock.nowMs() }),
+    ),
+  },
 ];
+
+function keysOf(serviceId: string, checks: readonly FloatingCheck[]): string[] {
+  return [`service ${serviceId}`, ...checks.map(({ check }) => `check ${check.CheckID}`)].map((key) =>
+    key.toLowerCase(),
+  );
+}

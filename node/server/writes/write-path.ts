@@ -18,6 +18,7 @@ import type { Routing } from '../routing.ts';
 import type { ServerMetrics } from '../server-metrics.ts';
 import { type Command, encodeCommand, resultOf } from './commands.ts';
 import { COMMANDS } from './fsm.ts';
+import { KeyedQueue } from './keyed-queue.ts';
 import { checkApplied, onceCommand, recalled, requestIdOf } from './once.ts';
 
 export interface WritePathOptions {
@@ -44,6 +45,7 @@ type LeaderWrite = Pick<RpcRequest, 'args' | 'name' | 'requestId'> & { readonly 
 
 export class WritePath {
   readonly #o: WritePathOptions;
+  readonly #ownership = new KeyedQueue();
 
   constructor(options: WritePathOptions) {
     this.#o = options;
@@ -97,7 +99,13 @@ export class WritePath {
    *
    * @param token undefined: this server itself writes
    */
-  async asLeader({ args, name, requestId, token }: LeaderWrite): Promise<unknown> {
+  asLeader(write: LeaderWrite): Promise<unknown> {
+    const { guard, handlers } = this.#o;
+    const keys = guard && handlers.get(write.name)?.ownershipKeys?.(write.args as never);
+    return keys === undefined ? this.#commit(write) : this.#ownership.run(keys, () => this.#commit(write));
+  }
+
+  async #commit({ args, name, requestId, token }: LeaderWrite): Promise<unknown> {
     const { context, env, guard, leadership, metrics, store } = this.#o;
     const startMs = env.clock.monotonicMs();
     // A new leader first applies what its predecessors committed: validation looks at the state.
