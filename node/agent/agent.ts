@@ -142,6 +142,7 @@ export function createAgent(options: AgentOptions): Agent {
           await autoEncrypt.begin();
         }
         await core.start();
+        autoEncrypt?.watchAuthority(core.backend);
         await local.start({ services: config.services, checks: config.checks });
       } catch (error) {
         throw startFailure(dataDir, error);
@@ -271,13 +272,13 @@ async function takeDataDir(dataDir: string, env: Env, log: Logger): Promise<Data
   }
 }
 
-function createLocal(
-  options: AgentOptions,
+export function createLocal(
+  options: Pick<AgentOptions, 'config' | 'env' | 'log'>,
   nodeId: string,
   pools: Pools,
-  core: Core,
+  core: Pick<Core, 'backend'>,
   tokens: AgentTokens,
-  tls: AgentTls,
+  tls: Pick<AgentTls, 'checks'>,
 ): LocalAgent {
   const { config, env, log } = options;
   const aliveMembers = () => pools.lan.members().filter((member) => member.status === 'alive').length;

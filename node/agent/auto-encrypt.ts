@@ -12,7 +12,7 @@ import type { GossipPool } from '../gossip/types.ts';
 import type { Backend } from '../rpc/backend.ts';
 import { ConnectionPool } from '../rpc/connection-pool.ts';
 import { autoEncryptSign, connectCaRoots, type SignedAgent } from '../rpc/endpoints.ts';
-import { follow } from '../rpc/follow.ts';
+import { type Follower, follow } from '../rpc/follow.ts';
 import { type RpcSecurity, secureNetwork } from '../rpc/secure-network.ts';
 import { serverMember } from '../rpc/server-members.ts';
 import type { AgentTls } from '../tls/agent-tls.ts';
@@ -32,9 +32,13 @@ export interface AutoEncryptOptions {
 export interface AutoEncrypt {
   /** Resolves with the first certificate, however long that takes. Rejects when it is stopped before. */
   begin(): Promise<void>;
+  /** Renews early when the servers no longer trust the certificate: a restore or new servers bring another CA. */
+  watchAuthority(backend: Backend): void;
   stop(): void;
 }
 
+/** A single failure is usually a server that restarts. */
+const FAILURES_PER_RENEWAL = 2;
 const FIRST_PAUSE_MS = 1000;
 const LONGEST_PAUSE_MS = 30_000;
 
@@ -43,11 +47,14 @@ export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
   const log = options.log.named('auto_config');
   const ending = new AbortController();
   const first = Promise.withResolvers<void>();
+  /** The certificate in use; aborting `wait` renews it at once. */
+  let current: { readonly certificate: X509Certificate; readonly wait: AbortController } | undefined;
 
   async function run(): Promise<void> {
     let failures = 0;
     await untilServerKnown(options, ending.signal);
     while (!ending.signal.aborted) {
+      const wait = new AbortController();
       let pauseMs: number;
       try {
         const { key, signed } = await requestCertificate(options, log);
@@ -55,7 +62,8 @@ export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
         log.info('automatically upgraded to TLS');
         first.resolve();
         failures = 0;
-        const leftMs = new X509Certificate(signed.cert).validToDate.getTime() - env.clock.nowMs();
+        current = { certificate: new X509Certificate(signed.cert), wait };
+        const leftMs = current.certificate.validToDate.getTime() - env.clock.nowMs();
         // Early enough for days without any server.
         pauseMs = leftMs * (0.4 + 0.2 * env.random.next());
       } catch (error) {
@@ -64,7 +72,7 @@ export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
         });
         pauseMs = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** failures++) * (0.5 + env.random.next());
       }
-      await sleep(env.clock, pauseMs, ending.signal).catch(() => undefined);
+      await sleep(env.clock, pauseMs, AbortSignal.any([ending.signal, wait.signal])).catch(() => undefined);
     }
   }
 
@@ -72,6 +80,18 @@ export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
     begin() {
       void run().finally(() => first.reject(new Error('the agent is shutting down')));
       return first.promise;
+    },
+    watchAuthority(backend) {
+      const hasIssued = (root: string) => current?.certificate.verify(new X509Certificate(root).publicKey);
+      followRoots(backend, env, ending.signal, {
+        learn(roots) {
+          if (!roots.some(hasIssued)) current?.wait.abort();
+        },
+        // Servers that reject the certificate cannot be asked for their roots.
+        failed(_, failures) {
+          if (failures % FAILURES_PER_RENEWAL === 0) current?.wait.abort();
+        },
+      });
     },
     stop: () => ending.abort(),
   };
@@ -154,13 +174,25 @@ function serverAddresses({ datacenter, lanJoin, ports }: Config, lan: GossipPool
 /** Has a server believe the certificates that it and its like have signed for client agents. @returns what ends it */
 export function believeSigned(backend: Backend, tls: AgentTls, env: Env): () => void {
   const ending = new AbortController();
-  void follow(env, ending.signal, {
+  followRoots(backend, env, ending.signal, {
+    learn: (clientAuthorities) => tls.setAutomatic({ clientAuthorities }),
+  });
+  return () => ending.abort();
+}
+
+interface RootFollower extends Pick<Follower<never>, 'failed'> {
+  /** @param roots PEM certificates, at least one */
+  readonly learn: (roots: string[]) => void;
+}
+
+function followRoots(backend: Backend, env: Env, signal: AbortSignal, follower: RootFollower): void {
+  void follow(env, signal, {
+    ...follower,
     waitMs: 600_000,
     ask: (blocking) =>
       backend.read(connectCaRoots, {}, { datacenter: '', token: '', consistency: 'stale', ...blocking }),
     learn: ({ value: { Roots } }) => {
-      if (Roots.length > 0) tls.setAutomatic({ clientAuthorities: Roots.map(({ RootCert }) => RootCert) });
+      if (Roots.length > 0) follower.learn(Roots.map(({ RootCert }) => RootCert));
     },
   });
-  return () => ending.abort();
 }

@@ -132,7 +132,7 @@ export function createClientCore(
   };
 }
 
-function clientCallers(
+export function clientCallers(
   { acl, datacenter, nodeName, primaryDatacenter }: Config,
   backend: Backend,
   tokens: AgentTokens,
