@@ -42,7 +42,7 @@ const DEAF_LEADERS: Edit = {
 /** Who hardly waits for an answer loses many, and what comes of it shows soon. */
 const IMPATIENT: Edit = {
   file: 'test/sim/world/gateways.ts',
-  find: 'parseSettings({ GATEWAY_NODES: nodes })',
+  find: 'parseSettings({ GATEWAY_NODES: nodes, ...variables })',
   replace: "parseSettings({ GATEWAY_NODES: nodes, GATEWAY_WRITE_TIMEOUT: '100ms' })",
 };
 
@@ -404,7 +404,7 @@ const ROOT = new URL('../../', import.meta.url);
  *
  * @throws Error when the source is not as the bug expects it, so that a bug that has gone stale is noticed
  */
-export function plant({ edits, name }: Bug): void {
+export function plant({ edits, name }: Pick<Bug, 'edits' | 'name'>): void {
   for (const { file, find } of edits) {
     const count = readFileSync(new URL(file, ROOT), 'utf8').split(find).length - 1;
     if (count !== 1)

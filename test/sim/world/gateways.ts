@@ -20,6 +20,7 @@ import { HTTP_PORT } from './http.ts';
 export interface HttpRequestText {
   readonly method: 'GET' | 'PUT' | 'DELETE';
   readonly target: string;
+  readonly headers?: HeaderList;
   readonly body?: string | undefined;
 }
 
@@ -59,11 +60,11 @@ export class Gateway implements Access {
     return this.host.name;
   }
 
-  boot(): void {
+  boot(variables: Readonly<Record<string, string>> = {}): void {
     const env = this.host.boot();
     const nodes = this.#agents.map(({ ip }) => `http://${ip}:${HTTP_PORT}`).join(',');
     this.#layers = buildLayers({
-      settings: parseSettings({ GATEWAY_NODES: nodes }),
+      settings: parseSettings({ GATEWAY_NODES: nodes, ...variables }),
       transport: this.#around.http.transportOf(this.host),
       sharedState: createMemoryState(1_000_000, () => env.clock.monotonicMs()),
       openExchange: () => {
@@ -95,7 +96,7 @@ export class Gateway implements Access {
         const answered = layers.answer({
           method: request.method,
           target: request.target,
-          headers: [],
+          headers: request.headers ?? [],
           protocol: '',
           clientAddress: host.ip,
           readBody: async () => body,
@@ -129,7 +130,7 @@ export function directAccess(host: Host, agentNow: () => Host, { http }: Surroun
         const answer = await transport.send(`http://${agentNow().ip}:${HTTP_PORT}`, {
           method: request.method,
           target: request.target,
-          headers: [],
+          headers: request.headers ?? [],
           body: bodyOf(request),
           delivery: 'whole',
           isBlockingQuery: false,
