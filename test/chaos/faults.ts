@@ -1,4 +1,4 @@
-/** What is done to the servers, and when: drawn from a seed, or written down for a test. */
+/** Fault schedules, random or scripted, and their injection. */
 
 import { type Random, randomInt, shuffle } from '../../shared/env.ts';
 import type { Cluster } from './cluster.ts';
@@ -9,7 +9,10 @@ import type { Recorder } from './recorder.ts';
 export const FAULT_KINDS = ['kill', 'pause', 'cut'] as const;
 export type FaultKind = (typeof FAULT_KINDS)[number];
 
-/** How the network is cut. `deaf`: nothing reaches them; `mute`: nothing leaves them; `apart`: the first two, from each other. */
+/**
+ * The kind of partition. `deaf` drops the victim's incoming packets, `mute` its outgoing ones, and `apart`
+ * separates it from one other server.
+ */
 export type Cut = 'isolate' | 'deaf' | 'mute' | 'split' | 'apart' | 'unplug';
 const CUTS: readonly Cut[] = ['isolate', 'isolate', 'deaf', 'mute', 'split', 'apart', 'unplug'];
 
@@ -20,16 +23,16 @@ export type Fault =
   | { readonly kind: 'cut'; readonly cut: Cut; readonly victims: Victims };
 
 export interface FaultStep {
-  /** At the same time. */
+  /** Faults that are injected together. */
   readonly faults: readonly Fault[];
   readonly holdMs: number;
-  /** Without faults, afterwards. */
+  /** The recovery time after the faults are healed. */
   readonly restMs: number;
-  /** The rest goes on until so many writes more have been acknowledged, for at most a minute. Default: 0. */
+  /** Extends the recovery until this many more writes are acknowledged, for at most a minute. Default: 0. */
   readonly restWrites?: number;
 }
 
-/** Steps without end. */
+/** Generates an endless random schedule. */
 export function* randomFaults(random: Random, kinds: readonly FaultKind[]): Generator<FaultStep> {
   for (;;) {
     const count = random.next() < 0.2 ? 2 : 1;
@@ -51,13 +54,16 @@ function randomFault(random: Random, kinds: readonly FaultKind[]): Fault {
 
 export interface Injector {
   readonly cluster: Cluster;
-  /** undefined: nothing can be cut. */
+  /** Undefined if partitions are unavailable. */
   readonly network: Network | undefined;
   readonly recorder: Recorder;
   readonly random: Random;
 }
 
-/** Goes through the steps until they or the time are over. All is whole again then, and all processes have been started. */
+/**
+ * Runs the steps until they end or `untilMs` is reached. On return, all faults are healed and all processes
+ * restarted.
+ */
 export async function injectFaults(
   injector: Injector,
   steps: Iterable<FaultStep>,
@@ -83,7 +89,7 @@ async function untilWritten(recorder: Recorder, acknowledged: number): Promise<v
   while (recorder.acknowledged < acknowledged && recorder.now() < limit) await pause(50);
 }
 
-/** @returns what ends it */
+/** @returns a function that heals the fault */
 async function apply(injector: Injector, fault: Fault): Promise<() => void> {
   const { cluster, recorder } = injector;
   const order = await inOrder(injector);
@@ -94,7 +100,7 @@ async function apply(injector: Injector, fault: Fault): Promise<() => void> {
       recorder.fault(`kill -9 ${whom}`);
       const isKilled = await Promise.all(victims.map((server) => cluster.kill(server)));
       return () => {
-        // The fault that killed it starts it again, once.
+        // Only the fault that actually killed a server restarts it.
         for (const [at, server] of victims.entries()) if (isKilled[at]) cluster.restart(server);
       };
     }
@@ -157,7 +163,7 @@ function applyCut(
   };
 }
 
-/** Which server's packets to which other one are lost. */
+/** The directed links whose packets are dropped. */
 function linksOf(
   cut: Exclude<Cut, 'unplug'>,
   order: readonly number[],
@@ -176,7 +182,7 @@ function linksOf(
     case 'mute':
       return between([first], others);
     case 'split': {
-      // The first one keeps as many as a minority can have.
+      // Put the victim in the largest possible minority.
       const minority = [first, ...others.slice(0, Math.floor((order.length - 1) / 2) - 1)];
       return both(
         minority,

@@ -59,14 +59,14 @@ const TRUE_HISTORY: RunHistory = {
   failed: 0,
 };
 
-/** Names of what is wrong. */
+/** The names of the failed checks. */
 const wrong = (history: RunHistory) => judge(history).flatMap(({ name, isFine }) => (isFine ? [] : [name]));
 const withOperation = (...more: ChaosOperation[]): RunHistory => ({
   ...TRUE_HISTORY,
   operations: [...TRUE_HISTORY.operations, ...more],
 });
 
-test('a true history is fine, and stays so through a file', () => {
+test('a valid history passes, also after a round trip through a file', () => {
   expect(wrong(TRUE_HISTORY)).toEqual([]);
   const file = join(folder, 'history.json');
   writeHistory(file, TRUE_HISTORY);
@@ -88,20 +88,20 @@ test('a stale consistent read, a lost write and a lost registration are found', 
   ).toContain('catalog: writes and consistent reads');
 });
 
-test('a stale default read is told apart', () => {
+test('reports a stale default read separately', () => {
   expect(wrong(withOperation(op('kv/a', [20, 21], lazyRead, is('a1', 5))))).toEqual([
     'keys: default reads too',
   ]);
 });
 
-test('a lock granted twice is found in the answers and in the holds', () => {
+test('detects a lock granted twice, in the responses and in the hold intervals', () => {
   const twice = op('lock/l', [2, 3], { kind: 'acquire', value: 'z', session: 's3' }, done);
   expect(wrong(withOperation(twice))).toEqual(['locks: acquire, release, consistent reads']);
   const holds = [...TRUE_HISTORY.holds, { session: 's3', key: 'lock/l', from: 3, to: 4 }];
   expect(wrong({ ...TRUE_HISTORY, holds })).toEqual(['locks: one holder at a time']);
 });
 
-test('a watcher that missed the end, and a service that is not as told, are found', () => {
+test('detects a watcher that missed the final state and a service in an unexpected state', () => {
   const watches = TRUE_HISTORY.watches.map((watch) => ({ ...watch, final: {} }));
   expect(wrong({ ...TRUE_HISTORY, watches })).toEqual(['watch /v1/kv/a']);
   for (const found of [[], [82], [80, 81]]) {

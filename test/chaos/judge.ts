@@ -1,4 +1,4 @@
-/** What a recorded run proves or refutes: a pure function of its history. */
+/** Verifies the consistency of a recorded run, as a pure function of its history. */
 
 import { type KvModelOptions, kvModel } from '../history/kv-model.ts';
 import { checkLinearizable } from '../history/linearizable.ts';
@@ -10,11 +10,11 @@ import { isAsTold } from './service-clients.ts';
 export interface Judgement {
   readonly name: string;
   readonly isFine: boolean;
-  /** What was looked at, or what is wrong. */
+  /** A summary of the check, or its violations. */
   readonly text: string;
 }
 
-/** More violations than that are counted and not shown. */
+/** Violations beyond this number are counted but not shown. */
 const SHOWN = 5;
 
 export function judge(history: RunHistory): Judgement[] {
@@ -46,7 +46,7 @@ function judgeOrder(
     case 'linearizable':
       return { name, isFine: true, text: `linearizable (${operations.length} operations on ${keys})` };
     case 'undecided':
-      // Neither proven nor refuted is not proven.
+      // An undecided check counts as a failure.
       return { name, isFine: false, text: `undecided for ${result.key}: too many open outcomes` };
     case 'violation':
       return { name, isFine: false, text: result.text };

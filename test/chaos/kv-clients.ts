@@ -1,4 +1,4 @@
-/** Clients that read, write, compare and delete keys, each value written once in the whole run. */
+/** Clients that read, write, check-and-set and delete keys. Every written value is unique. */
 
 import { type Random, randomInt } from '../../shared/env.ts';
 import type { KvOutput } from '../history/kv-model.ts';
@@ -10,24 +10,24 @@ export interface Workload {
   readonly target: Target;
   readonly recorder: Recorder;
   readonly random: Random;
-  /** How long a client waits for an answer. */
+  /** The request timeout. */
   readonly timeoutMs: number;
   /** Aborted when no new operation should start. */
   readonly stop: AbortSignal;
 }
 
-/** Keys change every so often, so that each history stays short enough to be judged with certainty. */
+/** Keys rotate at this interval, so that each key's history stays short enough to check conclusively. */
 const GENERATION_MS = 30_000;
 const KEYS_AT_A_TIME = 4;
 const PAUSE_MS = 25;
-/** Watched, so these stay for the whole run. */
+/** Watched keys do not rotate. */
 export const WATCHED_PREFIX = 'kv/watched/';
 const WATCHED_KEYS = 2;
 
-/** Works until the workload stops. */
+/** Runs until the workload stops. */
 export async function runKvClient(workload: Workload, client: number): Promise<void> {
   const { recorder, random, stop } = workload;
-  /** The ModifyIndex of each key as this client has seen it last. */
+  /** The last ModifyIndex that this client read for each key. */
   const seen = new Map<string, number>();
   for (let turn = 0; !stop.aborted; turn++) {
     const key = pickKey(random, recorder.now());
@@ -38,7 +38,7 @@ export async function runKvClient(workload: Workload, client: number): Promise<v
   }
 }
 
-/** One operation on a key, recorded. */
+/** Sends and records one KV operation. */
 export async function sendKv(
   { target, recorder, timeoutMs }: Workload,
   client: number,
@@ -85,7 +85,11 @@ export interface KvEntry {
   readonly Session?: string;
 }
 
-/** undefined: the request was refused and had no effect. @throws Error for an answer that no server may give */
+/**
+ * Returns undefined if the request was rejected without effect.
+ *
+ * @throws Error for a response that a correct server never sends
+ */
 export function parseKv({ kind }: ChaosInput, status: number, text: string): KvOutput | undefined {
   if (kind === 'get') {
     if (status === 404) return { kind: 'value', value: null, modifyIndex: 0 };
@@ -111,7 +115,7 @@ function pickInput(random: Random, value: string, seenIndex: number): ChaosInput
   if (chance < 0.4) return { kind: 'get' };
   if (chance < 0.6) return { kind: 'put', value };
   if (chance < 0.9) return { kind: 'cas', value, index: seenIndex };
-  // A deletion by index 0 is refused: it can't mean anything.
+  // A check-and-set delete with index 0 is meaningless and is rejected.
   if (chance < 0.95 && seenIndex > 0) return { kind: 'delete-cas', index: seenIndex };
   return { kind: 'delete' };
 }

@@ -1,9 +1,9 @@
 /**
- * Clients that take turns with locks, each with a session.
+ * Clients that contend for locks, each with its own session.
  *
- * A client claims to hold a lock only while it can prove it: from the answer to its acquire up to the start of its last
- * request that could only be answered so while its session lived. A session without node checks ends by its TTL alone, and
- * not sooner, so its holder may claim the TTL after each renewal without any proof.
+ * A client records holding a lock only for the interval that it can prove: from the acquire response to the
+ * start of its last request whose result implies a live session. A session without node checks cannot expire
+ * before its TTL, so its holder may also claim one TTL after each renewal.
  */
 
 import { randomInt } from '../../shared/env.ts';
@@ -18,13 +18,13 @@ const PAUSE_MS = 50;
 
 interface Session {
   readonly id: string;
-  /** Ends by its TTL and by nothing else but a request. */
+  /** Only its TTL or an explicit destroy can invalidate the session. */
   readonly endsByTtlOnly: boolean;
-  /** The latest time at which it is known to have lived. */
+  /** The latest time at which the session is known to have been valid. */
   provenAt: number;
 }
 
-/** Works until the workload stops; the session is ended then. */
+/** Runs until the workload stops, then destroys the session. */
 export async function runLockClient(workload: Workload, client: number): Promise<void> {
   const { random, recorder, stop } = workload;
   let session: Session | undefined;
@@ -57,7 +57,7 @@ async function tryLock(
     (status, text) => parseKv(input, status, text),
   );
   const mayHold = outcome.kind === 'unknown' || (output?.kind === 'done' && output.applied);
-  // Its end frees the lock, asked for or not, and no one sees when.
+  // Session invalidation releases the lock at an unobserved time.
   if (mayHold) noteSessionEnd(workload, client, session, key, start);
   if (outcome.kind === 'answered' && output === undefined) return false;
   if (!mayHold) return true;
@@ -69,7 +69,7 @@ async function tryLock(
   return await hold(workload, client, session, key, turn);
 }
 
-/** Keeps the lock for a while, and claims the time of which it can be certain. */
+/** Holds the lock for a random time and records the provable interval. */
 async function hold(
   workload: Workload,
   client: number,
@@ -94,7 +94,7 @@ async function hold(
   }
   const input: ChaosInput = { kind: 'release', value: `r${client}-${turn}`, session: session.id };
   const output = await sendKv(workload, client, key, input);
-  // Only who has held it all the time can release it.
+  // A successful release proves that the lock was held throughout.
   if (output?.kind === 'done' && output.applied) session.provenAt = asked;
   claim(workload, session, key, from, asked);
   if (output !== undefined) return true;
@@ -137,7 +137,7 @@ async function createSession({
   return undefined;
 }
 
-/** @returns whether it still lives, as far as is known */
+/** @returns false if the session is known to be invalid */
 async function renew({ target, timeoutMs, recorder }: Workload, session: Session): Promise<boolean> {
   const start = recorder.now();
   const path = `/v1/session/renew/${session.id}`;

@@ -1,7 +1,9 @@
 /**
- * `npm run chaos`: faults against real servers under a recorded workload, judged at the end. `--help` says how.
+ * `npm run chaos`: injects faults into real servers under a recorded workload, then verifies the history. See
+ * `--help`.
  *
- * With cuts the program makes a network of namespaces and runs itself inside it; the one outside cleans up.
+ * For partitions, the program creates network namespaces and re-executes itself inside them. The outer
+ * process cleans up.
  */
 
 import { spawn } from 'node:child_process';
@@ -82,7 +84,7 @@ async function start(): Promise<number> {
   if (faults.includes('cut') && values.inside === undefined) return runInside(servers, seed);
 
   const stop = new AbortController();
-  // More than once: a terminal sends it to this process, and the one outside passes it on.
+  // The signal can arrive twice: from the terminal and from the outer process.
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => stop.abort());
   console.log(`seed ${seed}: ${servers} servers, faults ${faults.join(', ')}, through the ${through}`);
   const { history, crashes, reasons } = await runChaos({
@@ -113,7 +115,7 @@ async function start(): Promise<number> {
   return isFine ? 0 : 1;
 }
 
-/** Runs this program in a new network and removes that, however the run ends. */
+/** Runs this program in new network namespaces and always removes them afterwards. */
 async function runInside(servers: number, seed: number): Promise<number> {
   using network = Network.create(servers);
   const args = ['netns', 'exec', network.hub, process.execPath, ...process.argv.slice(1)];

@@ -10,7 +10,7 @@ const LISTEN = `require('node:net').createServer((socket) => socket.end()).liste
 const connect = (address: string) =>
   `require('node:net').connect(${PORT}, '${address}').on('connect', () => process.exit(0)).on('error', () => process.exit(1)).setTimeout(800, () => process.exit(2))`;
 
-/** Whether a connection from one namespace to a server's address is made, rather soon. */
+/** Whether a namespace can connect to a server within a short timeout. */
 function reaches(namespace: string, server: number): Promise<boolean> {
   const args = ['netns', 'exec', namespace, process.execPath, '-e', connect(serverAddress(server))];
   return new Promise((resolve) => {
@@ -26,7 +26,7 @@ async function untilReached(namespace: string, server: number): Promise<void> {
 }
 
 test.skipIf(!canCutNetworks())(
-  'a cut is silent and in one direction, others are not touched, and nothing is left in the end',
+  'a partition silently drops one direction, spares other links and is cleaned up',
   async () => {
     let listener: LocalProcess;
     let names: string[];
@@ -45,7 +45,7 @@ test.skipIf(!canCutNetworks())(
       network.mend(1, 0);
       await untilReached(second, 0);
 
-      // The request arrives, the answer doesn't.
+      // The request arrives, but the response is dropped.
       network.cut(0, 1);
       expect(await reaches(second, 0)).toBe(false);
       network.mend(0, 1);

@@ -1,13 +1,16 @@
 /**
- * A network of its own for a run: one namespace for the harness and its gateway, with a bridge, and one for each server.
+ * A private network for a run: one namespace with a bridge for the harness and gateway, and one namespace per
+ * server.
  *
- * A cut makes a server send its packets for another one to an Ethernet address that nobody has. So they vanish without an
- * error, in one direction, and what runs on the other paths is not touched. It needs nothing but iproute2.
+ * A partition maps the destination's IP to an unused MAC address in the sender's neighbour table. Packets are
+ * then dropped silently and in one direction, without affecting other links. It requires only iproute2.
  */
 
 import { execFileSync, spawnSync } from 'node:child_process';
 
-/** The harness and the gateway; servers follow from 1. Not routed anywhere: these addresses exist in the namespaces only. */
+/**
+ * The address of the harness and gateway. Servers start at .1. These addresses exist only in the namespaces.
+ */
 const HUB_ADDRESS = '10.254.77.254';
 const NOBODY = '02:00:00:00:00:01';
 
@@ -15,7 +18,7 @@ export function serverAddress(server: number): string {
   return `10.254.77.${server + 1}`;
 }
 
-/** Whether this process may make namespaces and links; tried out, and removed again. */
+/** Tests whether this process may create namespaces and links, by creating and removing one. */
 export function canMakeNamespaces(): boolean {
   const name = `pc-chaos-${process.pid}-try`;
   if (spawnSync('ip', ['netns', 'add', name]).status !== 0) return false;
@@ -25,18 +28,18 @@ export function canMakeNamespaces(): boolean {
   return isDone;
 }
 
-/** What is left in the kernel is named after the process that made it, so that a later one can tell that it is dead. */
+/** Namespace names contain the creator's PID, so that a later run can detect abandoned ones. */
 export class Network implements Disposable {
   readonly hub: string;
   readonly #servers: readonly string[];
 
-  /** @param made by an earlier `create`, perhaps in another process */
+  /** @param hub the hub namespace from an earlier `create`, possibly in another process */
   constructor(hub: string, servers: number) {
     this.hub = hub;
     this.#servers = Array.from({ length: servers }, (_, i) => `${hub}-s${i}`);
   }
 
-  /** @throws Error with what `ip` said; nothing is left then */
+  /** @throws Error with the output of `ip`, after cleaning up */
   static create(servers: number): Network {
     removeAbandoned();
     const network = new Network(`pc-chaos-${process.pid}`, servers);
@@ -55,22 +58,23 @@ export class Network implements Disposable {
     return name;
   }
 
-  /** What `from` sends to `to` is lost from now on; -1 stands for the harness. */
+  /** Drops packets from `from` to `to`. -1 denotes the harness. */
   cut(from: number, to: number): void {
     this.#ip(from, 'neigh', 'replace', addressOf(to), 'lladdr', NOBODY, 'dev', 'eth0', 'nud', 'permanent');
   }
 
   mend(from: number, to: number): void {
-    // Asking anew who has the address: the entry that was made may be gone with its link.
+    // Deleting the entry restores ARP resolution. Failure is ignored, because the entry may have disappeared
+    // with its link.
     spawnSync('ip', ['-n', this.#spaceOf(from), 'neigh', 'del', addressOf(to), 'dev', 'eth0']);
   }
 
-  /** Takes the server's cable out, or puts it back: it reaches nobody, and learns so at once. */
+  /** Sets the server's link up or down. Unlike a partition, a link that is down fails immediately. */
   plug(server: number, isIn: boolean): void {
     execIp('-n', this.hub, 'link', 'set', `s${server}`, isIn ? 'up' : 'down');
   }
 
-  /** Ends what runs in the namespaces and removes them. */
+  /** Kills the processes in the namespaces and removes the namespaces. */
   [Symbol.dispose](): void {
     for (const name of [...this.#servers, this.hub]) removeNamespace(name);
   }
@@ -110,7 +114,7 @@ function execIp(...args: string[]): void {
   execFileSync('ip', args, { stdio: ['ignore', 'ignore', 'pipe'] });
 }
 
-/** Namespaces of harnesses that were killed and could not clean up. */
+/** Removes the namespaces of harnesses that were killed before they could clean up. */
 function removeAbandoned(): void {
   const { stdout } = spawnSync('ip', ['netns', 'list'], { encoding: 'utf8' });
   for (const [name, pid] of stdout.matchAll(/^pc-chaos-(\d+)[-\w]*/gm)) {
@@ -120,7 +124,7 @@ function removeAbandoned(): void {
 
 function removeNamespace(name: string): void {
   const { stdout, status } = spawnSync('ip', ['netns', 'pids', name], { encoding: 'utf8' });
-  // Whatever runs there was started by a harness: nobody else knows the name.
+  // Only a harness starts processes in these namespaces.
   if (status === 0) for (const pid of stdout.split('\n')) if (pid !== '') tryKill(Number(pid));
   spawnSync('ip', ['netns', 'del', name]);
 }
@@ -129,7 +133,7 @@ function tryKill(pid: number): void {
   try {
     process.kill(pid, 'SIGKILL');
   } catch {
-    // It has ended meanwhile.
+    // The process has already exited.
   }
 }
 

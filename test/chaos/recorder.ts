@@ -1,4 +1,4 @@
-/** Collects a run's history while its clients work, on one clock. */
+/** Records a run's history, with one clock for all clients. */
 
 import type { KvOutput } from '../history/kv-model.ts';
 import type { Hold } from '../history/locks.ts';
@@ -11,12 +11,12 @@ export class Recorder {
   readonly faults: { readonly at: number; readonly text: string }[] = [];
   readonly #startedAt = performance.now();
   failed = 0;
-  /** Writes that were answered as done. */
+  /** The number of acknowledged writes. */
   acknowledged = 0;
-  /** Why requests had no proper answer, with how often. */
+  /** Counts of request failures by reason. */
   readonly reasons = new Map<string, number>();
 
-  /** Milliseconds of the run, to the microsecond. */
+  /** Milliseconds since the start of the run, with microsecond precision. */
   now(): number {
     return Math.round((performance.now() - this.#startedAt) * 1000) / 1000;
   }
@@ -26,10 +26,10 @@ export class Recorder {
   }
 
   /**
-   * Sends one operation and writes it down.
+   * Sends and records one operation.
    *
-   * @param parse what an answer says; undefined when it says that the operation had no effect
-   * @returns the output, undefined when there is none, with the outcome
+   * @param parse decodes the response; returns undefined if the operation had no effect
+   * @returns the output, if any, with the outcome and start time
    */
   async operation(
     about: { readonly client: number; readonly key: string; readonly input: ChaosInput },
@@ -50,13 +50,13 @@ export class Recorder {
       return { output, outcome, start };
     }
     this.note(outcome);
-    // A read without an answer says nothing about anything.
+    // A read without a response does not constrain the history.
     if (outcome.kind === 'failed' || about.input.kind === 'get') this.failed++;
     else this.operations.push({ ...about, output: undefined, start, end: Number.POSITIVE_INFINITY });
     return { output: undefined, outcome, start };
   }
 
-  /** Counts why a request had no proper answer. */
+  /** Counts a failure reason. */
   note({ reason }: { readonly reason: string }): void {
     const known = reason.slice(0, 120).replaceAll(/[0-9a-f]{8}-[0-9a-f-]{27}/g, 'ID');
     this.reasons.set(known, (this.reasons.get(known) ?? 0) + 1);

@@ -1,4 +1,4 @@
-/** What a run prints: a line while it goes on, and the numbers and verdicts at its end. */
+/** Formats a run's progress lines, summary and check results. */
 
 import type { Judgement } from './judge.ts';
 import type { Recorder } from './recorder.ts';
@@ -33,7 +33,7 @@ export function verdictLines(judgements: readonly Judgement[]): string {
 }
 
 function countOutcomes(operations: readonly ChaosOperation[]) {
-  // A session's end that nobody asked for is noted as an operation, too, but was none.
+  // Exclude implicit releases by session invalidation, which are recorded as operations but are not requests.
   const asked = operations.filter(({ input }) => input.kind !== 'release' || input.value !== undefined);
   const ok = asked.filter(({ output }) => output !== undefined);
   const acknowledged = ok.filter(({ output }) => output?.kind === 'done' && output.applied).length;

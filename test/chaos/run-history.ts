@@ -1,11 +1,14 @@
-/** Everything that a run writes down, in a form that can be kept in a file and judged again. */
+/** A run's recorded history, which can be saved to a file and verified again. */
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { KvInput, KvOperation, KvOutput } from '../history/kv-model.ts';
 import type { Hold } from '../history/locks.ts';
 import type { WatchEvent, WatchView } from '../history/watch.ts';
 
-/** What a record was asked, and how: a default read relies on the leader's lease, a consistent one asks a majority. */
+/**
+ * An operation with its consistency mode. A default read relies on the leader lease; a consistent read checks
+ * with a quorum.
+ */
 export interface ChaosInput extends KvInput {
   readonly isConsistent?: boolean;
 }
@@ -21,10 +24,10 @@ export interface Watch {
   readonly final: WatchView;
 }
 
-/** A service that was registered with agents: what it may be at the end, and what it is. */
+/** The allowed and actual final state of a service registered through the agent API. */
 export interface AgentService {
   readonly id: string;
-  /** A port for each state that the last requests allow; null: not registered. */
+  /** The ports that the last requests allow. Null means deregistered. */
   readonly allowed: readonly (number | null)[];
   /** The ports of all its instances in the catalog. */
   readonly found: readonly number[];
@@ -34,7 +37,10 @@ export interface RunHistory {
   readonly seed: number;
   readonly servers: number;
   readonly through: 'gateway' | 'servers';
-  /** On keys `kv/…` and `lock/…` of the KV store, and on services of the catalog as `service/…`. Times in ms of the run. */
+  /**
+   * Operations on KV keys (`kv/…`, `lock/…`) and catalog services (`service/…`). Times are milliseconds since
+   * the start.
+   */
   readonly operations: readonly ChaosOperation[];
   readonly holds: readonly Hold[];
   readonly watches: readonly Watch[];
@@ -68,7 +74,7 @@ type WrittenOperation = Omit<ChaosOperation, 'end' | 'output'> & {
 };
 type Written = Omit<RunHistory, 'operations'> & { readonly operations: readonly WrittenOperation[] };
 
-/** The lists are there; what is in them is this program's own. */
+/** Checks only that the lists exist. Their content is trusted, because this program wrote it. */
 function isWritten(parsed: unknown): parsed is Written {
   if (typeof parsed !== 'object' || parsed === null) return false;
   const lists: readonly (keyof RunHistory)[] = ['operations', 'holds', 'watches', 'agentServices', 'faults'];

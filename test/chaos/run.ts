@@ -1,4 +1,6 @@
-/** One run: servers started, a workload recorded while faults are injected, everything healed, read back and judged. */
+/**
+ * One run: starts the servers, records a workload under faults, heals the cluster and reads the final state.
+ */
 
 import { SeededRandom } from '../../shared/simulated-env.ts';
 import { Cluster } from './cluster.ts';
@@ -24,22 +26,22 @@ export interface RunOptions {
   readonly seed: number;
   readonly servers: number;
   readonly through: 'gateway' | 'servers';
-  /** undefined: as long as the steps take. */
+  /** Undefined runs until the steps end. */
   readonly durationMs: number | undefined;
   readonly steps: Iterable<FaultStep>;
   readonly network: Network | undefined;
-  /** Whether somebody lists thousands of keys all the time. */
+  /** Whether clients continuously list thousands of keys. */
   readonly hasHeavyReaders: boolean;
-  /** Folder for what the servers and the gateway print. */
+  /** The directory for server and gateway logs. */
   readonly logs: string | undefined;
   readonly onProgress?: (recorder: Recorder) => void;
-  /** Ends the run early; what was recorded is judged all the same. */
+  /** Ends the run early. The partial history is still verified. */
   readonly signal?: AbortSignal;
 }
 
 export interface RunResult {
   readonly history: RunHistory;
-  /** Processes that ended by themselves. */
+  /** Processes that exited unexpectedly. */
   readonly crashes: readonly string[];
   readonly reasons: ReadonlyMap<string, number>;
 }
@@ -50,11 +52,11 @@ const LOCK_CLIENTS = 3;
 const WATCHERS = 3;
 const AGENT_SERVICES = 4;
 const PROGRESS_MS = 5000;
-/** A gateway looks for a working server for 10 s; a client of a server need not be that patient. */
+/** A gateway retries for up to 10 s, so its clients need a longer timeout. */
 const TIMEOUT_MS = { gateway: 12_000, servers: 4000 };
 const SETTLE_MS = 30_000;
 
-/** @throws Error when the servers don't start, or don't become whole again after the faults; nothing runs then */
+/** @throws Error if the servers fail to start or to recover; all processes are stopped first */
 export async function runChaos(options: RunOptions): Promise<RunResult> {
   const { servers, through, network, logs } = options;
   const cluster = await Cluster.start({ servers, network, logs, hasGateway: through === 'gateway' });
@@ -87,7 +89,7 @@ async function record(options: RunOptions, cluster: Cluster, connections: Connec
   const watches = startWatchGroups(workload, WATCHERS);
   const progress = setInterval(() => onProgress?.(recorder), PROGRESS_MS);
   const clients = startClients(workload, agentClients);
-  // A server that ended by itself is a finding; going on would only bury it.
+  // Stop at a crash, so that later events do not obscure it.
   const isOver = () =>
     stopping.signal.aborted || options.signal?.aborted === true || cluster.crashes.length > 0;
   const faults = injectFaults(
@@ -118,7 +120,7 @@ async function record(options: RunOptions, cluster: Cluster, connections: Connec
     clearInterval(progress);
     stopping.abort();
     for (const group of watches) group.end();
-    // What is under way would start servers again after they have been stopped.
+    // Wait for pending faults, which would otherwise restart servers after the shutdown.
     await Promise.allSettled([faults, clients]);
   }
 }
@@ -147,7 +149,7 @@ function* stoppable(steps: Iterable<FaultStep>, isOver: () => boolean): Generato
 
 const LAST_CLIENT = 99;
 
-/** All is whole again: every key is read once more, and watchers and agents must come to what is there. */
+/** After recovery, reads every key once more and waits for watchers and agents to converge. */
 async function readBack(
   cluster: Cluster,
   workload: Workload,
@@ -157,7 +159,7 @@ async function readBack(
   try {
     await cluster.untilReady();
   } catch (error) {
-    // What was recorded is worth judging all the same.
+    // The recorded history is still worth verifying.
     cluster.crashes.push(`not whole again: ${error instanceof Error ? error.message : error}`);
     return { watches: [], agentServices: [] };
   }

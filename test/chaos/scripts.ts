@@ -3,14 +3,14 @@
 import type { FaultStep } from './faults.ts';
 
 export const SCRIPTS: Readonly<Record<string, readonly FaultStep[]>> = {
-  /** What happens to processes: the leader dies, is frozen while another one leads, and all die at once. */
+  /** Process faults: kill the leader, pause it until another is elected, then kill all servers. */
   processes: [
     { faults: [], holdMs: 0, restMs: 0, restWrites: 20 },
     { faults: [{ kind: 'kill', victims: 'leader' }], holdMs: 1200, restMs: 500, restWrites: 20 },
     { faults: [{ kind: 'pause', victims: 'leader' }], holdMs: 2500, restMs: 500, restWrites: 20 },
     { faults: [{ kind: 'kill', victims: 'all' }], holdMs: 200, restMs: 500, restWrites: 20 },
   ],
-  /** What happens to the network: the leader alone, deaf, and out of reach of one follower. */
+  /** Network faults: isolate the leader, drop its incoming packets, then separate it from one follower. */
   network: [
     { faults: [], holdMs: 0, restMs: 0, restWrites: 20 },
     {

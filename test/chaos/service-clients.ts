@@ -1,4 +1,4 @@
-/** Clients that register, deregister and read services: in the catalog by its own operations, and with agents. */
+/** Clients that register, deregister and read services through the catalog and agent APIs. */
 
 import { type Random, randomInt } from '../../shared/env.ts';
 import type { KvOutput } from '../history/kv-model.ts';
@@ -8,10 +8,10 @@ import type { AgentService, ChaosInput } from './run-history.ts';
 const GENERATION_MS = 30_000;
 const NAMES_AT_A_TIME = 2;
 const PAUSE_MS = 60;
-/** Watched, so this one stays for the whole run. */
+/** The watched service does not rotate. */
 export const WATCHED_SERVICE = 'watched';
 
-/** A service of the catalog is a record like a key: registered, replaced, removed and read, its text in its Meta. */
+/** Treats a catalog service like a KV key whose value is stored in Meta. */
 export async function runCatalogClient(workload: Workload, client: number): Promise<void> {
   const { recorder, random, stop, target, timeoutMs } = workload;
   for (let turn = 0; !stop.aborted; turn++) {
@@ -57,14 +57,18 @@ interface HealthEntry {
   readonly Service: { readonly Meta: { readonly text?: string }; readonly ModifyIndex: number };
 }
 
-/** undefined: the request was refused and had no effect. @throws Error for an answer that no server may give */
+/**
+ * Returns undefined if the request was rejected without effect.
+ *
+ * @throws Error for a response that a correct server never sends
+ */
 export function parseCatalog({ kind }: ChaosInput, status: number, text: string): KvOutput | undefined {
   if (kind !== 'get') return status === 200 ? { kind: 'done', applied: true } : undefined;
   if (status !== 200) throw new Error(`a catalog read was answered ${status} ${text}`);
   return serviceRecord(text);
 }
 
-/** The one instance in an answer of catalog or health. */
+/** Extracts the single instance from a catalog or health response. */
 export function serviceRecord(text: string): KvOutput & { readonly kind: 'value' } {
   const entries = JSON.parse(text) as (CatalogEntry | HealthEntry)[];
   const [entry] = entries;
@@ -84,17 +88,17 @@ function pickInput(random: Random, value: string): ChaosInput {
   return chance < 0.85 ? { kind: 'put', value } : { kind: 'delete' };
 }
 
-/** How long a request without an answer may be on its way somewhere and still take effect after later ones. */
+/** How long a request with an unknown outcome may still take effect after later requests. */
 const LATE_MS = 30_000;
 
-/** Registers one service with its agent again and again, with a port of its own each time, and removes it now and then. */
+/** Repeatedly registers one service with a new port, and occasionally deregisters it. */
 export class AgentServiceClient {
   readonly id: string;
   readonly #workload: Workload;
   readonly #server: number;
-  /** What the last acknowledged request has left. */
+  /** The port of the last acknowledged request. */
   #told: number | null = null;
-  /** What requests without an answer may still make of it. */
+  /** The ports of requests with an unknown outcome. */
   #open: { readonly port: number | null; readonly at: number }[] = [];
   #port = 1000;
 
@@ -113,8 +117,8 @@ export class AgentServiceClient {
   }
 
   /**
-   * Removes the service and registers it once more, when all processes are up again. Through the gateway a service may
-   * be left with two agents, because the one that had it was thought dead; a removal then finds every copy.
+   * Deregisters and registers the service once more after recovery. Through the gateway, two agents can end
+   * up with the service if its owner was considered failed. The deregistration removes every copy.
    */
   async settle(): Promise<void> {
     for (const port of [null, this.#port++]) while (!(await this.#tell(port))) await pause(200);
@@ -145,7 +149,7 @@ export class AgentServiceClient {
     const at = recorder.now();
     if (outcome.kind === 'unknown') this.#open.push({ port, at });
     if (outcome.kind !== 'answered') recorder.note(outcome);
-    // Removing what isn't there is answered 404, and leaves it so.
+    // A 404 on deregistration also confirms that the service is absent.
     const isDone =
       outcome.kind === 'answered' && (outcome.status === 200 || (port === null && outcome.status === 404));
     if (!isDone) return false;
@@ -155,7 +159,7 @@ export class AgentServiceClient {
   }
 }
 
-/** Whether the catalog says what the agent was told. */
+/** Whether the catalog's state is one that the requests allow. */
 export function isAsTold({ allowed, found }: AgentService): boolean {
   const [port, ...more] = found;
   return more.length === 0 && allowed.includes(port ?? null);

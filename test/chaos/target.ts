@@ -1,16 +1,16 @@
-/** Where the workload's requests go: to the gateway, or to servers at random. */
+/** Routes workload requests to the gateway or to random servers. */
 
 import { type Random, randomInt } from '../../shared/env.ts';
 import type { Connections, Exchange, Outcome } from './exchange.ts';
 
 export interface Target {
-  /** Each request to the gateway, or to any server, alive or not. */
+  /** Sends to the gateway, or to a random server that may be down. */
   send(exchange: Exchange): Promise<Outcome>;
-  /** As `send`, to one server, counted round; to the gateway if that is the target. */
+  /** Sends to the given server (modulo their number), or to the gateway if there is one. */
   sendTo(server: number, exchange: Exchange): Promise<Outcome>;
 }
 
-/** @param bases of the gateway alone, or of all servers */
+/** @param bases the base URL of the gateway, or those of all servers */
 export function targetOf(connections: Connections, bases: readonly string[], random: Random): Target {
   const baseOf = (index: number) => bases[index % bases.length] ?? '';
   return {

@@ -1,4 +1,4 @@
-/** Watchers by blocking queries: each goes on from the last index that it was given, whatever happens on the way. */
+/** Watchers that use blocking queries and resume from their last index after any failure. */
 
 import type { WatchEvent, WatchView } from '../history/watch.ts';
 import type { Outcome } from './exchange.ts';
@@ -7,12 +7,12 @@ import type { Watch } from './run-history.ts';
 import { serviceRecord, WATCHED_SERVICE } from './service-clients.ts';
 
 const WAIT_SECONDS = 5;
-/** A server adds up to a sixteenth to a wait; the rest is for finding a leader. */
+/** Allows for the wait time, the server's jitter of up to 1/16, and a leader election. */
 const ANSWER_LIMIT_MS = 20_000;
 
 interface WatchedThing {
   readonly path: string;
-  /** undefined for an answer that shows no state. */
+  /** Returns undefined for an error response. */
   viewOf(status: number, text: string): WatchView | undefined;
 }
 
@@ -22,7 +22,7 @@ const WATCHED: readonly WatchedThing[] = [
   { path: `/v1/health/service/${WATCHED_SERVICE}`, viewOf: serviceView },
 ];
 
-/** All watchers of one thing. */
+/** All watchers of one path. */
 export class WatchGroup {
   readonly #thing: WatchedThing;
   readonly #workload: Workload;
@@ -37,8 +37,8 @@ export class WatchGroup {
   }
 
   /**
-   * Waits until all watchers have seen what a consistent read says, or time is up, and ends them. Nothing may be written
-   * any more, but what was written without an answer may still take effect.
+   * Waits until all watchers agree with a consistent read or the timeout elapses, then stops them. The
+   * workload must have stopped, but writes with an unknown outcome may still take effect.
    */
   async finish(timeoutMs: number): Promise<Watch> {
     const until = performance.now() + timeoutMs;

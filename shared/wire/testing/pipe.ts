@@ -1,4 +1,4 @@
-/** Two sockets that are connected within the process, for tests: what one writes the other reads a turn later. */
+/** An in-process socket pair for tests. Written data arrives one event-loop turn later. */
 
 import type { WireSocket } from '../connection.ts';
 
@@ -9,11 +9,11 @@ type Listener = (value?: never) => void;
 export class PipeEnd implements WireSocket {
   destroyed = false;
   writableLength = 0;
-  /** Calls of the system that it would have taken. */
+  /** The number of write system calls that a real socket would have made. */
   writes = 0;
-  /** How much of what is written here gets through in a turn. */
+  /** The bandwidth limit of this direction. */
   bytesPerTurn = Number.POSITIVE_INFINITY;
-  /** Nothing arrives at the other end any more, and nobody is told. */
+  /** Silently stops all delivery to the other end. */
   isCut = false;
   #far: PipeEnd | undefined;
   readonly #listeners = new Map<string, Listener[]>();
