@@ -1,4 +1,4 @@
-/** Decisions of a fuzzer, all from one seed. */
+/** The fuzzer's seeded source of random choices. */
 
 import { SeededRandom } from '../../shared/simulated-env.ts';
 
@@ -9,7 +9,7 @@ export class Dice {
     this.#random = new SeededRandom(seed);
   }
 
-  /** @returns 0 ≤ n < `limit`, whole */
+  /** @returns an integer, 0 ≤ n < `limit` */
   below(limit: number): number {
     return Math.floor(this.#random.next() * limit);
   }
@@ -23,17 +23,17 @@ export class Dice {
     return choices[this.below(choices.length)] as T;
   }
 
-  /** What is long repeats itself. */
+  /** Random bytes. The pattern repeats after 100 bytes. */
   bytes(length: number): Buffer {
     return Buffer.alloc(length, this.#random.bytes(Math.min(length, 100)));
   }
 
-  /** How many of something: mostly few, at times very many. */
+  /** A random count: usually below 4, occasionally very large. */
   count(most = 3000): number {
     return this.chance(0.01) ? this.below(most) : this.below(4);
   }
 
-  /** The bytes with something wrong: flipped, cut off, doubled, or put in. */
+  /** Returns a corrupted copy: truncated, or with bytes duplicated, inserted, removed or replaced. */
   damaged(bytes: Uint8Array): Buffer {
     const result = Buffer.from(bytes);
     const [from, to] = [this.below(result.length + 1), this.below(result.length + 1)].sort((a, b) => a - b);

@@ -1,4 +1,4 @@
-/** Questions over UDP, TCP and HTTPS: names of every form that means something, and damaged ones. */
+/** Generates valid and corrupted DNS queries for UDP, TCP and HTTPS. */
 
 import { createSocket } from 'node:dgram';
 import { nameFromLabels } from '../../shared/dns/name.ts';
@@ -25,7 +25,7 @@ const PLACES = [
 const TYPES = [1, 2, 5, 6, 10, 12, 16, 28, 33, 41, 251, 252, 255, 256, 65_535];
 const socket = createSocket('udp4').unref();
 
-/** @param gateway its URL */
+/** @param gateway the gateway's URL */
 export function dnsInput(dice: Dice, port: number, gateway: string): Input {
   const labels = Array.from({ length: dice.below(8) + 1 }, () =>
     Buffer.from(dice.chance(0.5) ? dice.one(PLACES) : `${dice.one(['', '_'])}${randomText(dice)}`).subarray(

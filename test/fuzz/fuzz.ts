@@ -1,4 +1,4 @@
-/** Sends what nobody sends, and looks how those who get it bear it. */
+/** Sends random inputs and checks the processes for crashes, internal errors, stalls and memory growth. */
 
 import { Dice } from './dice.ts';
 import { dnsInput } from './dns-inputs.ts';
@@ -8,29 +8,32 @@ import type { Input } from './input.ts';
 import { rpcInputs } from './rpc-inputs.ts';
 import { loopTimeMs, MAX_MB, residentMb, type Target, UNEXPECTED } from './target.ts';
 
-/** Inputs that are sent at once. */
+/** The number of inputs sent concurrently. */
 const BATCH = 40;
-/** For how long one input may hold an event loop. In CPU time, so that other programs on the machine don't count. */
+/**
+ * How long one input may block an event loop. It is measured in CPU time to exclude other load on the
+ * machine.
+ */
 const MAX_LOOP_MS = 100;
 
 export const WAYS = ['http', 'raw', 'rpc', 'gossip', 'dns'] as const;
 
 export interface FuzzOptions {
   readonly seed: number;
-  /** Each follows from the seed and its number, so that one can be sent again by itself. */
+  /** A batch is determined by the seed and its number, so it can be replayed alone. */
   readonly batches: { readonly first: number; readonly count: number };
   readonly ways: readonly (typeof WAYS)[number][];
   readonly tell?: (line: string) => void;
 }
 
 /**
- * @returns what should not have happened, with the inputs at fault
- * @throws Error when a process has ended, or hangs
+ * @returns the problems found, with the inputs that caused them
+ * @throws Error if a process exits or hangs
  */
 export async function fuzz(target: Target, options: FuzzOptions): Promise<readonly string[]> {
   const { batches, seed, tell = () => undefined, ways } = options;
   const { dns, gateway, gossip, gossipKey, http, processes, token } = target;
-  /** `turn` grows by one with each input, so that whatever is listed gets its turn. */
+  /** `turn` increments with each input, so that generators cycle through all operations. */
   const inputs: Readonly<Record<(typeof WAYS)[number], (dice: Dice, turn: number) => Input>> = {
     http: (dice, turn) => httpInput(dice, turn, dice.one(http), token),
     raw: (dice) => rawHttpInput(dice, dice.one(http), token),
@@ -65,7 +68,7 @@ export async function fuzz(target: Target, options: FuzzOptions): Promise<readon
   return problems;
 }
 
-/** Sends them at once, and waits until everybody answers again. */
+/** Sends the inputs concurrently and waits until all processes respond again. */
 async function send(target: Target, inputs: readonly Input[]) {
   const beforeMs = target.processes.map(loopTimeMs);
   const errors = await Promise.all(inputs.map((input) => input.send()));
@@ -76,7 +79,7 @@ async function send(target: Target, inputs: readonly Input[]) {
   };
 }
 
-/** Those that hold an event loop for too long by themselves, each time that they are sent. */
+/** Finds the inputs that reproducibly block an event loop for too long when sent alone. */
 async function holdUps(target: Target, inputs: readonly Input[]): Promise<readonly string[]> {
   const found: string[] = [];
   for (const input of inputs) {

@@ -1,4 +1,4 @@
-/** What may reach the gossip ports: messages that members send, with odd values, damaged, and wrapped in each other. */
+/** Generates gossip messages with unusual values, corruption and nesting. */
 
 import { createSocket } from 'node:dgram';
 import { encodeCompound } from '../../node/gossip/codec/compound.ts';
@@ -30,7 +30,7 @@ const USER = 8;
 
 const socket = createSocket('udp4').unref();
 
-/** @param key with which most is encrypted */
+/** @param key the gossip key, used to encrypt most messages */
 export function gossipInput(dice: Dice, port: number, key: Uint8Array): Input {
   const isPacket = dice.chance(0.8);
   const message = wrapped(dice, isPacket ? randomPacket(dice) : randomState(dice), 2);
@@ -51,7 +51,7 @@ export function gossipInput(dice: Dice, port: number, key: Uint8Array): Input {
   };
 }
 
-/** In what members wrap messages, and in that again. */
+/** Randomly nests a message in compressed and compound messages. */
 function wrapped(dice: Dice, message: Uint8Array, depth: number): Uint8Array {
   const given = dice.chance(0.15) ? dice.damaged(message) : message;
   if (depth === 0 || dice.chance(0.6)) return given;
@@ -67,8 +67,9 @@ function randomPacket(dice: Dice): Uint8Array {
 }
 
 /**
- * Here as in Serf, who has the key can shut others out for good: by the highest number, after which they can't deny, and by
- * a list of who has left, which isn't passed on to them. Both are spared those who have to answer.
+ * As in Serf, a holder of the gossip key can evict a member permanently: with the maximum incarnation, which
+ * cannot be refuted, or through the list of left members, which is not gossiped to it. Avoid both for the
+ * real members, which must stay available.
  */
 const incarnation = (dice: Dice) => dice.one([0, 1, 2, 1000, 2 ** 31]);
 const port = (dice: Dice) => dice.one([0, 1, dice.below(65_536)]);
@@ -124,7 +125,7 @@ function randomMeta(dice: Dice): Uint8Array {
   try {
     return encodeTags(tags);
   } catch {
-    // More than fits: no member would send them.
+    // The tags exceed the size limit.
     return NO_BYTES;
   }
 }

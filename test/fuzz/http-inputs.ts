@@ -1,4 +1,4 @@
-/** Requests for every operation of the HTTP API, as it is described, with parameters and bodies that fit or nearly do. */
+/** Generates valid and almost valid requests for every operation in the HTTP API table. */
 
 import { Agent, request } from 'node:http';
 import { Socket } from 'node:net';
@@ -11,17 +11,17 @@ import type { Dice } from './dice.ts';
 import type { Input } from './input.ts';
 import { IDS, largeValue, randomFilter, randomText, randomValue } from './values.ts';
 
-/** They end an agent, cut it off or slow it down by a profile, and are meant to. */
+/** Excluded operations that by design stop, isolate or slow down an agent. */
 const DEADLY = /^(?:agentLeave|agentToken|operatorKeyring|debug\w+Profile)/;
 export const DESCRIBED: Readonly<Record<string, Operation>> = {
   ...OPERATIONS,
-  // Described as any object, as OpenAPI would need a page for it.
+  // The API table describes this body as any object, because the full schema is too large for OpenAPI.
   configPut: { ...OPERATIONS.configPut, body: ConfigEntryDefinition },
 };
 const ASKED = Object.entries(DESCRIBED).filter(([name]) => !DEADLY.test(name));
 const QUERY_NAMES = Object.keys(QUERY_PARAMETERS) as QueryParameter[];
 
-/** Parameters that few texts would do for. */
+/** Valid values for parameters that random strings would rarely satisfy. */
 const FITTING: Readonly<Record<string, readonly string[]>> = {
   ...Object.fromEntries(['dc', 'datacenter', 'peer', 'segment'].map((name) => [name, ['']])),
   ...Object.fromEntries(['id', 'accessor', 'session', 'acquire', 'release'].map((name) => [name, IDS])),
@@ -37,7 +37,7 @@ const FITTING: Readonly<Record<string, readonly string[]>> = {
 
 const EMPTY_SETTINGS = Buffer.of(0, 0, 0, 4, 0, 0, 0, 0, 0);
 
-/** Waits and streams are left after so long; it decides nothing. */
+/** Blocking queries and streams are abandoned after this time, which is not a failure. */
 const PATIENCE_MS = 300;
 const connections = new Agent({ keepAlive: true, maxSockets: 64 });
 
@@ -48,7 +48,7 @@ export interface Request {
   readonly body: Buffer | undefined;
 }
 
-/** The operation whose turn it is, by a token that may do everything or by nobody. */
+/** Builds a request for the next operation, with a management token or anonymously. */
 export function httpInput(dice: Dice, turn: number, port: number, token: string): Input {
   const [name, operation] = ASKED[turn % ASKED.length] as (typeof ASKED)[number];
   const { body, method, target } = randomRequest(dice, operation);
@@ -65,7 +65,7 @@ export function httpInput(dice: Dice, turn: number, port: number, token: string)
   };
 }
 
-/** @returns what came before patience was at its end, 0 for no status */
+/** @returns the response received before the timeout; the status is 0 if there was none */
 export function ask(
   port: number,
   { body, method, target: path }: Request,
@@ -105,7 +105,7 @@ export function randomRequest(dice: Dice, operation: Operation): Request {
   };
 }
 
-/** Bytes that nearly are a request, or frames of HTTP/2. */
+/** Builds a corrupted HTTP/1.1 request or random HTTP/2 frames. */
 export function rawHttpInput(dice: Dice, port: number, token: string): Input {
   if (dice.chance(0.2)) {
     const frames = Array.from({ length: dice.count() + 1 }, () => {
@@ -127,7 +127,7 @@ export function rawHttpInput(dice: Dice, port: number, token: string): Input {
   return { what: `HTTP :${port} ${bytes.toString('latin1')}`, send: () => sendTcp(port, bytes) };
 }
 
-/** Sends and leaves when the other side has ended or has nothing to say. */
+/** Sends the bytes and resolves when the peer closes or the connection is idle. */
 export function sendTcp(port: number, bytes: Uint8Array): Promise<string> {
   return new Promise((resolve) => {
     const socket = new Socket();
@@ -147,7 +147,7 @@ function randomQuery(dice: Dice, operation: Operation): string {
   return pairs.join('&');
 }
 
-/** @param name of the parameter, in the query or in the path */
+/** @param name the name of a query or path parameter */
 function randomParameter(dice: Dice, name: string): string {
   const isFitting = dice.chance(0.9);
   if (isFitting && name === 'filter') return randomFilter(dice);
@@ -163,5 +163,5 @@ function randomBody(dice: Dice, content: Content): Buffer {
   return dice.chance(0.1) ? dice.damaged(text) : text;
 }
 
-/** Lone surrogates have no escape. */
+/** Lone surrogates cannot be percent-encoded. */
 const escaped = (text: string) => encodeURIComponent(text.toWellFormed());

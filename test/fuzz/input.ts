@@ -1,7 +1,11 @@
-/** Something that a fuzzer sends. */
+/** One fuzzer input. */
 export interface Input {
-  /** For whoever has to find out what went wrong. */
+  /** A description for failure reports. */
   readonly what: string;
-  /** Resolves when it was answered, or won't be. @returns the text of an internal error; '' for any other outcome */
+  /**
+   * Resolves after a response or timeout.
+   *
+   * @returns the text of an internal error, or '' for any other outcome
+   */
   readonly send: () => Promise<string>;
 }

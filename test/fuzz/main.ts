@@ -37,6 +37,6 @@ else {
   } finally {
     await target.stop();
   }
-  // Sockets that were left to themselves.
+  // Abandoned sockets would keep the process alive.
   process.exit();
 }

@@ -1,4 +1,7 @@
-/** What somebody with or without the gossip key may say on a server's RPC port: calls, snapshots, Raft's messages, broken frames. */
+/**
+ * Generates RPC port inputs, with or without the gossip key: calls, snapshots, Raft messages and malformed
+ * frames.
+ */
 
 import { gzipSync } from 'node:zlib';
 import { asIndex, asNodeId, asTerm, type LogEntry } from '../../node/raft/core/entry.ts';
@@ -19,14 +22,14 @@ import type { Input } from './input.ts';
 import { randomJson, randomText, randomValue } from './values.ts';
 
 export const ENDPOINTS = Object.values<unknown>(declared).filter(isEndpoint);
-/** It changes how the pool talks, and is meant to. */
+/** Keyring operations are excluded, because they change the cluster's encryption keys. */
 const ASKED = ENDPOINTS.filter(({ name }) => name !== 'Internal.KeyringOperation');
 const PATIENCE_MS = 300;
 const NO_BYTES = new Uint8Array(0);
 const KINDS = Object.values(KIND);
-/** Few bytes that become many. */
+/** A decompression bomb. */
 const BOMB = gzipSync(Buffer.alloc(64 * 1024 * 1024));
-/** Msgpack: lists and maps that claim to have more in them than fits any memory, within each other. */
+/** MessagePack headers that nest or that declare huge lists and maps. */
 const CLAIMS = [
   'dd7fffffff',
   'dd01fffffe',
@@ -45,7 +48,7 @@ export interface RpcTarget {
   readonly serverId: string;
   readonly token: string;
   readonly gossipKey: Uint8Array;
-  /** A snapshot of its state as an archive. */
+  /** A snapshot archive of the server's state. */
   readonly archive: Uint8Array;
 }
 
@@ -109,7 +112,7 @@ export function rpcInputs({
     };
   };
 
-  /** A connection of its own, on which whatever comes to mind follows a greeting. */
+  /** Opens a new connection and sends a hello followed by arbitrary frames. */
   const frames = (dice: Dice, what: string, hello: object, write: (frames: FrameWriter) => void): Input => {
     const writer = new FrameWriter();
     writer.frame(KIND.hello, Buffer.from(JSON.stringify(hello)));
@@ -171,7 +174,7 @@ export function rpcInputs({
     turn % 2 === 0 ? call(dice, turn / 2) : dice.one([claim, snapshot, broken, raft])(dice);
 }
 
-/** As a member of the pool dials. */
+/** A network that authenticates with the gossip key, like a cluster member. */
 export function networkOf(gossipKey: Uint8Array): RpcNetwork {
   const manner = {
     authorities: [],

@@ -1,4 +1,6 @@
-/** What is attacked: a server that denies by default, a client agent and a gateway, with a gossip key and little memory. */
+/**
+ * The fuzz target: a default-deny server, a client agent and a gateway, with a gossip key and a small heap.
+ */
 
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,13 +13,13 @@ import { IDS } from './values.ts';
 
 const TOKEN = '5ec7e700-0000-0000-0000-000000000000';
 const GOSSIP_KEY = Buffer.alloc(32, 7);
-/** Objects beyond it end a process. */
+/** The heap limit of each process. */
 export const MAX_MB = 400;
-/** What an exception says that nobody meant to throw. */
+/** Matches the messages of unintended exceptions. */
 export const UNEXPECTED =
   /TypeError|RangeError|ReferenceError|SyntaxError|AssertionError|Cannot (?:read|set|convert|mix|destructure)|is not (?:a function|iterable|defined|an object|a constructor)|Maximum call stack|Invalid (?:array|string|typed array) length|out of (?:range|memory|bounds)|ERR_[A-Z_]+|Unhandled|uncaught|internal error|must stop/;
 
-/** What is made before the first input, as random requests would hardly hit an object by its ID otherwise. */
+/** Objects created up front, because random requests would almost never hit an existing ID. */
 const OBJECTS: readonly (readonly [method: string, path: string, body: object])[] = [
   ['PUT', 'session/create', { Behavior: 'delete' }],
   ['PUT', 'acl/policy', { Name: 'web', Rules: 'key_prefix "" { policy = "write" }' }],
@@ -34,9 +36,9 @@ export interface Target extends RpcTarget {
   readonly dns: readonly number[];
   readonly gateway: string;
   readonly processes: readonly LocalProcess[];
-  /** What was logged since the last call that should never be. */
+  /** Returns the unexpected errors logged since the last call. */
   complaints(): readonly string[];
-  /** Resolves when everybody answers; rejects when somebody has ended, or hangs. */
+  /** Resolves when all processes respond. Rejects if one has exited or hangs. */
   alive(): Promise<void>;
   stop(): Promise<void>;
 }
@@ -114,15 +116,14 @@ export async function startTarget(): Promise<Target> {
 }
 
 /**
- * CPU time that the event loop's thread has taken so far, milliseconds, to 10 ms. Without the kernel's part: a machine short of
- * memory takes pages away, and getting them back would count.
+ * The main thread's user CPU time, with 10 ms resolution. System time is excluded, because it includes page
+ * faults under memory pressure.
  */
 export function loopTimeMs({ pid }: LocalProcess): number {
   const [, fields = ''] = readFileSync(`/proc/${pid}/task/${pid}/stat`, 'utf8').split(') ');
   return 10 * Number(fields.split(' ')[11]);
 }
 
-/** Memory that the process holds, MB. */
 export function residentMb({ pid }: LocalProcess): number {
   return Number(/VmRSS:\s+(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / 1024;
 }

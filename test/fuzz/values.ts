@@ -1,11 +1,11 @@
-/** Random values by their description: such as fit a shape, and such as nobody expects. */
+/** Generates valid and invalid random values from schemas. */
 
 import { isList, isMap, isStruct, isUnion, type Shape } from '../../shared/model/shape.ts';
 import type { Dice } from './dice.ts';
 
-/** What is there in every pool, so that what is asked for is found at times. */
+/** Common names, so that some requests hit existing objects. */
 const KNOWN = ['server1', 'client1', 'consul', 'web', 'db', 'dc1', 'a', 'a/b', 'global', 'default', 'node'];
-/** Of objects; the target adds those of what it has made. */
+/** Object IDs. The target appends those of the objects that it creates. */
 export const IDS = ['00000000-0000-0000-0000-000000000001', '00000000-0000-0000-0000-000000000002'];
 const WORDS = [
   ...['', ' ', '\0', '\n', '\r\n', '\ud800', 'policy = "read"', 'key "" { policy = "write" }'],
@@ -22,7 +22,7 @@ const FILTERS = [
   ...['Node == "a"', 'ServiceMeta.x == y', '"a" in ServiceTags', 'Service matches "(a|b)*"', 'Meta is empty'],
   ...['Node.Meta["x"] != ""', 'not Name == a', 'Checks.Status != "passing"', 'ID contains x'],
 ];
-/** Fields whose text must be one of few, or may not be given at all. */
+/** Fields that accept only a few values or must be empty. */
 const MOSTLY_EMPTY = /^(?:id|Datacenter|dc|Peer|PeerName|SamenessGroup|Token)$/i;
 const NUMBERS = [0, 1, -1, 2, 255, 65_535, 65_536, 2 ** 31, 2 ** 32, 2 ** 53 - 1, -(2 ** 53) + 1, 1.5, 1e300];
 
@@ -36,7 +36,7 @@ export function randomText(dice: Dice): string {
     : dice.bytes(length).toString('latin1');
 }
 
-/** An expression with up to some thousand parts, side by side or within each other. */
+/** A filter expression with up to a few thousand chained or nested terms. */
 export function randomFilter(dice: Dice): string {
   const parts = Array.from({ length: dice.count(2000) + 1 }, () => dice.one(FILTERS));
   const depth = dice.count();
@@ -69,15 +69,15 @@ export function randomJson(dice: Dice, depth = 3): unknown {
 }
 
 export interface Manner {
-  /** How often a value is of another type than it should be, 0 to 1. */
+  /** The probability that a value has the wrong type. */
   readonly oddity: number;
-  /** As clients write it: names, bytes and durations are those of JSON bodies. */
+  /** Use the JSON body encoding for names, bytes and durations. */
   readonly isJson: boolean;
-  /** Of its lists; those within them are short. */
+  /** The maximum length of top-level lists. Nested lists are short. */
   readonly longest?: number;
 }
 
-/** @param name of the field that it is for */
+/** @param name the name of the field being generated */
 export function randomValue(dice: Dice, shape: Shape, manner: Manner, name = ''): unknown {
   if (dice.chance(manner.oddity)) return randomJson(dice);
   if (shape.is === 'text' && MOSTLY_EMPTY.test(name) && dice.chance(0.7))
@@ -134,7 +134,7 @@ function record(dice: Dice, size: number, value: () => unknown): Record<string, 
   return Object.fromEntries(Array.from({ length: size }, () => [randomText(dice), value()]));
 }
 
-/** A value with one part of it, wherever that is, of thousands of values or a million characters. */
+/** A value in which one random part has thousands of elements or up to a million characters. */
 export function largeValue(dice: Dice, shape: Shape, manner: Manner): unknown {
   const inner = (of: Shape) => largeValue(dice, of, manner);
   if (isUnion(shape)) return inner(dice.one(shape.of));

@@ -1,9 +1,12 @@
-/** Linearizability by trying every order of every choice of operations: slow, obvious, and what the real checker is held against. */
+/**
+ * Checks linearizability by trying every permutation. It is slow but obviously correct, and serves as the
+ * oracle for the real checker.
+ */
 
 import type { Operation } from './history.ts';
 import type { Model } from './linearizable.ts';
 
-/** @param operations of one key, few: n of them cost up to n! orders */
+/** @param operations a few operations on one key; the cost is factorial */
 export function isLinearizableByBruteForce<S, I, O>(
   model: Model<S, I, O>,
   operations: readonly Operation<I, O>[],
@@ -18,7 +21,7 @@ export function isLinearizableByBruteForce<S, I, O>(
   return false;
 }
 
-/** No operation comes after one that started when it had already ended. */
+/** Whether the order respects real-time precedence. */
 function respectsTime<I, O>(order: readonly Operation<I, O>[]): boolean {
   return order.every((op, at) => order.slice(at + 1).every((later) => endOf(later) >= op.start));
 }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { type KvInput, type KvModelOptions, type KvOutput, kvModel } from './kv-model.ts';
 
-/** Whether one client's operations, one after another, can have had these answers. */
+/** Whether a sequence of operations can produce these outputs. */
 function isPossible(
   steps: readonly (readonly [KvInput, KvOutput | undefined])[],
   options?: KvModelOptions,
@@ -72,7 +72,7 @@ test('an index is learned by a read, and rises with each write', () => {
       [get, is('b', 5)],
     ]),
   ).toBe(false);
-  // Also over a deletion.
+  // The index also rises across a deletion.
   const back = (index: number) =>
     isPossible([
       [put('a'), yes],
@@ -85,7 +85,7 @@ test('an index is learned by a read, and rises with each write', () => {
   expect(back(7)).toBe(false);
 });
 
-test('writing what is there already may leave the index, and need not', () => {
+test('rewriting the same value may or may not change the index', () => {
   const again = (index: number) =>
     isPossible([
       [put('a'), yes],
@@ -96,7 +96,7 @@ test('writing what is there already may leave the index, and need not', () => {
   expect([again(7), again(9), again(6)]).toEqual([true, true, false]);
 });
 
-test('a check-and-set succeeds at its index and nowhere else', () => {
+test('check-and-set succeeds only at the current index', () => {
   expect(
     isPossible([
       [cas(0, 'a'), yes],
@@ -121,7 +121,7 @@ test('a check-and-set succeeds at its index and nowhere else', () => {
   expect(isPossible([...at7, [cas(6), yes]])).toBe(false);
   expect(isPossible([...at7, [cas(0), yes]])).toBe(false);
   expect(isPossible([...at7, [cas(6, 'b'), no], [get, is('a', 7)]])).toBe(true);
-  // The index of the second write is not known: anything above the first may be it, until ruled out.
+  // The second write's index is unknown. Any value above the first is possible until ruled out.
   const rewritten = [...at7, [put('b'), yes]] as const;
   expect(isPossible([...rewritten, [cas(7), yes]])).toBe(false);
   expect(isPossible([...rewritten, [cas(9), yes], [get, is('cas', 10)]])).toBe(true);
@@ -180,7 +180,7 @@ test('a lock has one holder until it is released or the key deleted', () => {
   expect(isPossible([...held, [put('x'), yes], [get, is('x', 5, 's1')]])).toBe(true);
 });
 
-test('a session’s end frees the lock and keeps the value', () => {
+test('session invalidation releases the lock and keeps the value', () => {
   const end: KvInput = { kind: 'release', session: 's1' };
   expect(
     isPossible([
@@ -192,7 +192,7 @@ test('a session’s end frees the lock and keeps the value', () => {
   ).toBe(true);
 });
 
-test('a free key refuses a lock only where there are lock delays', () => {
+test('acquiring an unlocked key can fail only with lock delays', () => {
   const refused = [[acquire('s1'), no]] as const;
   expect(isPossible(refused)).toBe(false);
   expect(isPossible(refused, { hasLockDelays: true })).toBe(true);
@@ -207,7 +207,7 @@ test('a free key refuses a lock only where there are lock delays', () => {
   ).toBe(false);
 });
 
-test('answers of another kind are impossible', () => {
+test('outputs of the wrong kind are impossible', () => {
   expect(isPossible([[get, yes]])).toBe(false);
   expect(isPossible([[put('a'), absent]])).toBe(false);
   expect(isPossible([[put('a'), no]])).toBe(false);

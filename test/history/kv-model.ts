@@ -1,8 +1,8 @@
 /**
- * One key of the KV store as the linearizability checker sees it.
+ * The linearizability model of one KV key.
  *
- * The server chooses each ModifyIndex and a write's answer doesn't tell it. Until a read or a successful check-and-set
- * has told it, the model knows what it can't be: anything up to the newest index known before.
+ * The server assigns each ModifyIndex, and write responses do not include it. Until a read or a successful
+ * check-and-set reveals it, the model only knows that it exceeds the last known index.
  */
 
 import type { Operation } from './history.ts';
@@ -11,23 +11,24 @@ import type { Model } from './linearizable.ts';
 export interface KvInput {
   readonly kind: 'get' | 'put' | 'cas' | 'delete' | 'delete-cas' | 'acquire' | 'release';
   /**
-   * What a put, cas, acquire or release writes. A release without one keeps the value: that is how a session's end
-   * frees what it held. Where a session may end without a request of the recorder, add one of unknown outcome.
+   * The value written by a put, cas, acquire or release. A release without a value models session
+   * invalidation, which keeps the value. If a session can expire unobserved, record such a release with an
+   * unknown outcome.
    */
   readonly value?: string;
-  /** What a cas or delete-cas compares with; for a cas, 0 says that the key must not exist. */
+  /** The expected index of a cas or delete-cas. For a cas, 0 requires that the key does not exist. */
   readonly index?: number;
-  /** Of an acquire or release. */
+  /** The session of an acquire or release. */
   readonly session?: string;
 }
 
 export type KvOutput =
   | {
       readonly kind: 'value';
-      /** null: no such key; then `modifyIndex` doesn't matter. */
+      /** Null if the key does not exist, in which case `modifyIndex` is ignored. */
       readonly value: string | null;
       readonly modifyIndex: number;
-      /** Who holds the lock; absent when nobody does. */
+      /** The lock holder, if any. */
       readonly session?: string;
     }
   | { readonly kind: 'done'; readonly applied: boolean };
@@ -37,16 +38,19 @@ export type KvOperation = Operation<KvInput, KvOutput>;
 export interface KvState {
   readonly value: string | null;
   readonly session: string | undefined;
-  /** undefined: the server has chosen one, above `above` and not in `not`. 0 when there is no such key. */
+  /**
+   * 0 if the key does not exist. Undefined if it is only known to be greater than `above` and absent from
+   * `not`.
+   */
   readonly index: number | undefined;
   /** The newest index that the key is known to have had. */
   readonly above: number;
-  /** What a failed comparison has ruled out, ascending. */
+  /** Indexes ruled out by failed comparisons, ascending. */
   readonly not: readonly number[];
 }
 
 export interface KvModelOptions {
-  /** Whether a free key may refuse a lock for a while after its holder's session has ended. Default: no. */
+  /** Whether acquiring an unlocked key may fail because of a lock delay. Default: false. */
   readonly hasLockDelays?: boolean;
 }
 
@@ -58,7 +62,7 @@ export function kvModel(options: KvModelOptions = {}): Model<KvState, KvInput, K
       if (input.kind === 'get') return output === undefined ? [state] : read(state, output);
       if (output?.kind === 'value') return [];
       if (output !== undefined) return written(state, input, output.applied, hasLockDelays);
-      // Refused, it leaves all as it was; so "never happened" already stands for that.
+      // A rejected write changes nothing, so the "never happened" case already covers it.
       return written(state, input, true, hasLockDelays);
     },
     stateKey: ({ value, session, index, above, not }) =>
@@ -97,7 +101,7 @@ function written(
       }
       return otherThan(state, index);
     case 'delete-cas':
-      // Deleting what isn't there succeeds whatever it is compared with.
+      // Deleting a missing key succeeds for any index.
       if (isAbsent) return isApplied ? [state] : [];
       if (!isApplied) return otherThan(state, index);
       return mayBeAt(state, index) ? [gone(knownAt(state, index))] : [];
@@ -116,7 +120,7 @@ function written(
   }
 }
 
-/** A write gives a new index. Only one that changes nothing may leave the old one. */
+/** A write assigns a new index. Only a no-op write may keep the old one. */
 function withValue(
   state: KvState,
   value: string | undefined,

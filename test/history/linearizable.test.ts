@@ -1,5 +1,5 @@
 /**
- * The checker against trying every order.
+ * Tests the checker against the brute-force oracle.
  *
  * @module-tag long
  */
@@ -28,14 +28,14 @@ const put = (text: string): KvInput => ({ kind: 'put', value: text });
 const get: KvInput = { kind: 'get' };
 const verdictOf = (operations: readonly KvOperation[]) => checkLinearizable(model, operations).verdict;
 
-test('histories of a store that does one thing after another pass, with lost answers and without', () => {
+test('accepts histories of a sequential store, with and without lost responses', () => {
   for (let seed = 0; seed < 400; seed++) {
     const shape = { operations: 60, concurrency: 1 + (seed % 5), lossRate: (seed % 3) / 10 };
     expect([seed, verdictOf(randomHistory(new SeededRandom(seed), shape))]).toEqual([seed, 'linearizable']);
   }
 });
 
-test('the verdict is that of trying every order, on small histories, true ones and changed ones', () => {
+test('agrees with brute force on small valid and corrupted histories', () => {
   const counts = { linearizable: 0, violation: 0, unknown: 0 };
   for (let seed = 0; seed < 6000; seed++) {
     const random = new SeededRandom(seed);
@@ -47,11 +47,11 @@ test('the verdict is that of trying every order, on small histories, true ones a
     counts[expected]++;
     if (history.some(({ output }) => output === undefined)) counts.unknown++;
   }
-  // Both verdicts and open outcomes must have been put to the test.
+  // Both verdicts and unknown outcomes must have been exercised.
   for (const count of Object.values(counts)) expect(count).toBeGreaterThan(1000);
 });
 
-test('another model, another brute-force comparison: a register whose write may be of any of two values', () => {
+test('agrees with brute force on a nondeterministic register model', () => {
   const register: Model<number, number, number> = {
     initial: () => 0,
     // A positive input writes itself or its double; 0 reads.
@@ -77,13 +77,13 @@ test('another model, another brute-force comparison: a register whose write may 
   for (const count of Object.values(counts)) expect(count).toBeGreaterThan(200);
 });
 
-test('a stale read, a lost write and a write out of nowhere are violations', () => {
+test('a stale read, a lost write and a phantom write are violations', () => {
   const wroteTwice = [op([0, 1], put('a'), done(true)), op([2, 3], put('b'), done(true))];
   expect(verdictOf([...wroteTwice, op([4, 5], get, value('b', 7))])).toBe('linearizable');
   expect(verdictOf([...wroteTwice, op([4, 5], get, value('a', 6))])).toBe('violation');
   expect(verdictOf([...wroteTwice, op([4, 5], get, value(null))])).toBe('violation');
   expect(verdictOf([...wroteTwice, op([4, 5], get, value('c', 7))])).toBe('violation');
-  // Under way together, either order will do, but not both.
+  // Concurrent operations may take either order, but not both.
   const during = (text: string, index: number) => op([2.5, 2.8], get, value(text, index));
   expect(verdictOf([...wroteTwice, during('a', 6)])).toBe('linearizable');
   expect(verdictOf([...wroteTwice, op([2.2, 2.4], get, value('b', 7)), during('a', 6)])).toBe('violation');
@@ -101,7 +101,7 @@ test('a write of unknown outcome may happen late or never, but not twice', () =>
   expect(verdictOf([op([9], put('b')), op([0, 1], get, value('b', 5))])).toBe('violation');
 });
 
-test('keys are judged apart, and a violation names its key, the longest order and what could not follow', () => {
+test('checks keys separately, and reports the key, the longest order and the blocked operations', () => {
   const verdict = checkLinearizable(model, [
     op([0, 1], put('x'), done(true), 'other'),
     op([0, 1], put('a'), done(true)),
@@ -121,7 +121,7 @@ test('keys are judged apart, and a violation names its key, the longest order an
   });
 });
 
-test('without enough steps the verdict is open, and a violation of another key is still found', () => {
+test('is undecided when the step budget runs out, but still finds violations on other keys', () => {
   const stale = [
     op([0, 1], put('a'), done(true), 'other'),
     op([2, 3], get, value(null), 'other'),
@@ -137,7 +137,7 @@ test('without enough steps the verdict is open, and a violation of another key i
   });
 });
 
-test('long histories with many lost answers are put in order within a few steps each', () => {
+test('linearizes long histories with many lost responses in a few steps per operation', () => {
   for (let seed = 0; seed < 3; seed++) {
     const shape = { operations: 2000, concurrency: 6, lossRate: 0.1 };
     const history = randomHistory(new SeededRandom(seed), shape);
@@ -145,7 +145,7 @@ test('long histories with many lost answers are put in order within a few steps 
   }
 });
 
-test('a lie at the end of a long history is found although any lost answer might explain it', () => {
+test('finds a wrong result at the end of a long history with lost responses', () => {
   const shape = { operations: 1000, concurrency: 1, lossRate: 0.02 };
   const history = randomHistory(new SeededRandom(1), shape);
   const lie = op([2000, 2001], get, value('never written', 1_000_000));

@@ -1,20 +1,22 @@
 /**
- * Judges whether recorded operations can be put in one order, key by key, that respects time and explains every answer:
- * Wing and Gong's search with Lowe's memory of what has been tried.
+ * A per-key linearizability checker: Wing and Gong's search with Lowe's memoization.
  *
- * Operations of unknown outcome may take their place anywhere after their start or nowhere. There can be many of them,
- * so the search goes deep in the known operations first and spends as few unknown ones as it can: a failed attempt
- * then rules out all that had spent the same and more.
+ * An operation with an unknown outcome may take effect at any time after its start, or never. There can be
+ * many, so the search goes depth-first through known operations and uses as few unknown ones as possible. A
+ * failed attempt then prunes every equivalent attempt that uses a superset of its unknown operations.
  */
 
 import type { Operation } from './history.ts';
 
-/** What the operations act on, key by key. */
+/** The sequential specification of one key. */
 export interface Model<S, I, O> {
   initial(key: string): S;
-  /** all states possible after the operation; empty when output cannot come from this state; output undefined = unknown */
+  /**
+   * Returns all possible successor states, or none if the output is impossible. An undefined output is
+   * unknown.
+   */
   step(state: S, input: I, output: O | undefined): readonly S[];
-  /** Equal for states that behave alike from now on. */
+  /** Returns the same key for equivalent states. */
   stateKey(state: S): string;
   describe(op: Operation<I, O>): string;
 }
@@ -27,25 +29,25 @@ export type Verdict =
       /** The longest order found, and the operations that can't come next in it. */
       readonly text: string;
     }
-  /** The steps ran out before an order was found or ruled out. */
+  /** The step budget ran out before an order was found or ruled out. */
   | { readonly verdict: 'undecided'; readonly key: string };
 
 export interface CheckOptions {
-  /** How often the model may be asked for a step, for each key. Default: 5 million. */
+  /** The maximum number of model steps per key. Default: 5 million. */
   readonly maxSteps?: number;
 }
 
 const DEFAULT_MAX_STEPS = 5_000_000;
 /**
- * How many known operations further an attempt must be to be preferred although it has spent one unknown operation more.
- * Low, and a wrong turn among known ones is followed into all combinations of unknown ones; high, and much is tried
- * again before the one that really happened is.
+ * The priority penalty for using an unknown operation, in known operations. If it is too low, a wrong choice
+ * among known operations is explored with all combinations of unknown ones. If it is too high, the search
+ * backtracks far before it tries an unknown operation that did take effect.
  */
 const PRICE_OF_UNKNOWN = 8;
-/** Lines of the order that a violation shows; earlier ones are counted. */
+/** The number of trailing operations shown for a violation. */
 const SHOWN_OPERATIONS = 30;
 
-/** A violation of one key counts more than doubt about another. */
+/** A violation on any key takes precedence over an undecided result on another. */
 export function checkLinearizable<S, I, O>(
   model: Model<S, I, O>,
   operations: readonly Operation<I, O>[],
@@ -62,39 +64,42 @@ export function checkLinearizable<S, I, O>(
 }
 
 /**
- * An order of some operations, by the last of them and what came before. Known operations are numbered by their start:
- * all below `low` are in the order, and those in `ahead` (ascending, all above `low`).
+ * A partial linearization, stored as a linked list. Known operations are indexed by start time. It includes
+ * all below `low` and those in `ahead` (ascending, all above `low`).
  */
 interface Attempt<S> {
   readonly state: S;
   readonly low: number;
   readonly ahead: readonly number[];
-  /** Numbers of the unknown operations in the order, ascending. */
+  /** Indexes of the included unknown operations, ascending. */
   readonly spent: readonly number[];
   readonly before: Attempt<S> | undefined;
   readonly last: { readonly isKnown: boolean; readonly at: number } | undefined;
 }
 
-/** Attempts wait first to be continued by known operations, then by unknown ones. */
+/** A queued attempt. Each is extended first with known operations, then with unknown ones. */
 interface Waiting<S> {
   readonly attempt: Attempt<S>;
   readonly next: 'known' | 'unknown';
 }
 
 /**
- * Invariant: every order of operations that respects time either begins with an attempt in `#waiting`, or was found
- * impossible, or behaves like one that was tried and had spent no unknown operation that this one has not.
+ * Invariant: every order that respects real time either extends an attempt in `#waiting`, has been ruled out,
+ * or is equivalent to a tried attempt that used a subset of its unknown operations.
  */
 class Search<S, I, O> {
   readonly #model: Model<S, I, O>;
   readonly #key: string;
   readonly #known: readonly Operation<I, O>[];
   readonly #unknown: readonly Operation<I, O>[];
-  /** Of each unknown operation, the one before it that asks for the same, -1 for none. Only in this order are they spent. */
+  /**
+   * For each unknown operation, the previous one with the same input, or -1. Identical operations are used
+   * only in this order.
+   */
   readonly #twins: readonly number[];
-  /** By promise: known operations in the order, less the price of unknown ones. */
+  /** A bucket queue. The priority is the number of known operations minus the penalty for unknown ones. */
   readonly #waiting: Waiting<S>[][] = [];
-  /** What was spent by attempts that were alike otherwise. */
+  /** The sets of unknown operations used by earlier attempts, keyed by known operations and state. */
   readonly #tried = new Map<string, (readonly number[])[]>();
   #best: Attempt<S>;
   #stepsLeft: number;
@@ -148,7 +153,7 @@ class Search<S, I, O> {
       const twin = this.#twins[at] ?? -1;
       if (op.start > until || isSpent.has(at) || (twin >= 0 && !isSpent.has(twin))) return;
       for (const state of this.#step(attempt.state, op)) {
-        // Without an effect it may as well never have happened.
+        // An operation without effect is equivalent to one that never happened.
         if (this.#model.stateKey(state) === here) continue;
         this.#add({
           state,
@@ -163,8 +168,8 @@ class Search<S, I, O> {
   }
 
   /**
-   * The known operations that may come next: none that is still to come had ended when they started. What starts later
-   * than `until` can't come next.
+   * The known operations that may come next, because no remaining operation ended before they started. No
+   * operation that starts after `until` can come next.
    */
   #mayFollow({ low, ahead }: Attempt<S>): { readonly followers: readonly number[]; readonly until: number } {
     const followers: number[] = [];
@@ -206,7 +211,7 @@ class Search<S, I, O> {
     this.#waiting[promise]?.push({ attempt, next });
   }
 
-  /** The most promising one, among these the newest. */
+  /** Takes the newest attempt with the highest priority. */
   #take(): Waiting<S> | undefined {
     for (; this.#waiting.length > 0; this.#waiting.pop()) {
       const newest = this.#waiting.at(-1)?.pop();
@@ -270,7 +275,7 @@ function inserted(ascending: readonly number[], item: number): readonly number[]
   return at === -1 ? [...ascending, item] : ascending.toSpliced(at, 0, item);
 }
 
-/** Both ascending. */
+/** Both arrays must be sorted ascending. */
 function isSubset(small: readonly number[], large: readonly number[]): boolean {
   if (small.length > large.length) return false;
   let at = 0;

@@ -4,14 +4,14 @@ import { checkLocks, type Hold } from './locks.ts';
 
 const hold = (session: string, from: number, to: number, key = 'k'): Hold => ({ session, key, from, to });
 
-test('holds one after another, of the same session or of other keys are fine', () => {
+test('accepts sequential holds, and overlaps within a session or across keys', () => {
   expect(checkLocks([hold('s1', 0, 5), hold('s2', 5, 7), hold('s1', 8, 9)])).toEqual([]);
   expect(checkLocks([hold('s1', 0, 5), hold('s1', 3, 7)])).toEqual([]);
   expect(checkLocks([hold('s1', 0, 5), hold('s2', 3, 7, 'other')])).toEqual([]);
   expect(checkLocks([hold('s1', 0, 5), hold('s2', 4, 4), hold('s3', 4, 2)])).toEqual([]);
 });
 
-test('two sessions that hold one lock at a time are named', () => {
+test('reports two sessions that hold one lock at the same time', () => {
   expect(checkLocks([hold('s2', 4, 7), hold('s1', 0, 5)])).toEqual([
     { key: 'k', sessions: ['s1', 's2'], text: 'k: s2 held it from 4 to 7 while s1 held it from 0 to 5' },
   ]);

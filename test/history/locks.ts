@@ -1,14 +1,14 @@
-/** Judges who held which lock when: never two sessions at a time. */
+/** Checks the mutual exclusion of locks. */
 
-/** A time in which a session was certain to hold a lock. */
+/** An interval during which a session certainly held a lock. */
 export interface Hold {
   readonly session: string;
   readonly key: string;
-  /** When its holder had been told that it holds the lock. */
+  /** The time at which the acquire was acknowledged. */
   readonly from: number;
   /**
-   * The last time at which it can't have lost it: before it asked for the release, or for the end of its session, or
-   * before the earliest time at which the session may have ended without being asked to. Not after `from`: no hold.
+   * The last time at which the lock was certainly held: before the release or destroy request, and before the
+   * session's earliest possible expiry. The hold is empty if this is not after `from`.
    */
   readonly to: number;
 }
@@ -23,7 +23,7 @@ export interface LockViolation {
 export function checkLocks(holds: readonly Hold[]): LockViolation[] {
   const violations: LockViolation[] = [];
   for (const [key, ofKey] of Map.groupBy(holds, (hold) => hold.key)) {
-    // Of holds so far, the one that ends last, and the one that ends last among those of any other session.
+    // Track the latest-ending hold so far, and the latest-ending hold of any other session.
     let last: Hold | undefined;
     let lastOfAnother: Hold | undefined;
     const real = ofKey.filter(({ from, to }) => to > from).sort((a, b) => a.from - b.from || a.to - b.to);

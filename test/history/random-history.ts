@@ -1,4 +1,6 @@
-/** Random histories of one key, made by a store that does one thing after another: so they are linearizable, until changed. */
+/**
+ * Generates random histories of one key from a sequential store, so they are linearizable by construction.
+ */
 
 import type { Random } from '../../shared/env.ts';
 import { randomInt } from '../../shared/env.ts';
@@ -17,7 +19,7 @@ const KINDS: readonly KvInput['kind'][] = [
   'release',
 ];
 
-/** The rules of Consul's KV store for one key, written down a second time, without the model's uncertainty. */
+/** An independent, deterministic implementation of Consul's KV semantics for one key. */
 class ReferenceKey {
   #record: { value: string; modifyIndex: number; session: string | undefined } | undefined;
   #index = 10;
@@ -69,9 +71,9 @@ class ReferenceKey {
 
 export interface HistoryShape {
   readonly operations: number;
-  /** How many operations are under way at a time, about. */
+  /** The approximate number of concurrent operations. */
   readonly concurrency: number;
-  /** How likely an operation's answer is lost, 0 ≤ p ≤ 1; half of these never happened. */
+  /** The probability that a response is lost. Half of those operations never took effect. */
   readonly lossRate: number;
 }
 
@@ -97,7 +99,7 @@ export function randomHistory(random: Random, shape: HistoryShape): KvOperation[
   return history.sort((a, b) => a.start - b.start);
 }
 
-/** With one answer that is another one, at random; it may still be linearizable. */
+/** Corrupts one random output. The history may still be linearizable. */
 export function withOneLie(random: Random, history: readonly KvOperation[]): KvOperation[] {
   const answered = history.flatMap(({ output }, at) => (output === undefined ? [] : [at]));
   const at = answered[randomInt(random, Math.max(1, answered.length))];
