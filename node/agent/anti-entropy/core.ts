@@ -42,10 +42,10 @@ interface Item {
   readonly id: string;
   unit: Unit;
   /**
-   * `unverified`: restored, and possibly in the catalog already. `told`: in sync. `removed`: deleted locally,
+   * `unverified`: restored, and possibly in the catalog already. `removed`: deleted locally,
    * but not yet in the catalog.
    */
-  wish: 'unverified' | 'changed' | 'told' | 'removed' | 'refused';
+  wish: 'unverified' | 'changed' | 'synced' | 'removed' | 'refused';
   /** Incremented on each local change, so that a response for an older version is ignored. */
   version: number;
   /** The version in flight, or 0. */
@@ -79,12 +79,12 @@ export class SyncCore {
   readonly #underWay = new Map<Operation, { readonly unit: Unit; readonly items: readonly Item[] }>();
   /** Oldest first. */
   readonly #removed = new Set<Item>();
-  #node: 'unverified' | 'changed' | 'told' | 'sending' = 'unverified';
+  #node: 'unverified' | 'changed' | 'synced' | 'sending' = 'unverified';
   #nodeVersion = 1;
 
   /** The version of the node entry to include in the next registration, or 0 if it is in sync. */
   get nodeVersionToTell(): number {
-    return this.#node === 'told' ? 0 : this.#nodeVersion;
+    return this.#node === 'synced' ? 0 : this.#nodeVersion;
   }
 
   /** @param isNew false for a restored item, which is not sent before the next comparison */
@@ -214,8 +214,8 @@ export class SyncCore {
       this.#verified(this.#checks.get(id) ?? this.#check(id, wanted.ServiceID), isSame);
     }
     this.#removeUnknown(local, remote);
-    if (this.#node === 'unverified' || this.#node === 'told') {
-      if (options.nodeIsSame) this.#node = 'told';
+    if (this.#node === 'unverified' || this.#node === 'synced') {
+      if (options.nodeIsSame) this.#node = 'synced';
       else this.nodeChanged();
     }
     return tagsToAdopt;
@@ -236,7 +236,7 @@ export class SyncCore {
 
   #verified(item: Item, isSame: boolean): void {
     if (isPending(item)) return;
-    if (isSame) item.wish = 'told';
+    if (isSame) item.wish = 'synced';
     else this.#wish(item, 'changed');
   }
 
@@ -279,7 +279,7 @@ export class SyncCore {
 
   #known(item: Item): void {
     this.#removed.delete(item);
-    item.wish = 'told';
+    item.wish = 'synced';
     // Any operation in flight is now outdated.
     item.version++;
     tellWaiters(item);
@@ -294,7 +294,7 @@ export class SyncCore {
   /** Dropping a service also drops its checks. The results of their in-flight operations no longer matter. */
   #drop(item: Item): void {
     this.#removed.delete(item);
-    item.wish = 'told';
+    item.wish = 'synced';
     tellWaiters(item);
     const { checks, service } = item.unit;
     if (item === service) {
@@ -318,7 +318,7 @@ export class SyncCore {
   #settleNode(operation: Operation, outcome: Outcome, nodeVersion: number): void {
     if (nodeVersion === 0) return;
     const isRefused = operation.kind === 'update-node' && outcome !== 'failed';
-    if ((outcome === 'done' || isRefused) && nodeVersion === this.#nodeVersion) this.#node = 'told';
+    if ((outcome === 'done' || isRefused) && nodeVersion === this.#nodeVersion) this.#node = 'synced';
     else if (this.#node === 'sending') this.#node = 'changed';
   }
 
@@ -330,7 +330,7 @@ export class SyncCore {
     tellWaiters(item);
     if (outcome === 'failed') return;
     if (item.wish === 'removed') this.#drop(item);
-    else item.wish = outcome === 'refused' ? 'refused' : 'told';
+    else item.wish = outcome === 'refused' ? 'refused' : 'synced';
   }
 }
 
