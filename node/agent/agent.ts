@@ -402,7 +402,7 @@ function prepareTls(tls: AgentTls, next: Config, isUnasked: boolean, log: Logger
   const isOther = !tls.verifiesAs(next);
   if (isUnasked && isOther)
     log.warn(
-      "Changes to your configuration were detected that for security reasons cannot be automatically applied by 'auto_reload_config'. They take effect with the next reload that somebody asks for.",
+      "Changes to your configuration were detected that for security reasons cannot be automatically applied by 'auto_reload_config'. They take effect with the next manual reload.",
       { settings: 'verify_incoming, verify_outgoing, verify_server_hostname' },
     );
   try {

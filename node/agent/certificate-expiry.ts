@@ -11,7 +11,7 @@ const EXPIRY = defineMetric(
   'gauge',
   'agent.tls.cert.expiry',
   's',
-  'Until the first of the certificates that this agent uses ends.',
+  'Time until the earliest expiry among the certificates that this agent uses.',
 );
 
 /** Tells at once and then daily. @returns what ends it */
@@ -30,7 +30,7 @@ export function watchExpiry(tls: AgentTls, metrics: Metrics, clock: Clock, log: 
   let timer: Timer;
   const tell = () => {
     for (const { leftMs, ...which } of left()) {
-      if (leftMs <= 0) log.error('a certificate has expired: nobody believes it any more', which);
+      if (leftMs <= 0) log.error('a certificate has expired: peers will reject it', which);
       else if (leftMs < WARN_DAYS * DAY_MS)
         log.warn('a certificate expires soon', { ...which, days: Math.floor(leftMs / DAY_MS) });
     }

@@ -28,7 +28,7 @@ const MOST_PAGES = 1000;
 /** @throws Error `GET https://…: 403 Forbidden: …` */
 export async function ask(cloud: Cloud, request: Request, limitMs = LIMIT_MS): Promise<string> {
   const limit = new AbortController();
-  const timer = cloud.clock.setTimer(limitMs, () => limit.abort(new Error('no answer in time')));
+  const timer = cloud.clock.setTimer(limitMs, () => limit.abort(new Error('request timed out')));
   const { origin, pathname } = new URL(request.url);
   try {
     const response = await cloud.fetch(new Request(request, { signal: limit.signal }));
@@ -109,7 +109,7 @@ async function textOf({ body }: Answer): Promise<string> {
   let bytes = 0;
   for await (const chunk of body ?? []) {
     bytes += chunk.length;
-    if (bytes > MOST_BYTES) throw new Error(`an answer of more than ${MOST_BYTES} bytes`);
+    if (bytes > MOST_BYTES) throw new Error(`response exceeds ${MOST_BYTES} bytes`);
     chunks.push(chunk);
   }
   return Buffer.concat(chunks).toString();

@@ -59,7 +59,7 @@ const findInstances: Find = async (of, kind, send) => {
 const TASKS_AT_ONCE = 100;
 
 const findTasks: Find = async (of, kind, send) => {
-  if (kind !== 'private_v4') throw new Error(`addr_type=${kind}: tasks have private_v4`);
+  if (kind !== 'private_v4') throw new Error(`addr_type=${kind}: ECS tasks support only private_v4`);
   const call = async (action: string, body: object): Promise<unknown> => {
     const target = `AmazonEC2ContainerServiceV20141113.${action}`;
     const headers = { 'content-type': 'application/x-amz-json-1.1', 'x-amz-target': target };
@@ -163,7 +163,7 @@ async function keysOfRole(cloud: Cloud): Promise<Credentials> {
     textAt(answer, 'SecretAccessKey'),
     textAt(answer, 'Token'),
   );
-  if (keys === undefined) throw new Error('the role has no keys');
+  if (keys === undefined) throw new Error('the IAM role returned no credentials');
   return keys;
 }
 

@@ -46,7 +46,7 @@ function clusterFrom(file: string, env: NodeJS.ProcessEnv): Cluster {
   const path = file || env.KUBECONFIG?.split(':')[0] || join(env.HOME ?? homedir(), '.kube', 'config');
   if (file !== '' || existsSync(path)) return clusterOfFile(path);
   const { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port } = env;
-  if (!host || !port) throw new Error(`no ${path}, and this is no pod`);
+  if (!host || !port) throw new Error(`${path} not found, and the agent is not running in a pod`);
   const [token = '', ca = ''] = ['token', 'ca.crt'].map((name) => readFileSync(join(ACCOUNT, name), 'utf8'));
   return {
     url: `https://${joinHostPort(host, Number(port))}`,

@@ -18,7 +18,7 @@ const MOST_RECORDS = 10_000;
 
 export const findByMulticast: FindAgents = async (of, { clock, multicastDns = GROUP }) => {
   const name = nameFromText(`${of('service')}.${of('domain') || 'local'}`.replace(/\.?$/, '.'));
-  if (name === undefined) throw new Error(`${of('service')} is no name`);
+  if (name === undefined) throw new Error(`${of('service')} is not a valid DNS name`);
   const records: ResourceRecord[] = [];
   const socket = createSocket('udp4', (bytes) => {
     try {

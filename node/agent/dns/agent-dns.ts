@@ -23,14 +23,14 @@ const DOMAIN_TIME = defineMetric(
   'sample',
   'dns.domain_query',
   'ms',
-  'Time for a question about services or nodes.',
+  'Latency of DNS queries for services and nodes.',
 );
-const PTR_TIME = defineMetric('sample', 'dns.ptr_query', 'ms', 'Time for a question about an address.');
+const PTR_TIME = defineMetric('sample', 'dns.ptr_query', 'ms', 'Latency of reverse (PTR) DNS queries.');
 const STALE = defineMetric(
   'counter',
   'dns.stale_queries',
   'questions',
-  'Questions answered by a server that had not heard its leader for 5 seconds or longer.',
+  'DNS queries answered by a server whose last leader contact was more than 5 seconds ago.',
 );
 
 /**

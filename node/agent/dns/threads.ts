@@ -86,7 +86,7 @@ export async function openDnsThreads(config: DnsConfig, options: DnsThreadsOptio
           if (message.stale > 0) staleQueries.add(message.stale);
       }
     },
-    failed: (error) => log.error('a thread of the DNS server failed', { error: messageOf(error) }),
+    failed: (error) => log.error('DNS worker thread failed', { error: messageOf(error) }),
   });
   const logChanged = () => {
     const logLevel = levelNow();
@@ -127,7 +127,7 @@ function answerer({
   return async ({ args, name, ...options }, known) => {
     try {
       const endpoint = READS.get(name);
-      if (endpoint === undefined) throw new Error(`no read is called ${name}`);
+      if (endpoint === undefined) throw new Error(`unknown read endpoint ${name}`);
       const { consistency, datacenter, maxStaleMs = Number.POSITIVE_INFINITY } = options;
       const isHere = datacenter === '' && consistency === 'stale';
       const here = isHere ? await backend.readShared?.(endpoint, args, token()) : undefined;
