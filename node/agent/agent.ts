@@ -41,22 +41,25 @@ import { startTelemetrySinks } from './telemetry/sinks.ts';
 import { createAgentTokens, keptTokens } from './token-file.ts';
 import { loadUiAssets, uiFolder } from './ui-assets.ts';
 
-/** How long an agent that stops goes on for what it was asked before. */
+/** How long shutdown waits for in-flight HTTP requests. */
 const ANSWERS_MS = 1000;
 
 export interface AgentOptions {
   readonly config: Config;
   readonly env: Env;
-  /** `agent`. */
+  /** The `agent` logger. */
   readonly log: Logger;
   readonly monitor: MonitorSink;
   /** Reads flags and files again. @throws ConfigError */
   readonly reloadConfig: () => Config;
-  /** Takes up what a reload changes outside of the agent: log level and watches. @throws Error when a watch makes no sense */
+  /**
+   * Applies reloaded settings managed outside the agent: log level and watches. @throws Error for an invalid
+   * watch
+   */
   readonly onReloaded: (config: Config) => void;
-  /** The agent cannot go on; the process must end with code 1. */
+  /** Called on an unrecoverable error. The process must exit with code 1. */
   readonly onFatal: (error: Error) => void;
-  /** `PUT /v1/agent/leave` was called: leave, then end with code 0. */
+  /** Called on `PUT /v1/agent/leave`. The process must leave, then exit with code 0. */
   readonly onLeaveRequested: () => void;
 }
 
@@ -66,9 +69,9 @@ export interface Agent {
   start(): Promise<void>;
   leave(): Promise<void>;
   shutdown(): Promise<void>;
-  /** @param isUnasked nobody asked for it: what weakens or strengthens who is believed stays as it is */
+  /** @param isUnasked true for an automatic reload, which does not change TLS verification settings */
   reload(isUnasked?: boolean): Promise<void>;
-  /** Everything counted in the last minute, a line each. */
+  /** The metrics of the last minute, one per line. */
   metricsDump(): string;
 }
 
@@ -137,7 +140,7 @@ export function createAgent(options: AgentOptions): Agent {
         await pools.wan?.start();
         tellExposure(config, security, log);
         if (autoEncrypt !== undefined) {
-          // Gossip tells where the servers are, and needs no certificate.
+          // Join first: gossip discovers the servers and needs no certificate.
           for (const joiner of joiners) joiner.startRetrying(options.onFatal);
           await autoEncrypt.begin();
         }
@@ -176,8 +179,8 @@ export function createAgent(options: AgentOptions): Agent {
       remoteExec?.stop();
       for (const { protocol, ...where } of (http?.addresses ?? []).map(listenerFields))
         log.info('Stopping server', { protocol, ...where });
-      // Nobody new is listened to from here on. What is in progress needs the rest of the agent; only who asked it to leave
-      // is answered when all of it is free for the next.
+      // Stop accepting, and let in-flight requests finish while the rest of the agent still runs. A leave
+      // request is the exception: it completes only after all resources are released for a successor.
       const answered = http?.close();
       if (answered !== undefined)
         await until(env.clock, ANSWERS_MS, (happened) => {
@@ -236,7 +239,7 @@ export function createAgent(options: AgentOptions): Agent {
     local,
     monitor(level, receive) {
       const end = options.monitor.subscribe(level, receive);
-      // What threads would answer by themselves is to be logged from now on.
+      // Invalidate the worker caches, so that requests reach the main thread and are logged.
       standing?.endAll();
       dns?.logChanged();
       return end;
@@ -260,7 +263,7 @@ function ownNodeId(dataDir: string | undefined, configured: string, env: Env): s
   }
 }
 
-/** @throws DataDirInUseError. A file system on which nothing can be locked is only worth a warning */
+/** Only logs a warning if the file system does not support locking. @throws DataDirInUseError */
 async function takeDataDir(dataDir: string, env: Env, log: Logger): Promise<DataDirLock | undefined> {
   try {
     return await lockDataDir(dataDir, env);
@@ -296,7 +299,7 @@ export function createLocal(
     coordinate: config.disableCoordinates ? undefined : () => pools.lan.coordinate(),
   });
   tokens.subscribe(() => {
-    // The last resume compares everything.
+    // Resuming triggers a full sync.
     local.pauseSync();
     local.resumeSync();
   });
@@ -354,7 +357,7 @@ async function startHttp(
   return server;
 }
 
-/** Whether something wants to know of each request of the HTTP API. */
+/** Auditing, tracing and rate limiting must observe every request, which rules out worker caching. */
 function isEachSeen({ audit, requestLimits }: Config): boolean {
   return audit.enabled || isTracing() || requestLimits.mode !== 'disabled';
 }
@@ -363,16 +366,16 @@ function isTracing(): boolean {
   return (process.env.OTEL_EXPORTER_OTLP_ENDPOINT ?? '') !== '';
 }
 
-/** A quarter of a million questions a second. */
+/** Enough for about 250,000 queries per second. */
 const MOST_DNS_THREADS = 4;
-/** Of the threads that nobody asked for: each takes some 15 MB. */
+/** Cap on the automatic thread count. Each thread uses about 15 MB. */
 const MOST_HTTP_THREADS = 8;
 
 function threadsFor({ httpThreads, isServer }: Config): number {
   if (httpThreads >= 0) return httpThreads;
-  // Not every system lets threads listen at one address together.
+  // SO_REUSEPORT load balancing is not available on every platform.
   if (!isServer || process.platform !== 'linux') return 0;
-  // The first two cores are for what holds the state, its syncs and its garbage.
+  // Reserve two cores for the main thread, disk syncs and garbage collection.
   return Math.min(MOST_HTTP_THREADS, Math.max(0, availableParallelism() - 2));
 }
 
@@ -397,7 +400,10 @@ function listenAddresses({ httpAddresses, httpsAddresses, ports, unixSockets }: 
   return [...at(httpAddresses, ports.http, false), ...at(httpsAddresses, ports.https, true)];
 }
 
-/** Reads the files before anything else of a reload is done: when one is broken, all stays as it was. */
+/**
+ * Loads the TLS files before any other reload step, so that an invalid file leaves the configuration
+ * unchanged.
+ */
 function prepareTls(tls: AgentTls, next: Config, isUnasked: boolean, log: Logger): () => void {
   const isOther = !tls.verifiesAs(next);
   if (isUnasked && isOther)

@@ -1,4 +1,7 @@
-/** A client agent's certificate from the servers (`auto_encrypt.tls`): asked for at start, renewed in time, kept in memory. */
+/**
+ * `auto_encrypt.tls`: a client agent requests its certificate from the servers at startup, holds it in memory
+ * and renews it before expiry.
+ */
 
 import { generateKeyPair, X509Certificate } from 'node:crypto';
 import { promisify } from 'node:util';
@@ -23,14 +26,14 @@ export interface AutoEncryptOptions {
   readonly security: RpcSecurity;
   readonly tls: AgentTls;
   readonly env: Env;
-  /** `agent`. */
+  /** The `agent` logger. */
   readonly log: Logger;
-  /** Needs `node:write` for this agent's node where tokens count. */
+  /** With ACLs enabled, needs `node:write` on this agent's node. */
   readonly token: () => string;
 }
 
 export interface AutoEncrypt {
-  /** Resolves with the first certificate, however long that takes. Rejects when it is stopped before. */
+  /** Retries until the first certificate is issued. Rejects if stopped earlier. */
   begin(): Promise<void>;
   /** Renews early when the servers no longer trust the certificate: a restore or new servers bring another CA. */
   watchAuthority(backend: Backend): void;
@@ -64,7 +67,7 @@ export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
         failures = 0;
         current = { certificate: new X509Certificate(signed.cert), wait };
         const leftMs = current.certificate.validToDate.getTime() - env.clock.nowMs();
-        // Early enough for days without any server.
+        // Renew at about half the lifetime, which leaves time for a long server outage.
         pauseMs = leftMs * (0.4 + 0.2 * env.random.next());
       } catch (error) {
         log.error('No servers successfully responded to the auto-encrypt request', {
@@ -97,7 +100,7 @@ export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
   };
 }
 
-/** Gossip needs a moment, and knows better than the configuration where servers are. */
+/** Waits briefly for gossip to discover a server, which is more reliable than the configured addresses. */
 async function untilServerKnown({ env, lan }: AutoEncryptOptions, signal: AbortSignal): Promise<void> {
   const isKnown = Promise.withResolvers<void>();
   const unsubscribe = lan.subscribe(() => {
@@ -157,21 +160,24 @@ async function requestCertificate(
   throw failure;
 }
 
-/** Servers that gossip knows; until there are any, the hosts to join, which are taken for servers with the same ports. */
+/**
+ * The servers known from gossip. Until there are any, assumes that the join hosts are servers with this
+ * agent's ports.
+ */
 function serverAddresses({ datacenter, lanJoin, ports }: Config, lan: GossipPool): readonly string[] {
   const known = lan
     .members()
     .flatMap((member) => serverMember(member) ?? [])
     .filter((server) => server.status === 'alive' && server.datacenter === datacenter);
   if (known.length > 0) return known.map(({ address }) => address);
-  // Servers that a cloud tells of become known by joining them.
+  // Cloud auto-join servers are discovered through gossip after joining.
   const hosts = [...lanJoin.startJoin, ...lanJoin.retryJoin]
     .filter((address) => readDiscovery(address) === undefined)
     .map((address) => address.replace(/^.*\//, '').replace(/^\[(.*)\](?::\d+)?$|^([^:]*):\d+$/, '$1$2'));
   return [...new Set(hosts)].map((host) => joinHostPort(host, ports.server));
 }
 
-/** Has a server believe the certificates that it and its like have signed for client agents. @returns what ends it */
+/** Makes a server trust client certificates issued by the cluster's CA. @returns a stop function */
 export function believeSigned(backend: Backend, tls: AgentTls, env: Env): () => void {
   const ending = new AbortController();
   followRoots(backend, env, ending.signal, {

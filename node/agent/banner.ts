@@ -1,4 +1,4 @@
-/** What `agent` prints before its log starts. */
+/** The startup banner that `agent` prints before its log. */
 
 import { CONSUL_API_VERSION } from '../../shared/model/agent.ts';
 import type { Config } from '../config/config.ts';

@@ -7,7 +7,7 @@ import { createAuthority } from '../tls/certificate.ts';
 import { certificatesIn } from '../tls/credentials.ts';
 import { watchExpiry } from './certificate-expiry.ts';
 
-test('a certificate that ends within a month is told daily, and loudly when it is over', () => {
+test('warns daily in the last 30 days and logs an error after expiry', () => {
   const { clock } = simulatedEnv(1);
   const { cert } = createAuthority({ days: 32, nowMs: clock.nowMs(), permittedDomains: [] });
   const certificates = certificatesIn(cert).map((certificate) => ({

@@ -1,4 +1,4 @@
-/** Warns while there is time to renew certificates, and counts down for those who watch numbers. */
+/** Warns about expiring certificates and exports the remaining time as a gauge. */
 
 import type { Clock, Timer } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
@@ -14,7 +14,7 @@ const EXPIRY = defineMetric(
   'Time until the earliest expiry among the certificates that this agent uses.',
 );
 
-/** Tells at once and then daily. @returns what ends it */
+/** Checks immediately and then daily. @returns a stop function */
 export function watchExpiry(tls: AgentTls, metrics: Metrics, clock: Clock, log: Logger): () => void {
   const left = () =>
     tls.certificates().map(({ certificate, setting }) => ({

@@ -24,23 +24,22 @@ import type { Pools } from './pools.ts';
 import type { Stats } from './self.ts';
 import { snapshotStoreOf } from './snapshots/snapshot-store.ts';
 
-/** What differs between a server and a client behind the same agent. */
+/** The interface that hides the difference between server and client agents. */
 export interface Core {
   readonly backend: Backend;
   readonly snapshots: SnapshotAccess;
-  /** Who asks with which secret; valid after `start`. */
+  /** Resolves a token secret to its caller. Valid after `start`. */
   readonly callers: Callers;
   start(): Promise<void>;
-  /** Announces the departure and waits until it is known (bounded). */
+  /** Broadcasts the leave and waits a bounded time for it to propagate. */
   leave(): Promise<void>;
   stop(): Promise<void>;
-  /** Sections of `info` beyond those of every agent. */
+  /** The role-specific sections of `info`. */
   stats(): Stats;
-  /** Limits what this agent asks of servers; a server needs to ask none. */
+  /** Limits a client's RPC rate. Does nothing on a server. */
   setRpcRate(limit: RateLimit): void;
 }
 
-/** What an agent may ask of servers. */
 export function rpcRateLimit(config: Config): RateLimit {
   return { perSecond: config.rpcRate, burst: Math.max(1, config.rpcMaxBurst) };
 }
@@ -85,7 +84,9 @@ export function createServerCore(
   };
 }
 
-/** It takes a quarter of a second, in which a leader would miss its heartbeats. */
+/**
+ * Runs on a worker thread: generating a CA takes about 250 ms, long enough for a leader to miss heartbeats.
+ */
 async function newAuthority(spec: AuthoritySpec): Promise<Authority> {
   const [authority] = await once(startThread('../tls/authority-thread.ts', import.meta.url, spec), 'message');
   return authority as Authority;

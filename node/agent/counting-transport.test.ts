@@ -5,7 +5,7 @@ import { countingTransport } from './counting-transport.ts';
 
 const HERE = { host: '127.0.0.1', port: 1 };
 
-test('bytes of packets and streams, and connections, are counted and passed on', async () => {
+test('counts and forwards packets, stream bytes and connections', async () => {
   const seen: string[] = [];
   let listener: TransportListener | undefined;
   const stream: GossipStream = {

@@ -1,4 +1,4 @@
-/** A gossip transport that counts what goes through it, under memberlist's names. */
+/** A gossip transport wrapper that records traffic metrics under memberlist's names. */
 
 import { defineMetric, type Metrics } from '../../shared/metrics.ts';
 import type { GossipStream, GossipTransport } from '../gossip/transport.ts';
@@ -11,7 +11,7 @@ const ACCEPTED = counter('tcp.accept', 'connections', 'Gossip connections that o
 const CONNECTED = counter('tcp.connect', 'connections', 'Gossip connections that this agent opened.');
 const TCP_SENT = counter('tcp.sent', 'bytes', 'Gossip sent through connections.');
 
-/** Packets and what is written to streams count by their bytes, connections by one each. */
+/** Counts packet bytes, bytes written to streams, and connections. */
 export function countingTransport(inner: GossipTransport, metrics: Metrics): GossipTransport {
   const [udpSent, udpReceived] = [metrics.counter(UDP_SENT), metrics.counter(UDP_RECEIVED)];
   const [accepted, connected] = [metrics.counter(ACCEPTED), metrics.counter(CONNECTED)];

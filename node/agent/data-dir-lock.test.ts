@@ -1,4 +1,4 @@
-/** One agent per data directory: while the holder lives and not a moment longer. */
+/** The data directory lock is exclusive and lasts exactly as long as its holder. */
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -32,7 +32,7 @@ async function holder(directory: string) {
   return child;
 }
 
-test('is refused to the second, and free again after the release', async () => {
+test('rejects a second holder until the first releases', async () => {
   const first = await lockDataDir(dataDir, realEnv);
   expect(await isInUse(dataDir)).toBe(true);
   await expect(lockDataDir(dataDir, realEnv)).rejects.toThrow(DataDirInUseError);
@@ -58,7 +58,7 @@ test('is free at once when its holder was killed', async () => {
   await next.release();
 });
 
-test('of many who find a left-over, one gets it', async () => {
+test('exactly one of many contenders takes over a stale lock', async () => {
   const child = await holder(dataDir);
   child.kill('SIGKILL');
   await once(child, 'exit');
@@ -71,7 +71,7 @@ test('of many who find a left-over, one gets it', async () => {
 });
 
 test.runIf(process.platform === 'linux')(
-  'works in directories whose path no socket address could hold',
+  'works in a directory whose path exceeds the socket address limit',
   async () => {
     const deep = join(dataDir, 'd'.repeat(100), 'e'.repeat(100));
     mkdirSync(deep, { recursive: true });

@@ -1,11 +1,9 @@
 /**
- * One agent per data directory: a Unix socket `agent.lock.<token>` in it, on which the agent that has the directory
- * listens.
+ * Locks a data directory to one agent, which listens on a Unix socket `agent.lock.<token>` inside it.
  *
- * The kernel closes the listener with the process, kill -9 included, so that a socket which refuses connections is a
- * left-over and never in the way. Unlike a file with a process number this holds between containers that share a
- * volume, whose process numbers mean nothing to each other. Agents on different machines that share a network file
- * system are not kept apart.
+ * The kernel closes the listener when the process dies, even by SIGKILL, so a socket that refuses connections
+ * is stale. Unlike a PID file, this works between containers that share a volume but not a PID namespace. It
+ * does not protect a network file system shared by several machines.
  */
 
 import { createHash } from 'node:crypto';
@@ -27,19 +25,18 @@ import { join } from 'node:path';
 import { type Env, randomUuid, sleep } from '../../shared/env.ts';
 
 const PREFIX = 'agent.lock.';
-/** Longest path that a socket address holds on every system, its end mark included. */
+/** The portable limit on a socket path, including the NUL terminator. */
 const MAX_SOCKET_PATH = 104;
 const MAX_NAME = PREFIX.length + 36 + '.new'.length;
-/** How long somebody who wants the directory too has to say so, or to give way. */
+/** How long a contender has to respond or to yield. */
 const PATIENCE_MS = 2000;
 const POLL_MS = 10;
 
 export interface DataDirLock {
-  /** Lets the next agent have the directory. */
   release(): Promise<void>;
 }
 
-/** Another agent has the data directory. */
+/** Another agent holds the data directory lock. */
 export class DataDirInUseError extends Error {
   override readonly name = 'DataDirInUseError';
 
@@ -49,19 +46,19 @@ export class DataDirInUseError extends Error {
 }
 
 /**
- * What is behind a socket: it says the first two itself. Whoever is there and says nothing in time is taken to hold;
- * one that ends the conversation is about to go, or not, and must be asked again.
+ * The state of a lock socket. Its owner reports `held` or `wanted`. An owner that does not respond in time is
+ * assumed to hold the lock. One that disconnects without responding is `unclear` and is probed again.
  */
 type Standing = 'held' | 'wanted' | 'gone' | 'unclear';
 
 /**
- * Takes the directory for this process.
+ * Locks the directory for this process.
  *
- * Whoever wants it first shows a socket of its own and then looks for others, so that of two at least one sees the
- * other. Of those who want it at the same moment the lowest token gets it: higher ones give way, and it waits until
- * they have, or until one that looked earlier turns out to hold.
+ * Each contender creates its own socket before it looks for others, so of any two at least one sees the
+ * other. Among simultaneous contenders the lowest token wins. It waits until the higher ones yield, or until
+ * one that checked earlier turns out to hold the lock.
  *
- * @throws DataDirInUseError, or what the system says when no socket can be made there
+ * @throws DataDirInUseError, or the system error if a socket cannot be created
  */
 export async function lockDataDir(dataDir: string, env: Env): Promise<DataDirLock> {
   if (process.platform === 'win32') return lockWithPipe(dataDir);
@@ -82,7 +79,7 @@ export async function lockDataDir(dataDir: string, env: Env): Promise<DataDirLoc
   return { release };
 }
 
-/** Whether a running agent has the directory. */
+/** Whether a running agent holds the lock. */
 export async function isInUse(dataDir: string): Promise<boolean> {
   if (process.platform === 'win32') return (await standingOf(pipeName(dataDir), undefined)) !== 'gone';
   for (const name of locksIn(dataDir))
@@ -90,7 +87,7 @@ export async function isInUse(dataDir: string): Promise<boolean> {
   return false;
 }
 
-/** Resolves when no other is left that has the directory or may get it. */
+/** Resolves when no other process holds or contends for the lock. */
 async function passOthers(dataDir: string, own: string, env: Env): Promise<void> {
   const endMs = env.clock.monotonicMs() + PATIENCE_MS;
   for (;;) {
@@ -98,7 +95,7 @@ async function passOthers(dataDir: string, own: string, env: Env): Promise<void>
     for (const other of locksIn(dataDir)) {
       if (other === own) continue;
       const standing = await inPlace(dataDir, other, (path) => standingOf(path, env));
-      // Names are never used twice, so that what is removed here cannot be somebody else's by now.
+      // Names are never reused, so this cannot remove another process's live socket.
       if (standing === 'gone') rmSync(join(dataDir, other), { force: true });
       else if (standing === 'held' || (standing === 'wanted' && other < own))
         throw new DataDirInUseError(dataDir);
@@ -114,11 +111,14 @@ function locksIn(dataDir: string): string[] {
   return readdirSync(dataDir).filter((name) => name.startsWith(PREFIX) && !name.endsWith('.new'));
 }
 
-/** A socket gets its name only once it answers: one that refuses is a left-over for sure. */
+/**
+ * The socket gets its final name only once it is listening, so a refused connection always means a stale
+ * lock.
+ */
 async function show(dataDir: string, name: string, standing: () => string): Promise<Server> {
   const server = createServer((socket) => {
     socket.on('error', () => {});
-    // Nobody may hold the server open by holding the connection.
+    // Close the connection, so that a peer cannot keep the server open.
     socket.end(standing(), () => socket.destroy());
   });
   server.unref();
@@ -135,7 +135,7 @@ async function show(dataDir: string, name: string, standing: () => string): Prom
   return server;
 }
 
-/** @param env limits how long the other may take to answer; undefined when it is enough that somebody is there */
+/** @param env provides the response timeout. If undefined, any successful connection counts as `held`. */
 function standingOf(path: string, env: Env | undefined): Promise<Standing> {
   return new Promise((resolve) => {
     const socket = connect(path);
@@ -157,7 +157,7 @@ function standingOf(path: string, env: Env | undefined): Promise<Standing> {
   });
 }
 
-/** Nobody listens, or the name is gone. */
+/** The socket has no listener or no longer exists. */
 function isDead(error: Error): boolean {
   return 'code' in error && (error.code === 'ECONNREFUSED' || error.code === 'ENOENT');
 }

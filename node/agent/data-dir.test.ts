@@ -1,4 +1,4 @@
-/** What an operator reads when the data directory keeps an agent from starting. */
+/** Startup error messages for an unusable data directory. */
 
 import {
   mkdirSync,
@@ -25,7 +25,7 @@ afterEach(() => rmSync(root, { recursive: true, force: true }));
 const systemError = (code: string, syscall: string) =>
   Object.assign(new Error(`${code}: text, ${syscall}`), { code, syscall });
 
-test('a missing directory is made, a file in its place is refused in the words of Consul', () => {
+test("creates a missing directory and rejects a file with Consul's message", () => {
   ensureDataDir(join(root, 'a', 'b'));
   expect(readdirSync(root)).toEqual(['a']);
   const file = join(root, 'file');
@@ -34,7 +34,7 @@ test('a missing directory is made, a file in its place is refused in the words o
   expect(() => ensureDataDir(join(file, 'below'))).toThrow(`data_dir "${file}/below" is not a directory`);
 });
 
-test('a folder that can not be made is an error, not a wait', () => {
+test('fails instead of hanging when a directory cannot be created', () => {
   const link = join(root, 'link');
   symlinkSync(join(root, 'unplugged'), link);
   expect(() => ensureDataDir(join(link, 'below'))).toThrow('is not a directory');
@@ -46,13 +46,13 @@ test.each([
   ['EDQUOT', 'the disk quota is used up'],
   ['EROFS', 'its file system is read-only'],
   ['EACCES', 'the agent may not write there'],
-])('%s is put into words', (code, words) => {
+])('explains %s', (code, words) => {
   const { message } = startFailure('/data', systemError(code, 'write'));
   expect(message).toContain(`data_dir "/data" is not usable: ${words}`);
   expect(message).toContain(`(${code}: text, write)`);
 });
 
-test('what is not about files is left as it is', () => {
+test('passes through errors unrelated to files', () => {
   const port = systemError('EACCES', 'listen');
   expect(startFailure('/data', port)).toBe(port);
   const other = new Error('no quorum');
@@ -62,7 +62,7 @@ test('what is not about files is left as it is', () => {
   expect(startFailure('/data', 'text').message).toBe('text');
 });
 
-test('a node ID is written whole or not at all', () => {
+test('writes the node ID atomically', () => {
   const { random } = simulatedEnv(1);
   const id = resolveNodeId(root, '', random);
   expect(readdirSync(root)).toEqual(['node-id']);

@@ -1,4 +1,4 @@
-/** The data directory: made when missing, plain words when it cannot be used, and files that are whole or not there. */
+/** Data directory creation, readable startup errors and atomic file writes. */
 
 import { mkdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -14,8 +14,8 @@ export function ensureDataDir(dataDir: string): void {
 }
 
 /**
- * Makes a folder and those above it, where they are missing. `mkdir` with `recursive` never returns where nothing can be
- * made although the folder above is there: in `/proc`, and behind a link to nowhere.
+ * Creates a directory and its parents. A recursive `mkdir` can loop forever if the parent exists but creation
+ * fails, as in `/proc` or under a dangling symlink.
  */
 export function makeFolder(path: string, mode = 0o777): void {
   const isFolder = () => statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
@@ -24,12 +24,12 @@ export function makeFolder(path: string, mode = 0o777): void {
   try {
     mkdirSync(path, mode);
   } catch (error) {
-    // Somebody else may have been faster.
+    // Another process may have created it concurrently.
     if (!isFolder()) throw error;
   }
 }
 
-/** What keeps an agent from starting, by the system's error code; the rest is said as it came. */
+/** Explanations by system error code. Other errors pass through unchanged. */
 const REASONS: Readonly<Record<string, string>> = {
   ENOSPC: 'its disk is full. Nothing was lost: free some space and start again',
   EDQUOT: 'the disk quota is used up. Nothing was lost: free some space and start again',
@@ -40,7 +40,7 @@ const REASONS: Readonly<Record<string, string>> = {
   ENOTDIR: 'is not a directory',
 };
 
-/** The error of a start that failed, in plain words where it is one of the data directory. */
+/** Converts a data directory error during startup to a readable message. */
 export function startFailure(dataDir: string | undefined, error: unknown): Error {
   const failure = error instanceof Error ? error : new Error(String(error));
   const code = 'code' in failure ? String(failure.code) : '';
@@ -51,12 +51,15 @@ export function startFailure(dataDir: string | undefined, error: unknown): Error
   return new ConfigError(`data_dir ${name} is not usable: ${reason} (${failure.message})`);
 }
 
-/** A port that may not be bound is refused with the same codes. */
+/** Excludes bind errors, which use the same codes. */
 function isOfFiles(error: Error): boolean {
   return !('syscall' in error && (error.syscall === 'listen' || error.syscall === 'bind'));
 }
 
-/** Beside and renamed: a disk that is full, or a crash, must not leave half a file that blocks the next start. */
+/**
+ * Writes a temporary file and renames it, so that a full disk or a crash cannot leave a partial file that
+ * blocks startup.
+ */
 export function writeWhole(path: string, content: string): void {
   const beside = `${path}.tmp`;
   try {

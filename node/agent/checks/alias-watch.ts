@@ -1,4 +1,4 @@
-/** Keeps an alias check up to date with the service or node that it stands for. */
+/** Keeps an alias check in sync with its target service or node. */
 
 import type { Env, Timer } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
@@ -9,7 +9,7 @@ import { type Blocking, follow } from '../../rpc/follow.ts';
 import { type AliasTarget, aliasResult } from './alias.ts';
 import { type CheckResult, critical } from './types.ts';
 
-/** The agent's own services and checks, as an alias check needs to see them. */
+/** The view of local services and checks that alias checks need. */
 export interface LocalView {
   /** Checks of this service and of the node. */
   checksFor(serviceId: string): Iterable<HealthCheck>;
@@ -22,11 +22,11 @@ type Report = (result: CheckResult) => void;
 
 const MAX_SILENCE_MS = 60_000;
 const REMOTE_MAX_STALE_MS = 15_000;
-/** Failures in a row before they are reported. */
+/** Consecutive failures before an error is reported. */
 const REPORTED_ATTEMPTS = 2;
 const GATHER_MS = 50;
 
-/** Follows a service of this agent: at once when something changes, and once a minute in any case. @returns what stops it */
+/** Watches a local service, updating on every change and at least once a minute. @returns a stop function */
 export function watchLocalAlias(env: Env, target: AliasTarget, view: LocalView, report: Report): () => void {
   let isStopped = false;
   let isScheduled = false;
@@ -38,7 +38,7 @@ export function watchLocalAlias(env: Env, target: AliasTarget, view: LocalView, 
     timer = env.clock.setTimer(MAX_SILENCE_MS, update);
     report(aliasResult(target, view.checksFor(target.serviceId), view.hasService(target.serviceId)));
   };
-  // Changes of one turn are looked at once, and never within the change that is being told.
+  // A microtask coalesces changes and avoids re-entering the change notification.
   const schedule = () => {
     if (isScheduled) return;
     isScheduled = true;
@@ -61,7 +61,7 @@ export interface RemoteAliasOptions {
   readonly token: () => string;
 }
 
-/** Follows a service or node of the catalog by blocking queries. @returns what stops it */
+/** Watches a catalog service or node with blocking queries. @returns a stop function */
 export function watchRemoteAlias(options: RemoteAliasOptions, report: Report): () => void {
   const controller = new AbortController();
   void follow(options.env, controller.signal, {

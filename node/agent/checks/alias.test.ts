@@ -64,7 +64,7 @@ describe('an alias check', () => {
     expect(aliasResult(target, checks, exists)).toEqual(expected);
   });
 
-  it('of a node looks at its own checks only', () => {
+  it('of a node considers only node checks', () => {
     const node = { ...target, serviceId: '' };
     expect(aliasResult(node, [check('a', 'critical'), check('b', 'passing', '')], false).status).toBe(
       'passing',
@@ -73,7 +73,7 @@ describe('an alias check', () => {
 });
 
 describe('an alias of another node', () => {
-  it('follows the catalog, reports trouble from the second failure on, and recovers', async () => {
+  it('tracks the catalog, reports errors from the second failure, and recovers', async () => {
     const env = simulatedEnv(1);
     const backend = new FakeBackend();
     const results: string[] = [];

@@ -1,21 +1,21 @@
-/** What an alias check shows, given the checks of the node that it looks at. */
+/** Computes an alias check's result from the checks of its target. */
 
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
 import { type CheckResult, critical, passing } from './types.ts';
 
 export interface AliasTarget {
-  /** Node that the checks are of; for the message. */
+  /** The target node, used in the output. */
   readonly node: string;
-  /** '' looks at the checks of the node itself only. */
+  /** If empty, only node checks are considered. */
   readonly serviceId: string;
-  /** The alias check: never a reason for itself. */
+  /** The alias check's own ID, which is excluded from the result. */
   readonly ownCheckId: string;
 }
 
 /**
- * The worst of the node's own and the service's checks. Critical when the service does not exist.
+ * Returns the worst status of the node's and the service's checks, or critical if the service does not exist.
  *
- * @param checks all checks of the target's node, any order
+ * @param checks all checks of the target node, in any order
  */
 export function aliasResult(
   target: AliasTarget,

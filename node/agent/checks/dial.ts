@@ -1,13 +1,15 @@
-/** How checks connect: never to an address that the agent's owner has forbidden, whatever name or redirect leads there. */
+/**
+ * Opens connections for checks. Denied networks are enforced on the resolved address, so DNS and redirects
+ * cannot bypass them.
+ */
 
 import { type BlockList, connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { trustSystem } from '../../../shared/node/system-trust.ts';
 
-/** What TLS connections of checks use. */
 export interface TlsSettings {
   readonly rejectUnauthorized: boolean;
-  /** '' means the host of the address. */
+  /** If empty, the target host is used. */
   readonly serverName: string;
   readonly ca?: string | string[] | undefined;
   readonly cert?: string | undefined;
@@ -15,20 +17,20 @@ export interface TlsSettings {
 }
 
 export interface DialSettings {
-  /** Addresses that are forbidden. */
+  /** Addresses that checks must not connect to. */
   readonly denied?: BlockList | undefined;
-  /** undefined: in the clear. */
+  /** Undefined for a plaintext connection. */
   readonly tls?: TlsSettings | undefined;
 }
 
 export interface DialTarget extends DialSettings {
   readonly host: string;
   readonly port: number;
-  /** Protocols offered over TLS, the first preferred. */
+  /** ALPN protocols in order of preference. */
   readonly protocols?: readonly string[];
 }
 
-/** Failures are told by the socket, those of the connection below TLS too. */
+/** The returned socket emits all errors, including those of the TCP connection under TLS. */
 export function dial({ host, port, denied, tls, protocols = [] }: DialTarget): Socket {
   const socket = connect({ host, port, ...(denied === undefined ? {} : { blockList: denied }) });
   if (tls === undefined) return socket;

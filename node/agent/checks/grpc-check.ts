@@ -1,4 +1,4 @@
-/** gRPC checks: the standard health service answers SERVING. */
+/** gRPC checks, which pass when the standard health service reports SERVING. */
 
 import {
   type ClientHttp2Session,
@@ -140,7 +140,7 @@ function percentDecoded(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
-    // Not escaped properly: shown as it came.
+    // Show a malformed message undecoded.
     return text;
   }
 }

@@ -11,7 +11,7 @@ describe('the health request', () => {
   it('names the service', () => {
     expect(encodeHealthRequest('web')).toEqual(bytes('00 00000005 0a 03 776562'));
   });
-  it('takes long names', () => {
+  it('encodes long names', () => {
     const frame = encodeHealthRequest('x'.repeat(200));
     expect(frame.subarray(0, 8)).toEqual(bytes('00 000000cb 0a c801'));
   });

@@ -18,7 +18,7 @@ export function encodeHealthRequest(service: string): Uint8Array {
   return frame;
 }
 
-/** The status of a framed `HealthCheckResponse`; undefined when the bytes are not one. */
+/** Decodes the status of a framed `HealthCheckResponse`. Returns undefined if it is malformed. */
 export function decodeHealthResponse(frame: Uint8Array): ServingStatus | undefined {
   if (frame.length < FRAME_HEADER_BYTES || frame[0] !== 0) return undefined;
   const length = new DataView(frame.buffer, frame.byteOffset).getUint32(1);

@@ -42,7 +42,7 @@ describe('the status', () => {
     [304, 'Not Modified', 'critical'],
     [404, 'Not Found', 'critical'],
     [503, 'Service Unavailable', 'critical'],
-  ])('%i is told as %s and is %s', async (code, reason, status) => {
+  ])('%i %s is %s', async (code, reason, status) => {
     handle = (_request, response) =>
       response.writeHead(code).end(code === 204 || code === 304 ? undefined : 'body');
     const body = code === 204 || code === 304 ? '' : 'body';
@@ -53,10 +53,11 @@ describe('the status', () => {
   });
 });
 
-it('never connects to where it may not, whether told so by address, name or redirect', async () => {
+it('never connects to a denied address, directly, by name or by redirect', async () => {
   const forbidden = createServer((_request, response) => response.end('secret'));
   const port = await listenOnLoopback(forbidden);
-  // The server that redirects listens on 127.0.0.1 as well, so the other one is asked by another address of the host.
+  // The redirecting server also listens on 127.0.0.1, so the denied one is reached through another loopback
+  // address.
   const denied = new BlockList();
   denied.addAddress('127.0.0.9');
   handle = (_request, response) => response.writeHead(302, { Location: `http://127.0.0.9:${port}/` }).end();
@@ -117,7 +118,7 @@ describe('the request', () => {
     expect(output).toBe(`HTTP GET http://${target}/: 200 OK Output: 7 größe`);
   });
 
-  it('takes a redirect for the answer when told so', async () => {
+  it('uses the redirect response itself when redirects are disabled', async () => {
     handle = (_request, response) => response.writeHead(302, { location: '/b' }).end('moved');
     expect(await run(`http://${target}/a`, { followsRedirects: false })).toEqual({
       status: 'critical',
@@ -125,7 +126,7 @@ describe('the request', () => {
     });
   });
 
-  it('follows redirects and says what it asked first', async () => {
+  it('follows redirects and reports the original request', async () => {
     handle = (request, response) => {
       if (request.url === '/a') response.writeHead(302, { location: '/b' }).end('moved');
       else response.end(`${request.method} ${request.url}`);
@@ -170,7 +171,7 @@ describe('the output', () => {
     expect(output).toBe(`HTTP GET http://${target}/: 200 OK Output: aaend`);
   });
 
-  it('is what arrived when the body does not end in time', async () => {
+  it('is the partial body after a timeout', async () => {
     handle = (_request, response) => response.write('part');
     const { status, output } = await run(`http://${target}/`, { timeoutMs: 2_000 });
     expect(status).toBe('passing');
@@ -192,7 +193,7 @@ describe('failures', () => {
     expect(output).toMatch(/^Head "http:\/\/nowhere.invalid\/": dial tcp: lookup nowhere.invalid: /);
   });
 
-  it('no answer in time', async () => {
+  it('a timeout', async () => {
     handle = () => {};
     expect(await run(`http://${target}/slow`, { timeoutMs: 100 })).toEqual({
       status: 'critical',
@@ -200,12 +201,12 @@ describe('failures', () => {
     });
   });
 
-  it('hanging up without an answer', async () => {
+  it('a connection closed without a response', async () => {
     handle = (request) => request.socket.destroy();
     expect((await run(`http://${target}/`)).output).toBe(`Get "http://${target}/": EOF`);
   });
 
-  it('something that does not speak HTTP', async () => {
+  it('a non-HTTP response', async () => {
     const other = createTcpServer((socket) => socket.resume().end('hello\r\n\r\n'));
     const port = await listenOnLoopback(other);
     const result = await run(`http://127.0.0.1:${port}/`);
@@ -225,7 +226,7 @@ describe('failures', () => {
     expect(await run(url)).toEqual({ status: 'critical', output });
   });
 
-  it('a header that HTTP does not allow', async () => {
+  it('an invalid header', async () => {
     const result = await run(`http://${target}/`, { header: { 'bad name': ['x'] } });
     expect(result.status).toBe('critical');
     expect(result.output).toContain('bad name');
@@ -242,16 +243,16 @@ describe.skipIf(pair === undefined)('over TLS', () => {
   });
   afterEach(() => closed(tlsServer));
 
-  it('refuses an unknown authority', async () => {
+  it('rejects an unknown CA', async () => {
     expect((await run(url)).output).toBe(
       `Get "${url}": tls: failed to verify certificate: x509: certificate signed by unknown authority`,
     );
   });
-  it('skips verification when told to', async () => {
+  it('skips verification when configured', async () => {
     const result = await run(url, { tls: { rejectUnauthorized: false, serverName: '' } });
     expect(result.output).toBe(`HTTP GET ${url}: 200 OK Output: safe`);
   });
-  it('verifies against the given authority and server name', async () => {
+  it('verifies against the given CA and server name', async () => {
     const good = await run(url, { tls: { rejectUnauthorized: true, serverName: 'localhost', ca: cert } });
     expect(good.status).toBe('passing');
     const bad = await run(url, { tls: { rejectUnauthorized: true, serverName: 'other', ca: cert } });

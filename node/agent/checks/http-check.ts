@@ -15,10 +15,10 @@ export interface HttpCheckOptions {
   readonly url: string;
   /** '' means GET. */
   readonly method: string;
-  /** Several values become several lines. `Host` replaces the one of the URL. */
+  /** Each value becomes a header line. `Host` overrides the URL's host. */
   readonly header: Readonly<Record<string, readonly string[]>>;
   readonly body: string;
-  /** Otherwise a redirect is the answer. */
+  /** If false, the redirect response determines the status. */
   readonly followsRedirects: boolean;
   readonly timeoutMs: number;
   readonly outputMaxSize: number;
@@ -26,12 +26,12 @@ export interface HttpCheckOptions {
   readonly denied?: BlockList | undefined;
 }
 
-/** Go's client gives up after as many. */
+/** The same limit as Go's client. */
 const MAX_REDIRECTS = 10;
 
 interface Request {
   readonly url: URL;
-  /** As the user wrote it, or as the redirect resolved: what error texts name. */
+  /** The URL for error messages: as configured, or as given in the redirect. */
   readonly shownUrl: string;
   readonly method: string;
   readonly headers: Readonly<Record<string, string | string[]>>;
@@ -104,7 +104,7 @@ function send(
       path: url.pathname + url.search,
       method,
       headers,
-      // One connection for one probe: a kept connection would hide that the service stopped accepting.
+      // A new connection per probe: a reused one would hide that the service stopped accepting.
       createConnection: () => dial({ ...target, denied, tls: isTls ? tls : undefined }),
       signal,
     };
@@ -118,15 +118,18 @@ function send(
       return;
     }
     outgoing.once('response', resolve);
-    // Stays on: an error while the body is read surfaces here too and is the reader's to judge.
+    // Keep listening: errors during the body are also emitted here, and the body reader handles them.
     outgoing.on('error', reject);
-    // Node tells the length by itself only for methods that usually have a body.
+    // Node sets Content-Length automatically only for methods that usually have a body.
     if (body !== '') outgoing.setHeader('Content-Length', Buffer.byteLength(body));
     outgoing.end(body);
   });
 }
 
-/** What arrived before the end, a failure or the time limit: the status line has decided already. */
+/**
+ * Returns the body received so far, even after an error or timeout. Only the status code determines the
+ * result.
+ */
 function readBody(response: IncomingMessage, limitBytes: number): Promise<string> {
   return new Promise((resolve) => {
     const output = new OutputBuffer(limitBytes);
@@ -136,7 +139,7 @@ function readBody(response: IncomingMessage, limitBytes: number): Promise<string
   });
 }
 
-/** The next request when the answer sends us elsewhere, by the rules of Go's client. */
+/** Builds the request that follows a redirect, by the rules of Go's client. */
 function redirectTarget(request: Request, response: IncomingMessage): Request | undefined {
   const code = response.statusCode ?? 0;
   const location = response.headers.location;
@@ -155,7 +158,7 @@ function redirectTarget(request: Request, response: IncomingMessage): Request | 
   };
 }
 
-/** Credentials do not follow to another host. */
+/** Strips credentials on a redirect to another host. */
 function redirectHeaders(request: Request, to: URL): Request['headers'] {
   if (to.host === request.url.host) return request.headers;
   const secret = new Set(['authorization', 'cookie', 'www-authenticate', 'host']);

@@ -1,12 +1,12 @@
-/** One HTTP/2 connection for one probe: what gRPC and H2PING checks share. */
+/** Opens the per-probe HTTP/2 connection of gRPC and H2PING checks. */
 
 import { type ClientHttp2Session, connect } from 'node:http2';
 import { dialError, isDialError, joinHostPort, transportError } from '../../../shared/go-errors.ts';
 import { type DialTarget, dial } from './dial.ts';
 
 /**
- * Connects, or rejects with an `Error` whose message is Go's text for the failure. Without TLS by prior knowledge. The
- * caller destroys the session.
+ * Connects, using prior knowledge without TLS. Rejects with Go's error message. The caller must destroy the
+ * session.
  */
 export function openSession(target: DialTarget, signal: AbortSignal): Promise<ClientHttp2Session> {
   return new Promise((resolve, reject) => {
@@ -17,7 +17,7 @@ export function openSession(target: DialTarget, signal: AbortSignal): Promise<Cl
     const onAbort = () => session.destroy(new Error('context deadline exceeded'));
     signal.addEventListener('abort', onAbort, { once: true });
     session.once('connect', () => resolve(session));
-    // Stays on: a session that fails while streams are open reports both on them and here.
+    // Keep listening: a later session failure is emitted both here and on the open streams.
     session.on('error', (error) => reject(new Error(failureText(target, error), { cause: error })));
     session.once('close', () => {
       signal.removeEventListener('abort', onAbort);

@@ -22,7 +22,7 @@ describe('the kind of a check', () => {
   };
   const order = ['grpc', 'http', 'ttl', 'tcp', 'udp', 'h2ping', 'alias', 'docker', 'script'] as const;
 
-  it('is the first of Consul’s order that has its field', () => {
+  it("is the first in Consul's order whose field is set", () => {
     const fields: CheckDefinition = { ...all };
     const kinds: (string | undefined)[] = [];
     for (const key of Object.keys(all)) {
@@ -34,12 +34,12 @@ describe('the kind of a check', () => {
     expect(kinds).toEqual(order);
   });
 
-  it('is undefined for a definition without any', () => {
+  it('is undefined if no such field is set', () => {
     expect(checkKind(define({ Name: 'x' }))).toBeUndefined();
   });
 });
 
-describe('a kind that asks a program of the host', () => {
+describe('checks that run a host program', () => {
   let folder: string;
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), 'programs-'));
@@ -56,7 +56,7 @@ describe('a kind that asks a program of the host', () => {
     return createProbe({ ...definition, Interval: 1e9 }, settings)(new AbortController().signal);
   };
 
-  it('has systemd tell the state of a unit', async () => {
+  it("queries systemd for a unit's state", async () => {
     program(
       'systemctl',
       '[ "$*" = "is-active -- web.service" ] && echo active && exit 0\necho inactive; exit 3',
@@ -65,7 +65,7 @@ describe('a kind that asks a program of the host', () => {
     expect(await run({ OSService: 'db.service' })).toEqual({ status: 'critical', output: 'inactive\n' });
   });
 
-  it('has Docker run a command in a container, by a shell when one is named', async () => {
+  it('runs a command in a Docker container, through a shell if one is set', async () => {
     program('docker', '[ "$1 $2 $3" = "exec -- c1" ] || exit 9\nshift 3; "$@"');
     const check = { DockerContainerID: 'c1', ScriptArgs: ['sh', '-c', 'echo "two  words"; exit 1'] };
     const warning = { status: 'warning', output: 'two  words\n' };
@@ -75,7 +75,7 @@ describe('a kind that asks a program of the host', () => {
   });
 });
 
-describe('the soundness of a definition', () => {
+describe('definition validation', () => {
   const interval = 'Interval must be > 0 for Script, HTTP, H2PING, TCP, UDP or OSService checks';
   const ttl = 'TTL must be > 0 for TTL checks';
   const cases: readonly [Partial<CheckDefinition>, string | undefined][] = [

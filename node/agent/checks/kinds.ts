@@ -1,4 +1,4 @@
-/** The kinds of checks: what of a definition asks for each, how it is done, and whether a definition is sound. */
+/** Check kinds: how a definition selects one, how each is probed, and definition validation. */
 
 import type { BlockList } from 'node:net';
 import { NS_PER_MS } from '../../../shared/durations.ts';
@@ -19,13 +19,13 @@ const DEFAULT_TIMEOUT_MS = 10_000;
 const DEFAULT_SCRIPT_TIMEOUT_MS = 30_000;
 
 interface Kind {
-  /** Truthy for a definition that asks for it. */
+  /** Truthy if the definition selects this kind. */
   readonly asked: (definition: CheckDefinition) => unknown;
-  /** Of kinds that run by themselves at an interval. */
+  /** Set for kinds that the agent runs at an interval. */
   readonly probe?: (definition: CheckDefinition, settings: RunSettings) => CheckProbe;
 }
 
-/** The first one that is asked for counts, in Consul's order. Names are shown in the check's `Type`. */
+/** In Consul's order; the first match wins. The key becomes the check's `Type`. */
 const KINDS = {
   grpc: {
     asked: ({ GRPC }) => GRPC,
@@ -73,7 +73,7 @@ const KINDS = {
   },
   os_service: {
     asked: ({ OSService }) => OSService,
-    // Status 0 is active, anything above 1 is not; what it prints is the state.
+    // systemctl prints the state and exits with 0 if the unit is active, and above 1 if not.
     probe: ({ OSService: unit = '' }, settings) =>
       scriptCheck({ ...settings, args: ['systemctl', 'is-active', '--', unit] }),
   },
@@ -85,9 +85,9 @@ export interface ProbeSettings {
   readonly clock: Clock;
   /** The agent's limit, bytes; a definition can only lower it. */
   readonly outputMaxSize: number;
-  /** The agent's own material of now, when checks are to use it, and the name that they expect by default. */
+  /** The agent's current TLS material and default server name, if checks are configured to use them. */
   readonly tls: () => Partial<TlsSettings>;
-  /** Where checks may not connect. */
+  /** Addresses that checks must not connect to. */
   readonly denied?: BlockList | undefined;
 }
 
@@ -96,23 +96,25 @@ interface RunSettings extends Omit<ProbeSettings, 'tls'> {
   readonly tls: TlsSettings;
 }
 
-/** undefined when the definition asks for none. */
+/** Returns undefined if the definition selects no kind. */
 export function checkKind(definition: CheckDefinition): CheckKind | undefined {
   return Object.entries<Kind>(KINDS).find(([, { asked }]) => asked(definition))?.[0] as CheckKind | undefined;
 }
 
-/** Does it run by itself at an interval? */
+/** Whether the agent runs the check at an interval. */
 export function isProbed(definition: CheckDefinition): boolean {
   const kind = checkKind(definition);
   return kind !== undefined && 'probe' in KINDS[kind];
 }
 
-/** Runs a command, on this machine or in a container: needs the agent's permission. */
+/**
+ * Whether the check runs a command on the host or in a container, which requires script checks to be enabled.
+ */
 export function isScript({ ScriptArgs = [] }: CheckDefinition): boolean {
   return ScriptArgs.length > 0;
 }
 
-/** Of a check that `isProbed`. */
+/** Requires a definition for which `isProbed` is true. */
 export function createProbe(definition: CheckDefinition, settings: ProbeSettings): CheckProbe {
   const kind: Kind = KINDS[checkKind(definition) ?? 'ttl'];
   const { probe } = kind;
@@ -141,14 +143,14 @@ export function createProbe(definition: CheckDefinition, settings: ProbeSettings
   };
 }
 
-/** Bytes of output that a check keeps. */
+/** The check's effective output limit in bytes. */
 export function outputLimit({ OutputMaxSize = 0 }: CheckDefinition, agentLimit: number): number {
   return OutputMaxSize > 0 ? Math.min(OutputMaxSize, agentLimit) : agentLimit;
 }
 
 /**
- * Why a definition cannot be run, in Consul's words without any prefix; undefined when it is sound.
- * A definition without any kind counts as a TTL check without a TTL.
+ * Returns Consul's validation message without a prefix, or undefined for a valid definition. A definition
+ * without a kind is treated as a TTL check that lacks its TTL.
  */
 export function checkDefinitionProblem(definition: CheckDefinition): string | undefined {
   const { Interval = 0, TTL = 0, OutputMaxSize = 0 } = definition;

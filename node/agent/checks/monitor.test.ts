@@ -57,7 +57,7 @@ describe('probes', () => {
     expect(runs.length).toBeLessThanOrEqual(11);
   });
 
-  it('count before they change the status', async () => {
+  it('apply thresholds before changing the status', async () => {
     const statuses = [passing('1'), critical('2'), critical('3')];
     results = () => Promise.resolve(statuses[runs.length - 1] ?? passing('more'));
     monitor.watch('a', define({ TCP: 'x:1', Interval: 1e9, FailuresBeforeCritical: 2 }));
@@ -65,7 +65,7 @@ describe('probes', () => {
     expect(reports).toEqual(['a passing 1', 'a critical 3']);
   });
 
-  it('are aborted and not reported when the check goes', async () => {
+  it('are aborted and not reported when the check is removed', async () => {
     let aborted = false;
     results = (signal) =>
       new Promise((resolve) => {
@@ -91,7 +91,7 @@ describe('probes', () => {
     expect(reports).toEqual(['a critical bug']);
   });
 
-  it('end with the agent', async () => {
+  it('stop with the agent', async () => {
     monitor.watch('a', define({ TCP: 'x:1', Interval: 1e9 }));
     monitor.watch('t', define({ TTL: 1e9 }));
     monitor.stop();
@@ -124,7 +124,7 @@ describe('TTLs', () => {
     expect(expired).toEqual(['t']);
   });
 
-  it('are gone when the check becomes another kind', async () => {
+  it('are removed when the check changes kind', async () => {
     monitor.watch('t', define({ TTL: 500e6 }));
     monitor.watch('t', define({ TCP: 'x:1', Interval: 1e9 }));
     expect(monitor.hasTtl('t')).toBe(false);

@@ -1,4 +1,7 @@
-/** Runs the agent's checks: one timer for all of them, probes within a bound, results judged before they are told. */
+/**
+ * Runs the agent's checks on one shared timer, limits probe concurrency and applies thresholds to the
+ * results.
+ */
 
 import { formatDurationMs, NS_PER_MS } from '../../../shared/durations.ts';
 import type { Env, Timer } from '../../../shared/env.ts';
@@ -14,12 +17,12 @@ import { type CheckProbe, type CheckResult, critical } from './types.ts';
 export interface CheckMonitorOptions {
   readonly env: Env;
   readonly log: Logger;
-  /** Probes that may be under way at the same time, ≥ 1. */
+  /** Maximum number of concurrent probes, ≥ 1. */
   readonly maxRunning: number;
   readonly createProbe: (definition: CheckDefinition) => CheckProbe;
-  /** A result that counts; called also when nothing changed. */
+  /** Called for each result that meets its threshold, even if the status is unchanged. */
   readonly report: (checkId: string, result: CheckResult) => void;
-  /** A TTL passed without an update. */
+  /** Called when a TTL expires. */
   readonly expired: (checkId: string) => void;
 }
 
@@ -92,7 +95,9 @@ export function createCheckMonitor(options: CheckMonitorOptions): CheckMonitor {
     if (verdict.reported !== undefined) options.report(id, verdict.reported);
   }
 
-  /** Keeps the one timer at the earliest deadline. A later deadline leaves it: firing early is harmless. */
+  /**
+   * Sets the timer for the earliest deadline. The timer is never postponed, since firing early is harmless.
+   */
   function arm(): void {
     const dueMs = Math.min(
       schedule.nextDueMs() ?? Number.POSITIVE_INFINITY,

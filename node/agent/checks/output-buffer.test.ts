@@ -25,7 +25,7 @@ describe('the buffer of a probe', () => {
     expect(collected(6, 'abcdef').textWithHeading()).toBe('abcdef');
   });
 
-  it('shows half a character as a replacement', () => {
+  it('renders a split character as U+FFFD', () => {
     expect(collected(3, 'éé').text()).toBe('\u{FFFD}é');
   });
 });
@@ -34,14 +34,14 @@ describe('the output of a TTL update', () => {
   it('is kept up to the limit', () => {
     expect(cutTtlOutput('o'.repeat(4096), 4096)).toBe('o'.repeat(4096));
   });
-  it('is cut to its beginning, with a note', () => {
+  it('is truncated with a note', () => {
     expect(cutTtlOutput('o'.repeat(60), 50)).toBe(`${'o'.repeat(50)} ... (captured 50 of 60 bytes)`);
   });
   it('counts bytes, not characters', () => {
     expect(cutTtlOutput('ééé', 4)).toBe('éé ... (captured 4 of 6 bytes)');
     expect(cutTtlOutput('ééé', 6)).toBe('ééé');
   });
-  it('stays visible when the TTL passes', () => {
+  it('stays visible after the TTL expires', () => {
     expect(expiredTtlOutput('')).toBe('TTL expired');
     expect(expiredTtlOutput('alive')).toBe('TTL expired (last output before timeout follows): alive');
   });

@@ -1,11 +1,11 @@
-/** Keeps check output within its limit: the end of a stream for probes, the beginning of a text for TTL updates. */
+/** Limits check output: probes keep the tail, and TTL updates keep the head. */
 
 const decoder = new TextDecoder();
 
 /**
- * Collects bytes and keeps the last `limit` of them.
+ * A ring buffer of the last `limit` bytes, allocated on first use.
  *
- * Invariant: once full, `#next` is where the oldest kept byte lies; memory is at most `limit`, allocated on first use.
+ * Invariant: once full, `#next` is the position of the oldest byte.
  */
 export class OutputBuffer {
   readonly #limit: number;
@@ -18,7 +18,7 @@ export class OutputBuffer {
     this.#limit = Math.max(1, limit);
   }
 
-  /** Bytes written so far, kept or not. */
+  /** Total bytes written, including dropped ones. */
   get totalBytes(): number {
     return this.#total;
   }
@@ -37,7 +37,7 @@ export class OutputBuffer {
     this.#next = (this.#next + kept.length) % this.#limit;
   }
 
-  /** The kept bytes as text; a character cut in half shows as U+FFFD. */
+  /** Decodes the buffered bytes. A split character becomes U+FFFD. */
   text(): string {
     if (this.#ring === undefined) return '';
     if (!this.isCut) return decoder.decode(this.#ring.subarray(0, Math.min(this.#total, this.#limit)));
@@ -47,23 +47,23 @@ export class OutputBuffer {
     return decoder.decode(ordered);
   }
 
-  /** As `text`, with Consul's heading when something was dropped. Script checks show it this way. */
+  /** Like `text`, with Consul's truncation heading. Used by script checks. */
   textWithHeading(): string {
     if (!this.isCut) return this.text();
     return `Captured ${this.#limit} of ${this.#total} bytes\n...\n${this.text()}`;
   }
 }
 
-/** A TTL update's text, cut to its first `limit` bytes with Consul's note when longer. */
+/** Truncates a TTL update's output to `limit` bytes and appends Consul's note. */
 export function cutTtlOutput(output: string, limit: number): string {
-  // A character is at most three bytes of UTF-8 per UTF-16 unit: short texts need no encoding.
+  // A UTF-16 code unit takes at most three UTF-8 bytes, so short strings need not be encoded.
   if (output.length * 3 <= limit) return output;
   const bytes = new TextEncoder().encode(output);
   if (bytes.length <= limit) return output;
   return `${decoder.decode(bytes.subarray(0, limit))} ... (captured ${limit} of ${bytes.length} bytes)`;
 }
 
-/** What a check shows when its TTL has passed. */
+/** The output of a check whose TTL has expired. */
 export function expiredTtlOutput(lastOutput: string): string {
   return lastOutput === ''
     ? 'TTL expired'

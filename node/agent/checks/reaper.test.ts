@@ -20,7 +20,7 @@ describe('the reaper', () => {
     expect([...servicesToReap([check], now).keys()]).toEqual(expected);
   });
 
-  it('takes each service once', () => {
+  it('returns each service once', () => {
     const condemned = servicesToReap([candidate({ checkId: 'a' }), candidate({ checkId: 'b' })], 1e6);
     expect([...condemned]).toEqual([['web', 'a']]);
   });

@@ -1,24 +1,24 @@
-/** Which services go because a check of theirs has been critical for too long (`deregister_critical_service_after`). */
+/** Selects the services to deregister under `deregister_critical_service_after`. */
 
 export const REAP_INTERVAL_MS = 30_000;
 export const MIN_DEREGISTER_AFTER_MS = 60_000;
 
 export interface ReapCandidate {
   readonly checkId: string;
-  /** '' for a check of the node: never a reason. */
+  /** Empty for a node check, which never triggers deregistration. */
   readonly serviceId: string;
   /** Monotonic time of the report that made it critical; undefined while it is not. */
   readonly criticalSinceMs: number | undefined;
-  /** 0: never. */
+  /** 0 disables deregistration. */
   readonly deregisterAfterMs: number;
 }
 
-/** The wish, raised to the minimum; 0 stays 0. */
+/** Raises a configured delay to the minimum. 0 stays disabled. */
 export function deregisterAfterMs(wishedMs: number): number {
   return wishedMs <= 0 ? 0 : Math.max(wishedMs, MIN_DEREGISTER_AFTER_MS);
 }
 
-/** Each service once, with the first check that condemns it. */
+/** Maps each overdue service to the first check that triggered it. */
 export function servicesToReap(candidates: Iterable<ReapCandidate>, nowMs: number): Map<string, string> {
   const condemned = new Map<string, string>();
   for (const check of candidates) {

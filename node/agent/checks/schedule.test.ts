@@ -27,7 +27,7 @@ describe('the schedule', () => {
     expect(brief(schedule.step({ kind: 'finished', run: 1 }, 1000))).toEqual([]);
   });
 
-  it('holds checks back beyond the bound, first come first served', () => {
+  it('queues checks in FIFO order above the concurrency limit', () => {
     const schedule = new CheckSchedule(2);
     const starts = ['a', 'b', 'c', 'd'].flatMap((id) =>
       brief(schedule.step({ kind: 'add', id, intervalMs: 10, firstDelayMs: 0 }, 0)),
@@ -37,7 +37,7 @@ describe('the schedule', () => {
     expect(brief(schedule.step({ kind: 'finished', run: 1 }, 6))).toEqual(['start d#4']);
   });
 
-  it('cancels the run of a removed check and keeps its place until it ended', () => {
+  it("cancels a removed check's run and holds its slot until it finishes", () => {
     const schedule = new CheckSchedule(1);
     schedule.step({ kind: 'add', id: 'a', intervalMs: 10, firstDelayMs: 0 }, 0);
     schedule.step({ kind: 'add', id: 'b', intervalMs: 10, firstDelayMs: 0 }, 0);
@@ -46,7 +46,7 @@ describe('the schedule', () => {
     expect(schedule.nextDueMs()).toBeUndefined();
   });
 
-  it('starts a replaced check anew', () => {
+  it('restarts a replaced check', () => {
     const schedule = new CheckSchedule(10);
     schedule.step({ kind: 'add', id: 'a', intervalMs: 10, firstDelayMs: 0 }, 0);
     expect(brief(schedule.step({ kind: 'add', id: 'a', intervalMs: 50, firstDelayMs: 20 }, 5))).toEqual([
@@ -125,7 +125,7 @@ describe('TTL deadlines', () => {
     expect(ttls.step(5100)).toEqual(['a']);
   });
 
-  it('are forgotten with the check', () => {
+  it('are removed with the check', () => {
     const ttls = new TtlDeadlines();
     ttls.set('a', 100, 0);
     ttls.remove('a');
@@ -135,7 +135,7 @@ describe('TTL deadlines', () => {
     expect(ttls.step(1000)).toEqual([]);
   });
 
-  it('start anew when set again', () => {
+  it('restart when set again', () => {
     const ttls = new TtlDeadlines();
     ttls.set('a', 100, 0);
     ttls.set('a', 500, 50);

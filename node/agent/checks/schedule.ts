@@ -1,4 +1,7 @@
-/** When interval checks run: staggered first run, then each interval after completion, never overlapping, bounded in number. */
+/**
+ * Schedules interval checks: a staggered first run, then one interval after each completion, with bounded
+ * concurrency.
+ */
 
 import { DeadlineQueue } from '../../../shared/deadline-queue.ts';
 
@@ -11,7 +14,7 @@ export type ScheduleInput =
       readonly firstDelayMs: number;
     }
   | { readonly kind: 'remove'; readonly id: string }
-  /** The run that was started ended, also when it was cancelled. */
+  /** A run has finished or completed its cancellation. */
   | { readonly kind: 'finished'; readonly run: number }
   | { readonly kind: 'tick' };
 
@@ -23,13 +26,13 @@ export type ScheduleEffect =
 interface Entry {
   readonly id: string;
   readonly intervalMs: number;
-  /** Number of the run under way; 0 when none. */
+  /** The number of the current run, or 0. */
   run: number;
 }
 
 /**
- * Invariants: each live entry is in exactly one of `#due`, `#ready` and `#running`; at most `maxRunning` runs are
- * unfinished, cancelled ones included; entries that `#entries` no longer holds are dropped when they surface.
+ * Invariants: each live entry is in exactly one of `#due`, `#ready` and `#running`. At most `maxRunning` runs
+ * are unfinished, including cancelled ones. Entries removed from `#entries` are deleted lazily when dequeued.
  */
 export class CheckSchedule {
   readonly #maxRunning: number;
@@ -44,7 +47,7 @@ export class CheckSchedule {
     this.#maxRunning = Math.max(1, maxRunning);
   }
 
-  /** Applies one input and starts whatever may start now. */
+  /** Applies one input and starts the checks that are due. */
   step(input: ScheduleInput, nowMs: number): ScheduleEffect[] {
     const effects: ScheduleEffect[] = [];
     switch (input.kind) {
@@ -69,7 +72,7 @@ export class CheckSchedule {
     return effects;
   }
 
-  /** When a tick is needed next, in the terms of `nowMs`; undefined while nothing waits for time. */
+  /** The time of the next tick on the `nowMs` clock, or undefined if nothing is scheduled. */
   nextDueMs(): number | undefined {
     return this.#due.nextWantedMs((entry) => this.#isLive(entry));
   }

@@ -31,7 +31,7 @@ describe('a script', () => {
     expect((await run(sh('printf "%s" "$PATH"'))).output).toBe(process.env.PATH);
   });
 
-  it('keeps the end of a long output and says so', async () => {
+  it('keeps the tail of long output and notes the truncation', async () => {
     const { output } = await run(sh('printf aaaaaaaaaabbbbb'), 10_000, 6);
     expect(output).toBe('Captured 6 of 15 bytes\n...\nabbbbb');
   });
@@ -44,7 +44,7 @@ describe('a script', () => {
     expect((await run(['/no/such/file'])).output).toBe('fork/exec /no/such/file: no such file or directory');
   });
 
-  it('is killed at the time limit with everything it started', async () => {
+  it('is killed with its descendants on timeout', async () => {
     const result = await run(sh('echo started; sleep 600 & echo $!; sleep 600'), 300);
     expect(result.status).toBe('critical');
     const [first, blank, started, child] = result.output.split('\n');

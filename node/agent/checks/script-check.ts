@@ -17,7 +17,7 @@ export interface ScriptCheckOptions {
   readonly outputMaxSize: number;
 }
 
-/** How long a killed command may take to go before its run counts as ended all the same. */
+/** How long to wait for a killed command to exit before finishing the run anyway. */
 const KILL_GRACE_MS = 5_000;
 
 export function scriptCheck(options: ScriptCheckOptions): CheckProbe {
@@ -47,7 +47,7 @@ export function scriptCheck(options: ScriptCheckOptions): CheckProbe {
       const stop = () => {
         late = critical(timeoutText(options.timeoutMs, output));
         killGroup(child);
-        // Something that left the group may hold the pipes open: the command's own end is enough then.
+        // A descendant that left the process group may hold the pipes open, so do not wait for 'close'.
         child.once('exit', () => end(critical('')));
         options.clock.setTimer(KILL_GRACE_MS, () => end(critical('')));
       };

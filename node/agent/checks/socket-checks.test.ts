@@ -40,7 +40,7 @@ describe('TCP', () => {
     });
   });
 
-  it('names an address without a port', async () => {
+  it('reports an address without a port', async () => {
     expect((await run('web')).output).toBe('dial tcp: address web: missing port in address');
   });
 
@@ -64,7 +64,7 @@ describe.skipIf(pair === undefined)('TCP with TLS', () => {
   const tlsServer = () => createTlsServer(pair ?? {});
   const success = { status: 'passing', output: 'TCP+TLS connect ADDRESS: Success' };
 
-  it('wants a certificate that it can trust, for the right name', async () => {
+  it('requires a trusted certificate for the right name', async () => {
     expect(await run(tlsServer(), { ca: pair?.cert })).toEqual(success);
     expect(await run(tlsServer(), {})).toEqual({
       status: 'critical',
@@ -73,7 +73,7 @@ describe.skipIf(pair === undefined)('TCP with TLS', () => {
     expect((await run(tlsServer(), { ca: pair?.cert, serverName: 'db' })).status).toBe('critical');
   });
 
-  it('takes any when told so, but no listener without one', async () => {
+  it('accepts any certificate without verification, but still requires TLS', async () => {
     expect(await run(tlsServer(), { rejectUnauthorized: false })).toEqual(success);
     const plain = createTcpServer((socket) =>
       socket
@@ -84,7 +84,7 @@ describe.skipIf(pair === undefined)('TCP with TLS', () => {
     expect((await run(plain, { rejectUnauthorized: false })).status).toBe('critical');
   });
 
-  it('says so when the other end speaks no TLS', async () => {
+  it('reports a peer that does not use TLS', async () => {
     const plain = createTcpServer((socket) => {
       socket.on('error', () => {});
       socket.on('data', () => socket.end('HTTP/1.1 400 Bad Request\r\n\r\n'));
@@ -107,12 +107,12 @@ describe('UDP', () => {
     return new Promise((resolve) => socket.bind(0, '127.0.0.1', () => resolve(socket.address().port)));
   }
 
-  it('passes on an answer', async () => {
+  it('passes on a reply', async () => {
     const port = await udpServer(true);
     expect(await run(port)).toEqual({ status: 'passing', output: `UDP connect 127.0.0.1:${port}: Success` });
   });
 
-  it('passes on silence', async () => {
+  it('passes without a reply', async () => {
     expect((await run(await udpServer(false), 50)).status).toBe('passing');
   });
 
@@ -123,7 +123,7 @@ describe('UDP', () => {
   });
 });
 
-/** A health service that knows `web` (SERVING), `db` (NOT_SERVING) and itself. */
+/** A health service that reports on `web` (SERVING), `db` (NOT_SERVING) and the whole server. */
 function answerHealth(stream: ServerHttp2Stream): void {
   const chunks: Buffer[] = [];
   stream.on('error', () => {});
@@ -177,7 +177,7 @@ describe('gRPC', () => {
     expect(result).toEqual({ status, output: output.replace('TARGET', address) });
   });
 
-  it('ends when there is no answer in time', async () => {
+  it('times out without a response', async () => {
     const address = await healthServer(createServer());
     expect(await run(`${address}/silent`, 150)).toEqual({
       status: 'critical',
@@ -185,7 +185,7 @@ describe('gRPC', () => {
     });
   });
 
-  it('tells that nobody listens', async () => {
+  it('reports a refused connection', async () => {
     const port = await closedPort();
     expect(await run(`127.0.0.1:${port}`)).toEqual({
       status: 'critical',
@@ -193,7 +193,7 @@ describe('gRPC', () => {
     });
   });
 
-  it.skipIf(pair === undefined)('speaks TLS', async () => {
+  it.skipIf(pair === undefined)('supports TLS', async () => {
     const address = await healthServer(createSecureServer(pair ?? {}));
     const skip = { rejectUnauthorized: false, serverName: '' };
     expect((await run(address, 5_000, skip)).status).toBe('passing');
@@ -212,7 +212,7 @@ describe('H2PING', () => {
     expect(await run(address)).toEqual({ status: 'passing', output: 'HTTP2 ping was successful' });
   });
 
-  it('is critical when nobody listens', async () => {
+  it('is critical when the connection is refused', async () => {
     const port = await closedPort();
     expect((await run(`127.0.0.1:${port}`)).output).toBe(
       `Failed to dial to 127.0.0.1:${port}: dial tcp 127.0.0.1:${port}: connect: connection refused`,

@@ -1,4 +1,4 @@
-/** TCP checks: the address accepts a connection, and shows a good certificate where it has to. */
+/** TCP checks, which pass when a connection succeeds, including the TLS handshake if configured. */
 
 import type { Clock } from '../../../shared/env.ts';
 import {
@@ -12,7 +12,6 @@ import { type DialSettings, dial } from './dial.ts';
 import { startTimeLimit } from './time-limit.ts';
 import { type CheckProbe, type CheckResult, critical, passing } from './types.ts';
 
-/** Without TLS whoever listens will do. */
 export interface TcpCheckOptions extends DialSettings {
   readonly clock: Clock;
   /** `host:port`. */
@@ -38,7 +37,7 @@ export function tcpCheck(options: TcpCheckOptions): CheckProbe {
       socket.once(tls === undefined ? 'connect' : 'secureConnect', () =>
         end(passing(`${kind} connect ${options.address}: Success`)),
       );
-      // Stays on after the end: a late error without a listener would be uncaught.
+      // Keep listening after the result: a late error without a listener would be uncaught.
       socket.on('error', (error) =>
         end(
           critical(

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import type { CheckStatus } from '../../../shared/model/catalog.ts';
 import { initialCounters, judge } from './thresholds.ts';
 
-/** p, w, c are results; the answer has what was reported, and `-` where nothing was. */
+/** Feeds in results (p, w, c) and returns the reported statuses, with `-` for none. */
 function applied(results: string, success: number, failures: number, warnings?: number): string {
   const thresholds = {
     SuccessBeforePassing: success,

@@ -3,7 +3,10 @@
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import type { CheckResult } from './types.ts';
 
-/** How many consecutive passing or warning, and critical results it takes; 0 and 1 mean the first. */
+/**
+ * Consecutive results required for a status change. Warnings count as successes; 0 and 1 mean the first
+ * result.
+ */
 type Thresholds = Pick<
   CheckDefinition,
   'SuccessBeforePassing' | 'FailuresBeforeWarning' | 'FailuresBeforeCritical'
@@ -16,17 +19,17 @@ export interface Counters {
 
 export interface Verdict {
   readonly counters: Counters;
-  /** What is to be reported; undefined while it is too early to say. */
+  /** The result to report, or undefined until a threshold is reached. */
   readonly reported: CheckResult | undefined;
 }
 
-/** Full counters: the very first result applies whatever the thresholds are. */
+/** The counters start at their thresholds, so that the first result always applies. */
 export function initialCounters(thresholds: Thresholds): Counters {
   const { SuccessBeforePassing: successes = 0, FailuresBeforeCritical: failures = 0 } = thresholds;
   return { successes, failures };
 }
 
-/** Counts one result. A result of one class clears the counter of the other. */
+/** Counts one result. A success resets the failure counter and vice versa. */
 export function judge(counters: Counters, thresholds: Thresholds, result: CheckResult): Verdict {
   const { SuccessBeforePassing = 0, FailuresBeforeCritical = 0 } = thresholds;
   const { FailuresBeforeWarning = FailuresBeforeCritical } = thresholds;

@@ -1,11 +1,11 @@
-/** A limit on how long one probe may take. */
+/** The timeout of one probe. */
 
 import type { Clock } from '../../../shared/env.ts';
 
 export interface TimeLimit {
-  /** Aborts when the time is over or the outer signal aborts. */
+  /** Aborts on timeout or when the outer signal aborts. */
   readonly signal: AbortSignal;
-  /** The time ran out, rather than the probe being cancelled. */
+  /** Whether the probe timed out, as opposed to being cancelled. */
   readonly isOver: () => boolean;
   /** Stops the timer; call when the probe has ended. */
   readonly release: () => void;

@@ -1,4 +1,4 @@
-/** When TTL checks expire. */
+/** Tracks the expiry of TTL checks. */
 
 import { DeadlineQueue } from '../../../shared/deadline-queue.ts';
 
@@ -6,13 +6,13 @@ interface TtlEntry {
   readonly id: string;
   readonly ttlMs: number;
   expiresAtMs: number;
-  /** In the queue. An expired entry leaves it until the next renewal. */
+  /** Whether the entry is queued. An expired entry is not queued again until it is renewed. */
   isArmed: boolean;
 }
 
 /**
- * Invariant: an armed entry is in the queue once, at or before its deadline. A renewal only moves the deadline in the
- * entry, so that a heartbeat costs nothing there; it moves when it surfaces.
+ * Invariant: an armed entry is queued once, at or before its deadline. A renewal updates only the entry, so
+ * heartbeats do not touch the queue. The entry is requeued when its old deadline comes due.
  */
 export class TtlDeadlines {
   readonly #entries = new Map<string, TtlEntry>();
@@ -50,7 +50,7 @@ export class TtlDeadlines {
     this.#entries.delete(id);
   }
 
-  /** IDs whose TTL has passed since the last call; each is told once until renewed. */
+  /** Returns the IDs that expired since the last call, each once until renewed. */
   step(nowMs: number): string[] {
     const expired: string[] = [];
     for (const { item: entry } of this.#deadlines.takeDue(nowMs)) {

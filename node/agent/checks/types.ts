@@ -1,4 +1,4 @@
-/** What a probe answers and how one is run. */
+/** The probe interface and its result. */
 
 import type { CheckStatus } from '../../../shared/model/catalog.ts';
 
@@ -9,8 +9,8 @@ export interface CheckResult {
 }
 
 /**
- * Probes once. Ends by itself within the check's timeout (plus the time to clean up), never rejects, and ends soon
- * after `signal` aborts; what it answers then is not looked at.
+ * Runs one probe. Resolves within the check's timeout plus cleanup time and never rejects. After `signal`
+ * aborts it resolves promptly, and the result is ignored.
  */
 export type CheckProbe = (signal: AbortSignal) => Promise<CheckResult>;
 

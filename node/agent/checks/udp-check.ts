@@ -1,4 +1,4 @@
-/** UDP checks: an empty datagram is sent; any answer or silence passes, a refusal does not. */
+/** UDP checks send an empty datagram. A reply or a timeout passes; an ICMP error fails. */
 
 import { createSocket } from 'node:dgram';
 import { lookup } from 'node:dns/promises';
@@ -12,7 +12,7 @@ export interface UdpCheckOptions {
   readonly clock: Clock;
   /** `host:port`. */
   readonly address: string;
-  /** How long silence is listened to before it counts as success. */
+  /** How long to wait for an error before passing. */
   readonly timeoutMs: number;
   readonly denied?: BlockList | undefined;
 }
@@ -48,7 +48,7 @@ export function udpCheck(options: UdpCheckOptions): CheckProbe {
         end(success);
         return;
       }
-      // A connected socket is the only one that the kernel tells about an ICMP refusal.
+      // The kernel reports ICMP port-unreachable errors only to connected sockets.
       socket.connect(target.port, address.address, (error?: Error) => {
         if (error) fail(error);
         else if (isOpen) socket.send('', (sendError) => sendError && fail(sendError));

@@ -1,13 +1,13 @@
-/** Asking the API of a cloud, and taking from its answers what is needed of them. */
+/** Requests to cloud APIs, pagination and response parsing. */
 
 import type { Clock } from '../../../shared/env.ts';
 
-/** Where answers come from. */
+/** The dependencies of the providers. */
 export interface Cloud {
   readonly env: NodeJS.ProcessEnv;
   readonly clock: Clock;
   readonly fetch: (request: Request) => Promise<Answer>;
-  /** The group of multicast DNS, if it isn't the usual one. */
+  /** Overrides the standard mDNS multicast group. */
   readonly multicastDns?: { readonly address: string; readonly port: number };
 }
 
@@ -16,8 +16,8 @@ export interface Answer extends Pick<Response, 'ok' | 'status' | 'statusText'> {
 }
 
 /**
- * Resolves with addresses, each with a port where it isn't the pool's own.
- * @param of what the configuration says, by key; '' for nothing
+ * Resolves with addresses, which include a port only if it is not the pool's default.
+ * @param of returns a provider setting, or '' if it is unset
  */
 export type FindAgents = (of: (key: string) => string, cloud: Cloud) => Promise<string[]>;
 
@@ -49,12 +49,12 @@ export async function askJson(cloud: Cloud, url: string, init?: RequestInit): Pr
   return JSON.parse(await ask(cloud, new Request(url, init)));
 }
 
-/** A form, as OAuth wants it. */
+/** A URL-encoded POST for OAuth token endpoints. */
 export function form(fields: Readonly<Record<string, string>>): RequestInit {
   return { method: 'POST', body: new URLSearchParams(fields) };
 }
 
-/** The value at a path of keys, if it is there. */
+/** Returns the value at a key path, or undefined. */
 export function at(value: unknown, ...path: readonly string[]): unknown {
   return path.reduce<unknown>(
     (inner, key) => (typeof inner === 'object' && inner !== null ? Reflect.get(inner, key) : undefined),
@@ -74,7 +74,7 @@ export function listAt(value: unknown, ...path: readonly string[]): unknown[] {
 
 const ENTITIES: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" };
 
-/** What stands in each element of a name in XML, where that is text alone. */
+/** Returns the contents of all text-only XML elements with this name. */
 export function xmlTexts(xml: string, name: string): string[] {
   return Array.from(xml.matchAll(new RegExp(`<${name}>([^<]+)</`, 'g')), ([, text = '']) =>
     text.replace(/&(?:#(\d+)|#x([\da-f]+)|(\w+));/gi, (entity, decimal, hex, known) =>
@@ -86,9 +86,9 @@ export function xmlTexts(xml: string, name: string): string[] {
 }
 
 /**
- * Asks for page after page.
- * @param askFor gets what the page before says of the next; '' at first
- * @param next   takes that from a page; '' for the last one
+ * Fetches all pages.
+ * @param askFor fetches a page by its continuation token, which is '' for the first
+ * @param next extracts the next token from a page, or '' from the last
  */
 export async function everyPage<T>(
   askFor: (next: string) => Promise<T>,

@@ -1,4 +1,4 @@
-/** Amazon: instances of EC2 or tasks of ECS that carry a tag. */
+/** AWS provider: discovers EC2 instances or ECS tasks by tag. */
 
 import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -26,7 +26,7 @@ export const findOnAws: FindAgents = async (of, cloud) => {
 type Send = (body: string, headers?: Readonly<Record<string, string>>) => Promise<string>;
 type Find = (of: (key: string) => string, kind: string, send: Send) => Promise<string[]>;
 
-/** What to look for in an instance. */
+/** The XML element for each `addr_type`. */
 const ADDRESSES: Readonly<Record<string, string>> = {
   private_v4: 'privateIpAddress',
   public_v4: 'ipAddress',
@@ -55,7 +55,7 @@ const findInstances: Find = async (of, kind, send) => {
   });
 };
 
-/** Most tasks that one call describes. */
+/** The limit of one DescribeTasks call. */
 const TASKS_AT_ONCE = 100;
 
 const findTasks: Find = async (of, kind, send) => {
@@ -109,7 +109,7 @@ interface Credentials {
   readonly sessionToken?: string;
 }
 
-/** In the order in which Amazon's own programs look: what is given, the environment, the file, the machine's role. */
+/** Uses the AWS SDK's order: explicit settings, environment, shared credentials file, IAM role. */
 export async function credentials(of: (key: string) => string, cloud: Cloud): Promise<Credentials> {
   const { env } = cloud;
   const given = keysFrom(of('access_key_id'), of('secret_access_key'), of('session_token'));
@@ -132,7 +132,7 @@ function keysOfFile(env: NodeJS.ProcessEnv): Credentials | undefined {
   try {
     text = readFileSync(path, 'utf8');
   } catch {
-    // Most machines have none.
+    // The file is optional.
     return undefined;
   }
   const profile = `\n${text}`
@@ -142,7 +142,7 @@ function keysOfFile(env: NodeJS.ProcessEnv): Credentials | undefined {
   return keysFrom(keys.aws_access_key_id, keys.aws_secret_access_key, keys.aws_session_token);
 }
 
-/** Of the container, if it has one of its own, else of the machine. */
+/** Credentials of the container's role, or else of the instance's role. */
 async function keysOfRole(cloud: Cloud): Promise<Credentials> {
   const { env } = cloud;
   const relative = env.AWS_CONTAINER_CREDENTIALS_RELATIVE_URI;
@@ -169,7 +169,7 @@ async function keysOfRole(cloud: Cloud): Promise<Credentials> {
 
 export const ownRegion = (cloud: Cloud) => ofMachine(cloud, 'meta-data/placement/region');
 
-/** From the machine's metadata service, version 2. */
+/** Reads from the instance metadata service (IMDSv2). */
 async function ofMachine(cloud: Cloud, path: string): Promise<string> {
   const base = cloud.env.AWS_EC2_METADATA_SERVICE_ENDPOINT || 'http://169.254.169.254';
   const headers = { 'x-aws-ec2-metadata-token-ttl-seconds': '60' };

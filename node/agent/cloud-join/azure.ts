@@ -1,10 +1,10 @@
-/** Microsoft: network interfaces that carry a tag, or those of a scale set. */
+/** Azure provider: discovers network interfaces by tag or by VM scale set. */
 
 import { askJson, type Cloud, everyPage, type FindAgents, form, listAt, textAt } from './ask.ts';
 
 const MANAGEMENT = 'https://management.azure.com';
 const INTERFACES_VERSION = '2023-09-01';
-/** The newest that lists the interfaces of a scale set. */
+/** The latest API version that lists the interfaces of a scale set. */
 const SCALE_SET_VERSION = '2018-10-01';
 
 export const findOnAzure: FindAgents = async (of, cloud) => {
@@ -35,7 +35,7 @@ export const findOnAzure: FindAgents = async (of, cloud) => {
     .filter(Boolean);
 };
 
-/** By the credentials that are given, or those that the machine has. */
+/** Gets an access token with the client credentials, or else with the VM's managed identity. */
 async function tokenFor(of: (key: string) => string, cloud: Cloud): Promise<string> {
   const { env } = cloud;
   const tenant = of('tenant_id') || env.ARM_TENANT_ID || env.AZURE_TENANT_ID;

@@ -1,4 +1,4 @@
-/** Finding agents at clouds, played by servers of the test's own: requests go to them by a real connection. */
+/** Tests cloud auto-join against local fake servers over real connections. */
 
 import { generateKeyPairSync, verify } from 'node:crypto';
 import { createSocket } from 'node:dgram';
@@ -35,7 +35,7 @@ interface Asked {
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
 }
 
-/** @param answers by the beginning of what is asked; anything else is 404 */
+/** @param answers keyed by request prefix; other requests get a 404 */
 async function cloud(
   answers: Readonly<Record<string, string | object | ((asked: Asked) => string | object)>>,
   env: NodeJS.ProcessEnv = {},
@@ -77,7 +77,7 @@ const twoPages = ({ body }: Asked) =>
     ? `<r>${instance('10.0.0.2', '52.0.0.2', '2600::2')}</r>`
     : `<r>${instance('10.0.0.1', '52.0.0.1', '2600::1')}<nextToken>more</nextToken></r>`;
 
-test('aws: running instances with the tag, page after page, signed with the keys given', async () => {
+test('aws: pages through running tagged instances with signed requests', async () => {
   const ec2 = await cloud({ 'POST ec2.eu-west-1.amazonaws.com/': twoPages });
   const config =
     'provider=aws region=eu-west-1 tag_key=consul tag_value="a b" access_key_id=K secret_access_key=S';
@@ -97,7 +97,7 @@ test('aws: running instances with the tag, page after page, signed with the keys
   await expect(find(`${config} addr_type=x`, ec2)).rejects.toThrow('aws: addr_type=x: want private_v4,');
 });
 
-test("aws: region and keys of the machine's role, when nothing else has any", async () => {
+test("aws: falls back to the instance's region and role credentials", async () => {
   const metadata = '169.254.169.254/latest';
   const machine = await cloud({
     [`PUT ${metadata}/api/token`]: 'session',
@@ -163,7 +163,7 @@ const INSTANCES = {
   },
 };
 
-test('gce: instances with the tag, for a service account that signs for itself', async () => {
+test('gce: finds tagged instances with a service account key', async () => {
   const compute = await cloud({
     'POST oauth2.googleapis.com/token': ({ body }) => {
       const [head, claims, signature = ''] = (new URLSearchParams(body).get('assertion') ?? '').split('.');
@@ -189,7 +189,7 @@ test('gce: instances with the tag, for a service account that signs for itself',
   expect(await find(`${config} zone_pattern=us-.*`, compute)).toEqual(['10.0.0.1']);
 });
 
-test("gce: the machine's own project and account", async () => {
+test("gce: falls back to the instance's project and service account", async () => {
   const metadata = 'GET metadata.google.internal/computeMetadata/v1';
   const machine = await cloud({
     [`${metadata}/project/project-id`]: 'p2',
@@ -205,7 +205,7 @@ const nic = (ip: string, consul: string) => ({
   properties: { ipConfigurations: [{ properties: { privateIPAddress: ip } }] },
 });
 
-test('azure: network interfaces with the tag, by a secret or by the identity of the machine', async () => {
+test('azure: finds tagged interfaces with a client secret or a managed identity', async () => {
   const azure = await cloud({
     'POST login.microsoftonline.com/T/oauth2/v2.0/token': { access_token: 'secret' },
     'GET 169.254.169.254/metadata/identity/oauth2/token': { access_token: 'machine' },
@@ -232,7 +232,7 @@ test('azure: network interfaces with the tag, by a secret or by the identity of 
   );
 });
 
-test('k8s: ready pods, by the address and port that they name, over TLS', async () => {
+test('k8s: finds ready pods and their annotated ports over TLS', async () => {
   const pod = (podIP: string, port?: string, ready = 'True') => ({
     metadata: { annotations: port === undefined ? {} : { 'hashicorp/consul-auto-join-port': port } },
     spec: { containers: [{ ports: [{ name: 'serf', containerPort: 8301, hostPort: 9301 }] }] },
@@ -283,7 +283,7 @@ test('k8s: ready pods, by the address and port that they name, over TLS', async 
   await expect(find('provider=k8s', kubernetes)).rejects.toThrow('/.kube/config, and this is no pod');
 });
 
-test('mdns: who answers for the service', async () => {
+test('mdns: finds the responders for a service', async () => {
   const responder = createSocket('udp4', (query, { port, address }) => {
     responder.send(mdnsAnswer(query), port, address);
   });
@@ -297,7 +297,7 @@ test('mdns: who answers for the service', async () => {
   expect(await find(`${config} domain=other`, network)).toEqual([]);
 });
 
-/** PTR to an instance, its SRV, and both addresses of the host; without the question, as RFC 6762 has it. */
+/** Builds the PTR, SRV, A and AAAA records of an instance, without a question section (RFC 6762). */
 function mdnsAnswer(query: Buffer): Buffer {
   const wire = (name: string) => Buffer.from(nameFromText(name)?.wire ?? []);
   const record = (owner: string, type: number, data: Buffer) => {
@@ -319,7 +319,7 @@ function mdnsAnswer(query: Buffer): Buffer {
   ]);
 }
 
-test('a cloud that refuses is quoted', async () => {
+test("includes the cloud API's error message", async () => {
   const google = await cloud({});
   await expect(find('provider=gce tag_value=x project_name=p', google)).rejects.toThrow(
     'gce: GET http://metadata.google.internal/computeMetadata/v1/instance/service-accounts/default/token: 404 Not Found: unknown',

@@ -1,4 +1,4 @@
-/** Finds agents to join by what a cloud, a cluster or the local network tells of itself. */
+/** Cloud auto-join: discovers agents through a cloud API, Kubernetes or mDNS. */
 
 import type { Discovery, Provider } from '../../config/discovery.ts';
 import type { Cloud, FindAgents } from './ask.ts';

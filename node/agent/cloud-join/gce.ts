@@ -1,4 +1,4 @@
-/** Google: instances of a project that carry a network tag. */
+/** GCE provider: discovers a project's instances by network tag. */
 
 import { createSign } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
@@ -29,7 +29,10 @@ export const findOnGoogle: FindAgents = async (of, cloud) => {
     .filter(Boolean);
 };
 
-/** From the file that is named, or one where Google's own programs look; undefined for the machine's own account. */
+/**
+ * Reads the given file or the Application Default Credentials. Undefined selects the instance's service
+ * account.
+ */
 function credentialsFrom(file: string, env: NodeJS.ProcessEnv): unknown {
   const named = file || env.GOOGLE_APPLICATION_CREDENTIALS;
   const usual = join(env.HOME ?? homedir(), '.config', 'gcloud', 'application_default_credentials.json');
@@ -62,7 +65,7 @@ async function tokenFor(credentials: unknown, cloud: Cloud): Promise<string> {
   }
 }
 
-/** What a service account shows to get a token (RFC 7523). */
+/** The signed JWT that a service account exchanges for an access token (RFC 7523). */
 function assertionOf(of: (key: string) => string, audience: string, nowSeconds: number): string {
   const claims = {
     iss: of('client_email'),

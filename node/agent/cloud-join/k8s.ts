@@ -1,4 +1,4 @@
-/** Kubernetes: running pods that labels select. */
+/** Kubernetes provider: discovers ready pods by label and field selectors. */
 
 import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -41,7 +41,7 @@ interface Cluster {
   readonly rejectUnauthorized: boolean;
 }
 
-/** From the file that is named, the one in the usual place, or what every pod finds. */
+/** Uses the given kubeconfig, the default kubeconfig, or the in-cluster service account. */
 function clusterFrom(file: string, env: NodeJS.ProcessEnv): Cluster {
   const path = file || env.KUBECONFIG?.split(':')[0] || join(env.HOME ?? homedir(), '.kube', 'config');
   if (file !== '' || existsSync(path)) return clusterOfFile(path);
@@ -70,7 +70,7 @@ function clusterOfFile(path: string): Cluster {
   if (url === '') throw new Error(`${path} names no server for its current context`);
   const odd = ['exec', 'auth-provider', 'username'].find((key) => at(user, key) !== undefined);
   if (odd !== undefined) throw new Error(`${path} has a user with ${odd}: want a token or a certificate`);
-  /** Beside the text itself there may be the name of a file. */
+  /** Reads a value that is given inline as base64 or as a file path. */
   const contentOf = (of: unknown, key: string) => {
     const inline = textAt(of, `${key}-data`);
     if (inline !== '') return Buffer.from(inline, 'base64').toString();
@@ -93,7 +93,7 @@ function isReady(pod: unknown): boolean {
   return textAt(pod, 'status', 'phase') === 'Running' && !listAt(pod, 'status', 'conditions').some(isUnready);
 }
 
-/** A pod may say in an annotation by which port it is joined: a number, or the name of one of its ports. */
+/** An annotation may specify the join port, by number or by container port name. */
 function addressOf(pod: unknown, isHost: boolean): string[] {
   const ip = textAt(pod, 'status', isHost ? 'hostIP' : 'podIP');
   const wanted = textAt(pod, 'metadata', 'annotations', PORT_ANNOTATION);

@@ -1,4 +1,4 @@
-/** The local network: who answers for a service by multicast DNS (RFC 6762). */
+/** mDNS provider: discovers a service's responders on the local network (RFC 6762). */
 
 import { createSocket } from 'node:dgram';
 import { decodeMessage, type ResourceRecord } from '../../../shared/dns/message.ts';
@@ -12,7 +12,7 @@ import { formatIp } from '../../../shared/ip.ts';
 import type { FindAgents } from './ask.ts';
 
 const GROUP = { address: '224.0.0.251', port: 5353 };
-/** Asks that answers come to who asked, not to all. */
+/** The QU bit, which requests unicast responses. */
 const UNICAST_ANSWER = 0x8000;
 const MOST_RECORDS = 10_000;
 
@@ -25,7 +25,7 @@ export const findByMulticast: FindAgents = async (of, { clock, multicastDns = GR
       const { answers, additional } = decodeMessage(bytes);
       if (records.length < MOST_RECORDS) records.push(...answers, ...additional);
     } catch {
-      // Anybody on the network can send anything; the others' answers count.
+      // Any host on the network can send malformed packets, so ignore them.
     }
   });
   try {
@@ -51,8 +51,8 @@ export const findByMulticast: FindAgents = async (of, { clock, multicastDns = GR
 const isWanted = (given: string) => !/^(?:0|f|false)$/i.test(given);
 
 /**
- * From the service to its instances, from each to its port and host, and on to the host's address.
- * @param types of addresses, the best first
+ * Follows PTR records to SRV records and then to addresses.
+ * @param types address record types in order of preference
  */
 function agentsIn(records: readonly ResourceRecord[], service: Name, types: readonly number[]): string[] {
   const instances = records.flatMap(({ owner, rdata }) =>

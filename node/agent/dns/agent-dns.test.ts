@@ -20,7 +20,7 @@ afterEach(async () => {
   for (const each of opened.splice(0).toReversed()) await each.close();
 });
 
-/** A server whose DNS two threads answer. */
+/** Starts a server with two DNS workers. */
 async function start(changes: Partial<Config> = {}) {
   const cluster = new TestCluster();
   opened.push({ close: () => cluster.stop() });
@@ -64,7 +64,7 @@ async function start(changes: Partial<Config> = {}) {
           },
         ),
       ),
-    /** From a port of its own each time, so that one thread or the other answers. */
+    /** Uses a new source port each time, to spread queries over the workers. */
     ask: async (name: string) => {
       const { answers, rcode } = plainAnswer(await exchange(port, buildQuery(name, 'A')));
       return answers.length === 0 ? rcode : answers.join();
@@ -81,8 +81,8 @@ function exchange(port: number, query: Uint8Array): Promise<Uint8Array> {
   return answered.promise.finally(() => socket.close());
 }
 
-describe('threads that answer DNS', () => {
-  test('know of a change as soon as it is acknowledged', async () => {
+describe('DNS worker threads', () => {
+  test('see a change as soon as it is acknowledged', async () => {
     const { ask, register } = await start();
     expect(await ask('web.service.consul')).toBe('NXDOMAIN');
     for (let i = 1; i <= 30; i++) {
@@ -93,7 +93,7 @@ describe('threads that answer DNS', () => {
     expect(await ask('web.service.dc9.consul')).toBe('NXDOMAIN');
   });
 
-  test('ask the main one no more at once than it answers beside its other work', async () => {
+  test('limit their concurrent requests to the main thread', async () => {
     const [port = 0] = await freePorts(1);
     const config = {
       ...DEFAULT_CONFIG,
@@ -132,7 +132,7 @@ describe('threads that answer DNS', () => {
     expect(asked).toBe(100);
   });
 
-  test('leave services to the main one that are too large for them', async () => {
+  test('delegate oversized services to the main thread', async () => {
     const { ask, metrics, register } = await start();
     const meta = Object.fromEntries(Array.from({ length: 60 }, (_, i) => [`k${i}`, 'x'.repeat(500)]));
     for (let i = 1; i <= 12; i++) {
@@ -144,7 +144,7 @@ describe('threads that answer DNS', () => {
     );
   });
 
-  test('see what the token of the agent lets them see', async () => {
+  test("apply the ACLs of the agent's token", async () => {
     const tokens = { ...DEFAULT_CONFIG.acl.tokens, initialManagement: 'root' };
     const acl = { ...DEFAULT_CONFIG.acl, enabled: true, defaultPolicy: 'deny' as const, tokens };
     const { ask, register, shown, standing } = await start({ acl });
@@ -155,7 +155,7 @@ describe('threads that answer DNS', () => {
     expect(await ask('web.service.consul')).toContain('10.0.0.1');
   });
 
-  test('take up other settings, are counted, and log what is wanted', async () => {
+  test('apply reloaded settings, report metrics and follow the log level', async () => {
     const { ask, config, dns, logged, metrics, register, shown } = await start();
     await register('web', '10.0.0.1');
     dns.reload({ ...config, dns: { ...config.dns, serviceTtlMs: { web: 7000 } } });
@@ -168,7 +168,7 @@ describe('threads that answer DNS', () => {
     }, 'a line about a question');
   });
 
-  test('find out that somebody else has the address', async () => {
+  test('detect an address that is already in use', async () => {
     const { open, port } = await start();
     await expect(open()).rejects.toThrow(`udp 127.0.0.1:${port}: bind: address already in use`);
   });

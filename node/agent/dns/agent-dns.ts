@@ -1,4 +1,4 @@
-/** The agent's DNS server and what a reload changes of it. */
+/** Starts and reloads the agent's DNS server. */
 
 import type { DnsConfig } from '../../../shared/dns/config.ts';
 import type { Env } from '../../../shared/env.ts';
@@ -12,9 +12,9 @@ import { createAgentResolver } from './agent-resolver.ts';
 import { type DnsThreads, openDnsThreads } from './threads.ts';
 
 export interface AgentDns {
-  /** Takes `dns_config` and `recursors` of another configuration; names and addresses stay as they were. */
+  /** Applies new `dns_config` and `recursors`. Domains and listen addresses do not change. */
   reload(next: Config): void;
-  /** Something more or less is logged. */
+  /** Call when the effective log level has changed. */
   logChanged(): void;
   close(): Promise<void>;
 }
@@ -34,8 +34,8 @@ const STALE = defineMetric(
 );
 
 /**
- * @param threads that answer over UDP instead of this one, and where they see what stands; undefined: none
- * @returns undefined when the port is off
+ * @param threads the UDP workers and their cache invalidation state; undefined serves UDP on the main thread
+ * @returns undefined if the DNS port is disabled
  */
 export async function startAgentDns(
   config: Config,
@@ -66,7 +66,8 @@ export async function startAgentDns(
   });
   let others: DnsThreads | undefined;
   if (threads !== undefined) {
-    // Threads share their addresses, which would hide that somebody else has them. Now it is known that nobody does.
+    // Workers bind with SO_REUSEPORT, which could hide a conflict. The exclusive bind above has ruled one
+    // out.
     await server.closeUdp();
     const { addresses } = server;
     try {

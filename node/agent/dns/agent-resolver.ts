@@ -1,4 +1,4 @@
-/** What answers an agent's DNS questions, on whichever thread. */
+/** Builds the agent's DNS resolver, for the main thread or a worker. */
 
 import type { DnsConfig } from '../../../shared/dns/config.ts';
 import { createResolver, type DnsResolver } from '../../../shared/dns/resolver.ts';
@@ -11,11 +11,11 @@ import { createDnsLookups } from './lookups.ts';
 
 export interface AgentResolverOptions {
   readonly backend: Pick<Backend, 'read' | 'readLocal'>;
-  /** With which servers are asked. */
+  /** The ACL token for catalog reads. */
   readonly token: () => string;
   readonly env: Env;
   readonly log: Logger;
-  /** How long questions took, ms. */
+  /** Query latencies in milliseconds. */
   readonly times: { readonly domain: Pick<Sample, 'add'>; readonly ptr: Pick<Sample, 'add'> };
   readonly staleQueries: Pick<Counter, 'add'>;
 }

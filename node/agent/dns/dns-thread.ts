@@ -1,4 +1,4 @@
-/** A thread that answers DNS over UDP as the main one would, which it asks only for what it does not know. */
+/** A worker that serves DNS over UDP and calls the main thread only on a cache miss. */
 
 import { parentPort, workerData } from 'node:worker_threads';
 import type { DnsResolver } from '../../../shared/dns/resolver.ts';
@@ -13,7 +13,7 @@ import { KeptReads } from './kept-reads.ts';
 import type { DnsTask, Failure, Found, FromDns, ToDns, TooLong } from './messages.ts';
 
 const TELL_MS = 1000;
-/** Records on their way to the log; with more, this thread waits as the main one would for its output. */
+/** Limit on pending log records. Above it the worker blocks, as the main thread would on its output. */
 const MOST_UNWRITTEN = 1024;
 
 const { clock } = realEnv;
@@ -44,7 +44,7 @@ const log = createLogger(
 
 type Asking = Extract<FromDns, { kind: 'question' | 'message' }>;
 
-/** What is asked of the main thread at once: all that it is told comes before its other work. */
+/** Limit on concurrent requests to the main thread, which handles worker messages ahead of its other work. */
 const MOST_ASKED = 32;
 let underWay = 0;
 const unasked: Asking[] = [];
@@ -136,5 +136,5 @@ async function run(): Promise<void> {
   tell({ kind: 'listening' });
 }
 
-// A failure ends the thread, and the main one hears of it.
+// A rejection terminates the worker, which the main thread detects.
 void run();

@@ -10,7 +10,7 @@ import type { Failure, Found, TooLong } from './messages.ts';
 const STALE: ReadOptions = { datacenter: '', token: '', consistency: 'stale', maxStaleMs: 1000 };
 const ARGS = { address: '10.0.0.1' };
 
-/** The main thread answers when the test says so. */
+/** Sets up a cache whose main thread responds on the test's command. */
 function start() {
   let nowMs = 5000;
   const standing = new Standing(() => nowMs);
@@ -38,13 +38,13 @@ function start() {
     known: () => reads.readLocal(catalogServiceAtAddress, ARGS)?.value,
     contact: () => reads.readLocal(catalogServiceAtAddress, ARGS)?.meta.lastContactMs,
     read: async (options = STALE) => (await reads.read(catalogServiceAtAddress, ARGS, options)).value,
-    /** Until everything has been asked that can be. */
+    /** Waits until all pending requests have been issued. */
     settle: () => new Promise((resolve) => setImmediate(resolve)),
   };
 }
 
-describe('what a thread has read', () => {
-  test('is left to others for a while when it is too long', async () => {
+describe("a worker's read result", () => {
+  test('is delegated for a while if it is too large', async () => {
     const { advance, asked, found, known, read, settle } = start();
     const first = read();
     await settle();
@@ -61,7 +61,7 @@ describe('what a thread has read', () => {
     expect(await later).toBe('web');
   });
 
-  test('is there for as long as it stands, however old the last contact', async () => {
+  test('stays cached while valid, regardless of the last leader contact', async () => {
     const { advance, asked, contact, found, known, read, settle, standing } = start();
     const mark = standing.begin() ?? 0;
     expect(known()).toBeUndefined();
@@ -83,7 +83,7 @@ describe('what a thread has read', () => {
     expect(known()).toBeUndefined();
   });
 
-  test('is not there again without terms, nor when they were over before the answer came', async () => {
+  test('is not reused if it is uncacheable or was invalidated in flight', async () => {
     const { asked, found, known, read, settle, standing } = start();
     const mark = standing.begin() ?? 0;
     for (const answer of [() => found('a', 1), () => found('a', 1, mark)]) {
@@ -96,7 +96,7 @@ describe('what a thread has read', () => {
     }
   });
 
-  test('is shared by those who asked before, and by later ones only while it stands', async () => {
+  test('is shared with earlier callers, and with later ones only while valid', async () => {
     const { asked, found, read, settle, standing } = start();
     const mark = standing.begin() ?? 0;
     const early = [read(), read()];
@@ -120,7 +120,7 @@ describe('what a thread has read', () => {
     expect([await first, await second, asked.length]).toEqual(['last', 'last', 3]);
   });
 
-  test('fails as the main thread did, for nobody else', async () => {
+  test("propagates the main thread's error only to its own caller", async () => {
     const { asked, found, read, settle } = start();
     const failing = read();
     await settle();

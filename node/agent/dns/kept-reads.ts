@@ -1,4 +1,4 @@
-/** What a thread has read of the cluster's state: given again for as long as it stands, else asked of the main thread. */
+/** A DNS worker's cache of state reads. Misses and invalidated entries are fetched from the main thread. */
 
 import { PassedOn } from '../../../shared/dns/lookups.ts';
 import type { Clock } from '../../../shared/env.ts';
@@ -10,9 +10,9 @@ import type { StandingView, Stands } from '../../rpc/standing.ts';
 import type { Failure, Found, Question, TooLong } from './messages.ts';
 
 const MAX_VALUES = 8192;
-/** Of their texts; in memory a value takes several times as much. */
+/** Limit on serialized size. Parsed values use several times as much memory. */
 const MAX_BYTES = 8 << 20;
-/** What was too long for this thread is so for such a time. */
+/** How long an oversized read is delegated to the main thread before it is tried again. */
 const TOO_LONG_MS = 10_000;
 
 interface Kept {
@@ -20,23 +20,23 @@ interface Kept {
   readonly meta: ReadMeta;
   readonly version: number;
   readonly bytes: number;
-  /** undefined: it was for one question only. */
+  /** Undefined if the value is not cacheable. */
   readonly stands: Stands | undefined;
 }
 
 type Ask = (question: Question, version: number) => Promise<Found | Failure | TooLong>;
 
-/** The part of a `Backend` that DNS needs. Throws `PassedOn` where it would have to keep too much. */
+/** The part of `Backend` that DNS needs. Throws `PassedOn` if a result is too large to cache. */
 export class KeptReads implements Pick<Backend, 'read' | 'readLocal'> {
   readonly #standing: StandingView;
   readonly #clock: Clock;
   readonly #ask: Ask;
   readonly #values = new Newest<Kept>(MAX_VALUES, MAX_BYTES);
-  /** Until when. */
+  /** Oversized reads, with the time until which each is delegated. */
   readonly #tooLong = new Newest<{ readonly bytes: number; readonly untilMs: number }>(MAX_VALUES, MAX_BYTES);
   readonly #underWay = new Map<string, Promise<Kept>>();
 
-  /** @param ask the main thread; `version` is that of the value which is here, 0: there is none */
+  /** @param ask reads from the main thread; `version` is that of the cached value, or 0 */
   constructor(standing: StandingView, clock: Clock, ask: Ask) {
     this.#standing = standing;
     this.#clock = clock;
@@ -57,13 +57,13 @@ export class KeptReads implements Pick<Backend, 'read' | 'readLocal'> {
   ): Promise<ReadReply<Result>> {
     const question = { name, args, datacenter, consistency, maxStaleMs };
     const key = keyOf(question);
-    // An earlier one may have been answered before this came: then only what stands now is new enough.
+    // A read already in flight may predate this call, so its result is usable only if it is still valid.
     const earlier = await this.#underWay.get(key)?.catch(() => undefined);
     const reply = earlier && this.#again<Result>(earlier);
     if (reply !== undefined && reply.meta.lastContactMs <= (maxStaleMs ?? Number.POSITIVE_INFINITY))
       return reply;
     this.#passOn(key);
-    // Whoever got here has come before what is asked from now on, and may share it.
+    // Any read in flight now started after this call, so it is fresh enough to share.
     const { meta, value } = await (this.#underWay.get(key) ?? this.#begin(key, question));
     return { meta, value: value as Result };
   }
@@ -81,11 +81,11 @@ export class KeptReads implements Pick<Backend, 'read' | 'readLocal'> {
 
   #again<Result>({ meta, stands, value }: Kept): ReadReply<Result> | undefined {
     if (stands?.() !== true) return undefined;
-    // Its key holds the endpoint's name, which fixes the type of its result.
+    // The key includes the endpoint name, which determines the result type.
     return { meta: { ...meta, lastContactMs: this.#standing.lastContactMs() }, value: value as Result };
   }
 
-  /** @throws ConsulError, by rejection */
+  /** Rejects with a ConsulError. */
   async #fetch(key: string, question: Question): Promise<Kept> {
     const taken = this.#standing.ask(true);
     const known = this.#values.get(key);

@@ -11,10 +11,10 @@ interface Asked {
 }
 
 const MAX_STALE_MS = 10_000;
-/** Stands in the list for an answer that was counted as stale. */
+/** Recorded in the call list when the stale counter is incremented. */
 const STALE: Asked = { name: 'stale', args: undefined, options: 'local' };
 
-/** Answers by endpoint name, from memory as long as `lastContactMs` is a number. */
+/** Stubs endpoints by name. Local reads are available if `lastContactMs` is set. */
 function lookupsOver(answers: Readonly<Record<string, (args: never) => unknown>>, lastContactMs?: number) {
   const asked: Asked[] = [];
   const meta = { index: 1, knownLeader: true, lastContactMs: lastContactMs ?? 0 };
@@ -53,7 +53,7 @@ const MATCHES = {
 };
 
 describe('a prepared query', () => {
-  it('is answered at once from memory, for the agent and the client that asks', () => {
+  it('executes synchronously from local state with the agent and client as sources', () => {
     const { lookups, asked } = lookupsOver(
       {
         'PreparedQuery.Execute': (args: { sourceAddress: string }) => ({
@@ -73,7 +73,7 @@ describe('a prepared query', () => {
     expect(asked[1]?.args).toMatchObject({ query: 'q', agentNode: 'me', sourceAddress: '192.0.2.1' });
   });
 
-  it('is asked of the servers when memory is too old, and of other datacenters when nothing is found', async () => {
+  it('goes to the servers if local state is too stale, and fails over if the result is empty', async () => {
     const { lookups, asked } = lookupsOver(
       {
         'PreparedQuery.Execute': () => ({ ...MATCHES, nodes: [] }),
@@ -101,7 +101,7 @@ describe('a prepared query', () => {
 });
 
 describe('the service at an address', () => {
-  it('is a name or nothing', () => {
+  it('is its name, or undefined', () => {
     const { lookups } = lookupsOver(
       {
         'Catalog.ServiceAtAddress': ({ address }: { address: string }) =>
@@ -116,7 +116,7 @@ describe('the service at an address', () => {
   it.each([
     [5000, 0],
     [5001, 1],
-  ])('%i ms after the leader was heard, %i stale answers are counted', (lastContactMs, count) => {
+  ])('%i ms after the last leader contact, %i stale answers are counted', (lastContactMs, count) => {
     const { lookups, asked } = lookupsOver({ 'Catalog.ServiceAtAddress': () => 'web' }, lastContactMs);
     expect(lookups.serviceByAddress('10.0.0.1')).toBe('web');
     expect(asked.filter((each) => each === STALE)).toHaveLength(count);

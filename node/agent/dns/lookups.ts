@@ -1,4 +1,6 @@
-/** Answers the resolver's look-ups from the agent's backend: at once on a server, by RPC on a client. */
+/**
+ * Implements the resolver's lookups on the agent's backend: synchronously on a server, by RPC on a client.
+ */
 
 import type { DnsLookups, ServiceLookup } from '../../../shared/dns/lookups.ts';
 import type { Random } from '../../../shared/env.ts';
@@ -18,24 +20,24 @@ import { executeQuery } from '../../rpc/query-execution.ts';
 
 export interface DnsLookupOptions {
   readonly datacenter: string;
-  /** The agent's node, for queries that want to be near to it. */
+  /** The agent's node, for prepared queries that sort by proximity to it. */
   readonly nodeName: string;
-  /** With which servers are asked. */
+  /** The ACL token for catalog reads. */
   readonly token: () => string;
-  /** For the order of instances that are equally near. */
+  /** Shuffles equally near instances. */
   readonly random: Random;
-  /** Asked at every look-up, so that a reload can change it. */
+  /** Read on every lookup, so that a reload takes effect. */
   readonly staleness: () => Staleness;
-  /** Answers from a server that had not heard from the leader for long. */
+  /** Counts answers from a server without recent leader contact. */
   readonly staleQueries?: Counter | undefined;
 }
 
-/** From here on an answer counts as a stale one. */
+/** Time since leader contact above which an answer counts as stale. */
 const COUNTED_STALE_MS = 5000;
 
 export interface Staleness {
   readonly allowStale: boolean;
-  /** A stale answer older than this is asked again from the leader. */
+  /** An older stale read is retried on the leader. */
   readonly maxStaleMs: number;
 }
 

@@ -1,4 +1,4 @@
-/** What the agent's main thread and those that answer DNS tell each other. */
+/** Messages between the main thread and the DNS workers. */
 
 import type { DnsConfig } from '../../../shared/dns/config.ts';
 import type { ErrorCode } from '../../../shared/errors.ts';
@@ -6,18 +6,18 @@ import type { LogLevel, LogRecord } from '../../../shared/log.ts';
 import type { Consistency, ReadMeta } from '../../rpc/backend.ts';
 import type { FromServing } from '../../threads.ts';
 
-/** Given to a thread when it begins. */
+/** A worker's startup data. */
 export interface DnsTask {
   readonly addresses: readonly { readonly address: string; readonly port: number }[];
   readonly config: DnsConfig;
   readonly logLevel: LogLevel | undefined;
-  /** Which answers still stand. See `rpc/standing.ts`. */
+  /** Shared memory that invalidates cached reads. */
   readonly standing: SharedArrayBuffer;
 }
 
 /** A read of the cluster's state. */
 export interface Question {
-  /** Of the endpoint. */
+  /** The endpoint name. */
   readonly name: string;
   readonly args: unknown;
   readonly datacenter: string;
@@ -27,15 +27,15 @@ export interface Question {
 
 export interface Found {
   readonly meta: ReadMeta;
-  /** Equal for equal texts; 0: not known. */
+  /** Identifies the body: equal versions have equal JSON. 0 if unknown. */
   readonly version: number;
-  /** JSON; undefined: that of the version which the thread has. */
+  /** The JSON body, or undefined if the worker already has this version. */
   readonly text: Uint8Array | undefined;
-  /** For as long as they hold the value may be given again; undefined: this once. */
+  /** Encoded cache validity conditions. Undefined if the value is not cacheable. */
   readonly terms: string | undefined;
 }
 
-/** So long a text that each thread would have much to do with every change. */
+/** The result is too large for every worker to parse again on each change. */
 export interface TooLong {
   readonly isTooLong: true;
 }
@@ -50,7 +50,7 @@ export type ToDns =
   | { readonly kind: 'answer'; readonly id: number; readonly found: Found | Failure | TooLong }
   | { readonly kind: 'reply'; readonly id: number; readonly message: Uint8Array | undefined }
   | { readonly kind: 'config'; readonly config: DnsConfig }
-  /** Records below it are not wanted; undefined: none are. */
+  /** The minimum level to log. Undefined disables logging. */
   | { readonly kind: 'log-level'; readonly logLevel: LogLevel | undefined }
   | { readonly kind: 'close' };
 
@@ -60,10 +60,10 @@ export type FromDns =
       readonly kind: 'question';
       readonly id: number;
       readonly question: Question;
-      /** Which one of its answers the thread still has; 0: none. */
+      /** The version that the worker has cached, or 0. */
       readonly version: number;
     }
-  /** A whole question that the main thread is to answer. */
+  /** A raw DNS query delegated to the main thread. */
   | {
       readonly kind: 'message';
       readonly id: number;
@@ -73,7 +73,7 @@ export type FromDns =
     }
   /** `written` counts the thread's records that have reached the log. */
   | { readonly kind: 'log'; readonly record: LogRecord; readonly written: Int32Array<SharedArrayBuffer> }
-  /** How long each question took since the last time, ms, and how many were answered with something old. */
+  /** Query latencies in milliseconds and the number of stale answers since the last report. */
   | {
       readonly kind: 'answered';
       readonly domain: readonly number[];

@@ -1,4 +1,4 @@
-/** Has threads answer DNS over UDP, from what they have asked this one for as long as that stands. */
+/** Runs the DNS workers and serves their reads on the main thread. */
 
 import type { DnsConfig } from '../../../shared/dns/config.ts';
 import type { DnsResolver } from '../../../shared/dns/resolver.ts';
@@ -15,10 +15,10 @@ import { type FromServing, keepServing, startThread } from '../../threads.ts';
 import type { AgentResolverOptions } from './agent-resolver.ts';
 import type { DnsTask, Failure, Found, FromDns, Question, ToDns, TooLong } from './messages.ts';
 
-/** What the log takes can change at any time: that is looked at so often. */
+/** Polling interval for log level changes. */
 const LOG_LOOK_MS = 1000;
 
-/** Some hundred instances. Each thread would read it anew with every change. */
+/** A few hundred instances. Larger results are too costly for every worker to parse on each change. */
 const LONGEST_BYTES = 256 << 10;
 
 const READS = new Map(
@@ -32,13 +32,13 @@ export interface DnsThreadsOptions extends AgentResolverOptions {
   readonly standing: Standing;
   readonly addresses: DnsServer['addresses'];
   readonly count: number;
-  /** Answers what would be too much for a thread to know. */
+  /** Handles queries whose results are too large for a worker. */
   readonly resolver: Pick<DnsResolver, 'answer'>;
 }
 
 export interface DnsThreads {
   reconfigure(config: DnsConfig): void;
-  /** Something more or less is logged. */
+  /** Call when the effective log level has changed. */
   logChanged(): void;
   close(): Promise<void>;
 }
@@ -109,7 +109,7 @@ export async function openDnsThreads(config: DnsConfig, options: DnsThreadsOptio
   };
 }
 
-/** Never rejects. */
+/** Creates the handler for worker reads. It never rejects. */
 function answerer({
   backend,
   token,
@@ -142,7 +142,7 @@ function answerer({
       return {
         meta,
         version,
-        // In memory of its own: all of a buffer's would be copied on the way to a thread.
+        // Copy the slice: posting a view would clone its whole backing buffer.
         text: version === known ? undefined : new Uint8Array(body),
         terms: isHere ? terms : undefined,
       };
