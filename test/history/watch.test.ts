@@ -9,14 +9,14 @@ const kindsOf = (events: readonly WatchEvent[], final: WatchView, other: readonl
     .filter(({ watcher }) => watcher === 'w')
     .map(({ kind }) => kind);
 
-test('a watcher that skips states but sees the last one is well served', () => {
+test('accepts a watcher that skips states but sees the final one', () => {
   expect(checkWatch({ w: [event(3, a(3)), event(9, a(8)), event(12, {}), event(14, a(14))] }, a(14))).toEqual(
     [],
   );
   expect(checkWatch({ w: [event(1, {})] }, {})).toEqual([]);
 });
 
-test('a last state that was not told is lost', () => {
+test('reports an undelivered final state as lost', () => {
   expect(checkWatch({ w: [event(3, a(3))] }, a(5))).toEqual([
     {
       kind: 'lost',
@@ -29,14 +29,14 @@ test('a last state that was not told is lost', () => {
   expect(kindsOf([], {})).toEqual(['lost']);
 });
 
-test('an answer whose index covers a change that it does not show has lost it', () => {
-  // Another watcher knows version 4; an answer that claims to be as new as 6 must show it or a newer one.
+test("reports a change as lost if a response's index covers it but its content does not", () => {
+  // Another watcher saw version 4, so a response with index 6 must contain it or a newer one.
   const other = [event(4, a(4)), event(8, a(8))];
   expect(kindsOf([event(6, a(3)), event(8, a(8))], a(8), other)).toEqual(['lost']);
   expect(kindsOf([event(3, a(3)), event(8, a(8))], a(8), other)).toEqual([]);
 });
 
-test('the same index twice is a duplicate, or a change that others would miss', () => {
+test('a repeated index is a duplicate, or a lost change if the content differs', () => {
   expect(kindsOf([event(3, a(3)), event(3, a(3))], a(3))).toEqual(['duplicated']);
   expect(kindsOf([event(5, a(3)), event(5, {})], {})).toEqual(['lost']);
 });
@@ -44,7 +44,7 @@ test('the same index twice is a duplicate, or a change that others would miss', 
 test('neither the index nor a version goes back', () => {
   expect(kindsOf([event(5, a(5)), event(4, a(5))], a(5))).toEqual(['backward']);
   expect(kindsOf([event(5, a(5)), event(6, a(4))], a(4))).toContain('backward');
-  // Deleted, and there again as it was.
+  // The record is deleted and reappears with its old version.
   expect(kindsOf([event(5, a(5)), event(6, {}), event(7, a(5))], a(5))).toEqual(['backward']);
   expect(kindsOf([event(5, a(5)), event(6, {}), event(7, a(7))], a(7))).toEqual([]);
 });
@@ -84,7 +84,7 @@ test('random watches pass; with two events swapped, one repeated or the last one
     if (one === undefined || two === undefined) continue;
     expect(kindsOf(events.toSpliced(at, 2, two, one), final)).toContain('backward');
     expect(kindsOf(events.toSpliced(at, 0, one), final)).toEqual(['duplicated']);
-    // What was made and removed again in between need not be told.
+    // A record that was created and deleted in between need not be delivered.
     const isSame = JSON.stringify(events.at(-2)?.view) === JSON.stringify(final);
     expect(kindsOf(events.slice(0, -1), final)).toEqual(isSame ? [] : ['lost']);
   }

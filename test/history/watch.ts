@@ -1,26 +1,24 @@
 /**
- * Judges what watchers of the same records were told: nothing lost, nothing told twice, never back in time.
+ * Checks watch histories for lost, duplicated and out-of-order events.
  *
- * A watcher need not see every state in between: a blocking query tells how things are, not what happened. What it
- * must see is an index and versions that only rise, all changes up to the index that it was given, and the last state.
+ * A blocking query returns current state, so a watcher may skip intermediate states. Indexes and versions
+ * must increase, each response must reflect all changes up to its index, and the final state must be
+ * delivered.
  */
 
 export interface WatchedRecord {
-  /** Rises with each change of the record, also over its deletion and return. */
+  /** Increases with every change, including across deletion and re-creation. */
   readonly modifyIndex: number;
-  /** What the record says, in any form in which equal content is equal text. */
+  /** The record's content in any canonical text form. */
   readonly value: string;
 }
 
 /** All watched records that exist, by name. */
 export type WatchView = Readonly<Record<string, WatchedRecord>>;
 
-/**
- * One answer to a watcher. An answer that only says that the time to wait was over (the index that was asked for, after
- * the full wait) is no event and must be left out.
- */
+/** One response to a watcher. Timeouts, which return the same index after the full wait, must be left out. */
 export interface WatchEvent {
-  /** The index that came with it: the view holds every change up to this one. */
+  /** The response index. The view must reflect every change up to it. */
   readonly index: number;
   readonly view: WatchView;
 }
@@ -33,9 +31,9 @@ export interface WatchViolation {
 }
 
 /**
- * @param watchers each watcher's events in the order in which it got them; all watch the same records
- * @param final    the last state, read after all changes and before the watchers were stopped
- * @returns at most one violation of a kind for each watcher, the first
+ * @param watchers each watcher's events in the order received; all watch the same records
+ * @param final the final state, read after all changes and before the watchers were stopped
+ * @returns the first violation of each kind per watcher
  */
 export function checkWatch(
   watchers: Readonly<Record<string, readonly WatchEvent[]>>,
@@ -58,7 +56,7 @@ export function checkWatch(
 
 type Found = Omit<WatchViolation, 'watcher'>;
 
-/** Of each record, what all watchers together know: each version's index with the content first seen. */
+/** For each record, the first content that any watcher saw at each version. */
 type Versions = ReadonlyMap<string, ReadonlyMap<number, string>>;
 
 function collectVersions(
@@ -79,7 +77,7 @@ function collectVersions(
   return versions;
 }
 
-/** The index rises from event to event, and so does each record's version, even when the record was gone meanwhile. */
+/** Indexes and record versions must increase from event to event, even across a deletion. */
 function checkOrder(events: readonly WatchEvent[]): Found[] {
   const found: Found[] = [];
   const newest = new Map<string, { readonly modifyIndex: number; readonly at: number }>();
@@ -114,7 +112,7 @@ function checkOrder(events: readonly WatchEvent[]): Found[] {
   return found;
 }
 
-/** An event with an index shows no version of a record that another one had replaced by then. */
+/** An event must not contain a version that had been superseded at the event's index. */
 function checkComplete({ index, view }: WatchEvent, versions: Versions): Found[] {
   return Object.entries(view).flatMap(([name, { modifyIndex }]) => {
     const newer = [...(versions.get(name)?.keys() ?? [])].find((at) => at > modifyIndex && at <= index);

@@ -1,4 +1,4 @@
-/** Loaded into a server before its program: its wall clock shows what a file says. Timers go on as ever. */
+/** Preloaded into a server to read the wall clock from a file. Timers are unaffected. */
 
 import { readFileSync } from 'node:fs';
 

@@ -1,4 +1,4 @@
-/** Three servers at the addresses and ports that real ones have, and hosts of which only the gossip is real. */
+/** Three servers with realistic addresses and ports, and fake hosts that only take part in gossip. */
 
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -14,7 +14,7 @@ import { VERSION_TAG } from '../../node/rpc/server-members.ts';
 import { realEnv } from '../../shared/env.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 
-/** Of the token that may do everything. */
+/** The management token's secret. */
 export const SECRET = '5d1f3a60-7c1e-4b52-9d0c-2f7a4e8b1c11';
 
 export interface Host {
@@ -24,12 +24,12 @@ export interface Host {
 
 export interface Cluster {
   readonly url: string;
-  /** Sets the clock of the servers, which stands still in between: `2026-03-12T02:47:00Z`. */
+  /** Sets the servers' frozen wall clock, for example to `2026-03-12T02:47:00Z`. */
   setTime(time: string): void;
-  /** @throws Error with the answer when it isn't a success */
+  /** @throws Error with the response body if the request fails */
   put(path: string, body: unknown, token?: string): Promise<unknown>;
   get<T>(path: string): Promise<T>;
-  /** The host falls silent; resolves when the catalog knows. */
+  /** Stops a host's gossip and resolves when the catalog marks it as failed. */
   fail(host: string): Promise<void>;
   stop(): Promise<void>;
 }
@@ -38,7 +38,7 @@ function serverId(index: number): string {
   return `${`${index + 1}`.repeat(8)}-20aa-4c1d-8e2f-0123456789ab`;
 }
 
-/** Needs a network namespace of its own. Ready when it resolves. */
+/** Starts the cluster and resolves when it is ready. Must run in a private network namespace. */
 export async function startCluster(
   servers: readonly Host[],
   hosts: readonly Host[],
@@ -57,7 +57,7 @@ export async function startCluster(
     JSON.stringify({
       acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: SECRET } },
       ui_config: { enabled: true },
-      // Nobody else is to lead because the machine is busy.
+      // Prevent leader changes on a busy machine.
       performance: { raft_multiplier: 10 },
     }),
   );
@@ -130,7 +130,7 @@ export async function startCluster(
       const health = await cluster.get<{ FailureTolerance: number }>('operator/autopilot/health');
       return nodes.length === servers.length + hosts.length && health.FailureTolerance > 0;
     }, 'all nodes to be in the catalog');
-    // The first one leads in each run.
+    // Make the first server the leader, so that screenshots are reproducible.
     const leads = async () => (await cluster.get('status/leader')) === `${first}:8300`;
     if (!(await leads())) {
       await request(`operator/raft/transfer-leader?id=${serverId(0)}`, { method: 'POST' });

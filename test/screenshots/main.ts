@@ -1,4 +1,7 @@
-/** `npm run screenshots`: a cluster with a bad night, and pictures of what the web UI shows of it in `docs/screenshots`. */
+/**
+ * `npm run screenshots`: stages an incident in a cluster and writes screenshots of the web UI to
+ * `docs/screenshots`.
+ */
 
 import { startCluster } from './cluster.ts';
 import { HOSTS, liveThrough, SERVERS, START } from './night.ts';

@@ -1,4 +1,6 @@
-/** A shop's night: what runs there, what was changed since yesterday, and what is wrong at 02:47. */
+/**
+ * The screenshot scenario: a fictional online shop's services, a day of changes, and an incident at 02:47.
+ */
 
 import { eventually } from '../../shared/testing/eventually.ts';
 import type { Cluster, Host } from './cluster.ts';
@@ -44,7 +46,7 @@ function instancesOf(
   return hosts.map((host, i) => ({ service, id: `${service}-${i + 1}`, host, port, tags, ...rest }));
 }
 
-/** `count` hosts for applications, others for each `seed`. */
+/** Picks `count` application hosts, varying with `seed`. */
 function spread(seed: number, count: number): Host[] {
   return Array.from({ length: count }, (_, i) => APPS[(seed * 5 + i * 3) % APPS.length] as Host);
 }
@@ -190,7 +192,7 @@ const sidecarOf = ({ service, id, host, port }: Instance) => ({
   },
 });
 
-/** Lives it through; the clock stands at `NOW` when it resolves. */
+/** Plays the scenario and leaves the clock at `NOW`. */
 export async function liveThrough({ setTime, put, get, fail }: Cluster): Promise<void> {
   const at = (time: string) => setTime(`2026-03-${time}Z`);
   const says = async ({ id, host }: Instance, status: string, output: string) => {
@@ -281,7 +283,7 @@ export async function liveThrough({ setTime, put, get, fail }: Cluster): Promise
   at('12T02:41:30');
   await fail('app-7');
   setTime(NOW);
-  // Servers that may not store what they measured: each run would have others.
+  // Use fixed coordinates, because measured ones would differ in each run.
   await Promise.all(
     NODES.map(({ name }, i) => {
       const Vec = [i === 0 ? 0 : 0.0003 + (i % 5) * 0.00006, ...Array(7).fill(0)];

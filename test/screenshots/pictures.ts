@@ -1,4 +1,4 @@
-/** Pictures of every page of the web UI, written to `docs/screenshots`. */
+/** Captures a screenshot of every web UI page into `docs/screenshots`. */
 
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
@@ -9,11 +9,11 @@ import { LIMITS, NOW } from './night.ts';
 
 interface Shot {
   readonly name: string;
-  /** After the datacenter. */
+  /** The URL path after the datacenter. */
   readonly address: string;
-  /** What the page says when all of it is there. */
+  /** Text whose presence shows that the page has loaded. */
   readonly shows: string;
-  /** Done in the page then. */
+  /** An interaction to perform before the capture. */
   readonly act?: (page: BrowserPage) => Promise<void>;
 }
 
@@ -53,7 +53,7 @@ const FOLDER = fileURLToPath(new URL('../../docs/screenshots/', import.meta.url)
 const WIDE = { width: 1280, height: 800, deviceScaleFactor: 1.5, mobile: false };
 const PHONE = { width: 390, height: 800, deviceScaleFactor: 1.5, mobile: true };
 
-/** @param only names of pictures; none: all, and the sheets of dark and of phone ones */
+/** @param only the screenshots to take; empty takes all, plus the dark and phone contact sheets */
 export async function takePictures(url: string, only: readonly string[]): Promise<void> {
   const shots = SHOTS.filter(({ name }) => only.length === 0 || only.includes(name));
   const { page, close } = await startBrowser();
@@ -96,7 +96,7 @@ export async function takePictures(url: string, only: readonly string[]): Promis
 }
 
 function write(name: string, picture: string): void {
-  // 256 colours are enough, and a third of the bytes.
+  // A 256-colour palette is sufficient and cuts the file size to a third.
   const options = { input: Buffer.from(picture, 'base64'), maxBuffer: 10_000_000 };
   writeFileSync(
     `${FOLDER}${name}.png`,
@@ -120,7 +120,7 @@ async function capture(page: BrowserPage): Promise<string> {
   return String(data);
 }
 
-/** All of them in one. */
+/** Combines the screenshots into one contact sheet. */
 async function sheetOf(
   page: BrowserPage,
   pictures: readonly string[],
@@ -144,7 +144,7 @@ async function sheetOf(
       deviceScaleFactor: 1,
       mobile: false,
     });
-  // A page is at least as high as its window.
+  // Shrink the viewport first, because scrollHeight is never less than its height.
   await sized(1);
   await sized(await page.evaluate<number>('document.documentElement.scrollHeight'));
   return capture(page);

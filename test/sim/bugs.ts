@@ -1,15 +1,15 @@
 /**
- * Deliberate faults in the product, to show that the checks would notice them. Each is an edit of the source that is
- * made while it is loaded, in a process of the simulator: the product holds no trace of it.
+ * Planted bugs that prove that the simulators detect faults. Each is a source edit applied at module load in
+ * the simulator's process, so the product contains no hooks for it.
  */
 
 import { readFileSync } from 'node:fs';
 import { registerHooks } from 'node:module';
 
 export interface Edit {
-  /** From the root of the project. */
+  /** The path relative to the project root. */
   readonly file: string;
-  /** Must be there exactly once. */
+  /** Must occur exactly once in the file. */
   readonly find: string;
   readonly replace: string;
 }
@@ -17,29 +17,32 @@ export interface Edit {
 export interface Bug {
   readonly name: string;
   readonly what: string;
-  /** Where it is looked for: in whole clusters, or in Raft alone, which makes many more histories in the same time. */
+  /** The whole-cluster simulator, or the much faster Raft-only simulator. */
   readonly simulator: 'world' | 'raft';
-  /** What the violation begins with that must be found. */
+  /** Matches the expected violation. */
   readonly caughtBy: RegExp;
-  /** How many seeds it takes at most, … */
+  /** The maximum number of seeds needed to detect the bug. */
   readonly within: number;
-  /** … from this one on; 1 unless given. */
+  /** The first seed. Default: 1. */
   readonly from?: number;
-  /** Too rare for the tests; `npm run sim -- --bugs` has it. */
+  /** Too slow to detect in the test suite. Only `npm run sim -- --bugs` runs it. */
   readonly isSlow?: boolean;
   readonly edits: readonly Edit[];
 }
 
 const RAFT_SAFETY = /election safety|leader completeness|state-machine safety|log matching|durability/;
 
-/** A leader that sends and hears nothing back gives up what the others go on to commit: histories of little else. */
+/**
+ * Makes most faults drop the leader's incoming traffic. The leader then fails writes that the followers go on
+ * to commit.
+ */
 const DEAF_LEADERS: Edit = {
   file: 'test/sim/world/faults.ts',
   find: 'const favourite = random.next() < 0.4 ? pick(random, KINDS) : undefined;',
   replace: `const favourite: MakeFault = () => ({ kind: 'isolate', target: 'leader', direction: 'in', forMs: 1500 });`,
 };
 
-/** Who hardly waits for an answer loses many, and what comes of it shows soon. */
+/** A very short write timeout loses many responses, which exposes retry bugs quickly. */
 const IMPATIENT: Edit = {
   file: 'test/sim/world/gateways.ts',
   find: 'parseSettings({ GATEWAY_NODES: nodes, ...variables })',
@@ -82,7 +85,7 @@ export const BUGS: readonly Bug[] = [
     simulator: 'raft',
     what: 'a follower confirms entries that are not on its disk yet',
     caughtBy: RAFT_SAFETY,
-    // Before it, the leader only waits forever for what the follower has lost.
+    // With earlier seeds, the bug only makes the leader wait forever for the follower's lost entries.
     from: 13,
     within: 50,
     edits: [
@@ -215,7 +218,7 @@ export const BUGS: readonly Bug[] = [
         find: "return kind === 'read' || error.applied === 'no';",
         replace: 'return true;',
       },
-      // Request IDs would hide it: as behind a gateway that gives none.
+      // Disable request IDs, which would mask the bug.
       {
         file: 'gateway/upstream/request.ts',
         find: "return takesRequestId(method, path) ? 'once' : 'if-not-applied';",
@@ -236,7 +239,7 @@ export const BUGS: readonly Bug[] = [
         find: "case 'timeout':\n      return isRepeatable ? 'elsewhere' : 'answer';",
         replace: "case 'timeout':\n      return 'elsewhere';",
       },
-      // Request IDs would hide it: as behind a gateway that gives none.
+      // Disable request IDs, which would mask the bug.
       {
         file: 'gateway/upstream/request.ts',
         find: "return takesRequestId(method, path) ? 'once' : 'if-not-applied';",
@@ -400,9 +403,9 @@ export function bugNamed(name: string): Bug {
 const ROOT = new URL('../../', import.meta.url);
 
 /**
- * Plants a bug in all modules that are loaded from now on.
+ * Plants a bug in all modules loaded after this call.
  *
- * @throws Error when the source is not as the bug expects it, so that a bug that has gone stale is noticed
+ * @throws Error if an edit no longer matches the source
  */
 export function plant({ edits, name }: Pick<Bug, 'edits' | 'name'>): void {
   for (const { file, find } of edits) {

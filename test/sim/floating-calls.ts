@@ -1,4 +1,4 @@
-/** Calls from agents to servers over a network that delays, loses, repeats and reorders them. */
+/** Simulates agent-to-server RPCs over a network that delays, drops, duplicates and reorders them. */
 
 import type { Backend, CallOptions, ReadOptions, ReadReply } from '../../node/rpc/backend.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../../node/rpc/endpoint.ts';
@@ -19,15 +19,15 @@ const LOST_AFTER_MS = 2000;
 export interface CallsOptions {
   readonly log: ReplicatedLog;
   readonly env: Env;
-  /** Whether the agent is cut off from all servers just now. */
+  /** Whether the agent is currently partitioned from all servers. */
   readonly isCutOff: () => boolean;
-  /** A request as it reaches the server: a planted fault may change it. */
+  /** Lets a planted bug modify a request before the server handles it. */
   readonly tamper: (endpoint: string, args: unknown) => unknown;
-  /** Lost calls of a hundred. */
+  /** The percentage of calls that are lost. */
   readonly lossPercent: number;
 }
 
-/** A write handler run on a leader. @throws ConsulError by rejection */
+/** Runs a write handler on the leader. Rejects with a ConsulError. */
 export async function writeAt<Args, Result>(
   log: ReplicatedLog,
   env: Env,
@@ -44,7 +44,7 @@ export async function writeAt<Args, Result>(
   return resultOf(await log.propose(handler.command(args, contextOf(env), store.tables), term)) as Result;
 }
 
-/** What an agent calls. Its life is that of the agent's process. */
+/** Creates the backend for one incarnation of an agent. */
 export function createCalls(options: CallsOptions): Backend {
   const { log, env, isCutOff, tamper, lossPercent } = options;
   const { clock, random } = env;
@@ -105,7 +105,7 @@ export function createCalls(options: CallsOptions): Backend {
     ): Promise<Result> {
       await travel();
       if (!arrives()) return lost();
-      // What repeats itself on the way; writes that nobody may repeat are sent once.
+      // Only idempotent catalog writes are duplicated.
       const repeats = endpoint.name === catalogRegister.name || endpoint.name === catalogDeregister.name;
       if (repeats && chance(5))
         clock.setTimer(random.next() * 3000, () => void apply(endpoint, args).catch(() => undefined));

@@ -1,10 +1,10 @@
-/** What was asked for and answered, and what must therefore be true of every state that is committed. */
+/** Records registration requests and checks every committed state against them. */
 
 import { nameKey } from '../../node/state/byte-text.ts';
 import { instancesOn } from '../../node/state/instances.ts';
 import type { Store } from '../../node/state/store.ts';
 
-/** How long a request whose outcome nobody knows may still take effect. */
+/** How long a request with an unknown outcome may still take effect. */
 const DOUBT_MS = 20_000;
 
 interface Asked {
@@ -18,7 +18,9 @@ export class Violation extends Error {
   override readonly name = 'Violation';
 }
 
-/** Watches floating services by ID. What nobody asked for must not happen, and what was answered must hold. */
+/**
+ * Tracks floating services by ID. Acknowledged requests must persist, and unrequested changes must not occur.
+ */
 export class History {
   readonly #asked = new Map<string, Asked[]>();
   readonly #ids: readonly string[];
@@ -29,7 +31,7 @@ export class History {
     this.#nowMs = nowMs;
   }
 
-  /** Follows a request to its end. */
+  /** Records a request and its outcome. */
   async follow(kind: Asked['kind'], id: string, request: Promise<unknown>): Promise<boolean> {
     const asked: Asked = { kind, startMs: this.#nowMs(), endMs: Number.POSITIVE_INFINITY, isDone: false };
     this.#asked.set(id, [...(this.#asked.get(id) ?? []), asked]);
@@ -43,7 +45,10 @@ export class History {
     return asked.isDone;
   }
 
-  /** 'gone' after an acknowledged deregistration, 'there' after an acknowledged registration, while nothing contradicts. */
+  /**
+   * 'gone' after an acknowledged deregistration and 'there' after an acknowledged registration. Undefined if
+   * an opposite request overlaps.
+   */
   expectation(id: string): 'gone' | 'there' | undefined {
     const asked = this.#asked.get(id) ?? [];
     if (asked.length === 0) return 'gone';

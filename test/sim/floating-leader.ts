@@ -1,4 +1,4 @@
-/** The real duties of a leader, over a Raft node and a gossip pool that are none. */
+/** Runs the real leader tasks on a fake Raft node and gossip pool. */
 
 import type { NodeId, Term } from '../../node/raft/types.ts';
 import { LeaderDuties } from '../../node/server/leader/leader-duties.ts';
@@ -10,7 +10,7 @@ import { DEFAULT_AUTOPILOT } from '../../shared/model/autopilot.ts';
 
 type Given = Pick<LeaderParts, 'env' | 'lan' | 'log' | 'nodeId' | 'nodeName' | 'state'>;
 
-/** Not started. Sessions, tombstones and dead servers are looked after too, but there are none. */
+/** The caller must start the tasks. Session, tombstone and dead-server cleanup also run, but have no work. */
 export function createLeaderDuties(term: number, given: Given): LeaderDuties {
   const raft = new FakeRaft();
   const parts = leaderParts({

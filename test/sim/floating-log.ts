@@ -1,4 +1,4 @@
-/** Servers that agree on a log: the real state machine on each, leaders that come and go, followers that lag. */
+/** A simulated replicated log with the real state machine on each server, leader changes and follower lag. */
 
 import type { LogIndex, StateMachine, Term } from '../../node/raft/types.ts';
 import { Answers } from '../../node/server/reads/answers.ts';
@@ -50,7 +50,7 @@ export class ReplicatedLog {
     });
   }
 
-  /** Rejects with what a deposed leader's caller gets to see. */
+  /** Proposes a command. Rejects with the real errors if leadership is lost. */
   propose(command: Command, term: number): Promise<unknown> {
     if (this.leader === undefined || term !== this.term) return Promise.reject(noClusterLeader());
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
@@ -61,7 +61,10 @@ export class ReplicatedLog {
     return promise;
   }
 
-  /** Nobody leads. What was under way is lost, or not; nobody can know. */
+  /**
+   * Removes the leader. Pending entries fail with an unknown outcome, and a random prefix of them commits
+   * later.
+   */
   depose(): void {
     this.leader = undefined;
     const kept = randomInt(this.#env.random, this.#pending.length + 1);

@@ -1,6 +1,6 @@
 /**
- * Floating services under faults: the real state machine, the real leader's duties and the real agents with their
- * anti-entropy, in one process on simulated time. A run is a seed.
+ * Simulates floating services under faults, using the real state machine, leader tasks and agent anti-entropy
+ * in one process on simulated time. The seed determines the run.
  */
 
 import { createLocalAgent } from '../../node/agent/local/local-agent.ts';
@@ -32,13 +32,13 @@ import { createLeaderDuties } from './floating-leader.ts';
 import { ReplicatedLog } from './floating-log.ts';
 
 export type FloatingBug =
-  /** Carriers tell the catalog without saying by which placement. */
+  /** Agents update the catalog without a fencing token. */
   | 'no-fencing'
-  /** A move takes the service away first and places it anew afterwards. */
+  /** A move deregisters and registers the service in separate commands. */
   | 'move-in-two-commands'
-  /** Anti-entropy takes away whatever the agent doesn't know of. */
+  /** Anti-entropy deregisters floating services that the agent does not know. */
   | 'tidy-anti-entropy'
-  /** A dead node is marked first, its services are moved then. */
+  /** A node is marked as failed before its services are moved. */
   | 'death-before-move';
 
 export interface FloatingRun {
@@ -59,14 +59,14 @@ const SERVERS = ['s1', 's2', 's3'];
 const AGENTS = ['c1', 'c2', 'c3'];
 const IDS = ['f1', 'f2', 'f3', 'f4'];
 const CHAOS_MS = 12_000;
-/** Until the slowest retry of anti-entropy has come. */
+/** The fault-free period, which covers the longest anti-entropy backoff. */
 const CALM_MS = 35_000;
 
 interface SimulatedAgent {
   readonly name: string;
   local: LocalAgent | undefined;
   isCutOff: boolean;
-  /** Bumped by everything that happens to it, so that what is due of an earlier life does not happen. */
+  /** Incremented on every state change, which cancels events scheduled for an earlier incarnation. */
   life: number;
 }
 
@@ -83,7 +83,7 @@ export async function runFloatingWorld(run: FloatingRun): Promise<FloatingResult
   }
 }
 
-/** Invariant: one agent at least is up, reachable and known to be so at any time. */
+/** Invariant: at least one agent is always running, reachable and alive in gossip. */
 class FloatingWorld {
   readonly #env: SimulatedEnv;
   readonly #run: FloatingRun;
@@ -170,8 +170,6 @@ class FloatingWorld {
     return items[randomInt(this.#env.random, items.length)] as T;
   }
 
-  // What happens to agents.
-
   #startAgent(agent: SimulatedAgent): void {
     const { name } = agent;
     const id = uuid(AGENTS.indexOf(name));
@@ -198,7 +196,7 @@ class FloatingWorld {
     this.#tell(agent, 'alive', 300);
   }
 
-  /** Gossip learns something about an agent, unless it is no longer true by then. */
+  /** Updates an agent's gossip status after a delay, unless its state has changed by then. */
   #tell(agent: SimulatedAgent, status: MemberStatus, afterMs: number): void {
     const { life } = agent;
     this.#env.clock.setTimer(afterMs, () => {
@@ -232,7 +230,7 @@ class FloatingWorld {
     agent.life++;
     if (kind === 'cut') {
       agent.isCutOff = true;
-      // The calls of this life go on; only the network is away.
+      // A partition does not start a new incarnation, so pending calls continue.
       agent.life--;
       const { life } = agent;
       this.#env.clock.setTimer(detectMs, () => {
@@ -254,8 +252,6 @@ class FloatingWorld {
       if (agent.life === life) this.#startAgent(agent);
     });
   }
-
-  // Leaders.
 
   #scheduleElection(): void {
     this.#later(6000, 1500, () => {
@@ -306,7 +302,7 @@ class FloatingWorld {
     return { read, write };
   }
 
-  /** Planted: away first, there afterwards. */
+  /** Planted bug: a move deregisters the service and then registers it again. */
   #splitMoves(write: LocalState['write'], server: number): LocalState['write'] {
     return async (endpoint, args) => {
       if (endpoint.name !== floatingAssign.name) return write(endpoint, args);
@@ -324,8 +320,6 @@ class FloatingWorld {
       return moved as never;
     };
   }
-
-  // What users do.
 
   #scheduleRequest(): void {
     this.#later(300, 20, () => {
@@ -366,7 +360,7 @@ class FloatingWorld {
     if (await this.#history.follow('deregister', id, request)) this.#deregistered++;
   }
 
-  /** What may fail does so at an agent that is not, or no longer, the carrier. */
+  /** Updates a check. Errors are ignored, because the service may no longer be assigned to this agent. */
   #touch(local: LocalAgent, id: string, kind: 'report' | 'check'): void {
     const ignore = () => undefined;
     if (kind === 'report') {
@@ -379,7 +373,9 @@ class FloatingWorld {
     else local.deregisterCheck(CALLER, `${id}-extra`).catch(ignore);
   }
 
-  /** Every service is where it is placed and nowhere else, and the catalog says of it what its carrier says. */
+  /**
+   * Checks convergence: each service runs only on its assigned agent, and the catalog agrees with that agent.
+   */
   #checkCalm(): void {
     const leader = this.#log.leader;
     const store = leader === undefined ? undefined : this.#log.replicas[leader]?.store;
@@ -420,7 +416,7 @@ const NODE: RegisterRequest = {
   SkipNodeUpdate: true,
 };
 
-/** Planted: the mover believes that everything has moved, long before it has. */
+/** Planted bug: moves are acknowledged before they are applied. */
 function lateMoves(write: LocalState['write'], { clock }: SimulatedEnv): LocalState['write'] {
   return async (endpoint, args) => {
     if (endpoint.name !== floatingAssign.name) return write(endpoint, args);
@@ -429,7 +425,7 @@ function lateMoves(write: LocalState['write'], { clock }: SimulatedEnv): LocalSt
   };
 }
 
-/** What a planted fault leaves of a request. */
+/** Applies a planted bug to a request. */
 function tampered(bug: FloatingBug | undefined, endpoint: string, args: unknown): unknown {
   if (bug === 'no-fencing' && endpoint === catalogRegister.name) {
     const { Floating: _fence, ...rest } = args as RegisterRequest;

@@ -1,5 +1,5 @@
 /**
- * Many short histories of floating services under faults; and proof that the checks would notice a broken design.
+ * Runs many short floating-service simulations and verifies that planted bugs are detected.
  *
  * @module-tag long
  */
@@ -12,7 +12,7 @@ const BATCH = 25;
 
 describe('floating services under faults', () => {
   it.each(Array.from({ length: SEEDS / BATCH }, (_, batch) => 1 + batch * BATCH))(
-    `keep their promises, seeds from %i, ${BATCH} of them`,
+    `satisfy their invariants for ${BATCH} seeds from %i`,
     async (first) => {
       let [registered, deregistered, moved] = [0, 0, 0];
       for (let seed = first; seed < first + BATCH; seed++) {
@@ -36,7 +36,7 @@ describe('floating services under faults', () => {
   });
 });
 
-/** How many seeds, from 1 on, it takes at most until the fault shows. */
+/** `within` is the maximum number of seeds, starting at 1, needed to detect the bug. */
 const PLANTED: readonly { readonly bug: FloatingBug; readonly within: number; readonly shows: RegExp }[] = [
   { bug: 'no-fencing', within: 20, shows: /placed at undefined|doubled|is at/ },
   { bug: 'move-in-two-commands', within: 20, shows: /lost|back from the dead/ },

@@ -1,4 +1,4 @@
-/** The histories that once failed: `kept-seeds.txt`. */
+/** Reads the regression seeds from `kept-seeds.txt`. */
 
 import { readFileSync } from 'node:fs';
 

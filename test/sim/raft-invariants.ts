@@ -1,4 +1,4 @@
-/** What must hold in every cluster at every step, whatever fails: Raft's properties, checked from outside. */
+/** Checks Raft's safety properties after every simulation step. */
 
 import type { RaftCore } from '../../node/raft/core/core.ts';
 import type { LogEntry } from '../../node/raft/core/entry.ts';
@@ -11,10 +11,10 @@ export class Violation extends Error {
   override readonly name = 'Violation';
 }
 
-/** One server over all its lives. */
+/** One server across restarts. */
 export interface ObservedServer {
   readonly peer: { readonly id: string };
-  /** Differs from life to life. */
+  /** Changes with every restart. */
   readonly life: number;
   /** Undefined while it is down. */
   readonly node: RaftNode | undefined;
@@ -29,13 +29,16 @@ interface Seen {
   readonly isLeader: boolean;
 }
 
-/** Knows every entry that ever was, what of it was committed, and what clients were told. */
+/** Tracks all log entries, commits and client acknowledgements of a run. */
 export class Invariants {
-  /** term → who led in it. */
+  /** The leader of each term. */
   readonly #leaders = new Map<number, string>();
-  /** `index/term` → content and term of the entry before: equal for all logs, which is log matching by induction. */
+  /**
+   * Maps `index/term` to the entry's content and the previous entry's term. If all logs agree on these, log
+   * matching follows by induction.
+   */
   readonly #entries = new Map<string, string>();
-  /** index → term and content, once any server took it for committed. */
+  /** The term and content of each index that any server has committed. */
   readonly #committed = new Map<number, { readonly term: number; readonly content: string }>();
   readonly #applied = new Map<number, string>();
   readonly #acknowledged = new Map<number, string>();
@@ -55,7 +58,7 @@ export class Invariants {
     return this.#leaders.size;
   }
 
-  /** A client was told that its command is applied at `index`. */
+  /** Records that a command was acknowledged at `index`. */
   acknowledged(index: number, command: string): void {
     const before = this.#acknowledged.get(index);
     if (before !== undefined) throw new Violation(`two clients were told index ${index}`);
@@ -70,7 +73,7 @@ export class Invariants {
   /**
    * State-machine safety: no two servers apply different commands at one index.
    *
-   * @param previous the index that this state machine stood at before
+   * @param previous the state machine's previously applied index
    */
   applied(server: ObservedServer, { index, command }: Applied, previous: number): void {
     const before = this.#applied.get(index);
@@ -82,7 +85,7 @@ export class Invariants {
     if (previous >= index) throw new Violation(`${server.peer.id} applied ${index} after ${previous}`);
   }
 
-  /** A confirmed read must see all that was acknowledged before it was asked. */
+  /** A confirmed read must reflect every write acknowledged before it started. */
   readConfirmed(server: ObservedServer, index: number, acknowledgedBefore: number): void {
     if (index < acknowledgedBefore)
       throw new Violation(
@@ -90,7 +93,7 @@ export class Invariants {
       );
   }
 
-  /** Looks at every server that changed since the last call. */
+  /** Checks every server that changed since the last call. */
   check(servers: readonly ObservedServer[]): void {
     let holders = 0;
     for (const server of servers) {
@@ -108,7 +111,7 @@ export class Invariants {
     if (holders > 1) throw new Violation('lease: two servers hold one');
   }
 
-  /** Durability: what was acknowledged is in the state machine of a server that is up to date. */
+  /** Durability: an up-to-date server's state machine contains every acknowledged command. */
   checkDurability(server: ObservedServer, applied: readonly Applied[]): void {
     const journal = new Map(applied.map(({ index, command }) => [index as number, command]));
     for (const [index, command] of this.#acknowledged)
@@ -146,7 +149,7 @@ export class Invariants {
     });
   }
 
-  /** Log matching. Walks back from the end until an entry that was looked at before. */
+  /** Log matching. Walks backwards until it reaches an entry that was already checked. */
   #checkEntries(server: ObservedServer, core: RaftCore): void {
     const { log } = core.state;
     for (let index: number = log.lastIndex; index > log.baseIndex; index--) {
@@ -194,7 +197,7 @@ export class Invariants {
     this.#leaders.set(term, server.peer.id);
     for (let index = log.baseIndex + 1; index <= this.#highestCommitted; index++) {
       const committed = this.#committed.get(index);
-      // What a later leader committed, one of an earlier term that does not know it yet need not have.
+      // A stale leader need not have entries that were committed in later terms.
       if (committed === undefined || committed.term >= term) continue;
       if (log.termAt(index) !== committed.term)
         throw new Violation(
