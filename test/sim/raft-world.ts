@@ -1,4 +1,4 @@
-/** A cluster to which everything happens that may: one seed, one history. */
+/** Simulates a Raft cluster under random faults. The seed determines the history. */
 
 import { Cluster, coreOf, type Server } from '../../node/raft/testing/cluster.ts';
 import { CALM, type NetworkFaults } from '../../node/raft/testing/simulated-network.ts';
@@ -9,7 +9,7 @@ import { Invariants, Violation } from './raft-invariants.ts';
 
 export interface WorldOptions {
   readonly seed: number;
-  /** Simulated time with faults. Default 4 s, some sixteen election times. */
+  /** The simulated duration of the fault phase. Default: 4 s, about sixteen election timeouts. */
   readonly chaosMs?: number;
   readonly trace?: ((line: string) => void) | undefined;
 }
@@ -57,7 +57,7 @@ class World {
   readonly #cluster: Cluster;
   readonly #invariants = new Invariants();
   readonly #initialSize: number;
-  /** In such a history leaders die soon after their election: many short terms, each leaving a little behind. */
+  /** Kills leaders soon after their election, which produces many short terms with divergent log tails. */
   readonly #isHuntingLeaders: boolean;
   #violation: unknown;
   #isQuiet = false;
@@ -68,7 +68,7 @@ class World {
   #changes = 0;
   #snapshots = 0;
   #steps = 0;
-  /** Fatal errors that a planned fault explains. */
+  /** Servers on which an injected fault is expected to cause a fatal error. */
   readonly #expectFatal = new Set<Server>();
 
   constructor(options: WorldOptions) {
@@ -169,7 +169,7 @@ class World {
     this.#violation ??= new Violation(`${server.peer.id} has failed: ${event.error.message}`);
   }
 
-  /** Moves time, with clients at work, and checks after every event. */
+  /** Advances time with clients running, and checks the invariants after every event. */
   async #pass(ms: number): Promise<void> {
     const { clock, servers } = this.#cluster;
     const end = clock.monotonicMs() + ms;
@@ -192,7 +192,7 @@ class World {
     clock.advance(Math.max(0, end - clock.monotonicMs()));
   }
 
-  /** A client writes or reads on whichever server says it leads. */
+  /** Sends a write, and sometimes a read, to a random server that considers itself the leader. */
   #work(): void {
     if (this.#isQuiet) return;
     const leaders = this.#live().filter((server) => server.node?.status().role === 'leader');
@@ -215,7 +215,7 @@ class World {
         });
       },
       () => {
-        // Refused, or its outcome is not known: nothing was promised.
+        // A rejected write or an unknown outcome guarantees nothing.
       },
     );
   }
@@ -228,12 +228,12 @@ class World {
         this.#guard(() => this.#invariants.readConfirmed(server, index, before));
       },
       () => {
-        // Not the leader any more.
+        // The server has lost leadership.
       },
     );
   }
 
-  /** One thing goes wrong, or gets better. */
+  /** Injects or heals one random fault. */
   #disturb(): void {
     const choice = this.#random.next();
     if (choice < 0.16) this.#crashSome();
@@ -270,7 +270,7 @@ class World {
     }
   }
 
-  /** Cuts between random pairs, often in one direction only. */
+  /** Creates a random partition, often in one direction only. */
   #partition(): void {
     const { servers, network } = this.#cluster;
     const side = servers.filter(() => this.#random.next() < 0.4);
@@ -358,7 +358,10 @@ class World {
     );
   }
 
-  /** Faults end. The cluster must elect, commit, and every member must catch up with all that was acknowledged. */
+  /**
+   * Heals all faults. The cluster must then elect a leader, commit, and replicate every acknowledged write to
+   * all members.
+   */
   async #recover(): Promise<void> {
     this.#trace('recovery');
     const { network, servers } = this.#cluster;
@@ -447,7 +450,7 @@ class World {
   }
 }
 
-/** Lets every promise job run that the last event has led to. */
+/** Runs all microtasks that the last event queued. */
 function endOfTurn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

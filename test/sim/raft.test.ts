@@ -12,7 +12,7 @@ const BATCH = 25;
 
 describe('raft under faults', () => {
   it.each(Array.from({ length: SEEDS / BATCH }, (_, batch) => 1 + batch * BATCH))(
-    `keeps its promises, seeds from %i, ${BATCH} of them`,
+    `satisfies its invariants for ${BATCH} seeds from %i`,
     async (first) => {
       let acknowledged = 0;
       for (let seed = first; seed < first + BATCH; seed++)
@@ -29,7 +29,10 @@ describe('raft under faults', () => {
   });
 });
 
-/** Histories that once failed: two snapshots of one index written at once, one removed while it was written, … */
+/**
+ * Seeds that exposed bugs, such as concurrent snapshots of one index and the removal of a snapshot in
+ * progress.
+ */
 const REGRESSIONS = [
   { seed: 13845, chaosMs: 8000 },
   { seed: 6, chaosMs: 10_000 },
@@ -37,7 +40,7 @@ const REGRESSIONS = [
   { seed: 64, chaosMs: 10_000 },
 ];
 
-describe('what once failed', () => {
+describe('regression seeds', () => {
   it.each(REGRESSIONS)('seed $seed over $chaosMs ms', async (options) => {
     expect((await runWorld(options)).committed).toBeGreaterThan(0);
   });

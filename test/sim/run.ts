@@ -1,7 +1,7 @@
 /**
- * The simulators from the command line. `npm run sim -- --help` says how.
+ * The simulators' command line. See `npm run sim -- --help`.
  *
- * What is to be simulated is loaded only after a bug was planted, so that the bug is in it.
+ * Product code is imported dynamically, after any planted bug has been registered.
  */
 
 import { spawn } from 'node:child_process';
@@ -87,7 +87,7 @@ async function simulate(): Promise<void> {
   console.log(`${count} histories, no violation: ${show(totals)}`);
 }
 
-/** Raft alone. */
+/** Runs the Raft-only simulator. */
 async function simulateRaft(): Promise<void> {
   const { runWorld } = await import('./raft-world.ts');
   const trace = values.trace ? (line: string) => console.log(line) : undefined;
@@ -123,7 +123,7 @@ function freshSeed(): number {
   return values.bug === undefined ? Date.now() % 1_000_000_000 : 1;
 }
 
-/** Prints the shortest history that could be found, and how to run it again. */
+/** Shrinks a failing history and prints it with the command that replays it. */
 async function explain(world: WorldOptions, message: string): Promise<void> {
   const { DEFAULT_OPERATIONS, faultsOf, runWorld } = await import('./world/world.ts');
   const { shrink } = await import('./shrink.ts');
@@ -160,7 +160,7 @@ async function explain(world: WorldOptions, message: string): Promise<void> {
   console.error(`replay: npm run sim -- ${flags.join(' ')}`);
 }
 
-/** Each bug in a process of its own: it must not be in the modules that others load. */
+/** Runs each bug in its own process, because a planted bug cannot be unloaded. */
 async function hunt(bugs: readonly Bug[]): Promise<void> {
   let isMissed = false;
   for (const bug of bugs) {

@@ -1,14 +1,14 @@
-/** Cuts a failing history down: fewer faults and fewer operations that still fail, found with a bounded number of runs. */
+/** Shrinks a failing history to fewer faults and operations, within a bounded number of runs. */
 
 import type { Fault } from './world/faults.ts';
 
 export interface Shrinkable {
   readonly faults: readonly Fault[];
-  /** Of each client, at most. */
+  /** The maximum number of operations per client. */
   readonly operations: number;
 }
 
-/** @returns what failed, in the words of the violation; undefined when nothing did */
+/** @returns the violation's message, or undefined if the history passes */
 export type TryHistory = (history: Shrinkable) => Promise<string | undefined>;
 
 export interface Shrunk extends Shrinkable {
@@ -17,12 +17,12 @@ export interface Shrunk extends Shrinkable {
 }
 
 /**
- * Leaves out faults, in halves first and one by one in the end (Zeller's ddmin), then operations.
+ * Removes faults by delta debugging (Zeller's ddmin), then reduces the operations.
  *
- * Any violation counts, not only the first one found: a shorter way to break anything is a better lead.
+ * Any violation counts, not only the original one, because a shorter failing history is easier to debug.
  *
- * @param failure what the whole history fails with
- * @param mayTry whether one more history may be tried after so many
+ * @param failure the violation of the full history
+ * @param mayTry whether another run is allowed after the given number of runs
  */
 export async function shrink(
   whole: Shrinkable,

@@ -1,5 +1,5 @@
 /**
- * Histories of whole clusters, all that once failed, and proof that the checks would notice a broken product.
+ * Runs whole-cluster simulations and regression seeds, and verifies that planted bugs are detected.
  *
  * @module-tag long
  */
@@ -13,7 +13,7 @@ import { keptSeeds } from './kept-seeds.ts';
 import { shrink } from './shrink.ts';
 import { runWorld } from './world/world.ts';
 
-/** The same ones each time: `npm run sim` has all others. A failure names the seed that failed. */
+/** The tests use fixed seeds, and `npm run sim` explores others. A failure names its seed. */
 const SEEDS = 12;
 const BATCH = 4;
 
@@ -29,7 +29,7 @@ async function checked(seed: number, chaosMs?: number) {
 
 describe('a cluster under faults', () => {
   const batches = Array.from({ length: SEEDS / BATCH }, (_, batch) => 1 + batch * BATCH);
-  it.each(batches)(`keeps its promises, seeds from %i, ${BATCH} of them`, async (first) => {
+  it.each(batches)(`satisfies its invariants for ${BATCH} seeds from %i`, async (first) => {
     let operations = 0;
     for (let seed = first; seed < first + BATCH; seed++) operations += (await checked(seed)).operations;
     expect(operations).toBeGreaterThan(BATCH * 20);
@@ -52,7 +52,7 @@ describe('a cluster under faults', () => {
   });
 });
 
-describe('what once failed', () => {
+describe('regression seeds', () => {
   it.each(keptSeeds())('seed $seed: $why', async ({ chaosMs, seed }) => {
     expect((await checked(seed, chaosMs)).operations).toBeGreaterThan(0);
   });
@@ -60,7 +60,7 @@ describe('what once failed', () => {
 
 describe('a planted bug', { concurrent: true }, () => {
   it.each(BUGS)('$name is noticed within $within seeds', async ({ caughtBy, from = 1, name, within }) => {
-    // A process of its own, because the bug must not be in the modules that the other tests have loaded.
+    // Use a separate process, so that the bug does not affect the modules of other tests.
     const flags = ['--bug', name, '--seed', String(from), '--seeds', String(within), '--no-shrink'];
     const failed = await run(process.execPath, [`${import.meta.dirname}/run.ts`, ...flags]).then(
       ({ stdout }) => ({ code: 0, stderr: stdout }),
@@ -75,7 +75,7 @@ describe('a planted bug', { concurrent: true }, () => {
 describe('shrinking', () => {
   const fault = (atMs: number) => ({ atMs, kind: 'transfer' }) as const;
 
-  it('leaves only what a failure needs', async () => {
+  it('keeps only the faults that the failure needs', async () => {
     const whole = { faults: Array.from({ length: 20 }, (_, i) => fault(i)), operations: 100 };
     const needs = [3, 11];
     const tried: number[] = [];
@@ -95,7 +95,7 @@ describe('shrinking', () => {
     expect(shrunk.runs).toBe(tried.length);
   });
 
-  it('tries no more histories than it may', async () => {
+  it('respects the run budget', async () => {
     let runs = 0;
     const whole = { faults: Array.from({ length: 50 }, (_, i) => fault(i)), operations: 100 };
     const shrunk = await shrink(

@@ -1,4 +1,4 @@
-/** The agents of a simulated cluster: real servers and client agents on simulated machines, each life with fresh memory. */
+/** Real servers and client agents on simulated machines. Each restart begins with fresh memory. */
 
 import { DEFAULT_CONFIG } from '../../../node/config/testing.ts';
 import type { GossipPool } from '../../../node/gossip/types.ts';
@@ -29,7 +29,7 @@ import { HTTP_PORT, type HttpNetwork } from './http.ts';
 import type { PoolOracle } from './pool-view.ts';
 import type { SocketNetwork } from './sockets.ts';
 
-/** What all agents of one world share. */
+/** The context shared by all agents of a simulation. */
 export interface Surroundings {
   readonly clock: SimulatedClock;
   readonly random: Random;
@@ -40,7 +40,7 @@ export interface Surroundings {
   readonly log: ((line: string) => void) | undefined;
 }
 
-/** Chosen small, so that files change, snapshots are taken and logs are cut within seconds. */
+/** Small values, so that segment rotation, snapshots and log compaction occur within seconds. */
 export interface RaftSizes {
   readonly segmentBytes: number;
   readonly snapshotThreshold: number;
@@ -54,22 +54,22 @@ export interface ServerObserver {
   applied(server: ServerAgent, index: number, data: Uint8Array): void;
   /** The state was replaced by a snapshot. */
   restored(server: ServerAgent): void;
-  /** Raft cannot go on; `error` says why. */
+  /** Raft stopped with a fatal error. */
   failed(server: ServerAgent, error: Error): void;
 }
 
 const RPC_PORT = 8300;
-/** Consul's bounds divided by ten, so that sessions end and dead servers go within the time of a history. */
+/** A tenth of Consul's values, so that session expiry and dead-server cleanup occur within a run. */
 const SESSION_TTL_MIN_MS = 1000;
 const RECONCILE_MS = 6000;
 export const SESSION_TTL_MS = 1000;
 export const USUAL_DISK_MS = 0.3;
 
-/** A server over all its lives. Invariant: `machine` and `server` belong to the current life. */
+/** A server across restarts. Invariant: `machine` and `server` belong to the current process. */
 export class ServerAgent {
   readonly host: Host;
   readonly disk: SimulatedDisk;
-  /** How long its disk takes at most; may be changed at any time. */
+  /** The maximum disk latency. It can be changed at any time. */
   readonly disks = { maxDelayMs: USUAL_DISK_MS };
   readonly #around: Surroundings;
   readonly #observer: ServerObserver;
@@ -103,7 +103,7 @@ export class ServerAgent {
     return this.isReady ? this.#server?.raft : undefined;
   }
 
-  /** For which state `machine` stands. */
+  /** The log index that `machine` reflects. */
   get appliedIndex(): number {
     return this.node?.status().appliedIndex ?? 0;
   }
@@ -116,7 +116,7 @@ export class ServerAgent {
     return this.isReady && this.#server?.isLeader() === true;
   }
 
-  /** Begins a new life. @param failed told when the server could not start */
+  /** Starts a new process. Startup failures are reported to the observer. */
   boot(): void {
     const { host } = this;
     const { http, oracle, sockets, sizes } = this.#around;
@@ -176,7 +176,7 @@ export class ServerAgent {
     );
   }
 
-  /** The process ends at once. */
+  /** Crashes the process. */
   end(): void {
     this.isReady = false;
     this.#server = undefined;
@@ -234,7 +234,7 @@ export class ClientAgent {
   }
 }
 
-/** What the machine does when a process on it ends, or when it starts again. */
+/** Ends a host's process and closes its connections. */
 export function endProcess(host: Host, { http, sockets }: Surroundings): void {
   host.end();
   sockets.ended(host);
@@ -275,7 +275,7 @@ function dispatcherOf(
   const agent: Pick<AgentApi, 'pool'> = { pool: () => listPool(backend, lan) };
   const dependencies = {
     backend,
-    // Only what the gateway asks of an agent is there; local services and checks are not simulated.
+    // Only the parts that the gateway calls exist. Local services and checks are not simulated.
     agent: agent as AgentApi,
     env,
     log: logOf(host, 'agent.http', around),

@@ -1,4 +1,4 @@
-/** Clients of a simulated cluster: what they ask, one thing at a time, and what they write down of it. */
+/** Simulated clients, which send one request at a time and record the results. */
 
 import { headerOf } from '../../../gateway/http/message.ts';
 import { type Random, sleep } from '../../../shared/env.ts';
@@ -6,25 +6,25 @@ import type { SimulatedClock } from '../../../shared/simulated-env.ts';
 import type { KvInput, KvOperation, KvOutput } from '../../history/kv-model.ts';
 import { type Access, type HttpAnswer, type HttpRequestText, NotSent } from './gateways.ts';
 
-/** How long a client waits for an answer before it goes on without. */
+/** The client's request timeout. */
 const PATIENCE_MS = 12_000;
 
 export type Answered =
   | { readonly kind: 'answer'; readonly answer: HttpAnswer }
-  /** Nobody was there to ask. */
+  /** The request was not sent. */
   | { readonly kind: 'not-sent' }
-  /** Nothing came, or nothing that says what became of it. */
+  /** The outcome is unknown. */
   | { readonly kind: 'unknown' };
 
 export interface Recorder {
   readonly clock: SimulatedClock;
   readonly trace: (line: string) => void;
   record(operation: KvOperation): void;
-  /** Clients ask for nothing more. */
+  /** Whether clients should stop sending requests. */
   isOver(): boolean;
 }
 
-/** Asks and waits no longer than a client would. */
+/** Sends a request with a timeout. */
 export async function ask(
   { clock }: Pick<Recorder, 'clock'>,
   access: Access,
@@ -45,9 +45,9 @@ export interface KvClientOptions {
   readonly random: Random;
   readonly recorder: Recorder;
   readonly operations: number;
-  /** Mean time between an answer and the next request. */
+  /** The mean time between a response and the next request. */
   readonly thinkMs: number;
-  /** The keys in use at a moment: few, so that clients meet, and new ones every now and then. */
+  /** Picks from a small set of keys, to cause contention. The set rotates over time. */
   readonly keyAt: (nowMs: number, random: Random) => string;
 }
 
@@ -80,7 +80,11 @@ export interface OperateOptions {
   readonly recorder: Recorder;
 }
 
-/** One operation from request to answer, written down. @returns undefined when its outcome is not known */
+/**
+ * Runs and records one operation.
+ *
+ * @returns undefined if it failed or its outcome is unknown
+ */
 export async function operate(
   options: OperateOptions,
   key: string,
@@ -96,7 +100,7 @@ export async function operate(
       ` via ${access.name} since ${start.toFixed(1)}: ${describe(answered)}`,
   );
   if (output === 'nothing-done') return undefined;
-  // A read that failed says nothing.
+  // A failed read does not constrain the history.
   if (output === undefined && input.kind === 'get') return undefined;
   const end = output === undefined ? Number.POSITIVE_INFINITY : clock.monotonicMs();
   recorder.record({
@@ -134,7 +138,10 @@ function requestFor(key: string, input: KvInput, random: Random): HttpRequestTex
   }
 }
 
-/** Texts by which agents and gateways promise that nothing was changed. The history takes them at their word. */
+/**
+ * Errors with which agents and gateways guarantee that a write was not applied. The history relies on that
+ * guarantee.
+ */
 const NOTHING_DONE =
   /^(?:rpc error making call: )*(?:No cluster leader|No known Consul servers)$|Nothing was changed/;
 
@@ -143,7 +150,7 @@ function outputOf(input: KvInput, answered: Answered): KvOutput | 'nothing-done'
   const { status, text, headers } = answered.answer;
   if (input.kind === 'get') {
     if (status === 404) {
-      // Without an index it is not the store that answered.
+      // A 404 without an index did not come from the KV store.
       return headerOf(headers, 'x-consul-index') === undefined
         ? undefined
         : { kind: 'value', value: null, modifyIndex: 0 };

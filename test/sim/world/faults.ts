@@ -1,27 +1,32 @@
-/** What goes wrong in a history: a list made from the seed before it begins, so that it can be cut down afterwards. */
+/**
+ * A run's fault schedule. It is generated from the seed up front, so that it can be shrunk after a failure.
+ */
 
 import { type Random, randomInt } from '../../../shared/env.ts';
 import { SeededRandom } from '../../../shared/simulated-env.ts';
 import { CALM, type Weather } from './links.ts';
 
-/** A machine by what it is at that moment, or by its place in the list of all servers. */
+/** A server, selected by its current role or by index. */
 export type Target = 'leader' | 'follower' | number;
 
-/** Every fault ends by itself: `forMs` later, or when its process begins a new life. */
+/** Every fault heals after `forMs` or when its process restarts. */
 export type Fault = { readonly atMs: number } & (
   | { readonly kind: 'crash'; readonly target: Target; readonly downMs: number; readonly losesPower: boolean }
   | { readonly kind: 'crash-all'; readonly downMs: number; readonly losesPower: boolean }
   | { readonly kind: 'crash-agent'; readonly agent: number; readonly downMs: number }
   | { readonly kind: 'crash-gateway'; readonly gateway: number; readonly downMs: number }
   | { readonly kind: 'pause'; readonly target: Target; readonly forMs: number }
-  /** Between the target and all other servers; `out`: only what it sends is lost; `in`: only what it is sent. */
+  /**
+   * Isolates the target from all other servers. `out` drops only its outgoing traffic, and `in` only its
+   * incoming traffic.
+   */
   | {
       readonly kind: 'isolate';
       readonly target: Target;
       readonly direction: 'both' | 'out' | 'in';
       readonly forMs: number;
     }
-  /** Between two machines only; the rest see both. */
+  /** Cuts the link between two machines. All others can reach both. */
   | {
       readonly kind: 'cut';
       readonly from: number;
@@ -29,7 +34,7 @@ export type Fault = { readonly atMs: number } & (
       readonly isOneWay: boolean;
       readonly forMs: number;
     }
-  /** Every machine, clients' side included, on one side of the cut or the other. */
+  /** Splits all machines, including client agents and gateways, into two sides. */
   | { readonly kind: 'partition'; readonly side: readonly number[]; readonly forMs: number }
   | {
       readonly kind: 'clog';
@@ -49,7 +54,9 @@ export type Fault = { readonly atMs: number } & (
     }
   | { readonly kind: 'full-disk'; readonly target: Target; readonly leftBytes: number }
   | { readonly kind: 'failing-sync'; readonly target: Target; readonly afterSyncs: number }
-  /** The server is down; a bit of one of its files changes; it starts again, or is replaced if it refuses to. */
+  /**
+   * Stops the server, flips a bit in one of its files and restarts it. It is replaced if it refuses to start.
+   */
   | { readonly kind: 'bit-flip'; readonly target: Target; readonly at: number; readonly downMs: number }
   | { readonly kind: 'transfer' }
   | { readonly kind: 'snapshot'; readonly target: Target }
@@ -57,7 +64,10 @@ export type Fault = { readonly atMs: number } & (
   | { readonly kind: 'add-server' }
 );
 
-/** The clocks of two machines differ in pace by no more than twice this; the lease allows for a tenth. */
+/**
+ * The maximum drift of one clock. Two clocks differ by at most twice this, which is within the lease's 10 %
+ * allowance.
+ */
 const CLOCK_ERROR = 0.045;
 const MAX_FAULTS = 22;
 
@@ -67,12 +77,12 @@ export interface Machines {
   readonly gateways: number;
 }
 
-/** All machines have numbers: servers first, then client agents, then gateways. */
+/** Machines are numbered: servers first, then client agents, then gateways. */
 export function planFaults(seed: number, chaosMs: number, machines: Machines): readonly Fault[] {
   const random = new SeededRandom(seed * 7919 + 3);
   const all = machines.servers + machines.agents + machines.gateways;
   const count = 4 + randomInt(random, MAX_FAULTS - 4);
-  // Some histories are all about one kind of trouble, which then meets itself.
+  // Some runs favour one fault kind, so that faults of that kind overlap.
   const favourite = random.next() < 0.4 ? pick(random, KINDS) : undefined;
   const faults: Fault[] = Array.from({ length: all }, (_, machine) => ({
     atMs: 0,
@@ -205,7 +215,7 @@ function showValue(value: unknown): string {
   return typeof value === 'object' ? JSON.stringify(value) : String(value);
 }
 
-/** Most often the leader: that is where it hurts. */
+/** Favours the leader, where faults have the most effect. */
 function someTarget(random: Random, servers: number): Target {
   const choice = random.next();
   if (choice < 0.45) return 'leader';

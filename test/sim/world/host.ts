@@ -1,24 +1,24 @@
-/** A simulated machine: its clock runs at its own pace, its process can stop, pause and begin a new life. */
+/** A simulated machine with clock drift and a process that can crash, pause and restart. */
 
 import type { Clock, Env, Timer } from '../../../shared/env.ts';
 import { SeededRandom, type SimulatedClock } from '../../../shared/simulated-env.ts';
 
 /**
- * Invariant: what was begun in one life of the process never runs in a later one; while the process is paused nothing
- * runs at all, and what came up meanwhile runs in its order once the pause is over.
+ * Invariant: callbacks of one process never run after a restart. No callback runs during a pause; deferred
+ * ones run in order afterwards.
  */
 export class Host {
   readonly name: string;
   readonly ip: string;
   readonly #world: SimulatedClock;
   readonly #seeds: SeededRandom;
-  /** Counts starts and ends of the process: odd while it runs. */
+  /** Incremented on every start and exit, so it is odd while the process runs. */
   #life = 0;
-  /** Without power nobody answers, not even to say that nobody is there. */
+  /** A machine without power does not even refuse or reset connections. */
   hasPower = true;
   #resumeAtMs = 0;
   #waiting: (() => void)[] = [];
-  /** Milliseconds of this machine's monotonic clock per millisecond of the world. */
+  /** The speed of this machine's monotonic clock relative to simulated time. */
   #rate = 1;
   #rateSince = { worldMs: 0, ownMs: 0 };
   #wallOffsetMs = 0;
@@ -42,7 +42,7 @@ export class Host {
     return this.#world.monotonicMs() < this.#resumeAtMs;
   }
 
-  /** A new process begins. @returns the time and randomness that it sees */
+  /** Starts a new process and returns its environment. */
   boot(): Env {
     if (this.isUp) throw new Error(`${this.name} runs already`);
     this.#life++;
@@ -52,14 +52,14 @@ export class Host {
     return { clock: this.#clockOf(this.#life), random: new SeededRandom(this.#seeds.nextUint32()) };
   }
 
-  /** The process is gone, and with it all that it had under way. */
+  /** Kills the process and discards its pending work. */
   end(): void {
     if (!this.isUp) return;
     this.#life++;
     this.#waiting = [];
   }
 
-  /** SIGSTOP for a while; time goes on. */
+  /** Simulates SIGSTOP. Clocks keep running. */
   pause(forMs: number): void {
     const untilMs = this.#world.monotonicMs() + forMs;
     if (untilMs <= this.#resumeAtMs) return;
@@ -67,14 +67,14 @@ export class Host {
     this.#world.setTimer(forMs, () => this.#resume());
   }
 
-  /** Runs it in the process, now or when the pause is over; not at all in another life. */
+  /** Runs an action in the process, deferring it during a pause. It is dropped if that process has exited. */
   run(life: number, action: () => void): void {
     if (life !== this.#life) return;
     if (this.isPaused || this.#waiting.length > 0) this.#waiting.push(action);
     else action();
   }
 
-  /** @param error relative error of the clock's pace, such as 0.04 for one that runs 4 % fast */
+  /** @param error the relative drift, such as 0.04 for a clock that runs 4 % fast */
   skew(error: number): void {
     const worldMs = this.#world.monotonicMs();
     this.#rateSince = { worldMs, ownMs: this.#monotonicMs() };
@@ -103,7 +103,7 @@ export class Host {
     let isCancelled = false;
     const timer = this.#world.setTimer(Math.max(0, delayMs) / this.#rate, () =>
       this.run(life, () => {
-        // It may have been cancelled by what ran before it when a pause was over.
+        // After a pause, an earlier deferred callback may have cancelled this timer.
         if (!isCancelled) fire();
       }),
     );
@@ -115,7 +115,7 @@ export class Host {
     };
   }
 
-  /** One after the other, so that each has its turn of the event loop to itself. */
+  /** Runs the deferred callbacks, one per event-loop turn. */
   #resume(): void {
     if (this.isPaused) return;
     const next = this.#waiting.shift();

@@ -1,4 +1,4 @@
-/** HTTP between simulated machines: the agents' real dispatch on one side, the gateway's transport seam on the other. */
+/** Simulated HTTP, which connects the gateway's transport interface to the agents' real dispatcher. */
 
 import { EventEmitter } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -17,7 +17,7 @@ import { type Links, RETRANSMIT_MS } from './links.ts';
 const CONNECT_TIMEOUT_MS = 1000;
 export const HTTP_PORT = 8500;
 
-/** Which agents listen for HTTP, and what is under way to them. */
+/** Tracks the listening agents and the requests in flight. */
 export class HttpNetwork {
   readonly #clock: SimulatedClock;
   readonly #links: Links;
@@ -41,7 +41,7 @@ export class HttpNetwork {
     return agent?.life === host.life ? agent.dispatcher : undefined;
   }
 
-  /** What the current life of a host sends requests with. */
+  /** Creates the transport for a host's current process. */
   transportOf(host: Host): Transport {
     const { life } = host;
     return {
@@ -61,12 +61,12 @@ export class HttpNetwork {
     return this.#hosts.get(ip);
   }
 
-  /** The process of this host has ended; its kernel says so to who waits for an answer, unless the power is gone. */
+  /** Resets the pending requests of an exited process, unless its machine has lost power. */
   ended(host: Host): void {
     if (host.hasPower) for (const call of [...this.#open]) call.agentGone(host);
   }
 
-  /** Runs again: who still waits for an answer of the former life learns that there will be none. */
+  /** After a restart, resets requests that still wait for the previous process. */
   restarted(host: Host): void {
     for (const call of [...this.#open]) call.agentGone(host);
   }
@@ -83,7 +83,10 @@ interface CallParts {
   readonly request: UpstreamRequest;
 }
 
-/** One request and its answer. Invariant: settled once; afterwards the agent may still act, but nobody hears of it. */
+/**
+ * One request and its response. Invariant: it settles once. The agent may still process the request
+ * afterwards, unobserved.
+ */
 class HttpCall {
   readonly #network: HttpNetwork;
   readonly #clock: SimulatedClock;
@@ -181,7 +184,7 @@ class HttpCall {
     tell();
   }
 
-  /** Arrives in the end, however often it must be sent. */
+  /** Delivers a message reliably, retransmitting until the link is up. */
   #travel(from: string, to: string, arrive: () => void): void {
     const attempt = () => {
       if (this.#links.isCut(from, to)) this.#clock.setTimer(RETRANSMIT_MS, attempt);
@@ -196,7 +199,7 @@ class HttpCall {
   }
 }
 
-/** What a route looks at in a request. The body comes once somebody listens for its end. */
+/** The subset of IncomingMessage that routes use. The body is emitted once an `end` listener is attached. */
 class SimulatedRequest extends EventEmitter {
   readonly url: string;
   readonly method: string;
@@ -253,7 +256,7 @@ class SimulatedResponse extends EventEmitter {
     this.emit('close');
   }
 
-  /** The connection is gone. */
+  /** Simulates a closed connection. */
   destroy(): void {
     if (this.destroyed || this.writableFinished) return;
     this.destroyed = true;

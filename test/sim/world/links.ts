@@ -1,11 +1,11 @@
-/** The wires between simulated machines: what gets through, how late, and in which direction not at all. */
+/** The links between simulated machines: latency, loss, duplication and partitions. */
 
 import type { Random } from '../../../shared/env.ts';
 
 export interface Weather {
   readonly minDelayMs: number;
   readonly maxDelayMs: number;
-  /** Each 0–1, of single messages. What TCP carries comes late instead of never. */
+  /** Probabilities per message. On TCP, loss causes a delay instead. */
   readonly loss: number;
   readonly duplication: number;
   /** Whether messages that do not share a stream, and messages of Raft, may overtake each other. */
@@ -14,10 +14,10 @@ export interface Weather {
 
 export const CALM: Weather = { minDelayMs: 0.2, maxDelayMs: 0.8, loss: 0, duplication: 0, reordering: false };
 
-/** How long a sender waits before it sends a lost segment again; every further time as long. */
+/** The retransmission timeout, without backoff. */
 export const RETRANSMIT_MS = 200;
 
-/** Invariant: a direction is cut as often as it was cut and not healed, so that cuts may overlap. */
+/** Invariant: cuts are reference-counted per direction, so they can overlap. */
 export class Links {
   readonly random: Random;
   weather: Weather = CALM;
@@ -36,7 +36,7 @@ export class Links {
     this.#change(this.#cuts, `${from}>${to}`, -1);
   }
 
-  /** Everything in this direction takes so much longer. */
+  /** Adds latency in one direction. */
   clog(from: string, to: string, extraMs: number): void {
     this.#change(this.#clogs, `${from}>${to}`, extraMs);
   }
@@ -56,7 +56,7 @@ export class Links {
     return minDelayMs + this.random.next() * (maxDelayMs - minDelayMs) + clogMs;
   }
 
-  /** As `delayMs`, for what is sent again until it arrives. */
+  /** Like `delayMs`, including retransmissions. */
   reliableDelayMs(from: string, to: string): number {
     let delayMs = this.delayMs(from, to);
     for (let i = 0; i < 5 && this.isLost(); i++) delayMs += RETRANSMIT_MS;

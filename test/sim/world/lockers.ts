@@ -1,4 +1,4 @@
-/** Clients that take turns at one lock, and when each could be certain to hold it. */
+/** Clients that contend for one lock and record the intervals in which they certainly held it. */
 
 import { type Random, randomInt, sleep } from '../../../shared/env.ts';
 import type { Hold } from '../../history/locks.ts';
@@ -18,7 +18,7 @@ export interface LockerOptions {
   readonly held: (hold: Hold) => void;
 }
 
-/** Margin for clocks that run at another pace than the one that the holds are measured with. */
+/** The TTL minus a margin for clock drift. */
 const CERTAIN_MS = SESSION_TTL_MS * 0.9;
 
 export async function runLocker(options: LockerOptions): Promise<void> {
@@ -40,7 +40,7 @@ async function oneRound(options: LockerOptions): Promise<void> {
     return;
   }
   const from = clock.monotonicMs();
-  // Holds on for a while; a renewal counts from when it was asked for.
+  // A renewal counts from the time its request was sent.
   let end = await holdUntil(options, renewedAtMs);
   for (let i = randomInt(options.random, 4); i > 0 && clock.monotonicMs() < end; i--) {
     const askedAtMs = clock.monotonicMs();
@@ -53,7 +53,7 @@ async function oneRound(options: LockerOptions): Promise<void> {
   const to = Math.min(end, clock.monotonicMs());
   recorder.trace(`locker ${options.number} held ${options.key} from ${from.toFixed(1)} to ${to.toFixed(1)}`);
   options.held({ session, key: options.key, from: inMicroseconds(from), to: inMicroseconds(to) });
-  // A third just vanish: their sessions must end by themselves.
+  // A third of the clients disappear, so that their sessions must expire.
   if (options.random.next() < 0.33) return;
   const target =
     options.random.next() < 0.5
@@ -62,14 +62,18 @@ async function oneRound(options: LockerOptions): Promise<void> {
   await ask(recorder, access, { method: 'PUT', target, body: 'free' });
 }
 
-/** Works under the lock for some time. @returns until when it is certain to hold it */
+/**
+ * Holds the lock for a random time.
+ *
+ * @returns the time until which it is certainly held
+ */
 async function holdUntil({ random, recorder }: LockerOptions, renewedAtMs: number): Promise<number> {
   await sleep(recorder.clock, random.next() * SESSION_TTL_MS * 0.7);
   return renewedAtMs + CERTAIN_MS;
 }
 
 async function createSession({ access, number, recorder }: LockerOptions): Promise<string | undefined> {
-  // Through a gateway it is the cluster's; an agent that is asked itself would take it for its own, and may die.
+  // Sessions created through a gateway have no node. An agent would default to its own node, which can fail.
   const place = access instanceof Gateway ? {} : { Node: LOCK_NODE, NodeChecks: [] };
   const body = JSON.stringify({
     ...place,

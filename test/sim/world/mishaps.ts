@@ -1,4 +1,4 @@
-/** Carries out the faults of a plan on a running world, and takes each back when its time is over. */
+/** Injects a schedule's faults into a running simulation and heals each when its time is over. */
 
 import { asNodeId } from '../../../node/raft/core/entry.ts';
 import {
@@ -25,27 +25,30 @@ export interface Stage {
   readonly servers: readonly ServerAgent[];
   readonly agents: readonly ClientAgent[];
   readonly gateways: readonly Gateway[];
-  /** All of these, in the order of their numbers. */
+  /** All processes, indexed by machine number. */
   readonly machines: readonly Process[];
-  /** Adds a server that joins the cluster; undefined when there are enough. */
+  /** Adds a server to the cluster, unless the limit has been reached. */
   readonly addServer: () => void;
   readonly trace: (line: string) => void;
 }
 
-/** How long a supervisor takes to start a process again that ended by itself. */
+/** The supervisor's restart delay after a process exits. */
 const SUPERVISOR_MS = 400;
-/** So many servers must stay members when one is removed by hand. */
+/** The minimum number of voters that remain after a server is removed. */
 const LEAST_MEMBERS = 3;
 
-/** Invariant: everything in `#undo` is in force; `heal` leaves nothing in force and every process running. */
+/**
+ * Invariant: `#undo` has one entry per active fault. After `heal`, no fault is active and every process is
+ * running.
+ */
 export class Mishaps {
   readonly #stage: Stage;
   readonly #undo = new Set<() => void>();
-  /** Their disks fail, or will: that they stop is no news. */
+  /** Servers with an injected disk fault, which are expected to fail. */
   readonly #sick = new Set<ServerAgent>();
-  /** A bit of their files has changed; how to change it back. */
+  /** Servers with a flipped bit, each with a function that restores the file. */
   readonly #damaged = new Map<ServerAgent, () => void>();
-  /** They will never run again. */
+  /** Servers that are permanently down. */
   readonly #ruined = new Set<ServerAgent>();
   #isOver = false;
 
@@ -64,7 +67,11 @@ export class Mishaps {
     return this.#ruined.has(server);
   }
 
-  /** A server's Raft has failed. @returns whether a fault explains that */
+  /**
+   * Handles a fatal Raft error.
+   *
+   * @returns whether an injected fault explains it
+   */
   explains(server: ServerAgent): boolean {
     const damage = this.#damaged.get(server);
     if (damage !== undefined) {
@@ -78,7 +85,7 @@ export class Mishaps {
     return true;
   }
 
-  /** Ends all faults at once and starts what is down. */
+  /** Heals all faults and restarts all stopped processes. */
   heal(): void {
     this.#isOver = true;
     this.#stage.links.weather = CALM;
@@ -150,7 +157,7 @@ export class Mishaps {
       }),
     'bit-flip': ({ at, downMs, target }) =>
       this.#onServer(target, (server) => {
-        // One in a history: more than a minority of damaged disks is beyond what any cluster survives.
+        // At most one per run, because no cluster survives corruption on a majority of disks.
         if (this.#damaged.size > 0) return;
         this.#restart(server, downMs, false);
         this.#flipBit(server, at);
@@ -169,7 +176,7 @@ export class Mishaps {
     const leader = this.#stage.servers.find((each) => each.isLeader)?.node;
     const voters = leader?.status().peers.filter((peer) => peer.isVoter) ?? [];
     if (leader === undefined || voters.length <= LEAST_MEMBERS) return;
-    // Nobody takes a server out on purpose when those that stay have lost their majority for good.
+    // An operator would not remove a server if the remaining ones could never form a quorum.
     const staying = voters.filter(({ id }) => id !== asNodeId(server.peer.id)).map(({ id }) => id as string);
     const sound = this.#stage.servers.filter(
       (each) => staying.includes(each.peer.id) && !this.#ruined.has(each),
@@ -199,8 +206,8 @@ export class Mishaps {
   }
 
   /**
-   * Whether the cluster may have no quorum without it, so that an operator would rather bring its files back. A server
-   * that is down, or behind, may have a change of the membership in its log that needs this one.
+   * Whether quorum may depend on this server, in which case an operator would restore its files instead of
+   * replacing it. A stopped or lagging server may have a membership change in its log that requires this one.
    */
   #isNeeded(server: ServerAgent): boolean {
     const others = this.#stage.servers.filter((each) => each !== server && !this.#ruined.has(each));
