@@ -280,7 +280,9 @@ test('k8s: finds ready pods and their annotated ports over TLS', async () => {
     '192.168.0.1:77',
   ]);
   expect(asked[0]).toMatch(/^Bearer secret \/api\/v1\/namespaces\/infra\/pods\?labelSelector=app%3Dconsul&/);
-  await expect(find('provider=k8s', kubernetes)).rejects.toThrow('/.kube/config, and this is no pod');
+  await expect(find('provider=k8s', kubernetes)).rejects.toThrow(
+    '/.kube/config not found, and the agent is not running in a pod',
+  );
 });
 
 test('mdns: finds the responders for a service', async () => {
