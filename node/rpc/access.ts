@@ -1,4 +1,4 @@
-/** Asks the table of permissions for an endpoint by its name. */
+/** Authorizes requests and filters responses by endpoint name, using the permissions table. */
 
 import { LazyList } from '../../shared/lazy-list.ts';
 import { inPieces, type Steps } from '../../shared/steps.ts';
@@ -9,14 +9,14 @@ import * as endpoints from './endpoints.ts';
 import type { Facts } from './needs.ts';
 import { PERMISSIONS, type ReadPermission, type WritePermission } from './permissions.ts';
 
-/** A row whose argument and result types are not known. */
+/** A type-erased row of the table. */
 type AnyPermission = Partial<
   ReadPermission<unknown, unknown> & Pick<WritePermission<unknown, unknown>, 'keep'>
 >;
 
 const BY_NAME: ReadonlyMap<string, AnyPermission> = new Map(
   Object.entries(endpoints).flatMap(([key, endpoint]) =>
-    // The table's type holds each row to the endpoint of its key.
+    // The table's type guarantees that each row matches its endpoint.
     isEndpoint(endpoint) ? [[endpoint.name, PERMISSIONS[key as keyof typeof PERMISSIONS] as never]] : [],
   ),
 );
@@ -27,19 +27,20 @@ function permission(name: string): AnyPermission {
   return found;
 }
 
-/** Whether whoever asks gets the same answer. */
+/** Whether the endpoint needs no authorization. */
 export function isOpen(name: string): boolean {
   return permission(name).isOpen === true;
 }
 
-/** The secret whose rights count: the caller's, or that of what it asks for. */
+/** The token to authorize with: the caller's, or one stored in the target object such as a prepared query. */
 export function actingToken(name: string, args: unknown, token: string, facts: () => Facts): string {
   const { actsAs } = permission(name);
   return actsAs?.(args, facts()) || token;
 }
 
 /**
- * The answer that tells what is refused, where the endpoint has such answers; undefined: go on.
+ * Checks the required permissions. Returns undefined to proceed, or a complete response if the endpoint
+ * reports denials in its body.
  *
  * @throws ConsulError 403
  */
@@ -50,14 +51,14 @@ export function admit(name: string, args: unknown, caller: Caller, facts: Facts)
   return refuse?.(args, (wanted: readonly Need[]) => refusalOf(caller, wanted)?.message, facts);
 }
 
-/** What of an endpoint's answers a caller sees, and with it all others who see the same. */
+/** The ACL view of an endpoint's results, shared by callers with equivalent read access. */
 export interface View {
-  /** Equal for all who see the same. */
+  /** The cache key, equal for equivalent read access. */
   readonly key: string;
   readonly authorizer: Authorizer;
 }
 
-/** undefined: everything. */
+/** Returns undefined if no filtering is needed. */
 export function viewOf(name: string, { authorizer }: Caller): View | undefined {
   const { filter } = permission(name);
   if (filter === undefined) return undefined;
@@ -84,7 +85,7 @@ export function* seen(name: string, value: unknown, args: unknown, { authorizer 
   return { value: kept, isFiltered: sieve.hasDropped };
 }
 
-/** What a caller sees of the result of its write. */
+/** Applies ACL filtering to the result of a write. */
 export function seenResult(name: string, result: unknown, { authorizer }: Caller): unknown {
   const { keep } = permission(name);
   return keep === undefined ? result : keep(result, new Sieve(authorizer));

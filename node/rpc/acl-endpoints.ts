@@ -1,4 +1,4 @@
-/** `ACL.*`: what servers answer about access control itself. */
+/** The `ACL.*` endpoint definitions. */
 
 import {
   AclPolicy,
@@ -22,7 +22,7 @@ const isNew = bool('Otherwise there must be one.');
 /** By ID, or by name where the ID is ''. */
 const idOrName = { id: text(), name: text() };
 
-/** At most one of them is not ''. */
+/** At most one filter may be set. */
 export const aclTokenList = readEndpoint(
   'ACL.TokenList',
   {
@@ -33,18 +33,18 @@ export const aclTokenList = readEndpoint(
   },
   listOf(AclToken),
 );
-/** null when there is none. */
+/** Returns null if the token does not exist. */
 export const aclTokenRead = readEndpoint('ACL.TokenRead', { accessor: text() }, orNull(AclToken));
-/** The token of a secret: who knows that may know the rest. null when there is none. */
+/** Reads a token by its secret, which is sufficient authorization. Returns null if it does not exist. */
 export const aclTokenSelf = readEndpoint('ACL.TokenSelf', { secret: text() }, orNull(AclToken));
-/** A token with all that it links to, the policies of its roles too. null when there is none. */
+/** Reads a token with its policies, roles and role policies. Returns null if it does not exist. */
 export const aclTokenExpanded = readEndpoint(
   'ACL.TokenExpanded',
   { accessor: text() },
   orNull(struct('', { token: AclToken, policies: listOf(AclPolicy), roles: listOf(AclRole) })),
 );
 export const aclTokenSet = writeEndpoint('ACL.TokenSet', { token: AclTokenRequest, isNew }, AclToken);
-/** @param description '' keeps that of the original */
+/** An empty `description` keeps the original's. */
 export const aclTokenClone = writeEndpoint(
   'ACL.TokenClone',
   { accessor: text(), description: text() },
@@ -57,7 +57,7 @@ export const aclTokenDelete = writeEndpoint(
 );
 
 export const aclPolicyList = readEndpoint('ACL.PolicyList', {}, listOf(AclPolicyListItem));
-/** null when there is none. */
+/** Returns null if the policy does not exist. */
 export const aclPolicyRead = readEndpoint('ACL.PolicyRead', idOrName, orNull(AclPolicy));
 export const aclPolicySet = writeEndpoint('ACL.PolicySet', { policy: AclPolicyRequest, isNew }, AclPolicy);
 export const aclPolicyDelete = writeEndpoint('ACL.PolicyDelete', { id: text() }, bool());
@@ -67,18 +67,18 @@ export const aclRoleList = readEndpoint(
   { policy: text('ID of a policy that they link to; all without.') },
   listOf(AclRole),
 );
-/** null when there is none. */
+/** Returns null if the role does not exist. */
 export const aclRoleRead = readEndpoint('ACL.RoleRead', idOrName, orNull(AclRole));
 export const aclRoleSet = writeEndpoint('ACL.RoleSet', { role: AclRoleRequest, isNew }, AclRole);
 export const aclRoleDelete = writeEndpoint('ACL.RoleDelete', { id: text() }, bool());
 
-/** Makes the first management token, of this secret unless it is ''. */
+/** Creates the initial management token. An empty `secret` generates one. */
 export const aclBootstrap = writeEndpoint('ACL.BootstrapTokens', { secret: text() }, AclToken);
 
 export const aclAuthMethodList = readEndpoint('ACL.AuthMethodList', {}, listOf(AuthMethodListItem));
-/** null when there is none. */
+/** Returns null if the method does not exist. */
 export const aclAuthMethodRead = readEndpoint('ACL.AuthMethodRead', { name: text() }, orNull(AuthMethod));
-/** Answered when whom the method relies on could be asked. */
+/** Probes the method's identity provider before storing it. */
 export const aclAuthMethodSet = writeEndpoint('ACL.AuthMethodSet', { method: AuthMethodRequest }, AuthMethod);
 export const aclAuthMethodDelete = writeEndpoint('ACL.AuthMethodDelete', { name: text() }, bool());
 
@@ -87,7 +87,7 @@ export const aclBindingRuleList = readEndpoint(
   { authMethod: text("'' is all.") },
   listOf(BindingRule),
 );
-/** null when there is none. */
+/** Returns null if the rule does not exist. */
 export const aclBindingRuleRead = readEndpoint('ACL.BindingRuleRead', { id: text() }, orNull(BindingRule));
 export const aclBindingRuleSet = writeEndpoint(
   'ACL.BindingRuleSet',
@@ -101,8 +101,8 @@ export const aclLogin = writeEndpoint(
   { method: text(), credential: text(), meta: mapOf(text()) },
   AclToken,
 );
-/** Ends the token of this secret, which a login must have made. */
+/** Deletes the login token with this secret. */
 export const aclLogout = writeEndpoint('ACL.Logout', { secret: text() }, bool());
 
-/** Of the datacenter that is asked. */
+/** The replication status of the requested datacenter. */
 export const aclReplicationStatus = readEndpoint('ACL.ReplicationStatus', {}, ReplicationStatus);

@@ -63,8 +63,8 @@ async function got(changes: Partial<CacheLookup<JsonReply>> = {}): Promise<strin
   return `${isHit ? 'hit' : 'miss'} ${await wholeText(reply.body)} ${ageMs}`;
 }
 
-describe('the refreshing kind', () => {
-  test('the first caller fetches, the next are served, changes come in by themselves', async () => {
+describe('background-refresh entries', () => {
+  test('are fetched once, served from cache and refreshed in the background', async () => {
     expect(await got()).toBe('miss 5 0');
     expect(await got({ maxAgeMs: 0 })).toBe('hit 5 0');
     source.change();
@@ -74,18 +74,18 @@ describe('the refreshing kind', () => {
 
   test('concurrent first callers share one fetch', async () => {
     await Promise.all([cache.get(lookup()), cache.get(lookup())]);
-    // One to fill the entry, one that follows it.
+    // One fetch fills the entry, and one blocking query refreshes it.
     expect(source.fetches).toBe(2);
   });
 
-  test('a failed first fetch is not kept', async () => {
+  test('a failed first fetch is not cached', async () => {
     source.failing = true;
     await expect(cache.get(lookup())).rejects.toThrow('No cluster leader');
     source.failing = false;
     expect(await got()).toBe('miss 5 0');
   });
 
-  test('an answer that is no longer followed ages, and recovers', async () => {
+  test('an entry ages while its refresh fails, and recovers', async () => {
     await got();
     source.failing = true;
     source.change();
@@ -104,14 +104,14 @@ describe('the refreshing kind', () => {
     expect(await waiting).toBe('hit 6 0');
   });
 
-  test('or until its time is up', async () => {
+  test('a blocking caller times out', async () => {
     await got();
     const waiting = got({ minIndex: 5, waitMs: 1600 });
     await env.clock.advanceAsync(1701);
     expect(await waiting).toBe('hit 5 0');
   });
 
-  test('or until it goes away', async () => {
+  test('a blocking caller can abort', async () => {
     await got();
     const caller = new AbortController();
     const waiting = cache.get(lookup({ minIndex: 5, waitMs: 1000, signal: caller.signal }));
@@ -119,7 +119,7 @@ describe('the refreshing kind', () => {
     await expect(waiting).rejects.toThrow('gone');
   });
 
-  test('closing ends all fetches', async () => {
+  test('close cancels all fetches', async () => {
     await got();
     const before = source.fetches;
     cache.close();
@@ -130,8 +130,8 @@ describe('the refreshing kind', () => {
   });
 });
 
-describe('the simple kind', () => {
-  test('keeps what it has unless a younger answer is asked for', async () => {
+describe('simple entries', () => {
+  test('are served until a caller requires a fresher response', async () => {
     expect(await got({ kind: 'simple' })).toBe('miss 5 0');
     source.change();
     env.clock.advance(5000);
@@ -140,7 +140,7 @@ describe('the simple kind', () => {
     expect(await got({ kind: 'simple', maxAgeMs: 5000 })).toBe('miss 6 0');
   });
 
-  test('an old answer stands in for one that fails, as far as the caller allows', async () => {
+  test('are served after a failed fetch within stale-if-error', async () => {
     await got({ kind: 'simple' });
     env.clock.advance(5000);
     source.failing = true;
@@ -150,13 +150,13 @@ describe('the simple kind', () => {
     await expect(got(asked)).rejects.toThrow('No cluster leader');
   });
 
-  test('nothing stands in for a first answer that fails', async () => {
+  test('stale-if-error cannot mask a failed first fetch', async () => {
     source.failing = true;
     await expect(got({ kind: 'simple', staleIfErrorMs: 6000 })).rejects.toThrow('No cluster leader');
   });
 });
 
-test('the number of entries is bounded, the least used goes first', async () => {
+test('the cache is bounded and evicts the least recently used entry', async () => {
   for (let i = 0; i < 1024; i++) await cache.get(lookup({ key: `k${i}`, kind: 'simple' }));
   expect(await got({ key: 'k0', kind: 'simple' })).toMatch(/^hit/);
   await cache.get(lookup({ key: 'one more', kind: 'simple' }));

@@ -1,4 +1,4 @@
-/** Answers that an agent keeps at hand, kept fresh in the background by one blocking query each. */
+/** The agent's response cache. Entries can be refreshed in the background by one blocking query each. */
 
 import { type Env, until } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
@@ -6,7 +6,7 @@ import type { MaybePromise } from '../../shared/maybe-promise.ts';
 import type { ReadMeta } from './backend.ts';
 import { type Blocking, follow } from './follow.ts';
 
-/** How an endpoint is cached: 'refresh' follows changes, 'simple' keeps what was fetched last. */
+/** `refresh` entries are updated by a blocking query; `simple` entries hold the last fetched response. */
 export type CacheKind = 'refresh' | 'simple';
 
 interface Answer {
@@ -14,34 +14,34 @@ interface Answer {
 }
 
 export interface CacheLookup<Reply> {
-  /** Everything that the answer depends on. */
+  /** Must include everything that the response depends on. */
   readonly key: string;
   readonly kind: CacheKind;
   /** Returns the start of the caller's permission epoch. Older entries are evicted. */
   readonly epochStartMs: () => MaybePromise<number>;
-  /** Asks the servers; without an argument it does not block. */
+  /** Queries the servers. Does not block if called without an argument. */
   readonly fetch: (blocking?: Blocking) => Promise<Reply>;
-  /** The caller blocks while the cached index is not greater; 0: no. */
+  /** Blocks until the cached index exceeds this value. 0 does not block. */
   readonly minIndex?: number;
   readonly waitMs?: number;
   readonly signal?: AbortSignal | undefined;
-  /** Oldest acceptable answer of the simple kind; undefined: any. */
+  /** The maximum age of a simple entry. Undefined accepts any age. */
   readonly maxAgeMs?: number | undefined;
-  /** An answer of the simple kind younger than this stands in when a younger one cannot be had; default 0: none does. */
+  /** A simple entry younger than this is served if the fetch fails. Defaults to 0. */
   readonly staleIfErrorMs?: number;
 }
 
 export interface CachedReply<Reply> {
   readonly reply: Reply;
   readonly isHit: boolean;
-  /** Since when the answer may have been out of date; 0 while it is followed. */
+  /** How long the response may have been stale. 0 while the background refresh is healthy. */
   readonly ageMs: number;
 }
 
 const MAX_ENTRIES = 1024;
 const IDLE_MS = 3 * 24 * 3600_000;
 const REFRESH_WAIT_MS = 600_000;
-/** As everywhere: the ends of waits that began together are spread over an extra sixteenth. */
+/** Like all blocking queries, these get up to 1/16 of their wait as jitter. */
 const JITTER_FRACTION = 16;
 
 interface Entry<Reply> {
@@ -51,7 +51,7 @@ interface Entry<Reply> {
   /** The caller's permissions have changed, or a server refused the read. */
   isRevoked: boolean;
   lastUsedMs: number;
-  /** When the answer was fetched, or following it broke off; undefined while it is followed. */
+  /** When the response was fetched or its refresh began failing. Undefined while the refresh is healthy. */
   sinceMs: number | undefined;
   readonly stop: AbortController;
   readonly waiters: Set<() => void>;
@@ -66,14 +66,14 @@ export class AgentCache<Reply extends Answer> {
   readonly #pending = new Map<string, Promise<Entry<Reply>>>();
   #isClosed = false;
 
-  /** @param idleMs an answer that nobody asked for in this time is let go */
+  /** @param idleMs entries unused for this long are evicted */
   constructor(env: Env, maxEntries = MAX_ENTRIES, idleMs = IDLE_MS) {
     this.#env = env;
     this.#maxEntries = maxEntries;
     this.#idleMs = idleMs;
   }
 
-  /** @throws whatever the first fetch throws, or the signal's reason */
+  /** @throws the first fetch's error, or the signal's reason */
   async get(lookup: CacheLookup<Reply>): Promise<CachedReply<Reply>> {
     const { clock } = this.#env;
     const { key, minIndex = 0, waitMs = 0 } = lookup;
@@ -187,7 +187,7 @@ export class AgentCache<Reply extends Answer> {
     return entry;
   }
 
-  /** Until the entry is dropped. While following fails the old answer stays; its age tells. */
+  /** Refreshes the entry until it is evicted. On errors the old response stays cached and ages. */
   #follow(key: string, entry: Entry<Reply>, fetch: CacheLookup<Reply>['fetch']): Promise<void> {
     const { clock } = this.#env;
     const dropIdle = () => {

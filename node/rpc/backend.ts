@@ -11,17 +11,20 @@ export interface CallOptions {
   /** ACL token secret; '' means anonymous. */
   readonly token: string;
   readonly signal?: AbortSignal | undefined;
-  /** Of a write that may be sent more than once and must be applied at most once; see `shared/request-id.ts`. */
+  /** The idempotency key of a write that may be retried; see `shared/request-id.ts`. */
   readonly requestId?: string | undefined;
 }
 
 export interface ReadOptions extends CallOptions {
   readonly consistency: Consistency;
-  /** With 'stale': ask the leader when the answering server's last contact is older. undefined: no bound. */
+  /**
+   * A stale read goes to the leader if the server's last contact is older than this. Undefined means no
+   * limit.
+   */
   readonly maxStaleMs?: number | undefined;
-  /** Blocks while the result's index is not greater. 0 or undefined: answer at once. */
+  /** Blocks until the result's index exceeds this value. 0 or undefined returns immediately. */
   readonly minIndex?: number | undefined;
-  /** Longest wait when blocking, already defaulted and capped, jitter not included; ≥ 0. */
+  /** The maximum wait of a blocking query, ≥ 0, after defaults and limits and before jitter. */
   readonly waitMs?: number | undefined;
 }
 
@@ -29,9 +32,9 @@ export interface ReadMeta {
   /** ≥ 1. */
   readonly index: number;
   readonly knownLeader: boolean;
-  /** Milliseconds since the answering server heard from the leader; 0 on the leader. */
+  /** Milliseconds since the responding server's last leader contact, 0 on the leader. */
   readonly lastContactMs: number;
-  /** Something was left out that the caller may not see. */
+  /** Whether ACL filtering removed any items. */
   readonly isFiltered?: boolean | undefined;
 }
 
@@ -43,15 +46,15 @@ export interface ReadReply<Result> {
 
 export interface JsonReply {
   readonly meta: ReadMeta;
-  /** The value as JSON text in UTF-8, by Consul's output rules (reference: JSON output rules). Never mutate. */
+  /** The value as UTF-8 JSON, formatted and escaped as Consul does. Must not be mutated. */
   readonly body: Text;
   /** The value is null, `[]` or `{}`. */
   readonly isEmpty: boolean;
-  /** For as long as they hold, any thread may give the same answer; see `standing.ts`. */
+  /** A validity stamp. Worker threads may serve this response from cache while it holds; see `Standing`. */
   readonly terms?: string | undefined;
 }
 
-/** Failures are `ConsulError`s. A failed write tells by `applied` whether it may be tried again. */
+/** Failures are `ConsulError`s. For a write, their `applied` field indicates whether a retry is safe. */
 export interface Backend {
   read<Args, Result>(
     endpoint: ReadEndpoint<Args, Result>,
@@ -59,7 +62,7 @@ export interface Backend {
     options: ReadOptions,
   ): Promise<ReadReply<Result>>;
 
-  /** As `read`, but the answer is the rendered text, shared by all who ask the same. */
+  /** Like `read`, but returns rendered JSON that is shared by identical requests. */
   readJson<Args, Result>(
     endpoint: ReadEndpoint<Args, Result>,
     args: Args,
@@ -67,8 +70,8 @@ export interface Backend {
   ): Promise<JsonReply>;
 
   /**
-   * Answers a stale-allowed read of the own datacenter at once from memory, where there is any: servers that have
-   * seen a leader, clients for what is asked for often. undefined: use `read`.
+   * A synchronous stale read of the local datacenter. Servers serve it after their first leader contact, and
+   * clients from their cache of frequent reads. If it returns undefined, use `read`.
    */
   readLocal<Args, Result>(
     endpoint: ReadEndpoint<Args, Result>,
@@ -76,7 +79,10 @@ export interface Backend {
     token: string,
   ): ReadReply<Result> | undefined;
 
-  /** As `readLocal`, for another thread, which may give the value again for as long as the terms hold. Servers only. */
+  /**
+   * Like `readLocal`, for a worker thread, which may cache the value while its validity stamp holds. Servers
+   * only.
+   */
   readShared?<Args, Result>(
     endpoint: ReadEndpoint<Args, Result>,
     args: Args,

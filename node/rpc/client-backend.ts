@@ -1,4 +1,4 @@
-/** The backend of a client agent: it has no state of its own and asks the servers that gossip shows. */
+/** A client agent's backend, which sends every request to a server discovered through gossip. */
 
 import { sleep, type Timer } from '../../shared/env.ts';
 import { ConsulError, noKnownServers, toConsulError } from '../../shared/errors.ts';
@@ -114,7 +114,7 @@ class RemoteBackend implements ClientBackend {
     return reply.reply;
   }
 
-  /** Answers that are asked for often are kept fresh here; see `FollowedReads`. */
+  /** Serves frequent reads from cache; see `FollowedReads`. */
   readLocal<Args, Result>(
     endpoint: ReadEndpoint<Args, Result>,
     args: Args,
@@ -144,7 +144,7 @@ class RemoteBackend implements ClientBackend {
 
   async restoreSnapshot(asked: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void> {
     const request: SnapshotRequest = { ...asked, kind: 'restore', isForwarded: false };
-    // Nothing of the archive has been sent when a server refuses, so another may be asked.
+    // A server rejects the request before the upload starts, so it can be retried on another.
     const target = await this.#atSomeServer('Snapshot.Restore', 'write', (address) =>
       remoteSnapshots(address, this.#pool).restore(request),
     );
@@ -159,7 +159,7 @@ class RemoteBackend implements ClientBackend {
     return this.#atSomeServer(request.name, repeatsAs(request), ask, request.minIndex > 0, signal);
   }
 
-  /** Tries servers in turn until one answers, the failure must not be retried, or the hold time is over. */
+  /** Tries servers in turn until one responds, an error is not retryable, or the hold timeout expires. */
   async #atSomeServer<T>(
     method: string,
     repeats: 'read' | 'write',
@@ -191,7 +191,7 @@ class RemoteBackend implements ClientBackend {
         hold.checkRetry(error, repeats);
       }
       attempts++;
-      // The other servers are tried at once; only when all have failed a pause makes sense.
+      // Back off only after every server has failed.
       if (attempts % Math.max(1, this.#servers.size) === 0)
         await sleep(clock, 1 + random.next() * hold.pauseMs, signal);
     }
@@ -222,7 +222,7 @@ class RemoteBackend implements ClientBackend {
       this.#o.log.info('adding server', { server: describeServer(server) });
     }
     const now = new Set(this.#servers.addresses());
-    // A stopped process keeps its connections open: what waits for it must not wait on.
+    // A paused process keeps its connections open, so probe it to fail the pending requests.
     for (const address of before) if (!now.has(address)) this.#pool.probe(address);
   }
 
@@ -235,7 +235,7 @@ class RemoteBackend implements ClientBackend {
   }
 }
 
-/** A write that is applied once however often it is sent may be repeated like a read. */
+/** A write with an idempotency key can be retried like a read. */
 function repeatsAs({ kind, requestId }: RpcRequest): 'read' | 'write' {
   return kind === 'write' && requestId === undefined ? 'write' : 'read';
 }

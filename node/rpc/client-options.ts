@@ -1,4 +1,4 @@
-/** What the composition root gives a client agent's backend. */
+/** The options and interface of a client agent's backend. */
 
 import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
@@ -23,18 +23,18 @@ export interface ClientBackendOptions {
   readonly metrics?: Metrics;
   /** How long a request waits for a server or a leader; default 7000. */
   readonly rpcHoldTimeoutMs?: number;
-  /** How many requests the servers are sent; default: no limit. */
+  /** The rate limit for requests to servers. Defaults to none. */
   readonly rateLimit?: RateLimit;
-  /** TCP unless given. */
+  /** Defaults to TCP. */
   readonly network?: RpcNetwork | undefined;
 }
 
 export interface ClientBackend extends Backend, SnapshotAccess {
-  /** Begins to follow the pool. Connections are opened when first needed. */
+  /** Subscribes to the gossip pool. Connections are opened lazily. */
   start(): void;
-  /** Closes connections; what is under way fails. Idempotent. */
+  /** Closes connections and fails in-flight requests. Idempotent. */
   stop(): void;
-  /** Holds from the next request on. */
+  /** Takes effect with the next request. */
   setRateLimit(limit: RateLimit): void;
   /** Servers known now: `known_servers` of `info`. */
   knownServers(): number;

@@ -13,7 +13,7 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-test('requests above the rate are refused and counted, and a higher rate holds at once', async () => {
+test('requests above the rate are rejected and counted, and a new rate applies immediately', async () => {
   const listener = await listenForRpc({
     bindAddress: '127.0.0.1',
     port: 0,

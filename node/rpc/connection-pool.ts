@@ -1,4 +1,4 @@
-/** Asks the RPC ports of other agents, over one connection each. */
+/** The RPC client, with one multiplexed connection per peer. */
 
 import { type Body, collect } from '../../shared/body.ts';
 import type { Env } from '../../shared/env.ts';
@@ -21,12 +21,12 @@ import { RPC_WINDOW_BYTES, type RpcNetwork, tcpNetwork } from './network.ts';
 import { connectionLost, unreachable } from './rpc-errors.ts';
 import { type MemberView, serverMember } from './server-members.ts';
 
-/** Whole lists, as values. */
+/** The limit on a buffered msgpack response. */
 const MAX_REPLY_BYTES = 64 * 1024 * 1024;
-/** JSON text that is longer is handed on as it comes. */
+/** Larger JSON bodies are streamed. */
 const LONG_TEXT_BYTES = 256 * 1024;
 const DIAL_TIMEOUT_MS = 3000;
-/** So long, and up to as long again, nobody tries to reach a peer that could not be reached. */
+/** The backoff after a failed dial, plus up to 100% jitter. */
 const PAUSE_MS = 50;
 
 export interface RpcAnswer {
@@ -38,7 +38,7 @@ export class ConnectionPool {
   readonly #env: Env;
   readonly #lan: MemberView | undefined;
   readonly #network: RpcNetwork;
-  /** By `host:port`; why one could not be reached, for as long as it is not tried again. */
+  /** Connections by `host:port`, or the dial error during backoff. */
   readonly #peers = new Map<string, Connection | ConsulError>();
   #isClosed = false;
 
@@ -70,10 +70,10 @@ export class ConnectionPool {
   }
 
   /**
-   * Sends a request to the RPC listener at `address`.
-   * Rejects with the peer's error as thrown there, one of `unreachable` and `connectionLost`, or the signal's reason.
+   * Sends a request to the RPC listener at `address`. Rejects with the peer's error, `unreachable`,
+   * `connectionLost` or the signal's reason.
    *
-   * @param goOn called when the peer is ready for the rest of the body, if there is any
+   * @param goOn called on status 100, when the peer is ready for the rest of the body
    */
   ask(
     address: string,
@@ -109,7 +109,7 @@ export class ConnectionPool {
     });
   }
 
-  /** The peer is suspected to be gone: unless it answers within a second, what waits for it fails. */
+  /** Pings a suspected peer, and fails its pending requests unless it responds within a second. */
   probe(address: string): void {
     const peer = this.#peers.get(address);
     if (peer instanceof Connection) peer.probe();

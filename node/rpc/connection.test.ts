@@ -82,7 +82,7 @@ async function failure(promise: Promise<unknown>): Promise<ConsulError> {
 }
 
 describe('calls', () => {
-  test('many in flight, answered in any order', async () => {
+  test('are multiplexed and may complete in any order', async () => {
     const waiting: (() => void)[] = [];
     const listener = await listen(async ({ args }) => {
       await new Promise<void>((resolve) => waiting.push(resolve));
@@ -101,7 +101,7 @@ describe('calls', () => {
     );
   });
 
-  test('a value of 512 KiB goes and a text of 20 MiB comes back', async () => {
+  test('send a 512 KiB value and receive a 20 MiB body', async () => {
     const body = Buffer.alloc(20 * 1024 * 1024, 0x61);
     const listener = await listen(async ({ kind, args }) => {
       const meta = { index: 1, knownLeader: true, lastContactMs: 0 };
@@ -119,7 +119,7 @@ describe('calls', () => {
     expect(json.kind === 'json' && Buffer.compare(await wholeText(json.reply.body), body)).toBe(0);
   });
 
-  test('a long text comes as it is made, and its end at the caller ends it', async () => {
+  test('a long body is streamed, and the caller can cancel it', async () => {
     let made = 0;
     let isLeft = false;
     async function* pieces(): AsyncGenerator<Uint8Array> {
@@ -185,7 +185,7 @@ describe('calls', () => {
     expect(reason).toBeInstanceOf(ConsulError);
   });
 
-  test('the connection of a caller that went away takes its blocking queries along', async () => {
+  test('closing a connection cancels its blocking queries', async () => {
     let isAsked = false;
     let isAborted = false;
     const listener = await listen((_request, signal) => {
@@ -205,7 +205,7 @@ describe('calls', () => {
 });
 
 describe('lost connections', () => {
-  test('what was written is unknown, what was not reached is certain', async () => {
+  test('a sent request has an unknown outcome, and an unsent one was not applied', async () => {
     let sockets = 0;
     const listener = await listen(() => {
       sockets++;
@@ -242,7 +242,7 @@ describe('lost connections', () => {
     }
   });
 
-  test('a peer that no longer reacts is given up when others say that it is gone', async () => {
+  test('a probe closes the connection to an unresponsive peer', async () => {
     const env = simulatedEnv(1);
     const sockets: Socket[] = [];
     let asked = 0;
@@ -283,7 +283,7 @@ describe('lost connections', () => {
     expect((await ignored).message).toBe('rpc error making call: i/o timeout');
   });
 
-  test('a peer that could not be reached is left alone for a moment', async () => {
+  test('an unreachable peer is not redialed during backoff', async () => {
     const env = simulatedEnv(1);
     let dials = 0;
     const connect = (host: string, port: number) => {
@@ -322,14 +322,14 @@ describe('the listener', () => {
   };
   const HELLO = written((frames) => frames.frame(KIND.hello, Buffer.from('{"service":"rpc"}')));
 
-  test('closes on what is none of its own, without a word', async () => {
+  test('silently closes connections with another protocol', async () => {
     const { socket, closed, received } = await rawConnection(await listen(echo));
     socket.write('GET / HTTP/1.1\r\n\r\n');
     await closed;
     expect(received).toEqual([]);
   });
 
-  test('answers a malformed request with an error and goes on', async () => {
+  test('returns an error for a malformed request and keeps serving', async () => {
     const listener = await listen(echo);
     const pool = newPool();
     const malformed = pool.ask(addressOf(listener), '', Buffer.from([0xc1]));
@@ -342,7 +342,7 @@ describe('the listener', () => {
     await pool.call(addressOf(listener), request('write', {}));
   });
 
-  test('random bytes never harm it', async () => {
+  test('survives random bytes', async () => {
     const listener = await listen(echo);
     const random = new SeededRandom(11);
     for (let run = 0; run < 50; run++) {
@@ -353,12 +353,12 @@ describe('the listener', () => {
     expect(reply).toEqual({ kind: 'write', result: { ok: true } });
   });
 
-  test('gives up on a connection that says nothing', async () => {
+  test('closes a connection that sends no handshake', async () => {
     const { closed } = await rawConnection(await listen(echo, { handshakeTimeoutMs: 20 }));
     await closed;
   });
 
-  test('refuses more connections than one client may have', async () => {
+  test('enforces the per-client connection limit', async () => {
     const listener = await listen(echo, { maxConnectionsPerClient: 2 });
     await rawConnection(listener);
     await rawConnection(listener);
@@ -367,14 +367,14 @@ describe('the listener', () => {
   });
 });
 
-test('says what is wrong with an address', async () => {
+test('reports an invalid address', async () => {
   const error = await failure(newPool().call('nonsense', request('write', {})));
   expect(error.message).toBe(
     'rpc error getting client: failed to get conn: dial tcp: address nonsense: missing port in address',
   );
 });
 
-test('a peer that is refused again and again is told of once', async () => {
+test('logs repeated rejections of a peer once', async () => {
   const records: LogRecord[] = [];
   const sink = { wants: () => true, write: (record: LogRecord) => void records.push(record) };
   let refusedCount = 0;

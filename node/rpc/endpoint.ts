@@ -1,6 +1,6 @@
 /**
- * A named operation as callers see it: name, kind, arguments and result. HTTP, DNS, client agents and other datacenters
- * all call the same ones; `server/handlers` says how a server answers.
+ * An RPC endpoint definition: name, kind, and argument and result schemas. HTTP, DNS, client agents and other
+ * datacenters all call the same endpoints; `server/handlers` implements them.
  */
 
 import { badRequest } from '../../shared/errors.ts';
@@ -12,9 +12,11 @@ declare const types: unique symbol;
 interface Endpoint<Args, Result> {
   /** Consul's name, `Health.ServiceNodes`. Unique; travels over RPC. */
   readonly name: string;
-  /** Plain data that msgpack can carry. What comes over the network is held against it. */
+  /**
+   * The schema of the arguments, which must be msgpack-compatible. Network requests are validated against it.
+   */
   readonly args: Shape;
-  /** What handlers answer; tests hold them to it. */
+  /** The schema of the result, enforced by tests. */
   readonly result: Shape;
   /** The protocol level that introduced the endpoint. A test fails when a new one claims an old level. */
   readonly level: ProtocolLevel;
@@ -31,7 +33,7 @@ export interface WriteEndpoint<Args, Result> extends Endpoint<Args, Result> {
 
 export type AnyEndpoint = ReadEndpoint<never, unknown> | WriteEndpoint<never, unknown>;
 
-/** @param args an object's fields, or a shape */
+/** @param args a schema, or the fields of an object schema */
 export function readEndpoint<Args extends Fields | Shape, Result>(
   name: string,
   args: Args,
@@ -61,7 +63,11 @@ export function isEndpoint(value: unknown): value is AnyEndpoint {
   return typeof value === 'object' && value !== null && 'kind' in value && 'args' in value;
 }
 
-/** For arguments that came over the network. @throws ConsulError 400 when they aren't what the endpoint takes */
+/**
+ * Validates arguments received over the network.
+ *
+ * @throws ConsulError 400 if they do not match the schema
+ */
 export function checkArguments(
   { name, args: shape }: Pick<AnyEndpoint, 'args' | 'name'>,
   args: unknown,

@@ -1,4 +1,4 @@
-/** Every operation that servers answer, by Consul's names. */
+/** All RPC endpoint definitions, under Consul's names. */
 
 import { KeyringEntry, RaftConfiguration } from '../../shared/model/agent.ts';
 import { Usage } from '../../shared/model/api/operator-operations.ts';
@@ -59,12 +59,12 @@ import { readEndpoint, writeEndpoint } from './endpoint.ts';
 
 export * from './acl-endpoints.ts';
 
-/** An answer that is described by its type alone. */
+/** A result with a static type but no runtime schema. */
 const answer = <T>(): Shape<T> => anything() as Shape as Shape<T>;
-/** Of writes that say no more than that they are done. */
+/** The result of writes that only report success. */
 const done = answer<true>();
 
-/** What narrows or orders a list. Empty text and empty maps mean: not asked for. */
+/** List filters and ordering. Empty strings and maps mean unset. */
 const modifiers = {
   filter: text("A filter expression over the endpoint's objects."),
   near: text('Node name to sort by distance from.'),
@@ -110,7 +110,7 @@ export const catalogServiceNodes = readEndpoint('Catalog.ServiceNodes', ServiceA
 /** null when the node is unknown. */
 export const catalogNodeServices = readEndpoint('Catalog.NodeServices', nodeArgs, orNull(NodeWithServices));
 export const catalogNodeServiceList = readEndpoint('Catalog.NodeServiceList', nodeArgs, NodeWithServiceList);
-/** Never blocks; answered without a leader. */
+/** Never blocks and needs no leader. */
 export const catalogListDatacenters = readEndpoint('Catalog.ListDatacenters', {}, listOf(text()));
 export const catalogRegister = writeEndpoint('Catalog.Register', RegisterRequest, done);
 export const catalogDeregister = writeEndpoint('Catalog.Deregister', DeregisterRequest, done);
@@ -159,23 +159,23 @@ export const sessionGet = readEndpoint('Session.Get', { id: text() }, listOf(Ses
 export const sessionList = readEndpoint('Session.List', {}, listOf(Session));
 export const sessionNodeSessions = readEndpoint('Session.NodeSessions', { node: text() }, listOf(Session));
 
-/** Address of the leader's RPC listener, '' when none. Answered by the asked server itself. */
+/** The leader's RPC address, or '' if there is none. Served locally by any server. */
 export const statusLeader = readEndpoint('Status.Leader', {}, text());
 export const statusPeers = readEndpoint('Status.Peers', {}, listOf(text()));
 
 export const operatorUsage = readEndpoint('Operator.Usage', {}, Usage);
 
 export const operatorRaftConfiguration = readEndpoint('Operator.RaftGetConfiguration', {}, RaftConfiguration);
-/** Exactly one of both is not ''. */
+/** Exactly one of `id` and `address` must be set. */
 export const operatorRaftRemovePeer = writeEndpoint(
   'Operator.RaftRemovePeer',
   { id: text(), address: text() },
   done,
 );
-/** To the server with this ID; '': to the most up-to-date voter. */
+/** Transfers to the server with this ID or, for '', to the most up-to-date voter. */
 export const operatorTransferLeader = writeEndpoint('Operator.TransferLeader', { id: text() }, done);
 export const operatorAutopilotGet = readEndpoint('Operator.AutopilotGetConfiguration', {}, AutopilotConfig);
-/** `cas`: only when this is the current ModifyIndex. @returns whether it was stored */
+/** If `cas` is set, it must match the current ModifyIndex. Returns whether the settings were stored. */
 export const operatorAutopilotSet = writeEndpoint(
   'Operator.AutopilotSetConfiguration',
   { settings: AutopilotSettings, cas: optional(uint64()) },
@@ -186,7 +186,7 @@ export const operatorServerHealth = readEndpoint('Operator.ServerHealth', {}, Se
 export const coordinateListNodes = readEndpoint('Coordinate.ListNodes', {}, listOf(NodeCoordinate));
 /** `[]` when the node is unknown or has none. */
 export const coordinateNode = readEndpoint('Coordinate.Node', { node: text() }, listOf(NodeCoordinate));
-/** Servers of all datacenters where the WAN pool puts them. */
+/** The WAN coordinates of the servers in all datacenters. */
 export const coordinateListDatacenters = readEndpoint(
   'Coordinate.ListDatacenters',
   {},
@@ -216,13 +216,13 @@ const ConfigEntryApplyArgs = unionOf(
 export type ConfigEntryApplyArgs = Static<typeof ConfigEntryApplyArgs>;
 /** Whether it took effect: false when a cas lost. */
 export const configEntryApply = writeEndpoint('ConfigEntry.Apply', ConfigEntryApplyArgs, bool());
-/** null when there is none. Names are in any case. */
+/** Returns null if the entry does not exist. Names are case-insensitive. */
 export const configEntryGet = readEndpoint(
   'ConfigEntry.Get',
   { kind: text(), name: text() },
   answer<ConfigEntry | null>(),
 );
-/** Ordered by name; '' is a kind of which there are none. */
+/** Ordered by name. An empty kind returns no entries. */
 export const configEntryList = readEndpoint(
   'ConfigEntry.List',
   { kind: text(), filter: text('', SINCE_1_16) },
@@ -230,12 +230,12 @@ export const configEntryList = readEndpoint(
 );
 
 export const connectCaRoots = readEndpoint('ConnectCA.Roots', {}, CaRoots);
-/** null until there is an authority. */
+/** Returns null until the CA exists. */
 export const connectCaConfiguration = readEndpoint('ConnectCA.ConfigurationGet', {}, orNull(CaConfiguration));
-/** Whether there was an authority to configure. */
+/** Returns false if the CA does not exist yet. */
 export const connectCaConfigure = writeEndpoint('ConnectCA.ConfigurationSet', CaConfigurationUpdate, bool());
 
-/** What a client agent wants in its certificate. */
+/** A client agent's certificate request. */
 export const SigningRequest = struct('', {
   node: text(),
   datacenter: text(),
@@ -244,10 +244,10 @@ export const SigningRequest = struct('', {
   ipAddresses: listOf(text()),
 });
 export type SigningRequest = Static<typeof SigningRequest>;
-/** Its certificate, and how it is to judge those of servers from then on. All PEM. */
+/** The issued certificate and the settings for verifying servers. Certificates are PEM. */
 const SignedAgent = struct('', { cert: text(), authorities: listOf(text()), verifyServerHostname: bool() });
 export type SignedAgent = Static<typeof SignedAgent>;
-/** Answered by any server of the agent's datacenter, also for who has no certificate yet. */
+/** Served by any server in the agent's datacenter, even to clients without a certificate. */
 export const autoEncryptSign = writeEndpoint('AutoEncrypt.Sign', SigningRequest, SignedAgent);
 
 /** null when the gateway exposes nothing or is unknown. Ordered by service name. */
@@ -262,7 +262,7 @@ export const internalGatewayServiceDump = readEndpoint(
   { gateway: text() },
   listOf(HealthEntry),
 );
-/** The same summed up. */
+/** `Internal.GatewayServiceDump`, summarized by service. */
 export const internalGatewayServiceSummary = readEndpoint(
   'Internal.GatewayServiceSummary',
   { gateway: text() },
@@ -275,7 +275,7 @@ export const internalServiceDump = readEndpoint(
   { filter: modifiers.filter },
   listOf(HealthEntry),
 );
-/** `Internal.ServiceDump` summed up by service name: the filter is over its entries. Ordered by name. */
+/** All keys locked by sessions. */
 export const internalLocks = readEndpoint('Internal.Locks', {}, listOf(Lock));
 export const internalServiceSummary = readEndpoint(
   'Internal.ServiceSummary',
@@ -293,28 +293,28 @@ export const internalNodeInfo = readEndpoint('Internal.NodeInfo', { node: text()
 /** The name of the first service instance with exactly this address of its own, '' when there is none. */
 export const catalogServiceAtAddress = readEndpoint('Catalog.ServiceAtAddress', { address: text() }, text());
 
-/** The newest first. */
+/** History entries, newest first. */
 export const historyList = readEndpoint('History.List', HistoryQuestion, listOf(HistoryEntry));
 
-/** What a node is to carry, ordered by service ID. */
+/** The placements assigned to a node, ordered by service ID. */
 export const floatingOnNode = readEndpoint('Floating.OnNode', { node: text() }, listOf(FloatingPlace));
-/** Those of the services that are on the node, as it needs them. */
+/** The full definitions of the requested services that are placed on the node. */
 export const floatingGet = readEndpoint(
   'Floating.Get',
   { node: text(), ids: listOf(text()) },
   listOf(PlacedService),
 );
-/** Floating or not. */
+/** The nodes that have a service or check with this ID, floating or not. */
 export const catalogHolders = readEndpoint(
   'Catalog.Holders',
   { kind: choice('', 'service', 'check'), id: text() },
   Holders,
 );
 export const floatingList = readEndpoint('Floating.List', {}, listOf(FloatingPlace));
-/** The service as it is placed now. */
+/** Returns the service with its current placement. */
 export const floatingRegister = writeEndpoint('Floating.Register', FloatingRegistration, PlacedService);
 export const floatingChecks = writeEndpoint('Floating.Checks', FloatingCheckChange, PlacedService);
-/** Of the leader: IDs of what was moved. */
+/** Used by the leader. Returns the IDs of the moved services. */
 export const floatingAssign = writeEndpoint(
   'Floating.Assign',
   { moves: listOf(FloatingMove) },
@@ -323,7 +323,7 @@ export const floatingAssign = writeEndpoint(
 /** Index of the change; 0 when there is no such placement. */
 export const floatingDeregister = writeEndpoint('Floating.Deregister', FloatingDeregistration, int());
 
-/** Spreads a user event from the asked server on. */
+/** Broadcasts a user event from the receiving server. */
 export const internalEventFire = writeEndpoint(
   'Internal.EventFire',
   { name: text(), payload: bytes('The whole encoded event.') },
@@ -344,7 +344,7 @@ const KeyringAnswer = struct('What one pool answered.', {
   Error: text('Empty when all went well.'),
 });
 export type KeyringAnswer = Static<typeof KeyringAnswer>;
-/** On the LAN pool of the asked server. */
+/** Runs a keyring operation on the receiving server's LAN pool. */
 export const internalKeyringOperation = writeEndpoint(
   'Internal.KeyringOperation',
   KeyringArgs,
@@ -361,13 +361,13 @@ const QueryApplyArgs = unionOf(
   struct('', { op: choice('', 'delete'), id: text() }),
 );
 export type QueryApplyArgs = Static<typeof QueryApplyArgs>;
-/** The query's ID. Queries are found by names and IDs in any case. */
+/** Returns the query's ID. Names and IDs are case-insensitive. */
 export const preparedQueryApply = writeEndpoint('PreparedQuery.Apply', QueryApplyArgs, text());
 /** One query in a list. Fails with `not-found` when it is unknown. */
 export const preparedQueryGet = readEndpoint('PreparedQuery.Get', { id: text() }, listOf(PreparedQuery));
 /** Ordered by ID. */
 export const preparedQueryList = readEndpoint('PreparedQuery.List', {}, listOf(PreparedQuery));
-/** The query that a name or ID stands for, templates filled in. Fails with `not-found`. */
+/** Resolves a name or ID to a query and renders its template. Fails with `not-found`. */
 export const preparedQueryExplain = readEndpoint('PreparedQuery.Explain', { query: text() }, PreparedQuery);
 /** One datacenter's part of an execution, see `executeQuery`. Fails with `not-found`. */
 export const preparedQueryExecute = readEndpoint(
@@ -381,7 +381,7 @@ export const preparedQueryExecute = readEndpoint(
   },
   answer<QueryMatches>(),
 );
-/** What a query that another datacenter has resolved finds here. */
+/** Executes a query that another datacenter has already resolved. */
 export const preparedQueryExecuteRemote = readEndpoint(
   'PreparedQuery.ExecuteRemote',
   { service: QueryService, dns: PreparedQuery.fields.DNS, connect: bool() },
@@ -390,15 +390,18 @@ export const preparedQueryExecuteRemote = readEndpoint(
 
 /** Atomic: all operations take effect at one index, or none does. Failed operations are part of the result. */
 export const txnApply = writeEndpoint('Txn.Apply', { ops: listOf(TxnOp) }, answer<TxnOutcome>());
-/** Only operations that write nothing. */
+/** A read-only transaction. */
 export const txnRead = readEndpoint('Txn.Read', { ops: listOf(TxnOp) }, answer<TxnOutcome>());
 
-/** What a secret stands for; null when this datacenter stores no such token. Whoever knows the secret may ask. */
+/**
+ * Resolves a secret to its policies, or to null if this datacenter has no such token. The secret itself
+ * authorizes the request.
+ */
 export const aclTokenResolve = readEndpoint(
   'ACL.TokenResolve',
   { secret: text() },
   answer<ResolvedToken | null>(),
 );
 
-/** Opens a session in which writes are numbered, so that sending one again does not apply it again. Its ID. */
+/** Opens a session for idempotent writes and returns its ID. */
 export const writeSessionOpen = writeEndpoint('WriteSession.Open', {}, text());

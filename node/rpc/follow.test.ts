@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { simulatedEnv } from '../../shared/simulated-env.ts';
 import { type Blocking, follow } from './follow.ts';
 
-/** Runs a follower against answers that a test gives: an index, or undefined for a failure. */
+/** Runs `follow` against scripted responses: an index, or undefined for a failure. */
 function following(answers: readonly (number | undefined)[]) {
   const env = simulatedEnv(1);
   const asked: string[] = [];
@@ -25,20 +25,20 @@ function following(answers: readonly (number | undefined)[]) {
   return { env, asked, learnt, controller, ended };
 }
 
-test('asks with the index that it knows, and starts over when that falls', async () => {
+test('blocks on the last index and resets it if it decreases', async () => {
   const { env, asked, learnt } = following([5, 9, 3]);
   await env.clock.advanceAsync(100);
   expect(asked).toEqual(['0 at 0', '5 at 10', '9 at 20', '0 at 30']);
   expect(learnt).toEqual([5, 9, 3]);
 });
 
-test('asks a server that does not wait once a second', async () => {
+test('polls a server that does not block once a second', async () => {
   const { env, asked } = following([5, 5, 5]);
   await env.clock.advanceAsync(5000);
   expect(asked).toEqual(['0 at 0', '5 at 10', '5 at 1010', '5 at 2010']);
 });
 
-test('pauses longer after each failure, and begins anew after an answer', async () => {
+test('backs off exponentially and resets after a response', async () => {
   const { env, asked, learnt } = following([...Array.from({ length: 8 }, () => undefined), 7, undefined]);
   await env.clock.advanceAsync(120_000);
   expect(learnt).toEqual([-1, -2, -3, -4, -5, -6, -7, -8, 7, -1]);
@@ -53,7 +53,7 @@ test('pauses longer after each failure, and begins anew after an answer', async 
   expect(asked.every((text) => text.startsWith('0 ') || text.startsWith('7 '))).toBe(true);
 });
 
-test('ends with its signal, in a pause as well', async () => {
+test('stops on abort, even during backoff', async () => {
   const { env, asked, controller, ended } = following([undefined]);
   await env.clock.advanceAsync(0);
   controller.abort();

@@ -1,11 +1,11 @@
-/** Follows a read: one blocking query after the other, for as long as somebody wants to know what it answers. */
+/** Watches a read with a loop of blocking queries, with rate limiting and backoff. */
 
 import { type Env, sleep } from '../../shared/env.ts';
 import type { ReadMeta } from './backend.ts';
 
-/** What makes a read wait for news. */
+/** The parameters of a blocking query. */
 export interface Blocking {
-  /** 0: does not wait. */
+  /** 0 returns immediately. */
   readonly minIndex: number;
   readonly waitMs: number;
   readonly signal: AbortSignal;
@@ -13,24 +13,24 @@ export interface Blocking {
 
 export interface Follower<Reply> {
   readonly ask: (blocking: Blocking) => Promise<Reply>;
-  /** Gets every answer, also one that only says that the time was up. What it throws counts as a failure. */
+  /** Receives every response, including timeouts. An exception counts as a failure. */
   readonly learn: (reply: Reply) => unknown;
-  /** @param failures in a row, this one included */
+  /** @param failures the number of consecutive failures, including this one */
   readonly failed?: (error: unknown, failures: number) => void;
-  /** Of one query. */
+  /** The maximum wait of each query. */
   readonly waitMs: number;
-  /** Between an answer and the next query: gathers bursts. */
+  /** A pause after each response, which coalesces bursts of changes. */
   readonly gatherMs?: number;
-  /** Of what is known already; default 0: nothing is. */
+  /** The index to start from. Defaults to 0. */
   readonly minIndex?: number;
 }
 
-/** A server that does not wait is asked no more often. */
+/** The minimum polling interval if a server returns without blocking. */
 const LEAST_ROUND_MS = 1000;
 const FIRST_PAUSE_MS = 500;
 const LONGEST_PAUSE_MS = 15_000;
 
-/** Goes on until the signal ends it. After a failure, or when the state was replaced, it starts over. Never rejects. */
+/** Runs until aborted. Resets the index after a failure or if it decreases. Never rejects. */
 export async function follow<Reply extends { readonly meta: Pick<ReadMeta, 'index'> }>(
   { clock, random }: Env,
   signal: AbortSignal,

@@ -7,7 +7,7 @@ import { FollowedReads } from './followed-reads.ts';
 
 const services = readEndpoint('Test.Services', { name: text() }, listOf(text()));
 
-/** A server that answers blocking reads when told to. */
+/** A fake server whose blocking queries are resolved by the test. */
 function fakeServer() {
   const pending: {
     args: unknown;
@@ -43,8 +43,8 @@ function setUp(limit = 2) {
   return { clock: env.clock, server, reads, ask, askOften };
 }
 
-describe('a read that is asked often', () => {
-  test('is followed by one query and answered by the same object until it changes', async () => {
+describe('a frequent read', () => {
+  test('is refreshed by one blocking query and returns the same object until it changes', async () => {
     const { clock, server, ask, askOften } = setUp();
     expect(askOften('web')).toEqual([undefined, undefined, undefined]);
     expect(server.pending).toHaveLength(1);
@@ -63,7 +63,7 @@ describe('a read that is asked often', () => {
     expect(ask('web')).toEqual(['b']);
   });
 
-  test('is let go when the query breaks, and followed again', async () => {
+  test('bypasses the cache while its query fails, and then recovers', async () => {
     const { clock, server, ask, askOften } = setUp();
     askOften('web');
     server.latest().answer(5, ['a']);
@@ -78,7 +78,7 @@ describe('a read that is asked often', () => {
     expect(ask('web')).toEqual(['b']);
   });
 
-  test('is let go when nobody asks', async () => {
+  test('is evicted when idle', async () => {
     const { clock, server, ask, askOften } = setUp();
     askOften('web');
     server.latest().answer(5, ['a']);
@@ -88,7 +88,7 @@ describe('a read that is asked often', () => {
     expect(ask('web')).toBeUndefined();
   });
 
-  test('starts over when the index falls', async () => {
+  test('resets its index if that decreases', async () => {
     const { clock, server, askOften } = setUp();
     askOften('web');
     server.latest().answer(50, ['a']);
@@ -99,7 +99,7 @@ describe('a read that is asked often', () => {
   });
 });
 
-test('a read that is asked now and then is not followed', async () => {
+test('an infrequent read is not cached', async () => {
   const { clock, server, ask } = setUp();
   for (let i = 0; i < 10; i++) {
     ask('web');
@@ -108,7 +108,7 @@ test('a read that is asked now and then is not followed', async () => {
   expect(server.pending).toHaveLength(0);
 });
 
-test('at the limit the one asked for longest ago makes room, and stop ends all', async () => {
+test('evicts the least recently used entry at the limit, and stop cancels all queries', async () => {
   const { clock, server, reads, ask, askOften } = setUp(2);
   for (const name of ['a', 'b', 'c']) {
     askOften(name);

@@ -1,6 +1,6 @@
 /**
- * Answers that a client agent keeps at hand: a stale-allowed read that is asked again and again is followed by one
- * blocking query, and answered from memory for as long as that query is alive.
+ * A client agent's cache of frequent stale reads. Each is refreshed by one blocking query, and served from
+ * memory while that query is healthy.
  */
 
 import type { Env } from '../../shared/env.ts';
@@ -9,12 +9,12 @@ import { AgentCache } from './agent-cache.ts';
 import type { Backend, ReadReply } from './backend.ts';
 import type { ReadEndpoint } from './endpoint.ts';
 
-/** Only what is asked this often is worth a query of its own. */
+/** Requests per counting period that justify a dedicated blocking query. */
 const FOLLOW_AFTER_ASKS = 3;
 const COUNTING_PERIOD_MS = 1000;
-/** Questions counted at a time; a flood of different ones begins the period anew. */
+/** Maximum distinct keys counted. Reaching it restarts the period. */
 const MAX_COUNTED = 4096;
-/** An answer that nobody asked for in this time is let go. */
+/** Entries unused for this long are evicted. */
 const IDLE_MS = 60_000;
 const MAX_FOLLOWED = 1024;
 
@@ -33,7 +33,7 @@ export class FollowedReads {
     this.#cache = new AgentCache(env, maxFollowed, IDLE_MS);
   }
 
-  /** The kept answer, or undefined: then the caller asks a server, and asking often makes it kept. */
+  /** Returns the cached response, or undefined on a miss. Frequent misses add the read to the cache. */
   get<Args, Result>(
     endpoint: ReadEndpoint<Args, Result>,
     args: Args,
@@ -48,7 +48,7 @@ export class FollowedReads {
       this.#cache
         .get({ ...lookup, fetch: (blocking) => this.#read(endpoint, args, { ...options, ...blocking }) })
         .catch(() => {
-          // Whatever is wrong will show to the next one who asks a server.
+          // The next request to a server surfaces the error.
         });
     }
     // The key holds the endpoint's name, which fixes the type of its result.

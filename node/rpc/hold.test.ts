@@ -23,7 +23,7 @@ describe('mayRetry', () => {
 });
 
 describe('Hold', () => {
-  test('allows retries for the hold time, then says that there is no leader', () => {
+  test('allows retries until the hold timeout, then reports no leader', () => {
     const env = simulatedEnv(1);
     const hold = new Hold(env, 7000);
     hold.beginAttempt();
@@ -44,7 +44,7 @@ describe('Hold', () => {
     expect(() => hold.checkRetry(unreachable('refused'), 'read')).toThrow('failed to get conn: refused');
   });
 
-  test('a blocking attempt that lasted long begins a new run of failures', () => {
+  test('a long blocking attempt resets the timeout', () => {
     const env = simulatedEnv(1);
     const hold = new Hold(env, 7000, true);
     hold.beginAttempt();
@@ -58,7 +58,7 @@ describe('Hold', () => {
     expect(() => hold.checkRetry(notLeader, 'read')).toThrow('No cluster leader');
   });
 
-  test('any other attempt that lasted long was the last', () => {
+  test('a long non-blocking attempt is not retried', () => {
     const env = simulatedEnv(1);
     const hold = new Hold(env, 7000);
     hold.beginAttempt();
@@ -66,7 +66,7 @@ describe('Hold', () => {
     expect(() => hold.checkRetry(notLeader, 'write')).toThrow('No cluster leader');
   });
 
-  test('passes on at once what must not be retried', () => {
+  test('throws non-retryable errors immediately', () => {
     const codes: ErrorCode[] = ['refused', 'bad-request', 'permission-denied', 'internal', 'timeout'];
     for (const code of codes) {
       const error = new ConsulError(code, 500, code);

@@ -1,4 +1,7 @@
-/** The deadline for finding somebody who can answer: seven seconds of failures, not of useful waiting. */
+/**
+ * The RPC hold timeout, which limits how long a request is retried. Time spent in a healthy blocking query
+ * does not count.
+ */
 
 import type { Env } from '../../shared/env.ts';
 import { type ConsulError, noClusterLeader } from '../../shared/errors.ts';
@@ -20,7 +23,7 @@ export class Hold {
   #failingSinceMs: number;
   #attemptAtMs: number;
 
-  /** @param isBlocking an attempt may rightly last longer than the hold time */
+  /** @param isBlocking whether an attempt may legitimately exceed the hold timeout */
   constructor(env: Env, holdMs: number, isBlocking = false) {
     this.#env = env;
     this.#holdMs = holdMs;
@@ -39,9 +42,9 @@ export class Hold {
   }
 
   /**
-   * Returns when another attempt is allowed.
+   * Returns if another attempt is allowed.
    *
-   * @throws the failure when it must not be retried; what the caller is to see when the time is over
+   * @throws the error for the caller if the failure is not retryable or the timeout has expired
    */
   checkRetry(failure: ConsulError, kind: 'read' | 'write'): void {
     if (!mayRetry(failure, kind)) throw failure;

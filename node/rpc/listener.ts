@@ -1,4 +1,4 @@
-/** The one TCP listener of a server, and how many connections an address may have. */
+/** A server's RPC listener and its per-address connection limit. */
 
 import type { Clock, Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
@@ -18,22 +18,22 @@ export interface RpcListenerOptions {
   readonly port: number;
   readonly env: Env;
   readonly log: Logger;
-  /** Says what a peer may open, by what it says and what it has proved. Throws to refuse. */
+  /** Selects the service for a peer from its hello and credentials. Throws to reject it. */
   readonly admit: (peer: Hello, connection: Connection, proof: PeerProof) => Service;
   /** Per source address; default 100 (limits.rpc_max_conns_per_client). */
   readonly maxConnectionsPerClient?: number;
   /** Default 5000 (limits.rpc_handshake_timeout). */
   readonly handshakeTimeoutMs?: number;
-  /** TCP unless given. */
+  /** Defaults to TCP. */
   readonly network?: RpcNetwork | undefined;
 }
 
-/** Somebody may not do here what he came for. Operators should hear of it. */
+/** A peer failed authentication or authorization. Logged as a warning. */
 export class PeerRefused extends Error {}
 
 export interface RpcListener {
   readonly port: number;
-  /** Takes no new requests; resolves when those in progress are answered, or after a second. */
+  /** Stops accepting requests. Resolves when those in flight complete, or after a second. */
   leave(): Promise<void>;
   /** Closes the listener and every connection. Idempotent. */
   stop(): Promise<void>;
@@ -43,7 +43,10 @@ const LEAVE_MS = 1000;
 const REFUSAL_REPEAT_MS = 60_000;
 const MAX_REFUSALS_KNOWN = 1024;
 
-/** A server that was replaced and doesn't know it comes back several times a second: each refusal is news once a minute. */
+/**
+ * Logs each distinct rejection at most once a minute, since a replaced server may reconnect several times a
+ * second.
+ */
 class Refusals {
   readonly #clock: Clock;
   readonly #toldMs = new Map<string, number>();
@@ -116,7 +119,7 @@ export async function listenForRpc(options: RpcListenerOptions): Promise<RpcList
   };
 }
 
-/** Counts open connections by address. Invariant: `#open` has no zero counts. */
+/** Limits open connections per address. */
 export class ConnectionLimit {
   /** 0 and below: no limit. */
   limit: number;
@@ -127,7 +130,10 @@ export class ConnectionLimit {
     this.#count = count;
   }
 
-  /** @param address '' is not counted @returns whether the connection is within the limit */
+  /**
+   * @param address the client's address; '' is exempt
+   * @returns whether the connection is within the limit
+   */
   admit(socket: Pick<AcceptedSocket, 'on'>, address: string): boolean {
     if (address === '') return true;
     const open = this.#count(address, 1);
@@ -136,7 +142,7 @@ export class ConnectionLimit {
   }
 }
 
-/** @returns how many connections the address has from now on */
+/** Adjusts an address's connection count and returns the new value. */
 export type CountConnections = (address: string, change: 1 | -1) => number;
 
 function countingHere(): CountConnections {

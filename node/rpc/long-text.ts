@@ -1,4 +1,4 @@
-/** JSON text of answers: bytes where it is short; where it is long, pieces that are made when somebody gets there. */
+/** JSON response bodies: a buffer if short, and otherwise chunks rendered on demand. */
 
 import { setImmediate } from 'node:timers/promises';
 import { renderInParts } from '../../shared/json-parts.ts';
@@ -6,20 +6,20 @@ import { renderInParts } from '../../shared/json-parts.ts';
 export type Text = Uint8Array | LongText;
 
 /**
- * A piece and what follows it. All who read the same text share its pieces; one is held only by whoever holds an earlier one,
- * so that a text that nobody keeps needs no more memory than its readers are apart.
+ * A lazy linked list of chunks, shared by all readers of a body. A chunk is reachable only from earlier ones,
+ * so an uncached body retains only the chunks between its slowest and fastest reader.
  */
 export class LongText {
   readonly bytes: Uint8Array;
-  /** undefined unless the text is for one reader, who calls it when he doesn't want the rest. */
+  /** Cancels the rest of the body. Set only if it has a single reader. */
   readonly leave: (() => void) | undefined;
   readonly #make: () => Promise<Uint8Array | undefined>;
   #readers: number;
   #rest: Promise<LongText | undefined> | undefined;
 
   /**
-   * @param make the next piece each time; undefined: that was all
-   * @param readers how many go on from here, each once
+   * @param make returns the next chunk, or undefined at the end
+   * @param readers the number of readers, each of which calls `next` once
    */
   constructor(
     bytes: Uint8Array,
@@ -33,13 +33,13 @@ export class LongText {
     this.leave = leave;
   }
 
-  /** For more readers. Nobody may have gone on yet. */
+  /** Adds readers. Must be called before the first `next`. */
   forMore(readers: number): LongText {
     this.#readers += readers;
     return this;
   }
 
-  /** undefined: this is the last piece. Rejects when what follows can't be had. */
+  /** Resolves to the next chunk, or undefined at the end. Rejects if the source fails. */
   next(): Promise<LongText | undefined> {
     const readers = this.#readers--;
     if (readers <= 0) throw new Error('long text: more readers than it was made for');
@@ -47,15 +47,16 @@ export class LongText {
       (bytes) => bytes && new LongText(bytes, this.#make, readers, this.leave),
     );
     const rest = this.#rest;
-    // Once V8 takes a piece for long-lived, whatever it points to lives on until the whole heap is marked.
+    // Unlink the chunk: once V8 promotes it to the old generation, it would retain its successors until a
+    // full GC.
     if (readers === 1) this.#rest = undefined;
     return rest;
   }
 }
 
-/** The whole text. Rejects when something in the middle can't be had. */
+/** Iterates over a body's chunks. Throws if the source fails. */
 export async function* piecesOf(text: Text | undefined): AsyncGenerator<Uint8Array> {
-  // Whatever was read may be forgotten: nothing here holds on to it.
+  // Reassign the parameter, so that consumed chunks can be collected.
   try {
     while (text !== undefined) {
       yield text instanceof LongText ? text.bytes : text;
@@ -66,7 +67,11 @@ export async function* piecesOf(text: Text | undefined): AsyncGenerator<Uint8Arr
   }
 }
 
-/** What somebody else makes, as it comes. @param isForOne reader, who ends it when he doesn't want the rest */
+/**
+ * Wraps a stream as a body.
+ *
+ * @param isForOne whether it has a single reader, which may cancel it
+ */
 export async function textFrom(source: AsyncIterable<Uint8Array>, isForOne: boolean): Promise<LongText> {
   const pieces = source[Symbol.asyncIterator]();
   const next = async (): Promise<Uint8Array | undefined> => (await pieces.next()).value;
@@ -74,7 +79,7 @@ export async function textFrom(source: AsyncIterable<Uint8Array>, isForOne: bool
   return isForOne ? new LongText(first, next, 1, () => void pieces.return?.()) : new LongText(first, next);
 }
 
-/** Of a value that is large: rendered while somebody reads it. */
+/** Renders a large value lazily, as it is read. */
 export function renderedText(value: unknown, pretty: boolean): Promise<LongText> {
   return textFrom(renderedPieces(value, pretty), false);
 }
@@ -86,12 +91,12 @@ async function* renderedPieces(value: unknown, pretty: boolean): AsyncGenerator<
     if (text.length < PIECE_LENGTH && part.lengthLeft > 0) continue;
     yield Buffer.from(text);
     text = '';
-    // The system may take so much at once that nobody else would get a turn.
+    // Yield explicitly, because the socket may accept many chunks without backpressure.
     await setImmediate();
   }
 }
 
-/** About so long is a piece of a long text. */
+/** The approximate chunk size. */
 export const PIECE_LENGTH = 128 << 10;
 
 const NO_BYTES = new Uint8Array(0);

@@ -30,11 +30,11 @@ const REQUEST: RpcRequest = {
 };
 
 describe('requests', () => {
-  test('survive the wire', () => {
+  test('round-trip', () => {
     expect(unpackRequest(packRequest(REQUEST))).toEqual(REQUEST);
   });
 
-  test('survive without the optional parts', () => {
+  test('round-trip without optional fields', () => {
     const plain: RpcRequest = {
       ...REQUEST,
       kind: 'write',
@@ -58,7 +58,7 @@ describe('requests', () => {
   ])('hold at most a hundred thousand values: %s', (_, some, count) => {
     const withMore = (more: number) =>
       packRequest({ ...REQUEST, args: { list: [...some, ...Array.from({ length: more }, () => 0)] } });
-    // Beside those of the list, a request has some twenty.
+    // A request has about twenty values besides those in the list.
     expect(() => unpackRequest(withMore(99_970 - count))).not.toThrow();
     expect(() => unpackRequest(withMore(100_000 - count))).toThrow('more than 100000 values');
   });
@@ -82,7 +82,7 @@ describe('requests', () => {
     expect(() => unpackRequest(bytes)).toThrow('malformed RPC message');
   });
 
-  test('damaged bytes give a request or a ConsulError, nothing else', () => {
+  test('corrupt input either decodes or throws a ConsulError', () => {
     const random = new SeededRandom(3);
     const intact = packRequest(REQUEST);
     for (let run = 0; run < 2000; run++) {
@@ -97,7 +97,7 @@ describe('requests', () => {
   });
 });
 
-/** What is sent on a stream: status, head and body. */
+/** Captures the status, head and body sent on a stream. */
 function sent(send: (stream: Stream) => void): [number, string, Buffer] {
   const calls: [number, string, Buffer][] = [];
   const stream = {
@@ -109,7 +109,7 @@ function sent(send: (stream: Stream) => void): [number, string, Buffer] {
   return call;
 }
 
-test('answers survive the wire', () => {
+test('responses round-trip', () => {
   const meta = { index: 2 ** 41, knownLeader: true, lastContactMs: 12.5 };
   const replies: RpcReply[] = [
     { kind: 'read', reply: { meta, value: [{ A: null }] } },

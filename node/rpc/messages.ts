@@ -1,6 +1,6 @@
 /**
- * Calls between agents on the wire: a request is msgpack; its answer has the meta data of a read in its head, and in its
- * body msgpack or rendered JSON. An error's status is that of the answer.
+ * The RPC wire format. A request is msgpack. A response has read metadata in its head, and msgpack or
+ * rendered JSON in its body. An error's status is the response status.
  */
 
 import { Packr } from 'msgpackr';
@@ -9,7 +9,7 @@ import type { Stream } from '../../shared/wire/stream.ts';
 import type { Consistency, JsonReply, ReadMeta, ReadOptions, ReadReply } from './backend.ts';
 import { piecesOf, type Text } from './long-text.ts';
 
-/** What the caller wants back: a value, rendered JSON, or the result of a write. */
+/** The requested response format: a value, rendered JSON or a write result. */
 export type CallKind = 'read' | 'json' | 'write';
 
 export interface RpcRequest {
@@ -25,11 +25,11 @@ export interface RpcRequest {
   /** Milliseconds, jitter not included. */
   readonly waitMs: number;
   readonly pretty: boolean;
-  /** Came from a server of the same datacenter: answer it here or say that this server can't. */
+  /** Set by a server in the same datacenter. The receiver must not forward the request again. */
   readonly isForwarded: boolean;
   /** W3C trace context; undefined unless a span is recorded. */
   readonly traceparent: string | undefined;
-  /** Makes a write safe to repeat; see `shared/request-id.ts`. */
+  /** The idempotency key of a write; see `shared/request-id.ts`. */
   readonly requestId?: string | undefined;
 }
 
@@ -38,7 +38,7 @@ export type RpcReply =
   | { readonly kind: 'json'; readonly reply: JsonReply }
   | { readonly kind: 'write'; readonly result: unknown };
 
-/** A request of this agent's own. */
+/** Builds a request that originates from this agent. */
 export function requestOf<Kind extends CallKind>(
   kind: Kind,
   name: string,
@@ -63,10 +63,10 @@ export function requestOf<Kind extends CallKind>(
   };
 }
 
-/** Arguments: the largest is a 512 KiB value or a transaction of that size. */
+/** The largest arguments are a 512 KiB value or a transaction of that size. */
 export const MAX_REQUEST_BYTES = 4 * 1024 * 1024;
 
-/** Far above any real request: two thousand checks have sixty thousand. Each costs time while nobody else is served. */
+/** Bounds decoding, which blocks the event loop. A request with 2,000 checks has about 60,000 values. */
 const MOST_VALUES = 100_000;
 
 const packr = new Packr({ useRecords: false, moreTypes: false });
@@ -97,7 +97,7 @@ export function packRequest(request: RpcRequest): Buffer {
   return packValue(fields);
 }
 
-/** @throws ConsulError 400 when the bytes are no request */
+/** @throws ConsulError 400 if the request is malformed */
 export function unpackRequest(bytes: Uint8Array): RpcRequest {
   if (hasMoreValues(MOST_VALUES, bytes)) throw badRequest(`more than ${MOST_VALUES} values`);
   const fields = unpack(bytes);
@@ -126,14 +126,17 @@ export function unpackRequest(bytes: Uint8Array): RpcRequest {
   };
 }
 
-/** What follows the codes of msgpack from 0xc0 on: so many bytes, and, when negative, a length of so many and what it says. */
+/**
+ * The bytes following each msgpack type code from 0xc0 on. A negative value −n means an n-byte length and
+ * that much content.
+ */
 const FOLLOWING = [
   0, 0, 0, 0, -1, -2, -4, -1, -2, -4, 4, 8, 1, 2, 4, 8, 1, 2, 4, 8, 2, 3, 5, 9, 17, -1, -2, -4, 2, 4, 2, 4,
 ] as const;
-/** Extensions say their type between length and content. */
+/** Extensions have a type byte between length and content. */
 const [FIRST_EXTENSION, LAST_EXTENSION] = [0xc7, 0xc9];
 
-/** Keys count, too. What a list or map holds follows it, so it needs no look into them. */
+/** Counts values, including map keys. A container's items follow its header, so a flat scan suffices. */
 function hasMoreValues(most: number, bytes: Uint8Array): boolean {
   let count = 0;
   for (let at = 0; at < bytes.length; ) {
@@ -161,20 +164,24 @@ export function sendReply(stream: Stream, reply: RpcReply): void {
       stream.writeAll(piecesOf(body)).catch(() => stream.cancel());
     }
   }
-  // Forwarders hand the value on, so it stays msgpack.
+  // Forwarding servers relay the value, so it stays msgpack.
   else if (reply.kind === 'read')
     stream.send(200, metaHead(reply.reply.meta, false), packValue(reply.reply.value));
   else stream.send(200, '', packValue(reply.result));
 }
 
-/** What was asked for by `kind`; a JSON body shares memory with `bytes`. @throws ConsulError when it is no such answer */
+/**
+ * Decodes a response. A JSON body shares memory with `bytes`.
+ *
+ * @throws ConsulError if the response is malformed
+ */
 export function readReply(kind: CallKind, head: string, bytes: Uint8Array): RpcReply {
   if (kind === 'write') return { kind, result: unpack(bytes) };
   if (kind === 'json') return jsonReply(head, bytes);
   return { kind, reply: { meta: readMetaHead(head).meta, value: unpack(bytes) } };
 }
 
-/** @throws ConsulError when the head is none of a read */
+/** @throws ConsulError if the head is malformed */
 export function jsonReply(head: string, body: Text): RpcReply {
   return { kind: 'json', reply: { ...readMetaHead(head), body } };
 }
@@ -203,7 +210,7 @@ export function sendError(stream: Stream, { applied, code, message, status }: Co
   stream.send(status, `${code} ${applied}`, Buffer.from(message));
 }
 
-/** The error as the far end sent it; a code that makes no sense becomes an internal error. */
+/** Decodes a peer's error. An unknown code becomes an internal error. */
 export function readError(status: number, head: string, bytes: Uint8Array): ConsulError {
   const [code, applied] = head.split(' ');
   const known = ERROR_CODES.find((each) => each === code) ?? 'internal';
@@ -214,7 +221,7 @@ export function readError(status: number, head: string, bytes: Uint8Array): Cons
 
 function unpack(bytes: Uint8Array): unknown {
   try {
-    // What is binary within a Buffer comes out as Buffers.
+    // Pass a Buffer, so that binary fields decode as Buffers.
     return packr.unpack(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
   } catch (cause) {
     throw new ConsulError('bad-request', 400, MALFORMED, { cause });

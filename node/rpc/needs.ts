@@ -1,4 +1,4 @@
-/** What endpoints need where that depends on more than their name. */
+/** Computes the required permissions that depend on a request's arguments or on the state. */
 
 import { permissionDenied, refused } from '../../shared/errors.ts';
 import type { RegisterRequest } from '../../shared/model/catalog.ts';
@@ -13,19 +13,19 @@ import type { PreparedQuery } from '../../shared/model/prepared-query.ts';
 import type { TxnError, TxnOp, TxnOutcome } from '../../shared/model/txn.ts';
 import { type Need, quietly, type Right, reading, WRITING_ANYTHING, writing } from '../acl/caller.ts';
 
-/** What a permission may depend on besides the arguments: the state, and settings of access control. */
+/** The state lookups and ACL settings that required permissions can depend on. */
 export interface Facts {
-  /** Whether listing keys takes the right `list`. */
+  /** Whether listing keys requires the `list` permission. */
   readonly listsKeysByRight: boolean;
-  /** As the node is stored; undefined: unknown. */
+  /** The node's stored name, or undefined if it is unknown. */
   nodeName(node: string): string | undefined;
-  /** Whether the registration says anything new of the node itself. */
+  /** Whether the registration changes the node itself. */
   changesNode(request: RegisterRequest): boolean;
-  /** Name of a node's service; undefined: unknown. */
+  /** The name of a node's service, or undefined if it is unknown. */
   serviceName(node: string, id: string): string | undefined;
-  /** Name of the service that a check belongs to, '' for one of the node; undefined: unknown. */
+  /** The name of a check's service, '' for a node check, or undefined if the check is unknown. */
   checkedService(node: string, id: string): string | undefined;
-  /** Names of what belongs to a floating service of this ID; none: unknown. */
+  /** The service names in a floating placement, including sidecars. Empty if the ID is unknown. */
   placedServices(id: string): readonly string[];
   /** The node to which a floating service is assigned; undefined unless its placement has this generation. */
   assignedNode(id: string, generation: number): string | undefined;
@@ -33,17 +33,17 @@ export interface Facts {
   restatesPlacement(request: RegisterRequest): boolean;
   /** Name of the floating service that has a check ID; undefined if none has, or if `serviceId` already has it too. */
   otherCheckOwner(checkId: string, serviceId: string): string | undefined;
-  /** undefined: unknown. */
+  /** Returns undefined if the session is unknown. */
   nodeOfSession(id: string): string | undefined;
   /** Whether the session has an owner for which this token does not act. */
   isForeignSession(id: string, accessor: string): boolean;
-  /** The secret with which a query is executed, found by name or ID; '' is the caller's. */
+  /** The token stored in a prepared query, by name or ID. '' means that the caller's is used. */
   tokenOfQuery(query: string): string;
-  /** By ID. */
+  /** Finds a prepared query by ID. */
   query(id: string): PreparedQuery | undefined;
 }
 
-/** What changes nothing lengthens the log all the same, so that it is not for those who may write nothing at all. */
+/** Even a no-op write grows the log, so it requires at least one write permission. */
 const orSomeRight = (needs: readonly Need[]): readonly Need[] =>
   needs.length === 0 ? [quietly(WRITING_ANYTHING)] : needs;
 
@@ -76,7 +76,7 @@ function entryNeeds(request: RegisterRequest, facts: Facts): readonly Need[] {
     if (!id) needs.push(ofNode);
     else if (id !== serviceId) {
       const name = facts.serviceName(node, id);
-      // Without a service there is nothing to be had but a complaint, which comes later.
+      // An unknown service needs no permission, since the write is rejected later.
       if (name !== undefined) needs.push(writing('service', name));
     }
     if (id) needs.push(...replacedCheckNeeds(node, CheckID || Name || '', facts));
@@ -156,7 +156,7 @@ export function ofSession(id: string, facts: Facts): readonly Need[] {
   return node === undefined ? [] : [writing('session', node)];
 }
 
-/** By the kind of an entry: what rules it. Kinds that are not listed are of the mesh as a whole. */
+/** The config entry kinds governed by service rules. Most others are governed by `mesh`. */
 const OF_SERVICES = ['service-defaults', 'service-resolver', 'service-router', 'service-splitter'];
 
 export function ofEntry(
@@ -169,14 +169,14 @@ export function ofEntry(
   return kind.endsWith('-gateway') ? [reading('service', name)] : [];
 }
 
-/** Who sends requests on to other services must be able to see those. */
+/** An entry that routes to other services also requires read access to them. */
 export function writingEntry(entry: ConfigEntryDefinition): readonly Right[] {
   const { Kind: kind, Name: name } = entry;
   const targets = OF_SERVICES.includes(kind) ? servicesIn(entry) : [];
   return [...ofEntry('write', { kind, name }), ...targets.map((target) => reading('service', target))];
 }
 
-/** What stands under the key `Service`, however deep. */
+/** Collects the values of all `Service` keys, at any depth. */
 function servicesIn(value: unknown): readonly string[] {
   if (typeof value !== 'object' || value === null) return [];
   return Object.entries(value).flatMap(([key, item]) =>
@@ -184,7 +184,7 @@ function servicesIn(value: unknown): readonly string[] {
   );
 }
 
-/** Every refused operation of a transaction is told; nothing is applied then. */
+/** Reports every denied operation of a transaction, in which case none is applied. */
 export function refusedOperations(
   { ops }: { readonly ops: readonly TxnOp[] },
   refusal: (needs: readonly Need[]) => string | undefined,
@@ -197,7 +197,7 @@ export function refusedOperations(
   return errors.length === 0 ? undefined : { Results: null, Errors: errors };
 }
 
-/** The operations themselves are judged one by one. */
+/** The individual operations are authorized by `refusedOperations`. */
 export function transactionNeeds({ ops }: { readonly ops: readonly TxnOp[] }, facts: Facts): readonly Need[] {
   return ops.some((op) => operationNeeds(op, facts).length > 0) ? [] : orSomeRight([]);
 }
@@ -205,7 +205,7 @@ export function transactionNeeds({ ops }: { readonly ops: readonly TxnOp[] }, fa
 const KEY_READS = ['get', 'get-or-empty', 'get-tree'];
 const KEY_CHECKS = ['check-index', 'check-session'];
 
-/** Reads need nothing: what may not be seen is left out of the results. */
+/** Reads require no permission, because their results are filtered instead. */
 function operationNeeds(op: TxnOp, facts: Facts): readonly Need[] {
   if (op.kind === 'kv') {
     if (KEY_READS.includes(op.verb)) return [];

@@ -1,16 +1,16 @@
-/** How agents reach each other's RPC port: TCP, unless a simulated network takes its place. */
+/** The network interface for RPC, and its TCP implementation. */
 
 import { connect, createServer, type Socket } from 'node:net';
 import type { WireSocket } from '../../shared/wire/connection.ts';
 
 export interface RpcNetwork {
-  /** A socket that is being connected: it can be written to at once. */
+  /** Returns a connecting socket, which accepts writes immediately. */
   connect(host: string, port: number): WireSocket;
   /**
-   * Accepts connections from then on.
-   * @param port 0 lets the system choose
-   * @param mayConnect asked before anything is read from a connection; one that may not is closed without a byte
-   * Rejects with the system's error when the address can't be bound.
+   * Starts listening. Rejects with the system error if the address cannot be bound.
+   *
+   * @param port 0 picks a free port
+   * @param mayConnect called before reading from a connection, which is closed silently on false
    */
   listen(
     host: string,
@@ -20,14 +20,14 @@ export interface RpcNetwork {
   ): Promise<BoundPort>;
 }
 
-/** What a connection proves of who is at its other end. */
+/** The authenticated properties of a peer. */
 export interface PeerProof {
   readonly isEncrypted: boolean;
-  /** It showed a certificate that an authority of this agent has signed. */
+  /** Whether the peer presented a certificate signed by a trusted CA. */
   readonly isCertified: boolean;
-  /** Whether that certificate is for this DNS name, too. */
+  /** Whether that certificate is valid for this DNS name. */
   readonly hasName: (name: string) => boolean;
-  /** It knows a gossip key of this agent. */
+  /** Whether the peer proved knowledge of a local gossip key. */
   readonly knowsGossipKey: boolean;
 }
 
@@ -44,15 +44,15 @@ export interface AcceptedSocket extends WireSocket {
 
 export interface BoundPort {
   readonly port: number;
-  /** Takes no more connections; resolves when all that were taken have ended. */
+  /** Stops accepting connections, and resolves when the open ones have closed. */
   close(): Promise<void>;
 }
 
-/** How much of a long answer may wait for its reader: enough to fill a line between datacenters. */
+/** The flow control window of a response, sized to saturate a link between datacenters. */
 export const RPC_WINDOW_BYTES = 4 * 1024 * 1024;
 
 const MAX_CONNECTIONS = 8192;
-/** Finds out about agents that vanished without a word. */
+/** Detects peers that disappeared without closing the connection. */
 export const KEEP_ALIVE_MS = 15_000;
 const KEEP_ALIVE = { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS };
 

@@ -1,7 +1,7 @@
-/** A map of bounded size: the oldest give way. */
+/** A FIFO cache, bounded by entry count and size. */
 
 interface Sized {
-  /** Without its key. */
+  /** The value's size, excluding its key. */
   readonly bytes: number;
 }
 

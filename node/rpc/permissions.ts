@@ -1,6 +1,6 @@
 /**
- * What every endpoint needs, and what of its answer is for whom. An endpoint without a row here doesn't compile; whoever
- * answers asks by `access.ts` of this folder.
+ * The permissions table: each endpoint's required permissions and response filter. An endpoint without a row
+ * does not compile. Servers apply the table through `access.ts`.
  */
 
 import { refused } from '../../shared/errors.ts';
@@ -38,20 +38,21 @@ import {
   withoutToken,
 } from './visible.ts';
 
-/** `secrets`: whether the caller sees tokens within objects. */
+/** `secrets` is the permission to see token secrets embedded in objects. */
 type Dependence = Resource | 'secrets';
 
 export interface ReadPermission<Args, Result> {
-  /** Whoever asks gets the same answer, be the token known or not. */
+  /** The endpoint needs no authorization and ignores unknown tokens. */
   readonly isOpen?: true;
-  /** Whose rights count in place of the caller's; '' is the caller's own. */
+  /** Returns a token to authorize with instead of the caller's, or ''. */
   readonly actsAs?: (args: Args, facts: Facts) => string;
   readonly needs?: (args: Args, facts: Facts, accessor: string) => readonly Need[];
-  /** As of writes. */
+  /** See `WritePermission.refuse`. */
   readonly refuse?: WritePermission<Args, Result>['refuse'];
   /**
-   * Who may read the same of the resources `by` gets the same answer. `keep` gives what may be seen, or throws a refusal; lists come to it in pieces.
-   * `parts`: the answer is summed up from what the caller may see, see `ReadHandler.parts`.
+   * Callers with equal read access to the resources in `by` share a response. `keep` returns the visible part
+   * or throws a denial; it receives lists in chunks. With `parts`, the response is aggregated from filtered
+   * data; see `ReadHandler.parts`.
    */
   readonly filter?: {
     readonly by: readonly Dependence[];
@@ -60,12 +61,12 @@ export interface ReadPermission<Args, Result> {
 }
 
 export interface WritePermission<Args, Result> {
-  /** No token is needed, and one that doesn't exist does no harm. */
+  /** The endpoint needs no authorization and ignores unknown tokens. */
   readonly isOpen?: true;
   readonly needs: (args: Args, facts: Facts, accessor: string) => readonly Need[];
-  /** What the caller gets to see of the result. */
+  /** Filters the result for the caller. */
   readonly keep?: (value: Result, sieve: Sieve) => Result;
-  /** The answer that says what is refused, where that is no error of the whole request. */
+  /** Builds the response for a denial that does not fail the whole request. */
   readonly refuse?: (
     args: Args,
     refusal: (needs: readonly Need[]) => string | undefined,
@@ -94,7 +95,7 @@ const OPERATOR_WRITE = { needs: () => [writing('operator')] };
 export const SNAPSHOT_NEEDS = [writing('acl')];
 
 export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[K]> } = {
-  // Whoever is first.
+  // Open to the first caller.
   aclBootstrap: { isOpen: true, needs: nothing },
   aclTokenList: {
     ...ACL_READ,
@@ -111,7 +112,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
       keep: (found, sieve) => found && { ...found, token: visibleToken(found.token, sieve) },
     },
   },
-  // Whoever knows the secret.
+  // The secret itself authorizes the request.
   aclTokenSelf: { isOpen: true },
   aclTokenSet: ACL_WRITE,
   aclTokenClone: ACL_WRITE,
@@ -133,7 +134,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   aclBindingRuleSet: ACL_WRITE,
   aclBindingRuleDelete: ACL_WRITE,
   aclReplicationStatus: { isOpen: true },
-  // Whoever has a credential, and whoever knows the secret.
+  // Authorized by the credential and by the secret, respectively.
   aclLogin: { isOpen: true, needs: nothing },
   aclLogout: { needs: nothing },
 
@@ -261,7 +262,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   sessionCreate: { needs: ({ Node }, facts) => [writing('session', facts.nodeName(Node) ?? Node)] },
   sessionDestroy: {
     needs: sessionDestroyNeeds,
-    // As Consul says of a session that isn't there, but without a word in the log.
+    // As in Consul, destroying a missing session succeeds. A caller without write access causes no log entry.
     refuse: ({ id }, refusal, facts) =>
       facts.nodeOfSession(id) === undefined && refusal([WRITING_ANYTHING]) !== undefined ? true : undefined,
   },
@@ -399,6 +400,6 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   },
 
   aclTokenResolve: { isOpen: true },
-  // Whoever may write may number its writes.
+  // Any write permission allows idempotent writes.
   writeSessionOpen: { needs: () => [quietly(WRITING_ANYTHING)] },
 };

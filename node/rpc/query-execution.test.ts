@@ -19,7 +19,7 @@ const EXECUTION: QueryExecution = {
 
 const NO_FAILOVER: QueryFailover = { NearestN: 0, Datacenters: null, Targets: null };
 
-/** Nodes are named by the letters. */
+/** Builds matches with one node per letter. */
 function matches(letters: string, rest: Partial<QueryMatches> = {}, failover = NO_FAILOVER): QueryMatches {
   return {
     service: {
@@ -50,7 +50,7 @@ interface Asked {
   readonly datacenter: string;
 }
 
-/** Answers at once from a function; remembers what was asked. */
+/** A synchronous fake reader that records its requests. */
 function asking(answer: (asked: Asked) => unknown): { ask: AskDatacenter; asked: Asked[] } {
   const asked: Asked[] = [];
   const ask: AskDatacenter = (endpoint, args, datacenter) => {
@@ -64,7 +64,7 @@ function asking(answer: (asked: Asked) => unknown): { ask: AskDatacenter; asked:
 const letters = (nodes: readonly HealthEntry[]) => nodes.map((entry) => entry.Node.Node).join('');
 
 describe('executing a query', () => {
-  it('answers at once when it is asked at once, in a random order', () => {
+  it('is synchronous with a synchronous reader, and shuffles the nodes', () => {
     const { ask, asked } = asking(() => matches('abcd'));
     const orders = new Set<string>();
     const random = new SeededRandom(1);
@@ -79,7 +79,7 @@ describe('executing a query', () => {
     expect(asked[0]).toEqual({ name: 'PreparedQuery.Execute', args, datacenter: '' });
   });
 
-  it('goes by distance, at random where it is equal, and puts the near node first', async () => {
+  it('sorts by distance, breaks ties randomly and puts the near node first', async () => {
     const { ask } = asking(() => matches('abcd', { ranks: [2, 1, 0, 0], near: 'D' }));
     for (let seed = 1; seed < 20; seed++) {
       const { nodes } = await executeQuery(ask, EXECUTION, new SeededRandom(seed));
@@ -93,20 +93,20 @@ describe('executing a query', () => {
     expect([...orders].every((order) => order.endsWith('a'))).toBe(true);
   });
 
-  it('looks only at the first ten for the near node', async () => {
+  it('searches only the first ten entries for the near node', async () => {
     const names = 'abcdefghijkl';
     const { ask } = asking(() => matches(names, { ranks: [...names].map((_, i) => i), near: 'k' }));
     expect(letters((await executeQuery(ask, EXECUTION, new SeededRandom(1))).nodes)).toBe(names);
   });
 
-  it('gives at most as many as asked for', async () => {
+  it('applies the limit', async () => {
     const { ask } = asking(() => matches('abcd', { ranks: [3, 2, 1, 0] }));
     expect(letters((await executeQuery(ask, { ...EXECUTION, limit: 2 }, new SeededRandom(1))).nodes)).toBe(
       'dc',
     );
   });
 
-  it('says who asks only to a query that wants to know', async () => {
+  it('sends the source address only if the query needs it', async () => {
     const { ask, asked } = asking(() => matches('a', { wantsSource: asked.length === 1 }));
     await executeQuery(ask, EXECUTION, new SeededRandom(1));
     expect(asked.map(({ args }) => (args as { sourceAddress: string }).sourceAddress)).toEqual([
@@ -116,7 +116,7 @@ describe('executing a query', () => {
   });
 });
 
-describe('failing over', () => {
+describe('failover', () => {
   const run = async (
     failover: QueryFailover,
     found: Readonly<Record<string, string | Error>>,
@@ -134,7 +134,7 @@ describe('failing over', () => {
   };
   const KNOWN = ['dc1', 'dc2', 'dc3', 'dc4'];
 
-  it('is not done when there is an answer, or nothing to fail over to', async () => {
+  it('is skipped if there are local results or no targets', async () => {
     expect(
       (await run({ ...NO_FAILOVER, NearestN: 3, Datacenters: ['dc2'] }, { '': 'a' }, KNOWN)).tried,
     ).toEqual([]);
@@ -161,7 +161,7 @@ describe('failing over', () => {
     expect(executed).toMatchObject({ nodes: [], datacenter: '', peer: 'p', failovers: 2 });
   });
 
-  it('passes over datacenters that fail', async () => {
+  it('skips datacenters that fail', async () => {
     const { executed } = await run(
       { ...NO_FAILOVER, NearestN: 2 },
       { dc2: noPathToDatacenter(), dc3: 'y' },
@@ -170,7 +170,7 @@ describe('failing over', () => {
     expect(executed).toMatchObject({ datacenter: 'dc3', failovers: 2 });
   });
 
-  it('ends with nothing when nobody has it', async () => {
+  it('returns no nodes if no datacenter has any', async () => {
     const { executed } = await run({ ...NO_FAILOVER, NearestN: 9 }, {}, KNOWN);
     expect(executed).toMatchObject({ nodes: [], datacenter: 'dc1', failovers: 3 });
   });

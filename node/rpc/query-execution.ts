@@ -1,4 +1,7 @@
-/** Executes a prepared query: asks one datacenter, puts what it found in order, and goes on to others if it found none. */
+/**
+ * Executes a prepared query: reads one datacenter, orders the results, and fails over to others if there are
+ * none.
+ */
 
 import { type Random, shuffle } from '../../shared/env.ts';
 import { chain, type MaybePromise } from '../../shared/maybe-promise.ts';
@@ -7,7 +10,7 @@ import type { QueryFailover, QueryMatches } from '../../shared/model/prepared-qu
 import type { ReadEndpoint } from './endpoint.ts';
 import { catalogListDatacenters, preparedQueryExecute, preparedQueryExecuteRemote } from './endpoints.ts';
 
-/** Reads from a datacenter, '' being the agent's own, with whatever consistency and token the request has. */
+/** Reads from a datacenter ('' for the local one) with the request's consistency mode and token. */
 export type AskDatacenter = <Args, Result>(
   endpoint: ReadEndpoint<Args, Result>,
   args: Args,
@@ -15,17 +18,17 @@ export type AskDatacenter = <Args, Result>(
 ) => MaybePromise<Result>;
 
 export interface QueryExecution {
-  /** Name or ID, any case. */
+  /** A case-insensitive name or ID. */
   readonly query: string;
-  /** Where to ask first; '' is the agent's own. */
+  /** The first datacenter to query, or '' for the local one. */
   readonly datacenter: string;
   readonly ownDatacenter: string;
-  /** What to be near to instead of what the query says: a node name, `_ip` or ''. */
+  /** Overrides the query's `Near`: a node name, `_ip` or ''. */
   readonly near: string;
   readonly agentNode: string;
-  /** IP address of who asks, for `_ip`. */
+  /** The client's IP address, for `_ip`. */
   readonly sourceAddress: string;
-  /** Most nodes in the answer; 0 and below: all. */
+  /** Maximum nodes in the result. 0 or less means no limit. */
   readonly limit: number;
   readonly connect: boolean;
 }
@@ -35,22 +38,22 @@ export interface ExecutedQuery {
   readonly nodes: readonly HealthEntry[];
   /** The query's TTL: a Go duration or ''. */
   readonly ttl: string;
-  /** The one that answered; '' when a peer was asked last. */
+  /** The datacenter of the result, or '' if the last target was a peer. */
   readonly datacenter: string;
-  /** The peer that was asked last, '' for none. */
+  /** The last peer tried, or ''. */
   readonly peer: string;
-  /** How many others were tried. */
+  /** The number of failover targets tried. */
   readonly failovers: number;
 }
 
-/** The node asked to be near to comes first only from this deep in the list: by distance it can't be much further. */
+/** How far down the list to search for the near node. Sorting by distance puts it close to the top. */
 const DEEPEST_NEAR = 10;
 
 /**
- * A failing other datacenter is passed over.
+ * Skips failover datacenters that return an error.
  *
- * @throws ConsulError `not-found` for an unknown query, and what the first datacenter fails with; by rejection when
- *   `ask` promises
+ * @throws ConsulError `not-found` for an unknown query, or the first datacenter's error; as a rejection if
+ * `ask` is asynchronous
  */
 export function executeQuery(
   ask: AskDatacenter,
@@ -59,7 +62,8 @@ export function executeQuery(
 ): MaybePromise<ExecutedQuery> {
   const first = { ...execution, sourceAddress: '' };
   return chain(askFirst(ask, first), (found) => {
-    // Most queries don't depend on who asks, and then all share one answer.
+    // Most queries do not depend on the source address, and omitting it lets all clients share one cached
+    // result.
     const matches = found.wantsSource && execution.sourceAddress !== '' ? askFirst(ask, execution) : found;
     return chain(matches, (local) => {
       const datacenter = execution.datacenter || execution.ownDatacenter;
@@ -109,7 +113,7 @@ async function failOver(
     try {
       remote = await ask(preparedQueryExecuteRemote, args, datacenter);
     } catch {
-      // A datacenter that can't be reached is what the next one in the list is for.
+      // Fail over to the next target.
       continue;
     }
     if (remote.nodes.length > 0) return executedBy(remote, datacenter, execution.limit, random, failovers);
@@ -120,8 +124,8 @@ async function failOver(
 type Target = NonNullable<QueryFailover['Targets']>[number];
 
 /**
- * The targets, else the nearest datacenters and then those listed; none twice, none unknown. Without coordinates nearest
- * means by name.
+ * The explicit targets, or the nearest datacenters followed by the listed ones, without duplicates or unknown
+ * names. Coordinates are not used, so "nearest" means first by name.
  */
 function failoverOrder(
   { NearestN: nearest, Datacenters: listed, Targets: targets }: QueryFailover,
@@ -155,7 +159,7 @@ function executedBy(
   };
 }
 
-/** At random, then by distance where it is known, then the node itself that it is measured from. */
+/** Shuffles the nodes, sorts them by distance if known, and moves the near node to the front. */
 function inOrder({ nodes, ranks, near }: QueryMatches, random: Random): HealthEntry[] {
   const order = shuffle(random, [...nodes.keys()]);
   if (ranks !== null) order.sort((a, b) => (ranks[a] ?? 0) - (ranks[b] ?? 0));

@@ -4,7 +4,7 @@ import { NO_RATE_LIMIT, RateLimiter } from './rate-limiter.ts';
 
 const { clock } = simulatedEnv(1);
 
-/** How many calls of many at once are let through. */
+/** Counts how many of 100 simultaneous calls are allowed. */
 const passing = (limiter: RateLimiter) =>
   Array.from({ length: 100 }, () => limiter.allows()).filter(Boolean).length;
 
@@ -23,7 +23,7 @@ test('without a limit everything passes', () => {
   expect(passing(new RateLimiter(NO_RATE_LIMIT, clock))).toBe(100);
 });
 
-test('another limit holds from then on', () => {
+test('a new limit applies immediately', () => {
   const limiter = new RateLimiter({ perSecond: 10, burst: 5 }, clock);
   passing(limiter);
   limiter.limit = { perSecond: 1, burst: 2 };

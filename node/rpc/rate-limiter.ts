@@ -1,11 +1,11 @@
-/** A token bucket: how many calls an agent may make to servers in a second. */
+/** A token bucket that limits the rate of RPCs. */
 
 import type { Clock } from '../../shared/env.ts';
 
 export interface RateLimit {
-  /** Calls a second in the long run; 0 and below: as many as there are. */
+  /** The sustained rate. 0 or less means unlimited. */
   readonly perSecond: number;
-  /** Calls that may come at once after a while without any, ≥ 1. */
+  /** The bucket's capacity, ≥ 1. */
   readonly burst: number;
 }
 
@@ -25,14 +25,14 @@ export class RateLimiter {
     this.#atMs = clock.monotonicMs();
   }
 
-  /** Begins anew with a full bucket. */
+  /** Replaces the limit and refills the bucket. */
   set limit(limit: RateLimit) {
     this.#limit = limit;
     this.#tokens = limit.burst;
     this.#atMs = this.#clock.monotonicMs();
   }
 
-  /** Whether one more call may be made now; it then counts. */
+  /** Takes a token if one is available. */
   allows(): boolean {
     const { perSecond, burst } = this.#limit;
     if (perSecond <= 0) return true;

@@ -1,4 +1,4 @@
-/** Failures of the connection itself, and which failures may be tried again. */
+/** RPC transport errors, and the rules for retrying. */
 
 import { ConsulError } from '../../shared/errors.ts';
 
@@ -8,7 +8,7 @@ export function unreachable(reason: string, cause?: unknown): ConsulError {
   return new ConsulError('outcome-unknown', 500, text, { applied: 'no', cause });
 }
 
-/** The connection ended after the request was handed to the system. */
+/** The connection closed after the request was sent, so the outcome is unknown. */
 export function connectionLost(reason: string, cause?: unknown): ConsulError {
   return new ConsulError('outcome-unknown', 500, `rpc error making call: ${reason}`, {
     applied: 'unknown',
@@ -16,14 +16,14 @@ export function connectionLost(reason: string, cause?: unknown): ConsulError {
   });
 }
 
-/** The peer, rather than the operation, failed: another server may do better. */
+/** Whether the peer rather than the operation failed, so that another server may succeed. */
 export function isTransportFailure(error: ConsulError): boolean {
   return error.code === 'outcome-unknown' || error.code === 'shutting-down';
 }
 
 /**
- * Whether the same operation may be sent again. A write only when it certainly was not applied; a read whenever the
- * failure is about who answers rather than about what was asked.
+ * Whether to retry after a leadership or transport error. Reads are always retried, and writes only if they
+ * were certainly not applied.
  */
 export function mayRetry(error: ConsulError, kind: 'read' | 'write'): boolean {
   switch (error.code) {

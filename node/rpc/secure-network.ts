@@ -1,6 +1,6 @@
 /**
- * TCP between agents, encrypted where it can be. With `verify_outgoing` the servers' certificates decide. Without, agents
- * that have a gossip key show each other that they know it; see `gossip-identity.ts`.
+ * RPC over TLS. With `verify_outgoing`, servers are authenticated by certificate. Otherwise, agents with a
+ * gossip key authenticate each other with it; see `gossip-identity.ts`.
  */
 
 import {
@@ -19,20 +19,23 @@ import { KEEP_ALIVE_MS, type PeerProof, type RpcNetwork, tcpNetwork } from './ne
 
 export interface RpcSecurity {
   readonly clock: Clock;
-  /** How TLS is spoken now: another value after each reload. */
+  /** The current TLS profile. Returns a new object after each reload. */
   readonly manner: () => RpcTlsManner;
-  /** Keys that the servers of a datacenter have, the one in use first; undefined: of all pools. */
+  /**
+   * The gossip keys shared with a datacenter's servers, primary first. Without an argument, the keys of all
+   * pools.
+   */
   readonly gossipKeys: (datacenter?: string) => readonly Uint8Array[];
-  /** `encrypt_verify_outgoing`: who has a gossip key uses it. */
+  /** `encrypt_verify_outgoing`: whether outgoing connections use the gossip key. */
   readonly usesGossipKey: boolean;
-  /** Of the server with this RPC address. */
+  /** The datacenter of the server with this RPC address. */
   readonly datacenterOf: (address: string) => string;
-  /** `consul.` */
+  /** The DNS domain, such as `consul.`. */
   readonly domain: string;
   readonly handshakeTimeoutMs: number;
 }
 
-/** The name that the certificates of a datacenter's servers have. */
+/** The DNS name in the certificates of a datacenter's servers. */
 export function serverNameIn(datacenter: string, domain: string): string {
   return `server.${datacenter}.${domain.replace(/\.$/, '')}`;
 }
@@ -82,7 +85,7 @@ function dial(security: RpcSecurity, host: string, port: number) {
     key,
     minVersion: 'TLSv1.3',
     servername: serverName,
-    // Its key says who it is, whoever signed it.
+    // The server is authenticated by its public key below, not by a CA.
     rejectUnauthorized: false,
   });
   socket.once('secureConnect', () => {
@@ -98,7 +101,7 @@ function secured(options: ConnectionOptions): TLSSocket {
   return socket.setKeepAlive(true, KEEP_ALIVE_MS);
 }
 
-/** The same value until a reload, or another gossip key, makes for another. */
+/** Memoizes the options until a reload or a change of the primary gossip key. */
 function serverOptions({ gossipKeys, manner }: RpcSecurity): () => TlsOptions | undefined {
   let before: { readonly manner: RpcTlsManner; readonly key: Uint8Array | undefined } | undefined;
   let options: TlsOptions | undefined;
@@ -112,7 +115,7 @@ function serverOptions({ gossipKeys, manner }: RpcSecurity): () => TlsOptions | 
       cert: own.cert,
       key: own.key,
       ca: [...now.manner.authorities],
-      // What the peer shows is judged when it has said what it wants.
+      // The peer's certificate is checked after its hello, which names the requested service.
       requestCert: true,
       rejectUnauthorized: false,
       SNICallback(name, done) {

@@ -1,4 +1,4 @@
-/** Answers what other agents ask over the RPC port: calls of endpoints, and snapshots. */
+/** Serves endpoint calls and snapshot transfers on the RPC port. */
 
 import { type Body, collect } from '../../shared/body.ts';
 import type { Clock } from '../../shared/env.ts';
@@ -16,18 +16,18 @@ import {
 } from './messages.ts';
 import { readSnapshotHead, type SnapshotService } from './snapshots.ts';
 
-/** Answers requests from other agents. */
+/** Handles requests from other agents. */
 export interface RpcService {
   /**
-   * @param signal given for requests that may wait; fires when the caller gave up or its connection ended
-   * @throws ConsulError, also by rejection
+   * @param signal set for blocking queries; aborts if the caller cancels or disconnects
+   * @throws ConsulError, synchronously or as a rejection
    */
   answer(request: RpcRequest, signal: AbortSignal | undefined): Promise<RpcReply>;
 }
 
-/** Snapshots at once; each costs a pass over the state. */
+/** Maximum concurrent snapshot transfers. Each requires a pass over the state. */
 const MAX_SNAPSHOTS = 16;
-/** Long enough for a leader to check and apply what it got last. */
+/** The idle timeout of a stream, long enough for a leader to verify and apply the last chunk. */
 const STILL_LIMIT_MS = 120_000;
 
 export function serveRpc(calls: RpcService, snapshots: SnapshotService, clock: Clock): Service {
@@ -60,7 +60,7 @@ async function answerCall(stream: Stream, body: Body, calls: RpcService, clock: 
   }
 }
 
-/** Fires when nobody waits for the answer any more. */
+/** Returns a signal that aborts if the stream is cancelled. */
 function endOf(stream: Stream): AbortSignal {
   const controller = new AbortController();
   stream.listener = {
@@ -82,7 +82,7 @@ async function answerSnapshot(
   if (request.kind === 'save') {
     const { archive, meta } = await snapshots.save(request);
     stream.send(200, metaHead(meta, false), '', false);
-    // Without the end of the stream the caller knows that the archive could not be read to its end.
+    // Cancelling the stream tells the caller that the archive is incomplete.
     await stream.writeAll(archive).catch(() => stream.cancel());
     return;
   }
@@ -96,7 +96,7 @@ async function answerSnapshot(
   stream.send(200, '', '');
 }
 
-/** Who neither sends nor reads for long must not hold on to a state, or keep others from restoring one. */
+/** Cancels a stalled stream, so that it neither pins a snapshot nor blocks other restores. */
 function endWhenStill(stream: Stream, clock: Clock): void {
   const before = stream.movedBytes;
   clock.setTimer(STILL_LIMIT_MS, () => {

@@ -46,7 +46,7 @@ describe('serverMember', () => {
     ['no build', { ...TAGS, build: 'dev' }],
     ['a bad expect', { ...TAGS, expect: 'three' }],
     ['a bad WAN port', { ...TAGS, wan_join_port: 'x' }],
-  ])('%s is no server', (_name, tags) => {
+  ])('%s is not a server', (_name, tags) => {
     expect(serverMember(member(tags))).toBeUndefined();
   });
 });
@@ -72,7 +72,7 @@ describe('ServerRotation', () => {
     expect(rotation.current()?.address).toBe(first);
   });
 
-  test('a failure that is known already moves nothing', () => {
+  test('a repeated failure report does not rotate again', () => {
     const rotation = new ServerRotation(simulatedEnv(5));
     rotation.update([1, 2, 3].map(server));
     const first = rotation.current()?.address ?? '';
@@ -82,7 +82,7 @@ describe('ServerRotation', () => {
     expect(rotation.current()?.address).toBe(second);
   });
 
-  test('newcomers do not push out the server in use, departed ones go', () => {
+  test('new servers do not displace the current one, and departed ones are removed', () => {
     const rotation = new ServerRotation(simulatedEnv(5));
     rotation.update([server(1)]);
     for (let port = 2; port < 20; port++)

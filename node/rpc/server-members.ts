@@ -1,16 +1,16 @@
-/** Which members of a gossip pool are servers, and where their RPC listeners are (reference: pools, names, tags). */
+/** Identifies servers and their RPC addresses from gossip member tags. */
 
 import { joinHostPort } from '../../shared/go-errors.ts';
 import { BASE_LEVEL } from '../../shared/wire/protocol-level.ts';
 
 /**
- * Where the agent's HTTP API listens, `ip:port`: gateways follow the pool by it. It is no Consul tag, so member lists
- * do not show it.
+ * The `ip:port` of the agent's HTTP API, by which gateways discover agents. Consul has no such tag, so member
+ * lists omit it.
  */
 export const HTTP_ADDRESS_TAG = 'pc_http';
-/** The same over TLS. */
+/** The `ip:port` of the agent's HTTPS API. */
 export const HTTPS_ADDRESS_TAG = 'pc_https';
-/** The version of the program, where Consul's `build` has that of the API. */
+/** The Proconsul version. The `build` tag holds the emulated Consul version. */
 export const VERSION_TAG = 'pc_version';
 /** The highest protocol level that the agent supports. */
 export const LEVEL_TAG = 'pc_level';
@@ -28,7 +28,7 @@ export function hasHttpApi({ tags }: Pick<PoolMember, 'tags'>): boolean {
 /** The part of a gossip member that says whether it is a server. */
 export interface PoolMember {
   readonly name: string;
-  /** IP text. */
+  /** An IP address. */
   readonly address: string;
   readonly tags: Readonly<Record<string, string>>;
   readonly status: string;
@@ -37,7 +37,7 @@ export interface PoolMember {
 /** The part of a gossip pool that routing needs. */
 export interface MemberView {
   members(): readonly PoolMember[];
-  /** Calls back on every event of the pool. @returns a function that ends the subscription */
+  /** Subscribes to pool events and returns a function that unsubscribes. */
   subscribe(listener: (event: { readonly kind: string }) => void): () => void;
 }
 
@@ -54,15 +54,15 @@ export interface ServerMember {
   /** 0 when not configured. */
   readonly expect: number;
   readonly raftVersion: string;
-  /** `1.16.4`. */
+  /** The Consul version, such as `1.16.4`. */
   readonly build: string;
-  /** Of the program, `0.1.0`; '' when another one runs there. */
+  /** The Proconsul version, such as `0.1.0`, or '' for other software. */
   readonly version: string;
   readonly protocolLevel: number;
   readonly isNonVoter: boolean;
 }
 
-/** The member as a server; undefined when it is none or its tags do not parse. */
+/** Returns undefined if the member is not a server or has invalid tags. */
 export function serverMember(member: PoolMember): ServerMember | undefined {
   const { tags } = member;
   if (tags.role !== 'consul') return undefined;
@@ -88,7 +88,7 @@ export function serverMember(member: PoolMember): ServerMember | undefined {
   };
 }
 
-/** `n1 (Addr: tcp/10.0.0.1:8300) (DC: dc1)`: how log lines name a server. */
+/** Formats a server for logs: `n1 (Addr: tcp/10.0.0.1:8300) (DC: dc1)`. */
 export function describeServer(server: ServerMember): string {
   return `${server.name} (Addr: tcp/${server.address}) (DC: ${server.datacenter})`;
 }

@@ -1,4 +1,4 @@
-/** Which server a client agent talks to: it stays with one until that one fails, and moves on now and then. */
+/** A client agent's server selection: sticky until a failure, with periodic rebalancing. */
 
 import { type Env, randomInt, shuffle } from '../../shared/env.ts';
 import type { ServerMember } from './server-members.ts';
@@ -26,10 +26,10 @@ export class ServerRotation {
   }
 
   /**
-   * Takes over what gossip shows. Known servers keep their places; new ones come in at random places, so that agents
-   * that see them at the same time spread over them.
+   * Updates the list from gossip. Known servers keep their order. New ones are inserted at random positions,
+   * so that agents spread across them.
    *
-   * @returns the servers that were not known before
+   * @returns the new servers
    */
   update(alive: readonly ServerMember[]): readonly ServerMember[] {
     const { random } = this.#env;
@@ -38,7 +38,7 @@ export class ServerRotation {
     this.#order = this.#order.flatMap(({ address }) => now.get(address) ?? []);
     const added = [...now.values()].filter(({ address }) => !before.has(address));
     if (this.#order.length === 0) this.#order = shuffle(random, [...added]);
-    // Never first: who is served well stays where it is.
+    // Never insert at the front, so that the current server stays in use.
     else for (const server of added) this.#order.splice(1 + randomInt(random, this.#order.length), 0, server);
     return added;
   }
@@ -49,7 +49,7 @@ export class ServerRotation {
     if (first?.address === address) this.#order = [...others, first];
   }
 
-  /** Begins with another server at random, so that load spreads again after restarts. */
+  /** Shuffles the servers, which spreads the load again after restarts. */
   rebalance(): void {
     shuffle(this.#env.random, this.#order);
   }

@@ -1,4 +1,4 @@
-/** Saving and restoring snapshots: what is asked, and asking it of another server. */
+/** Snapshot save and restore requests, and their RPC client. */
 
 import { badRequest } from '../../shared/errors.ts';
 import type { Stream } from '../../shared/wire/stream.ts';
@@ -11,23 +11,23 @@ export interface SnapshotOptions {
   readonly datacenter: string;
   /** ACL token secret; '' means anonymous. */
   readonly token: string;
-  /** Any server may answer, leader or not. Only for saving. */
+  /** Allows a follower to serve a save. */
   readonly isStale: boolean;
 }
 
 export interface SnapshotRequest extends SnapshotOptions {
   readonly kind: 'save' | 'restore';
-  /** Came from a server of the same datacenter: answer it here or say that this server can't. */
+  /** Set by a server in the same datacenter. The receiver must not forward the request again. */
   readonly isForwarded: boolean;
 }
 
 export interface SavedSnapshot {
   readonly meta: ReadMeta;
-  /** A gzipped tar. Must be read, or its iterator returned, to let go of what it holds; fails when it is cut short. */
+  /** A gzipped tar. Consume it or close its iterator to release the snapshot. Throws if it is truncated. */
   readonly archive: AsyncIterable<Uint8Array>;
 }
 
-/** Somebody who will take the archive. */
+/** A server that has accepted a restore and awaits the archive. */
 export interface RestoreTarget {
   /** Resolves when every later read sees the restored state. Rejects with a `ConsulError`; nothing is applied then. */
   take(archive: AsyncIterable<Uint8Array>): Promise<void>;
@@ -35,7 +35,7 @@ export interface RestoreTarget {
   abandon(): void;
 }
 
-/** Answers both; rejections are `ConsulError`s and happen before any byte of an archive is looked at. */
+/** Both methods reject with a `ConsulError`, before any archive data is transferred. */
 export interface SnapshotService {
   save(request: SnapshotRequest): Promise<SavedSnapshot>;
   restore(request: SnapshotRequest): Promise<RestoreTarget>;
@@ -49,7 +49,7 @@ export interface SnapshotAccess {
 
 const NO_BYTES = new Uint8Array(0);
 
-/** Has the server at `address` (`host:port`) answer. Rejects with its error, or with those of a broken connection. */
+/** A client for the server at `address` (`host:port`). Rejects with its error or a transport error. */
 export function remoteSnapshots(address: string, pool: ConnectionPool): SnapshotService {
   return {
     async save(request) {
@@ -65,7 +65,8 @@ export function remoteSnapshots(address: string, pool: ConnectionPool): Snapshot
         abandon: () => stream.cancel(),
         async take(archive) {
           try {
-            // A refusal must not wait for the rest of a large upload, nor a broken upload for an answer.
+            // Race both, so that a rejection does not wait for the upload, nor a failed upload for the
+            // response.
             await Promise.race([answered, stream.writeAll(archive)]);
             await answered;
           } finally {
@@ -81,13 +82,13 @@ async function* once(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
   yield bytes;
 }
 
-/** The head of the request, behind which a restore has its archive. */
+/** Encodes the request head. For a restore, the archive follows as the body. */
 function snapshotHead({ datacenter, isForwarded, isStale, kind, token }: SnapshotRequest): string {
   const flags = { stale: String(isStale), forwarded: String(isForwarded) };
   return new URLSearchParams({ kind, dc: datacenter, token, ...flags }).toString();
 }
 
-/** @throws ConsulError 400 when it is none */
+/** @throws ConsulError 400 if the head is malformed */
 export function readSnapshotHead(head: string): SnapshotRequest {
   const fields = new URLSearchParams(head);
   const kind = fields.get('kind');

@@ -1,26 +1,27 @@
-/** Which answers still stand, as all threads of an agent see it in memory that they share. */
+/** Shared-memory generation counters that invalidate the worker threads' caches. */
 
-/** The end of the lease, ms of `systemMs` in 32 bits. */
+/** The slot for the lease's expiry, as `systemMs` truncated to 32 bits. */
 const LEASE = 0;
-/** Changes with what may change any answer: rights, tokens, settings. */
+/** The slot for the global generation, incremented when permissions, tokens or settings change. */
 const ALL = 1;
-/** When a leader was heard last, ms of `systemMs` in 32 bits. */
+/** The slot for the last leader contact, as `systemMs` truncated to 32 bits. */
 const CONTACT = 2;
 const FIRST = 3;
-/** Longer ago counts as this: more would not fit into 32 bits for long. */
+/** Older contacts are clamped to this age, to avoid 32-bit wraparound. */
 const LONGEST_AGO_MS = 2 ** 31;
 const MARKS = 1 << 15;
 
-/** Milliseconds of the clock that all threads have in common, whole. */
+/** Whole milliseconds on a monotonic clock shared by all threads. */
 export function systemMs(): number {
   const [seconds, nanoseconds] = process.hrtime();
   return seconds * 1000 + Math.trunc(nanoseconds / 1e6);
 }
 
 /**
- * The side that knows. An answer has a mark, and stands for as long as the mark has the value that it had then.
+ * The main thread's side. Each cached response has a slot, and is valid while that slot's generation is
+ * unchanged.
  *
- * Invariant: a mark gets another value before it is given to another answer.
+ * Invariant: a slot's generation is incremented before the slot is reused.
  */
 export class Standing {
   readonly memory = new SharedArrayBuffer(MARKS * Int32Array.BYTES_PER_ELEMENT);
@@ -33,12 +34,12 @@ export class Standing {
     this.#nowMs = nowMs;
   }
 
-  /** @returns undefined when all are in use */
+  /** Allocates a slot. Returns undefined if all are in use. */
   begin(): number | undefined {
     return this.#free.pop() ?? (this.#next < MARKS ? this.#next++ : undefined);
   }
 
-  /** The answer of the mark does not stand any more. */
+  /** Invalidates a slot's response and frees the slot. */
   end(mark: number): void {
     Atomics.add(this.#marks, mark, 1);
     this.#free.push(mark);
@@ -48,27 +49,27 @@ export class Standing {
     Atomics.add(this.#marks, ALL, 1);
   }
 
-  /** What tells `StandingView` that the answer of the mark stands: it holds until `end`. */
+  /** Returns a validity stamp for `StandingView`, which holds until the slot is invalidated. */
   terms(mark: number): string {
     return `${mark} ${Atomics.load(this.#marks, mark)}`;
   }
 
-  /** For so long this agent answers as the leader; 0: not at all. */
+  /** Publishes the remaining leader lease. 0 revokes it. */
   setLease(leftMs: number): void {
-    // Rounded so that it ends too early.
+    // Round down, so that the lease expires early rather than late.
     Atomics.store(this.#marks, LEASE, (this.#nowMs() + Math.max(0, Math.floor(leftMs))) | 0);
   }
 
-  /** So long ago this agent has heard a leader; 0: it leads. */
+  /** Publishes the time since the last leader contact, 0 on the leader. */
   setLastContact(agoMs: number): void {
     Atomics.store(this.#marks, CONTACT, (this.#nowMs() - Math.ceil(Math.min(agoMs, LONGEST_AGO_MS))) | 0);
   }
 }
 
-/** Tells whether one answer stands. */
+/** Checks whether a cached response is still valid. */
 export type Stands = () => boolean;
 
-/** The side that answers meanwhile. */
+/** The worker threads' read-only side. */
 export class StandingView {
   readonly #marks: Int32Array;
   readonly #nowMs: () => number;
@@ -79,10 +80,11 @@ export class StandingView {
   }
 
   /**
-   * To be called before the question is asked: what changes from then on may not be in the answer.
+   * Captures the global generation. Call it before sending the request, since the response may miss later
+   * changes.
    *
-   * @param isStale the answer need not be a leader's
-   * @returns takes the terms that came with the answer
+   * @param isStale whether the response stays valid without the leader lease
+   * @returns a function that turns the response's validity stamp into a validity check
    */
   ask(isStale = false): (terms: string) => Stands {
     const marks = this.#marks;
@@ -96,7 +98,7 @@ export class StandingView {
     };
   }
 
-  /** Milliseconds since this agent heard a leader, never too few. */
+  /** An upper bound on the milliseconds since the last leader contact. */
   lastContactMs(): number {
     return (this.#nowMs() - Atomics.load(this.#marks, CONTACT)) >>> 0;
   }

@@ -1,4 +1,4 @@
-/** How a server answers the endpoints: the seam between state and everything around it (forwarding, blocking, rendering). */
+/** The endpoint handler interfaces, which separate state access from forwarding, blocking and rendering. */
 
 import type { Env } from '../../shared/env.ts';
 import type { LazyList } from '../../shared/lazy-list.ts';
@@ -20,15 +20,17 @@ export interface HandlerContext {
 export interface ReadHandler<Args, Result> {
   readonly endpoint: ReadEndpoint<Args, Result>;
   /**
-   * A pure function of state and arguments; the answer is kept until a topic moves. What may take long is made in steps,
-   * on tables that don't change meanwhile. @throws ConsulError, Refusal
+   * A pure function of the state and arguments. The result is cached until one of its topics changes.
+   * Expensive queries run incrementally on a snapshot of the tables.
+   *
+   * @throws ConsulError or Refusal
    */
   ask(tables: Tables, args: Args): Asked<Result> | Steps<Asked<Result>>;
-  /** For who may not see everything: what is to be asked first, and how the answer is made of what may be seen of that. */
+  /** For ACL-filtered callers: the underlying query, and how to aggregate its filtered result. */
   parts?(args: Args): AnswerParts<Result> | undefined;
 }
 
-/** A long list may be one that makes its items when they are sent. */
+/** A list result may be a `LazyList`, which builds its items during rendering. */
 type Asked<Result> = Answer<Result | (Result extends readonly (infer Item)[] ? LazyList<Item> : never)>;
 
 export interface AnswerParts<Result> {
@@ -39,11 +41,12 @@ export interface AnswerParts<Result> {
 
 export interface WriteHandler<Args, Result> {
   readonly endpoint: WriteEndpoint<Args, Result>;
-  /** All that `command` may make. */
+  /** Every log command that `command` can return. */
   readonly logs: readonly AnyLogCommand[];
   /**
-   * Runs on the leader: validates, chooses identifiers and times, and says what to log.
-   * @throws ConsulError when refused before anything is logged
+   * Runs on the leader: validates the request, chooses IDs and timestamps, and returns the command to log.
+   *
+   * @throws ConsulError if the request is rejected before logging
    */
   command(args: Args, context: HandlerContext, tables: Tables): Command<Result>;
   /**
@@ -58,7 +61,7 @@ export interface WriteHandler<Args, Result> {
   ownershipKeys?(args: Args): readonly string[];
 }
 
-/** A handler whose argument and result types are not known: for tables by name. */
+/** A type-erased handler, for lookup by name. */
 export interface AnyReadHandler extends Omit<ReadHandler<never, unknown>, 'endpoint'> {
   readonly endpoint: { readonly kind: 'read'; readonly name: string };
 }

@@ -19,7 +19,7 @@ function limits(mode: Mode, isLeader = false) {
   return { env, count };
 }
 
-test('a burst of ten seconds is answered, then as many as the rate allows', () => {
+test('allows a ten-second burst, then the configured rate', () => {
   const { count, env } = limits('enforcing');
   for (let i = 0; i < 10; i++) count('read', 'KVS.Get');
   expect(() => count('read', 'KVS.Get')).toThrow('try again later or against a different server');
@@ -29,13 +29,13 @@ test('a burst of ten seconds is answered, then as many as the rate allows', () =
   count('read', 'Status.Leader');
 });
 
-test('the leader says that nobody else can help with writes', () => {
+test('the leader reports that writes cannot be retried on another server', () => {
   const { count } = limits('enforcing', true);
   count('write', 'KVS.Apply');
   expect(() => count('write', 'KVS.Apply')).toThrow('can only be performed by the leader');
 });
 
-test.each<Mode>(['disabled', 'permissive'])('%s refuses nothing', (mode) => {
+test.each<Mode>(['disabled', 'permissive'])('%s mode rejects nothing', (mode) => {
   const { count } = limits(mode);
   for (let i = 0; i < 100; i++) count('write', 'KVS.Apply');
 });

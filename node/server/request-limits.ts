@@ -1,4 +1,4 @@
-/** How many calls a second a server answers, whoever makes them (`limits.request_limits`). */
+/** A server's global rate limits (`limits.request_limits`). */
 
 import type { Env } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
@@ -7,9 +7,9 @@ import { defineMetric, type Metrics } from '../../shared/metrics.ts';
 import type { Config } from '../config/config.ts';
 import { RateLimiter } from '../rpc/rate-limiter.ts';
 
-/** Calls that may come at once, in seconds' worth. */
+/** The burst size, in seconds at the configured rate. */
 const BURST_S = 10;
-/** Whoever mends an overloaded cluster must get through. */
+/** Exempt, so that operators can repair an overloaded cluster. */
 const FREE = /^(?:Status|Operator)\./;
 
 export interface RequestLimitsOptions extends Pick<Config, 'requestLimits'> {
@@ -26,14 +26,14 @@ const EXCEEDED = defineMetric(
   'Calls beyond `limits.request_limits`, refused or not.',
 );
 
-/** @returns counts a call @throws ConsulError when it is one too many and the limits are enforced */
+/** @returns a function that counts a call, and throws a `ConsulError` if an enforced limit is exceeded */
 export function createRequestLimits(
   options: RequestLimitsOptions,
 ): (kind: 'read' | 'write', name: string) => void {
   const { mode, readRate, writeRate } = options.requestLimits;
   if (mode === 'disabled') return () => undefined;
   const limiter = (perSecond: number) =>
-    // No call at all in a second is a limit, too.
+    // Here a rate of 0 allows no calls, whereas the limiter would treat it as unlimited.
     new RateLimiter(
       { perSecond: perSecond === 0 ? Number.MIN_VALUE : perSecond, burst: Math.max(0, BURST_S * perSecond) },
       options.env.clock,

@@ -1,4 +1,4 @@
-/** Finds who can answer: the leader, here or elsewhere, or a server of another datacenter; and tries again what may be. */
+/** Routes requests to the leader or to another datacenter, and retries them where that is safe. */
 
 import type { Env } from '../../shared/env.ts';
 import { type ConsulError, noPathToDatacenter, toConsulError } from '../../shared/errors.ts';
@@ -11,7 +11,7 @@ import type { AclHome } from './acl-home.ts';
 import type { Datacenters } from './datacenters.ts';
 import { type Leadership, notLeader } from './leader/leadership.ts';
 
-/** More servers of a datacenter than that are not tried for one request. */
+/** Maximum servers of a remote datacenter tried per request. */
 const MAX_REMOTE_ATTEMPTS = 3;
 
 export interface RoutingOptions {
@@ -24,10 +24,10 @@ export interface RoutingOptions {
   readonly holdMs: number;
 }
 
-/** How a request may be tried again. */
+/** A request's retry policy. */
 export interface Repetition {
   readonly as: 'read' | 'write';
-  /** An attempt may rightly last longer than the hold time. */
+  /** Whether an attempt may legitimately exceed the hold timeout. */
   readonly isBlocking?: boolean;
   readonly signal?: AbortSignal | undefined;
 }
@@ -43,17 +43,17 @@ export class Routing {
     return datacenter === '' || datacenter === this.#o.datacenter;
   }
 
-  /** A call of the own datacenter, meant for the one that decides about it. */
+  /** Redirects a local ACL request to the datacenter that owns the object. */
   atHome<C extends Pick<RpcRequest, 'args' | 'datacenter' | 'name'>>(call: C, home: AclHome | undefined): C {
     if (home === undefined || !this.isOwn(call.datacenter)) return call;
     return { ...call, datacenter: home(call.name, call.args) };
   }
 
   /**
-   * Tries until somebody leads who answers.
+   * Retries until a leader responds or the hold timeout expires.
    *
-   * @param here  answers while this server leads
-   * @param there asks the leader at this address
+   * @param here handles the request if this server is the leader
+   * @param there sends the request to the leader's address
    */
   async viaLeader<T>(
     here: () => Promise<T>,
@@ -75,7 +75,7 @@ export class Routing {
     }
   }
 
-  /** Asks servers of another datacenter until one is reached. */
+  /** Tries the servers of another datacenter until one is reached. */
   async viaDatacenter<T>(
     datacenter: string,
     ask: (address: string) => Promise<T>,
@@ -92,7 +92,7 @@ export class Routing {
     throw noPathToDatacenter();
   }
 
-  /** @param isForwarded the other is to answer by itself */
+  /** @param isForwarded tells the receiver not to forward the request again */
   forward(
     address: string,
     request: RpcRequest,

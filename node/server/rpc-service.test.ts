@@ -35,7 +35,7 @@ const REGISTER = {
 
 const COUNTER = { add: () => {} } as unknown as Counter;
 
-/** Reads and writes that are done as soon as they are let in. */
+/** Stub paths that succeed for any request that passes validation. */
 const rpc = createRpcService(
   { answer: async () => ({ kind: 'read' }) } as unknown as ReadPath,
   { apply: async () => 'done' } as unknown as WritePath,
@@ -44,7 +44,7 @@ const rpc = createRpcService(
 const call = (kind: 'read' | 'write', name: string, args: unknown) =>
   rpc.answer({ kind, name, args } as RpcRequest, undefined);
 
-describe('what comes over the network', () => {
+describe('RPC argument validation', () => {
   test.each([
     ['KVS.Apply', KV],
     ['Catalog.Register', REGISTER],
@@ -93,7 +93,7 @@ describe('what comes over the network', () => {
       'Coordinate.Update',
       { node: 'n', coordinate: { Vec: [Number.NaN], Error: 1, Adjustment: 0, Height: 0 } },
     ],
-  ])('%s with other kinds of values is refused', async (name, args) => {
+  ])('%s with wrong argument types is rejected', async (name, args) => {
     await expect(call('write', name, args)).rejects.toThrow(`malformed arguments for ${name}: `);
   });
 });

@@ -1,4 +1,4 @@
-/** Calls of other agents, answered by the paths that serve this agent's own requests. */
+/** Validates RPCs from other agents and dispatches them to the read and write paths. */
 
 import { traced } from '../../shared/telemetry.ts';
 import { ENDPOINTS } from '../rpc/call-level.ts';

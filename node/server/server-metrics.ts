@@ -1,4 +1,4 @@
-/** The names under which a server counts what it does (reference: telemetry). */
+/** Server metrics, under Consul's telemetry names. */
 
 import {
   type Counter,
@@ -173,7 +173,7 @@ const STORE_TIME = defineMetric(
   'Time that the disk took to write and sync a batch of log entries. No write is faster than this.',
 );
 
-/** Peers go by their IDs. */
+/** Per-peer metrics are named by server ID. */
 export function replicationMetrics(metrics: Metrics): ReplicationObserver {
   const known = new Map<NodeId, { logs: Counter; append: Sample; heartbeat: Sample }>();
   const of = (peer: NodeId) => {
@@ -229,7 +229,7 @@ const INSTANCES = gauge('state.service_instances', 'instances', 'Instances of se
 const SERVERS = gauge('members.servers', 'agents', 'Living servers in the LAN pool.');
 const CLIENTS = gauge('members.clients', 'agents', 'Other living agents in the LAN pool.');
 
-/** Looks at all of them before every report. */
+/** Updates the gauges before every report. */
 export function collectServerGauges(registry: Metrics, sources: ServerGaugeSources): void {
   const { answers, duties, lan, raft, store } = sources;
   const [applied, last] = [registry.gauge(APPLIED_INDEX), registry.gauge(LAST_INDEX)];
@@ -249,7 +249,7 @@ export function collectServerGauges(registry: Metrics, sources: ServerGaugeSourc
     servers.set(aliveServers);
     clients.set(alive.length - aliveServers);
     const report = duties()?.health();
-    // Only a leader knows: what it knew before it lost leadership must not stand for ever.
+    // Clear the leader-only gauges on followers, so that a former leader does not report stale values.
     setOrClear(healthy, report === undefined ? undefined : Number(report.Healthy));
     setOrClear(tolerance, report?.FailureTolerance);
     setOrClear(sessions, duties()?.timedSessions);

@@ -41,7 +41,7 @@ function put(backend: Backend, key: string, value: string): Promise<boolean> {
   return backend.write(kvApply, args, HERE);
 }
 
-/** A write that was under way when a connection broke is the caller's to repeat: setting a key twice does no harm. */
+/** Retries a write whose outcome is unknown. Setting a key is idempotent. */
 async function putForSure(backend: Backend, key: string, value: string): Promise<boolean> {
   return eventually(() =>
     put(backend, key, value).catch((error: unknown) => {
@@ -73,7 +73,7 @@ function registration(node: string) {
 }
 
 describe('one server', () => {
-  test('bootstraps itself, registers itself and answers', async () => {
+  test('bootstraps, registers itself and serves requests', async () => {
     const { server, id, port } = await cluster.addServer('n1', { bootstrap: true });
     expect(await put(server, 'a', '1')).toBe(true);
     expect(await get(server, 'a')).toBe('1');
@@ -112,7 +112,7 @@ describe('one server', () => {
     expect(cluster.lines).toContain('[INFO]  agent.server: cluster leadership acquired');
   });
 
-  test('without bootstrap there is no leader, and requests say so after the hold time', async () => {
+  test('without bootstrap, requests fail with no leader after the hold timeout', async () => {
     const { server } = await cluster.addServer('n1', { rpcHoldTimeoutMs: 60 });
     await expect(put(server, 'a', '1')).rejects.toMatchObject({
       message: 'No cluster leader',
@@ -172,7 +172,7 @@ describe('one server', () => {
     ).toEqual([]);
   });
 
-  test('a session that nobody renews ends after twice its time', async () => {
+  test('an unrenewed session expires after twice its TTL', async () => {
     const { server } = await cluster.addServer('n1', { bootstrap: true, sessionTtlMinMs: 20 });
     await server.write(catalogRegister, registration('web-1'), HERE);
     await server.write(
@@ -194,7 +194,7 @@ describe('one server', () => {
 });
 
 describe('three servers', () => {
-  test('find each other, and followers pass on reads and writes', async () => {
+  test('discover each other, and followers forward reads and writes', async () => {
     await cluster.startThree();
     expect(cluster.lines.some((line) => line.includes('Found expected number of peers'))).toBe(true);
     const leader = await cluster.leader();
@@ -239,7 +239,7 @@ describe('three servers', () => {
     );
   });
 
-  test('stale reads are answered where they are asked', async () => {
+  test('stale reads are served locally', async () => {
     await cluster.startThree();
     const follower = await cluster.follower();
     await put(follower.server, 'a', '1');
@@ -287,7 +287,7 @@ describe('three servers', () => {
     const survivor = await cluster.follower();
     const checksOfLeader = async () =>
       (await client.read(healthNodeChecks, { node: leader.name, filter: '' }, DEFAULT)).value;
-    // A member that fails before it was registered is none of the catalog's business.
+    // A member that fails before it is registered never appears in the catalog.
     await eventually(async () => (await checksOfLeader()).length > 0);
     await cluster.kill(leader);
     expect(await putForSure(survivor.server, 'b', '2')).toBe(true);
@@ -300,7 +300,7 @@ describe('three servers', () => {
     expect(checks.Output).toBe('Agent not live or unreachable');
   });
 
-  test('all remember the same changes, also those before the death of the leader', async () => {
+  test('all have the same history, including changes before the leader failed', async () => {
     await cluster.startThree();
     const dead = await cluster.leader();
     await putForSure(dead.server, 'before', '1');
@@ -329,7 +329,7 @@ describe('three servers', () => {
     await eventually(async () => expect(await ask(server, STALE)).toEqual(entries));
   });
 
-  test('a new server is caught up, gets a vote, and is taken out when it has left', async () => {
+  test('a new server catches up, is promoted, and is removed after leaving', async () => {
     await cluster.startThree();
     const fourth = await cluster.addServer('n4');
     await put(fourth.server, 'a', '1');
@@ -339,13 +339,13 @@ describe('three servers', () => {
     expect(cluster.lines.some((line) => line.includes('Promoting server to voter'))).toBe(true);
     await fourth.server.leave();
     await eventually(() => leader.server.raft.status().peers.length === 3);
-    // A change of members counts from when it is appended; the catalog follows once it is committed.
+    // A membership change takes effect on append, but the catalog is updated after it commits.
     const gone = '[INFO]  agent.server: deregistering member: member=n4 reason=left';
     await eventually(() => cluster.lines.includes(gone));
     await cluster.kill(fourth);
   });
 
-  test('a read replica answers stale and confirmed reads, and has no part in any decision', async () => {
+  test('a read replica serves stale and consistent reads but does not count toward quorum', async () => {
     await cluster.startThree();
     const replica = await cluster.addServer('n4', { readReplica: true, rpcHoldTimeoutMs: 300 });
     const peers = () => replica.server.raft.status().peers;
@@ -367,7 +367,7 @@ describe('three servers', () => {
     expect(await get(replica.server, 'a', STALE)).toBe('1');
   });
 
-  test('a leader that leaves hands over', async () => {
+  test('a leaving leader transfers leadership', async () => {
     await cluster.startThree();
     const leader = await cluster.leader();
     await put(leader.server, 'a', '1');
@@ -381,15 +381,15 @@ describe('three servers', () => {
   });
 });
 
-test('while gossip still shows a leader alive that has begun to leave, the next one does not take it in again', async () => {
+test('a new leader does not re-add a leaving leader that gossip still shows alive', async () => {
   await cluster.startThree();
   const leader = await cluster.leader();
-  // The first step of leaving; the others follow when the next leader is at work already.
+  // Run only the first step of the leave, so that the next leader starts before the rest.
   await leader.server.raft.changeMembership({ kind: 'remove', id: leader.id as NodeId });
   const next = await eventually(() =>
     cluster.servers.find(({ id, server }) => id !== leader.id && server.isLeader()),
   );
-  // Members are looked at one after the other: with this one, all have been.
+  // Members are reconciled in order, so all earlier ones are done once this one is.
   cluster.lan.set(fakeMember('c1', { role: 'node', dc: 'dc1' }));
   await eventually(() => cluster.lines.some((line) => line.endsWith('marking health alive: member=c1')));
   expect(next.server.raft.status().peers.map(({ id }) => id)).not.toContain(leader.id);
@@ -412,7 +412,7 @@ describe('two datacenters', () => {
     return added;
   }
 
-  test('requests for the other one go there and come back', async () => {
+  test('requests are forwarded to the other datacenter', async () => {
     const near = await addDatacenter(cluster, 'n1', 'dc1');
     const remote = await addDatacenter(far, 'm1', 'dc2');
     const there = { ...HERE, datacenter: 'dc2' };
@@ -444,7 +444,7 @@ describe('two datacenters', () => {
 });
 
 describe('client agents', () => {
-  test('say when they know no servers', async () => {
+  test('report that no servers are known', async () => {
     const client = cluster.addClient('c1');
     await expect(put(client, 'a', '1')).rejects.toMatchObject({
       message: 'No known Consul servers',
@@ -453,7 +453,7 @@ describe('client agents', () => {
     expect(client.knownServers()).toBe(0);
   });
 
-  test('move off a server that fails', async () => {
+  test('fail over to another server', async () => {
     await cluster.startThree();
     const client = cluster.addClient('c1');
     expect(client.knownServers()).toBe(3);

@@ -1,4 +1,4 @@
-/** What the tables hold. All records, lists in them included, are immutable: a change replaces them. */
+/** The record types of the state tables. Records and their lists are immutable; a change replaces them. */
 
 import type { HealthCheck, Node, Service } from '../../shared/model/catalog.ts';
 import type { Coordinate } from '../../shared/model/coordinate.ts';
@@ -9,7 +9,7 @@ import type { Session } from '../../shared/model/session.ts';
 import type { Uint64 } from '../../shared/model/shape.ts';
 import type { PackedBytes } from './packed-bytes.ts';
 
-/** A node with the checks that are its own rather than a service's, ordered by check ID. */
+/** A node with its node-level checks, ordered by check ID. */
 export interface NodeRecord {
   readonly key: string;
   readonly node: Node;
@@ -23,7 +23,7 @@ export interface InstanceRecord {
   readonly checks: HealthCheck[];
 }
 
-/** `modifyIndex` never falls; `session` is '' when the key is not locked. */
+/** `modifyIndex` never decreases. `session` is '' if the key is not locked. */
 export interface KvRecord {
   readonly key: string;
   readonly value: PackedBytes;
@@ -45,7 +45,7 @@ export interface CoordinateRecord {
   readonly Coord: Coordinate;
 }
 
-/** A part of a snapshot that is being restored under this ID. */
+/** One chunk of the snapshot for restore `id`. */
 export interface RestorePiece {
   readonly id: string;
   readonly bytes: Uint8Array;
@@ -69,11 +69,11 @@ export interface SessionOwner {
 
 export interface PreparedQueryRecord {
   readonly query: PreparedQuery;
-  /** undefined: it is no template. */
+  /** Undefined unless the query is a template. */
   readonly render: RenderTemplate | undefined;
 }
 
-/** @param name as asked for */
+/** @param name the requested name */
 export type RenderTemplate = (name: string) => QueryService;
 
 /**
@@ -87,41 +87,41 @@ export interface FloatingRecord extends FloatingPlace {
   readonly parts: readonly FloatingPart[];
 }
 
-/** Invariant: `count` writes with `bytes` bytes of results are remembered, all of them with sequence numbers ≥ `floor`. */
+/** Invariant: `count` results totalling `bytes` are stored, all with sequence numbers ≥ `floor`. */
 export interface WriteSession {
   readonly id: string;
-  /** Lower sequence numbers are settled or forgotten and are never applied (again). */
+  /** Lower sequence numbers are acknowledged or evicted, and are never applied again. */
   readonly floor: number;
   readonly count: number;
   readonly bytes: number;
-  /** Of the last write. */
+  /** Index of the last write. */
   readonly index: number;
   readonly usedMs: number;
 }
 
-/** `result` is as `apply` returned it when that is a boolean or text, else packed; undefined: too large. */
+/** A write's result: booleans and strings verbatim, other values as msgpack, or undefined if too large. */
 export interface RememberedWrite {
   readonly result: boolean | string | Uint8Array | undefined;
   readonly bytes: number;
 }
 
-/** An entry of the history as it is kept. '' and 0 say nothing. */
+/** A stored history entry. '' and 0 mean that a field is absent. */
 export interface Remembered extends Required<Omit<HistoryEntry, 'Kind' | 'Time'>> {
   readonly TimeMs: number;
 }
 
-/** Older entries, which no longer change, as text: it takes a quarter of the memory. */
+/** A batch of older, immutable entries, stored as JSON because that takes a quarter of the memory. */
 export interface HistoryChunk {
   readonly json: string;
   readonly newestIndex: number;
-  /** Times of its entries lie between these. */
+  /** The time range of the entries. */
   readonly sinceMs: number;
   readonly untilMs: number;
 }
 
 /**
- * The history of one kind of changes, the oldest first. Invariant: `recent` is shared with earlier records, and may be
- * longer than this one: its first `count` entries belong to it and stay as they are.
+ * The history of one kind of change, oldest first. Invariant: `recent` is shared between versions of the
+ * record. Only its first `count` entries belong to this version, and those never change.
  */
 export interface HistoryRecord {
   readonly chunks: readonly HistoryChunk[];
@@ -129,8 +129,8 @@ export interface HistoryRecord {
   readonly recent: Remembered[];
   readonly count: number;
   readonly recentBytes: number;
-  /** Some of the recent entries may become one. */
+  /** Whether some recent entries may be mergeable. */
   readonly hasRepeats: boolean;
-  /** Index of the newest entry that had to make room, 0: none. */
+  /** Index of the newest evicted entry, or 0. */
   readonly droppedIndex: number;
 }

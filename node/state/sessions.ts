@@ -1,4 +1,4 @@
-/** Sessions: creating them, ending them with the locks they hold, and reading them. */
+/** Creates, invalidates and reads sessions, and releases their locks. */
 
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import type { Session } from '../../shared/model/session.ts';
@@ -19,10 +19,12 @@ import { topic } from './topics.ts';
 /** A session before it has indexes; its ID was chosen by the proposer. */
 export type NewSession = Omit<Session, 'CreateIndex' | 'ModifyIndex'>;
 
-/** The node of a session that belongs to none: it lives by its time, and by checks of floating services. */
+/**
+ * The node name of a cluster-scoped session, which depends only on its TTL and on checks of floating
+ * services.
+ */
 export const CLUSTER = '';
 
-/** The longest time that keys of an ended session stay locked out. */
 const LONGEST_LOCK_DELAY_MS = 60_000;
 
 /** @throws Refusal when its node or a check is missing or critical */
@@ -45,7 +47,7 @@ export function createSession(change: Change, created: NewSession, owner?: Sessi
   record(change, 'session', 'created', entryOf(session));
 }
 
-/** Ends a session if there is one: frees or deletes what it had locked, deletes the queries bound to it. */
+/** Invalidates a session, if it exists: releases or deletes its keys and deletes its prepared queries. */
 export function* endSession(change: Change, id: string): Steps<void> {
   const { tables, index } = change;
   const key = id.toLowerCase();
@@ -64,18 +66,26 @@ export function* endSession(change: Change, id: string): Steps<void> {
   deleteQueriesOfSession(change, session.ID);
 }
 
-/** Whether the end of these sessions takes long. */
+/** Whether invalidating these sessions needs incremental apply. */
 export function holdMuch(tables: Tables, sessions: readonly Pick<SessionRecord, 'ID'>[]): boolean {
   const hasMany = (id: string) => tables.kvBySession.hasMoreThan(MANY, keysUnder(id.toLowerCase()));
   return sessions.length > MANY || sessions.some(({ ID }) => hasMany(ID));
 }
 
-/** Those that end when a check goes critical or away. @param nodeKey `CLUSTER`: those of the cluster */
+/**
+ * The sessions that depend on a check.
+ *
+ * @param nodeKey `CLUSTER` for cluster-scoped sessions
+ */
 export function sessionsOfCheck(tables: Tables, nodeKey: string, checkId: string): SessionRecord[] {
   return tables.sessionsByCheck.values(keysUnder(nodeKey, nameKey(checkId)));
 }
 
-/** A check went critical or away: ends all sessions that depend on it. @param nodeKey `CLUSTER`: those of the cluster */
+/**
+ * Invalidates the sessions that depend on a critical or removed check.
+ *
+ * @param nodeKey `CLUSTER` for cluster-scoped sessions
+ */
 export function* endSessionsOfCheck(change: Change, nodeKey: string, checkId: string): Steps<void> {
   for (const { ID } of sessionsOfCheck(change.tables, nodeKey, checkId)) yield* endSession(change, ID);
 }
@@ -150,7 +160,7 @@ function sessionRecord(created: NewSession, index: number): SessionRecord {
   };
 }
 
-/** As the catalog has it; while its service is between two nodes, as it was last. */
+/** A floating check from the catalog, or its last known state while the service awaits reassignment. */
 function floatingCheck(tables: Tables, checkKey: string): HealthCheck | undefined {
   const placed = tables.floatingByCheck.get(checkKey);
   if (placed === undefined) return undefined;
@@ -161,7 +171,7 @@ function floatingCheck(tables: Tables, checkKey: string): HealthCheck | undefine
   );
 }
 
-/** In the order in which Consul looks at them. */
+/** A session's check IDs, in Consul's validation order. */
 export function checkIdsOf(session: Pick<NewSession, 'Checks' | 'NodeChecks' | 'ServiceChecks'>): string[] {
   return [
     ...(session.Checks ?? []),

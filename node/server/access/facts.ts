@@ -1,4 +1,4 @@
-/** What of the state decides which right is needed. */
+/** The state lookups that determine which permissions a request requires. */
 
 import type { PreparedQuery } from '../../../shared/model/prepared-query.ts';
 import type { Facts } from '../../rpc/needs.ts';
@@ -43,7 +43,7 @@ export function factsOf(tables: Tables, listsKeysByRight: boolean): Facts {
   };
 }
 
-/** undefined: there is none, or its template makes nothing of the name; the handler says so. */
+/** Returns undefined if the query is missing or cannot be resolved. The handler reports that error. */
 function executedQuery(tables: Tables, nameOrId: string): PreparedQuery | undefined {
   try {
     return resolveQuery(tables, nameOrId);

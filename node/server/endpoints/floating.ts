@@ -1,4 +1,4 @@
-/** `Floating.*`: services that belong to the cluster and are carried by one agent at a time. */
+/** `Floating.*`: cluster-scoped services that are assigned to one agent at a time. */
 
 import { refused } from '../../../shared/errors.ts';
 import type {
@@ -29,7 +29,7 @@ import { logCommand } from '../writes/commands.ts';
 import { checkNodeId, namedService } from './catalog.ts';
 import { readFromTables, writeByCommand } from './define.ts';
 
-/** In one command, so that one entry of the log stays of a bearable size. */
+/** Maximum moves per command, which bounds the log entry's size. */
 export const MAX_MOVES = 256;
 
 const registered = logCommand(

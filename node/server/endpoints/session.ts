@@ -1,4 +1,4 @@
-/** `Session.*`, except renewal, which is the leader's own affair. */
+/** `Session.*`, except renewal, which only resets a timer on the leader. */
 
 import {
   DurationSyntaxError,
@@ -51,7 +51,10 @@ const sessionCreated = logCommand(
   },
 );
 
-/** Of a kind of its own: a server that doesn't know such sessions stops instead of refusing what others apply. */
+/**
+ * A separate command, so that a server without cluster-scoped sessions stops instead of rejecting it and
+ * diverging.
+ */
 const clusterSessionCreated = logCommand(
   'cluster-session-create',
   2,
@@ -103,8 +106,8 @@ export const sessionHandlers = [
 ];
 
 /**
- * Finds the place of a session that was made for no node in particular. The cluster's, unless it names a check that an
- * agent has of its own: then it is that agent's, because nobody else can tell how the check does.
+ * Picks the node for a session created without one. It is cluster-scoped unless it names an agent's own
+ * check; then it belongs to that agent, which alone knows the check's status.
  */
 function settled(args: SessionWish, tables: Tables): SessionWish {
   const wanted = checkIdsOf(args).map(nameKey);
@@ -114,7 +117,7 @@ function settled(args: SessionWish, tables: Tables): SessionWish {
     const home = tables.nodes.values().find(({ key }) => named.every((id) => has(key, id)));
     if (home !== undefined) return { ...args, Node: home.node.Node };
   }
-  // Whether the client's machine is well can't be told from that of an agent which it never chose.
+  // Drop `serfHealth`: the health of an arbitrary agent says nothing about the client's machine.
   const kept = (ids: readonly string[]) => ids.filter((id) => nameKey(id) !== SERF_HEALTH);
   const { NodeChecks, Checks } = args;
   return {
@@ -125,7 +128,11 @@ function settled(args: SessionWish, tables: Tables): SessionWish {
   };
 }
 
-/** The session to log, with an ID that no other has. @throws ConsulError in Consul's words and order */
+/**
+ * Builds the session to log, with a unique ID.
+ *
+ * @throws ConsulError with Consul's messages and validation order
+ */
 function newSession(args: SessionWish, context: HandlerContext, tables: Tables): NewSession {
   const Behavior = args.Behavior || 'release';
   if (Behavior !== 'release' && Behavior !== 'delete')

@@ -1,4 +1,4 @@
-/** What the leader does besides answering: members to catalog and Raft, session times, forgotten deletions. */
+/** The leader's background tasks, including member reconciliation, session TTLs and tombstone reaping. */
 
 import { sleep } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
@@ -36,10 +36,10 @@ import { TombstoneReaper } from './tombstone-reaper.ts';
 const BARRIER_RETRY_MS = 500;
 /** Agents compare with a follower's state, which may be this old. */
 const RESYNC_DELAY_MS = 2000;
-/** Every agent hears it and logs who leads. */
+/** Every agent receives this event and logs the new leader. */
 const NEW_LEADER_EVENT = 'consul:new-leader';
 
-/** Writes that may delete keys, or end sessions and with them delete the keys that they held. */
+/** Writes that may delete keys, directly or by invalidating sessions. */
 const MAY_DELETE_KEYS: ReadonlySet<string> = new Set(
   [
     sessionDestroy,
@@ -53,7 +53,7 @@ const MAY_DELETE_KEYS: ReadonlySet<string> = new Set(
   ].map(({ name }) => name),
 );
 
-/** The duties of one term of leadership. Invariant: after `stop` nothing new is begun. */
+/** The tasks of one leadership term. Invariant: no new work starts after `stop`. */
 export class LeaderDuties {
   readonly #o: LeaderParts;
   readonly #leadership: Leadership;
@@ -69,7 +69,7 @@ export class LeaderDuties {
   #replication: AclReplication | undefined;
   #isStopped = false;
 
-  /** @param settle puts in order what an earlier leader left: settings that nobody has stored, a restore cut short */
+  /** @param settle finishes an earlier leader's work, such as missing settings or an interrupted restore */
   constructor(parts: LeaderParts, leadership: Leadership, settle: () => Promise<void>) {
     this.#o = parts;
     this.#leadership = leadership;
@@ -84,7 +84,7 @@ export class LeaderDuties {
     this.#snapshots = new ScheduledSnapshots(parts);
   }
 
-  /** Begins when everything committed before is applied here. */
+  /** Starts the tasks once all previously committed entries are applied. */
   async start(): Promise<void> {
     this.#o.log.info('cluster leadership acquired');
     if (!(await this.#passBarrier())) return;
@@ -107,7 +107,7 @@ export class LeaderDuties {
     await this.#settle();
   }
 
-  /** How copying from the primary datacenter is going. */
+  /** The status of ACL replication from the primary datacenter. */
   get replication(): ReplicationStatus {
     return this.#replication?.status ?? NO_REPLICATION;
   }
@@ -127,7 +127,7 @@ export class LeaderDuties {
     this.#o.log.info('cluster leadership lost');
   }
 
-  /** Told of every write that was applied here while this server leads. */
+  /** Called for every write applied while this server is leader. */
   applied(name: string, args: unknown, result: unknown): void {
     if (name === sessionCreate.name && typeof result === 'string') this.renewSession(result);
     if (name === sessionDestroy.name) this.#sessions.forget(textIn(args, 'id'));
@@ -135,14 +135,18 @@ export class LeaderDuties {
     if (isKeyDeleted || MAY_DELETE_KEYS.has(name)) this.#tombstones.noteDeletion();
   }
 
-  /** Gives a session a new time. @returns the session in a list; `[]` when there is none */
+  /**
+   * Resets a session's TTL.
+   *
+   * @returns a list with the session, or `[]` if it does not exist
+   */
   renewSession(id: string): Session[] {
     const found = this.#o.state.read(sessionGet, { id });
     for (const session of found) this.#sessions.restart(session);
     return found;
   }
 
-  /** A user's snapshot has replaced the state: its sessions begin anew, and its catalog may know other members. */
+  /** After a snapshot restore, restarts the session timers and reconciles the restored catalog. */
   stateReplaced(): void {
     if (this.#isStopped || !this.#leadership.isReady) return;
     this.#sessions.forgetAll();

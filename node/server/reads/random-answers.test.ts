@@ -25,7 +25,7 @@ const LIST: AnyReadHandler = {
   ask: (tables, args: { prefix: string }) => entriesUnder(tables, args.prefix),
 };
 
-/** What each question should find in the state of now, evaluated without a pause. */
+/** The expected result of each query, evaluated synchronously on the current state. */
 function expected(store: Store): { readonly index: number; readonly text: string }[] {
   return QUESTIONS.map(({ prefix, view }) => {
     const found = atOnce(entriesUnder(store.tables, prefix));
@@ -38,12 +38,12 @@ function expected(store: Store): { readonly index: number; readonly text: string
 const turn = () => new Promise<void>((resolve) => setImmediate(resolve));
 
 test.each([1, 2, 4, 29])(
-  'every answer is that of one moment since it was asked for, seed %i',
+  'every result reflects one point in time since its request, seed %i',
   async (seed) => {
     const env = simulatedEnv(seed);
     const below = (limit: number) => Math.floor(env.random.next() * limit);
     let nowMs = 0;
-    // Each look at the clock takes a millisecond: nearly everything goes on in slices.
+    // Each clock read advances time by a millisecond, so nearly every query runs in time slices.
     const clock: Clock = {
       ...env.clock,
       nowMs: () => 0,
@@ -100,14 +100,14 @@ test.each([1, 2, 4, 29])(
     const asked: Promise<void>[] = [];
     for (let step = 0; step < STEPS; step++) {
       const which = below(QUESTIONS.length);
-      // Nobody can know the index of a change in the turn that makes it.
+      // A client cannot know a change's index in the turn that makes the change.
       const index = history.at(-1)?.[which]?.index ?? 0;
       if (below(3) === 0) change();
       asked.push(ask(which, below(2) * Math.max(1, index - below(3))));
       for (let turns = below(8); turns > 0; turns--) await turn();
     }
     for (let i = 0; i < 3000; i++) await turn();
-    // Whoever still waits has seen the last change.
+    // Every query that still waits has seen the last change.
     for (const { minIndex, which } of waiting)
       expect(minIndex).toBeGreaterThanOrEqual(history.at(-1)?.[which]?.index ?? 0);
     for (const prefix of PREFIXES) set(`${prefix}last`, 'x');

@@ -6,8 +6,8 @@ import { TestCluster } from '../testing/test-cluster.ts';
 const cluster = new TestCluster();
 afterEach(() => cluster.stop());
 
-// A rejection that nobody hears ends the process, and here the test run.
-test('whoever is refused by another datacenter is told so, and nobody else hears of it', async () => {
+// An unhandled rejection would terminate the process, and fails this test run.
+test('a denial from another datacenter reaches the caller without an unhandled rejection', async () => {
   const acl = { ...DEFAULT_CONFIG.acl, enabled: true, defaultPolicy: 'deny' as const };
   const settings = { bootstrap: true, datacenter: 'dc2', primaryDatacenter: 'dc1', acl };
   const { server } = await cluster.addServer('n1', settings);

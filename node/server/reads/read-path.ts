@@ -1,4 +1,4 @@
-/** Decides who answers a read: this server's memory, its leadership, the leader elsewhere, or another datacenter. */
+/** Routes a read to the local state, the leader or another datacenter, according to its consistency mode. */
 
 import type { Env } from '../../../shared/env.ts';
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
@@ -27,17 +27,17 @@ export interface ReadPathOptions {
   readonly raft: RaftNode;
   readonly env: Env;
   readonly metrics: ServerMetrics;
-  /** Who decides about an ACL endpoint; undefined: the own datacenter about all. */
+  /** Selects the datacenter for ACL endpoints. Undefined if all are handled locally. */
   readonly home: AclHome | undefined;
-  /** Other threads give this server's answers, too. */
+  /** Whether worker threads cache this server's responses. */
   readonly isShared: boolean;
-  /** undefined while access control is off. */
+  /** Undefined if ACLs are disabled. */
   readonly guard: Guard | undefined;
 }
 
 export type ReadKind = 'read' | 'json';
 
-/** One read with everything that was asked for. */
+/** A read request with its abort signal. */
 export type ReadCall = RpcRequest & { readonly kind: ReadKind; readonly signal: AbortSignal | undefined };
 
 export type ReadRpcReply = Extract<RpcReply, { kind: ReadKind }>;
@@ -52,7 +52,7 @@ export class ReadPath {
     this.#o = options;
   }
 
-  /** The most frequent read, answered without waiting for anything; undefined when it is not that simple. */
+  /** The fast path for non-blocking reads under the leader lease. Returns undefined if it does not apply. */
   fast(name: string, args: unknown, options: ReadOptions): MaybePromise<SharedAnswer> | undefined {
     if (options.consistency === 'consistent' || (options.minIndex ?? 0) > 0) return undefined;
     if (!this.#isOwn(name, args, options.datacenter) || !this.#o.leadership.canReadUnderLease())
@@ -64,7 +64,7 @@ export class ReadPath {
     if (admitted === undefined) return answers.current(handler, args);
     if (admitted instanceof Promise) return leave(admitted);
     if (admitted.answer !== undefined) return undefined;
-    // Other threads, which may be given the answer, don't see the end of a token.
+    // Worker threads may cache the response, and they cannot detect token expiry.
     if (this.#o.isShared && admitted.caller.isLasting !== true) return undefined;
     return answers.current(handler, args, admitted.view);
   }
@@ -74,7 +74,7 @@ export class ReadPath {
     return routing.isOwn(datacenter) && (home === undefined || routing.isOwn(home(name, args)));
   }
 
-  /** @throws ConsulError, or the signal's reason, by rejection */
+  /** Rejects with a `ConsulError` or the signal's reason. */
   async answer(given: ReadCall): Promise<ReadRpcReply> {
     const call = this.#o.routing.atHome(given, this.#o.home);
     const { handlers, liveReads, routing } = this.#o;
@@ -103,7 +103,11 @@ export class ReadPath {
     );
   }
 
-  /** A stale answer from memory; undefined before any leader was heard of. @throws ConsulError */
+  /**
+   * A synchronous stale read. Returns undefined before the first leader contact.
+   *
+   * @throws ConsulError
+   */
   local(name: string, args: unknown, token: string): ReadReply<unknown> | undefined {
     const { answers, guard, handlers, leadership } = this.#o;
     const handler = handlers.get(name);
@@ -114,7 +118,7 @@ export class ReadPath {
     return answer instanceof Promise ? leave(answer) : answer.read(this.#meta(answer.index));
   }
 
-  /** As `local`, for other threads: they may give the value again for as long as its terms hold. */
+  /** Like `local`, for worker threads, which may cache the value while its validity stamp holds. */
   async shared(name: string, args: unknown, token: string): Promise<JsonReply | undefined> {
     const { answers, guard, handlers, leadership } = this.#o;
     const handler = handlers.get(name);
@@ -147,9 +151,8 @@ export class ReadPath {
   }
 
   /**
-   * Whether this follower can answer as the leader would: the leader only confirms, once for all reads of a turn, up
-   * to where this server must have applied. A read that waits for a change is the leader's, which ends it when it
-   * loses the lead.
+   * Whether this follower can serve the read itself after a ReadIndex round. Blocking queries go to the
+   * leader, which fails them if it loses leadership.
    */
   #isConfirmable({ consistency, minIndex, name }: ReadCall): boolean {
     return consistency === 'consistent' && minIndex === 0 && this.#o.handlers.has(name);
@@ -190,7 +193,7 @@ export class ReadPath {
         const current = await guard?.admit(call.name, args, token);
         if (current?.caller.authorizer === admitted.caller.authorizer) return result;
       } catch (error) {
-        // The caller may see something else now, or nothing.
+        // The caller's permissions changed, so authorize again.
         if (error !== LAPSED) throw error;
       }
     }
@@ -218,7 +221,7 @@ export class ReadPath {
   }
 }
 
-/** The same is asked again by a way that waits, and whoever asks is told there of a failure. */
+/** Ignores a promise. The slow path repeats the work and reports any failure. */
 function leave(underWay: Promise<unknown>): undefined {
   underWay.catch(() => undefined);
 }
@@ -242,7 +245,7 @@ function liveReply(live: LiveRead, call: ReadCall, meta: ReadMeta): ReadRpcReply
   return { kind: 'json', reply };
 }
 
-/** Go's net/rpc text. */
+/** Uses the error message of Go's net/rpc. */
 export function unknownEndpoint(name: string): ConsulError {
   return badRequest(`rpc: can't find method ${name}`);
 }

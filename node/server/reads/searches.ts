@@ -1,4 +1,7 @@
-/** Asks the state: at once where that is quick, and otherwise in slices, once for all who ask the same. */
+/**
+ * Runs state queries synchronously if they are quick, and otherwise in time slices, coalescing identical
+ * ones.
+ */
 
 import { refused } from '../../../shared/errors.ts';
 import type { MaybePromise } from '../../../shared/maybe-promise.ts';
@@ -11,37 +14,37 @@ import { snapshotOf, type Tables } from '../../state/tables.ts';
 import type { AnyReadHandler } from '../handlers.ts';
 import type { Slices } from './slices.ts';
 
-/** What is asked, and for whom: `view` is undefined for those who see everything. */
+/** A query and its ACL view. `view` is undefined for callers that may read everything. */
 export interface Question {
   readonly handler: AnyReadHandler;
   readonly args: unknown;
   readonly view: View | undefined;
 }
 
-/** The state at one moment. */
+/** A point-in-time view of the state. */
 export interface Moment {
   readonly tables: Tables;
   readonly version: number;
   readonly lowestIndex: number;
-  /** Of the store's watches. */
+  /** The watch registry's touch counter. */
   readonly touches: number;
 }
 
 export interface Found {
   readonly answer: Answer<unknown>;
   readonly index: number;
-  /** Of the state that was asked. */
+  /** Identifies the state that was queried. */
   readonly moment: Pick<Moment, 'touches' | 'version'>;
 }
 
-/** Whole answers, of which parts are shown to those who may not see everything. */
+/** A cache of unfiltered results, from which the ACL-filtered ones are derived. */
 export interface KnownAnswers {
-  /** What is known and was the same at that moment. */
+  /** Returns a cached result that was valid at that moment. */
   knownAt(moment: Moment, key: string): Answer<unknown> | undefined;
   learn(question: Question, key: string, found: Found): void;
 }
 
-/** What is being found in slices. Who comes while the state has moved on gets what is found next. */
+/** An incremental query in progress. Requests that arrive after a state change share the next run. */
 interface Search {
   readonly version: number;
   readonly found: Promise<Found>;
@@ -60,7 +63,7 @@ export class Searches {
     this.#known = known;
   }
 
-  /** @throws ConsulError, also by rejection */
+  /** @throws ConsulError, synchronously or as a rejection */
   find(question: Question, key: string): MaybePromise<Found> {
     const search = this.#running.get(key);
     if (search === undefined) {
@@ -74,7 +77,11 @@ export class Searches {
     return search.next;
   }
 
-  /** Without a pause, however long it takes. @throws ConsulError */
+  /**
+   * Runs a query to completion synchronously.
+   *
+   * @throws ConsulError
+   */
   findNow(question: Question): Answer<unknown> {
     return atOnce(this.#part(question, this.#now()));
   }
@@ -92,7 +99,7 @@ export class Searches {
     this.#running.set(key, search);
     const ended = () => {
       if (this.#running.get(key) === search) this.#running.delete(key);
-      // Not before all who wait for it have looked whether it still holds.
+      // Keep tracking touches until all waiters have checked whether the result is still valid.
       setImmediate(forget);
     };
     found.then(ended, ended);
@@ -110,7 +117,7 @@ export class Searches {
     }
   }
 
-  /** What a caller with this view sees of the answer that everybody shares who sees everything. */
+  /** Derives a view's filtered result from the shared unfiltered one. */
   *#askFor(handler: AnyReadHandler, args: unknown, view: View, moment: Moment): Steps<Answer<unknown>> {
     const parts = handler.parts?.(args as never);
     if (parts !== undefined) {
@@ -132,7 +139,7 @@ export class Searches {
   }
 }
 
-/** What was found keeps no tables. */
+/** Omits the tables, so that the result does not retain them. */
 function foundAt(moment: Moment, answer: Answer<unknown>): Found {
   const { touches, version } = moment;
   return { answer, index: indexAt(moment, answer), moment: { touches, version } };
@@ -145,7 +152,7 @@ export function indexAt(
   return Math.max(1, lowestIndex, answer.indexOf(tables));
 }
 
-/** Whoever asks with an equal key gets the same answer: all that it depends on, beside the state, belongs in here. */
+/** The cache key. It must include everything that the result depends on, apart from the state. */
 export function keyOf({ args, handler, view }: Question): string {
   const key = `${handler.endpoint.name} ${JSON.stringify(args)}`;
   return view === undefined ? key : `${key} ${view.key}`;

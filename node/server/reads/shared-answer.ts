@@ -1,4 +1,4 @@
-/** What a question found, with the texts rendered from it. Shared by everybody who asks the same. */
+/** A query result with its rendered JSON bodies, shared by identical requests. */
 
 import { isEmptyJson } from '../../../shared/json.ts';
 import { type RenderedPart, renderInParts } from '../../../shared/json-parts.ts';
@@ -11,29 +11,29 @@ import type { Slices } from './slices.ts';
 
 type Parts = Generator<RenderedPart, undefined>;
 
-/** Rendered texts of one value: they outlive an index change that left the value alone. */
+/** The rendered bodies of one value. They survive an index change that leaves the value unchanged. */
 interface Texts {
   compact: Text | undefined;
   pretty: Text | undefined;
-  /** One was made before. */
+  /** Whether the value has been rendered before. */
   isAskedAgain: boolean;
 }
 
-/** The answer has an index, too, which rises with more than changes its value. */
+/** `answer` covers the value and its index, which can increase while the value is unchanged. */
 export type SharedPart = 'answer' | 'value';
 
-/** What an answer needs of whoever keeps it. */
+/** The hooks of the cache that owns a result. */
 export interface Keeper {
   readonly slices: Slices;
-  /** Told about how many bytes a newly rendered text takes. */
+  /** Reports the approximate size of a newly rendered body. */
   rendered(bytes: number): void;
-  /** On what terms other threads may give that; undefined: they may not. */
+  /** Returns a validity stamp for worker threads, or undefined if they must not cache this part. */
   terms?(answer: SharedAnswer, part: SharedPart): string | undefined;
 }
 
 /**
- * Invariant: value, index and texts belong together. The prepared promises carry the meta data of a leader, so that
- * the most frequent read costs no allocation.
+ * Invariant: the value, index and bodies are consistent. Promises with leader metadata are memoized, so that
+ * the most common read allocates nothing.
  */
 export class SharedAnswer {
   readonly found: Answer<unknown>;
@@ -80,13 +80,13 @@ export class SharedAnswer {
     return { meta, body: this.#text(pretty), isEmpty: this.#isEmpty };
   }
 
-  /** As `read`, from a leader: always the same promise. */
+  /** Like `read`, with leader metadata. Always returns the same promise. */
   leaderRead(): Promise<ReadReply<unknown>> {
     this.#leaderRead ??= Promise.resolve(this.read(this.#leaderMeta));
     return this.#leaderRead;
   }
 
-  /** As `json`, from a leader: always the same promise, unless the text is long. */
+  /** Like `json`, with leader metadata. Returns the same promise unless the body is long. */
   leaderJson(pretty: boolean): Promise<JsonReply> {
     const form = pretty ? 'pretty' : 'compact';
     const known = this.#leaderJson[form];
@@ -99,12 +99,12 @@ export class SharedAnswer {
     return reply;
   }
 
-  /** On what terms other threads may give the value; undefined: they may not. */
+  /** Returns a validity stamp for the value, or undefined if worker threads must not cache it. */
   valueTerms(): string | undefined {
     return this.#keeper.terms?.(this, 'value');
   }
 
-  /** Whole when that is quick; what is longer goes on when somebody has read so far. */
+  /** Renders the whole body if that is quick. Otherwise the rest is rendered on demand. */
   #text(pretty: boolean): Text {
     const form = pretty ? 'pretty' : 'compact';
     const texts = this.#texts;
@@ -115,7 +115,7 @@ export class SharedAnswer {
     const begun: Begun = { text: '', lengthLeft: 0 };
     const steps = renderInto(begun, parts, Number.POSITIVE_INFINITY);
     let isWhole = slices.brief(steps) !== undefined;
-    // What is short takes long only where the machine has no core for it, and is whole all the same.
+    // A short body exceeds its time slice only under CPU starvation, so finish it anyway.
     if (!isWhole && begun.text.length + begun.lengthLeft <= PIECE_LENGTH) {
       atOnce(steps);
       isWhole = true;
@@ -125,7 +125,7 @@ export class SharedAnswer {
     const isKept = length <= (texts.isAskedAgain ? LONGEST_KEPT : PIECE_LENGTH);
     texts.isAskedAgain = true;
     const goOn = () => {
-      // Who asked together reads together; whoever comes now has a text of his own.
+      // Only readers that started together share the stream. Later ones render their own.
       if (!isKept) texts[form] = undefined;
       return nextPiece(parts, slices);
     };
@@ -136,7 +136,7 @@ export class SharedAnswer {
   }
 }
 
-/** Longer texts cost more to keep, in memory and its collection, than to make again. */
+/** Larger bodies cost more in memory and GC time to cache than to render again. */
 const LONGEST_KEPT = 32 << 20;
 
 interface Begun {

@@ -81,7 +81,7 @@ function ofName(name: string): [{ readonly name: string }, unknown][] {
 test.each([
   ['the answer and its index', false],
   ['its value', true],
-])('what other threads were told stands exactly as long as %s', async (_, isValueAlone) => {
+])("a worker's cache entry stays valid exactly as long as %s", async (_, isValueAlone) => {
   const harness = new Harness();
   const { random } = simulatedEnv(3);
   const pick = <T>(items: readonly T[]): T => items[Math.floor(random.next() * items.length)] as T;

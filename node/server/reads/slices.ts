@@ -1,17 +1,20 @@
-/** Lets what takes long run in slices, so that heartbeats, finished syncs and short requests pass in between. */
+/**
+ * Runs long jobs in time slices, so that heartbeats, fsync completions and short requests are handled in
+ * between.
+ */
 
 import type { Clock } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import type { Steps } from '../../../shared/steps.ts';
 
-/** Nothing else happens for about so long. */
+/** Approximate time for which a slice blocks the event loop. */
 const SLICE_MS = 2;
-/** How many take turns; the others wait, so that not all of them hold half an answer in memory. */
+/** Maximum jobs that run round-robin. The others wait, which limits the memory held by partial results. */
 const MAX_TURNS = 4;
 const MAX_JOBS = 1024;
 
 interface Job {
-  /** Runs a slice. @returns whether that was the last */
+  /** Runs one slice and returns whether the job has finished. */
   run(): boolean;
 }
 
@@ -21,7 +24,7 @@ export class Slices {
   readonly #jobs: Job[] = [];
   #turn = 0;
 
-  /** @param afterEvents calls back when what has happened meanwhile was seen */
+  /** @param afterEvents schedules a callback after pending I/O events */
   constructor(
     clock: Pick<Clock, 'monotonicMs'>,
     afterEvents: (run: () => void) => void = (run) => void setImmediate(run),
@@ -30,19 +33,19 @@ export class Slices {
     this.#afterEvents = afterEvents;
   }
 
-  /** What the steps make, unless that takes longer than a slice: then they are given up. */
+  /** Runs the steps for one slice. Returns their result, or undefined if they did not finish. */
   brief<T>(steps: Steps<T>): { readonly made: T } | undefined {
     return this.#slice(steps);
   }
 
-  /** Rejects with what the steps throw, or `rate-limited`. */
+  /** Queues a job. Rejects with its error, or with `rate-limited` if the queue is full. */
   run<T>(steps: Steps<T>): Promise<T> {
     if (this.#jobs.length >= MAX_JOBS)
       return Promise.reject(new ConsulError('rate-limited', 429, 'too many long requests'));
     return this.#begin(steps, (job) => this.#jobs.push(job));
   }
 
-  /** As `run`, for what somebody is in the middle of: it is never refused, and waits for no turn. */
+  /** Like `run`, for a response in progress: it is never rejected and goes to the front of the queue. */
   goOn<T>(steps: Steps<T>): Promise<T> {
     return this.#begin(steps, (job) => this.#jobs.unshift(job));
   }

@@ -1,4 +1,4 @@
-/** Blocking queries while they wait: each ends once, by an answer, a failure, its time or its caller. */
+/** Tracks waiting blocking queries. Each settles once: with a result, an error, a timeout or an abort. */
 
 import type { Env, Timer } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
@@ -6,9 +6,9 @@ import type { SharedAnswer } from './shared-answer.ts';
 
 export interface BlockOptions {
   readonly minIndex: number;
-  /** ≥ 0; up to 1/16 is added, so that callers who came together do not return together. */
+  /** ≥ 0. Up to 1/16 is added as jitter, so that simultaneous queries do not time out together. */
   readonly waitMs: number;
-  /** Ends the wait with `not-leader` when leadership is lost. */
+  /** Whether the query fails with `not-leader` when leadership is lost. */
   readonly needsLeader: boolean;
   readonly signal: AbortSignal | undefined;
 }
@@ -23,7 +23,7 @@ export interface Waiter {
   readonly reject: (error: unknown) => void;
 }
 
-/** What becomes of a waiter whose time is over, or whose caller has left. */
+/** Callbacks for a waiter's timeout and abort. */
 export interface Ends {
   timedOut(waiter: Waiter): void;
   left(waiter: Waiter, reason: unknown): void;
@@ -46,7 +46,7 @@ export class Waits {
     return this.#count;
   }
 
-  /** Rejects with `rate-limited` when too many wait. */
+  /** Rejects with `rate-limited` if too many queries are waiting. */
   begin(waiters: Set<Waiter>, options: BlockOptions, ends: Ends): Promise<SharedAnswer> {
     if (this.#count >= this.#most)
       return Promise.reject(new ConsulError('rate-limited', 429, 'too many blocking queries'));
@@ -72,7 +72,7 @@ export class Waits {
     });
   }
 
-  /** @returns whether it waited still: then the caller answers it */
+  /** @returns whether the waiter was still pending, in which case the caller must settle it */
   end(waiters: Set<Waiter>, waiter: Waiter): boolean {
     if (!waiters.delete(waiter)) return false;
     this.#count--;

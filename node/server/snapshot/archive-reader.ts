@@ -1,6 +1,6 @@
 /**
- * Reads an archive, a gzipped tar with the three files below (reference: snapshot), while it comes in: hands the state on,
- * and says at the end whether all of it was sound.
+ * Streams a snapshot archive, a gzipped tar of the three files below. Passes the state on as it arrives and
+ * verifies the checksums at the end.
  */
 
 import { createHash } from 'node:crypto';
@@ -13,11 +13,11 @@ export const META_FILE = 'meta.json';
 export const STATE_FILE = 'state.bin';
 export const SUMS_FILE = 'SHA256SUMS';
 
-/** `meta.json`, as much of it as this program reads back. */
+/** The fields of `meta.json` that are read. */
 export interface ArchiveMeta {
   /** term-index-milliseconds. */
   readonly ID: string;
-  /** Of the newest change in the state. */
+  /** The index of the latest change in the state. */
   readonly Index: number;
   readonly Term: number;
   /** Bytes of the state. */
@@ -26,17 +26,19 @@ export interface ArchiveMeta {
 }
 
 const GZIP_HEADER_BYTES = 10;
-/** `meta.json` and `SHA256SUMS` are held whole. */
+/** `meta.json` and `SHA256SUMS` are buffered in memory. */
 const MAX_TEXT_BYTES = 1024 * 1024;
-/** What a server could not hold anyway. */
+/** More than a server could hold in memory. */
 export const MAX_STATE_BYTES = 4 * 1024 ** 3;
-/** Real states shrink to a tenth or a fiftieth; gzip can make a thousandth of what was made to fill a server. */
+/**
+ * Guards against decompression bombs. Real states compress by 10 to 50 times, crafted input by up to 1,000.
+ */
 const MAX_RATIO = 250;
 const UNSUSPICIOUS_BYTES = 32 * 1024 * 1024;
 
 /**
- * @param takeState gets the state in order; what it throws ends the reading and is passed on
- * @returns what the archive says of itself, after its sums were checked
+ * @param takeState receives the state in order; an error from it aborts the read and is rethrown
+ * @returns the archive's metadata, after verifying the checksums
  * @throws ConsulError 500 `failed to decompress snapshot: …`, `failed to read snapshot file: …`
  */
 export async function readArchive(
@@ -53,7 +55,7 @@ export async function readArchive(
     }
   }
   const gunzip = createGunzip();
-  // A failure of either side ends the other; the loop sees it.
+  // An error in either stream destroys both and surfaces in the read loop.
   pipeline(Readable.from(seen(), { objectMode: false }), gunzip, () => {});
   try {
     let unpackedBytes = 0;
@@ -72,7 +74,7 @@ export async function readArchive(
   }
 }
 
-/** What `takeState` threw, kept apart from damage to the archive. */
+/** Wraps an error from `takeState`, to distinguish it from archive corruption. */
 class TakeError extends Error {
   readonly reason: unknown;
 
@@ -158,7 +160,7 @@ function parseMeta(text: string): ArchiveMeta {
   return { ID, Index, Term, Size, Version };
 }
 
-/** Every file must be listed and every listed one there, with the same digest. Go's words. */
+/** Requires that the listed and actual files and digests match. Uses Consul's error messages. */
 function checkSums(listed: string, sums: ReadonlyMap<string, string>): void {
   const fail = (what: string): never => {
     throw new Error(`failed checking integrity of snapshot: ${what}`);
@@ -176,14 +178,14 @@ function checkSums(listed: string, sums: ReadonlyMap<string, string>): void {
   }
 }
 
-/** What a reader of damaged bytes says, in Go's words. */
+/** Formats a read error as Consul does. */
 function unreadable(error: unknown): Error {
   const damage = damageText(error);
   const reason = damage === undefined ? messageOf(error) : `failed reading snapshot: ${damage}`;
   return refused(`failed to read snapshot file: ${reason}`);
 }
 
-/** undefined when the bytes are sound as gzip and tar. */
+/** Returns undefined unless this is a gzip or tar error. */
 function damageText(error: unknown): string | undefined {
   if (error instanceof TarError) return error.message;
   const code = error instanceof Error && 'code' in error ? error.code : undefined;

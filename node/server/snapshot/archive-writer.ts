@@ -1,4 +1,4 @@
-/** Writes the state as the archive that users keep. */
+/** Writes the state as a snapshot archive for users. */
 
 import { createHash } from 'node:crypto';
 import { createGzip, type Gzip } from 'node:zlib';
@@ -7,9 +7,9 @@ import type { RaftPeer } from '../../raft/types.ts';
 import { packValue } from '../../rpc/messages.ts';
 import { type ArchiveMeta, META_FILE, STATE_FILE, SUMS_FILE } from './archive-reader.ts';
 
-/** A point in time of the state that can be written out several times, always as the same bytes. */
+/** A point-in-time state that serializes to the same bytes on every pass. */
 export interface ArchiveSource {
-  /** A new pass over the whole state. A chunk is good until the next is asked for. */
+  /** Starts a pass over the state. Each chunk is valid until the next is requested. */
   chunks(): AsyncIterable<Uint8Array>;
   release(): void;
   readonly index: number;
@@ -20,17 +20,17 @@ export interface ArchiveSource {
   readonly timeMs: number;
 }
 
-/** Speed over ratio: what is saved is mostly small values that compress well anyhow. */
+/** Favors speed, since the state is mostly small values that compress well anyway. */
 const GZIP_OPTIONS = { level: 1 };
 
 /**
- * The archive in pieces, made while it is read. The state is gone over twice, because a tar says how long a file is
- * before its content: that costs time, but no memory and no disk.
+ * Streams the archive. Tar needs a file's size before its content, so the state is serialized twice, which
+ * costs time but no memory or disk space.
  */
 export async function* writeArchive(source: ArchiveSource): AsyncGenerator<Uint8Array> {
   try {
     const gzip = createGzip(GZIP_OPTIONS);
-    // A failure ends the stream; the loop below sees it.
+    // An error destroys the stream and surfaces in the iteration below.
     packAll(source, gzip).catch((error: unknown) => gzip.destroy(toError(error)));
     yield* gzip;
   } finally {
@@ -38,7 +38,7 @@ export async function* writeArchive(source: ArchiveSource): AsyncGenerator<Uint8
   }
 }
 
-/** One piece at a time: the next may lie in the same memory. */
+/** Waits for each write, because the next chunk may reuse the buffer. */
 async function packAll(source: ArchiveSource, gzip: Gzip): Promise<void> {
   for await (const piece of filesOf(source))
     await new Promise<void>((resolve, reject) => {
@@ -87,7 +87,7 @@ function metaOf(source: ArchiveSource, size: number): ArchiveMeta & Record<strin
   };
 }
 
-/** Serialising is synchronous: others get their turn between chunks. */
+/** Serialization is synchronous, so yield to the event loop between chunks. */
 function nextTurn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

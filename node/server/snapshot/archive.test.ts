@@ -37,7 +37,7 @@ async function read(bytes: Uint8Array, pieceBytes?: number): Promise<{ index: nu
   return { index: meta.Index, state: Buffer.concat(parts) };
 }
 
-/** An archive of our own making, to be wrong in one way. */
+/** Builds an archive from arbitrary files, to test one defect at a time. */
 async function packed(files: readonly (readonly [name: string, content: string])[]): Promise<Buffer> {
   return gzipSync(await tarOf(files));
 }
@@ -52,7 +52,7 @@ const META = JSON.stringify({ Version: 1, ID: '1-2-3', Index: 2, Term: 1, Size: 
 const SUMS = `${sha(META)}  meta.json\n${sha('state')}  state.bin\n`;
 
 describe('the archive', () => {
-  test('is what tar and gzip understand, in Consul’s form', async () => {
+  test("is a standard gzipped tar in Consul's layout", async () => {
     const input = gunzipSync(await written());
     const run = (...options: string[]) => execFileSync('tar', options, { input, encoding: 'utf8' });
     expect(run('-tf', '-')).toBe('meta.json\nstate.bin\nSHA256SUMS\n');
@@ -72,13 +72,13 @@ describe('the archive', () => {
     expect(sums[0]).toBe(`${sha(meta)}  meta.json`);
   });
 
-  test.each([1, 9, 10, 4096])('comes back from pieces of %i bytes', async (pieceBytes) => {
+  test.each([1, 9, 10, 4096])('round-trips in chunks of %i bytes', async (pieceBytes) => {
     const { index, state } = await read(await written(), pieceBytes);
     expect(index).toBe(156);
     expect(state.equals(Buffer.concat(STATE))).toBe(true);
   });
 
-  test('lets go of the state when it was read, and when the reader breaks off', async () => {
+  test('releases the state after a complete or aborted read', async () => {
     let released = 0;
     await written(() => released++);
     expect(released).toBe(1);
@@ -114,7 +114,7 @@ describe('the archive', () => {
   });
 });
 
-describe('damage', () => {
+describe('corruption', () => {
   test.each([
     ['nothing', Buffer.alloc(0), 'failed to decompress snapshot: EOF'],
     ['a few bytes', Buffer.from('junk'), 'failed to decompress snapshot: unexpected EOF'],
@@ -190,14 +190,14 @@ describe('damage', () => {
       packed([['meta.json', '{"ID":"x"}']]),
       'failed to read snapshot file: failed to read snapshot metadata: fields are missing',
     ],
-  ])('%s is refused', async (_, bytes, text) => {
+  ])('%s is rejected', async (_, bytes, text) => {
     await expect(read(await bytes)).rejects.toMatchObject({
       status: 500,
       message: typeof text === 'string' ? text : expect.stringMatching(text),
     });
   });
 
-  test('an archive that is cut anywhere is refused', async () => {
+  test('an archive truncated at any offset is rejected', async () => {
     const whole = await written();
     for (let length = 0; length < whole.length; length += 13)
       await expect(read(whole.subarray(0, length))).rejects.toThrow(
@@ -205,7 +205,7 @@ describe('damage', () => {
       );
   });
 
-  test('an archive with any changed byte is refused, unless nothing in it has changed', {
+  test('a changed byte is rejected unless the contents are unaffected', {
     tags: 'long',
   }, async () => {
     const whole = await written();
@@ -214,12 +214,12 @@ describe('damage', () => {
       const changed = Buffer.from(whole);
       changed.writeUInt8(changed.readUInt8(at) ^ 0x10, at);
       const result = await read(changed).catch((error: unknown) => String(error));
-      // Times and names in the header of gzip mean nothing.
+      // The timestamp and name in the gzip header are ignored.
       if (typeof result !== 'string') expect(result.state.equals(sound.state)).toBe(true);
     }
   });
 
-  test('what the taker of the state throws comes through, and an upload that breaks off ends it', async () => {
+  test('consumer errors and interrupted uploads propagate', async () => {
     const bytes = await written();
     const reason = new Error('no quorum');
     await expect(
@@ -234,14 +234,14 @@ describe('damage', () => {
     await expect(readArchive(broken(), async () => {})).rejects.toThrow('client gone');
   });
 
-  test('a tar that unpacks to far more than it should is left early', async () => {
+  test('a tar with excessive trailing data is abandoned early', async () => {
     const bomb = gzipSync(Buffer.concat([await tarOf([]), Buffer.alloc(30_000_000)]));
     expect(bomb.length).toBeLessThan(100_000);
     await expect(read(bomb)).rejects.toThrow('data after the end of the archive');
   });
 });
 
-test('an archive that was made to fill a server is refused early', { tags: 'long' }, async () => {
+test('a decompression bomb is rejected early', { tags: 'long' }, async () => {
   const size = 64 * 1024 * 1024;
   const zeros = { name: 'state.bin', size, content: [Buffer.alloc(size)] };
   const bomb = gzipSync(await buffer(tarStream([zeros], 0)));

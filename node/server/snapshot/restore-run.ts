@@ -1,4 +1,4 @@
-/** Restores an archive on the leader: checks it while it comes in, and logs its state piece by piece. */
+/** Restores an archive on the leader, verifying it as it streams in and replicating its state in chunks. */
 
 import { promisify } from 'node:util';
 import { deflateRaw } from 'node:zlib';
@@ -11,12 +11,12 @@ import { type Command, isRefused } from '../writes/commands.ts';
 import { abortRestore, beginRestore, finishRestore, restorePiece } from '../writes/restore-commands.ts';
 import { readArchive } from './archive-reader.ts';
 
-/** Large enough that the log's cost per command does not count, small enough not to hold up heartbeats. */
+/** Large enough to amortize the per-command overhead, and small enough not to delay heartbeats. */
 const PIECE_BYTES = 128 * 1024;
-/** Off the main thread; most states shrink to a fraction, and with them the log. */
+/** Compression runs off the main thread and shrinks the log considerably. */
 const packed = promisify<Uint8Array, { level: number }, Buffer>(deflateRaw);
 const DEFLATE_OPTIONS = { level: 1 };
-/** What the state begins with, within its first frame. */
+/** The format marker in the state's first frame. */
 const FORMAT_MARK = 'proconsul-state';
 const MARK_WITHIN_BYTES = 64;
 
@@ -24,9 +24,9 @@ export interface RestoreRunOptions {
   readonly env: Env;
   readonly log: Logger;
   readonly levels: LevelGate;
-  /** Logs a command. @returns what `apply` returned */
+  /** Proposes a command and resolves with the result of `apply`. */
   readonly propose: (command: Command) => Promise<unknown>;
-  /** Told when a snapshot has replaced the state. */
+  /** Called after a snapshot has replaced the state. */
   readonly restored: () => void;
 }
 
@@ -39,7 +39,7 @@ export class RestoreRun {
     this.#o = options;
   }
 
-  /** Rejects with a `ConsulError` when the archive is not sound, and then the state is as before. */
+  /** Rejects with a `ConsulError` if the archive is invalid, leaving the state unchanged. */
   async restore(archive: AsyncIterable<Uint8Array>): Promise<void> {
     if (this.#isBusy) throw new ConsulError('conflict', 500, 'another snapshot is being restored');
     this.#isBusy = true;
@@ -60,7 +60,7 @@ export class RestoreRun {
     }
   }
 
-  /** Pieces that a leader before left behind. */
+  /** Discards the chunks of a restore that an earlier leader did not finish. */
   async dropLeftover(id: string): Promise<void> {
     if (!this.#isBusy) await this.#abort(id);
   }
@@ -80,13 +80,13 @@ export class RestoreRun {
   }
 }
 
-/** Cuts the state into pieces. Nothing is logged before the first bytes have shown that it is one of ours. */
+/** Splits the state into chunks. Nothing is proposed until the format marker has been verified. */
 class PieceUpload {
   readonly id: string;
   readonly #levels: LevelGate;
   readonly #apply: (command: Command) => Promise<void>;
   isBegun = false;
-  /** The piece before: it is agreed upon while the next one is read and packed. */
+  /** The previous chunk's proposal, which commits while the next chunk is read and compressed. */
   #underWay: Promise<void> = Promise.resolve();
   #sequence = 0;
   #held: Uint8Array[] = [];
@@ -119,14 +119,14 @@ class PieceUpload {
     await this.#underWay;
     this.#underWay = this.#apply(restorePiece({ id: this.id, sequence: this.#sequence++, bytes: piece }));
     this.#underWay.catch(() => {
-      // Thrown again where it is waited for.
+      // The error is rethrown where the promise is awaited.
     });
   }
 
-  /** Resolves when nothing is on its way to the log any more. */
+  /** Resolves when no proposal is in flight. */
   async settled(): Promise<void> {
     await this.#underWay.catch(() => {
-      // What failed was told by then.
+      // The caller is already reporting the failure.
     });
   }
 

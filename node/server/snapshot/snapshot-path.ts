@@ -1,4 +1,4 @@
-/** Decides who saves or restores a snapshot: this server, the leader elsewhere, or another datacenter. */
+/** Routes snapshot saves and restores to this server, the leader or another datacenter. */
 
 import type { Env } from '../../../shared/env.ts';
 import type { RaftNode } from '../../raft/types.ts';
@@ -21,7 +21,7 @@ import type { Routing } from '../routing.ts';
 import { type ArchiveSource, writeArchive } from './archive-writer.ts';
 import type { RestoreRun } from './restore-run.ts';
 
-/** What was refused may be asked of another; what broke off with an archive under way may not. */
+/** Retry like a write: a rejected request may go to another server, but an interrupted transfer may not. */
 const WRITE = { as: 'write' } as const;
 
 export interface SnapshotPathOptions {
@@ -32,7 +32,7 @@ export interface SnapshotPathOptions {
   readonly restoreRun: RestoreRun;
   readonly pool: ConnectionPool;
   readonly env: Env;
-  /** undefined while access control is off. */
+  /** Undefined if ACLs are disabled. */
   readonly guard: Guard | undefined;
 }
 
@@ -95,7 +95,7 @@ export class SnapshotPath implements SnapshotService, SnapshotAccess {
     return this.saveOwn();
   }
 
-  /** As leader, for the leader itself. */
+  /** Saves a snapshot for the leader's own use, without an ACL check. */
   async saveOwn(): Promise<SavedSnapshot> {
     const { leadership, raft } = this.#o;
     if (!leadership.canReadUnderLease()) await raft.readBarrier();
@@ -107,7 +107,10 @@ export class SnapshotPath implements SnapshotService, SnapshotAccess {
     return { meta: { ...contact, index: source.index }, archive: writeArchive(source) };
   }
 
-  /** The state of this moment: a view is read once, so there is one for each of the archive's two passes. */
+  /**
+   * Captures the current state. A view can be read only once, so each of the archive's two passes gets its
+   * own.
+   */
   #source(): ArchiveSource {
     const { env, raft, store } = this.#o;
     const views = [store.snapshot(), store.snapshot()];
@@ -130,7 +133,7 @@ export class SnapshotPath implements SnapshotService, SnapshotAccess {
     };
   }
 
-  /** @throws ConsulError `not-leader`, by rejection */
+  /** @throws ConsulError `not-leader` */
   async #restoreAsLeader(request: SnapshotRequest): Promise<RestoreTarget> {
     const { leadership, restoreRun } = this.#o;
     if (!leadership.isReady) throw notLeader();

@@ -1,12 +1,13 @@
-/** Where the leader saves snapshots by itself. */
+/** The storage interface for scheduled snapshots. */
 
-/** All reject with an `Error` that says what was tried. */
+/** All methods reject with an `Error` that names the failed operation. */
 export interface SnapshotStore {
-  /** Names of files, its own and others, in any order. */
+  /** Lists all file names, including unrelated ones, in any order. */
   names(): Promise<readonly string[]>;
   /**
-   * Nobody sees anything under the name before all of it is there and was checked.
-   * @param archive begins to read; not called when the store can't take anything
+   * Saves atomically: the file appears only once it is complete and verified.
+   *
+   * @param archive opens the archive stream; not called if the store is unavailable
    */
   save(name: string, archive: () => Promise<AsyncIterable<Uint8Array>>): Promise<void>;
   remove(name: string): Promise<void>;

@@ -46,13 +46,13 @@ function clientAccess(): { client: Backend; access: SnapshotAccess } {
   return { client, access: client };
 }
 
-/** Values that no compression makes small, so that there are many pieces. */
+/** Writes incompressible values, so that a restore has many chunks. */
 async function fill(backend: Backend, count: number): Promise<void> {
   for (let i = 0; i < count; i++) await put(backend, `big/${i}`, randomBytes(300_000));
 }
 
 describe('one server', () => {
-  test('comes back to what was saved, and wakes whoever waits', async () => {
+  test('restores the saved state and wakes blocking queries', async () => {
     const { server } = await cluster.addServer('n1', { bootstrap: true });
     await put(server, 'kept', 'before');
     const saved = await server.saveSnapshot(ASKED);
@@ -74,7 +74,7 @@ describe('one server', () => {
     expect(await keys(server)).toEqual(['kept', 'later']);
   });
 
-  test('times restored sessions anew, and registers itself again', async () => {
+  test('resets the TTLs of restored sessions and re-registers itself', async () => {
     const { server } = await cluster.addServer('n1', { bootstrap: true });
     const empty = await save(server);
     await eventually(async () => (await server.read(kvList, { prefix: '' }, DEFAULT)).value !== undefined);
@@ -91,7 +91,7 @@ describe('one server', () => {
     expect(cluster.lines.filter((line) => line.includes('restored user snapshot'))).toHaveLength(2);
   });
 
-  test('refuses what is damaged or not its own, and stays as it was', async () => {
+  test('rejects corrupt and foreign archives without changing state', async () => {
     const { server } = await cluster.addServer('n1', { bootstrap: true });
     await put(server, 'a', '1');
     await fill(server, 4);
@@ -112,7 +112,7 @@ describe('one server', () => {
     expect(await keys(server)).toEqual(now.filter((key) => key !== 'b'));
   });
 
-  test('takes one restore at a time', async () => {
+  test('runs one restore at a time', async () => {
     const { server } = await cluster.addServer('n1', { bootstrap: true });
     const bytes = await save(server);
     const { promise: isMet, resolve: finish } = Promise.withResolvers<void>();
@@ -135,7 +135,7 @@ describe('one server', () => {
     await restore(server, bytes);
   });
 
-  test('asks another datacenter only if there is one', async () => {
+  test('rejects an unknown datacenter', async () => {
     const { server } = await cluster.addServer('n1', { bootstrap: true });
     const asked = { ...ASKED, datacenter: 'nope' };
     await expect(server.saveSnapshot(asked)).rejects.toThrow('No path to datacenter');
@@ -157,7 +157,9 @@ describe('three servers', () => {
     );
   }
 
-  test('end with the same state, whoever was asked', { tags: 'long' }, async () => {
+  test('converge on the same state regardless of which one receives the restore', {
+    tags: 'long',
+  }, async () => {
     await cluster.startThree();
     const leader = await cluster.leader();
     const follower = await cluster.follower();
@@ -178,7 +180,7 @@ describe('three servers', () => {
     expect((await bytesOf(stale)).length).toBeGreaterThan(2_000_000);
   });
 
-  test('tell a client of a damaged archive without waiting for the rest of it', async () => {
+  test('report a corrupt archive to a client before the upload ends', async () => {
     await cluster.startThree();
     const { client, access } = clientAccess();
     await put(client, 'a', '1');
@@ -197,7 +199,7 @@ describe('three servers', () => {
     expect(await keys(client)).toEqual(['a']);
   });
 
-  test('a leader that dies in the middle leaves the old state, and its successor drops the pieces', {
+  test('a leader crash mid-restore preserves the old state, and its successor discards the chunks', {
     tags: 'long',
   }, async () => {
     await cluster.startThree();
@@ -216,7 +218,7 @@ describe('three servers', () => {
     expect(victim).toBeDefined();
     const successor = await eventually(() => cluster.servers.find(({ server }) => server.isLeader()));
     await eventually(async () => (await keys(client).catch((): string[] => [])).includes('mine'));
-    // Pieces that were still pending would be part of what is saved.
+    // Pending chunks would be included in the saved snapshot.
     await eventually(async () => (await save(successor.server)).length < bytes.length + 100_000);
     await restore(successor.server, bytes);
     expect((await keys(client)).includes('mine')).toBe(false);

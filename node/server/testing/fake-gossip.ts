@@ -14,7 +14,7 @@ export class FakeLan {
     return [...this.#members.values()];
   }
 
-  /** Adds or replaces a member and tells everyone. */
+  /** Adds or replaces a member and notifies all listeners. */
   set(member: GossipMember): void {
     this.#members.set(member.name, member);
     const kinds: Partial<Record<MemberStatus, 'member-join' | 'member-leave' | 'member-failed'>> = {

@@ -1,4 +1,4 @@
-/** A Raft node that does what a test says: its status is a plain object, its calls are recorded. */
+/** A fake Raft node with a settable status, which records its calls. */
 
 import type {
   LogIndex,
@@ -26,7 +26,7 @@ export class FakeRaft implements RaftNode {
   async start(): Promise<void> {}
   async stop(): Promise<void> {}
 
-  /** What `propose` and `readBarrier` throw next, in order; then they succeed. */
+  /** Errors for the next calls to `propose` and `readBarrier`, in order. */
   readonly failures: Error[] = [];
 
   async propose(data: Uint8Array): Promise<{ index: LogIndex; result: unknown }> {

@@ -1,4 +1,4 @@
-/** What the duties of a leader work with, for tests: nothing is real unless given. */
+/** Fake dependencies for testing the leader's tasks. */
 
 import { silentLogger } from '../../../shared/log.ts';
 import { Metrics } from '../../../shared/metrics.ts';
@@ -14,7 +14,7 @@ import { FakeRaft } from './fake-raft.ts';
 
 const EMPTY = new Tables();
 
-/** Server n1 of datacenter dc1, over an empty state that takes every write. */
+/** Defaults to server n1 in dc1, with an empty state that accepts every write. */
 export function leaderParts(parts: Partial<LeaderParts> = {}): LeaderParts {
   const lan = parts.lan ?? new FakeLan().pool('n1');
   return {

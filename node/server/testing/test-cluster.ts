@@ -20,7 +20,7 @@ export interface TestServer {
   readonly server: Server;
 }
 
-/** A leader that is killed is replaced soon; one that a busy machine keeps from running for a moment is not. */
+/** Replaces a killed leader quickly, but tolerates short pauses on a busy machine. */
 const TIMING = { heartbeatMs: 30, electionMs: 500, voteHoldMs: 150, leaseMs: 100 };
 
 export class TestCluster {
@@ -81,7 +81,7 @@ export class TestCluster {
     return client;
   }
 
-  /** Ends a server without a word, as a crash does. */
+  /** Stops a server without leaving, and marks it failed in gossip. */
   async kill(victim: TestServer): Promise<void> {
     this.servers.splice(this.servers.indexOf(victim), 1);
     await victim.server.stop();

@@ -31,7 +31,7 @@ beforeEach(() => {
 });
 
 describe('tokens', () => {
-  it('are found by accessor and secret, and keep their making', () => {
+  it('are found by accessor and secret, and keep their CreateIndex', () => {
     harness.apply(setObjects('acl-tokens', token(1)));
     const made = harness.index;
     harness.apply(setObjects('acl-tokens', token(1, { SecretID: 'other' })));
@@ -46,14 +46,14 @@ describe('tokens', () => {
     ]);
   });
 
-  it('have secrets of their own: of several none is stored when one does not', () => {
+  it('must have unique secrets, and a duplicate rejects the whole batch', () => {
     harness.apply(setObjects('acl-tokens', token(1)));
     const refused = harness.apply(setObjects('acl-tokens', token(2), token(3, { SecretID: 'secret1' })));
     expect(refused).toEqual({ refused: 'Invalid Token: SecretID is already in use' });
     expect(tables().aclTokens.size).toBe(1);
   });
 
-  it('end in the order of their times', () => {
+  it('expire in order of expiration time', () => {
     const end = (n: number, ExpirationTime: string) => token(n, { ExpirationTime });
     const ends = [end(1, '2026-12-17T21:00:01Z'), end(2, '2026-12-17T22:00:00+01:00'), token(3)];
     harness.apply(setObjects('acl-tokens', ...ends));
@@ -68,7 +68,7 @@ describe('tokens', () => {
     ]);
   });
 
-  it('go with the auth method that made them', () => {
+  it('are deleted with their auth method', () => {
     const method = { Name: 'CI', Type: 'jwt', Config: {} };
     const rule = { Description: '', AuthMethod: 'ci', Selector: '', BindType: 'service', BindName: 'x' };
     harness.apply(setObjects('acl-auth-methods', method));
@@ -84,7 +84,7 @@ describe('tokens', () => {
     expect(isRefused(harness.apply(setObjects('acl-binding-rules', { ID: id(5), ...rule })))).toBe(true);
   });
 
-  it('are bootstrapped once, and again with the index of the last time', () => {
+  it('are bootstrapped once, and again only with the reset index', () => {
     const bootstrap = (n: number, resetIndex: number) =>
       harness.apply(bootstrapped({ token: token(n), resetIndex }));
     expect(bootstrap(1, 0)).toMatchObject(token(1));
@@ -97,7 +97,7 @@ describe('tokens', () => {
 });
 
 describe('policies', () => {
-  it('have names of their own, in any case, and lead nowhere when they are gone', () => {
+  it('have unique case-insensitive names, and leave dangling links when deleted', () => {
     harness.apply(setObjects('acl-policies', policy(1, 'Web')));
     expect(harness.apply(setObjects('acl-policies', policy(2, 'web')))).toEqual({
       refused: 'Invalid Policy: A Policy with Name "web" already exists',
@@ -114,7 +114,7 @@ describe('policies', () => {
   });
 });
 
-it('all of it comes back from a snapshot', async () => {
+it('all ACL objects survive a snapshot', async () => {
   harness.apply(bootstrapped({ token: token(1, { ExpirationTime: '2030-01-01T00:00:00Z' }), resetIndex: 0 }));
   harness.apply(setObjects('acl-policies', policy(1, 'web')));
   harness.apply(setObjects('acl-roles', { ID: id(1), Name: 'ops', Description: '', Hash: '' }));

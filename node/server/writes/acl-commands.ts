@@ -1,4 +1,4 @@
-/** The commands by which access control changes: alike for all that it stores. */
+/** The log commands that change ACL objects, shared by all ACL tables. */
 
 import type { AclToken } from '../../../shared/model/acl.ts';
 import type { Steps } from '../../../shared/steps.ts';
@@ -42,7 +42,7 @@ export const loggedIn = logCommand('acl-login', 2, (change, { token }: { token: 
   setLoginToken(change, token),
 );
 
-/** Creates or replaces all of them, or none. Answers with the last. */
+/** Creates or replaces the objects atomically. The command's result is the last object. */
 export function setObjects<T extends AclTable>(
   table: T,
   ...objects: Unindexed<AclObjects[T]>[]

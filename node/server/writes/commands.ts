@@ -1,4 +1,4 @@
-/** The commands of the replicated log: how a kind of them is made, and their form as bytes. */
+/** Defines and encodes the commands of the Raft log. */
 
 import { Packr } from 'msgpackr';
 import { refused } from '../../../shared/errors.ts';
@@ -18,8 +18,8 @@ export interface Command<Result = unknown> {
 }
 
 /**
- * Version of the encoding, the first byte of every command. A server refuses to go on when it meets one that is
- * newer than its own: skipping a command that others apply would corrupt the state.
+ * The encoding version, the first byte of every command. A server stops on a newer version, because skipping
+ * a command that others apply would corrupt its state.
  */
 export const COMMAND_VERSION = 1;
 
@@ -29,7 +29,10 @@ const AUTO_INT64: object = { int64AsType: 'auto' };
 const packr = new Packr({ useRecords: false, ...AUTO_INT64 });
 
 const POOL_BYTES = 64 * 1024;
-/** A buffer of its own costs more than all that is written into it, and Node's pool is shared with what soon goes. */
+/**
+ * A dedicated buffer pool: allocating per command is expensive, and Node's pool is shared with short-lived
+ * buffers.
+ */
 let pool = Buffer.allocUnsafeSlow(POOL_BYTES);
 let pooledBytes = 0;
 
@@ -52,7 +55,7 @@ function unusedBytes(length: number): Buffer {
   return pool.subarray(pooledBytes - length, pooledBytes);
 }
 
-/** @throws Error when the bytes come from a newer version or are no command: the log can't be applied */
+/** @throws Error if the command is malformed or from a newer version, so that the log cannot be applied */
 export function decodeCommand(bytes: Uint8Array): Command {
   const version = bytes[0];
   if (version !== COMMAND_VERSION)
@@ -67,7 +70,7 @@ export function decodeCommand(bytes: Uint8Array): Command {
   return command as Command;
 }
 
-/** What `apply` returns for a command that the state refuses. Plain data, the same on every server. */
+/** The result of `apply` for a rejected command. Plain data, identical on every server. */
 export interface Refused {
   readonly refused: string;
 }
@@ -76,28 +79,32 @@ export function isRefused(applied: unknown): applied is Refused {
   return typeof applied === 'object' && applied !== null && 'refused' in applied;
 }
 
-/** What the caller is told. @throws ConsulError for what the state has refused */
+/**
+ * Unwraps the result of `apply`.
+ *
+ * @throws ConsulError if the command was rejected
+ */
 export function resultOf(applied: unknown): unknown {
   if (isRefused(applied)) throw refused(applied.refused);
   return applied;
 }
 
-/** A kind of command. Called with its fields it gives the command to log. */
+/** A command type. Calling it with its fields builds a command. */
 export interface LogCommand<Fields, Result> {
   (fields: Fields): Command<Result>;
   readonly type: string;
   /** The protocol level that introduced the command. The leader does not log it below that level. */
   readonly level: ProtocolLevel;
   /**
-   * What it does on every server. Pure: nothing but the fields, the index and the state decides.
+   * Applies the command. Must depend only on the fields, the index and the state.
    *
-   * @param index of the entry in the log
-   * @returns steps when it takes long: others run in between, and see nothing of it before the last one
+   * @param index the entry's log index
+   * @returns the result or, for a long command, steps whose changes are invisible until the last one
    */
   run(store: Store, fields: Fields, index: number): Result | Steps<Result>;
 }
 
-/** Of unknown fields: those in the log are what this program has put in, and the log checks its records. */
+/** A type-erased command. Its fields are trusted, since servers write them and the log is checksummed. */
 export type AnyLogCommand = LogCommand<never, unknown>;
 
 export function storeCommand<Fields extends object, Result>(
@@ -108,15 +115,15 @@ export function storeCommand<Fields extends object, Result>(
   return Object.assign((fields: Fields): Command<Result> => ({ type, ...fields }), { type, level, run });
 }
 
-/** The proposer's wall clock, and the accessor of who asked for the command: see `WritePath.propose`. */
+/** The proposer's wall clock and the caller's accessor ID; see `WritePath.propose`. */
 export interface Stamp {
   readonly nowMs?: number;
   readonly by?: string;
 }
 
 /**
- * @param apply may refuse, or fail, at any point: what it has changed is undone then
- * @param isLong whether its steps would hold up others
+ * @param apply may throw at any point, which rolls its changes back
+ * @param isLong whether the command must be applied incrementally to avoid blocking the event loop
  */
 export function logCommand<Fields extends object, Result>(
   type: string,

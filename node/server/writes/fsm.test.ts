@@ -1,4 +1,7 @@
-/** What must hold for every history: servers agree, snapshots are complete, no change is missed, no index falls. */
+/**
+ * Properties of every command history: servers agree, snapshots are complete, no change is missed and no
+ * index decreases.
+ */
 
 import { Packr } from 'msgpackr';
 import { describe, expect, it } from 'vitest';
@@ -145,7 +148,7 @@ const QUESTIONS: readonly Question[] = [
   ...['n1', 'n2'].map((node) => question(floatingOnNode, { node })),
 ];
 
-/** One random command, with the mix and the small world that make things collide. */
+/** Applies one random command from a small key space, so that conflicts are frequent. */
 function step(harness: Harness): void {
   const { random } = harness.env;
   const pick = <T>(items: readonly T[]): T => items[randomInt(random, items.length)] as T;
@@ -255,7 +258,7 @@ function randomRegistration(random: SeededRandom) {
   });
 }
 
-/** What `step` may place: services that direct registrations use as well, one of them with a sidecar. */
+/** A random floating service, with IDs shared with direct registrations and sometimes a sidecar. */
 function randomFloating(random: SeededRandom): FloatingRegistration {
   const pick = <T>(items: readonly T[]): T => items[randomInt(random, items.length)] as T;
   const id = pick(['s1', 's2', 'S1']);
@@ -392,7 +395,7 @@ describe('random histories', { tags: 'long' }, () => {
         }
         for (const stop of stops) stop();
         if (i % 20 === 0) {
-          // Another server, which has kept no answers, gives the same ones.
+          // A server with an empty cache must return the same results.
           const other = new Harness(seed);
           await other.machine.restore(streamOf(await harness.snapshot()));
           expect(answersOf(other)).toEqual(now);
@@ -403,7 +406,7 @@ describe('random histories', { tags: 'long' }, () => {
   );
 
   it.each([11, 12, 13, 14])(
-    'a restored snapshot has the same answers and goes on the same: seed %i',
+    'a restored snapshot returns the same results and evolves identically: seed %i',
     async (seed) => {
       const harness = new Harness(seed);
       for (let i = 0; i < 500; i++) step(harness);
@@ -424,7 +427,7 @@ describe('random histories', { tags: 'long' }, () => {
   );
 
   it.each([21, 22])(
-    'two machines fed the same log return the same and are equal to the byte: seed %i',
+    'two state machines with the same log have identical results and snapshots: seed %i',
     async (seed) => {
       const harness = new Harness(seed);
       for (let i = 0; i < 300; i++) step(harness);
@@ -450,7 +453,7 @@ describe('random histories', { tags: 'long' }, () => {
 });
 
 describe('snapshots', () => {
-  it('show the state of when they were taken while later commands are applied', async () => {
+  it('are unaffected by later commands', async () => {
     const harness = new Harness(3);
     for (let i = 0; i < 100; i++) step(harness);
     const expected = await harness.snapshot();
@@ -466,7 +469,7 @@ describe('snapshots', () => {
     expect(await harness.snapshot()).not.toEqual(expected);
   });
 
-  it('come in pieces of at most 1 MiB, values larger than that included', async () => {
+  it('have chunks of at most 1 MiB, even with larger values', async () => {
     const harness = new Harness();
     harness.write(kvApply, kvWrite('set', 'big', 'x'.repeat(3 << 20)));
     const sizes: number[] = [];
@@ -478,7 +481,7 @@ describe('snapshots', () => {
     expect(restored.value(kvGet, { key: 'big' })).toEqual(harness.value(kvGet, { key: 'big' }));
   });
 
-  it('replace everything and wake everyone', async () => {
+  it('replace the whole state and wake all watchers', async () => {
     const harness = new Harness();
     harness.write(kvApply, kvWrite('set', 'old', 'x'));
     const old = harness.read(kvGet, { key: 'old' });
@@ -510,7 +513,7 @@ describe('snapshots', () => {
       'has a table "wonders" that this server doesn\'t know',
     ],
     ['half a frame', Buffer.from([0, 0, 0]), 'ends within a frame'],
-  ])('refuse %s and leave the state as it was', async (_, bytes, problem) => {
+  ])('reject %s and leave the state unchanged', async (_, bytes, problem) => {
     const harness = new Harness();
     harness.write(kvApply, kvWrite('set', 'k', 'v'));
     const before = await harness.snapshot();
@@ -518,7 +521,7 @@ describe('snapshots', () => {
     expect(await harness.snapshot()).toEqual(before);
   });
 
-  it('refuse one that is cut off, wherever', async () => {
+  it('are rejected if truncated at any offset', async () => {
     const harness = new Harness(5);
     for (let i = 0; i < 60; i++) step(harness);
     const bytes = await harness.snapshot();
@@ -547,11 +550,11 @@ describe('commands that this server does not know', () => {
   });
 });
 
-it('a command that fails halfway is undone, and its caller told, on every server alike', async () => {
+it('a command that fails halfway is rolled back and returns an error, identically on every server', async () => {
   const harness = new Harness(7);
   for (let i = 0; i < 50; i++) step(harness);
   const before = await harness.snapshot();
-  // What no release logs: the node is sound, its service is not.
+  // No release logs such a command: the node is valid and the service is not.
   const { Service: _, ...request } = registration('half', {});
   const broken = encodeCommand({ type: 'register', request: { ...request, Service: { Service: 7 } } });
   const applied = harness.machine.apply(broken, 1000 as LogIndex, 1 as Term);

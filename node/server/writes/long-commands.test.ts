@@ -34,7 +34,7 @@ import { type Command, decodeCommand } from './commands.ts';
 
 const MANY = 300;
 
-/** A node with many instances, and a session of it with many locks. The same each time. */
+/** Builds a deterministic state: a node with many instances and a session with many locks. */
 function filled(): { harness: Harness; session: string } {
   const harness = new Harness();
   const instance = (i: number) => ({
@@ -80,7 +80,7 @@ describe.each<
     (change, _, { request }) => register(change, request as RegisterRequest),
   ],
 ])('%s', (_, write, inPlace) => {
-  it('is seen by nobody before it is complete, and then wakes who waits', async () => {
+  it('is invisible until complete, and then wakes blocking queries', async () => {
     const [one, other] = [filled(), filled()];
     write(one.harness, one.session);
     const { harness } = other;
@@ -103,7 +103,7 @@ describe.each<
     expect(await harness.snapshot()).toEqual(await one.harness.snapshot());
   });
 
-  it('does the same as without steps', async () => {
+  it('has the same effect as a synchronous apply', async () => {
     const [one, other] = [filled(), filled()];
     write(one.harness, one.session);
     const { env, store } = other.harness;
@@ -115,7 +115,7 @@ describe.each<
   });
 });
 
-/** More than what is touched at once. */
+/** Above the threshold for incremental apply of touched records. */
 const MANY_SHOWN = 2100;
 const ID = 'aaaaaaaa-0000-0000-0000-000000000001';
 
@@ -167,7 +167,7 @@ it.each<[string, (harness: Harness) => unknown, (change: Change, command: Comman
     (harness) => harness.apply(deleteObjects('acl-auth-methods', 'jwt')),
     (change) => deleteAclObject(change, 'acl-auth-methods', 'jwt'),
   ],
-])('%s comes in steps and does the same as without', async (_, write, inPlace) => {
+])('%s is applied incrementally, with the same effect', async (_, write, inPlace) => {
   const [one, other] = [crowded(), crowded()];
   write(one);
   const command = one.log.at(-1) as Uint8Array;
@@ -184,7 +184,7 @@ it.each<[string, (harness: Harness) => unknown, (change: Change, command: Comman
   expect((await third.snapshot()).equals(after)).toBe(true);
 });
 
-it('a transaction that reads much and fails leaves nothing', async () => {
+it('a large transaction that fails is rolled back', async () => {
   const { harness } = filled();
   const before = await harness.snapshot();
   const ops = [txnKv('delete-tree', 'lock/1'), txnKv('get-tree', 'lock/'), txnKv('get', 'none')];

@@ -1,4 +1,7 @@
-/** Writes that are sent again: applied once, answered the same, within bounds, and the same on every server. */
+/**
+ * Retried writes are applied once and return the same result, with bounded memory and identically on every
+ * server.
+ */
 
 import { deflateRawSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
@@ -43,7 +46,11 @@ function open(harness: Harness): string {
   return harness.write(writeSessionOpen, {});
 }
 
-/** Logs a command under an ID, as a leader does. @throws ConsulError */
+/**
+ * Applies a command with a request ID, as a leader does.
+ *
+ * @throws ConsulError
+ */
 function once(harness: Harness, id: RequestId, command: Command, nowMs = NOW): unknown {
   return checkApplied(harness.apply(onceCommand(command, id, nowMs)));
 }
@@ -61,24 +68,24 @@ function refusalOf(act: () => unknown): string {
 const modifyIndex = (harness: Harness, key: string) => harness.value(kvGet, { key })[0]?.ModifyIndex;
 
 describe('a write with a request ID', () => {
-  test('is applied once and answered twice', () => {
+  test('is applied once and returns the same result on retry', () => {
     const harness = new Harness(1);
     const session = open(harness);
     const first = { session, sequence: 1, settledBelow: 1 };
     expect(once(harness, first, cas('counter', 0))).toBe(true);
     const index = modifyIndex(harness, 'counter');
-    // Applied again, the check would fail.
+    // If it were applied again, the CAS would fail.
     expect(once(harness, first, cas('counter', 0))).toBe(true);
     expect(modifyIndex(harness, 'counter')).toBe(index);
     expect(recalled(harness.store, first)).toEqual({ applied: true });
-    // What was refused stays refused, whatever has changed since.
+    // A failed write keeps its result despite later changes.
     const second = { ...first, sequence: 2 };
     expect(once(harness, second, cas('counter', 7))).toBe(false);
     harness.write(kvApply, kvWrite('delete', 'counter'));
     expect(once(harness, second, cas('counter', 0))).toBe(false);
   });
 
-  test('gets results of every kind again, also after a snapshot', async () => {
+  test('replays results of every type, also after a snapshot', async () => {
     const harness = new Harness(1);
     const session = open(harness);
     const commands: Command[] = [
@@ -96,7 +103,7 @@ describe('a write with a request ID', () => {
       expect(ids.map((id) => recalled(store, id))).toEqual(firsts.map((applied) => ({ applied })));
   });
 
-  test('is refused when it was settled, when its session is unknown, when its result was too long', () => {
+  test('is rejected if it was acknowledged, its session is unknown or its result was too large', () => {
     const harness = new Harness(1);
     const session = open(harness);
     once(harness, { session, sequence: 5, settledBelow: 4 }, set('a'));
@@ -126,8 +133,8 @@ describe('a write with a request ID', () => {
   });
 });
 
-describe('what is remembered', () => {
-  test('shrinks as the session settles', () => {
+describe('the result store', () => {
+  test('shrinks as writes are acknowledged', () => {
     const harness = new Harness(1);
     const session = open(harness);
     for (let sequence = 1; sequence <= 10_000; sequence++)
@@ -140,7 +147,7 @@ describe('what is remembered', () => {
     });
   });
 
-  test('is bounded by number and bytes, and what was forgotten is never applied', () => {
+  test('is bounded by count and bytes, and evicted writes are never reapplied', () => {
     const harness = new Harness(1);
     const session = open(harness);
     for (let sequence = 1; sequence <= MAX_REMEMBERED_WRITES + 10; sequence++)
@@ -163,7 +170,7 @@ describe('what is remembered', () => {
     expect(count).toBeLessThan(20);
   });
 
-  test('goes with sessions that are idle, or too many', () => {
+  test('evicts idle and excess sessions', () => {
     const harness = new Harness(1);
     const ids = Array.from({ length: MAX_WRITE_SESSIONS + 1 }, (_, i) => i.toString(16).padStart(16, '0'));
     for (const id of ids.slice(0, -1)) harness.apply(opened({ id, nowMs: NOW }));
@@ -179,7 +186,7 @@ describe('what is remembered', () => {
     expect(rememberedWrites.size).toBe(0);
   });
 
-  test('survives a snapshot that a user restores: it belongs to the cluster', async () => {
+  test('survives a snapshot restore', async () => {
     const harness = new Harness(1);
     const old = open(harness);
     const archive = await harness.snapshot();
@@ -202,11 +209,11 @@ interface Sent {
 }
 
 /**
- * Gateways that number their writes and a network that delays, repeats and reorders them. Every write adds one to a
- * counter that nothing but its log entries knows, so that a second effect would show.
+ * Simulates gateways with request IDs on a network that delays, duplicates and reorders. Each write
+ * increments a counter, so a duplicate apply would be visible.
  */
 test.each([1, 2, 3, 4, 5, 6])(
-  'seed %i: whatever the network does, each write has one effect and one result',
+  'seed %i: each write has one effect and one result despite network faults',
   { tags: 'long' },
   async (seed) => {
     const harness = new Harness(seed);
@@ -236,7 +243,7 @@ test.each([1, 2, 3, 4, 5, 6])(
         network.push(pick([...gateway.open]));
       } else if (network.length > 0) {
         const sent = pick(network);
-        // Some stay in the network after they have arrived: they will arrive again.
+        // Some messages stay in the network and are delivered again.
         if (randomInt(random, 3) > 0) network.splice(network.indexOf(sent), 1);
         const isOpen = gateways.some((one) => one.open.has(sent));
         const before = modifyIndex(harness, sent.key);
@@ -250,7 +257,7 @@ test.each([1, 2, 3, 4, 5, 6])(
           expect(effects.has(sent.key)).toBe(false);
           effects.set(sent.key, after ?? fail());
         }
-        // As long as the gateway may ask, the answer is known.
+        // The result must be available as long as the gateway may retry.
         if (isOpen) expect(outcome).toBe('done');
         if (isOpen && randomInt(random, 2) === 0) for (const one of gateways) one.open.delete(sent);
       }

@@ -1,4 +1,4 @@
-/** Writes that carry a request ID: applied once however often they are logged. */
+/** Idempotent writes: a command with a request ID is applied once, however often it is logged. */
 
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
 import {
@@ -14,15 +14,15 @@ import type { Store } from '../../state/store.ts';
 import { recallWrite, rememberWrite, type WriteMemory } from '../../state/write-sessions.ts';
 import type { Command } from './commands.ts';
 
-/** In a command: session, sequence number, settled below, the proposer's clock. */
+/** The request ID as stored in a command, with the proposer's clock. */
 export type OnceField = readonly [session: string, sequence: number, settledBelow: number, nowMs: number];
 
-/** What `apply` returns for a command that was neither applied now nor has a known result. Plain data. */
+/** The result of `apply` for a command that was skipped and has no stored result. Plain data. */
 interface NotAgain {
   readonly notAgain: Exclude<WriteMemory['kind'], 'new' | 'known'>;
 }
 
-/** @throws ConsulError 400 when the text is no request ID */
+/** @throws ConsulError 400 if the request ID is malformed */
 export function requestIdOf(text: string): RequestId {
   const id = parseRequestId(text);
   if (id === undefined)
@@ -38,10 +38,10 @@ export function onceCommand(command: Command, id: RequestId, nowMs: number): Com
 }
 
 /**
- * Applies a command with an `once` field unless that was done already.
+ * Applies a command with a `once` field, unless it was applied before.
  *
  * @param apply applies the command itself
- * @returns the command's result, of now or of the first time, or `NotAgain`
+ * @returns the new or stored result, or `NotAgain`
  */
 export function* applyOnce(
   store: Store,
@@ -49,7 +49,7 @@ export function* applyOnce(
   index: number,
   apply: () => Steps<unknown>,
 ): Steps<unknown> {
-  // The field is what `onceCommand` put in: this program's own data, read back from a log that checks its records.
+  // The cast is safe: `onceCommand` wrote the field, and the log is checksummed.
   const [session, sequence, settledBelow, nowMs] = command.once as OnceField;
   const id = { session, sequence, settledBelow };
   const memory = recallWrite(store.tables, id);
@@ -60,7 +60,12 @@ export function* applyOnce(
   return result;
 }
 
-/** What the leader knows before it logs anything. @returns undefined: not applied yet @throws ConsulError 409 */
+/**
+ * Looks up a stored result before proposing.
+ *
+ * @returns undefined if the write has not been applied
+ * @throws ConsulError 409
+ */
 export function recalled(store: Store, id: RequestId): { readonly applied: unknown } | undefined {
   const memory = recallWrite(store.tables, id);
   if (memory.kind === 'new') return undefined;

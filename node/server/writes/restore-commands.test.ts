@@ -39,7 +39,7 @@ function upload(harness: Harness, id: string, parts: readonly Buffer[]): unknown
 }
 
 describe('a restore through the log', () => {
-  test('changes nothing until it is finished, and then everything at once', async () => {
+  test('takes effect atomically when it finishes', async () => {
     const { bytes, index } = await saved(3);
     const parts = pieces(bytes, 40);
     expect(parts.length).toBeGreaterThan(3);
@@ -55,7 +55,7 @@ describe('a restore through the log', () => {
     expect(restoredAt).toBe(harness.index + harness.store.indexOffset);
   });
 
-  test('keeps the indexes of records, and lets no watcher see time go back', async () => {
+  test('preserves record indexes and never lowers a response index', async () => {
     const { bytes, index } = await saved(2);
     const harness = new Harness();
     for (let i = 0; i < 50; i++) put(harness, 'k0', `mine ${i}`);
@@ -93,7 +93,7 @@ describe('a restore through the log', () => {
     expect(again.read(kvGet, { key: 'k7' }).index).toBeGreaterThan(index);
   });
 
-  test('goes on from a snapshot of Raft that was taken in the middle', async () => {
+  test('resumes from a Raft snapshot taken midway', async () => {
     const { bytes, index } = await saved(4);
     const parts = pieces(bytes, 30);
     const half = Math.floor(parts.length / 2);
@@ -102,7 +102,7 @@ describe('a restore through the log', () => {
       put(harness, 'mine', '1');
       upload(harness, 'r', parts.slice(0, half));
     }
-    // The other has got some pieces already: they must not count twice.
+    // The other server already has some chunks, which must not be counted twice.
     await other.machine.restore(streamOf(await one.snapshot()));
     const early = encodeCommand(restorePiece({ id: 'r', sequence: half + 1, bytes: parts[half] as Buffer }));
     const steps = other.machine.apply(early, other.index as LogIndex, 1 as Term) as Steps<unknown>;
@@ -186,7 +186,7 @@ describe('a restore through the log', () => {
       ],
       'state snapshot: its index is out of range',
     ],
-  ])('%s: the state stays, and a new restore works', async (_, commandsOf, refusal) => {
+  ])('%s: the state is unchanged, and a new restore works', async (_, commandsOf, refusal) => {
     const { bytes, index } = await saved(3);
     const harness = new Harness();
     put(harness, 'mine', '1');
@@ -198,7 +198,7 @@ describe('a restore through the log', () => {
     expect(texts(harness)).toHaveLength(3);
   });
 
-  test('an abort by another name changes nothing', async () => {
+  test('an abort with another ID is ignored', async () => {
     const { bytes, index } = await saved(1);
     const harness = new Harness();
     upload(harness, 'r', [bytes]);

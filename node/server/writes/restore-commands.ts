@@ -1,10 +1,10 @@
-/** The log commands by which a user's snapshot replaces the state. */
+/** The log commands that restore a user's snapshot. */
 
 import type { Steps } from '../../../shared/steps.ts';
 import { record } from '../../state/history.ts';
 import { type Stamp, storeCommand } from './commands.ts';
 
-/** Ends whatever restore was under way. `id`: UUID chosen by the leader. */
+/** Discards any restore in progress. `id` is a UUID chosen by the leader. */
 export const beginRestore = storeCommand('restore-begin', 2, (store, { id }: { id: string }): true => {
   store.beginRestore(id);
   return true;
@@ -23,7 +23,9 @@ export const restorePiece = storeCommand(
   },
 );
 
-/** Replaces the state. `snapshotIndex`: what the snapshot says of itself. @returns the change index of that */
+/**
+ * Replaces the state and returns the index of that change. `snapshotIndex` comes from the archive's metadata.
+ */
 export const finishRestore = storeCommand(
   'restore-finish',
   2,
@@ -40,7 +42,7 @@ export const finishRestore = storeCommand(
   },
 );
 
-/** Forgets the pieces, unless another restore has begun. */
+/** Discards the chunks, unless another restore has started. */
 export const abortRestore = storeCommand('restore-abort', 2, (store, { id }: { id: string }): true => {
   store.abortRestore(id);
   return true;
