@@ -1,4 +1,7 @@
-/** What gossip would tell: who is alive, as each agent comes to know it, from an oracle that sees the links. */
+/**
+ * A stand-in for gossip: an oracle that derives membership from the link state and propagates it with a
+ * delay.
+ */
 
 import type { GossipEvent, GossipMember, GossipPool, MemberStatus } from '../../../node/gossip/types.ts';
 import { type Random, randomInt } from '../../../shared/env.ts';
@@ -7,7 +10,7 @@ import type { Host } from './host.ts';
 import type { Links } from './links.ts';
 
 const CHECK_MS = 500;
-/** An agent that most others can't reach for so long is declared failed. */
+/** An agent that most others cannot reach for this long is declared failed. */
 const SUSPICION_MS = 2000;
 const SPREAD_MS = 400;
 
@@ -30,7 +33,10 @@ const EVENTS: Partial<Record<MemberStatus, 'member-join' | 'member-leave' | 'mem
   failed: 'member-failed',
 };
 
-/** Invariant: one view per living agent; a view changes only by what reaches its agent, in the order of happening. */
+/**
+ * Invariant: each running agent has one view, which changes only through updates that reach the agent, in
+ * order.
+ */
 export class PoolOracle {
   readonly #clock: SimulatedClock;
   readonly #links: Links;
@@ -127,7 +133,7 @@ export class PoolOracle {
     for (const view of this.#views.values()) this.#spread(view, member, known.host);
   }
 
-  /** Reaches the agent after a while, and only once there is a way to it. */
+  /** Delivers an update after a random delay, once the agent is reachable. */
   #spread(view: View, member: GossipMember, subject: Host): void {
     const delayMs = view.host === subject ? 0 : 1 + randomInt(this.#random, SPREAD_MS);
     this.#clock.setTimer(delayMs, () => {
@@ -137,7 +143,7 @@ export class PoolOracle {
         return;
       }
       view.host.run(view.life, () => {
-        // Something newer may have come by another way.
+        // Use the latest status, because a newer update may have overtaken this one.
         const newest = this.#known.get(member.name)?.member ?? member;
         const before = view.members.get(member.name);
         view.members.set(member.name, newest);

@@ -1,4 +1,4 @@
-/** TCP between simulated machines: what the RPC code knows as sockets, over the links of the world. */
+/** Simulated TCP sockets for the RPC layer. */
 
 import { EventEmitter } from 'node:events';
 import type { AcceptedSocket, RpcNetwork } from '../../../node/rpc/network.ts';
@@ -7,7 +7,7 @@ import { KIND } from '../../../shared/wire/frames.ts';
 import type { Host } from './host.ts';
 import { type Links, RETRANSMIT_MS } from './links.ts';
 
-/** A sender is asked to pause when so much of what it wrote has not arrived. */
+/** A socket signals backpressure at this many undelivered bytes. */
 const HIGH_WATER_BYTES = 64 * 1024;
 
 interface Listener {
@@ -15,7 +15,7 @@ interface Listener {
   readonly accept: (socket: AcceptedSocket) => void;
 }
 
-/** All machines by address, and who listens where. */
+/** Tracks the hosts, listeners and open sockets. */
 export class SocketNetwork {
   readonly clock: SimulatedClock;
   readonly links: Links;
@@ -36,7 +36,7 @@ export class SocketNetwork {
     return this.#hosts.get(ip);
   }
 
-  /** The network as the current life of the host sees it. */
+  /** Creates the network interface for a host's current process. */
   of(host: Host): RpcNetwork {
     const { life } = host;
     return {
@@ -54,12 +54,12 @@ export class SocketNetwork {
     };
   }
 
-  /** The process of this host has ended: its kernel ends its connections, unless the power is gone. */
+  /** Closes the connections of an exited process. Peers are notified unless the machine has lost power. */
   ended(host: Host): void {
     for (const socket of [...this.#open]) if (socket.host === host) socket.vanish();
   }
 
-  /** The host runs again: it does not know the connections of its former life. */
+  /** After a restart, resets the connections of the previous process. */
   restarted(host: Host): void {
     for (const socket of [...this.#open])
       if (socket.host !== host && socket.far?.host === host && socket.far.isGone) socket.reset();
@@ -78,7 +78,7 @@ export class SocketNetwork {
     const attempt = () => {
       if (near.destroyed || life !== host.life) return;
       const target = this.#hosts.get(ip);
-      // Nothing comes back: the dialler is left to its own time limit.
+      // The SYN is dropped, so only the client's own timeout ends the attempt.
       if (target === undefined || !target.hasPower || !this.links.isWhole(host.ip, ip)) {
         this.clock.setTimer(5 * RETRANSMIT_MS, attempt);
         return;
@@ -101,10 +101,10 @@ export class SocketNetwork {
 }
 
 /**
- * One end of a connection. Messages, which are Raft's and each a write of its own, the weather may lose, repeat and
- * reorder; everything else arrives whole and in order, if late.
+ * One end of a connection. Raft messages, one per write, can be lost, duplicated and reordered. All other
+ * data arrives intact and in order, possibly late.
  *
- * Invariant: `#arrived` is what came while nobody listened; `#outgoing` is in the order of writing.
+ * Invariant: `#arrived` holds data not yet emitted to a listener, and `#outgoing` is in write order.
  */
 class SimulatedSocket extends EventEmitter implements AcceptedSocket {
   readonly host: Host;
@@ -112,7 +112,7 @@ class SimulatedSocket extends EventEmitter implements AcceptedSocket {
   far: SimulatedSocket | undefined;
   destroyed = false;
   writableLength = 0;
-  /** Its process ended without a word. */
+  /** The owning process exited without closing the socket. */
   isGone = false;
   readonly #network: SocketNetwork;
   readonly #life: number;
@@ -132,7 +132,7 @@ class SimulatedSocket extends EventEmitter implements AcceptedSocket {
     network.opened(this);
   }
 
-  /** The other end is there: what was written before goes out. */
+  /** Completes the connection and sends the buffered writes. */
   connected(far: SimulatedSocket): void {
     this.far = far;
     this.#sendNext();
@@ -176,14 +176,14 @@ class SimulatedSocket extends EventEmitter implements AcceptedSocket {
     this.destroy();
   }
 
-  /** The process closes the connection; the other end hears of it as far as the network lets it. */
+  /** Closes the connection. The peer is notified when the network allows. */
   destroy(): void {
     if (this.destroyed) return;
     this.#end();
     this.#sendInOrder(undefined);
   }
 
-  /** The other end answered that it knows no such connection. */
+  /** Simulates an RST from the peer. */
   reset(): void {
     this.fail(Object.assign(new Error('reset'), { code: 'ECONNRESET' }));
   }
@@ -197,7 +197,7 @@ class SimulatedSocket extends EventEmitter implements AcceptedSocket {
     });
   }
 
-  /** The process has ended. With power its kernel says so; without, the other end is left in the dark. */
+  /** Called when the process exits. The peer sees a close only if the machine still has power. */
   vanish(): void {
     if (this.isGone || this.destroyed) return;
     this.isGone = true;

@@ -1,10 +1,10 @@
-/** How far the servers of a simulated cluster are, and whether that is the same everywhere. */
+/** Inspects the replication progress of simulated servers. */
 
 import { coreOf } from '../../../node/raft/testing/cluster.ts';
 import type { RaftNode } from '../../../node/raft/types.ts';
 import type { ServerAgent } from './agents.ts';
 
-/** Every server that the leader counts as a member has applied all that the leader has. */
+/** Whether every member has applied the leader's entire log. */
 export function haveCaughtUp(servers: readonly ServerAgent[]): boolean {
   const leader = servers.find(({ isLeader }) => isLeader)?.node?.status();
   if (leader === undefined || leader.appliedIndex < leader.lastLogIndex) return false;
@@ -14,7 +14,7 @@ export function haveCaughtUp(servers: readonly ServerAgent[]): boolean {
   });
 }
 
-/** For the message of a cluster that does not get on. */
+/** Describes all servers for a liveness failure message. */
 export function describeServers(servers: readonly ServerAgent[]): string {
   return servers
     .map(({ host, node }) => {

@@ -1,4 +1,4 @@
-/** What is looked at when a history is over: the operations, the watchers, the locks, and the servers' states. */
+/** The checks on a run's operations, watches, locks and server states. */
 
 import { createHash } from 'node:crypto';
 import type { StateMachine } from '../../../node/raft/types.ts';
@@ -10,10 +10,13 @@ import { Violation } from '../raft-invariants.ts';
 import type { ServerAgent } from './agents.ts';
 import type { Watcher } from './watchers.ts';
 
-/** Beyond that the search of one key gives up; such a key counts as undecided. */
+/** The search budget per key. A key that exceeds it counts as undecided. */
 const MAX_CHECK_STEPS = 300_000;
 
-/** @returns how many keys could not be decided @throws Violation */
+/**
+ * @returns the number of undecided keys
+ * @throws Violation
+ */
 export function judgeOperations(operations: readonly KvOperation[]): number {
   const model = kvModel();
   let undecided = 0;
@@ -41,7 +44,7 @@ export function judgeLocks(holds: readonly Hold[]): void {
 
 /** Servers that have applied the same log up to the same entry must be in the same state. */
 export class StateComparison {
-  /** index → who was first seen there, and in what state. */
+  /** The first server observed at each index, with its state hash. */
   readonly #seen = new Map<number, { readonly server: string; readonly hash: string }>();
   #compared = 0;
 
@@ -49,7 +52,11 @@ export class StateComparison {
     return this.#compared;
   }
 
-  /** Looks at the servers as they are now. @throws Violation */
+  /**
+   * Compares the servers' current states.
+   *
+   * @throws Violation
+   */
   async look(servers: readonly ServerAgent[]): Promise<void> {
     const standing = servers.filter(({ appliedIndex, machine }) => machine !== undefined && appliedIndex > 0);
     for (const ofIndex of Map.groupBy(standing, ({ appliedIndex }) => appliedIndex).values()) {

@@ -1,4 +1,4 @@
-/** A watcher: blocking queries over a prefix, one after the other, and what it is told. */
+/** A client that watches a KV prefix with blocking queries and records the responses. */
 
 import { headerOf } from '../../../gateway/http/message.ts';
 import { sleep } from '../../../shared/env.ts';
@@ -9,15 +9,14 @@ import type { Access, HttpAnswer } from './gateways.ts';
 export interface Watcher {
   readonly name: string;
   readonly events: readonly WatchEvent[];
-  /** Ends after the answer that it waits for. */
+  /** Stops after the pending response. */
   stop(): void;
 }
 
-/** Longer than the end of a history: a wake-up that is lost must not be made good by the time being over. */
+/** Longer than the final phase of a run, so that a timeout cannot mask a lost wake-up. */
 const WAIT_MS = 20_000;
 const PAUSE_MS = 100;
 
-/** @param prefix of all the keys that it watches */
 export function startWatcher(name: string, access: Access, prefix: string, recorder: Recorder): Watcher {
   const events: WatchEvent[] = [];
   let isStopped = false;
@@ -33,11 +32,11 @@ export function startWatcher(name: string, access: Access, prefix: string, recor
         await sleep(recorder.clock, PAUSE_MS);
         continue;
       }
-      // The time to wait was over: nothing new.
+      // The blocking query timed out.
       if (event.index === index) continue;
       recorder.trace(`${name} is told index ${event.index}: ${JSON.stringify(event.view)}`);
       events.push(event);
-      // What the manual tells clients to do when an index goes back: begin anew.
+      // As the API documentation advises, reset an index that goes backwards.
       index = event.index < index ? 0 : event.index;
     }
   };

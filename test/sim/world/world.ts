@@ -1,4 +1,4 @@
-/** A whole cluster in one process, to which everything happens that may: one seed, one history. */
+/** Simulates a whole cluster under random faults in one process. The seed determines the history. */
 
 import { isDeepStrictEqual } from 'node:util';
 import { type Random, randomInt, sleep } from '../../../shared/env.ts';
@@ -30,11 +30,11 @@ import { startWatcher, viewOf, type Watcher } from './watchers.ts';
 
 export interface WorldOptions {
   readonly seed: number;
-  /** Simulated time with faults. Default 8 s, some thirty election times. */
+  /** The simulated duration of the fault phase. Default: 8 s, about thirty election timeouts. */
   readonly chaosMs?: number;
-  /** Instead of those that follow from the seed. */
+  /** Overrides the fault schedule derived from the seed. */
   readonly faults?: readonly Fault[];
-  /** Of each client, at most. */
+  /** The maximum number of operations per client. */
   readonly operations?: number;
   readonly trace?: ((line: string) => void) | undefined;
   /** Whether the agents' logs are part of the trace. */
@@ -55,18 +55,18 @@ export interface WorldResult {
 
 export const DEFAULT_CHAOS_MS = 8000;
 export const DEFAULT_OPERATIONS = 120;
-/** Until a new cluster has a leader that answers. */
+/** The time limit for a new cluster to accept its first write. */
 const BEGIN_MS = 20_000;
 /**
- * Once faults are over: until everything is written that clients still ask for, every server has applied it, and every
- * watcher was told. The longest waits in the product are the 9 s after which a silent connection is given up and the
- * 7 s for which a request waits for a leader.
+ * The time limit after the faults end for clients to finish, servers to catch up and watchers to converge.
+ * The product's longest waits are the 9 s keepalive timeout and the 7 s for which a request waits for a
+ * leader.
  */
 const RECOVERY_MS = 30_000;
 const COMPARE_EVERY_MS = 250;
-/** Until watchers are told and servers have caught up, when nothing more is written. */
+/** The time limit for watchers and servers to converge after the last write. */
 const SOON_MS = 10_000;
-/** A watcher that has nothing to recover from is told of each change in this time. */
+/** The time limit for a healthy watcher to receive a change. */
 const PROMPTLY_MS = 400;
 const PROMPT_ROUNDS = 4;
 const KEY_LIFE_MS = 1500;
@@ -74,9 +74,9 @@ const WATCHED = 'watched/';
 const MAX_SERVERS = 7;
 
 /**
- * Runs one history and checks it: properties of Raft after every event, what clients saw at its end.
+ * Runs one history. Checks Raft's invariants after every event and the clients' observations at the end.
  *
- * @throws Violation when something did not hold
+ * @throws Violation if a check fails
  */
 export async function runWorld(options: WorldOptions): Promise<WorldResult> {
   const world = new World(options);
@@ -90,7 +90,7 @@ export async function runWorld(options: WorldOptions): Promise<WorldResult> {
   }
 }
 
-/** The faults that follow from a seed. */
+/** The fault schedule for a seed. */
 export function faultsOf({ seed, chaosMs = DEFAULT_CHAOS_MS }: WorldOptions): readonly Fault[] {
   return planFaults(seed, chaosMs, sizesOf(seed));
 }
@@ -255,13 +255,13 @@ class World implements ServerObserver {
     return host;
   }
 
-  /** Waits until the cluster works, and puts there what clients rely on. */
+  /** Waits until the cluster accepts writes, and registers the node for lock sessions. */
   async #setUp(): Promise<void> {
     const body = JSON.stringify({ Node: LOCK_NODE, Address: '10.9.9.9' });
     await this.#succeed(this.#access(0), { method: 'PUT', target: '/v1/catalog/register', body });
   }
 
-  /** Asks again and again. */
+  /** Retries a request until it has one of the given statuses. */
   async #succeed(access: Access, request: HttpRequestText, statuses = [200]): Promise<HttpAnswer> {
     for (;;) {
       const answered = await ask({ clock: this.#clock }, access, request);
@@ -271,7 +271,7 @@ class World implements ServerObserver {
     }
   }
 
-  /** Different ways into the cluster: two in three through a gateway, the others straight to an agent. */
+  /** Routes two thirds of the clients through a gateway and the rest directly to an agent. */
   #access(number: number): Access {
     const gateway = this.#gateways[number % this.#gateways.length];
     if (gateway !== undefined && number % 3 !== 2) return gateway;
@@ -322,7 +322,7 @@ class World implements ServerObserver {
     return work;
   }
 
-  /** Faults are over. Everything must work again, by itself and soon. */
+  /** Verifies that the cluster recovers promptly and without intervention after the faults. */
   async #recover(clients: readonly Promise<unknown>[]): Promise<void> {
     await Promise.all(clients);
     this.#trace('all clients are done');
@@ -349,7 +349,7 @@ class World implements ServerObserver {
       throw new Violation(`liveness: not all have caught up: ${describeServers(this.#servers)}`);
   }
 
-  /** Reads that count: what was acknowledged must be there, and the same everywhere. */
+  /** Records a final read of every key, which exposes lost acknowledged writes. */
   async #readEverything(ways: readonly Access[]): Promise<void> {
     const keys = [...new Set(this.#operations.map(({ key }) => key))];
     for (const [i, key] of keys.entries()) {
@@ -359,20 +359,20 @@ class World implements ServerObserver {
     }
   }
 
-  /** What watchers must know by now. */
+  /** Reads the current state of the watched keys. */
   async #watchedNow(): Promise<WatchView> {
     const target = `/v1/kv/${WATCHED}?recurse&consistent`;
     const answer = await this.#succeed(this.#access(0), { method: 'GET', target }, [200, 404]);
     return answer.status === 404 ? {} : viewOf(answer.text);
   }
 
-  /** @returns whether every watcher knows what there is now */
+  /** @returns a predicate that tests whether every watcher has seen the current state */
   async #areTold(): Promise<() => boolean> {
     const view = await this.#watchedNow();
     return () => this.#watchers.every(({ events }) => isDeepStrictEqual(events.at(-1)?.view, view));
   }
 
-  /** Waits for something that should come about; whoever asked looks himself whether it did. */
+  /** Waits up to `limitMs` for a condition. The caller must check it afterwards. */
   async #come(limitMs: number, condition: () => boolean): Promise<void> {
     for (let waitedMs = 0; !condition() && waitedMs < limitMs; waitedMs += 50) await sleep(this.#clock, 50);
   }
@@ -393,7 +393,7 @@ class World implements ServerObserver {
     }
   }
 
-  /** Moves time on, and checks after every event. */
+  /** Advances time and checks the invariants after every event. */
   async #pass(ms: number): Promise<void> {
     const endMs = this.#clock.monotonicMs() + ms;
     await this.#endOfTurn();
@@ -410,7 +410,7 @@ class World implements ServerObserver {
     this.#clock.advance(Math.max(0, endMs - this.#clock.monotonicMs()));
   }
 
-  /** Lets everything run that the last event has led to, what writes at the end of a turn included. */
+  /** Runs all work that the last event triggered, including end-of-turn flushes. */
   async #endOfTurn(): Promise<void> {
     this.#steps++;
     await new Promise((resolve) => setImmediate(resolve));
