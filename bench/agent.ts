@@ -41,7 +41,7 @@ try {
     groups.push({ name: workload.name, values: await compare(workload, targets, options) });
   }
   if (flags.plot !== undefined)
-    writeChart(flags.plot, { title: 'One agent on one core', unit: 'requests a second', groups });
+    writeChart(flags.plot, { title: 'One agent on one core', unit: 'requests per second', groups });
   console.log(`\nresident memory of the agent: ${Math.round(residentKib(agent.pid) / 1024)} MiB`);
 } finally {
   await agent.stop('SIGKILL');

@@ -104,7 +104,7 @@ export async function measureWatchers(
   options: WatcherOptions,
 ): Promise<void> {
   const watchers = affordableWatchers(options.watchers);
-  if (watchers < options.watchers) options.say(`file descriptors for ${watchers} watchers only`);
+  if (watchers < options.watchers) options.say(`the file descriptor limit allows only ${watchers} watchers`);
   console.log(`\n${watchers} watchers of one service, woken ${options.rounds} times`);
   const agentPids = pool.agents.map((agent) => agent.process.pid);
   let port = 1;
@@ -122,7 +122,7 @@ export async function measureWatchers(
       );
       if (front.isOurs)
         console.log(
-          `${front.name.padEnd(14)} ${own.toFixed(1)} KiB a watcher, agents included ${whole.toFixed(1)}`,
+          `${front.name.padEnd(14)} ${own.toFixed(1)} KiB per watcher, ${whole.toFixed(1)} including agents`,
         );
       for (let round = 1; round <= options.rounds; round++) {
         const { woken, errors, tookMs } = await crowd.wake(() => changeWatched(front.url, ++port));
@@ -184,7 +184,7 @@ export async function measureFailover(
 ): Promise<void> {
   const { writers, patienceMs, failures, say } = options;
   console.log(
-    `\nleader ${fault} ${failures} times under ${writers} writers that wait ${patienceMs / 1000} s`,
+    `\nleader ${fault} ${failures} times under ${writers} writers with a ${patienceMs / 1000} s timeout`,
   );
   for (let failure = 1; failure <= failures; failure++) {
     for (const front of fronts) {
@@ -220,7 +220,7 @@ async function underFault(
 async function leaderOf(pool: LocalPool): Promise<LocalAgentProcess> {
   const address = await fetchJson<string>(`${pool.agents.at(-1)?.url}/v1/status/leader`);
   const leader = pool.agents.find(({ ports }) => address?.endsWith(`:${ports.server}`));
-  if (leader === undefined) throw new Error(`nobody listens at ${address}`);
+  if (leader === undefined) throw new Error(`no agent has the leader address ${address}`);
   return leader;
 }
 

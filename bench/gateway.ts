@@ -39,7 +39,7 @@ const { values: flags } = parseArgs({
 });
 const parts = flags.part.length === 0 ? PARTS : flags.part;
 const unknown = parts.find((part) => !PARTS.includes(part));
-if (unknown !== undefined) throw new Error(`no part is called ${unknown}: ${PARTS.join(', ')}`);
+if (unknown !== undefined) throw new Error(`unknown part ${unknown}; expected one of ${PARTS.join(', ')}`);
 const watchers = Number(flags.watchers);
 const say = (line: string) => console.error(`  … ${line}`);
 
@@ -68,7 +68,7 @@ try {
   const [first] = fronts;
   for (const front of [first, ...peers]) {
     if (front === undefined) continue;
-    say(`writing what is asked for through ${front.name}`);
+    say(`writing the test data through ${front.name}`);
     await fill(front.url);
   }
   const requests = {
@@ -92,7 +92,7 @@ try {
 
 async function startNginxIfInstalled(): Promise<Nginx | undefined> {
   if (!isNginxInstalled()) {
-    say('nginx is not installed (NGINX names its program): without it');
+    say('skipping nginx, which is not installed (set NGINX to its path)');
     return undefined;
   }
   return startNginx({

@@ -61,7 +61,7 @@ export async function measurePuts(
   report.set('puts', { value: many.perSecond, unit: '/s' });
   report.set('put p50', { value: many.p50, unit: 'ms' });
   report.set('put p99', { value: many.p99, unit: 'ms' });
-  report.set('processor time a put, all servers', { value: (cpuMs / many.requests) * 1000, unit: 'µs' });
+  report.set('CPU time per put, all servers', { value: (cpuMs / many.requests) * 1000, unit: 'µs' });
   const one = await runHttpLoad({ url, connections: 1, durationMs: options.seconds * 1000, request });
   const sync = syncMs(dataRoot);
   report.set('fdatasync of this disk, p50', { value: sync, unit: 'ms' });
@@ -104,8 +104,8 @@ export async function measureFailover(pool: BenchPool, options: PartOptions, rep
     await untilApplied(leader, await appliedIndex(survivor));
     await new Promise((resolve) => setTimeout(resolve, 2000));
   }
-  report.set('killed leader until a write succeeds, median', { value: median(times), unit: 'ms' });
-  report.set('killed leader until a write succeeds, longest', { value: Math.max(...times), unit: 'ms' });
+  report.set('failover time, median', { value: median(times), unit: 'ms' });
+  report.set('failover time, max', { value: Math.max(...times), unit: 'ms' });
 }
 
 async function succeeds(server: BenchServer, kill: number): Promise<boolean> {
@@ -127,10 +127,10 @@ export async function measureSnapshot(pool: BenchPool, options: PartOptions, rep
   const taken = countOf(leader, SNAPSHOT_COMPLETE);
   await untilNothingIsWritten(leader);
   probe.takeLongestMs();
-  options.say(`${taken} snapshots while filling; now one by number of entries`);
+  options.say(`${taken} snapshots while filling; triggering one by entry count`);
   await putUntilSnapshot(leader);
-  report.set('longest pause while it takes a snapshot', { value: probe.takeLongestMs(), unit: 'ms' });
-  options.say('now an archive');
+  report.set('longest pause during a snapshot', { value: probe.takeLongestMs(), unit: 'ms' });
+  options.say('saving an archive');
   await untilNothingIsWritten(leader);
   probe.takeLongestMs();
   const start = performance.now();
@@ -139,9 +139,9 @@ export async function measureSnapshot(pool: BenchPool, options: PartOptions, rep
   for await (const chunk of response.body ?? []) bytes += chunk.length;
   report.set('archive', { value: bytes / 1024 / 1024, unit: 'MiB' });
   report.set('archive, time', { value: (performance.now() - start) / 1000, unit: 's' });
-  report.set('longest pause while the archive is made', { value: probe.takeLongestMs(), unit: 'ms' });
+  report.set('longest pause while saving the archive', { value: probe.takeLongestMs(), unit: 'ms' });
   probe.stop();
-  report.set('snapshots of its own by the leader meanwhile', { value: taken, unit: '' });
+  report.set('automatic snapshots while filling', { value: taken, unit: '' });
   report.set('memory of the leader', { value: residentKib(leader.pid()) / 1024, unit: 'MiB' });
 }
 
@@ -152,7 +152,7 @@ async function putUntilSnapshot(leader: BenchServer): Promise<void> {
   const request = (n: number) => httpRequestBytes('PUT', url, `/v1/kv/bench/${n % KEYS}`, VALUE);
   const until = performance.now() + 300_000;
   while (countOf(leader, SNAPSHOT_COMPLETE) === before) {
-    if (performance.now() > until) throw new Error('the leader takes no snapshot');
+    if (performance.now() > until) throw new Error('timed out waiting for an automatic snapshot');
     await runHttpLoad({ url, connections: QUIET_CONNECTIONS, durationMs: 500, request });
   }
 }
@@ -161,7 +161,7 @@ async function putUntilSnapshot(leader: BenchServer): Promise<void> {
 async function untilNothingIsWritten(leader: BenchServer): Promise<void> {
   const until = performance.now() + 60_000;
   while (countOf(leader, SNAPSHOT_COMPLETE) < countOf(leader, SNAPSHOT_BEGUN)) {
-    if (performance.now() > until) throw new Error('a snapshot does not end');
+    if (performance.now() > until) throw new Error('timed out waiting for a snapshot to finish');
     await new Promise((resolve) => setTimeout(resolve, 100));
   }
   await new Promise((resolve) => setTimeout(resolve, 2000));
@@ -216,8 +216,8 @@ export async function measureRestart(pool: BenchPool, options: PartOptions, repo
   const start = performance.now();
   server.restart();
   await untilApplied(server, index);
-  report.set('restart, processor time', { value: cpuUs([server.pid()]) / 1_000_000, unit: 's' });
-  report.set('restart until it serves all of that', { value: (performance.now() - start) / 1000, unit: 's' });
+  report.set('restart, CPU time', { value: cpuUs([server.pid()]) / 1_000_000, unit: 's' });
+  report.set('restart, time until caught up', { value: (performance.now() - start) / 1000, unit: 's' });
   report.set('memory after the restart', { value: residentKib(server.pid()) / 1024, unit: 'MiB' });
 }
 
@@ -267,9 +267,9 @@ export async function measureFollower(pool: BenchPool, options: PartOptions, rep
   while (!isCaughtUp) histories.push((await runHttpLoad({ ...load, durationMs: 1000 })).p99);
   const took = ((await caughtUp) - start) / 1000;
   report.set('new follower caught up, process start included', { value: took, unit: 's' });
-  report.set('put p99 before', { value: calm.p99, unit: 'ms' });
-  report.set('put p99 while it catches up, median second', { value: median(histories), unit: 'ms' });
-  report.set('put p99 while it catches up, worst second', { value: Math.max(...histories), unit: 'ms' });
+  report.set('put p99, baseline', { value: calm.p99, unit: 'ms' });
+  report.set('put p99 during catch-up, median second', { value: median(histories), unit: 'ms' });
+  report.set('put p99 during catch-up, worst second', { value: Math.max(...histories), unit: 'ms' });
 }
 
 /**

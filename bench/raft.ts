@@ -30,7 +30,7 @@ import { type BenchPool, startConsul, startProconsul } from './raft-pool.ts';
 const PARTS = ['puts', 'failover', 'snapshot', 'restart', 'follower'];
 
 /** Matches the measurements for which a ratio is meaningful. */
-const COMPARABLE = /^(?!fdatasync|put p50, one connection, less|snapshots of its own)/;
+const COMPARABLE = /^(?!fdatasync|put p50, one connection, less|automatic snapshots)/;
 
 const { values: flags } = parseArgs({
   options: {

@@ -37,7 +37,7 @@ try {
   await registerAll();
   const filled = residentMib();
   console.log(
-    `memory: ${empty} MiB empty, ${filled} MiB filled: ${kib(filled - empty, instances)} KiB an instance`,
+    `memory: ${empty} MiB empty, ${filled} MiB filled: ${kib(filled - empty, instances)} KiB per instance`,
   );
   await listAll();
   await watchAll(filled);
@@ -117,7 +117,7 @@ async function watchAll(filledMib: number): Promise<void> {
   }
   const waitingMib = residentMib();
   console.log(
-    `${watched} watchers on different services: ${kib(waitingMib - filledMib, watched)} KiB a watcher`,
+    `${watched} watchers on different services: ${kib(waitingMib - filledMib, watched)} KiB per watcher`,
   );
   const started = performance.now();
   let next = 0;

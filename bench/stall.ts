@@ -58,7 +58,7 @@ await measure('proconsul');
 if (flags.consul !== undefined) await measure('consul', flags.consul);
 if (flags.plot !== undefined)
   writeChart(flags.plot, {
-    title: `One short read in a thousand waits longer: ${instances} instances, ${keys} keys`,
+    title: `Short-read p99.9 latency: ${instances} instances, ${keys} keys`,
     unit: 'milliseconds, logarithmic',
     isLogarithmic: true,
     groups: [...waited].map(([name, values]) => ({ name, values })),

@@ -26,7 +26,7 @@ const DNS_MS = 1500;
 
 type Run = (share: number) => Promise<{ readonly requests: number; readonly perSecond: number }>;
 
-console.log('µs of CPU a request; `limit` is the rate at which the busiest thread would have no time left');
+console.log('µs of CPU per request; `limit` is the throughput at which the busiest thread saturates');
 console.log('threads  workload   state thread   other threads, each       req/s     limit');
 for (const threads of flags.threads.split(',')) await measure(threads);
 

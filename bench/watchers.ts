@@ -33,7 +33,8 @@ const { values: flags } = parseArgs({
   },
 });
 const watchers = affordableWatchers(Number(flags.watchers));
-if (watchers < Number(flags.watchers)) console.log(`file descriptors for ${watchers} watchers only`);
+if (watchers < Number(flags.watchers))
+  console.log(`the file descriptor limit allows only ${watchers} watchers`);
 
 /** Time for the server to receive all queries and start blocking. */
 const SETTLE_MS = 2000;

@@ -90,7 +90,10 @@ function put(agent: http.Agent, url: URL, value: string, patienceMs: number): Pr
         );
       });
     });
-    const limit = setTimeout(() => request.destroy(new Error(`no answer in ${patienceMs} ms`)), patienceMs);
+    const limit = setTimeout(
+      () => request.destroy(new Error(`no response within ${patienceMs} ms`)),
+      patienceMs,
+    );
     request.on('error', (error) => {
       clearTimeout(limit);
       resolve(error.message);

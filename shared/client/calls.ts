@@ -62,6 +62,6 @@ export function createCalls(transport: Transport, env: Env): Calls {
  */
 export function part(text: string): string {
   if (text === '' || text === '.' || text === '..')
-    throw new RangeError(`not a name: ${JSON.stringify(text)}`);
+    throw new RangeError(`invalid name: ${JSON.stringify(text)}`);
   return encodeURIComponent(text);
 }

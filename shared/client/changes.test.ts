@@ -153,7 +153,10 @@ test('reconnects after the idle timeout', async () => {
   await pass(39_000);
   expect(asked.length).toBe(1);
   await pass(2000);
-  expect([asked.length, String(retries[0])]).toEqual([2, 'TimeoutError: the stream fell silent']);
+  expect([asked.length, String(retries[0])]).toEqual([
+    2,
+    'TimeoutError: the stream exceeded its idle timeout',
+  ]);
 });
 
 test('ends without an error when aborted', async () => {

@@ -110,7 +110,8 @@ function queryOf({ services, health, keys, serviceNames, passing, filter, tags }
 /** Aborts an idle connection, whose peer may have disappeared without closing it. */
 function watchSilence({ env: { clock } }: Calls, outer: AbortSignal | undefined) {
   const controller = new AbortController();
-  const give = () => controller.abort(new DOMException('the stream fell silent', 'TimeoutError'));
+  const give = () =>
+    controller.abort(new DOMException('the stream exceeded its idle timeout', 'TimeoutError'));
   let timer = clock.setTimer(SILENCE_MS, give, true);
   return {
     signal: outer === undefined ? controller.signal : AbortSignal.any([controller.signal, outer]),

@@ -100,7 +100,7 @@ function writeOptions(datacenter: string | undefined, signal: AbortSignal | unde
 
 /** @throws RangeError for an empty key, or one that cannot be written as a path */
 function keyPath(key: string): string {
-  if (key === '') throw new RangeError('a key has at least one character');
+  if (key === '') throw new RangeError('a key must not be empty');
   return prefixPath(key);
 }
 
@@ -113,6 +113,7 @@ export function prefixPath(prefix: string): string {
   const isClean = parts.every((each, i) =>
     each === '' ? i === parts.length - 1 : each !== '.' && each !== '..',
   );
-  if (!isClean) throw new RangeError(`not a key that Consul can be asked for: ${JSON.stringify(prefix)}`);
+  if (!isClean)
+    throw new RangeError(`the key cannot be represented in a URL path: ${JSON.stringify(prefix)}`);
   return `/v1/kv/${parts.map(encodeURIComponent).join('/')}`;
 }

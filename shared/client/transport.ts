@@ -196,7 +196,7 @@ function startDeadline({ timeoutMs, clock }: TransportOptions, { index = 0n, wai
   const waitsMs = index > 0n ? (waitMs ?? DEFAULT_WAIT_MS) * (17 / 16) : 0;
   const controller = new AbortController();
   const timer = clock.setTimer(timeoutMs + waitsMs, () =>
-    controller.abort(new DOMException('no answer in time', 'TimeoutError')),
+    controller.abort(new DOMException('the request timed out', 'TimeoutError')),
   );
   return {
     signal: signal === undefined ? controller.signal : AbortSignal.any([controller.signal, signal]),

@@ -169,7 +169,7 @@ export class MessageWriter {
 
   #questionName(): void {
     const name = this.#question?.name;
-    if (name === undefined) throw new Error('a record of the question needs a question');
+    if (name === undefined) throw new Error('a record without an owner name requires a question');
     if (this.#compresses && name.wire.length > 1) {
       this.#reserve(2);
       this.#uint16(0xc000 | HEADER_BYTES);
@@ -213,7 +213,7 @@ export function smallestSize(record: ResourceRecord): number {
 
 /** @throws RangeError for OPT, which is written separately from the sections */
 function rdataSize(record: ResourceRecord, smallest: boolean): number {
-  if (record.type === TYPE_OPT) throw new RangeError('OPT is written apart');
+  if (record.type === TYPE_OPT) throw new RangeError('OPT must be written separately');
   const rdata = record.rdata;
   const nameSize = (name: Name) => (smallest ? Math.min(2, name.wire.length) : name.wire.length);
   switch (rdata.kind) {

@@ -30,7 +30,7 @@ test.each([
   [{ Name: 'a', Port: 1, Tags: ['b', 3] }, 'Tags[1] is not of type text'],
   [{ Name: 'a', Port: 1, Tags: null, Meta: { c: 1 } }, 'Meta[c] is not of type text'],
   [{ Name: 'a', Port: 1, Tags: null, Colour: 'red' }, 'Colour is not known'],
-  ['a', 'value is not such an object'],
+  ['a', 'value does not match the object schema'],
 ])('%j: %s', (value, problem) => {
   expect(problemOf(Door, value)).toBe(problem);
 });
@@ -49,6 +49,8 @@ test('a union is discriminated by its constant field', () => {
   );
   expect(problemOf(Change, { op: 'set', value: new Uint8Array(), flags: 2n ** 64n - 1n })).toBeUndefined();
   expect(problemOf(Change, { op: 'delete' })).toBeUndefined();
-  expect(problemOf(Change, { op: 'delete', value: new Uint8Array() })).toBe('value is not such an object');
+  expect(problemOf(Change, { op: 'delete', value: new Uint8Array() })).toBe(
+    'value does not match the object schema',
+  );
   expect(problemOf(Change, { op: 'set', value: new Uint8Array(), flags: 2n ** 64n })).toBeDefined();
 });

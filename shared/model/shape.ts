@@ -357,5 +357,5 @@ function isWithin(value: number, { min, max }: Notes): boolean {
 }
 
 function wrong({ is }: Shape): string {
-  return is === 'struct' || is === 'union' ? ' is not such an object' : ` is not of type ${is}`;
+  return is === 'struct' || is === 'union' ? ' does not match the object schema' : ` is not of type ${is}`;
 }

@@ -31,7 +31,7 @@ export async function eventually<T>(
     }
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
-  throw new Error(`never came true within ${HANG_MS / 1000} s: ${what}`, { cause: last });
+  throw new Error(`condition not met within ${HANG_MS / 1000} s: ${what}`, { cause: last });
 }
 
 /** Retries the expectations until they pass. */

@@ -6,6 +6,6 @@ import type { MaybePromise } from '../maybe-promise.ts';
  * @throws Error if it is a promise
  */
 export function here<T>(value: MaybePromise<T>): T {
-  if (value instanceof Promise) throw new Error('expected at once, but only promised');
+  if (value instanceof Promise) throw new Error('expected a synchronous value, got a promise');
   return value;
 }

@@ -149,7 +149,7 @@ describe('requests', () => {
 
   test('fail as not sent if the peer has no request handler', async () => {
     const [{ connection }] = pair({});
-    expect(await failure(ask(connection, ''))).toBe('not-sent: the peer took no more requests');
+    expect(await failure(ask(connection, ''))).toBe('not-sent: the peer refused the request');
   });
 
   test('notify the other side when either side cancels', async () => {
@@ -169,7 +169,7 @@ describe('requests', () => {
     const broken = failure(ask(connection, ''));
     await settle();
     streams[1]?.cancel();
-    expect(await broken).toBe('broken: the peer broke its answer off');
+    expect(await broken).toBe('broken: the peer aborted the response');
   });
 });
 
@@ -238,7 +238,7 @@ describe('large bodies', () => {
     broken.write(Buffer.from('half'));
     await settle();
     broken.cancel();
-    expect(await Promise.all(bodies)).toEqual(['broken: the stream is over', 'broken: canceled']);
+    expect(await Promise.all(bodies)).toEqual(['broken: the stream is closed', 'broken: canceled']);
   });
 
   test('are aborted at the buffer limit if they are not read', async () => {
@@ -252,7 +252,7 @@ describe('large bodies', () => {
         closed: (error) => void ends.push(`${i} ${error?.message}`),
       });
     await settle();
-    expect(ends).toEqual([17, 18].map((i) => `${i} the peer broke its answer off`));
+    expect(ends).toEqual([17, 18].map((i) => `${i} the peer aborted the response`));
   });
 });
 
@@ -303,9 +303,9 @@ describe('closing', () => {
     await settle();
     answering.connection.leave();
     const crossing = failure(ask(asking.connection, ''));
-    expect(await crossing).toBe('not-sent: the peer took no more requests');
+    expect(await crossing).toBe('not-sent: the peer refused the request');
     expect(asking.connection.isUsable).toBe(false);
-    expect(await failure(ask(asking.connection, ''))).toBe('not-sent: the peer is about to end');
+    expect(await failure(ask(asking.connection, ''))).toBe('not-sent: the peer is shutting down');
     expect(asking.ends).toEqual([]);
     streams[0]?.send(200, 'last', '');
     expect((await last).head).toBe('last');
@@ -317,7 +317,7 @@ describe('closing', () => {
     const [asking, answering] = pair(echo);
     await ask(asking.connection, '');
     answering.connection.leave();
-    expect(await failure(ask(asking.connection, ''))).toBe('not-sent: the peer took no more requests');
+    expect(await failure(ask(asking.connection, ''))).toBe('not-sent: the peer refused the request');
     await settle();
     expect([asking.ends, answering.ends]).toEqual([['EOF'], ['EOF']]);
   });
@@ -360,7 +360,7 @@ describe('closing', () => {
     env.clock.advance(200_000);
     expect(asking.ends).toEqual([]);
     env.clock.advance(110_000);
-    expect(asking.ends).toEqual(['not used for long']);
+    expect(asking.ends).toEqual(['idle timeout']);
   });
 });
 
@@ -388,10 +388,10 @@ describe('a protocol violation closes the connection without a response', () => 
   test.each([
     ['HTTP', Buffer.from('GET / HTTP/1.1\r\n\r\n')],
     ['a request before the hello', written((frames) => frames.head(1, true, 0, '', '', 0))],
-    ['a hello that is no JSON', written((frames) => frames.frame(KIND.hello, Buffer.from('{')))],
-    ['a hello that is no object', hello([])],
+    ['a hello that is not JSON', written((frames) => frames.frame(KIND.hello, Buffer.from('{')))],
+    ['a hello that is not an object', hello([])],
     ['an unknown service', hello({ ...HELLO, service: 'x' })],
-    ['a hello for another', hello({ ...HELLO, to: 'nobody' })],
+    ['a hello for another node', hello({ ...HELLO, to: 'nobody' })],
   ])('%s', async (_what, bytes) => {
     const { socket, far } = stranger();
     socket.write(bytes);
@@ -410,9 +410,9 @@ describe('a protocol violation closes the connection without a response', () => 
   test.each<[string, (frames: FrameWriter) => void]>([
     ['an unknown kind', (frames) => frames.frame(77)],
     ['a second hello', (frames) => frames.frame(KIND.hello)],
-    ['an answer', (frames) => frames.head(1, true, 200, '', '', 0)],
+    ['a response', (frames) => frames.head(1, true, 200, '', '', 0)],
     ['a pong', (frames) => frames.frame(KIND.pong)],
-    ['a message that nobody hears', (frames) => frames.frame(KIND.message)],
+    ['a message without a handler', (frames) => frames.frame(KIND.message)],
     [
       'a request twice',
       (frames) => {
@@ -444,11 +444,11 @@ describe('a protocol violation closes the connection without a response', () => 
   });
 
   test.each<[string, (frames: FrameWriter, stream: number) => void]>([
-    ['data before an answer', (frames, stream) => frames.data(stream, true, Buffer.alloc(1))],
-    ['a status that is none', (frames, stream) => frames.head(stream, true, 99, '', '', 0)],
-    ['a welcome that ends', (frames, stream) => frames.head(stream, true, 100, '', '', 0)],
+    ['data before the response head', (frames, stream) => frames.data(stream, true, Buffer.alloc(1))],
+    ['an invalid status', (frames, stream) => frames.head(stream, true, 99, '', '', 0)],
+    ['a 100 response that ends the stream', (frames, stream) => frames.head(stream, true, 100, '', '', 0)],
     [
-      'two answers',
+      'two responses',
       (frames, stream) => {
         frames.head(stream, false, 200, '', '', 0);
         frames.head(stream, false, 200, '', '', 0);

@@ -314,7 +314,7 @@ export class Connection implements Carrier {
 
   #refusal(head: string): string | undefined {
     if (this.#isClosed) return 'the connection has ended';
-    if (this.#isLeaving) return 'the peer is about to end';
+    if (this.#isLeaving) return 'the peer is shutting down';
     if (this.isFull) return 'too many requests in progress';
     if (head.length > MAX_HEAD_BYTES) return `headers of ${head.length} bytes are too long`;
     const unsentBytes = this.#writer.bytes + (this.#socket?.writableLength ?? 0);
@@ -399,7 +399,7 @@ export class Connection implements Carrier {
     this.#hasSpoken = false;
     this.#looks++;
     if (isOwed && this.#looks > LOOKS) this.close(new Error('i/o timeout'));
-    else if (!isOwed && this.#looks * everyMs >= IDLE_MS) this.close(new Error('not used for long'));
+    else if (!isOwed && this.#looks * everyMs >= IDLE_MS) this.close(new Error('idle timeout'));
     if (this.#isClosed) return;
     if (isOwed) this.frames().frame(KIND.ping);
     this.#timer = this.#options.clock.setTimer(everyMs, () => this.#look());
@@ -418,11 +418,11 @@ function readHello(payload: Buffer): Hello {
   >;
   const isText = [address, from, to].every((value) => value === undefined || typeof value === 'string');
   const isLevel = level === undefined || Number.isSafeInteger(level);
-  if (!isText || !isLevel || !SERVICES.includes(service)) throw violation('a hello that is none');
+  if (!isText || !isLevel || !SERVICES.includes(service)) throw violation('a malformed hello');
   return { address, from, level, service, to } as Hello;
 }
 
 function resetError(reason: number): WireError {
-  if (reason === RESET.refused) return new WireError('not-sent', 'the peer took no more requests');
-  return new WireError('broken', reason === RESET.cancelled ? 'canceled' : 'the peer broke its answer off');
+  if (reason === RESET.refused) return new WireError('not-sent', 'the peer refused the request');
+  return new WireError('broken', reason === RESET.cancelled ? 'canceled' : 'the peer aborted the response');
 }

@@ -163,7 +163,7 @@ export function readHead(bytes: Buffer, at: number, end: number): HeadPart {
   if (start > end) throw violation('a frame without its head');
   const body = start + bytes.readUInt32BE(at + 3);
   if (body > end || body - start > MAX_HEAD_BYTES) throw violation('a head longer than its frame');
-  if (end - body > MAX_BODY_BYTES) throw violation('a body longer than a frame may bring');
+  if (end - body > MAX_BODY_BYTES) throw violation('a body above the frame size limit');
   return {
     isEnd: isEnd(bytes, at),
     status: bytes.readUInt16BE(at + 1),

@@ -167,7 +167,7 @@ export class Stream {
    */
   widen(bytes: number): void {
     this.#windowBytes += bytes;
-    if (this.#windowBytes > MAX_WINDOW_BYTES) throw violation('a window without bounds');
+    if (this.#windowBytes > MAX_WINDOW_BYTES) throw violation('a window update above the limit');
     if (this.#queuedBytes > 0) this.#carrier.enqueue(this);
   }
 
@@ -203,7 +203,7 @@ export class Stream {
     const { head, status } = part;
     const isWelcome = status === 100 && !part.isEnd;
     if (this.#isAnswered || (!isWelcome && (status < 200 || status > 599)))
-      throw violation(`an answer with status ${status}`);
+      throw violation(`a response with status ${status}`);
     this.#isAnswered = !isWelcome;
     const body = this.#isAnswered ? this.receiveHead(part) : part.body;
     this.listener.answered?.(status, head, body);
@@ -216,7 +216,7 @@ export class Stream {
    * @throws WireError
    */
   receive({ body, isEnd }: Part): void {
-    if (!this.#isAnswering && !this.#isAnswered) throw violation('data before an answer');
+    if (!this.#isAnswering && !this.#isAnswered) throw violation('data before the response head');
     this.#creditBytes -= body.length;
     if (this.#creditBytes < 0) throw violation('more data than the window allows');
     this.movedBytes += body.length;
@@ -256,7 +256,7 @@ export class Stream {
     this.#carrier.forget(this);
     const source = this.#source;
     this.#source = undefined;
-    source?.error(error ?? new WireError('broken', 'the stream is over'));
+    source?.error(error ?? new WireError('broken', 'the stream is closed'));
     this.onDrain?.();
   }
 }

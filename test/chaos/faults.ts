@@ -149,7 +149,7 @@ function applyCut(
   order: readonly number[],
   victims: readonly number[],
 ): () => void {
-  if (network === undefined) throw new Error('without namespaces nothing can be cut');
+  if (network === undefined) throw new Error('partitions require network namespaces');
   if (cut === 'unplug') {
     for (const server of victims) network.plug(server, false);
     return () => {

@@ -88,11 +88,11 @@ function judgeAgentServices({ agentServices }: RunHistory): Judgement {
     isFine: wrong.length === 0,
     text:
       wrong.length === 0
-        ? `${agentServices.length} as last told`
+        ? `${agentServices.length} in the expected state`
         : shown(
             wrong.map(
               ({ id, allowed, found }) =>
-                `${id}: the catalog has ports [${found.join()}], told ${allowed.map((port) => port ?? 'removed').join(' or ')}`,
+                `${id}: the catalog has ports [${found.join()}], expected ${allowed.map((port) => port ?? 'removed').join(' or ')}`,
             ),
           ),
   };

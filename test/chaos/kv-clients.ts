@@ -93,9 +93,9 @@ export interface KvEntry {
 export function parseKv({ kind }: ChaosInput, status: number, text: string): KvOutput | undefined {
   if (kind === 'get') {
     if (status === 404) return { kind: 'value', value: null, modifyIndex: 0 };
-    if (status !== 200) throw new Error(`a read was answered ${status} ${text}`);
+    if (status !== 200) throw new Error(`a read returned ${status} ${text}`);
     const [entry] = JSON.parse(text) as KvEntry[];
-    if (entry === undefined) throw new Error('a read was answered with an empty list');
+    if (entry === undefined) throw new Error('a read returned an empty list');
     const { Value, ModifyIndex: modifyIndex, Session } = entry;
     const value = Buffer.from(Value ?? '', 'base64').toString();
     return { kind: 'value', value, modifyIndex, ...(Session === undefined ? {} : { session: Session }) };

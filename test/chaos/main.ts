@@ -19,23 +19,23 @@ import { runChaos } from './run.ts';
 import { readHistory, writeHistory } from './run-history.ts';
 import { SCRIPTS } from './scripts.ts';
 
-const HELP = `Starts servers, breaks them while clients work, and judges what the clients saw. Without a script somebody lists tens
-of thousands of keys all the time, unless --no-heavy says otherwise.
+const HELP = `Injects faults into real servers under load and verifies the recorded history.
+Without --script or --no-heavy, extra clients continuously list tens of thousands of keys.
 
   npm run chaos -- [--servers 3|5] [--minutes M] [--seed S] [--faults kill,pause,cut] [--through gateway|servers]
   npm run chaos -- --check FILE
 
-  --servers   3
-  --minutes   2
-  --seed      of faults and workload; by the clock if not given
-  --faults    all that are permitted here; cut needs the right to make network namespaces (iproute2, root)
-  --through   gateway: one in front of the servers; servers: clients ask any of them
+  --servers   number of servers (default: 3)
+  --minutes   duration (default: 2)
+  --seed      seed for faults and workload (default: from the clock)
+  --faults    fault kinds (default: all available); cut requires network namespaces (iproute2, root)
+  --through   send requests through a gateway (default) or directly to random servers
   --script    ${Object.keys(SCRIPTS).join(', ')}: fixed faults instead of random ones
-  --keep      writes the history to this file even when all is fine
-  --logs      writes what servers and gateway print to files in this folder
-  --check     judges a history that was written before
+  --keep      writes the history to this file even if all checks pass
+  --logs      writes server and gateway logs to this directory
+  --check     verifies a saved history
 
-Ends with status 1 when there is a violation, its history in a file then; with 2 when the run itself failed.
+Exits with status 1 and saves the history if there is a violation, or with status 2 if the run itself failed.
 `;
 
 const { values } = parseArgs({
@@ -110,7 +110,7 @@ async function start(): Promise<number> {
   const file = values.keep ?? (isFine ? undefined : join(tmpdir(), `chaos-${seed}-${process.pid}.json`));
   if (file !== undefined) {
     writeHistory(file, history);
-    console.log(`the history is in ${file}; npm run chaos -- --check ${file} judges it again`);
+    console.log(`the history is in ${file}; npm run chaos -- --check ${file} verifies it again`);
   }
   return isFine ? 0 : 1;
 }
@@ -131,7 +131,7 @@ async function runInside(servers: number, seed: number): Promise<number> {
 function chosenFaults(): readonly FaultKind[] {
   if (values.faults === undefined) {
     if (values.inside !== undefined || canMakeNamespaces()) return FAULT_KINDS;
-    console.log('without cuts: this process may not make network namespaces');
+    console.log('skipping partitions: this process cannot create network namespaces');
     return FAULT_KINDS.filter((kind) => kind !== 'cut');
   }
   return values.faults.split(',').map((kind) => oneOf('faults', kind, FAULT_KINDS));
@@ -144,6 +144,6 @@ function kindsIn(script: readonly FaultStep[]): readonly FaultKind[] {
 
 function oneOf<T extends string>(name: string, value: string, allowed: readonly T[]): T {
   const found = allowed.find((each) => each === value);
-  if (found === undefined) throw new Error(`--${name} must be of ${allowed.join(', ')}, not ${value}`);
+  if (found === undefined) throw new Error(`--${name} must be one of ${allowed.join(', ')}, not ${value}`);
   return found;
 }

@@ -160,7 +160,7 @@ async function readBack(
     await cluster.untilReady();
   } catch (error) {
     // The recorded history is still worth verifying.
-    cluster.crashes.push(`not whole again: ${error instanceof Error ? error.message : error}`);
+    cluster.crashes.push(`the cluster did not recover: ${error instanceof Error ? error.message : error}`);
     return { watches: [], agentServices: [] };
   }
   const keys = new Set(workload.recorder.operations.map(({ key }) => key));

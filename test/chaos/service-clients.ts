@@ -64,7 +64,7 @@ interface HealthEntry {
  */
 export function parseCatalog({ kind }: ChaosInput, status: number, text: string): KvOutput | undefined {
   if (kind !== 'get') return status === 200 ? { kind: 'done', applied: true } : undefined;
-  if (status !== 200) throw new Error(`a catalog read was answered ${status} ${text}`);
+  if (status !== 200) throw new Error(`a catalog read returned ${status} ${text}`);
   return serviceRecord(text);
 }
 

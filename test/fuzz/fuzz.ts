@@ -59,7 +59,7 @@ export async function fuzz(target: Target, options: FuzzOptions): Promise<readon
       ...errors.flatMap((error, i) => (UNEXPECTED.test(error) ? [`${error}\n  ${sent[i]?.what}`] : [])),
       ...target.complaints(),
       ...(Math.max(...tookMs) > MAX_LOOP_MS ? await holdUps(target, sent) : []),
-      ...(Math.max(...heldMb) > MAX_MB ? [`${heldMb} MB are held\n${listed}`] : []),
+      ...(Math.max(...heldMb) > MAX_MB ? [`resident memory is ${heldMb} MB\n${listed}`] : []),
     ].map((problem) => `${name}: ${problem.slice(0, 20_000)}`);
     problems.push(...found);
     for (const line of found) tell(line);
@@ -87,7 +87,7 @@ async function holdUps(target: Target, inputs: readonly Input[]): Promise<readon
     for (let left = 3; left > 0; left--) {
       ({ tookMs } = await send(target, [input]));
       if (Math.max(...tookMs) <= MAX_LOOP_MS) break;
-      if (left === 1) found.push(`event loops were held for ${tookMs} ms by\n  ${input.what}`);
+      if (left === 1) found.push(`event loops were blocked for ${tookMs} ms by\n  ${input.what}`);
     }
   }
   return found;

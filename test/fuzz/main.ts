@@ -4,11 +4,11 @@ import { parseArgs } from 'node:util';
 import { fuzz, WAYS } from './fuzz.ts';
 import { startTarget } from './target.ts';
 
-const HELP = `Sends odd requests, calls, packets and questions to a server, a client agent and a gateway.
+const HELP = `Sends random HTTP requests, RPCs, gossip messages and DNS queries to a server, a client agent and a gateway.
 
   npm run fuzz -- [--seed S] [--batches N] [--first B] [--only ${WAYS.join('|')}]
 
-Of a fresh seed unless one is given. A problem says by which seed and first batch it comes again.
+The seed is random by default. Each problem is reported with the --seed and --first values that reproduce it.
 `;
 
 const { values } = parseArgs({

@@ -93,7 +93,7 @@ export async function startTarget(): Promise<Target> {
             );
           const nodes = await (await ask(`${url}/v1/catalog/nodes`)).json();
           return Array.isArray(nodes) && nodes.length >= 1;
-        }, `an answer of ${url}`);
+        }, `a response from ${url}`);
     },
     async stop() {
       await pool.stop();

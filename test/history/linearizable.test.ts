@@ -112,7 +112,7 @@ test('checks keys separately, and reports the key, the longest order and the blo
     verdict: 'violation',
     key: 'k',
     text: [
-      'key "k": of 3 operations with an answer, at most 2 can be put in order:',
+      'key "k": of 3 operations with a response, at most 2 can be put in order:',
       '  [0 … 1] client 1: put "a" → applied',
       '  [2 … 3] client 1: get → "a" at 5',
       'after which the state is ["a",null,5,5,[]], and none of these can follow:',

@@ -230,7 +230,7 @@ class Search<S, I, O> {
     const hidden = order.length - shown.length;
     const stuck = this.#mayFollow(this.#best).followers.map((at) => this.#show(this.#known[at]));
     return [
-      `key ${JSON.stringify(this.#key)}: of ${this.#known.length} operations with an answer, at most ${countKnown(this.#best)} can be put in order:`,
+      `key ${JSON.stringify(this.#key)}: of ${this.#known.length} operations with a response, at most ${countKnown(this.#best)} can be put in order:`,
       ...(hidden > 0 ? [`  … ${hidden} earlier`] : []),
       ...shown.map((line) => `  ${line}`),
       `after which the state is ${this.#model.stateKey(this.#best.state)}, and none of these can follow:`,

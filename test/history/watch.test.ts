@@ -21,7 +21,7 @@ test('reports an undelivered final state as lost', () => {
     {
       kind: 'lost',
       watcher: 'w',
-      text: 'the last state was not told (last index 3): a: told version 3 (a3), is version 5 (a5)',
+      text: 'the final state was not delivered (last index 3): a: received version 3 (a3), expected version 5 (a5)',
     },
   ]);
   expect(kindsOf([event(3, a(3))], {})).toEqual(['lost']);

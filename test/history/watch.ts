@@ -89,7 +89,7 @@ function checkOrder(events: readonly WatchEvent[]): Found[] {
     if (before !== undefined && index === before.index) {
       found.push(
         isSameView(view, before.view)
-          ? { kind: 'duplicated', text: `index ${index} was told twice, with the same content` }
+          ? { kind: 'duplicated', text: `index ${index} was delivered twice, with the same content` }
           : { kind: 'lost', text: `a change came without a new index: still ${index}` },
       );
     }
@@ -120,7 +120,7 @@ function checkComplete({ index, view }: WatchEvent, versions: Versions): Found[]
     return [
       {
         kind: 'lost' as const,
-        text: `${name}: the answer with index ${index} shows version ${modifyIndex}, but there is version ${newer}`,
+        text: `${name}: the response with index ${index} shows version ${modifyIndex}, but there is version ${newer}`,
       },
     ];
   });
@@ -139,15 +139,18 @@ function checkContent(events: readonly WatchEvent[], versions: Versions): Found[
 
 function checkLast(events: readonly WatchEvent[], final: WatchView): Found[] {
   const last = events.at(-1);
-  if (last === undefined) return [{ kind: 'lost', text: 'it was never told anything' }];
+  if (last === undefined) return [{ kind: 'lost', text: 'no event was delivered' }];
   if (isSameView(last.view, final)) return [];
   const names = new Set([...Object.keys(last.view), ...Object.keys(final)]);
   const different = [...names].filter((name) => !isSameRecord(last.view[name], final[name]));
   const shown = different
     .slice(0, 5)
-    .map((name) => `${name}: told ${showRecord(last.view[name])}, is ${showRecord(final[name])}`);
+    .map((name) => `${name}: received ${showRecord(last.view[name])}, expected ${showRecord(final[name])}`);
   return [
-    { kind: 'lost', text: `the last state was not told (last index ${last.index}): ${shown.join('; ')}` },
+    {
+      kind: 'lost',
+      text: `the final state was not delivered (last index ${last.index}): ${shown.join('; ')}`,
+    },
   ];
 }
 

@@ -91,8 +91,16 @@ const SERVICES: readonly Instance[] = [
 
 const TOKENS = {
   deploy: { Description: 'Deployments', SecretID: '0b6f5a1e-1a52-4f0e-8f6b-5d6c7e8f9a01', policy: 'deploy' },
-  anna: { Description: 'Anna Berg', SecretID: '1c7f6b2f-2b63-4a1f-9a7c-6e7d8f9aab02', policy: 'engineer' },
-  jonas: { Description: 'Jonas Lind', SecretID: '2d8a7c3a-3c74-4b2a-8b8d-7f8e9aabbc03', policy: 'engineer' },
+  databaseTeam: {
+    Description: 'Database team',
+    SecretID: '1c7f6b2f-2b63-4a1f-9a7c-6e7d8f9aab02',
+    policy: 'engineer',
+  },
+  checkoutTeam: {
+    Description: 'Checkout team',
+    SecretID: '2d8a7c3a-3c74-4b2a-8b8d-7f8e9aabbc03',
+    policy: 'engineer',
+  },
   patroni: {
     Description: 'Patroni on db-1 … db-3',
     SecretID: '3e9b8d4b-4d85-4c3b-9c9e-8a9fabbccd04',
@@ -216,7 +224,7 @@ export async function liveThrough({ setTime, put, get, fail }: Cluster): Promise
     const { ID } = (await put('session/create', session, token)) as { ID: string };
     await put(`kv/${key}?acquire=${ID}`, value, token);
   };
-  const { agents, deploy: pipeline, anna, jonas, patroni, jobs } = TOKENS;
+  const { agents, deploy: pipeline, databaseTeam, checkoutTeam, patroni, jobs } = TOKENS;
 
   setTime(START);
   for (const [Name, Description, Rules] of POLICIES) await put('acl/policy', { Name, Description, Rules });
@@ -236,7 +244,7 @@ export async function liveThrough({ setTime, put, get, fail }: Cluster): Promise
   await put(
     'kv/config/checkout/delivery.yaml',
     'cutoff: "17:30"\ncarriers:\n  - postnord\n  - dhl\nfree_from: 49\n',
-    jonas.SecretID,
+    checkoutTeam.SecretID,
   );
   at('11T13:20:31');
   await deploy(
@@ -269,11 +277,11 @@ export async function liveThrough({ setTime, put, get, fail }: Cluster): Promise
   at('12T02:14:52');
   await says(EXPORT[0] as Instance, 'warning', 'disk 91 % full');
   at('12T02:28:17');
-  await put('kv/features/same-day-delivery', 'on', jonas.SecretID);
+  await put('kv/features/same-day-delivery', 'on', checkoutTeam.SecretID);
   at('12T02:31:03');
   await deploy(PAYMENTS, 'v2.31.0');
   at('12T02:36:40');
-  await put('kv/config/postgres/max_connections', '100', anna.SecretID);
+  await put('kv/config/postgres/max_connections', '100', databaseTeam.SecretID);
   const refused = 'connection to postgres refused: too many clients already';
   at('12T02:38:05');
   for (const instance of [second, third]) await says(instance, 'critical', refused);

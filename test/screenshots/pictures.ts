@@ -36,7 +36,7 @@ const SHOTS: readonly Shot[] = [
   { name: 'sessions', address: 'sessions', shows: 'nightly invoices' },
   { name: 'timeline', address: 'timeline', shows: 'max_connections' },
   { name: 'cluster', address: 'cluster', shows: 'app-7' },
-  { name: 'access', address: 'acls', shows: 'Anna Berg' },
+  { name: 'access', address: 'acls', shows: 'Database team' },
   {
     name: 'find',
     address: 'services',
@@ -65,7 +65,7 @@ export async function takePictures(url: string, only: readonly string[]): Promis
     await page.send('Page.addScriptToEvaluateOnNewDocument', {
       source: `Date.now = () => ${Date.parse(NOW)};
         if (location.protocol === 'http:') sessionStorage.setItem('proconsul.token', '${SECRET}');
-        // Nobody is there to say that unsaved changes may be lost.
+        // Suppress the unsaved-changes prompt.
         addEventListener('beforeunload', (event) => event.stopImmediatePropagation());
         const sheet = new CSSStyleSheet();
         sheet.replaceSync('html { font-family: Inter, system-ui, sans-serif; caret-color: transparent }');

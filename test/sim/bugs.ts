@@ -53,7 +53,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: 'vote-not-persisted',
     simulator: 'raft',
-    what: 'a vote is not written before it is given, and forgotten by a restart',
+    what: 'a vote is granted without being persisted and is lost on restart',
     caughtBy: RAFT_SAFETY,
     from: 12,
     within: 10,
@@ -99,7 +99,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: 'lease-without-clock-bound',
     simulator: 'world',
-    what: 'the lease of a leader lasts longer than the time for which followers keep their votes back',
+    what: 'the leader lease outlasts the period in which followers withhold their votes',
     caughtBy: /lease|linearizability/,
     from: 5,
     within: 30,
@@ -129,7 +129,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: 'snapshot-without-membership',
     simulator: 'raft',
-    what: 'a snapshot does not say who is in the cluster',
+    what: 'a snapshot omits the Raft configuration',
     caughtBy:
       /liveness|election safety|leader completeness|state-machine safety|log matching|has failed|cannot start/,
     within: 5,
@@ -144,7 +144,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: 'read-before-first-commit',
     simulator: 'raft',
-    what: 'a new leader answers reads before it has committed an entry of its own term',
+    what: 'a new leader serves reads before it has committed an entry of its own term',
     caughtBy: /linearizable read/,
     from: 11,
     within: 50,
@@ -180,7 +180,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: 'watchers-not-woken',
     simulator: 'world',
-    what: 'who waits for a change is not told when it comes',
+    what: 'blocking queries are not woken by a change',
     caughtBy: /watch/,
     within: 5,
     edits: [
@@ -194,7 +194,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: 'answers-not-refreshed',
     simulator: 'world',
-    what: 'a kept answer is given although the state has changed',
+    what: 'a cached result is not invalidated by a change',
     caughtBy: /linearizability|watch|liveness/,
     within: 5,
     edits: [
@@ -208,7 +208,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: 'retry-of-sent-write',
     simulator: 'world',
-    what: 'an agent sends a write again although the connection broke after it was sent',
+    what: 'an agent retries a write whose outcome is unknown',
     caughtBy: /linearizability/,
     within: 30,
     edits: [
@@ -229,7 +229,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: 'gateway-retry-of-sent-write',
     simulator: 'world',
-    what: 'a gateway sends a write to another agent although the first may have carried it out',
+    what: 'a gateway retries a write on another agent although the first may have applied it',
     caughtBy: /linearizability/,
     within: 20,
     edits: [
@@ -250,7 +250,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: 'repeated-write-not-recognised',
     simulator: 'world',
-    what: 'a write that comes again under its request ID is applied again',
+    what: 'a retried write is applied twice despite its request ID',
     caughtBy: /linearizability/,
     within: 20,
     edits: [
@@ -270,7 +270,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: 'unknown-told-as-undone',
     simulator: 'world',
-    what: 'an error that leaves the outcome open is told as if nothing had been changed',
+    what: 'an unknown outcome is reported as not applied',
     caughtBy: /linearizability/,
     within: 10,
     edits: [
@@ -285,7 +285,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: 'shared-read-too-old',
     simulator: 'world',
-    what: 'a gateway lets a read share the answer of one that was under way before it came',
+    what: 'a gateway coalesces a read with one that started earlier',
     caughtBy: /linearizability|watch/,
     from: 6,
     within: 100,
@@ -307,7 +307,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: 'default-read-at-follower',
     simulator: 'world',
-    what: 'a server that does not lead answers a default read from its own memory',
+    what: 'a follower serves a default read from its local state',
     caughtBy: /linearizability|watch/,
     from: 2,
     within: 5,
@@ -322,7 +322,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: 'session-ends-too-soon',
     simulator: 'world',
-    what: 'a session is ended after less than its time without a renewal',
+    what: 'a session expires before its TTL',
     caughtBy: /lock held twice/,
     from: 2,
     within: 20,
@@ -365,7 +365,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: 'no-tombstones',
     simulator: 'world',
-    what: 'a deletion leaves no trace, so that the index of a prefix goes back',
+    what: 'a deletion leaves no tombstone, so the index of a prefix goes backwards',
     caughtBy: /watch/,
     within: 10,
     edits: [
@@ -379,7 +379,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: 'snapshot-without-lock-counts',
     simulator: 'world',
-    what: 'a snapshot does not say how often a lock was taken',
+    what: 'a snapshot omits LockIndex',
     caughtBy: /state:/,
     within: 10,
     edits: [

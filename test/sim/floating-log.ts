@@ -92,7 +92,7 @@ export class ReplicatedLog {
 
   #commit(data: Uint8Array): unknown {
     const leader = this.leader;
-    if (leader === undefined) throw new Error('nobody leads');
+    if (leader === undefined) throw new Error('no leader');
     this.#committed.push(data);
     const result = this.#applyTo(leader, this.#committed.length);
     const upTo = this.#committed.length;

@@ -379,7 +379,7 @@ class FloatingWorld {
   #checkCalm(): void {
     const leader = this.#log.leader;
     const store = leader === undefined ? undefined : this.#log.replicas[leader]?.store;
-    if (store === undefined) throw new Violation('nobody leads in the end');
+    if (store === undefined) throw new Violation('no leader at the end of the run');
     this.#history.check(store);
     for (const id of IDS) {
       const record = store.tables.floating.get(nameKey(id));

@@ -61,7 +61,7 @@ export class Invariants {
   /** Records that a command was acknowledged at `index`. */
   acknowledged(index: number, command: string): void {
     const before = this.#acknowledged.get(index);
-    if (before !== undefined) throw new Violation(`two clients were told index ${index}`);
+    if (before !== undefined) throw new Violation(`index ${index} was acknowledged to two clients`);
     this.#acknowledged.set(index, command);
     this.#highestAcknowledged = Math.max(this.#highestAcknowledged, index);
     if (this.#applied.get(index) !== command)

@@ -297,7 +297,7 @@ class World {
       duplication: this.#pick([0, 0.05, 0.3]),
       reordering: this.#random.next() < 0.5,
     };
-    this.#trace(`weather ${JSON.stringify(faults)}`);
+    this.#trace(`network conditions ${JSON.stringify(faults)}`);
     this.#cluster.network.faults = faults;
   }
 

@@ -14,15 +14,15 @@ import type { WorldOptions, WorldResult } from './world/world.ts';
 
 const HELP = `Simulates whole clusters: servers, client agents and gateways in one process, over simulated time.
 
-  npm run sim -- --seeds N [--minutes M]   N histories (or as many as M minutes hold), from a fresh seed on
-  npm run sim -- --seed S [--seeds N]      from this seed on; one unless --seeds says more
-  npm run sim -- --kept                    every history that once failed
+  npm run sim -- --seeds N [--minutes M]   N histories from a random seed, for at most M minutes
+  npm run sim -- --seed S [--seeds N]      N histories (default: 1) starting at seed S
+  npm run sim -- --kept                    the regression seeds
   npm run sim -- --bug NAME [...]          with a bug planted
   npm run sim -- --bugs                    every bug, each until it is caught, as a table
-  npm run sim -- --raft [...]              Raft alone, many times as fast
+  npm run sim -- --raft [...]              the faster Raft-only simulator
 
-  --trace      what happens, line by line        --logs     the same with the agents' logs
-  --chaos-ms   time with faults (8000)           --no-shrink
+  --trace      print all simulated events        --logs     also print the agents' logs
+  --chaos-ms   fault phase (8000 ms)             --no-shrink
 `;
 
 const { values } = parseArgs({

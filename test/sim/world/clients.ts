@@ -181,7 +181,7 @@ export function entriesOf(text: string): readonly ListedEntry[] {
 }
 
 export function describe(answered: Answered): string {
-  if (answered.kind !== 'answer') return answered.kind === 'unknown' ? 'no answer' : 'nobody there';
+  if (answered.kind !== 'answer') return answered.kind === 'unknown' ? 'no answer' : 'not sent';
   const { status, text } = answered.answer;
   return `${status} ${text.slice(0, 160)}`;
 }

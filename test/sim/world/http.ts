@@ -112,7 +112,7 @@ class HttpCall {
     request.onStart?.((reason) => this.#fail(reason));
     if (request.timeoutMs > 0)
       this.#later(request.timeoutMs, () =>
-        this.#fail(new UpstreamError('timeout', `no answer from ${ip} within ${request.timeoutMs} ms`)),
+        this.#fail(new UpstreamError('timeout', `no response from ${ip} within ${request.timeoutMs} ms`)),
       );
     const refusedAtMs = this.#clock.monotonicMs() + CONNECT_TIMEOUT_MS;
     const connect = () => {

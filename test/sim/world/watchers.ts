@@ -34,7 +34,7 @@ export function startWatcher(name: string, access: Access, prefix: string, recor
       }
       // The blocking query timed out.
       if (event.index === index) continue;
-      recorder.trace(`${name} is told index ${event.index}: ${JSON.stringify(event.view)}`);
+      recorder.trace(`${name} received index ${event.index}: ${JSON.stringify(event.view)}`);
       events.push(event);
       // As the API documentation advises, reset an index that goes backwards.
       index = event.index < index ? 0 : event.index;

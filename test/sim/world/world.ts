@@ -173,7 +173,7 @@ class World implements ServerObserver {
   async run(): Promise<void> {
     const { chaosMs = DEFAULT_CHAOS_MS } = this.#options;
     for (const machine of this.#machines) machine.boot();
-    await this.#until('a leader that answers', this.#setUp(), BEGIN_MS);
+    await this.#until('responsive leader', this.#setUp(), BEGIN_MS);
     this.#trace('the faults begin');
     this.#mishaps.schedule(this.#options.faults ?? faultsOf(this.#options));
     const clients = this.#startClients();
