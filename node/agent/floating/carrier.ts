@@ -75,13 +75,12 @@ export class Carrier {
       gatherMs: GATHER_MS,
       ask: (blocking) => this.#read({ consistency: 'stale', ...blocking }),
       learn: async ({ meta, value }) => {
-        if (!meta.knownLeader)
-          throw new ConsulError('no-leader', 500, 'the server that was asked knows no leader');
+        if (!meta.knownLeader) throw new ConsulError('no-leader', 500, 'the queried server has no leader');
         if (this.#knowledge.isOutdated(meta.index)) await this.#ask();
         else await this.#learn(value, meta.index);
       },
       failed: (error) =>
-        this.#o.log.debug('failed to follow floating services', { error: toConsulError(error).message }),
+        this.#o.log.debug('failed to watch floating services', { error: toConsulError(error).message }),
     });
   }
 
@@ -156,7 +155,7 @@ export class Carrier {
         await this.#ask();
       } catch (error) {
         // The one who follows will learn it as soon as a server answers.
-        this.#o.log.debug('failed to look for floating services', { error: toConsulError(error).message });
+        this.#o.log.debug('failed to refresh floating services', { error: toConsulError(error).message });
       }
     } while (this.#refreshAgain && !this.#isStopped());
     this.#isRefreshing = false;
@@ -196,7 +195,7 @@ export class Carrier {
     this.#knowledge.list(places, index);
     const plan = planCarriage(registry.state, places);
     for (const id of plan.drop) {
-      log.info('no longer carrying floating service', { service: id });
+      log.info('floating service is no longer placed on this agent', { service: id });
       drop(registry, id);
     }
     for (let at = 0; at < plan.fetch.length; at += FETCHED_AT_ONCE)
@@ -223,7 +222,7 @@ export class Carrier {
       void this.#giveUp(placed, own);
       return;
     }
-    if (known === undefined) log.info('carrying floating service', { service: placed.id });
+    if (known === undefined) log.info('floating service placed on this agent', { service: placed.id });
     carry(this.#o, placed);
   }
 

@@ -71,7 +71,7 @@ async function openFile(
   async function append(text: string): Promise<void> {
     if (rotation.isDue(file))
       await rotate().catch((error: unknown) => {
-        log.error('the audit log goes on in the same file', { error: messageOf(error) });
+        log.error('audit log rotation failed, continuing with the current file', { error: messageOf(error) });
         file = { ...file, createdMs: clock.nowMs(), bytes: 0 };
       });
     // What failed may have left half a line.
@@ -85,7 +85,7 @@ async function openFile(
       append(text)
         .then(
           () => {
-            if (isFailing) log.info('the audit log is written again');
+            if (isFailing) log.info('audit log writes have recovered');
             isFailing = false;
           },
           (error: unknown) => {

@@ -52,7 +52,7 @@ const KINDS: readonly Kind[] = [
     matches:
       /^(?:(?:services|checks|checks\/state)\/.*\.tmp|serf\/.*\.(?:compact|new)|raft\/peers\.json\.tmp)$/,
     look: async () => {
-      throw new Error('a crash cut its writing short; the file beside it is the valid one');
+      throw new Error('temporary file left by an interrupted write; the original file is intact');
     },
     repair: 'it is removed or ignored at the next start',
   },
@@ -78,7 +78,7 @@ const KINDS: readonly Kind[] = [
     kind: 'check state',
     matches: /^checks\/state\/[^/]+$/,
     look: async (path) => `check ${decodeTtlState(await text(path)).checkId}`,
-    repair: 'the next heartbeat of the check writes it anew',
+    repair: 'the next heartbeat of the check rewrites it',
   },
   {
     kind: 'tokens of the agent',
@@ -89,7 +89,7 @@ const KINDS: readonly Kind[] = [
     kind: 'last run of the server',
     matches: /^server_metadata\.json$/,
     look: async (path) => new Date(JSON.parse(await text(path)).last_seen_unix * 1000).toISOString(),
-    repair: 'the next start writes it anew',
+    repair: 'the next start rewrites it',
   },
 ];
 
@@ -148,8 +148,7 @@ function lookAtGossipSnapshot(content: string): string {
   let offset = 0;
   let lines = 0;
   for (const line of content.split('\n')) {
-    if (line !== '' && !isSnapshotLine(line))
-      throw new LineError(offset, `line ${lines + 1} is none of ours`);
+    if (line !== '' && !isSnapshotLine(line)) throw new LineError(offset, `line ${lines + 1} is malformed`);
     if (line !== '') lines++;
     offset += Buffer.byteLength(line) + 1;
   }
