@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { simulatedEnv } from '../../shared/simulated-env.ts';
 import { watchFiles } from './file-watch.ts';
 
-test('changes of files, of what is in folders and of what links mean are told once, when they are over', () => {
+test('reports changes to files, directories and symlink targets once they settle', () => {
   const folder = mkdtempSync(join(tmpdir(), 'file-watch-test-'));
   const at = (name: string) => join(folder, name);
   const configuration = mkdtempSync(at('conf-'));
@@ -28,7 +28,7 @@ test('changes of files, of what is in folders and of what links mean are told on
   writeFileSync(join(configuration, 'a.hcl'), 'ports {}');
   expect(after(1)).toBe(0);
   expect(after(5)).toBe(1);
-  // As Kubernetes replaces secrets.
+  // Kubernetes updates mounted secrets by swapping a symlink.
   writeFileSync(at('new.pem'), 'newer');
   symlinkSync(at('new.pem'), at('next'));
   renameSync(at('next'), at('cert.pem'));

@@ -1,4 +1,4 @@
-/** Tells when files change, replaced ones and the targets of links included. */
+/** Polls files for changes, including replaced files and symlink targets. */
 
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,9 +7,9 @@ import type { Clock, Timer } from '../../shared/env.ts';
 const LOOK_EVERY_MS = 1000;
 
 /**
- * @param paths   files, and folders whose files count
- * @param changed called once what has changed is left alone
- * @returns what ends it
+ * @param paths files, or directories whose entries are watched
+ * @param changed called once a change has been stable for one polling interval
+ * @returns a stop function
  */
 export function watchFiles(paths: () => readonly string[], clock: Clock, changed: () => void): () => void {
   let told = signatureOf(paths());
@@ -42,7 +42,7 @@ function entriesOf(path: string): string[] {
   try {
     return readdirSync(path).map((name) => join(path, name));
   } catch {
-    // A file, or nothing yet.
+    // The path is a file or does not exist yet.
     return [];
   }
 }

@@ -11,7 +11,7 @@ const host = { hostname: 'h', interfaces: {} };
 const configOf = (...flags: string[]) =>
   buildConfig(loadConfig(parseFlags(['-bind=10.0.0.1', '-data-dir=/d', ...flags], AGENT_FLAGS)), host);
 
-test('a server announces what Consul servers do, and where its HTTP API is', () => {
+test("a server advertises Consul's server tags and its HTTP address", () => {
   expect(lanTags(configOf('-server', '-bootstrap-expect=3', '-client=0.0.0.0'), 'id-1')).toEqual({
     acls: '0',
     build: '1.16.4:',
@@ -33,7 +33,7 @@ test('a server announces what Consul servers do, and where its HTTP API is', () 
   });
 });
 
-test('a client is a node; a loopback API is told as it is; the WAN pool hears less', () => {
+test('a client advertises role=node and its loopback API, and WAN tags omit LAN-only ones', () => {
   expect(lanTags(configOf(), 'id-2')).toMatchObject({ role: 'node', pc_http: '127.0.0.1:8500' });
   const wan = wanTags(configOf('-server', '-bootstrap'), 'id-3');
   expect(wan).toMatchObject({ role: 'consul', bootstrap: '1' });
@@ -41,14 +41,14 @@ test('a client is a node; a loopback API is told as it is; the WAN pool hears le
   expect(wan).not.toHaveProperty('pc_http');
 });
 
-test('a read replica says that it is not to vote', () => {
+test('a read replica advertises itself as a non-voter', () => {
   expect(lanTags(configOf('-server', '-read-replica'), 'id-4')).toMatchObject({
     nonvoter: '1',
     read_replica: '1',
   });
 });
 
-test('member lists leave our own tag out', () => {
+test('member lists omit Proconsul-specific tags', () => {
   expect(visibleTags({ role: 'node', pc_http: 'x' })).toEqual({ role: 'node' });
 });
 

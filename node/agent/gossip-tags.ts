@@ -1,4 +1,4 @@
-/** The tags that an agent announces in gossip (reference: pools, names and tags), and what others may see of them. */
+/** The agent's gossip tags: Consul's standard ones, plus Proconsul-specific ones that the API hides. */
 
 import { formatDurationMs } from '../../shared/durations.ts';
 import { joinHostPort } from '../../shared/go-errors.ts';
@@ -68,7 +68,10 @@ function serverTags(config: Config): Record<string, string> {
   };
 }
 
-/** An API that listens on every address is told as the advertised one; a loopback one is of use on this host only. */
+/**
+ * Replaces a wildcard listen address with the advertise address. A loopback address is usable only on this
+ * host.
+ */
 function addressTag(
   tag: string,
   [listening]: readonly string[],

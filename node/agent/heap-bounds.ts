@@ -1,25 +1,26 @@
 /**
- * Keeps V8's generations small, so that an agent's memory stays near what it holds rather than what it has touched.
+ * Limits V8 heap growth, so that an agent's memory stays close to its live data.
  *
- * V8 doubles the young generation whenever much of it survives, up to tens of megabytes, and gives little back. An
- * agent's garbage dies within a request: a few megabytes serve it as well. The command-line flag for this cannot be given
- * by the program itself, and growth has to happen first, or start-up would promote everything.
+ * V8 doubles the young generation whenever much of it survives, up to tens of megabytes, and rarely shrinks
+ * it. An agent's garbage is request-scoped, so a few megabytes suffice. A program cannot set the size flag
+ * for itself, and the young generation must be allowed to grow at first, or startup would promote everything.
  */
 
 import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 
-/** Both halves and what V8 adds to them. */
+/** Target size of the young generation: both semi-spaces plus V8's overhead. */
 const ENOUGH_BYTES = 12 * 1024 * 1024;
 
-/** Does nothing when the user has chosen a size by V8's own flag. Call once in a process. */
+/** Does nothing if the user set V8's semi-space flag. Call once per process. */
 export function boundHeap(): void {
   const given = [...process.execArgv, process.env.NODE_OPTIONS ?? ''].join(' ');
   if (given.includes('semi-space') || given.includes('semi_space')) return;
-  // The old one may double before it is collected. V8 would let it grow to four times what it holds.
+  // Let the old generation double between collections. By default it may grow to four times its live size.
   setFlagsFromString('--heap-growing-percent=100');
   let growth = 0;
-  // For good: V8 also shrinks it, in a quiet minute, and what is too small fills the old generation with short-lived things.
+  // Keep observing: V8 shrinks the young generation when idle, and an undersized one promotes short-lived
+  // objects.
   const observer = new PerformanceObserver(() => {
     const wanted = youngGenerationBytes() < ENOUGH_BYTES ? 2 : 1;
     if (wanted !== growth) setFlagsFromString(`--semi-space-growth-factor=${wanted}`);

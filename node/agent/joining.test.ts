@@ -4,7 +4,7 @@ import { simulatedEnv } from '../../shared/simulated-env.ts';
 import type { GossipPool } from '../gossip/types.ts';
 import { createJoiner } from './joining.ts';
 
-/** Only `join` is used; answers come from the list, then repeat the last one. */
+/** A pool whose `join` returns the given results in order and then repeats the last. */
 function poolAnswering(answers: (number | Error)[]): { pool: GossipPool; calls: (readonly string[])[] } {
   const calls: (readonly string[])[] = [];
   const join = async (addresses: readonly string[]) => {
@@ -23,7 +23,7 @@ const settings = {
   retryMax: 0,
 };
 
-test('all addresses are asked again after the interval until it works', async () => {
+test('retries all addresses at the interval until the join succeeds', async () => {
   const { clock } = simulatedEnv(1);
   const { pool, calls } = poolAnswering([new Error('a'), new Error('b'), 2]);
   createJoiner(pool, 'LAN', settings, clock, silentLogger).startRetrying(() => expect.unreachable());
@@ -31,7 +31,7 @@ test('all addresses are asked again after the interval until it works', async ()
   expect(calls).toEqual(Array.from({ length: 3 }, () => ['10.0.0.2', '10.0.0.3']));
 });
 
-test('retry_max ends the attempts and says so', async () => {
+test('gives up with an error after retry_max attempts', async () => {
   const { clock } = simulatedEnv(1);
   const { pool, calls } = poolAnswering([new Error('a')]);
   const exhausted: string[] = [];
@@ -42,7 +42,7 @@ test('retry_max ends the attempts and says so', async () => {
   expect(exhausted).toEqual(['agent: max join WAN retry exhausted, exiting']);
 });
 
-test('stop ends the retrying', async () => {
+test('stop cancels retries', async () => {
   const { clock } = simulatedEnv(1);
   const { pool, calls } = poolAnswering([new Error('a')]);
   const joiner = createJoiner(pool, 'LAN', settings, clock, silentLogger);

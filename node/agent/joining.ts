@@ -1,4 +1,4 @@
-/** Joins in the background until it works. */
+/** `retry_join`: retries joining in the background until it succeeds. */
 
 import type { Clock } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
@@ -26,7 +26,7 @@ export function createJoiner(
   const wanted = [...settings.startJoin, ...settings.retryJoin];
   const list = (addresses: readonly string[]) => `[${addresses.join(' ')}]`;
 
-  /** Clouds are asked anew each time; one that doesn't answer leaves the others. */
+  /** Repeats cloud discovery on every attempt. A failing provider does not affect the other addresses. */
   async function addressesOf(given: readonly string[]): Promise<string[]> {
     const found = await Promise.all(
       given.map(async (each) => {

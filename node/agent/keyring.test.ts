@@ -46,7 +46,7 @@ beforeEach(() => {
 });
 
 describe('keyringOperation', () => {
-  test('asks the WAN pool first, then each datacenter', async () => {
+  test('queries the WAN pool first, then each datacenter', async () => {
     const answers = await keyringOperation(parts, { ...LIST, relayFactor: 3 }, false, '');
     expect(answers.map(({ Datacenter, WAN }) => [WAN, Datacenter])).toEqual([
       [true, 'dc1'],
@@ -57,12 +57,12 @@ describe('keyringOperation', () => {
     expect(asked[0]).toEqual(['wan', 'list', Buffer.alloc(0), 3]);
   });
 
-  test('can be kept to the own LAN pool', async () => {
+  test('can be limited to the local LAN pool', async () => {
     expect(await keyringOperation(parts, LIST, true, '')).toMatchObject([{ WAN: false, Datacenter: 'dc1' }]);
     expect(asked).toEqual([['dc1', LIST]]);
   });
 
-  test('lists all that went wrong, in Go’s form, after everyone was asked', async () => {
+  test("queries all pools and then lists their errors in Go's format", async () => {
     const message = 'Keyring is empty (encryption not enabled)';
     wanResult = { ...wanResult, error: '1/1 nodes reported failure', messages: { 'n1.dc1': message } };
     lanAnswers.dc1 = { Error: '1/1 nodes reported failure', Messages: { n1: message } };
@@ -75,7 +75,7 @@ describe('keyringOperation', () => {
     expect(asked).toHaveLength(3);
   });
 
-  test('a key that is no base64 is asked of nobody', async () => {
+  test('rejects an invalid base64 key without querying any pool', async () => {
     const args: KeyringArgs = { operation: 'install', key: '?', relayFactor: 0 };
     await expect(keyringOperation(parts, args, true, '')).rejects.toThrow(
       '1 error occurred:\n\t* dc1 (LAN) error: illegal base64 data at input byte 0\n\n',
@@ -83,7 +83,7 @@ describe('keyringOperation', () => {
     expect(asked).toEqual([]);
   });
 
-  test('is for servers', async () => {
+  test('requires a server', async () => {
     await expect(keyringOperation({ ...parts, isServer: false }, LIST, false, '')).rejects.toThrow(
       'keyring operations must run against a server node',
     );

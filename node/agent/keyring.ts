@@ -19,7 +19,7 @@ export interface KeyringParts {
   readonly backend: Backend;
 }
 
-/** @throws ConsulError 500 that lists what went wrong in each pool, after all have been asked */
+/** @throws ConsulError 500 listing the errors of each pool, after all pools were queried */
 export async function keyringOperation(
   parts: KeyringParts,
   args: KeyringArgs,
@@ -52,7 +52,7 @@ async function onWan({ datacenter, pools }: KeyringParts, args: KeyringArgs): Pr
   return keyringAnswer(result, datacenter, true);
 }
 
-/** A datacenter that cannot be reached must not hide what the others say. */
+/** Converts errors to results, so that an unreachable datacenter does not hide the others. */
 async function onLan(
   backend: Backend,
   datacenter: string,
@@ -71,7 +71,7 @@ async function datacenters(backend: Backend): Promise<readonly string[]> {
   return (await backend.read(catalogListDatacenters, {}, options)).value;
 }
 
-/** What is wrong with the key's text, in Go's words. */
+/** Returns Go's error message if the key is not valid base64. */
 function problemOf({ key, operation }: KeyringArgs): string | undefined {
   const badByte = operation === 'list' ? undefined : badBase64At(key);
   return badByte === undefined ? undefined : `illegal base64 data at input byte ${badByte}`;

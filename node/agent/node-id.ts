@@ -1,4 +1,4 @@
-/** The agent's lasting identity: `node-id` in the data directory, a configured UUID, or a fresh random one. */
+/** The agent's persistent node ID: configured, read from `node-id` in the data directory, or generated. */
 
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,15 +7,15 @@ import { makeFolder, writeWhole } from './data-dir.ts';
 
 const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
-/** Whether this is what a `node-id` file holds: a UUID, space around it allowed. */
+/** Whether the content is a UUID, ignoring surrounding whitespace. */
 export function isNodeId(content: string): boolean {
   return UUID.test(content.trim().toLowerCase());
 }
 
 /**
- * @param dataDir    created when missing; undefined keeps nothing
- * @param configured lower-case UUID, '' when none: an existing file is then authoritative
- * @throws Error that names the file and what to do when its content is no UUID
+ * @param dataDir created if missing; undefined disables persistence
+ * @param configured a lower-case UUID, or '' to use the existing file
+ * @throws Error with the path and a remedy if the file does not contain a UUID
  */
 export function resolveNodeId(dataDir: string | undefined, configured: string, random: Random): string {
   if (dataDir === undefined) return configured || randomUuid(random);

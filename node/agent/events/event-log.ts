@@ -1,4 +1,4 @@
-/** The user events that this agent has heard and that are meant for it: the newest of them, and who waits for more. */
+/** A bounded buffer of the user events that match this agent, with notification of new ones. */
 
 import { compilePattern, PatternError } from '../../../shared/filter/pattern.ts';
 import type { Logger } from '../../../shared/log.ts';
@@ -7,7 +7,7 @@ import type { UserEvent } from '../../../shared/model/user-event.ts';
 import type { GossipEvent } from '../../gossip/types.ts';
 import { decodeUserEvent, EVENT_VERSION } from './event-payload.ts';
 
-/** What gossip calls a user event: this, then its name. */
+/** Prefix of a user event's name in gossip. */
 export const USER_EVENT_PREFIX = 'consul:event:';
 const REMOTE_EXEC = '_rexec';
 const KEPT_EVENTS = 256;
@@ -16,17 +16,17 @@ export interface EventLogOptions {
   readonly nodeName: string;
   /** Local services by ID. */
   readonly services: () => ReadonlyMap<string, Pick<Service, 'Tags'>>;
-  /** Takes up remote executions; undefined while they are disabled. */
+  /** Handles remote exec events. Undefined if remote exec is disabled. */
   readonly execute?: ((event: UserEvent) => void) | undefined;
   readonly log: Logger;
 }
 
 export interface EventLog {
-  /** Takes what gossip delivers; anything but a user event for this node is passed over. */
+  /** Receives a gossip event. Ignores everything except user events that match this node. */
   hear(event: GossipEvent): void;
   /** Oldest first. */
   list(): readonly UserEvent[];
-  /** Calls back once, when the next event has come. @returns ends the wait */
+  /** Calls back once, on the next event. @returns a cancel function */
   onNext(arrived: () => void): () => void;
 }
 
@@ -66,7 +66,10 @@ export function createEventLog(options: EventLogOptions): EventLog {
   };
 }
 
-/** A filter that does not compile fits nothing: whoever fired it was told, or is no agent of ours. */
+/**
+ * An invalid filter matches nothing. Agents validate filters before firing, so it comes from a foreign
+ * sender.
+ */
 function isMeantForUs(event: UserEvent, { nodeName, services, log }: EventLogOptions): boolean {
   try {
     if (event.nodeFilter !== '' && !compilePattern(event.nodeFilter)(nodeName)) return false;

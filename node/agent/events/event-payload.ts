@@ -1,4 +1,4 @@
-/** A user event as gossip carries it: a msgpack map with short keys (reference: events on the LAN pool). */
+/** The gossip encoding of a user event: a msgpack map with the same short keys as Consul's. */
 
 import { Packr } from 'msgpackr';
 import type { UserEvent } from '../../../shared/model/user-event.ts';
@@ -7,7 +7,7 @@ import { bytes, record, text, uint } from '../../gossip/codec/record.ts';
 
 export const EVENT_VERSION = 1;
 
-/** Writes the new flavour of msgpack (short strings, binary), which is what Consul puts into this payload. */
+/** Uses the current msgpack spec (str8 and bin types), as Consul does for this payload. */
 const packr = new Packr({ useRecords: false, variableMapSize: true });
 
 /** Empty fields are left out. */
@@ -23,7 +23,7 @@ export function encodeUserEvent(event: Omit<UserEvent, 'lTime'>): Uint8Array {
   });
 }
 
-/** @returns undefined when the bytes, which come from the network, are no event */
+/** @returns undefined if the untrusted bytes are not a valid event */
 export function decodeUserEvent(given: Uint8Array, lTime: bigint): UserEvent | undefined {
   const event = tryDecode(() => wireEvent.read(new MsgpackReader(given)));
   if (event === undefined || !UUID.test(event.id) || event.name === '') return undefined;
@@ -40,5 +40,5 @@ const wireEvent = record({
   version: ['v', uint(2 ** 31 - 1)],
 });
 
-/** The list's index is made of the ID's digits, so it has to have this form. */
+/** The event list's index is derived from the ID's hex digits, so the ID must be a UUID. */
 const UUID = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/i;

@@ -21,7 +21,7 @@ const EVENT: UserEvent = {
 const BARE: UserEvent = { ...EVENT, payload: null, nodeFilter: '', serviceFilter: '', tagFilter: '' };
 
 describe('the payload', () => {
-  test('is Consul’s map: short keys, short strings, binary, nothing empty', () => {
+  test("matches Consul's encoding and omits empty fields", () => {
     const hex = Buffer.from(encodeUserEvent(EVENT)).toString('hex');
     const text = (value: string) => Buffer.from(value).toString('hex');
     expect(hex).toBe(
@@ -42,12 +42,12 @@ describe('the payload', () => {
   test.each([
     ['everything', EVENT],
     ['the least', BARE],
-  ])('with %s comes back', (_, event) => {
+  ])('with %s round-trips', (_, event) => {
     const decoded = decodeUserEvent(encodeUserEvent(event), 7n);
     expect({ ...decoded, payload: decoded?.payload && Buffer.from(decoded.payload) }).toEqual(event);
   });
 
-  test('the payload is a copy: the packet’s memory is used again', () => {
+  test('is copied out of the reusable packet buffer', () => {
     const bytes = encodeUserEvent(EVENT);
     const decoded = decodeUserEvent(bytes, 1n);
     bytes.fill(0);
@@ -64,17 +64,17 @@ describe('the payload', () => {
     ['a name that is a number', packr.pack({ ID: EVENT.id, n: 1 })],
     ['a map that claims to be huge', Buffer.from('dfffffffff', 'hex')],
     ['half of it', encodeUserEvent(EVENT).subarray(0, 50)],
-  ])('%s is no event', (_, bytes) => {
+  ])('rejects %s', (_, bytes) => {
     expect(decodeUserEvent(bytes, 1n)).toBeUndefined();
   });
 
-  test('unknown fields are passed over', () => {
+  test('ignores unknown fields', () => {
     const bytes = packr.pack({ x: { y: [1, 2] }, ID: EVENT.id, n: 'a', v: 1 });
     expect(decodeUserEvent(bytes, 1n)).toMatchObject({ name: 'a', lTime: 1n });
   });
 });
 
-describe('the log of events', () => {
+describe('the event log', () => {
   const services = new Map<string, { Tags: string[] | null }>();
   let events: EventLog;
   beforeEach(() => {
@@ -112,7 +112,7 @@ describe('the log of events', () => {
     expect(events.list()[0]?.lTime).toBe(3n);
   });
 
-  test('wakes who waits, once, and nobody for what is not for this node', () => {
+  test('notifies each waiter once, and only for matching events', () => {
     let woken = 0;
     events.onNext(() => woken++);
     const cancel = events.onNext(() => woken++);
@@ -132,7 +132,7 @@ describe('firing', () => {
   const given = { name: 'deploy', payload: null, nodeFilter: '', serviceFilter: '', tagFilter: '' };
   const options = { datacenter: 'dc2', token: 't' };
 
-  test('gives the event an identity and has a server spread it', async () => {
+  test('assigns an ID and broadcasts through a server', async () => {
     const calls: unknown[][] = [];
     const backend = { write: async (...call: unknown[]) => void calls.push(call) } as unknown as Backend;
     const fired = await fireUserEvent(backend, random, given, options);

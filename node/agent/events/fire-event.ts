@@ -1,4 +1,4 @@
-/** Fires a user event: checks it, gives it an identity, and has a server spread it. */
+/** Fires a user event: validates it, assigns an ID and broadcasts it through a server. */
 
 import { type Random, randomUuid } from '../../../shared/env.ts';
 import { refused } from '../../../shared/errors.ts';

@@ -1,4 +1,6 @@
-/** An agent and the real state: what a gateway asks of it, what the leader decides about it. */
+/**
+ * Floating services on local agents backed by the real state store: gateway requests and leader placement.
+ */
 
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -32,7 +34,7 @@ let env: SimulatedEnv;
 let agents: LocalAgent[];
 let folder: string;
 
-/** Calls the state at once; waits as servers do. */
+/** Calls the state store directly and supports blocking queries. */
 const backend: Backend = {
   async read<Args, Result>(endpoint: ReadEndpoint<Args, Result>, args: Args, options: ReadOptions) {
     const { minIndex = 0, waitMs = 0, signal } = options;
@@ -83,7 +85,7 @@ afterEach(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** Long enough for what was told to arrive and for the pause between two lists. */
+/** Long enough for pending syncs and the placement debounce. */
 const settle = () => env.clock.advanceAsync(300);
 
 const ttl = (rest: CheckDefinition = {}): CheckDefinition => ({
@@ -122,7 +124,7 @@ async function failure(work: Promise<unknown>): Promise<string> {
 }
 
 describe('registering', () => {
-  it('is committed and known here when it is answered', async () => {
+  it('commits and applies the service locally before responding', async () => {
     await n1.registerService(CALLER, web(), FLOATING);
     expect([...n1.services().keys()]).toEqual(['web']);
     expect(catalog()).toEqual(['n1 alive=critical']);
@@ -136,7 +138,7 @@ describe('registering', () => {
     expect(files.filter((entry) => entry.isFile())).toEqual([]);
   });
 
-  it('again changes the service and keeps checks that were added, unless they are to go', async () => {
+  it('again updates the service and keeps added checks unless they are replaced', async () => {
     await n1.registerService(CALLER, web(), FLOATING);
     await n1.registerCheck(CALLER, ttl({ CheckID: 'more', ServiceID: 'web', Status: 'warning' }));
     await n1.updateTtl(CALLER, 'alive', 'passing', '');
@@ -149,14 +151,14 @@ describe('registering', () => {
     expect([catalog(), statuses(n1)]).toEqual([['n1 alive=passing'], ['alive=passing']]);
   });
 
-  it('leaves a service alone that is this agent’s own', async () => {
+  it('keeps an existing local service local', async () => {
     await n1.registerService(CALLER, web(), DIRECT);
     await n1.registerService(CALLER, web({ Port: 81 }), FLOATING);
     expect(harness.value(floatingList, {})).toEqual([]);
     expect(n1.services().get('web')?.Port).toBe(81);
   });
 
-  it('directly makes a floating service this agent’s own', async () => {
+  it('directly converts a floating service to a local one', async () => {
     await n1.registerService(CALLER, web(), FLOATING);
     await n1.registerService(CALLER, web({ Port: 81 }), DIRECT);
     await settle();
@@ -181,7 +183,7 @@ describe('registering', () => {
 });
 
 describe('moving', () => {
-  it('goes on with the last status, and the TTL begins anew', async () => {
+  it('keeps the last status and restarts the TTL', async () => {
     await n1.registerService(CALLER, web(), FLOATING);
     await n1.updateTtl(CALLER, 'alive', 'warning', 'slow');
     await settle();
@@ -197,7 +199,7 @@ describe('moving', () => {
     expect(catalog()).toEqual(['n2 alive=critical']);
   });
 
-  it('back and forth takes the status of the carrier between', async () => {
+  it('away and back uses the status reported by the intermediate agent', async () => {
     await n1.registerService(CALLER, web(), FLOATING);
     await n1.updateTtl(CALLER, 'alive', 'warning', '');
     await settle();
@@ -208,7 +210,7 @@ describe('moving', () => {
     expect([statuses(n1), statuses(n2), catalog()]).toEqual([['alive=passing'], [], ['n1 alive=passing']]);
   });
 
-  it('takes maintenance mode and added checks along', async () => {
+  it('preserves maintenance mode and added checks', async () => {
     await n1.registerService(CALLER, web(), FLOATING);
     await n1.setServiceMaintenance(CALLER, 'web', true, 'work');
     await n1.registerCheck(CALLER, ttl({ CheckID: 'more', ServiceID: 'web' }));
@@ -219,7 +221,7 @@ describe('moving', () => {
     expect(catalog()).toEqual(['n2 more=critical']);
   });
 
-  it('takes a sidecar along', async () => {
+  it('includes the sidecar', async () => {
     const Connect = { SidecarService: { Name: '' } };
     await n1.registerService(CALLER, web({ Port: 80, Connect }), FLOATING);
     expect([...n1.services().keys()]).toEqual(['web', 'web-sidecar-proxy']);
@@ -242,7 +244,7 @@ describe('moving', () => {
     expect(catalog()).toEqual(['n2 alive=critical']);
   });
 
-  it('goes on with definitions that the first release has written', async () => {
+  it('supports definitions written by 0.1.0', async () => {
     const indexes = { CreateIndex: 0, ModifyIndex: 0 };
     const alive = { ...check('alive', 'passing', { ServiceID: 'web' }), ...indexes };
     const old = { id: 'alive', name: 'alive', scriptArgs: [], header: {}, http: '', h2pingUseTls: true };
@@ -256,7 +258,7 @@ describe('moving', () => {
     expect(catalog()).toEqual(['n1 alive=critical']);
   });
 
-  it('is over when the configuration of the carrier names such a service', async () => {
+  it("ends when the agent's configuration defines a service with the same ID", async () => {
     await n1.registerService(CALLER, web(), FLOATING);
     await n1.updateTtl(CALLER, 'alive', 'passing', '');
     await n1.reloadDefinitions({ services: [web({ Port: 99 })], checks: [] });
@@ -267,7 +269,7 @@ describe('moving', () => {
 });
 
 describe('restarting', () => {
-  it('learns what is placed here from the servers', async () => {
+  it("reloads the agent's placements from the servers", async () => {
     await n1.registerService(CALLER, web(), FLOATING);
     await n1.updateTtl(CALLER, 'alive', 'passing', '');
     await settle();
@@ -280,7 +282,7 @@ describe('restarting', () => {
 });
 
 describe('deregistering', () => {
-  it('removes a service that another agent carries when the virtual agent is meant', async () => {
+  it('through a gateway removes a service placed on another agent', async () => {
     await n1.registerService(CALLER, web(), FLOATING);
     await expect(n2.deregisterService(CALLER, 'web')).rejects.toThrow('Unknown service ID "web"');
     expect(catalog()).toHaveLength(1);

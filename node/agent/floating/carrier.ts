@@ -1,4 +1,4 @@
-/** The agent as a carrier of floating services: follows what is placed on it, and commits what is asked of it. */
+/** Reconciles the agent with the floating services placed on it, and commits API changes to them. */
 
 import { type Env, sleep } from '../../../shared/env.ts';
 import { ConsulError, toConsulError } from '../../../shared/errors.ts';
@@ -43,9 +43,9 @@ export interface CarrierOptions extends CarryOptions {
 
 type Credentials = Pick<AgentCaller, 'token' | 'requestId'>;
 
-/** One wait for news. Short, so that a server that hangs does not keep them long. */
+/** Blocking query timeout, kept short so that a hung server does not delay updates for long. */
 const WAIT_MS = 15_000;
-/** Gathers bursts: a list is as long as there are services here. */
+/** Debounces bursts, because every response lists all placements on this agent. */
 const GATHER_MS = 100;
 const FETCHED_AT_ONCE = 256;
 /** How long a registration waits for the leader to notice that this agent is back. */
@@ -53,14 +53,14 @@ const REVIVAL_MS = 5000;
 const REVIVAL_PAUSE_MS = 250;
 
 /**
- * Invariant: the registry carries nothing that `#knowledge` knows to have gone, so that neither a slow server nor a
- * slow call brings it back.
+ * Invariant: the registry holds no placement that `#knowledge` records as removed, so neither a stale server
+ * nor a late response can resurrect one.
  */
 export class Carrier {
   readonly #o: CarrierOptions;
   readonly #controller = new AbortController();
   readonly #knowledge = new Knowledge();
-  /** Counts own writes. */
+  /** The number of writes that this agent has committed. */
   #writes = 0;
   #isRefreshing = false;
   #refreshAgain = false;
@@ -88,7 +88,7 @@ export class Carrier {
     this.#controller.abort();
   }
 
-  /** Resolves when the service is placed here and known here. @throws ConsulError, by rejection */
+  /** Resolves once the placement is committed and applied locally. Rejects with a ConsulError. */
   async register(parts: readonly FloatingPart[], replaceChecks: boolean, caller: Credentials): Promise<void> {
     const { backend, env } = this.#o;
     const node = registerRequest(this.#o.node(), undefined, [], true);
@@ -107,7 +107,7 @@ export class Carrier {
     }
   }
 
-  /** Changes checks of a service that is carried here. @throws ConsulError, by rejection */
+  /** Changes the checks of a service placed on this agent. Rejects with a ConsulError. */
   async changeChecks(
     id: string,
     change: Partial<Pick<FloatingCheckChange, 'set' | 'remove'>>,
@@ -133,12 +133,12 @@ export class Carrier {
     );
   }
 
-  /** Makes a service that is carried here this agent's own. */
+  /** Converts a floating service on this agent to a local service. */
   async release(id: string, token: string): Promise<void> {
     await this.#deregister(id, 0, true, { token });
   }
 
-  /** Something that was believed to be carried here is not: asks at once. */
+  /** Reloads the placements immediately, after the servers reported one as outdated. */
   refresh(): void {
     if (this.#isRefreshing) {
       this.#refreshAgain = true;
@@ -154,7 +154,7 @@ export class Carrier {
       try {
         await this.#ask();
       } catch (error) {
-        // The one who follows will learn it as soon as a server answers.
+        // The background watch catches up once a server responds.
         this.#o.log.debug('failed to refresh floating services', { error: toConsulError(error).message });
       }
     } while (this.#refreshAgain && !this.#isStopped());
@@ -166,7 +166,7 @@ export class Carrier {
     const index = await this.#o.backend.write(floatingDeregister, request, this.#callFor(caller));
     if (index === 0) return false;
     this.#writes++;
-    // A released service is dropped, or made the agent's own, by whoever asked for it.
+    // The caller of a release either drops the service or registers it locally.
     if (!this.#knowledge.removed(id, index) || release) return true;
     const floating = this.#o.registry.state.service(id)?.floating;
     if (floating?.id === id) drop(this.#o.registry, id);
@@ -174,7 +174,10 @@ export class Carrier {
     return true;
   }
 
-  /** Asks the leader, whose answer counts even when it is of an earlier index: then the state is another. */
+  /**
+   * Reads from the leader. Its response is accepted even at a lower index, which means that the state was
+   * replaced.
+   */
   async #ask(): Promise<void> {
     const writes = this.#writes;
     const { value, meta } = await this.#read({ consistency: 'default' });
@@ -211,7 +214,7 @@ export class Carrier {
     for (const placed of value) this.#take(placed);
   }
 
-  /** News, or the answer to an own write; what was learnt meanwhile may be newer. */
+  /** Applies a fetched or written placement, unless newer information has arrived in the meantime. */
   #take(placed: PlacedService): void {
     const { log, registry } = this.#o;
     if (this.#isStopped() || !this.#knowledge.isCurrent(placed)) return;
@@ -265,13 +268,13 @@ export class Carrier {
 }
 
 interface Plan {
-  /** New here, or changed since. */
+  /** New or changed placements. */
   readonly fetch: readonly FloatingPlace[];
-  /** Carried on grounds that are gone: IDs of floating services. */
+  /** IDs of floating services whose placement on this agent has ended. */
   readonly drop: readonly string[];
 }
 
-/** @param places everything that is placed on this agent, newer than all that `state` carries */
+/** @param places all placements on this agent, newer than those in `state` */
 function planCarriage(state: Pick<LocalState, 'carriages'>, places: readonly FloatingPlace[]): Plan {
   const carried = new Map([...state.carriages()].map(({ id, generation }) => [id, generation]));
   const wanted = new Map(places.map(({ id, generation }) => [id, generation]));

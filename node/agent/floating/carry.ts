@@ -1,4 +1,4 @@
-/** Makes the agent's memory and its running checks what a placement says. */
+/** Applies a placement to the agent's local state and running checks. */
 
 import { isDeepStrictEqual } from 'node:util';
 import { NS_PER_MS } from '../../../shared/durations.ts';
@@ -21,8 +21,8 @@ export interface CarryOptions {
 }
 
 /**
- * Takes a service over, or takes over what has changed of one that is carried. A check goes on with the status that it
- * has in the catalog; one that has been running here all the time knows better than the catalog.
+ * Adds or updates a floating service. A newly placed check starts with its catalog status. A check that has
+ * run here without interruption keeps its local status, which is more recent.
  */
 export function carry(options: CarryOptions, placed: PlacedService): void {
   const { registry } = options;
@@ -36,12 +36,12 @@ export function carry(options: CarryOptions, placed: PlacedService): void {
   }
 }
 
-/** Lets go of a floating service, its sidecar included. */
+/** Removes a floating service and its sidecar from local state. */
 export function drop(registry: Registry, id: string): void {
   for (const serviceId of registry.state.carriedIds(id)) registry.dropCarried(serviceId);
 }
 
-/** @param isContinued this agent has carried it without a break */
+/** @param isContinued the service has been placed on this agent without interruption */
 function carryPart(
   options: CarryOptions,
   part: FloatingPart,
@@ -109,7 +109,10 @@ function whyNotRunnable(
   }
 }
 
-/** Logs and snapshots of the first release have definitions in camel case, with every field and in milliseconds. */
+/**
+ * Converts definitions from 0.1.0 logs and snapshots, which use camel case, milliseconds and explicit zero
+ * values.
+ */
 function renamed(definition: CheckDefinition): CheckDefinition {
   if (!('ttlMs' in definition)) return definition;
   const names = new Map(Object.keys(CheckDefinition.fields).map((name) => [name.toLowerCase(), name]));

@@ -3,7 +3,7 @@ import { Knowledge } from './knowledge.ts';
 
 const place = (id: string, generation: number) => ({ id, node: 'n1', generation });
 
-it('takes what a list names, and what was written after it', () => {
+it('accepts listed placements and later writes', () => {
   const knowledge = new Knowledge();
   knowledge.list([place('a', 3)], 10);
   expect(
@@ -11,7 +11,7 @@ it('takes what a list names, and what was written after it', () => {
   ).toEqual([true, false, false, true]);
 });
 
-it('does not take what was removed later, in whatever order the answers come', () => {
+it('rejects a placement that was removed later, in any response order', () => {
   const knowledge = new Knowledge();
   knowledge.list([], 10);
   expect(knowledge.removed('a', 13)).toBe(true);
@@ -20,19 +20,19 @@ it('does not take what was removed later, in whatever order the answers come', (
   expect(knowledge.isCurrent(place('b', 12))).toBe(true);
 });
 
-it('believes a list rather than an older removal', () => {
+it('prefers a list to an older removal', () => {
   const knowledge = new Knowledge();
   knowledge.list([place('a', 15)], 20);
   expect(knowledge.removed('a', 13)).toBe(false);
   expect(knowledge.isCurrent(place('a', 15))).toBe(true);
 });
 
-it('knows which lists are of the past', () => {
+it('detects outdated lists', () => {
   const knowledge = new Knowledge();
   knowledge.list([], 10);
   knowledge.wrote(15);
   expect([9, 14, 15].map((index) => knowledge.isOutdated(index))).toEqual([true, true, false]);
-  // Another state: it has its own indexes.
+  // A replaced state has its own indexes.
   knowledge.list([], 4);
   expect(knowledge.isOutdated(5)).toBe(false);
 });

@@ -1,10 +1,13 @@
-/** What an agent knows about its placements, from lists and from its own writes, whose answers may come in any order. Pure. */
+/**
+ * Tracks an agent's placements from list reads and its own writes, whose responses may arrive in any order.
+ * Does no I/O.
+ */
 
 import type { FloatingPlace } from '../../../shared/model/floating.ts';
 
 /**
- * Invariant: a placement that is known to have gone at an index is not taken at that index or before, whichever answer
- * says it. `#gone` holds only what went after the last list.
+ * Invariant: a placement removed at some index is never accepted at that index or an earlier one. `#gone`
+ * holds only removals since the last list.
  */
 export class Knowledge {
   #listIndex = 0;
@@ -12,12 +15,12 @@ export class Knowledge {
   #listed: ReadonlyMap<string, number> = new Map();
   readonly #gone = new Map<string, number>();
 
-  /** A list of this index says nothing that isn't known. */
+  /** Whether a list at this index is older than the latest known state. */
   isOutdated(index: number): boolean {
     return index < this.#newest;
   }
 
-  /** @param index of the list, which is all that is placed here then */
+  /** Records the complete list of placements at `index`. */
   list(places: readonly FloatingPlace[], index: number): void {
     this.#listIndex = index;
     this.#newest = index;
@@ -25,12 +28,12 @@ export class Knowledge {
     this.#gone.clear();
   }
 
-  /** The answer to an own write that placed something or changed it. */
+  /** Records this agent's write that created or changed a placement. */
   wrote(index: number): void {
     this.#newest = Math.max(this.#newest, index);
   }
 
-  /** The answer to an own write that removed something. @returns whether no list knows better */
+  /** Records this agent's removal of a placement. @returns false if a list already supersedes it */
   removed(id: string, index: number): boolean {
     this.wrote(index);
     if (index <= this.#listIndex) return false;
@@ -38,7 +41,7 @@ export class Knowledge {
     return true;
   }
 
-  /** Whether a placement of this generation is what is known, or news. */
+  /** Whether this generation is the known one or newer. */
   isCurrent({ id, generation }: FloatingPlace): boolean {
     if (generation <= (this.#gone.get(id) ?? 0)) return false;
     return generation > this.#listIndex || this.#listed.get(id) === generation;

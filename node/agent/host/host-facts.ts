@@ -5,7 +5,9 @@ import os from 'node:os';
 import type { Clock } from '../../../shared/env.ts';
 import { cpuFacts, memoryFacts, platformFacts } from './proc-text.ts';
 
-/** Bytes and seconds. @param dataDir whose disk is looked at, by default the root's */
+/**
+ * Sizes are in bytes and times in seconds. @param dataDir selects the disk to report; defaults to the root
+ */
 export async function hostFacts(dataDir = '/', clock: Clock): Promise<unknown> {
   const [meminfo, cpuinfo] = await Promise.all([textOf('/proc/meminfo'), textOf('/proc/cpuinfo')]);
   return {
@@ -48,7 +50,7 @@ async function systemFacts(clock: Clock): Promise<Record<string, unknown>> {
   };
 }
 
-/** Names of file systems by the number that `statfs` gives. */
+/** File system names by `statfs` magic number. */
 const FILE_SYSTEMS: Readonly<Record<number, string>> = {
   61267: 'ext2/ext3',
   1481003842: 'xfs',
@@ -81,7 +83,7 @@ function percent(part: number, whole: number): number {
   return whole === 0 ? 0 : (part / whole) * 100;
 }
 
-/** '' where there is no such file, as on other systems than Linux. */
+/** Returns '' if the file is missing, as on non-Linux systems. */
 async function textOf(file: string): Promise<string> {
   try {
     return await readFile(file, 'utf8');
@@ -94,7 +96,7 @@ async function entriesOf(folder: string): Promise<readonly string[]> {
   try {
     return await readdir(folder);
   } catch {
-    // Only Linux has it; then nothing is counted.
+    // Only Linux has /proc.
     return [];
   }
 }

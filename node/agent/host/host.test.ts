@@ -8,7 +8,7 @@ const MEMORY_KEYS =
   'shared slab sreclaimable sunreclaim pagetables swapcached commitlimit committedas hightotal highfree lowtotal ' +
   'lowfree swaptotal swapfree mapped vmalloctotal vmallocused vmallocchunk hugepagestotal hugepagesfree hugepagesize';
 
-test('memory comes in bytes, huge pages by their number', () => {
+test('reports memory in bytes and huge pages as a count', () => {
   const meminfo = [
     'MemTotal:       1000 kB',
     'MemFree:         400 kB',
@@ -32,13 +32,13 @@ test('memory comes in bytes, huge pages by their number', () => {
   });
 });
 
-test('without the file there is what the runtime knows', () => {
+test("falls back to the runtime's figures without /proc/meminfo", () => {
   const facts = memoryFacts('', { total: 100, free: 25 });
   expect(Object.keys(facts).join(' ')).toBe(MEMORY_KEYS);
   expect(facts).toMatchObject({ total: 100, available: 25, used: 75, usedPercent: 75, cached: 0 });
 });
 
-test('processors are told one by one', () => {
+test('lists each processor', () => {
   const one = (n: number) =>
     `processor\t: ${n}\nvendor_id\t: AuthenticAMD\ncpu family\t: 25\nmodel\t\t: 1\nmodel name\t: EPYC: 7B13\n` +
     'stepping\t: 0\nmicrocode\t: 0xff\ncpu MHz\t\t: 2450.5\ncache size\t: 512 KB\nphysical id\t: 0\n' +
@@ -62,7 +62,7 @@ test.each([
   expect(platformFacts(text)).toEqual({ platform, platformFamily, platformVersion });
 });
 
-test('this machine', async () => {
+test('collects the facts of the current host', async () => {
   const facts = (await hostFacts(undefined, simulatedEnv(1).clock)) as Record<
     string,
     Record<string, unknown>

@@ -1,6 +1,8 @@
-/** Reads the text files in which Linux tells of its memory, processors and distribution. */
+/** Parses Linux's `/proc/meminfo`, `/proc/cpuinfo` and `/etc/os-release`. */
 
-/** The keys of `/v1/agent/host` in order, each with its line in `/proc/meminfo`; '' for what Linux does not know. */
+/**
+ * The keys of `/v1/agent/host` in order, with their `/proc/meminfo` labels; '' if Linux has no equivalent.
+ */
 const MEMORY_LINES: readonly (readonly [key: string, line: string])[] = [
   ['active', 'Active'],
   ['inactive', 'Inactive'],
@@ -35,10 +37,10 @@ const MEMORY_LINES: readonly (readonly [key: string, line: string])[] = [
 ];
 
 /**
- * Bytes, and pages for `hugepages…`.
+ * Returns sizes in bytes, and page counts for `hugepages…`.
  *
- * @param meminfo  `/proc/meminfo`; '' where there is none, and then everything it would tell is 0
- * @param measured bytes as the runtime knows them, for such a system
+ * @param meminfo the contents of `/proc/meminfo`, or '' if unavailable, which makes its fields 0
+ * @param measured fallback totals from the runtime, in bytes
  */
 export function memoryFacts(
   meminfo: string,
@@ -63,7 +65,7 @@ export function memoryFacts(
   };
 }
 
-/** One entry a logical processor; [] when the text tells of none. */
+/** Returns one entry per logical processor. */
 export function cpuFacts(cpuinfo: string): Record<string, unknown>[] {
   const blocks = cpuinfo.split(/\n\s*\n/).map((block) => keyedLines(block, ':'));
   return blocks
@@ -92,7 +94,7 @@ export interface Platform {
   readonly platformVersion: string;
 }
 
-/** @param osRelease `/etc/os-release`; '' where there is none */
+/** @param osRelease the contents of `/etc/os-release`, or '' if unavailable */
 export function platformFacts(osRelease: string): Platform {
   const lines = keyedLines(osRelease, '=');
   const textOf = (key: string) => (lines.get(key) ?? '').replace(/^(["'])(.*)\1$/, '$2');

@@ -1,4 +1,4 @@
-/** Runs whatever kind of check a definition asks for and reports its results; nothing for definitions without a kind. */
+/** Runs probe, TTL and alias checks and reports their results. Ignores definitions without a kind. */
 
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
@@ -15,14 +15,14 @@ export interface CheckRunner {
   start(checkId: string, definition: CheckDefinition): void;
   stop(checkId: string): void;
   hasTtl(checkId: string): boolean;
-  /** Restarts the TTL. `output` is what is told should it pass. */
+  /** Restarts the TTL. `output` is included in the message if the TTL expires. */
   renewTtl(checkId: string, output: string): void;
   counts(): { readonly scripts: number; readonly ttls: number };
   close(): void;
 }
 
 const DEFAULT_MAX_RUNNING = 256;
-/** What the system believes, and nothing of the agent's own. */
+/** The system trust store, without the agent's certificates. */
 const SYSTEM_TLS = {};
 
 export function createCheckRunner(
@@ -31,7 +31,7 @@ export function createCheckRunner(
   report: (checkId: string, result: CheckResult) => void,
 ): CheckRunner {
   const aliases = new Map<string, () => void>();
-  /** Of TTL checks since they were last registered. */
+  /** The latest output of each TTL check since it was registered. */
   const lastOutputs = new Map<string, string>();
   const settings: ProbeSettings = {
     clock: options.env.clock,

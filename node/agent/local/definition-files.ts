@@ -1,4 +1,4 @@
-/** Small files under data_dir, written so that each is either the old or the new one, whatever happens. */
+/** Atomic, crash-safe writes of small files under data_dir. */
 
 import { mkdir, open, readdir, readFile, rename, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -11,10 +11,10 @@ export interface StoredFile {
 }
 
 /**
- * Writes and removes files by path; the newest wish for a path wins, older ones that were not begun are skipped.
+ * Writes and removes files by path. A newer operation replaces a pending one for the same path.
  *
- * Invariants: at most one operation per path and `MAX_PARALLEL` in all are under way; memory is bounded by the number of
- * paths with a pending wish.
+ * Invariants: at most one operation per path and `MAX_PARALLEL` in total are in flight. Memory is bounded by
+ * the number of paths with a pending operation.
  */
 export class DefinitionFiles {
   readonly #pending = new Map<string, Wish>();
@@ -24,14 +24,16 @@ export class DefinitionFiles {
   readonly #folderSyncs = new FolderSyncs();
 
   /**
-   * @param isDurable false spares the disk the sync: for content that a crash may lose. The file is whole or old all the same
-   * @returns resolves when this text, or a newer wish for the path, is on disk; rejects with the file system's error
+   * @param isDurable false skips the fsync, for content that may be lost in a crash. The replacement is still
+   * atomic.
+   * @returns resolves once this write or a newer operation on the path is on disk; rejects with the file
+   * system error
    */
   write(path: string, text: string, isDurable = true): Promise<void> {
     return this.#want(path, { text, isDurable });
   }
 
-  /** A file that is not there is fine. */
+  /** Succeeds if the file does not exist. */
   remove(path: string): Promise<void> {
     return this.#want(path, { text: undefined, isDurable: true });
   }
@@ -51,7 +53,7 @@ export class DefinitionFiles {
       return before.promise;
     }
     const { promise, resolve, reject } = Promise.withResolvers<void>();
-    // A failure reaches those who wait; a write that nobody waits for must not end the process.
+    // Callers that await still see the failure. This only prevents an unhandled rejection.
     promise.catch(() => {});
     this.#pending.set(path, { content, promise, resolve, reject });
     this.#startNext();
@@ -97,7 +99,7 @@ export class DefinitionFiles {
       await file.close();
     }
     await rename(temporary, path);
-    // The name is durable only when the folder is.
+    // The rename is durable only after the directory is synced.
     if (isDurable) await this.#folderSyncs.sync(folder);
   }
 
@@ -112,7 +114,9 @@ export class DefinitionFiles {
   }
 }
 
-/** Files of a folder, without folders. A folder that does not exist is empty. Left-over temporary files are removed. */
+/**
+ * Reads the regular files of a directory and removes leftover temporary files. A missing directory is empty.
+ */
 export async function readFolder(folder: string): Promise<StoredFile[]> {
   let names: string[];
   try {
@@ -134,7 +138,7 @@ export async function readFolder(folder: string): Promise<StoredFile[]> {
 }
 
 const TEMPORARY_SUFFIX = '.tmp';
-/** More would only queue in the file system's thread pool, ahead of others who use it. */
+/** More operations would only queue in the libuv thread pool and delay its other users. */
 const MAX_PARALLEL = 4;
 const MAX_PARALLEL_READS = 32;
 
@@ -150,7 +154,7 @@ interface Wish {
   readonly reject: (error: unknown) => void;
 }
 
-/** Syncs of a folder: one under way and one next, which serves all who ask meanwhile. */
+/** Coalesces directory fsyncs: one runs, and all callers that arrive meanwhile share the next. */
 class FolderSyncs {
   readonly #running = new Map<string, Promise<void>>();
   readonly #next = new Map<string, Promise<void>>();

@@ -1,4 +1,4 @@
-/** Warnings for services and tags that cannot be looked up by DNS. They are registered all the same. */
+/** Warnings for service names and tags that are not valid DNS labels. They are still registered. */
 
 import type { LogFields } from '../../../shared/log.ts';
 import type { Service } from '../../../shared/model/catalog.ts';

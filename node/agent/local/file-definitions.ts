@@ -1,4 +1,4 @@
-/** What the configuration files want to be there, prepared as a whole, and what of it is there already. */
+/** Prepares the services and checks of the config files and compares them with the current state. */
 
 import { isDeepStrictEqual } from 'node:util';
 import type { Config } from '../../config/config.ts';
@@ -24,7 +24,7 @@ export function prepareContext(config: Config, state: LocalState): PrepareContex
   };
 }
 
-/** @throws ConsulError as an agent that starts with this configuration */
+/** @throws ConsulError the error that would stop an agent from starting */
 export function checkFileDefinitions(config: Config): void {
   const state = new LocalState();
   prepareFileDefinitions(config, state, prepareContext(config, state));
@@ -56,7 +56,7 @@ export function prepareFileDefinitions(
   return { services, checks };
 }
 
-/** Tags that were taken over from the catalog do not count as a change. */
+/** Tags adopted from the catalog do not count as a change. */
 export function isSameServiceRecord(record: ServiceRecord | undefined, prepared: PreparedService): boolean {
   if (record?.source !== 'file' || record.token !== prepared.token) return false;
   const { service } = prepared;

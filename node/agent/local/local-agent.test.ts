@@ -66,7 +66,7 @@ describe('a service', () => {
     );
   });
 
-  it('keeps what it is given and adds tagged addresses', async () => {
+  it('keeps the given fields and adds tagged addresses', async () => {
     const given = service({
       ID: 'web-1',
       Tags: ['primary', 'v1'],
@@ -92,12 +92,12 @@ describe('a service', () => {
     );
   });
 
-  it('with an IPv6 address gets the other tags', async () => {
+  it('with an IPv6 address gets IPv6 tagged addresses', async () => {
     await agent.registerService(CALLER, service({ Address: '2001:db8::1', Port: 1 }), API);
     expect(Object.keys(agent.services().get('web')?.TaggedAddresses ?? {})).toEqual(['lan_ipv6', 'wan_ipv6']);
   });
 
-  it('is in the catalog before the registration is answered', async () => {
+  it('is in the catalog before the registration returns', async () => {
     await agent.registerService(CALLER, service({ Checks: [ttl()] }), API);
     expect([...backend.services.keys()]).toEqual(['web']);
     expect([...backend.checks.keys()]).toEqual(['service:web']);
@@ -112,7 +112,7 @@ describe('a service', () => {
     );
   });
 
-  it('goes with its checks, here and there', async () => {
+  it('is deregistered with its checks, locally and in the catalog', async () => {
     await agent.registerService(CALLER, service({ Checks: [ttl()] }), API);
     await agent.registerCheck(CALLER, ttl({ Name: 'extra', ServiceID: 'web' }));
     await agent.deregisterService(CALLER, 'web');
@@ -123,7 +123,7 @@ describe('a service', () => {
     );
   });
 
-  it('of a name that DNS cannot carry is registered with a warning', async () => {
+  it('with a name that is invalid in DNS is registered with a warning', async () => {
     await agent.registerService(CALLER, service({ Name: 'we b', Tags: ['under_score'] }), API);
     expect(lines.filter((line) => line.includes('WARN'))).toEqual([
       '[WARN]  agent: Service name will not be discoverable via DNS due to invalid characters. Valid characters include all alpha-numerics and dashes.: service="we b"',
@@ -131,7 +131,7 @@ describe('a service', () => {
     ]);
   });
 
-  it('wakes its watchers once when it changes or goes, not when it is registered as it was', async () => {
+  it('notifies watchers once on change or removal, but not on an identical registration', async () => {
     let woken = 0;
     await agent.registerService(CALLER, service({}), API);
     agent.onServiceChange('web', () => woken++);
@@ -165,7 +165,7 @@ describe('the checks of a service', () => {
     expect(statuses).toEqual(['passing', 'warning', 'critical']);
   });
 
-  it('stay when a registration does not mention them, and go when it is to replace them', async () => {
+  it('are kept when omitted from a registration, unless replaceExistingChecks is set', async () => {
     const named = (id: string) => ttl({ CheckID: id, Name: id });
     await agent.registerService(CALLER, service({ Checks: [named('a'), named('b')] }), API);
     await agent.registerService(CALLER, service({ Checks: [named('c')] }), API);
@@ -185,7 +185,7 @@ describe('the checks of a service', () => {
     expect(agent.checks().get('service:web')).toMatchObject({ Status: 'passing', Output: 'fine' });
   });
 
-  it('follow the service to another name and other tags', async () => {
+  it("pick up the service's new name and tags", async () => {
     await agent.registerService(CALLER, service({ Checks: [ttl()] }), API);
     await agent.registerService(CALLER, service({ ID: 'web', Name: 'other', Tags: ['x'] }), API);
     expect(agent.checks().get('service:web')).toMatchObject({ ServiceName: 'other', ServiceTags: ['x'] });
@@ -313,7 +313,7 @@ describe('a refused service', () => {
     expect(backend.log()).toEqual(['node']);
   });
 
-  it('leaves the one that was there', async () => {
+  it('leaves the existing service unchanged', async () => {
     await agent.registerService(CALLER, service({ Port: 1 }), API);
     await failure(
       agent.registerService(CALLER, service({ Port: 2, Weights: { Passing: 0, Warning: 0 } }), API),
@@ -322,7 +322,7 @@ describe('a refused service', () => {
   });
 });
 
-describe('a check of its own', () => {
+describe('a standalone check', () => {
   it('takes its ID from the name', async () => {
     await agent.registerCheck(CALLER, ttl({ Name: 'two words', Notes: 'n' }));
     expect(agent.checks().get('two words')).toMatchObject({ CheckID: 'two words', Type: 'ttl', Notes: 'n' });
@@ -355,14 +355,14 @@ describe('a check of its own', () => {
 });
 
 describe('a TTL check', () => {
-  it('is told by its client and pushed', async () => {
+  it('syncs updates to the catalog', async () => {
     await agent.registerCheck(CALLER, ttl({ Name: 'x' }));
     await agent.updateTtl(CALLER, 'x', 'warning', 'careful');
     await env.clock.advanceAsync(0);
     expect(backend.checks.get('x')).toMatchObject({ Status: 'warning', Output: 'careful' });
   });
 
-  it('expires, telling its last output', async () => {
+  it('expires and includes its last output', async () => {
     await agent.registerCheck(CALLER, ttl({ Name: 'x', TTL: 1e9, Status: 'passing' }));
     await agent.updateTtl(CALLER, 'x', 'passing', 'alive');
     await env.clock.advanceAsync(999);
@@ -376,7 +376,7 @@ describe('a TTL check', () => {
     expect(agent.checks().get('x')).toMatchObject({ Status: 'passing', Output: '' });
   });
 
-  it('is cut to the smaller limit', async () => {
+  it('truncates output to the smaller limit', async () => {
     agent = createAgent({ checkOutputMaxSize: 50 });
     await agent.start({ services: [], checks: [] });
     await agent.registerCheck(CALLER, ttl({ Name: 'x', OutputMaxSize: 60 }));
@@ -384,14 +384,14 @@ describe('a TTL check', () => {
     expect(agent.checks().get('x')?.Output).toBe(`${'p'.repeat(50)} ... (captured 50 of 60 bytes)`);
   });
 
-  it('keeps no output when told so', async () => {
+  it('discards output when configured', async () => {
     agent.setDiscardCheckOutput(true);
     await agent.registerCheck(CALLER, ttl({ Name: 'x' }));
     await agent.updateTtl(CALLER, 'x', 'passing', 'thrown away');
     expect(agent.checks().get('x')).toMatchObject({ Status: 'passing', Output: '' });
   });
 
-  it('is what can be told of, and nothing else', async () => {
+  it('is the only kind that accepts updates', async () => {
     await agent.registerCheck(CALLER, check({ Name: 'probe', TCP: '127.0.0.1:1', Interval: 3600e9 }));
     const refusal = (id: string) => failure(agent.updateTtl(CALLER, id, 'passing', ''));
     expect(await refusal('probe')).toBe('500 CheckID "probe" does not have associated TTL');
@@ -435,7 +435,7 @@ describe('maintenance', () => {
     );
   });
 
-  it('of the node likewise', async () => {
+  it('of the node is a critical node check', async () => {
     await agent.setNodeMaintenance(CALLER, true, '');
     expect(agent.checks().get('_node_maintenance')).toMatchObject({
       Name: 'Node Maintenance Mode',
@@ -453,7 +453,7 @@ describe('maintenance', () => {
 });
 
 describe('an alias check', () => {
-  it('follows the service that it stands for', async () => {
+  it('tracks its target service', async () => {
     await agent.registerService(
       CALLER,
       service({ Name: 'back', Checks: [ttl({ CheckID: 'b', Status: 'passing' })] }),
@@ -605,12 +605,12 @@ describe('definitions from files', () => {
       { services: [], checks: [check({ Name: 'x' })] },
       `500 Failed to register check 'x': Check is not valid: TTL must be > 0 for TTL checks`,
     ],
-  ])('that are bad stop the start: %#', async (definitions, expected) => {
+  ])('fail startup when invalid: %#', async (definitions, expected) => {
     agent = createAgent();
     expect(await failure(agent.start(definitions))).toBe(expected);
   });
 
-  it('are replaced by a reload; what stays keeps its status, what came by the API stays', async () => {
+  it('are replaced on reload, preserving check status and API registrations', async () => {
     agent = createAgent();
     await agent.start(files('stays', 'goes'));
     await agent.registerService(CALLER, service({ Name: 'api' }), API);
@@ -647,7 +647,7 @@ describe('definitions from files', () => {
   });
 });
 
-it('tells new node metadata', async () => {
+it('syncs new node metadata', async () => {
   await env.clock.advanceAsync(0);
   agent.setNodeMeta({ rack: 'r1' });
   await env.clock.advanceAsync(0);
@@ -675,7 +675,7 @@ it('sends its coordinate at the rate of the cluster', async () => {
   expect(backend.writes).toHaveLength(before);
 });
 
-it('sends its first coordinate sooner where that is wanted, and others as ever', async () => {
+it('sends only the first coordinate early in dev mode', async () => {
   const coordinate = { Vec: [1, 0, 0, 0, 0, 0, 0, 0], Error: 1, Adjustment: 0, Height: 0.1 };
   agent = createAgent({ coordinate: () => coordinate, isDev: true });
   await agent.start({ services: [], checks: [] });
@@ -688,7 +688,7 @@ it('sends its first coordinate sooner where that is wanted, and others as ever',
   expect(sent()).toBe(2);
 });
 
-it('counts what it has', async () => {
+it('counts its services and checks', async () => {
   await agent.registerService(CALLER, service({ Checks: [ttl()] }), API);
   await agent.registerCheck(CALLER, check({ Name: 'p', TCP: '127.0.0.1:1', Interval: 3600e9 }));
   expect(agent.stats()).toEqual({ check_monitors: 0, check_ttls: 1, checks: 2, services: 1 });

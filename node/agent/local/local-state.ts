@@ -1,4 +1,6 @@
-/** The services and checks of this agent in memory: who changed what, told to those who push, persist or watch. */
+/**
+ * The agent's in-memory services and checks, with change notifications for sync, persistence and watchers.
+ */
 
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition, DefinitionSource } from '../../../shared/model/definitions.ts';
@@ -9,15 +11,15 @@ export interface ServiceRecord {
   readonly service: Service;
   readonly token: string;
   readonly source: DefinitionSource;
-  /** Made for `connect.sidecar_service` of another service and removed with it. */
+  /** Created for another service's `connect.sidecar_service`, and removed with that service. */
   readonly isSidecar: boolean;
-  /** Set while this agent only carries it. Nothing of it is persisted here. */
+  /** Set for a floating service placed on this agent. Such services are not persisted locally. */
   readonly floating?: Carriage | undefined;
 }
 
-/** On what grounds this agent carries a floating service. */
+/** The placement under which this agent runs a floating service. */
 export interface Carriage {
-  /** ID of the floating service that this one is, or is the sidecar of. */
+  /** The floating service's ID. For a sidecar, the ID of its parent. */
   readonly id: string;
   /** See `FloatingPlace`. */
   readonly generation: number;
@@ -27,7 +29,7 @@ export interface Carriage {
 
 export interface CheckRecord {
   readonly check: HealthCheck;
-  /** undefined for maintenance checks: nothing runs. */
+  /** Undefined for maintenance checks, which are never run. */
   readonly definition: CheckDefinition | undefined;
   readonly token: string;
   /** Token of the last TTL update, which may outlive the registering token. Not persisted. */
@@ -37,7 +39,7 @@ export interface CheckRecord {
   readonly criticalSinceMs: number | undefined;
 }
 
-/** `isKnown`: the catalog has it so already. */
+/** `isKnown` means that the catalog already reflects the change. */
 export type LocalChange =
   | { readonly kind: 'service-set'; readonly id: string; readonly isKnown: boolean }
   | {
@@ -67,8 +69,9 @@ export type LocalChange =
     };
 
 /**
- * Invariants: a check that names a service has that service here; `#services` and `#checks` hold exactly the objects of
- * the records, `#carried` exactly those that float; objects are replaced, never mutated, so a reader may keep one.
+ * Invariants: every service check has its service here. `#services` and `#checks` hold exactly the objects of
+ * the records, and `#carried` exactly the floating services. Objects are replaced, never mutated, so readers
+ * may retain them.
  */
 export class LocalState {
   readonly #services = new Map<string, Service>();
@@ -77,7 +80,7 @@ export class LocalState {
   readonly #checkRecords = new Map<string, CheckRecord>();
   /** Check IDs by service ID, '' for the node's. */
   readonly #checkIds = new Map<string, Set<string>>();
-  /** IDs of services by the floating service that they are part of. */
+  /** Local service IDs by floating service ID. */
   readonly #carried = new Map<string, Set<string>>();
   readonly #serviceSpellings = new Spellings();
   readonly #checkSpellings = new Spellings();
@@ -100,7 +103,7 @@ export class LocalState {
     return this.#checkRecords.get(id);
   }
 
-  /** On what grounds floating services are carried here. */
+  /** The placements of the floating services on this agent. */
   *carriages(): Iterable<Carriage> {
     for (const [serviceId] of this.#carried.values()) {
       const floating = serviceId === undefined ? undefined : this.#serviceRecords.get(serviceId)?.floating;
@@ -108,7 +111,7 @@ export class LocalState {
     }
   }
 
-  /** The service itself and its sidecar, as far as they are carried here. */
+  /** The local IDs of a floating service and its sidecar. */
   carriedIds(floatingId: string): readonly string[] {
     return [...(this.#carried.get(floatingId) ?? [])];
   }
@@ -132,7 +135,7 @@ export class LocalState {
     return this.#serviceRecords;
   }
 
-  /** The service that a check belongs to; undefined for one of the node. */
+  /** The service that a check belongs to, or undefined for a node check. */
   serviceOfCheck(checkId: string): ServiceRecord | undefined {
     const check = this.#checks.get(checkId);
     return check === undefined ? undefined : this.#serviceRecords.get(check.ServiceID);
@@ -153,7 +156,7 @@ export class LocalState {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Calls back once when the service's definition changes or goes. @returns a cancel function */
+  /** Calls back once when the service changes or is removed. @returns a cancel function */
   onServiceChange(serviceId: string, changed: () => void): () => void {
     const watchers = this.#serviceWatchers.get(serviceId) ?? new Set();
     this.#serviceWatchers.set(serviceId, watchers);
@@ -179,7 +182,7 @@ export class LocalState {
     if (before === undefined || !isSameService(before, record.service)) this.#wakeServiceWatchers(id);
   }
 
-  /** Takes over tags that were changed in the catalog, without marking anything for pushing. */
+  /** Adopts tags from the catalog without triggering a sync. */
   adoptTags(serviceId: string, tags: readonly string[]): void {
     const record = this.#serviceRecords.get(serviceId);
     if (record === undefined) return;
@@ -207,7 +210,7 @@ export class LocalState {
     return checkIds;
   }
 
-  /** Adds or replaces. The check's service must be here. */
+  /** Adds or replaces a check. Its service must be registered. */
   setCheck(record: CheckRecord, isKnown = false): void {
     const { CheckID: id, ServiceID: serviceId } = record.check;
     const before = this.#checks.get(id);
@@ -219,7 +222,7 @@ export class LocalState {
     this.#emit({ kind: 'check-set', id, serviceId, isKnown });
   }
 
-  /** @returns whether it was there */
+  /** @returns whether the check existed */
   removeCheck(id: string, isKnown = false): boolean {
     const record = this.#checkRecords.get(id);
     if (record === undefined) return false;
@@ -232,7 +235,7 @@ export class LocalState {
     return true;
   }
 
-  /** Notes a result. Equal status and output change nothing but the time since it is critical. */
+  /** Records a result. If status and output are unchanged, only `criticalSinceMs` may be updated. */
   report(checkId: string, result: CheckResult, nowMs: number): void {
     const record = this.#checkRecords.get(checkId);
     if (record === undefined) return;

@@ -1,4 +1,4 @@
-/** The checks that stand for maintenance mode of a service or of the node. */
+/** The checks that represent service and node maintenance mode. */
 
 import { BLANK_CHECK, type HealthCheck, NO_INDEXES, type Service } from '../../../shared/model/catalog.ts';
 

@@ -1,4 +1,7 @@
-/** The JSON of persisted services, checks and TTL states: Consul's own form, so that a data_dir of either can be read. */
+/**
+ * The JSON format of persisted services, checks and TTL states. It matches Consul's, so files written by
+ * either can be read.
+ */
 
 import { GoJsonError, readJson } from '../../../shared/go-json.ts';
 import { HealthCheck, Service } from '../../../shared/model/catalog.ts';
@@ -21,7 +24,7 @@ const CheckFile = struct('', {
 });
 const TtlStateFile = struct('', { CheckID: text(), Output: text(), Status: text(), Expires: int() });
 
-/** Status and output of a TTL check, good until `expiresAtS` (seconds since the epoch). */
+/** The status and output of a TTL check, valid until `expiresAtS` (Unix seconds). */
 export interface TtlState {
   readonly checkId: string;
   readonly output: string;
@@ -29,7 +32,7 @@ export interface TtlState {
   readonly expiresAtS: number;
 }
 
-/** The file is not what it should be. `message` says what is wrong. */
+/** A persisted file cannot be decoded. */
 export class DamagedFileError extends Error {
   override readonly name = 'DamagedFileError';
 }
@@ -58,7 +61,7 @@ export function decodeService(file: string): ServiceRecord {
 export function encodeCheck({ check, definition, token, source }: CheckRecord): string {
   return JSON.stringify({
     Check: check,
-    // To Consul what is absent is false.
+    // Write the default explicitly, because Consul reads an absent field as false.
     ChkType: definition === undefined ? null : { H2PingUseTLS: true, ...definition },
     Token: token,
     Source: SOURCES[source],
@@ -99,7 +102,7 @@ function sourceOf(name: string): DefinitionSource {
   return name === SOURCES.file ? 'file' : 'api';
 }
 
-/** Fields that Consul may have and this agent hasn't are passed over. */
+/** Ignores unknown fields, which files written by Consul may contain. */
 function read<T>(file: string, shape: Shape<T>): T {
   try {
     return readJson(Buffer.from(file), shape, { isLenient: true });

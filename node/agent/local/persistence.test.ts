@@ -69,7 +69,7 @@ const pathOf = (folder: string, id: string) => join(dataDir, folder, fileNameOf(
 const json = (path: string): unknown => JSON.parse(readFileSync(path, 'utf8'));
 
 describe('the files', () => {
-  it('are Consul’s, private, and there before the registration is answered', async () => {
+  it("use Consul's format, are owner-only, and are written before the registration returns", async () => {
     const agent = await startAgent();
     await agent.registerService(CALLER, service({ Port: 80, Token: 'secret', Checks: [ttl()] }), API);
     const path = pathOf('services', 'web');
@@ -95,7 +95,7 @@ describe('the files', () => {
     expect(readdirSync(join(dataDir, 'services'))).toHaveLength(1);
   });
 
-  it('go with the item', async () => {
+  it('are removed on deregistration', async () => {
     const agent = await startAgent();
     await agent.registerService(CALLER, service({ Checks: [ttl()] }), API);
     await agent.updateTtl(CALLER, 'service:web', 'passing', '');
@@ -115,7 +115,7 @@ describe('the files', () => {
     expect(existsSync(join(dataDir, 'checks'))).toBe(false);
   });
 
-  it('that cannot be written refuse the registration and leave nothing behind', async () => {
+  it('fail and roll back the registration if they cannot be written', async () => {
     const agent = await startAgent();
     writeFileSync(join(dataDir, 'services'), 'in the way');
     await expect(agent.registerService(CALLER, service({ Checks: [ttl()] }), API)).rejects.toThrow(
@@ -129,7 +129,7 @@ describe('the files', () => {
 });
 
 describe('a restart', () => {
-  it('brings back services, checks and all that makes them run', async () => {
+  it('restores services and checks with their full definitions', async () => {
     const first = await startAgent();
     const full = service({
       ID: 'web-1',
@@ -172,14 +172,14 @@ describe('a restart', () => {
     const second = await startAgent();
     expect([[...second.services()], [...second.checks()].sort()]).toEqual(before);
     expect(second.stats()).toEqual({ check_monitors: 1, check_ttls: 1, checks: 4, services: 1 });
-    // What was decoded encodes to the same again.
+    // Decoding and re-encoding gives the same file.
     await second.registerService(CALLER, full, API);
     await second.stop();
     expect(await readFolder(join(dataDir, 'checks'))).toEqual(filesBefore);
     expect(lines).toEqual([]);
   });
 
-  it('restores a sidecar as one', async () => {
+  it('preserves the sidecar flag', async () => {
     const first = await startAgent();
     await first.registerService(
       CALLER,
@@ -193,7 +193,7 @@ describe('a restart', () => {
     await second.stop();
   });
 
-  it('restores the state of a TTL check while it is good, and starts critical otherwise', async () => {
+  it('restores unexpired TTL state, and starts other checks as critical', async () => {
     const first = await startAgent();
     await first.registerCheck(CALLER, ttl({ Name: 'good' }));
     await first.registerCheck(CALLER, ttl({ Name: 'late', TTL: 1e9 }));
@@ -209,7 +209,7 @@ describe('a restart', () => {
     expect(existsSync(pathOf('checks/state', 'late'))).toBe(false);
   });
 
-  it('lets definitions from files win and removes what they replace', async () => {
+  it('prefers config file definitions and removes the persisted files they replace', async () => {
     const first = await startAgent();
     await first.registerService(
       CALLER,
@@ -229,7 +229,7 @@ describe('a restart', () => {
     expect(existsSync(pathOf('checks', 'c'))).toBe(false);
   });
 
-  it('does not push what the catalog has, and does not remove it either', async () => {
+  it('neither re-registers nor removes items that are already in the catalog', async () => {
     const first = await startAgent();
     await first.registerService(CALLER, service({ Port: 1 }), API);
     await first.stop();
@@ -310,7 +310,7 @@ describe('damage', () => {
       /Failed decoding check state file: file=\S+ error="Status is missing"/,
     ],
   ];
-  it.each(cases)('in %s (%j) is told by file name and skipped', async (folder, text, expected) => {
+  it.each(cases)('in %s (%j) is logged with the file name and skipped', async (folder, text, expected) => {
     mkdirSync(join(dataDir, 'services'), { recursive: true });
     mkdirSync(join(dataDir, folder), { recursive: true });
     const damaged = join(dataDir, folder, 'damaged');
@@ -336,7 +336,7 @@ describe('damage', () => {
     expect(existsSync(pathOf('checks', 'service:web'))).toBe(true);
   });
 
-  it('by a write that was cut short is cleaned up', async () => {
+  it('from an interrupted write is cleaned up', async () => {
     mkdirSync(join(dataDir, 'services'));
     writeFileSync(pathOf('services', 'web'), good);
     writeFileSync(`${pathOf('services', 'web')}.tmp`, good.slice(0, 9));
@@ -347,11 +347,11 @@ describe('damage', () => {
     await agent.stop();
   });
 
-  it('that keeps a file from being read is told like any other', async () => {
+  it('that makes a file unreadable is logged too', async () => {
     mkdirSync(join(dataDir, 'services'));
     const path = pathOf('services', 'web');
     writeFileSync(path, good);
-    // More than Node reads at once; nothing of it takes room.
+    // A sparse file that exceeds Node's read limit.
     truncateSync(path, 2 ** 33);
     const agent = await startAgent();
     expect(lines[0]).toContain(path);
@@ -360,7 +360,7 @@ describe('damage', () => {
 });
 
 describe('writing', () => {
-  it('many versions of one file ends with the newest, whole at any time', async () => {
+  it('many versions of one file is atomic and ends with the newest', async () => {
     const files = new DefinitionFiles();
     const path = join(dataDir, 'deep', 'file');
     const writes = Array.from({ length: 50 }, (_, i) => files.write(path, `${i}`.repeat(1000), i % 2 === 0));
@@ -371,7 +371,7 @@ describe('writing', () => {
     expect(readFileSync(path, 'utf8')).toBe('49'.repeat(1000));
   });
 
-  it('and removing keeps the order of the wishes', async () => {
+  it('and removing apply in call order', async () => {
     const files = new DefinitionFiles();
     const path = join(dataDir, 'file');
     void files.write(path, 'a');
@@ -382,7 +382,7 @@ describe('writing', () => {
     expect(readFileSync(path, 'utf8')).toBe('b');
   });
 
-  it('of many files at once all arrive', async () => {
+  it('many files concurrently loses none', async () => {
     const files = new DefinitionFiles();
     const names = Array.from({ length: 100 }, (_, i) => `f${i}`);
     for (const name of names) files.write(join(dataDir, 'd', name), name);

@@ -1,4 +1,4 @@
-/** What of the agent's services and checks survives a restart, and where it lies under data_dir. */
+/** Persists the agent's services, checks and TTL states under data_dir. */
 
 import { rename } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -23,26 +23,29 @@ export interface Persistence {
   saveService(record: ServiceRecord): Promise<void>;
   removeService(serviceId: string): Promise<void>;
   saveCheck(record: CheckRecord): Promise<void>;
-  /** With its TTL state. */
+  /** Also removes the check's TTL state. */
   removeCheck(checkId: string): Promise<void>;
-  /** Returns at once; a failure is logged. Skipped while what is on disk says the same for long enough. */
+  /**
+   * Writes in the background and logs failures. Skipped if the stored state is the same and has over half its
+   * TTL left.
+   */
   saveTtlState(checkId: string, status: string, output: string, ttlMs: number): void;
   load(): Promise<Persisted>;
   /** Resolves when everything is written. */
   close(): Promise<void>;
 }
 
-/** Readable items only; damaged files were logged by name and left where they are. */
+/** The readable items. Damaged files are logged and left in place. */
 export interface Persisted {
   readonly services: readonly ServiceRecord[];
   readonly checks: readonly CheckRecord[];
-  /** By check ID, expired ones left out. */
+  /** Unexpired states by check ID. */
   readonly ttlStates: ReadonlyMap<string, TtlState>;
-  /** Some service file could not be read: checks without their service may belong to it. */
+  /** A service file was unreadable, so seemingly orphaned checks may belong to it. */
   readonly hasDamagedServices: boolean;
 }
 
-/** Keeps nothing: agents without a data_dir. */
+/** For agents without a data_dir. */
 export const NO_PERSISTENCE: Persistence = {
   saveService: () => Promise.resolve(),
   removeService: () => Promise.resolve(),
@@ -80,7 +83,7 @@ export function createPersistence(dataDir: string, clock: Clock, log: Logger): P
     return states;
   }
 
-  /** undefined for each file that is damaged. Files that an older program has named get their name of today. */
+  /** Returns undefined for each damaged file. Renames files that use an older naming scheme. */
   async function loadFolder<T>(
     folder: string,
     decode: (text: string) => T,
@@ -112,7 +115,7 @@ export function createPersistence(dataDir: string, clock: Clock, log: Logger): P
       if (isSame && before.expiresAtS * 1000 - nowMs > ttlMs / 2) return;
       const state = { checkId, status, output, expiresAtS: Math.floor((nowMs + ttlMs) / 1000) };
       written.set(checkId, state);
-      // No sync: heartbeats are frequent, and what a crash loses the next heartbeat brings back.
+      // No fsync: heartbeats are frequent, and the next one restores any state lost in a crash.
       const path = statePath(checkId);
       files.write(path, encodeTtlState(state), false).catch((error) => logWriteFailure(log, path, error));
     },

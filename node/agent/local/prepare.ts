@@ -1,4 +1,4 @@
-/** Turns a definition into what is to be held, refusing it before anything has changed. */
+/** Validates definitions and builds their records before any state changes. */
 
 import { ConsulError, notFound, refused } from '../../../shared/errors.ts';
 import type { Service } from '../../../shared/model/catalog.ts';
@@ -23,7 +23,7 @@ export interface PrepareContext {
   readonly enableScriptChecks: boolean;
   readonly enableLocalScriptChecks: boolean;
   readonly sidecarPorts: SidecarPorts;
-  /** Local services, and those that are about to be. */
+  /** Local services, including those about to be registered. */
   readonly services: ReadonlyMap<string, Service>;
 }
 
@@ -34,7 +34,10 @@ export interface PreparedService {
   readonly isSidecar: boolean;
 }
 
-/** The service and, when asked for, its sidecar. @throws ConsulError with the API's or the file's texts */
+/**
+ * Prepares the service and its optional sidecar. @throws ConsulError with the message for its source, API or
+ * file
+ */
 export function prepareService(
   definition: ServiceDefinition,
   source: DefinitionSource,
@@ -70,7 +73,7 @@ export function prepareCheck(
   }
 }
 
-/** @throws ConsulError 500 when the agent does not run scripts from there, or cannot run such a check at all */
+/** @throws ConsulError 500 if script checks are disabled for this source */
 export function requirePermitted(
   definition: CheckDefinition,
   source: DefinitionSource,

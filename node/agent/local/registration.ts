@@ -75,7 +75,7 @@ export function toServiceChecks(
       ServiceID: service.ID,
     };
     const built = toCheck(withDefaults, nodeName, service);
-    // Of these Consul shows no times that were not given.
+    // For checks embedded in a service, Consul leaves an unset interval or timeout empty.
     const times = {
       Interval: check.Interval ? built.Interval : '',
       Timeout: check.Timeout ? built.Timeout : '',
@@ -84,7 +84,7 @@ export function toServiceChecks(
   });
 }
 
-/** A check that was defined on its own: its ID defaults to the name. */
+/** Builds a standalone check, whose ID defaults to its name. */
 export function toOwnCheck(
   definition: CheckDefinition,
   nodeName: string,
@@ -117,7 +117,7 @@ function toCheck(definition: CheckDefinition, nodeName: string, service: Service
   };
 }
 
-/** The given ones, plus those that an address that is an IP implies. */
+/** The explicit tagged addresses, plus defaults if the service address is an IP address. */
 function taggedAddresses(definition: ServiceDefinition): Record<string, ServiceAddress> {
   const { Address = '', TaggedAddresses } = definition;
   const Port = defaultPort(definition);

@@ -1,4 +1,4 @@
-/** The local services and checks with what hangs on them: each change reaches memory, the running checks and the files. */
+/** Applies each change to local services and checks to memory, the check runner and the persisted files. */
 
 import { formatDurationMs, NS_PER_MS } from '../../../shared/durations.ts';
 import { messageOf } from '../../../shared/errors.ts';
@@ -21,10 +21,13 @@ import { type PrepareContext, type PreparedService, requirePermitted } from './p
 import type { BuiltCheck } from './registration.ts';
 import type { Definitions, LocalAgentOptions } from './types.ts';
 
-/** Left-over TTL states by check ID; undefined once the agent runs. */
+/** Persisted TTL states by check ID. Undefined after startup. */
 type TtlStates = ReadonlyMap<string, TtlState> | undefined;
 
-/** Invariant: a check runs exactly while `state` has it; changes to memory happen within one turn. */
+/**
+ * Invariant: a check runs exactly while it is in `state`. In-memory changes complete within one event loop
+ * turn.
+ */
 export class Registry {
   readonly state = new LocalState();
   readonly persistence: Persistence;
@@ -60,7 +63,7 @@ export class Registry {
     for (const built of prepared.checks) this.applyCheck(built, source, ttlStates);
   }
 
-  /** A check that was here before keeps its status and output; a TTL check may have left one behind. */
+  /** An existing check keeps its status and output. A TTL check may restore them from disk. */
   applyCheck({ check, definition }: BuiltCheck, source: DefinitionSource, ttlStates: TtlStates): void {
     const before = this.state.check(check.CheckID)?.check;
     const left = definition.TTL !== undefined ? ttlStates?.get(check.CheckID) : undefined;
@@ -90,7 +93,7 @@ export class Registry {
     this.runner.start(id, record.definition);
   }
 
-  /** With its checks. @returns resolves when the files are gone */
+  /** Removes a service and its checks. @returns the pending file removals */
   removeService(serviceId: string): Promise<void>[] {
     if (this.state.service(serviceId)?.floating !== undefined) {
       this.dropCarried(serviceId);
@@ -104,12 +107,15 @@ export class Registry {
     ];
   }
 
-  /** Puts a service here that this agent carries: not persisted, and in the catalog already. */
+  /** Sets a floating service, which is already in the catalog and is not persisted locally. */
   carryService(record: ServiceRecord & { readonly floating: Carriage }): void {
     this.state.setService(record, true);
   }
 
-  /** @param restarts whether the check starts anew @param isKnown whether the catalog has this status */
+  /**
+   * @param restarts whether to restart the check
+   * @param isKnown whether the catalog already has this status
+   */
   carryCheck(record: CheckRecord, restarts: boolean, isKnown: boolean): void {
     const { CheckID: id } = record.check;
     this.state.setCheck(record, isKnown);
@@ -118,7 +124,7 @@ export class Registry {
     else this.runner.start(id, record.definition);
   }
 
-  /** The catalog needs no telling: whoever decided it has changed it. */
+  /** Removes a floating service without a sync, since the catalog was updated first. */
   dropCarried(serviceId: string): void {
     for (const id of this.state.removeService(serviceId, true) ?? []) this.runner.stop(id);
   }
@@ -133,7 +139,7 @@ export class Registry {
     return this.state.removeCheck(checkId) ? [this.persistence.removeCheck(checkId)] : [];
   }
 
-  /** As `removeService`; that a file stays is only logged. */
+  /** Like `removeService`, but only logs a failed file removal. */
   forgetService(serviceId: string): void {
     for (const removal of this.removeService(serviceId)) this.#forget(removal);
   }
@@ -176,7 +182,7 @@ export class Registry {
     }
   }
 
-  /** Definitions from files win over persisted ones of the same ID, whose files then go. */
+  /** Config file definitions override persisted ones with the same ID, whose files are deleted. */
   restore(persisted: Persisted): void {
     const { log } = this.#options;
     for (const record of persisted.services) {
@@ -234,7 +240,7 @@ export class Registry {
     }
   }
 
-  /** For removals that nobody waits for. A file that stays is restored, or superseded by a definition, at the next start. */
+  /** For removals that are not awaited. A leftover file is restored or superseded at the next start. */
   #forget(removal: Promise<void>): void {
     removal.catch((error) =>
       this.#options.log.error('failed to remove persisted definition', { error: messageOf(error) }),

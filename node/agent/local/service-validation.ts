@@ -1,4 +1,4 @@
-/** Whether a service definition may be registered, in Consul's order and words. */
+/** Validates service definitions in Consul's order and with its messages. */
 
 import { isIPv4, isIPv6 } from 'node:net';
 import { badRequest, ConsulError, refused } from '../../../shared/errors.ts';
@@ -16,7 +16,7 @@ const GATEWAY_KINDS: ReadonlySet<string> = new Set([
   'ingress-gateway',
 ]);
 
-/** What the API checks of a service before anything else. @throws ConsulError 400 with the text of the reference */
+/** Validates a service registered through the API. @throws ConsulError 400 with Consul's message */
 export function validateApiService(definition: ServiceDefinition): void {
   if (definition.Name === '') throw badRequest('Missing service name');
   if (ANY_ADDRESSES.has(definition.Address ?? '')) throw badRequest('Invalid service address');
@@ -29,7 +29,7 @@ export function validateApiService(definition: ServiceDefinition): void {
   validateParts(definition);
 }
 
-/** What the start-up and a reload check of a service from a file. @throws ConsulError, to be prefixed by the caller */
+/** Validates a service from a config file. @throws ConsulError, which the caller prefixes */
 export function validateFileService(definition: ServiceDefinition): void {
   const { Name, Weights, Meta = {} } = definition;
   if (Name === '') throw refused('Service name missing');
@@ -49,7 +49,7 @@ function validateParts(definition: ServiceDefinition): void {
   if (sidecar !== undefined) requireSoundSidecarChecks(checksOf(sidecar));
 }
 
-/** What both check in the end. @throws ConsulError 500 `Service tagged address …` */
+/** The last validation step for both sources. @throws ConsulError 500 `Service tagged address …` */
 export function validateTaggedAddresses({ TaggedAddresses }: ServiceDefinition): void {
   const wanted = { lan_ipv4: 4, wan_ipv4: 4, lan_ipv6: 6, wan_ipv6: 6 } as const;
   for (const [name, version] of Object.entries(wanted)) {
@@ -60,7 +60,7 @@ export function validateTaggedAddresses({ TaggedAddresses }: ServiceDefinition):
   }
 }
 
-/** What the API checks of a check on its own. @throws ConsulError 400 */
+/** Validates a standalone check registered through the API. @throws ConsulError 400 */
 export function validateApiCheck(definition: CheckDefinition): void {
   if (!definition.Name) throw badRequest('Missing check name');
   if (!hasKnownStatus(definition)) throw badRequest('Bad check status');

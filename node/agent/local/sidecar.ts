@@ -1,4 +1,4 @@
-/** The sidecar proxy that `connect.sidecar_service` of a service asks for, as a definition of its own. */
+/** Expands a service's `connect.sidecar_service` into a separate service definition. */
 
 import { badRequest } from '../../../shared/errors.ts';
 import { EMPTY_PROXY, type Service, type ServiceProxy } from '../../../shared/model/catalog.ts';
@@ -7,7 +7,7 @@ import { serviceIdOf } from './registration.ts';
 
 export interface SidecarPorts {
   readonly min: number;
-  /** < 1: no automatic ports. */
+  /** A value below 1 disables automatic port assignment. */
   readonly max: number;
 }
 
@@ -18,9 +18,9 @@ export function sidecarIdOf(serviceId: string): string {
 }
 
 /**
- * @param services local ones: their ports are taken, except the one that this sidecar already has
- * @returns undefined when the service asks for none
- * @throws ConsulError 400 `Bad request: Invalid SidecarService: …` when no port is left
+ * @param services local services, whose ports are unavailable unless this sidecar already has the port
+ * @returns undefined if the service defines no sidecar
+ * @throws ConsulError 400 `Bad request: Invalid SidecarService: …` if no port is free
  */
 export function sidecarDefinition(
   parent: ServiceDefinition,

@@ -43,7 +43,7 @@ async function open(path: string, log = silentLogger) {
   return opened;
 }
 
-test('files are begun anew by size, only the owner reads them, and the oldest go', async () => {
+test('rotates owner-only files by size and deletes the oldest', async () => {
   const path = join(folder, 'audit.json');
   const audit = await open(path);
   for (let i = 0; i < 6; i++) {
@@ -61,7 +61,7 @@ test('files are begun anew by size, only the owner reads them, and the oldest go
   ]);
 });
 
-test('the end writes what is pending; a file that cannot be written stops the start', async () => {
+test('flushes on close and fails startup on an unwritable file', async () => {
   const audit = await open(join(folder, 'audit.json'));
   audit.write('last\n');
   await audit.close();
@@ -71,7 +71,7 @@ test('the end writes what is pending; a file that cannot be written stops the st
   );
 });
 
-test('lines are written though no new file can be begun', async () => {
+test('keeps writing when rotation fails', async () => {
   const inner = join(folder, 'inner');
   mkdirSync(inner);
   const audit = await open(join(inner, 'audit.json'));
@@ -84,7 +84,7 @@ test('lines are written though no new file can be begun', async () => {
   expect(readFileSync(join(folder, 'moved', 'audit.json'), 'utf8')).toBe('the first line\nthe second line\n');
 });
 
-test.runIf(existsSync('/dev/full'))('a full disk is told once, and holds nobody up', async () => {
+test.runIf(existsSync('/dev/full'))('logs a full disk once and does not block', async () => {
   const told: string[] = [];
   const log = createLogger('x', [{ wants: () => true, write: ({ message }) => told.push(message) }], () => 0);
   const metrics = new Metrics();

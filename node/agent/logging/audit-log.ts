@@ -1,4 +1,7 @@
-/** The files of the audit log. Requests never wait for it: what a slow disk doesn't take is dropped, counted and told. */
+/**
+ * Audit log files. Writes never block requests: if the disk is too slow, lines are dropped, and the loss is
+ * counted and logged.
+ */
 
 import { type FileHandle, open, readdir, rename, rm } from 'node:fs/promises';
 import { Writable } from 'node:stream';
@@ -19,11 +22,11 @@ const DROPPED = defineMetric(
 
 export interface AuditLog {
   readonly write: LineBuffer['write'];
-  /** Writes what is pending. */
+  /** Flushes pending lines. */
   close(): Promise<void>;
 }
 
-/** @returns undefined when it is off @throws Error that names the file which can't be written, by rejection */
+/** Resolves with undefined if auditing is disabled. Rejects with an error naming an unwritable file. */
 export async function openAuditLog(
   { enabled, sink }: Config['audit'],
   clock: Clock,
@@ -60,7 +63,7 @@ async function openFile(
   });
 
   async function rotate(): Promise<void> {
-    // Another program that moves logs away may have been first.
+    // An external log rotator may already have moved the file.
     await rename(rotation.path, rotation.archivePath()).catch(() => undefined);
     const next = await begin();
     await file.handle.close();
@@ -74,7 +77,7 @@ async function openFile(
         log.error('audit log rotation failed, continuing with the current file', { error: messageOf(error) });
         file = { ...file, createdMs: clock.nowMs(), bytes: 0 };
       });
-    // What failed may have left half a line.
+    // A failed write may have left a partial line.
     await file.handle.writeFile(isFailing ? `\n${text}` : text);
     file.bytes += Buffer.byteLength(text);
   }

@@ -1,4 +1,4 @@
-/** Log lines on the console, held back until the banner is out. */
+/** Console logging, buffered until the banner has been printed. */
 
 import type { Writable } from 'node:stream';
 import {
@@ -10,17 +10,17 @@ import {
   type LogSink,
 } from '../../../shared/log.ts';
 
-/** Records held while the banner is pending; older ones are dropped. */
+/** Limit on buffered records. Later ones are dropped. */
 const MAX_HELD = 2048;
 
 export interface ConsoleSink extends LogSink {
-  /** Prints what was held and from now on each record at once. */
+  /** Flushes the buffer and prints later records immediately. */
   open(): void;
   /** Takes effect for the next record. */
   setLevel(level: LogLevel): void;
 }
 
-/** @param offsetMinutes local time's offset, east of Greenwich positive */
+/** @param offsetMinutes the local UTC offset, positive east of Greenwich */
 export function createConsoleSink(
   out: Writable,
   options: { readonly level: LogLevel; readonly json: boolean; readonly offsetMinutes: number },

@@ -1,4 +1,4 @@
-/** The `log_file`: renamed with the time when it is old or large, the oldest of those deleted. */
+/** The `log_file` sink, with rotation by age or size and pruning of old files. */
 
 import { closeSync, fstatSync, openSync, readdirSync, renameSync, unlinkSync, writeSync } from 'node:fs';
 import type { Clock } from '../../../shared/env.ts';
@@ -38,7 +38,7 @@ export function createFileSink(options: FileSinkOptions, clock: Clock): FileSink
 
   function rotateIfDue(): void {
     if (!rotation.isDue(file)) return;
-    // Another program that moves logs away may have been first.
+    // An external log rotator may already have moved the file.
     attempt(() => renameSync(path, rotation.archivePath()));
     const next = open();
     closeSync(file.fd);
@@ -62,11 +62,11 @@ export function createFileSink(options: FileSinkOptions, clock: Clock): FileSink
   };
 }
 
-/** On a full disk the agent goes on; the console has the lines, too. */
+/** Ignores errors such as a full disk. The console still receives the lines. */
 function attempt(work: () => void): void {
   try {
     work();
   } catch {
-    // There is nobody to tell: this is the log.
+    // A logging failure cannot itself be logged.
   }
 }

@@ -1,4 +1,4 @@
-/** Log records for whoever streams `/v1/agent/monitor`; costs nothing while nobody does. */
+/** Delivers log records to `/v1/agent/monitor` streams, with no overhead when there are none. */
 
 import { isAtLeast, type LogLevel, type LogRecord, type LogSink } from '../../../shared/log.ts';
 

@@ -1,15 +1,15 @@
-/** When a log file has had enough, what it is called then, and which old ones go: the same for all that an agent writes. */
+/** The rotation policy of the agent and audit logs: when to rotate, archive names and retention. */
 
 import { basename, dirname, extname, join } from 'node:path';
 import type { Clock } from '../../../shared/env.ts';
 
 export interface RotationOptions {
-  /** One that ends in `/` means `consul.log` in that directory. */
+  /** A path that ends in `/` means `consul.log` in that directory. */
   readonly path: string;
   readonly rotateDurationMs: number;
   /** 0 means no limit. */
   readonly rotateBytes: number;
-  /** 0 keeps all, N the newest N old ones, −1 none. */
+  /** Number of archives to retain. 0 retains all and -1 none. */
   readonly rotateMaxFiles: number;
 }
 
@@ -17,9 +17,9 @@ export interface Rotation {
   readonly directory: string;
   readonly path: string;
   isDue(file: { readonly createdMs: number; readonly bytes: number }): boolean;
-  /** Where the file goes now. */
+  /** The path for an archive created now. */
   archivePath(): string;
-  /** Those of the directory's files that are to be deleted. */
+  /** Returns the paths of the archives that exceed the retention limit. */
   surplus(names: readonly string[]): string[];
 }
 
@@ -51,7 +51,7 @@ function splitPath(path: string): { directory: string; stem: string; extension: 
   return { directory: dirname(path), stem: basename(path, extname(path)), extension };
 }
 
-/** Six digits that make milliseconds the nanoseconds of Consul's file names. */
+/** Six digits that extend milliseconds to the nanosecond timestamps of Consul's file names. */
 function subMillisecond(clock: Clock): string {
   return String(Math.floor((clock.monotonicMs() % 1) * 1e6)).padStart(6, '0');
 }

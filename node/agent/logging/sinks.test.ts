@@ -34,7 +34,7 @@ const fileOptions = (over: Partial<FileSinkOptions> = {}): FileSinkOptions => ({
   ...over,
 });
 
-test('the console holds records back until the banner is out, then prints them', () => {
+test('the console buffers records until the banner is printed', () => {
   let printed = '';
   const out = new Writable({
     write(chunk, _, done) {
@@ -55,7 +55,7 @@ test('the console holds records back until the banner is out, then prints them',
   );
 });
 
-test('the file keeps its name, and follows size, age and count', () => {
+test('the log file keeps its name and honors the size, age and count limits', () => {
   const clock = new SimulatedClock();
   writeFileSync(join(folder, 'consul-other.log'), "another program's");
   const sink = createFileSink(fileOptions({ rotateBytes: 60, rotateMaxFiles: 1 }), clock);
@@ -71,7 +71,7 @@ test('the file keeps its name, and follows size, age and count', () => {
   expect(readFileSync(join(folder, files[0] ?? ''), 'utf8')).toContain('message number 1\n');
 });
 
-test('an agent that starts again goes on with the file, and its size', () => {
+test('a restarted agent appends to the file and counts its existing size', () => {
   writeFileSync(join(folder, 'consul.log'), 'of yesterday, and long enough\n');
   const clock = new SimulatedClock();
   const sink = createFileSink(fileOptions({ rotateBytes: 60 }), clock);
@@ -82,7 +82,7 @@ test('an agent that starts again goes on with the file, and its size', () => {
   expect(readFileSync(join(folder, old), 'utf8')).toMatch(/^of yesterday.*\n.*first\n$/);
 });
 
-test('a new file begins when the old one is a day old', () => {
+test('rotates after one day', () => {
   const clock = new SimulatedClock();
   const sink = createFileSink(fileOptions(), clock);
   const log = createLogger('agent', [sink], () => clock.nowMs());
@@ -93,7 +93,7 @@ test('a new file begins when the old one is a day old', () => {
   expect(readdirSync(folder)).toHaveLength(2);
 });
 
-test.skipIf(process.platform !== 'linux')('a full disk ends nobody, nor does a folder that is gone', () => {
+test.skipIf(process.platform !== 'linux')('survives a full disk and a deleted directory', () => {
   symlinkSync('/dev/full', join(folder, 'consul.log'));
   const clock = new SimulatedClock();
   const sink = createFileSink(fileOptions(), clock);
@@ -108,13 +108,13 @@ test.skipIf(process.platform !== 'linux')('a full disk ends nobody, nor does a f
   expect(readFileSync(join(folder, 'consul.log'), 'utf8')).toMatch(/ here\n$/);
 });
 
-test('a folder that does not exist is named', () => {
+test('reports a missing directory', () => {
   expect(() =>
     createFileSink(fileOptions({ path: '/nonexistent/consul.log' }), new SimulatedClock()),
   ).toThrow(/^Failed to setup logging: open \/nonexistent\/consul\.log: no such file or directory$/);
 });
 
-test('the monitor costs nothing while nobody listens, and gives each what it asked for', () => {
+test("the monitor is idle without subscribers and filters by each subscriber's level", () => {
   const sink = createMonitorSink();
   const log = createLogger('agent', [sink], () => 0);
   expect(log.isEnabled('ERROR')).toBe(false);

@@ -1,4 +1,4 @@
-/** Checks what every agent keeps: its node ID, gossip snapshots and keys, and what was registered with it. */
+/** Verifies the files common to all agents: node ID, gossip snapshots and keys, and registrations. */
 
 import { lstat, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ import type { Defect, FileReport } from '../../raft/inspect-report.ts';
 import { decodeCheck, decodeService, decodeTtlState } from '../local/persisted-form.ts';
 import { isNodeId } from '../node-id.ts';
 
-/** A service or check is a few hundred bytes; nothing of this kind comes near. */
+/** Far above any valid file: a service or check takes a few hundred bytes. */
 const MAX_FILE_BYTES = 64 * 1024 * 1024;
 const KEY_BYTES = [16, 24, 32];
 
@@ -19,7 +19,7 @@ export interface DirectoryEntry {
   readonly bytes: number;
 }
 
-/** `raft/snapshots/<name>/state.bin` is as deep as an agent goes; more is not its own. */
+/** The deepest path that an agent creates is `raft/snapshots/<name>/state.bin`. */
 const MAX_DEPTH = 6;
 
 /** Sorted; links are not followed. */
@@ -39,13 +39,18 @@ export async function listFiles(root: string, below = '', depth = 0): Promise<re
 interface Kind {
   readonly kind: string;
   readonly matches: RegExp;
-  /** @returns what it holds @throws Error that says what is wrong */
+  /**
+   * @returns a summary of the contents
+   * @throws Error describing the defect
+   */
   readonly look: (path: string) => Promise<string>;
-  /** What becomes of it, when a defect of it is nothing to worry about. */
+  /** Set if defects are harmless; describes the automatic repair. */
   readonly repair?: string;
 }
 
-/** The first that matches counts. Whatever lies with services and checks is read as one at a start. */
+/**
+ * The first match wins. At startup, every file in the service and check directories is read as a definition.
+ */
 const KINDS: readonly Kind[] = [
   {
     kind: 'half-written file',
@@ -93,7 +98,7 @@ const KINDS: readonly Kind[] = [
   },
 ];
 
-/** One report per file of a kind that is known here, the rest is left to others. */
+/** Reports on each file of a known kind and skips the others. */
 export async function checkAgentFiles(
   dataDir: string,
   present: readonly DirectoryEntry[],
