@@ -37,8 +37,8 @@ export function tellExposure(config: Config, { gossipKeys, manner }: RpcSecurity
   const isLocal = inNetworks(['127.0.0.0/8', '::1/128'])(bindAddress);
   const who = isLocal
     ? 'every program on this machine'
-    : `whoever reaches ${advertiseAddress}:${ports.server}`;
+    : `any host that reaches ${advertiseAddress}:${ports.server}`;
   log[isLocal ? 'info' : 'warn'](
-    `${who} can read and change everything in this cluster: set encrypt, or tls.internal_rpc.verify_incoming and certificates, to hear members only`,
+    `${who} can read and change everything in this cluster: set encrypt, or tls.internal_rpc.verify_incoming and certificates, to authenticate RPC peers`,
   );
 }

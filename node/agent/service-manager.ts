@@ -25,7 +25,7 @@ export async function meetServiceManager(
 ): Promise<ServiceManager | undefined> {
   if (address === '') return undefined;
   const unheard = (error: unknown) =>
-    log.error('The service manager could not be told', { address, error: messageOf(error) });
+    log.error('Failed to notify the service manager', { address, error: messageOf(error) });
   const send = await openDatagrams(address).catch(unheard);
   if (send === undefined) return undefined;
   const say = (text: string) => {

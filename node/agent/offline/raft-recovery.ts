@@ -90,7 +90,7 @@ function wantedPeers(wanted: WantedPeers, self: NodeId, outline: RaftOutline): r
   const id = wanted.id ?? self;
   const address = wanted.address ?? known.find((peer) => peer.id === id)?.address;
   if (address === undefined)
-    throw new Error(`the log knows no address of server ${id}: give -address=host:port`);
+    throw new Error(`the Raft log has no address for server ${id}: give -address=host:port`);
   return parsePeersFile(JSON.stringify([{ id, address, non_voter: false }]), known);
 }
 

@@ -199,7 +199,7 @@ Dry run: nothing was changed.
 
   test.each([
     [['-peers=x', '-id=y'], 'cannot give both -peers and -id or -address'],
-    [['-id=stranger'], 'the log knows no address of server stranger: give -address=host:port'],
+    [['-id=stranger'], 'the Raft log has no address for server stranger: give -address=host:port'],
     [['-id=stranger', '-address=h:1'], `it does not name this server, ${SERVER_IDS[0]}`],
   ])('%j is refused', async (args, text) => {
     const { code, err } = await recover(...args);
