@@ -103,7 +103,7 @@ interface Self {
   readonly datacenter: string;
 }
 
-/** @returns why the members are refused, undefined when they are welcome */
+/** @returns the reason to reject the merge, or undefined to accept it */
 export function lanMergeProblem(self: Self, members: readonly GossipMember[]): string | undefined {
   const nameById = new Map<string, string>();
   for (const member of members) {

@@ -1,4 +1,4 @@
-/** The product's own version, apart from the API level that it keeps. */
+/** The Proconsul version, as distinct from the Consul API version that it implements. */
 
 import manifest from '../../package.json' with { type: 'json' };
 

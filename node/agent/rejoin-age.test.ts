@@ -10,7 +10,7 @@ const HOUR_MS = 3_600_000;
 const folder = mkdtempSync(join(tmpdir(), 'rejoin-'));
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-test('a server that was away for too long does not come back', async () => {
+test('a server that was offline for too long refuses to start', async () => {
   const { clock } = simulatedEnv(1);
   const start = () => refuseOldServer(folder, 2 * HOUR_MS, clock);
   start();

@@ -1,4 +1,4 @@
-/** Keeps a server from coming back to a cluster that has long gone on without it (`server_rejoin_age_max`). */
+/** Prevents a server with obsolete state from rejoining the cluster (`server_rejoin_age_max`). */
 
 import { readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
@@ -8,11 +8,11 @@ import type { Clock, Timer } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
 
-/** Consul's name and form. */
+/** The same file name and format as Consul's. */
 const FILE = 'server_metadata.json';
 const WRITE_INTERVAL_MS = 3_600_000;
 
-/** @throws Error when the server was last seen longer ago */
+/** @throws Error if the server last ran more than `maxAgeMs` ago */
 export function refuseOldServer(dataDir: string, maxAgeMs: number, clock: Clock): void {
   const lastSeenMs = lastSeen(dataDir);
   if (lastSeenMs === undefined || clock.nowMs() - lastSeenMs <= maxAgeMs) return;
@@ -21,7 +21,7 @@ export function refuseOldServer(dataDir: string, maxAgeMs: number, clock: Clock)
   );
 }
 
-/** Writes down every hour that the server is there. @returns what ends it, when the last time is on disk */
+/** Records a timestamp every hour. @returns a stop function that writes the final timestamp */
 export function keepLastSeen(dataDir: string, clock: Clock, log: Logger): () => Promise<void> {
   let timer: Timer | undefined;
   const write = async () => {
@@ -43,13 +43,13 @@ export function keepLastSeen(dataDir: string, clock: Clock, log: Logger): () => 
   };
 }
 
-/** undefined when nobody knows, as for a server that has never run. */
+/** Returns undefined if there is no record, as on the first start. */
 function lastSeen(dataDir: string): number | undefined {
   try {
     const { last_seen_unix: seconds } = JSON.parse(readFileSync(join(dataDir, FILE), 'utf8'));
     return Number.isSafeInteger(seconds) ? seconds * 1000 : undefined;
   } catch {
-    // Not there, or cut by a crash: Raft's own checks remain.
+    // The file is missing or was truncated by a crash. Raft's own checks still apply.
     return undefined;
   }
 }

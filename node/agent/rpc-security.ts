@@ -1,4 +1,4 @@
-/** What peers on the RPC port prove, and what the agent says of it when it starts. */
+/** Configures peer authentication on the RPC port, and warns at startup if there is none. */
 
 import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
@@ -29,7 +29,7 @@ export function createRpcSecurity(config: Config, { lan, wan }: Pools, tls: Agen
   };
 }
 
-/** One line for whoever runs a server that believes everybody. */
+/** Logs a notice if the server accepts unauthenticated RPC connections. */
 export function tellExposure(config: Config, { gossipKeys, manner }: RpcSecurity, log: Logger): void {
   const isProtected = manner().verifyIncoming || (gossipKeys().length > 0 && config.encryptVerifyIncoming);
   if (!config.isServer || isProtected) return;

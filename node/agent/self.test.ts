@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { DEFAULT_CONFIG } from '../config/testing.ts';
 import { debugConfig } from './self.ts';
 
-/** By Nomad, Vault, Terraform and monitoring scripts. */
+/** Fields that Nomad, Vault, Terraform and monitoring scripts read. */
 const READ_BY_CLIENTS =
   'ACLDefaultPolicy ACLsEnabled BindAddr Bootstrap BootstrapExpect ClientAddrs ConnectEnabled DNSAddrs DNSDomain DNSPort ' +
   'DataDir Datacenter DevMode EnableUI GRPCPort GRPCTLSPort HTTPPort KVMaxValueSize LeaveOnTerm Logging NodeID NodeName ' +

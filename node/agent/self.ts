@@ -1,4 +1,4 @@
-/** What the agent tells about itself: `/v1/agent/self`, `info`, host facts and metrics. */
+/** Builds the data of `/v1/agent/self` and `info`. */
 
 import { isIPv6 } from 'node:net';
 import os from 'node:os';
@@ -11,7 +11,7 @@ import { visibleTags } from './gossip-tags.ts';
 
 export type Stats = Readonly<Record<string, Readonly<Record<string, string>>>>;
 
-/** A gossip member in the API's form; tags of our own are left out. */
+/** Converts a gossip member to the API format, without Proconsul-specific tags. */
 export function toApiMember(member: GossipMember): Member {
   const [protocolMin, protocolMax, protocolCur, delegateMin, delegateMax, delegateCur] = member.versions;
   return {
@@ -33,7 +33,7 @@ export function buildStats(): Readonly<Record<string, string>> {
   return { prerelease: '', revision: '', version: CONSUL_API_VERSION };
 }
 
-/** Section `runtime`; `goroutines` is the number of active libuv handles and requests, the nearest thing here. */
+/** The `runtime` section. `goroutines` reports the closest equivalent: active libuv handles and requests. */
 export function runtimeStats(): Readonly<Record<string, string>> {
   return {
     arch: process.arch === 'x64' ? 'amd64' : process.arch,
@@ -56,7 +56,7 @@ export function debugConfig(config: Config, nodeId: string): Record<string, unkn
     ACLDatacenter: config.primaryDatacenter,
     DNSAddrs: ['tcp', 'udp'].flatMap((network) => listening(network, config.dnsAddresses, ports.dns)),
     DevMode: config.isDev,
-    // Hidden whether there is one or not.
+    // Redacted even if unset.
     EncryptKey: 'hidden',
     GRPCPort: -1,
     GRPCTLSPort: -1,
@@ -76,7 +76,7 @@ export function debugConfig(config: Config, nodeId: string): Record<string, unkn
   };
 }
 
-/** Secrets are hidden whether there are any or not. */
+/** Secrets are redacted even if unset. */
 function accessControl({ acl, datacenter, nodeName }: Config): Record<string, unknown> {
   const hidden = 'hidden';
   return {
@@ -108,7 +108,7 @@ function accessControl({ acl, datacenter, nodeName }: Config): Record<string, un
 
 function listening(network: string, addresses: readonly string[], port: number): string[] {
   const hostOf = (address: string) => (isIPv6(address) ? `[${address}]` : address);
-  // A unix socket brings its own scheme and has no port.
+  // A Unix socket address already has a scheme and needs no port.
   return port <= 0
     ? []
     : addresses.map((address) =>

@@ -1,8 +1,8 @@
 /**
- * Tells the service manager how the agent is doing: systemd's protocol for `Type=notify`, sd_notify(3).
+ * Implements sd_notify(3) for systemd units with `Type=notify`.
  *
- * Node has no datagram sockets for local addresses, and systemd believes only the main process of a service, so that no
- * other program can speak for it. The system's own calls do.
+ * Node has no Unix datagram sockets, and systemd accepts notifications only from the service's main process,
+ * which rules out a helper program. The system calls are therefore made through FFI.
  */
 
 import { getSystemErrorName } from 'node:util';
@@ -13,11 +13,11 @@ import type { Logger } from '../../shared/log.ts';
 type State = 'ready' | 'reloading' | 'stopping';
 
 export interface ServiceManager {
-  /** Never waits: what the manager has no room for is lost, and the log says so. */
+  /** Never blocks. If the socket is full, the message is dropped and an error is logged. */
   tell(state: State): void;
 }
 
-/** @returns undefined when nobody wants to know, or nobody can be told, which the log then says */
+/** @returns undefined if `NOTIFY_SOCKET` is unset, or if opening the socket fails, which is logged */
 export async function meetServiceManager(
   { NOTIFY_SOCKET: address = '', WATCHDOG_USEC, WATCHDOG_PID }: NodeJS.ProcessEnv,
   clock: Clock,
@@ -37,7 +37,7 @@ export async function meetServiceManager(
   };
   const isWatched = WATCHDOG_PID === undefined || Number(WATCHDOG_PID) === process.pid;
   const watchdogMs = isWatched ? Number(WATCHDOG_USEC ?? 0) / 1000 : 0;
-  // Half of the time that it grants, as sd_watchdog_enabled(3) advises.
+  // Ping at half the watchdog interval, as sd_watchdog_enabled(3) advises.
   if (watchdogMs > 0) repeat(clock, watchdogMs / 2, () => say('WATCHDOG=1'));
   let isStopping = false;
   return {
@@ -55,7 +55,7 @@ const MESSAGES: Readonly<Record<State, () => string>> = {
   stopping: () => 'STOPPING=1',
 };
 
-// Linux, where systemd is.
+// Linux values, since systemd runs only on Linux.
 const AF_UNIX = 1;
 const SOCK_DGRAM_CLOEXEC = 0o2000002;
 const MSG_DONTWAIT_NOSIGNAL = 0x4040;
@@ -86,7 +86,7 @@ interface SystemCalls {
 }
 
 async function systemCalls(): Promise<SystemCalls> {
-  // Where it is switched on, as in the single executable, which can't load the other.
+  // Prefer the built-in FFI where it is enabled: the single executable cannot load koffi.
   const ffi = process.getBuiltinModule('node:ffi');
   if (ffi !== undefined) {
     const { functions } = ffi.dlopen(null, {
@@ -100,7 +100,7 @@ async function systemCalls(): Promise<SystemCalls> {
       reason: () => 'refused by the system',
     };
   }
-  // Loaded only where it is needed: it takes longer than much of the start.
+  // Imported lazily because it would add noticeably to startup time.
   const { default: koffi } = await import('koffi');
   const system = koffi.load(null);
   return {

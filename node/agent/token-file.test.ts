@@ -24,7 +24,7 @@ const config = (tokens: Partial<ConfiguredTokens> = {}, enableTokenPersistence =
 });
 const open = (...given: Parameters<typeof config>) => createAgentTokens(config(...given), silentLogger);
 
-test('tokens that were set outlive the agent, for nobody else to read, and count before configured ones', () => {
+test('API-set tokens persist in an owner-only file and override configured ones', () => {
   const tokens = open({ default: 'configured', agent: 'a' });
   const heard: string[] = [];
   tokens.subscribe((kind) => heard.push(kind));
@@ -50,7 +50,7 @@ test('tokens that were set outlive the agent, for nobody else to read, and count
   expect(lines).toEqual([expect.stringContaining('"default" token present in both the configuration and')]);
 });
 
-test('without persistence nothing is written, and a reload forgets what was set', () => {
+test('without persistence, nothing is written and a reload discards API-set tokens', () => {
   const tokens = open({ default: 'configured' }, false);
   tokens.set('default', 'set');
   expect(() => statSync(file)).toThrow();
@@ -59,7 +59,7 @@ test('without persistence nothing is written, and a reload forgets what was set'
   expect(tokens.default).toBe('other');
 });
 
-test('a token that cannot be kept is not taken', () => {
+test('a token that cannot be persisted is not applied', () => {
   const tokens = createAgentTokens({ ...config(), dataDir: join(dataDir, 'none') }, silentLogger);
   expect(() => tokens.set('default', 'x')).toThrow('ENOENT');
   expect(tokens.default).toBe('');

@@ -1,4 +1,4 @@
-/** Tokens of the agent that the API has set, kept in the data directory when the configuration says so. */
+/** Persists agent tokens set through the API, if `acl.enable_token_persistence` is on. */
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ import { type AgentTokenKind, AgentTokens, type SetTokens } from '../acl/agent-t
 import type { Config } from '../config/config.ts';
 import { writeWhole } from './data-dir.ts';
 
-/** Consul's names for them; the last one is from before 1.11. */
+/** Consul's file format. `agent_master` is the name used before 1.11. */
 const TokenFile = struct(
   '',
   {
@@ -46,7 +46,7 @@ export function createAgentTokens(config: TokenConfig, log: Logger): AgentTokens
   return new AgentTokens(config.acl.tokens, keptTokens(config, log), keep);
 }
 
-/** Those that were kept; a file that cannot be read is told and passed over. */
+/** Loads the persisted tokens. A malformed file is logged and ignored. */
 export function keptTokens(config: TokenConfig, log: Logger): SetTokens {
   const file = fileOf(config);
   if (file === undefined) return {};
@@ -68,7 +68,7 @@ function tokensIn(file: string, log: Logger): SetTokens {
   try {
     bytes = readFileSync(file);
   } catch {
-    // Nothing was ever kept.
+    // No tokens have been persisted.
     return {};
   }
   try {

@@ -22,13 +22,13 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 const body = (files: ReturnType<typeof loadUiAssets>, name: string) =>
   Buffer.from(files(name)?.body ?? '').toString();
 
-test('the first folder with a whole bundle is taken', () => {
+test('uses the first directory with a complete bundle', () => {
   const files = loadUiAssets('/x/', silentLogger, [new URL('none/', url), url]);
   expect(body(files, 'app.js')).toBe('<base href="/ui/">app.js');
   expect(body(files, 'index.html')).toBe('<base href="/x/">index.html');
 });
 
-test('without one the log names the folders and the page says what to do', () => {
+test('without a bundle, logs the directories and serves build instructions', () => {
   const lines: string[] = [];
   const sink = {
     wants: () => true,

@@ -1,4 +1,4 @@
-/** The files of the web UI: the bundle from beside the agent, or a folder of the user's own (`ui_dir`), as it is at the moment. */
+/** Loads web UI files: the built-in bundle, or a custom `ui_dir` that is read on each request. */
 
 import { readFileSync, statSync } from 'node:fs';
 import { basename, extname, join } from 'node:path';
@@ -8,13 +8,13 @@ import type { Logger } from '../../shared/log.ts';
 import { assembleUi, missingUi, type UiFiles } from '../../shared/ui-bundle.ts';
 import type { UiAsset } from '../http/options.ts';
 
-/** Beside the built program, and where a build puts it when the program runs from its sources. */
+/** Bundle locations for a built program and for a run from source. */
 const FOLDERS = ['../ui/', '../../dist/ui/'].map((path) => new URL(path, import.meta.url));
 
 /**
- * Every file is read once, at the start. Without a complete bundle there is a page that says so.
+ * Reads the bundle once at startup. Serves a placeholder page if it is incomplete.
  *
- * @param root `ui_content_path`, with slashes around it
+ * @param root `ui_content_path`, with leading and trailing slashes
  */
 export function loadUiAssets(root: string, log: Logger, folders: readonly URL[] = FOLDERS): UiFiles {
   for (const folder of folders) {
@@ -29,15 +29,15 @@ export function loadUiAssets(root: string, log: Logger, folders: readonly URL[] 
 
 function readIfThere(file: URL): Uint8Array | undefined {
   try {
-    // The single executable carries the bundle inside itself.
+    // The single executable embeds the bundle.
     return isSea() ? new Uint8Array(getAsset(basename(file.pathname))) : readFileSync(file);
   } catch {
-    // Missing or unreadable: the caller says which folders were tried.
+    // The caller logs the directories that were tried.
     return undefined;
   }
 }
 
-/** Larger ones are not part of a web page and would hold up the agent. */
+/** Larger files are not web assets, and reading them would block the event loop. */
 const MAX_FILE_BYTES = 32 * 1024 * 1024;
 
 const TYPES: Readonly<Record<string, string>> = {
@@ -59,13 +59,13 @@ const TYPES: Readonly<Record<string, string>> = {
   '.woff2': 'font/woff2',
 };
 
-/** What is in the folder is the user's, who decides what it may load; only guessing at types is ruled out. */
+/** A custom UI gets no Content-Security-Policy; only MIME sniffing is disabled. */
 const HEADERS: readonly string[] = ['X-Content-Type-Options', 'nosniff', 'Cache-Control', 'no-cache'];
 
 /**
- * A file below the folder by its path, `index.html` for a folder; undefined when there is none.
+ * Returns a lookup of the files under `folder`. A directory resolves to its `index.html`.
  *
- * @param folder may be relative to where the agent was started
+ * @param folder may be relative to the working directory
  */
 export function uiFolder(folder: string): (path: string) => UiAsset | undefined {
   return (path) => {
@@ -82,7 +82,7 @@ function fileAt(file: string): UiAsset | undefined {
     const contentType = TYPES[extname(file).toLowerCase()] ?? 'application/octet-stream';
     return { body: readFileSync(file), contentType, etag, headers: HEADERS };
   } catch {
-    // Missing or unreadable: for the browser there is no such file.
+    // Treat an unreadable file as missing.
     return undefined;
   }
 }

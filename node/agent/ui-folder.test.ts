@@ -26,11 +26,11 @@ test.each([
   expect([Buffer.from(asset?.body ?? '').toString(), asset?.contentType]).toEqual([body, contentType]);
 });
 
-test.each(['other.js', '../secret', 'docs/../../secret', 'a\0b'])('%j is not there', (path) => {
+test.each(['other.js', '../secret', 'docs/../../secret', 'a\0b'])('%j is not found', (path) => {
   expect(uiFolder(join(folder, 'ui'))(path)).toBeUndefined();
 });
 
-test('a changed file is served as it is now, under another tag', () => {
+test('serves a changed file with a new ETag', () => {
   const file = uiFolder(join(folder, 'ui'));
   const before = file('data')?.etag;
   writeFileSync(join(folder, 'ui', 'data'), 'something longer');

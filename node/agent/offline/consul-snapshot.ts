@@ -1,13 +1,13 @@
 /**
- * Reads a snapshot archive that HashiCorp Consul made. Its state is a head in msgpack and then records: a byte that says
- * what it is, and the object in msgpack, where texts and bytes look alike.
+ * Reads a HashiCorp Consul snapshot archive. Its state is a msgpack header followed by records, each a type
+ * byte and a msgpack object. The encoding does not distinguish strings from bytes.
  */
 
 import { open } from 'node:fs/promises';
 import { DecodeError, EndOfInput, MsgpackReader } from '../../gossip/codec/msgpack-reader.ts';
 import { readArchive } from '../../server/snapshot/archive-reader.ts';
 
-/** What is kept of a cluster that others can use; the rest are indexes, coordinates, certificates and the like. */
+/** The importable record types. Others, such as indexes, coordinates and certificates, are skipped. */
 const RECORDS = {
   0: 'registration',
   2: 'key',
@@ -26,10 +26,10 @@ export type ConsulRecordKind = (typeof RECORDS)[keyof typeof RECORDS];
 const isKept = (type: number): type is keyof typeof RECORDS => Object.hasOwn(RECORDS, type);
 
 /**
- * Reads the whole file once.
+ * Reads the file in one pass.
  *
- * @param take gets each record with Consul's own field names, in the order of the file
- * @throws as `readArchive`; Error when another program made it; the system's error when the file can't be opened
+ * @param take receives each record in file order, with Consul's field names
+ * @throws the errors of `readArchive`, a file system error, or Error if it is not a Consul snapshot
  */
 export async function readConsulSnapshot(
   path: string,
@@ -41,7 +41,9 @@ export async function readConsulSnapshot(
   records.finish();
 }
 
-/** Invariant: what is held begins at a record, and is shorter than `#neededBytes` after each push. */
+/**
+ * Invariant: the buffered bytes start at a record boundary and are fewer than `#neededBytes` after each push.
+ */
 class RecordReader {
   readonly #take: Parameters<typeof readConsulSnapshot>[1];
   #held: Uint8Array[] = [];
@@ -75,7 +77,7 @@ class RecordReader {
     if (!this.#isBegun || this.#heldBytes > 0) throw new Error('the state in the snapshot ends early');
   }
 
-  /** @returns how long it was */
+  /** @returns the number of bytes consumed */
   #readOne(bytes: Uint8Array): number {
     const reader = new MsgpackReader(bytes);
     if (!this.#isBegun) {
@@ -98,7 +100,9 @@ class RecordReader {
   }
 }
 
-/** An entry travels as bytes that hold its kind and what was asked to be done with it; that of proxies as bytes in these. */
+/**
+ * A config entry is nested msgpack: its kind, then the request. A proxy-defaults entry is nested once more.
+ */
 function entryIn(bytes: Uint8Array): unknown {
   const reader = new MsgpackReader(bytes);
   reader.skip();
@@ -127,7 +131,9 @@ function withTexts(value: unknown): unknown {
 
 const SECONDS_BEFORE_1970 = 62_135_596_800n;
 
-/** Go's binary form: a version, seconds since the year 1, nanoseconds, and an offset that is only for show. */
+/**
+ * Decodes Go's binary time: a version, seconds since year 1, nanoseconds, and a zone offset that is ignored.
+ */
 function timeIn(bytes: Uint8Array): string {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (bytes.length < 13) return '';

@@ -1,4 +1,7 @@
-/** Recovery of a stopped server by an operator: looks at its data directory, says what would change, prepares the next start. */
+/**
+ * Offline quorum recovery: inspects a stopped server's data directory, plans the new membership and writes
+ * peers.json.
+ */
 
 import { chown, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -12,10 +15,10 @@ import { DataDirInUseError, isInUse } from '../data-dir-lock.ts';
 import { isNodeId } from '../node-id.ts';
 import { describeState, requireDirectory } from './storage-check.ts';
 
-/** Who is to be in the cluster: the text of a peers.json, or one server alone. */
+/** The desired membership: the contents of a peers.json, or a single server. */
 export type WantedPeers =
   | { readonly kind: 'file'; readonly text: string }
-  /** Absent parts are this server's own: the ID of its `node-id` file, the address that the log knows. */
+  /** The ID defaults to the `node-id` file, and the address to the one in the Raft log. */
   | { readonly kind: 'alone'; readonly id: string | undefined; readonly address: string | undefined };
 
 export interface RecoveryOptions {
@@ -32,18 +35,18 @@ export interface RecoveryPlan {
   readonly dropped: readonly RaftPeer[];
   /** In the new membership and not in the old one. */
   readonly added: readonly RaftPeer[];
-  /** Entries that are kept though they are not known to be committed: the new leader commits them. */
+  /** The number of retained entries that are not known to be committed. The new leader commits them. */
   readonly uncommitted: number;
 }
 
 export interface RecoveryOutcome {
   readonly self: NodeId;
   readonly plan: RecoveryPlan;
-  /** What the next start puts right by itself. */
+  /** Files with defects that the next start repairs automatically. */
   readonly repairable: readonly FileReport[];
 }
 
-/** The log or a snapshot is damaged: a server that was recovered from it would not be what it was. */
+/** The log or a snapshot is damaged, so a recovery would produce incorrect state. */
 export class DamagedDataError extends Error {
   override readonly name = 'DamagedDataError';
   readonly files: readonly FileReport[];
@@ -55,9 +58,10 @@ export class DamagedDataError extends Error {
 }
 
 /**
- * Without `isDryRun` it leaves a peers.json in the raft directory, which the server takes up at its next start.
+ * Unless `isDryRun` is set, writes a peers.json to the Raft directory, which the server applies at its next
+ * start.
  *
- * @throws DataDirInUseError, DamagedDataError, PeersFileError, NoDataDirectoryError, or what the file system threw
+ * @throws DataDirInUseError, DamagedDataError, PeersFileError, NoDataDirectoryError, or a file system error
  */
 export async function recoverRaft(options: RecoveryOptions): Promise<RecoveryOutcome> {
   const { dataDir, isDryRun, wanted } = options;
@@ -78,7 +82,7 @@ export async function recoverRaft(options: RecoveryOptions): Promise<RecoveryOut
   return { self, plan, repairable: needed.filter(({ defects }) => defects.length > 0) };
 }
 
-/** The agent seldom runs as root, and would not be allowed to read what root has written. */
+/** The agent rarely runs as root and could not read files owned by root. */
 async function giveToOwner(directory: string, names: readonly string[]): Promise<void> {
   const { gid, uid } = await stat(directory);
   for (const name of names) await chown(join(directory, name), uid, gid);
@@ -102,8 +106,8 @@ async function ownId(dataDir: string): Promise<NodeId> {
 }
 
 /**
- * @param self this server
- * @throws PeersFileError when the server would not start with it, or not be part of it
+ * @param self this server's ID
+ * @throws PeersFileError if the server has no state or is not among `peers`
  */
 function planRecovery(before: RaftOutline, peers: readonly RaftPeer[], self: NodeId): RecoveryPlan {
   if (before.lastIndex === 0)

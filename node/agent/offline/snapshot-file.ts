@@ -1,4 +1,4 @@
-/** Checks a snapshot archive that somebody keeps. */
+/** Verifies and inspects snapshot archives on disk. */
 
 import { open } from 'node:fs/promises';
 import { messageOf } from '../../../shared/errors.ts';
@@ -6,16 +6,16 @@ import { type ArchiveMeta, readArchive } from '../../server/snapshot/archive-rea
 import { SnapshotReader } from '../../state/snapshot.ts';
 import { SnapshotSums } from '../../state/snapshot-sums.ts';
 
-/** Reads the whole file once. @throws as `readArchive`; the system's error when the file can't be opened */
+/** Reads the file in one pass. @throws the errors of `readArchive`, or a file system error */
 export async function verifySnapshot(path: string): Promise<ArchiveMeta> {
   return readArchive((await open(path)).createReadStream(), async () => {});
 }
 
 /**
- * Makes the state of it as a server does that restores it, in memory.
+ * Restores the snapshot in memory, as a server would.
  *
- * @returns how many there are of what users know
- * @throws as `verifySnapshot`; Error when it is of another program, or of a newer release
+ * @returns the metadata and the counts of user-visible objects
+ * @throws like `verifySnapshot`, or Error if the snapshot is from another program or a newer release
  */
 export async function rehearseRestore(
   path: string,
@@ -43,15 +43,15 @@ export async function rehearseRestore(
 export interface SnapshotContents {
   readonly meta: ArchiveMeta;
   readonly sums: SnapshotSums;
-  /** Why the state could not be read to its end; it may be of another program. */
+  /** The error that stopped decoding, for example because another program wrote the state. */
   readonly problem: string | undefined;
 }
 
 /**
- * Reads the whole file once, and its state.
+ * Verifies the archive and summarizes its state in one pass.
  *
- * @param partOf as for `SnapshotSums`
- * @throws as `verifySnapshot`
+ * @param partOf see `SnapshotSums`
+ * @throws like `verifySnapshot`
  */
 export async function inspectSnapshot(
   path: string,

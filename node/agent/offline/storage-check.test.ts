@@ -1,4 +1,4 @@
-/** Real damage to real files: every bit of a server's log and snapshot, and each of the agent's own files. */
+/** Corrupts real files: a server's log and snapshot, and each of the agent's own files. */
 
 import { createHash } from 'node:crypto';
 import {
@@ -41,7 +41,7 @@ function flipBit(path: string, offset: number): void {
   writeFileSync(path, bytes);
 }
 
-/** Content of every file, to show that nothing was touched. */
+/** Captures the contents of every file, to prove that none was modified. */
 function fingerprint(directory: string): Record<string, string> {
   const files = readdirSync(directory, { recursive: true, withFileTypes: true }).filter((entry) =>
     entry.isFile(),
@@ -68,7 +68,7 @@ const segments = (): string[] =>
 const snapshot = (): string => `raft/snapshots/${readdirSync(join(dataDir, 'raft', 'snapshots'))[0]}`;
 
 describe('a sound directory', () => {
-  it('has a line for every file, with what it holds', async () => {
+  it('reports every file with a summary of its contents', async () => {
     const before = fingerprint(dataDir);
     const { files, isInUse, soundness } = await checkStorage({ dataDir });
     expect([soundness, isInUse]).toEqual(['sound', false]);
@@ -92,7 +92,7 @@ describe('a sound directory', () => {
     expect(fingerprint(dataDir)).toEqual(before);
   });
 
-  it('tells how far it is', async () => {
+  it('reports progress', async () => {
     const seen: number[] = [];
     let total = 0;
     await checkStorage({
@@ -112,7 +112,7 @@ describe('a sound directory', () => {
     expect((await defects()).soundness).toBe('sound');
   });
 
-  it('names files that it does not know', async () => {
+  it('lists unknown files', async () => {
     writeFileSync(join(dataDir, 'notes.txt'), 'x');
     const { files } = await checkStorage({ dataDir });
     expect(files.find(({ path }) => path === 'notes.txt')).toMatchObject({
@@ -122,7 +122,7 @@ describe('a sound directory', () => {
   });
 });
 
-describe('what a crash leaves behind is repairable', () => {
+describe('crash artifacts are repairable', () => {
   it('a torn tail', async () => {
     const path = `raft/${segments().at(-1)}`;
     truncateSync(join(dataDir, path), statSync(join(dataDir, path)).size - 4);
@@ -166,7 +166,7 @@ describe('damage', () => {
     expect((await defects()).soundness).toBe('sound');
   });
 
-  it('a snapshot cut short, or without its description', async () => {
+  it('a truncated snapshot, or one without metadata', async () => {
     const path = join(dataDir, snapshot(), 'state.bin');
     truncateSync(path, statSync(path).size - 1);
     expect((await defects()).found[0]?.what).toContain('is damaged: ');
@@ -174,7 +174,7 @@ describe('damage', () => {
     expect((await defects()).found).toMatchObject([{ path: `${snapshot()}/meta.json`, what: 'is missing' }]);
   });
 
-  it('of the log says file and offset', async () => {
+  it('to the log is reported with file and offset', async () => {
     const path = `raft/${segments()[1]}`;
     flipBit(join(dataDir, path), 40);
     expect((await defects()).found).toMatchObject([{ path, severity: 'damaged', offset: 24 }]);
@@ -205,7 +205,7 @@ describe('damage', () => {
     ]);
   });
 
-  it('a strange version of each format', async () => {
+  it('an unknown version of each format', async () => {
     const meta = join(dataDir, snapshot(), 'meta.json');
     writeFileSync(meta, readFileSync(meta, 'utf8').replace('"Version": 1', '"Version": 2'));
     expect((await defects()).soundness).toBe('damaged');

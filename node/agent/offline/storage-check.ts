@@ -13,23 +13,23 @@ import { checkAgentFiles, type DirectoryEntry, listFiles } from './agent-files.t
 export interface StorageCheck {
   readonly path: string;
   readonly soundness: Soundness;
-  /** A running agent has the directory: what it writes just now may look torn. */
+  /** A running agent holds the directory, so in-progress writes may appear torn. */
   readonly isInUse: boolean;
   readonly files: readonly FileReport[];
 }
 
 export interface StorageCheckOptions {
   readonly dataDir: string;
-  /** Bytes read so far and in all, after each piece; for a progress display. */
+  /** Called after each chunk with the bytes read and the total. */
   readonly onProgress?: (readBytes: number, totalBytes: number) => void;
 }
 
-/** There is nothing here that could be checked. */
+/** The data directory is missing, empty or not a directory. */
 export class NoDataDirectoryError extends Error {
   override readonly name = 'NoDataDirectoryError';
 }
 
-/** @throws NoDataDirectoryError, or what the file system threw */
+/** @throws NoDataDirectoryError, or a file system error */
 export async function checkStorage({ dataDir, onProgress }: StorageCheckOptions): Promise<StorageCheck> {
   await requireDirectory(dataDir);
   const present = await listFiles(dataDir);
@@ -77,7 +77,7 @@ export async function requireDirectory(dataDir: string): Promise<void> {
     throw new NoDataDirectoryError(`data_dir ${JSON.stringify(dataDir)} is not a directory`);
 }
 
-/** Named so that nobody wonders whether they were looked at; they make nothing unsound. */
+/** Lists unchecked files explicitly. They do not affect the verdict. */
 function unknownFiles(
   present: readonly DirectoryEntry[],
   checked: readonly FileReport[],
@@ -88,7 +88,7 @@ function unknownFiles(
     .map(({ path, bytes }) => ({ path, kind: kindOf(path), bytes, detail: '', defects: [] }));
 }
 
-/** Below something that was reported as a whole, such as a half-written snapshot. */
+/** Whether the path is inside a directory that was reported as a whole, such as a partial snapshot. */
 function isInside(path: string, checked: readonly FileReport[]): boolean {
   return checked.some((report) => path.startsWith(`${report.path}/`) && report.path !== 'raft');
 }

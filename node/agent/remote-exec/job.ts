@@ -1,24 +1,23 @@
-/** What a remote execution is asked for: the event's payload and the job stored under its session. */
+/** Parses a remote exec request: the event payload and the job stored under its session. */
 
 /** Consul's default when the job names no heartbeat interval. */
 const DEFAULT_WAIT_MS = 2_000;
 const MIN_WAIT_MS = 100;
 const MAX_WAIT_MS = 600_000;
 
-/** Where the job lies and where reports go. */
+/** The KV location of the job and its reports. */
 export interface JobPlace {
   readonly prefix: string;
   readonly session: string;
 }
 
-/** Exactly one way to run is set. */
 export type Job = { readonly waitMs: number } & (
   | { readonly kind: 'shell'; readonly command: string }
   | { readonly kind: 'direct'; readonly args: readonly [string, ...string[]] }
   | { readonly kind: 'script'; readonly script: Uint8Array }
 );
 
-/** @returns undefined when the payload, which anyone may have fired, names no place */
+/** @returns undefined if the untrusted payload is invalid */
 export function readPlace(payload: Uint8Array | null): JobPlace | undefined {
   const given = parseObject(payload);
   if (given === undefined) return undefined;
@@ -27,7 +26,7 @@ export function readPlace(payload: Uint8Array | null): JobPlace | undefined {
   return { prefix: Prefix, session: Session };
 }
 
-/** @returns undefined when the value is no job */
+/** @returns undefined if the value is not a valid job */
 export function readJob(value: Uint8Array): Job | undefined {
   const given = parseObject(value);
   if (given === undefined) return undefined;

@@ -12,7 +12,7 @@ import { startJob } from './running-job.ts';
 
 const NO_TIMERS = { nowMs: () => 0, monotonicMs: () => 0, setTimer: () => ({ cancel: () => undefined }) };
 
-/** KV writes as `key value`, in order; the job lies where the event points. */
+/** Serves the job and records KV writes in order as `key value`. */
 class KvBackend extends FakeBackend {
   job: unknown;
 
@@ -63,13 +63,13 @@ test('a shell command is acknowledged, its output and its exit code are reported
   ]);
 });
 
-test('words run without a shell, scripts from a file of their own', async () => {
+test('runs arguments without a shell, and scripts from a temporary file', async () => {
   expect((await reportsOf({ Args: ['printf', '%s', '$HOME'] }, 3))[1]).toBe('_rexec/s1/n1/out/00000 $HOME');
   const script = Buffer.from('#!/bin/sh\necho "from $0"\n').toString('base64');
   expect((await reportsOf({ Script: script }, 3))[1]).toMatch(/out\/00000 from .*\/script\n$/);
 });
 
-test('output comes in pieces of 4 KiB at most', async () => {
+test('reports output in chunks of at most 4 KiB', async () => {
   const reports = await reportsOf({ Command: 'head -c 10000 /dev/zero | tr "\\\\0" x' }, 5);
   const pieces = reports.slice(1, -1).map((line) => line.replace(/^\S+ /, ''));
   expect(pieces.map((piece) => piece.length)).toEqual([4096, 4096, 1808]);
@@ -83,7 +83,7 @@ test('a command that can’t be started counts as 255', async () => {
   ]);
 });
 
-test('a lost session ends the command', async () => {
+test('kills the command when the session is lost', async () => {
   const backend = new KvBackend();
   backend.job = { Command: 'echo x; sleep 600' };
   backend.refuse = () => undefined;
@@ -107,7 +107,7 @@ test('a lost session ends the command', async () => {
   expect(await ended.promise).toBe(255);
 });
 
-test('what is no job is told apart', () => {
+test('rejects invalid payloads and jobs', () => {
   expect(readPlace(Buffer.from('{"Prefix":"p"}'))).toBeUndefined();
   expect(readPlace(Buffer.from('nonsense'))).toBeUndefined();
   expect(readPlace(null)).toBeUndefined();

@@ -1,9 +1,9 @@
 /**
- * The agent's side of `exec`: runs the job that a `_rexec` event points to and reports under the job's session.
+ * The agent side of `exec`: runs the job referenced by a `_rexec` event and reports under the job's session.
  *
- * Reports are the keys `<prefix>/<session>/<node>/ack`, `…/out/00000` and following (an empty one is a sign of life) and
- * `…/exit`, all locked by the session, so that they go when it goes. A report that cannot be written ends the job: whoever
- * asked is not there any more.
+ * Reports are the keys `<prefix>/<session>/<node>/ack`, `…/out/<sequence>` (empty for a keepalive) and
+ * `…/exit`. The session locks them, so they are deleted with it. If a report cannot be written, the requester
+ * is gone and the job is aborted.
  */
 
 import type { Env } from '../../../shared/env.ts';
@@ -18,7 +18,7 @@ import { type RunningJob, startJob } from './running-job.ts';
 export interface RemoteExecOptions {
   readonly nodeName: string;
   readonly backend: Backend;
-  /** With which jobs are read and reported; default: none. */
+  /** The ACL token for reading jobs and writing reports. Defaults to none. */
   readonly token?: () => string;
   readonly env: Env;
   readonly log: Logger;
@@ -27,13 +27,13 @@ export interface RemoteExecOptions {
 }
 
 export interface RemoteExec {
-  /** Takes up a job in the background; never throws. */
+  /** Starts a job in the background. Never throws. */
   run(event: UserEvent): void;
-  /** Kills what is still running. */
+  /** Kills all running jobs. */
   stop(): void;
 }
 
-/** Consul runs as many as it is asked for; more than this at once is a mistake or an attack. */
+/** Consul has no limit, but more concurrent jobs than this indicate a mistake or an attack. */
 const MAX_JOBS = 16;
 /** Reported when the command could not be started or was abandoned, as Consul does. */
 const EXIT_NOT_RUN = 255;

@@ -1,4 +1,4 @@
-/** A command under way: its output in pieces that fit a key, a sign of life when it is silent, its exit code. */
+/** A running remote exec command: chunked output, keepalives and the exit code. */
 
 import type { ChildProcess } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -10,19 +10,19 @@ import type { Job } from './job.ts';
 
 export interface RunningJob {
   /**
-   * The next piece of output: at most 4 KiB, at the latest 500 ms after its first byte; empty when nothing came
-   * for `silenceMs`; `ended` once all has been read and the command is over.
+   * Returns the next chunk of output: at most 4 KiB, within 500 ms of its first byte. Returns an empty chunk
+   * after `silenceMs` without output, and `ended` once the command has exited and all output was read.
    */
   next(clock: Clock, silenceMs: number): Promise<Uint8Array | 'ended'>;
-  /** Resolves when the command is over; one that a signal ended counts as 255. */
+  /** Resolves on exit, with 255 if a signal killed the command. */
   readonly exitCode: Promise<number>;
-  /** Kills the command and whatever it started. */
+  /** Kills the command and its descendants. */
   kill(): void;
 }
 
 const PIECE_BYTES = 4096;
 const PIECE_MS = 500;
-/** Unread output beyond this stops the command until it is read. */
+/** Backpressure threshold for unread output. */
 const MAX_UNREAD_BYTES = 16 * PIECE_BYTES;
 const EXIT_BY_SIGNAL = 255;
 
@@ -61,7 +61,7 @@ async function started(child: ChildProcess, remove: () => Promise<void>): Promis
   return { next: output.next, exitCode, kill: () => killGroup(child) };
 }
 
-/** Invariant: the streams are paused exactly while more than MAX_UNREAD_BYTES lie unread. */
+/** Invariant: the streams are paused exactly while more than MAX_UNREAD_BYTES are buffered. */
 function collectOutput(child: ChildProcess): Pick<RunningJob, 'next'> {
   let unread: Uint8Array = new Uint8Array(0);
   let hasEnded = false;

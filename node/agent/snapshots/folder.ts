@@ -1,4 +1,4 @@
-/** Keeps snapshots in a folder. */
+/** A snapshot store in a local directory. */
 
 import { createHash } from 'node:crypto';
 import { open, readdir, rename, rm } from 'node:fs/promises';
@@ -26,8 +26,8 @@ export function folderStore(path: string): SnapshotStore {
 }
 
 /**
- * Writes a file, reads it back to see that it can be restored, and lets `use` have it. What `use` leaves is deleted.
- * @param use gets the file's path and the SHA-256 of its content
+ * Writes and verifies a temporary archive, passes it to `use`, and deletes it unless `use` moved it.
+ * @param use receives the file's path and SHA-256 digest
  */
 export async function withWholeFile(
   folder: string,
@@ -36,7 +36,7 @@ export async function withWholeFile(
   use: (path: string, sha256: string) => Promise<void>,
 ): Promise<void> {
   makeFolder(folder, 0o700);
-  // A server that was killed leaves its last one, and each is as large as the state.
+  // Delete partial files left by a killed server. Each can be as large as the state.
   const left = (await readdir(folder)).filter((each) => each.endsWith(`.snap${PARTIAL}`));
   for (const each of left) await rm(join(folder, each), { force: true });
   const path = join(folder, `${name}${PARTIAL}`);

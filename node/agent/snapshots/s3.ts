@@ -1,4 +1,4 @@
-/** Keeps snapshots in a bucket of Amazon S3, or of whatever speaks its language. */
+/** A snapshot store in Amazon S3 or an S3-compatible service. */
 
 import { openAsBlob } from 'node:fs';
 import { isIP } from 'node:net';
@@ -9,10 +9,10 @@ import { ask, type Cloud, everyPage, xmlTexts } from '../cloud-join/ask.ts';
 import { credentials, ownRegion } from '../cloud-join/aws.ts';
 import { withWholeFile } from './folder.ts';
 
-/** For the largest archive on a slow line. */
+/** Long enough for a large archive on a slow link. */
 const UPLOAD_MS = 30 * 60_000;
 
-/** @param scratch folder for the archive while it is sent: its length has to be known first */
+/** @param scratch directory for staging the archive, because the upload needs its length in advance */
 export function s3Store(
   settings: Config['snapshotAgent']['awsStorage'],
   scratch: string,
@@ -57,7 +57,7 @@ export function s3Store(
       withWholeFile(scratch, name, archive, async (path, sha256) => {
         const headers = {
           'content-type': 'application/gzip',
-          // The store compares it with what has arrived.
+          // S3 verifies the received body against this digest.
           'x-amz-content-sha256': sha256,
           ...(settings.s3ServerSideEncryption && { 'x-amz-server-side-encryption': 'AES256' }),
         };
@@ -67,7 +67,7 @@ export function s3Store(
   };
 }
 
-/** The bucket is a host of its own, except where that can't be. */
+/** Uses virtual-hosted style, unless path style is forced or the endpoint is an IP address or localhost. */
 function bucketUrl(settings: Config['snapshotAgent']['awsStorage'], region: string): string {
   const given = settings.s3Endpoint || `s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`;
   const url = new URL(given.includes('://') ? given : `https://${given}`);

@@ -1,11 +1,14 @@
-/** Where the leader keeps snapshots, by the configuration. */
+/** Selects the store for scheduled snapshots from the configuration. */
 
 import { tmpdir } from 'node:os';
 import type { Clock } from '../../../shared/env.ts';
 import type { Config } from '../../config/config.ts';
 import type { SnapshotStore } from '../../server/snapshot/snapshot-store.ts';
 
-/** @returns what opens it, for only the leader needs it; undefined when none are to be saved */
+/**
+ * @returns a lazy factory, since only the leader needs the store, or undefined if scheduled snapshots are
+ * disabled
+ */
 export function snapshotStoreOf(
   { dataDir, snapshotAgent }: Pick<Config, 'dataDir' | 'snapshotAgent'>,
   clock: Clock,

@@ -62,7 +62,7 @@ test.each<[string, () => SnapshotStore, () => string[]]>([
     s3,
     () => [...bucket.objects.keys()].map((key) => key.replace('backups/consul-snapshot/', '')),
   ],
-])('%s keeps whole snapshots, and nothing of one that broke off', async (_, open, kept) => {
+])('%s stores complete snapshots and discards an interrupted one', async (_, open, kept) => {
   const store = open();
   expect(await store.names()).toEqual([]);
   for (const name of NAMES) await store.save(name, archive);
@@ -73,7 +73,7 @@ test.each<[string, () => SnapshotStore, () => string[]]>([
   expect(kept().toSorted()).toEqual(['consul-2.snap', 'consul-3.snap']);
 });
 
-test('snapshots hold secrets: only the owner may read them; what a killed server left is deleted', async () => {
+test('writes owner-only files and deletes leftover partial ones', async () => {
   mkdirSync(folder);
   writeFileSync(join(folder, 'consul-0.snap.partial'), 'x');
   await folderStore(folder).save('consul-1.snap', archive);
@@ -81,12 +81,12 @@ test('snapshots hold secrets: only the owner may read them; what a killed server
   expect(readdirSync(folder)).toEqual(['consul-1.snap']);
 });
 
-test('a folder that cannot be made is an error, and no endless attempt', async () => {
+test('fails instead of hanging when the directory cannot be created', async () => {
   symlinkSync(join(root, 'nowhere', 'x'), folder);
   await expect(folderStore(join(folder, 'inner')).names()).rejects.toThrow('EEXIST');
 });
 
-test('what the bucket refuses is told, and leaves nothing behind', async () => {
+test('reports an S3 error and removes the staging file', async () => {
   await expect(s3({ secretAccessKey: 'other' }).save('consul-1.snap', archive)).rejects.toThrow(
     `PUT ${bucket.url}/backups/consul-snapshot/consul-1.snap: 403 Forbidden: SignatureDoesNotMatch`,
   );

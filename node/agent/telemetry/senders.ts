@@ -1,4 +1,4 @@
-/** Carries packets of metrics to a collector: statsd over UDP, statsite over TCP. What cannot be sent is lost. */
+/** Sends metric packets to statsd over UDP or statsite over TCP. Packets that cannot be sent are dropped. */
 
 import { createSocket, type Socket as UdpSocket } from 'node:dgram';
 import { connect, isIPv6, type Socket } from 'node:net';
@@ -11,19 +11,18 @@ export interface Collector {
 }
 
 export interface PacketSender {
-  /** Never throws and never waits. */
+  /** Never throws or blocks. */
   send(packet: string): void;
   close(): void;
 }
 
-/** Pause before another attempt to reach a collector. */
+/** Delay before reconnecting to a collector. */
 const RETRY_MS = 5000;
-/** Unsent bytes above which a slow collector loses what comes on top. */
+/** Limit on bytes buffered for a slow collector. Further packets are dropped. */
 const MAX_UNSENT_BYTES = 1024 * 1024;
 
-/** A socket that is opened when first needed and again a while after it broke. */
+/** A socket that is opened lazily and reopened after a delay if it fails. */
 interface Attempt<S> {
-  /** undefined while there is none. */
   socket: S | undefined;
   isReady: boolean;
   retryAtMs: number;
@@ -37,7 +36,7 @@ export function udpSender({ host, port }: Collector, clock: Clock, log: Logger):
     const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
     state.socket = socket;
     socket.unref();
-    // Once connected, an error only says that an earlier packet found nobody.
+    // Once connected, an error only means that an earlier packet had no listener.
     socket.on('error', (error) => {
       if (!state.isReady) failed(socket, error);
     });
@@ -86,7 +85,7 @@ export function tcpSender({ host, port }: Collector, clock: Clock, log: Logger):
       state.isReady = false;
       state.retryAtMs = clock.monotonicMs() + RETRY_MS;
     });
-    // Nobody answers; reading lets the end of the connection be seen.
+    // The collector sends nothing, but reading is required to detect a close.
     socket.resume();
   }
 

@@ -7,7 +7,7 @@ import type { Config } from '../../config/config.ts';
 import { type PacketSender, tcpSender, udpSender } from './senders.ts';
 import { type StatsdDialect, StatsdLines } from './statsd-lines.ts';
 
-/** From the first number of a batch until the batch goes out. */
+/** Delay between the first value of a batch and its flush. */
 const FLUSH_MS = 100;
 
 export interface TelemetryTransports {
@@ -15,7 +15,7 @@ export interface TelemetryTransports {
   readonly tcp: typeof tcpSender;
 }
 
-/** Passes metrics on to every collector that is configured. @returns sends what is left and ends it */
+/** Forwards metrics to every configured collector. @returns a function that flushes and stops */
 export function startTelemetrySinks(
   settings: Config['telemetry'],
   metrics: Metrics,

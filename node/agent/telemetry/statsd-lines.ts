@@ -4,22 +4,26 @@ import type { MetricIdentity } from '../../../shared/metrics.ts';
 
 /** A packet that fits any Ethernet path; statsd servers split it at the line breaks. */
 export const MAX_PACKET_BYTES = 1400;
-/** Timers that one flush carries; more are dropped, while counters and gauges stay exact. */
+/** Limit on timer samples per flush. Further samples are dropped; counters and gauges stay exact. */
 const MAX_SAMPLES = 8192;
 
 export interface StatsdDialect {
-  /** DogStatsD: labels and these become tags, and the host's name is not part of a gauge's. undefined: plain statsd. */
+  /**
+   * Global tags, which select DogStatsD: labels become tags and gauge names omit the hostname. Undefined for
+   * plain statsd.
+   */
   readonly tags?: readonly string[] | undefined;
 }
 
 /**
- * Counters are summed and gauges overwritten, so that a flush costs by the number of metrics, not of events.
+ * Counters are summed and gauges overwritten, so the cost of a flush depends on the number of metrics, not of
+ * events.
  *
- * Invariant: nothing is held back that `take` has returned.
+ * Invariant: `take` clears everything it returns.
  */
 export class StatsdLines {
   readonly #dialect: StatsdDialect;
-  /** Called when something is there after there was nothing. */
+  /** Called when the first value of a batch is added. */
   readonly #onFirst: () => void;
   readonly #names = new Map<MetricIdentity, { readonly head: string; readonly tail: string }>();
   readonly #counters = new Map<MetricIdentity, number>();
@@ -79,7 +83,7 @@ export class StatsdLines {
   }
 }
 
-/** What has a meaning in the protocol has none in a name. */
+/** Replaces characters that are reserved in the statsd protocol. */
 function plain(name: string): string {
   return name.replace(/[\s:|@#]/g, '_');
 }

@@ -25,7 +25,7 @@ const SETTINGS: Config['telemetry'] = {
   dogstatsdTags: [],
 };
 
-/** Sends nothing, keeps everything: `kind host packet`. */
+/** Fake transports that record each packet as `kind host packet`. */
 function recorder() {
   const sent: string[] = [];
   const sender = (kind: string) => (collector: Collector) => ({
@@ -35,7 +35,7 @@ function recorder() {
   return { sent, transports: { udp: sender('udp'), tcp: sender('tcp') } };
 }
 
-test('numbers go out a moment after the first of them, each dialect in its own words', () => {
+test("flushes shortly after the first value, in each collector's format", () => {
   const { clock } = simulatedEnv(1);
   const { sent, transports } = recorder();
   const metrics = new Metrics({ hostname: 'h1' });
@@ -104,7 +104,7 @@ test('packets hold whole lines and fit the network', () => {
   expect(lines.take()).toEqual([]);
 });
 
-test('what one flush holds is bounded', () => {
+test('limits the samples per flush', () => {
   const lines = new StatsdLines({}, () => undefined);
   const metric = { kind: 'sample', name: 'a', plainName: 'a', labels: {}, help: '' } as const;
   for (let i = 0; i < 10_000; i++) lines.add(metric, 1);
@@ -118,7 +118,7 @@ test('packets arrive over UDP', async () => {
   const sender = udpSender({ host: '127.0.0.1', port: server.address().port }, realEnv.clock, silentLogger);
   const arrived: string[] = [];
   server.on('message', (packet) => arrived.push(String(packet)));
-  // The first ones may come before the socket is ready: they are lost, as packets may be.
+  // Packets sent before the socket is ready are dropped.
   const first = await eventually(() => {
     sender.send('a:1|c\n');
     return arrived[0];
@@ -129,7 +129,7 @@ test('packets arrive over UDP', async () => {
   server.close();
 });
 
-test('packets arrive over TCP, and again after the collector was away', async () => {
+test('sends over TCP and reconnects after a collector outage', async () => {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   const address = server.address();

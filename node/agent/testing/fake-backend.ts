@@ -1,4 +1,4 @@
-/** A catalog in memory behind the `Backend` interface, for tests: it can fail, hold answers back, and tells what it was asked. */
+/** An in-memory catalog `Backend` for tests that can inject failures, delay responses and record calls. */
 
 import { type ConsulError, noClusterLeader, refused } from '../../../shared/errors.ts';
 import type {
@@ -26,18 +26,18 @@ export class FakeBackend implements Backend {
   readonly writes: WriteSeen[] = [];
   /** Thrown by every call while set. */
   failure: ConsulError | undefined;
-  /** Thrown by writes for which it answers an error. */
+  /** Returns an error to fail a write with, or undefined. */
   refuse: (write: WriteSeen) => ConsulError | undefined = () => undefined;
   /** Writes wait for this when set. */
   gate: Promise<void> | undefined;
-  /** How long a write is under way before it takes effect. */
+  /** Simulated latency before a write takes effect. */
   delay: () => Promise<void> = () => Promise.resolve();
   knownLeader = true;
   reads = 0;
   inFlight = 0;
   maxInFlight = 0;
 
-  /** `register web+check1`, `register check:c`, `deregister web`, `node`: what was written, briefly. */
+  /** Summarizes the writes, such as `register web+check1`, `register check:c`, `deregister web` or `node`. */
   log(): string[] {
     return this.writes.map(({ name, args }) => {
       if (name === 'Catalog.Deregister') {
@@ -136,7 +136,7 @@ export class FakeBackend implements Backend {
   }
 }
 
-/** Nothing is placed anywhere, ever: who waits for it waits on. */
+/** There are never any placements, so blocking queries never return. */
 function noPlacements({ minIndex }: ReadOptions): Promise<ReadReply<unknown>> {
   if (minIndex !== undefined && minIndex > 0) return new Promise(() => {});
   return Promise.resolve({ meta: { index: 1, knownLeader: true, lastContactMs: 0 }, value: [] });

@@ -31,7 +31,7 @@ export function closed(server: {
   });
 }
 
-/** A port where nobody listens. */
+/** Returns a port that has no listener. */
 export async function closedPort(): Promise<number> {
   const server: Server = createServer();
   const port = await listenOnLoopback(server);

@@ -1,4 +1,4 @@
-/** A stand-in for MinIO on loopback: a bucket in memory that takes only what is signed and whole, for tests. */
+/** A fake in-memory S3 server on loopback that verifies request signatures and body digests. */
 
 import { createHash, createHmac } from 'node:crypto';
 import { once } from 'node:events';
@@ -10,12 +10,12 @@ export interface ObjectStore {
   readonly url: string;
   /** By bucket and key. */
   readonly objects: Map<string, Buffer>;
-  /** Statuses that the next requests get instead of an answer. */
+  /** Error statuses to return for the next requests. */
   readonly failures: number[];
   close(): void;
 }
 
-/** Keys in one answer to a list. */
+/** Keys per page of a list response. */
 const PAGE = 2;
 
 export async function startObjectStore(secret: string): Promise<ObjectStore> {
@@ -41,7 +41,7 @@ export async function startObjectStore(secret: string): Promise<ObjectStore> {
     const found = [...objects.keys()].filter((each) => each.startsWith(wanted)).sort();
     const from = Number(searchParams.get('continuation-token')?.replace('&', '') ?? 0);
     const keys = found.slice(from, from + PAGE).map((each) => `<Key>${each.slice(key.length)}</Key>`);
-    // Tokens of SeaweedFS are keys, with whatever is in them.
+    // SeaweedFS uses object keys as continuation tokens, so they may contain XML escapes.
     const next =
       from + PAGE < found.length ? `<NextContinuationToken>&amp;${from + PAGE}</NextContinuationToken>` : '';
     return [200, `<ListBucketResult>${keys.join('')}${next}</ListBucketResult>`];
@@ -60,7 +60,7 @@ export async function startObjectStore(secret: string): Promise<ObjectStore> {
   };
 }
 
-/** As Amazon describes Signature Version 4, from what has arrived. */
+/** Computes the AWS Signature Version 4 of a received request. */
 function signatureOf({ headers, method, url = '' }: IncomingMessage, secret: string): string {
   const [, scope = '', signed = ''] =
     /Credential=[^/]+\/([^,]+), ?SignedHeaders=([^,]+)/.exec(headers.authorization ?? '') ?? [];
