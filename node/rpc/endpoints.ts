@@ -277,6 +277,7 @@ export const internalServiceDump = readEndpoint(
 );
 /** All keys locked by sessions. */
 export const internalLocks = readEndpoint('Internal.Locks', {}, listOf(Lock));
+/** `Internal.ServiceDump` summarized by service and ordered by name. The filter applies to its entries. */
 export const internalServiceSummary = readEndpoint(
   'Internal.ServiceSummary',
   { filter: modifiers.filter },

@@ -8,8 +8,8 @@ const notLeader = new ConsulError('not-leader', 500, 'node is not the leader');
 
 describe('mayRetry', () => {
   test.each<[string, ConsulError, boolean, boolean]>([
-    ['nobody leads', noClusterLeader(), true, true],
-    ['somebody else leads', notLeader, true, true],
+    ['no leader', noClusterLeader(), true, true],
+    ['not the leader', notLeader, true, true],
     ['the peer was not reached', unreachable('connection refused'), true, true],
     ['the connection broke after the write', connectionLost('EOF'), true, false],
     ['leadership was lost while committing', new ConsulError('outcome-unknown', 500, 'x'), true, false],

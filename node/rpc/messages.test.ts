@@ -74,9 +74,9 @@ describe('requests', () => {
     ['too short', packValue([0])],
     ['unknown kind', packValue([9, 'n', {}, '', '', 0, null, 0, 0, 0, null])],
     ['unknown consistency', packValue([0, 'n', {}, '', '', 7, null, 0, 0, 0, null])],
-    ['arguments that are no object', packValue([0, 'n', 5, '', '', 0, null, 0, 0, 0, null])],
+    ['a non-object argument', packValue([0, 'n', 5, '', '', 0, null, 0, 0, 0, null])],
     ['a negative index', packValue([0, 'n', {}, '', '', 0, null, -1, 0, 0, null])],
-    ['an index that is no number', packValue([0, 'n', {}, '', '', 0, null, Number.NaN, 0, 0, null])],
+    ['a non-numeric index', packValue([0, 'n', {}, '', '', 0, null, Number.NaN, 0, 0, null])],
     ['nothing', Buffer.alloc(0)],
   ])('%s is refused as malformed', (_name, bytes) => {
     expect(() => unpackRequest(bytes)).toThrow('malformed RPC message');

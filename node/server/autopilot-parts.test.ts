@@ -213,7 +213,7 @@ describe('ServerHealthMonitor', () => {
     ['a log behind by just as much', () => lastLogIs(350), true],
     ['failed in gossip', () => lan.setStatus('n2', 'failed'), false],
     ['unknown to gossip', () => lan.reap('n2'), false],
-    ['never heard of', () => raft.progress.clear(), false],
+    ['never contacted', () => raft.progress.clear(), false],
   ])('%s', (_, change, isHealthy) => {
     startServers(2);
     change();

@@ -34,15 +34,15 @@ const feed = (...events: RaftEvent[]) => {
 };
 
 test.each<[string, RaftEvent[], boolean]>([
-  ['took itself out', [peers('n1', 'n2'), leads('n1'), peers('n2')], true],
+  ['removed itself', [peers('n1', 'n2'), leads('n1'), peers('n2')], true],
   [
-    'took itself out, and nobody leads yet',
+    'removed itself, with no successor yet',
     [peers('n1', 'n2'), leads('n1'), peers('n2'), leads(undefined)],
     true,
   ],
-  ['took itself out, and another leads', [peers('n1', 'n2'), leads('n1'), peers('n2'), leads('n2')], true],
-  ['took itself out in the first message that tells of it', [peers('n2'), leads('n1')], true],
-  ['took itself out as the first thing after a restart', [leads('n1'), peers('n2')], true],
+  ['removed itself, and another leads', [peers('n1', 'n2'), leads('n1'), peers('n2'), leads('n2')], true],
+  ['removed itself in the first message received from it', [peers('n2'), leads('n1')], true],
+  ['removed itself as the first thing after a restart', [leads('n1'), peers('n2')], true],
   ['was taken out by the leader', [peers('n1', 'n2'), leads('n2'), peers('n2')], false],
   ['leads before the configuration is known here', [leads('n1'), peers('n2'), peers('n1', 'n2')], false],
   ['is back', [peers('n1', 'n2'), leads('n1'), peers('n2'), peers('n1', 'n2')], false],

@@ -112,17 +112,21 @@ describe('a JWT', () => {
     ['nothing', async () => '', '500 missing jwt'],
     ['nonsense', async () => 'x', '500 error parsing token: '],
     [
-      "somebody else's signature",
+      'an untrusted signature',
       () => signed(GOOD, strangers.privateKey),
       '500 no known key successfully validated the token signature',
     ],
     ['no time', () => signed({ ...GOOD, iat: 0 }), '500 no issue time, notbefore, or expiration time'],
     [
-      'an end long ago',
+      'a past expiration time',
       () => signed({ ...GOOD, exp: nowS() - 61 }),
       'validation failed, token is expired (exp)',
     ],
-    ['no end and old age', () => signed({ ...GOOD, iat: nowS() - 211 }), 'token is expired (exp)'],
+    [
+      'no expiration and an old issue time',
+      () => signed({ ...GOOD, iat: nowS() - 211 }),
+      'token is expired (exp)',
+    ],
     ['a later beginning', () => signed({ ...GOOD, nbf: nowS() + 61 }), 'token not valid yet (nbf)'],
     ['another issuer', () => signed({ ...GOOD, iss: 'x' }), 'validation failed, invalid issuer claim (iss)'],
     [
@@ -131,7 +135,7 @@ describe('a JWT', () => {
       'aud claim does not match any bound audience',
     ],
     [
-      'a name that is none',
+      'an invalid name',
       () => signed({ ...GOOD, name: 'a b' }),
       'bind name for bind target is invalid: "s-a b"',
     ],

@@ -79,7 +79,7 @@ function ofName(name: string): [{ readonly name: string }, unknown][] {
 }
 
 test.each([
-  ['the answer and its index', false],
+  ['the result and its index', false],
   ['its value', true],
 ])("a worker's cache entry stays valid exactly as long as %s", async (_, isValueAlone) => {
   const harness = new Harness();

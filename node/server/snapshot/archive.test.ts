@@ -139,7 +139,7 @@ describe('corruption', () => {
       'failed to read snapshot file: unexpected file "other.txt" in snapshot',
     ],
     [
-      'a file that is there twice',
+      'a duplicate file',
       packed([
         ['meta.json', META],
         ['meta.json', META],
@@ -172,7 +172,7 @@ describe('corruption', () => {
       'failed to read snapshot file: failed checking integrity of snapshot: hash check failed for "state.bin"',
     ],
     [
-      'sums that are none',
+      'a malformed checksum list',
       packed([
         ['meta.json', META],
         ['state.bin', 'state'],
@@ -181,7 +181,7 @@ describe('corruption', () => {
       'failed to read snapshot file: failed checking integrity of snapshot: input does not match format',
     ],
     [
-      'a description that is no JSON',
+      'malformed metadata',
       packed([['meta.json', '{']]),
       /^failed to read snapshot file: failed to read snapshot metadata: /,
     ],

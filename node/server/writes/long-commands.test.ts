@@ -65,12 +65,12 @@ describe.each<
   ]
 >([
   [
-    'the end of a node with many services',
+    'the removal of a node with many services',
     (harness) => harness.write(catalogDeregister, deregistration('big')),
     (change) => deregister(change, { Node: 'big', ServiceID: '', CheckID: '' }),
   ],
   [
-    'the end of a session with many locks',
+    'the removal of a session with many locks',
     (harness, id) => harness.write(sessionDestroy, { id }),
     endSession,
   ],
@@ -141,11 +141,7 @@ it.each<[string, (harness: Harness) => unknown, (change: Change, command: Comman
     (harness) => harness.write(catalogRegister, registration('big', { ID, Address: '10.9.9.9' })),
     registered,
   ],
-  [
-    'another name of it',
-    (harness) => harness.write(catalogRegister, registration('other', { ID })),
-    registered,
-  ],
+  ['renaming it', (harness) => harness.write(catalogRegister, registration('other', { ID })), registered],
   [
     'the failure of its check',
     (harness) =>
@@ -153,17 +149,17 @@ it.each<[string, (harness: Harness) => unknown, (change: Change, command: Comman
     registered,
   ],
   [
-    'the end of its check',
+    'the removal of its check',
     (harness) => harness.write(catalogDeregister, deregistration('big', { CheckID: 'alive' })),
     (change) => deregister(change, { Node: 'big', ServiceID: '', CheckID: 'alive' }),
   ],
   [
-    'its end in a transaction',
+    'its removal in a transaction',
     (harness) => harness.write(txnApply, { ops: [txnNode('delete', 'big')] }),
     (change) => deregister(change, { Node: 'big', ServiceID: '', CheckID: '' }),
   ],
   [
-    'the end of an auth method with many tokens',
+    'the removal of an auth method with many tokens',
     (harness) => harness.apply(deleteObjects('acl-auth-methods', 'jwt')),
     (change) => deleteAclObject(change, 'acl-auth-methods', 'jwt'),
   ],

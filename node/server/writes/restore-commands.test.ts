@@ -131,7 +131,7 @@ describe('a restore through the log', () => {
       'restore has 0 pieces instead of 2',
     ],
     [
-      'an end that is missing',
+      'a truncated state',
       (parts, index) => [
         beginRestore({ id: 'r' }),
         restorePiece({ id: 'r', sequence: 0, bytes: deflateRawSync(Buffer.concat(parts).subarray(0, -3)) }),
@@ -140,7 +140,7 @@ describe('a restore through the log', () => {
       'stream ends within a frame',
     ],
     [
-      'bytes that are no state',
+      'an invalid state',
       (_parts, index) => [
         beginRestore({ id: 'r' }),
         restorePiece({ id: 'r', sequence: 0, bytes: deflateRawSync(Buffer.from([0, 0, 0, 1, 5])) }),
@@ -149,7 +149,7 @@ describe('a restore through the log', () => {
       'state snapshot: not one of this program',
     ],
     [
-      'bytes that are not packed',
+      'uncompressed bytes',
       (parts, index) => [
         beginRestore({ id: 'r' }),
         restorePiece({ id: 'r', sequence: 0, bytes: Buffer.concat([Buffer.from([0xff]), ...parts]) }),
