@@ -23,10 +23,10 @@ function applied(results: string, success: number, failures: number, warnings?: 
 it.each([
   ['without thresholds every result applies', 'pcwcp', 0, 0, 'pcwcp'],
   ['0 and 1 are the same', 'pcwcp', 1, 1, 'pcwcp'],
-  ['the first result applies whatever it is: failure', 'cc', 3, 3, 'cc'],
-  ['the first result applies whatever it is: success', 'pp', 3, 3, 'pp'],
+  ['the first result always applies: failure', 'cc', 3, 3, 'cc'],
+  ['the first result always applies: success', 'pp', 3, 3, 'pp'],
   ['the second failure in a row flips', 'pcc', 0, 2, 'p-c'],
-  ['a success in between starts the count anew', 'pcpccp', 0, 2, 'p-p-cp'],
+  ['a success in between resets the count', 'pcpccp', 0, 2, 'p-p-cp'],
   ['the third success in a row flips back', 'cppcppp', 3, 0, 'c--c--p'],
   ['a warning counts as success', 'cwwp', 2, 0, 'c-wp'],
   ['both', 'pccccppp', 2, 3, 'p--cc-pp'],

@@ -145,7 +145,7 @@ test('creating a token sends links, identities and options', async () => {
   });
 });
 
-test('updating a token replaces what is given, adds what is appended, and keeps other links', async () => {
+test('updating a token replaces or appends the given links and keeps the others', async () => {
   const routes: Record<string, Route> = {
     [`GET /v1/acl/token/${TOKEN_ID}`]: { body: TOKEN },
     [`PUT /v1/acl/token/${TOKEN_ID}`]: { body: TOKEN },

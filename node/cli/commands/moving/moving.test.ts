@@ -22,7 +22,7 @@ function textsOf(items: Items): Record<string, Record<string, Fields>> {
 }
 
 describe('a snapshot that Consul made', () => {
-  test.each(['1.8.7', '1.16.4'])('of %s says what its cluster had', async (version) => {
+  test.each(['1.8.7', '1.16.4'])('of %s yields the cluster contents', async (version) => {
     const items = itemsOf(await snapshotContents(fixture(version)), NOW_MS);
     expect(items.leftovers).toEqual([]);
     expect(textsOf(items)).toMatchSnapshot();
