@@ -75,7 +75,7 @@ test.each([
   ],
   ['our id, but left', [member('a', { id: 'id-me' }, 'left')], undefined],
   [
-    'twice an id',
+    'a duplicate ID',
     [member('a', { id: 'x' }), member('b', { id: 'x' })],
     "Member 'b' has conflicting node ID 'x' with member 'a'",
   ],

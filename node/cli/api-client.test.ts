@@ -166,7 +166,7 @@ describe('over TLS', async () => {
       'tls: private key does not match public key',
     ],
     [
-      'a key as authority',
+      'a key as the CA file',
       [`-ca-file=${keyFile}`],
       `Error loading CA File: Couldn't parse PEM in: ${keyFile}`,
     ],

@@ -54,7 +54,7 @@ describe('an alias check', () => {
       { status: 'critical', output: 'Aliased check "name of a" failing: ' },
     ],
     [
-      'it is no reason for itself',
+      'the alias check itself is ignored',
       [check('own', 'critical', '')],
       true,
       { status: 'passing', output: 'No checks found.' },

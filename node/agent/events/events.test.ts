@@ -59,11 +59,11 @@ describe('the payload', () => {
     ['nothing', new Uint8Array(0)],
     ['no map', packr.pack('x')],
     ['no ID', packr.pack({ n: 'x', v: 1 })],
-    ['an ID that is no UUID', packr.pack({ ID: 'x', n: 'x', v: 1 })],
+    ['an ID that is not a UUID', packr.pack({ ID: 'x', n: 'x', v: 1 })],
     ['no name', packr.pack({ ID: EVENT.id, v: 1 })],
     ['a name that is a number', packr.pack({ ID: EVENT.id, n: 1 })],
     ['a map that claims to be huge', Buffer.from('dfffffffff', 'hex')],
-    ['half of it', encodeUserEvent(EVENT).subarray(0, 50)],
+    ['a truncated payload', encodeUserEvent(EVENT).subarray(0, 50)],
   ])('rejects %s', (_, bytes) => {
     expect(decodeUserEvent(bytes, 1n)).toBeUndefined();
   });

@@ -40,7 +40,7 @@ describe('a snapshot that Consul made', () => {
       'ends early',
     ],
     [
-      'with a record that is none',
+      'with a malformed record',
       Buffer.from('\x81\xa9LastIndex\x05\x02\xc1', 'latin1'),
       'the state in the snapshot: bytes expected',
     ],
