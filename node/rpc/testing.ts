@@ -1,4 +1,4 @@
-/** Reads answers whole, for tests. */
+/** Buffers a response body, for tests. */
 
 import { buffer } from 'node:stream/consumers';
 import { piecesOf, type Text } from './long-text.ts';

@@ -1,4 +1,4 @@
-/** Asks servers what a secret stands for: those of the own datacenter, then those that store global tokens. */
+/** Resolves a token secret in the local datacenter, then in the primary, which stores global tokens. */
 
 import type { Logger } from '../../shared/log.ts';
 import type { ResolvedToken } from '../acl/judges.ts';
@@ -11,7 +11,7 @@ export interface TokenLookupOptions {
   readonly log: Logger;
 }
 
-/** @returns null when there is none that holds here */
+/** The returned function resolves to null if no such token is valid in this datacenter. */
 export function tokenLookup(
   backend: Pick<Backend, 'read'>,
   { datacenter, log, primaryDatacenter }: TokenLookupOptions,
@@ -19,7 +19,7 @@ export function tokenLookup(
   const ask = async (secret: string, where: string, consistency: 'default' | 'stale') =>
     (await backend.read(aclTokenResolve, { secret }, { datacenter: where, token: '', consistency })).value;
   return async (secret) => {
-    // A server that lags behind may not know a new one yet.
+    // A lagging follower may not have a new token yet, so retry on the leader.
     const own = (await ask(secret, '', 'stale')) ?? (await ask(secret, '', 'default'));
     if (own !== null || datacenter === primaryDatacenter) return own;
     const global = await ask(secret, primaryDatacenter, 'default');

@@ -1,4 +1,4 @@
-/** What is left of answers for one caller. */
+/** ACL filters for RPC results. */
 
 import { permissionDenied } from '../../shared/errors.ts';
 import type { AclToken } from '../../shared/model/acl.ts';
@@ -37,7 +37,7 @@ export function visibleNodes(nodes: NodeInfo[], sieve: Sieve): NodeInfo[] {
     }));
 }
 
-/** Its rank goes with a node. */
+/** Filters the nodes and their ranks together. */
 export function visibleMatches(found: QueryMatches, sieve: Sieve): QueryMatches {
   const seen = sieve.list([...found.nodes.entries()], ([, { Node, Service }]) =>
     seesInstance(sieve, Node.Node, Service.Service),
@@ -46,12 +46,12 @@ export function visibleMatches(found: QueryMatches, sieve: Sieve): QueryMatches 
   return { ...found, nodes: seen.map(([, node]) => node), ranks: ranks && seen.map(([i]) => ranks[i] ?? 0) };
 }
 
-/** Those without a name belong to a session, and to whoever knows their ID. */
+/** Unnamed queries are bound to a session, and knowing the ID grants access. */
 export function isNamed({ Name, Template }: Pick<PreparedQuery, 'Name' | 'Template'>): boolean {
   return Name !== '' || Template.Type !== '';
 }
 
-/** @throws ConsulError 403 when its name must be readable and isn't */
+/** @throws ConsulError 403 if read permission on the query's name is required and missing */
 export function visibleQuery(query: PreparedQuery, sieve: Sieve, needsRight: boolean): PreparedQuery {
   if (sieve.seesSecrets) return query;
   if (needsRight && !(isNamed(query) && sieve.sees('query', query.Name))) throw permissionDenied();
@@ -79,7 +79,7 @@ function seesResult({ Check, KV, Node, Service }: TxnResult, sieve: Sieve): bool
   return Check === undefined || seesInstance(sieve, Check.Node, Check.ServiceName);
 }
 
-/** Who it was is for those who may see tokens. */
+/** Authors are shown only to callers with `acl:read`. */
 export function visibleHistory(entries: HistoryEntry[], sieve: Sieve): HistoryEntry[] {
   const seen = sieve.list(entries, (entry) => seesChange(entry, sieve));
   if (sieve.sees('acl', '')) return seen;
@@ -109,7 +109,7 @@ function seesChange(entry: HistoryEntry, sieve: Sieve): boolean {
   }
 }
 
-/** @param key `KIND/NAME`; without a name it is about the servers */
+/** @param key `KIND/NAME`; a key without a name is a server setting */
 function seesSetting(key: string, sieve: Sieve): boolean {
   const [kind = '', name] = key.split(/\/(.*)/s);
   if (name === undefined) return sieve.sees('operator', '');
