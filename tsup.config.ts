@@ -1,5 +1,7 @@
+import { readFileSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
-import { defineConfig } from 'tsup';
+import { build, defineConfig } from 'tsup';
+import { UI_FILE_TYPES } from './shared/ui-bundle.ts';
 
 const shared = {
   format: 'esm',
@@ -11,6 +13,22 @@ const shared = {
   // Some modules have no name without it.
   removeNodeProtocol: false,
 } as const;
+
+// The web UI is built first, because the gateway library and the worker embed it.
+await build({
+  ...shared,
+  config: false,
+  silent: true,
+  entry: ['gateway/ui/app.tsx', 'gateway/ui/app.css'],
+  outDir: 'dist/ui',
+  publicDir: 'gateway/ui/static',
+  platform: 'browser',
+  target: 'es2022',
+  minify: true,
+  sourcemap: false,
+});
+const uiFiles = Object.keys(UI_FILE_TYPES).map((name) => [name, readFileSync(`dist/ui/${name}`, 'utf8')]);
+const embeddedUi = { PROCONSUL_UI: JSON.stringify(Object.fromEntries(uiFiles)) };
 
 export default defineConfig([
   {
@@ -45,6 +63,18 @@ export default defineConfig([
     platform: 'browser',
     target: 'es2022',
     noExternal: [/.*/],
+    define: embeddedUi,
+  },
+  {
+    ...shared,
+    // `proconsul/gateway`; its declarations come from tsconfig.gateway.json.
+    entry: { index: 'gateway/index.ts', node: 'gateway/adapters/node/index.ts' },
+    outDir: 'dist/gateway-library',
+    platform: 'node',
+    splitting: true,
+    sourcemap: false,
+    clean: true,
+    define: embeddedUi,
   },
   {
     ...shared,
@@ -59,16 +89,5 @@ export default defineConfig([
       await mkdir('dist/client/types', { recursive: true });
       await writeFile('dist/client/types/package.json', '{ "type": "commonjs" }\n');
     },
-  },
-  {
-    ...shared,
-    // The web UI: a script and a style sheet, and beside them what needs no building.
-    entry: ['gateway/ui/app.tsx', 'gateway/ui/app.css'],
-    outDir: 'dist/ui',
-    publicDir: 'gateway/ui/static',
-    platform: 'browser',
-    target: 'es2022',
-    minify: true,
-    sourcemap: false,
   },
 ]);

@@ -1,12 +1,11 @@
 /** Answers that must not be shared: nobody gets what was answered to another token, encoding or path. */
 
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import type { Gateway } from './app.ts';
 import { FakePool } from './testing/fake-pool.ts';
-import { openTestApp } from './testing/harness.ts';
+import { openTestApp, type TestApp } from './testing/harness.ts';
 
 let pool: FakePool;
-let gateway: Gateway;
+let gateway: TestApp;
 
 /** Agents that answer with what decides about an answer: the token that they would take, the encoding, the path. */
 beforeEach(async () => {

@@ -28,6 +28,7 @@ const pool = startPool({
   dataRoot,
   portsOf,
   gatewayPort: GATEWAY_PORT,
+  gatewayEnv: { GATEWAY_LOCAL_ONLY: 'true' },
 });
 try {
   await waitUntilReady(pool);

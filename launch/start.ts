@@ -20,7 +20,7 @@ const agent = startProcess({ name: 'agent', args: [AGENT_PROGRAM, 'agent', ...ag
 const gateway = startProcess({
   name: 'gateway',
   args: [GATEWAY_PROGRAM],
-  env: { GATEWAY_LISTEN: `127.0.0.1:${GATEWAY_PORT}`, GATEWAY_NODES: agentUrl },
+  env: { GATEWAY_LISTEN: `127.0.0.1:${GATEWAY_PORT}`, GATEWAY_NODES: agentUrl, GATEWAY_LOCAL_ONLY: 'true' },
 });
 for (const child of [agent, gateway]) void child.exited.then(() => onEnd(child));
 await waitForAnswer();

@@ -72,6 +72,18 @@ export function isUnchanged(ifNoneMatch: string | undefined, etag: string): bool
 const BASE = '<base href="/ui/">';
 const ESCAPES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '"': '&quot;' };
 
+/**
+ * Makes the index page of a UI at `/ui/` find its files and the API relative to its own URL, whatever precedes `/ui/`.
+ *
+ * @param path the requested path below `/ui/`, still escaped
+ */
+export function withRelativeBase(page: Uint8Array, path: string): Uint8Array {
+  const href = '../'.repeat(path.split('/').length - 1) || './';
+  return new TextEncoder().encode(
+    new TextDecoder().decode(page).replace(BASE, `<base href="${href}" data-api="../">`),
+  );
+}
+
 function atRoot(page: Uint8Array, root: string): Uint8Array {
   const escaped = encodeURI(root).replace(/[&<"]/g, (character) => ESCAPES[character] ?? character);
   const html = new TextDecoder().decode(page).replace(BASE, () => `<base href="${escaped}">`);

@@ -2,10 +2,9 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { ConsulError } from '../../shared/errors.ts';
 import { simulatedEnv } from '../../shared/simulated-env.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import type { Gateway } from '../app.ts';
 import { textResponse } from '../http/message.ts';
 import { FakePool } from '../testing/fake-pool.ts';
-import { openTestApp } from '../testing/harness.ts';
+import { openTestApp, type TestApp } from '../testing/harness.ts';
 import { createTokenValidator } from './token-validator.ts';
 
 const caller = { target: '/v1/kv/a?stale', headers: ['X-Consul-Token', 'ann'] };
@@ -78,7 +77,7 @@ describe('what is known of a token', () => {
 
 describe('through a gateway with access control', () => {
   let pool: FakePool;
-  let gateway: Gateway;
+  let gateway: TestApp;
 
   beforeEach(async () => {
     pool = await FakePool.start(['s1']);

@@ -1,8 +1,6 @@
-/** The client's side of one request, as the gateway's layers see it on every runtime. */
+/** Requests and responses in the plain form that the gateway's layers exchange and cache. */
 
-import { joined } from '../../shared/body.ts';
 import { ConsulError } from '../../shared/errors.ts';
-import type { Cancellation } from '../upstream/cancellation.ts';
 
 /** Flat name, value, name, value … in wire order; names keep the case in which they came. */
 export type HeaderList = readonly string[];
@@ -37,25 +35,6 @@ export interface StreamedResponse extends AnswerHead {
 /** What a client gets. */
 export type UpstreamResponse = BufferedResponse | StreamedResponse;
 
-export interface Exchange {
-  readonly method: string;
-  /** Path and query as received, byte for byte where the runtime shows them. */
-  readonly target: string;
-  readonly headers: HeaderList;
-  /** IP address of the peer, '' when unknown. */
-  readonly clientAddress: string;
-  /** Such as `HTTP/1.1`; '' where the runtime doesn't say. */
-  readonly protocol: string;
-  /** Reads up to `limitBytes`; what is longer comes as a stream. Called at most once. */
-  readBody(limitBytes: number): RequestBody | Promise<RequestBody>;
-  /** Cancelled when the client goes away before it was answered. */
-  readonly gone: Cancellation;
-  respond(answer: UpstreamResponse): Response | Promise<Response>;
-}
-
-/** The platform's way to see a request: implemented for Node and for Web runtimes. */
-export type OpenExchange = (request: Request, bindings: unknown) => Exchange;
-
 export const NO_BODY: RequestBody = { kind: 'none' };
 export const EMPTY: Uint8Array = new Uint8Array(0);
 
@@ -69,8 +48,19 @@ export function isBuffered(answer: UpstreamResponse): answer is BufferedResponse
 export function expectBuffered(answer: UpstreamResponse): BufferedResponse {
   if (isBuffered(answer)) return answer;
   answer.body.cancel().catch(() => undefined);
-  const text = 'An answer was longer than GATEWAY_ANSWER_LIMIT (-answer-limit).';
+  const text = 'A response exceeded GATEWAY_RESPONSE_BUFFER_LIMIT (-response-buffer-limit).';
   throw new ConsulError('too-large', 500, text);
+}
+
+/** Whether `Response` refuses a body with this status. */
+export function hasNoBody(status: number): boolean {
+  return status === 204 || status === 205 || status === 304;
+}
+
+export function toHeaders(list: HeaderList): Headers {
+  const headers = new Headers();
+  for (let i = 0; i < list.length; i += 2) headers.append(list[i] ?? '', list[i + 1] ?? '');
+  return headers;
 }
 
 /** First value of a header; `lowerName` in lower case. */
@@ -105,8 +95,12 @@ export function credentials(token: string): HeaderList {
 }
 
 /** A plain text answer, in the form in which an agent reports errors. */
-export function textResponse(status: number, text: string): BufferedResponse {
-  return { status, headers: ['Content-Type', 'text/plain; charset=utf-8'], body: encoder.encode(text) };
+export function textResponse(status: number, text: string, headers: HeaderList = []): BufferedResponse {
+  return {
+    status,
+    headers: ['Content-Type', 'text/plain; charset=utf-8', ...headers],
+    body: encoder.encode(text),
+  };
 }
 
 export function isSameBody(a: Uint8Array, b: Uint8Array): boolean {
@@ -152,38 +146,5 @@ export async function errorText(answer: UpstreamResponse): Promise<string> {
   } catch {
     // A body that isn't what its header says carries no text to decide on; the client gets it as it is.
     return '';
-  }
-}
-
-/**
- * Reads a body up to `limitBytes`; what is longer comes as a stream.
- *
- * @param length as announced; undefined when it wasn't
- */
-export async function readUpTo(
-  limitBytes: number,
-  chunks: AsyncIterator<Uint8Array>,
-  length: number | undefined,
-): Promise<RequestBody> {
-  const head: Uint8Array[] = [];
-  let size = 0;
-  while (size <= limitBytes) {
-    const { done, value } = await chunks.next();
-    if (done) return { kind: 'bytes', bytes: joined(head, size), isChunked: length === undefined };
-    head.push(value);
-    size += value.length;
-  }
-  return { kind: 'stream', chunks: continued(head, chunks), length };
-}
-
-async function* continued(
-  head: readonly Uint8Array[],
-  rest: AsyncIterator<Uint8Array>,
-): AsyncGenerator<Uint8Array> {
-  try {
-    yield* head;
-    for (let part = await rest.next(); !part.done; part = await rest.next()) yield part.value;
-  } finally {
-    await rest.return?.();
   }
 }

@@ -67,3 +67,8 @@ export function decodeField(text: string): string | undefined {
     return undefined;
   }
 }
+
+/** The path and query of an absolute URL, without normalizing them; `/` if it has none. */
+export function targetOfUrl(url: string): string {
+  return /^[^/]*:\/\/[^/]*(\/[^#]*)/.exec(url)?.[1] ?? '/';
+}

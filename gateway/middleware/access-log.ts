@@ -1,6 +1,10 @@
 /** One line for each request, as JSON or in the common log format. Tokens never appear in it. Pure but for the sink. */
 
+import type { MiddlewareHandler } from 'hono';
+import { addressOf } from '../http/caller.ts';
+import { exchangeOf } from '../http/context.ts';
 import { maskedTarget } from '../http/secrets.ts';
+import type { Services } from '../services.ts';
 
 export type AccessFormat = 'json' | 'common';
 
@@ -27,6 +31,32 @@ export type AccessLog = (record: AccessRecord) => void;
 
 /** Longest target shown, characters. */
 const MAX_TARGET = 2048;
+
+export function accessLog(
+  format: AccessFormat,
+  { settings, clock, accessLines }: Services,
+): MiddlewareHandler {
+  const log = createAccessLog(format, (line) => accessLines?.(line));
+  return async (c, next) => {
+    const timeMs = clock.nowMs();
+    const startMs = clock.monotonicMs();
+    await next();
+    const { method, target, protocol, clientAddress, headers, responseBytes } = exchangeOf(c);
+    const address = addressOf(clientAddress, headers, settings.trustedProxies);
+    const length = responseBytes ?? c.res.headers.get('content-length');
+    const bytes = length === null ? undefined : Number(length);
+    log({
+      timeMs,
+      address,
+      method,
+      target,
+      protocol,
+      status: c.res.status,
+      bytes,
+      tookMs: clock.monotonicMs() - startMs,
+    });
+  };
+}
 
 export function createAccessLog(format: AccessFormat, sink: LineSink): AccessLog {
   const line = format === 'json' ? jsonLine : commonLine;

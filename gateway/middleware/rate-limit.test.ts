@@ -1,9 +1,8 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/simulated-env.ts';
 import { addressKey, addressOf, NO_BLOCKS, parseBlocks, tokenOf } from '../http/caller.ts';
-import { type Exchange, headerOf, isBuffered, NO_BODY, type UpstreamResponse } from '../http/message.ts';
+import { headerOf, isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { type RateLimit, TokenBucket } from '../token-bucket.ts';
-import { Cancellation } from '../upstream/cancellation.ts';
 import { createRateLimits, type RateLimitsOptions } from './rate-limit.ts';
 import { createLimiter, type Lease, type SharedBuckets } from './rate-limiter.ts';
 
@@ -132,15 +131,11 @@ describe('who is counted', () => {
 });
 
 describe('refusals', () => {
-  const exchange = (headers: string[], clientAddress = '1.1.1.1'): Exchange => ({
+  const exchange = (headers: string[], clientAddress = '1.1.1.1') => ({
     method: 'GET',
     target: '/v1/kv/a',
     headers,
     clientAddress,
-    protocol: 'HTTP/1.1',
-    readBody: async () => NO_BODY,
-    gone: new Cancellation(),
-    respond: () => new Response(),
   });
   const open = (changes: Partial<RateLimitsOptions>) => {
     const refused: string[] = [];

@@ -1,8 +1,12 @@
 /** Rate limits for each token and each address: who has sent too much gets 429 and the time after which to come again. */
 
+import type { MiddlewareHandler } from 'hono';
 import type { Clock } from '../../shared/env.ts';
 import { type AddressBlocks, addressKey, addressOf, tokenOf } from '../http/caller.ts';
-import { type Exchange, textResponse, type UpstreamResponse } from '../http/message.ts';
+import { exchangeOf, respond } from '../http/context.ts';
+import type { Exchange } from '../http/exchange.ts';
+import { textResponse, type UpstreamResponse } from '../http/message.ts';
+import type { Services } from '../services.ts';
 import type { RateLimit } from '../token-bucket.ts';
 import { createLimiter, type SharedBuckets } from './rate-limiter.ts';
 
@@ -25,6 +29,20 @@ const SAID: Readonly<Record<LimitedBy, string>> = {
   address: 'from this address',
 };
 
+export function rateLimit({ settings, sharedBuckets, counters, clock }: Services): MiddlewareHandler {
+  const check = createRateLimits({
+    ...settings,
+    shared: sharedBuckets,
+    clock,
+    onRefused: (by) => counters.limited.add(by),
+  });
+  return async (c, next) => {
+    const exchange = exchangeOf(c);
+    const refusal = await check?.(exchange);
+    return refusal === undefined ? next() : respond(exchange, refusal);
+  };
+}
+
 /** @returns undefined when nothing is limited */
 export function createRateLimits(options: RateLimitsOptions): CheckLimits | undefined {
   const { trustedProxies, shared, clock, onRefused } = options;
@@ -46,8 +64,7 @@ export function createRateLimits(options: RateLimitsOptions): CheckLimits | unde
       onRefused(by);
       const seconds = Math.max(1, Math.ceil(waitMs / 1000));
       const text = `Too many requests ${SAID[by]}: this gateway allows ${rate.perSecond} per second, ${rate.burst} at once. Try again in ${seconds} s.`;
-      const answer = textResponse(429, text);
-      return { ...answer, headers: [...answer.headers, 'Retry-After', String(seconds)] };
+      return textResponse(429, text, ['Retry-After', String(seconds)]);
     }
     return undefined;
   };

@@ -1,11 +1,10 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import type { Gateway } from '../app.ts';
 import { FakePool } from '../testing/fake-pool.ts';
-import { openTestApp } from '../testing/harness.ts';
+import { openTestApp, type TestApp } from '../testing/harness.ts';
 import { GATEWAY_OPERATIONS } from './openapi.ts';
 
 let pool: FakePool;
-let gateway: Gateway;
+let gateway: TestApp;
 
 beforeEach(async () => {
   pool = await FakePool.start(['s1'], []);

@@ -3,11 +3,11 @@ import { expect, test } from 'vitest';
 import { createLogger, silentLogger } from '../../shared/log.ts';
 import { assembleUi } from '../../shared/ui-bundle.ts';
 import { loadUiFiles } from '../adapters/node/ui-assets.ts';
-import { serveUi } from './ui.ts';
+import { uiRoutes } from './ui.ts';
 
 const files = assembleUi((name) => new TextEncoder().encode(name), '/ui/');
 const app = new Hono();
-if (files !== undefined) serveUi(app, files);
+if (files !== undefined) app.route('/', uiRoutes(files));
 app.all('*', (c) => c.text('agent'));
 
 test.each(['/', '/ui'])('%s leads to the UI', async (path) => {
@@ -49,8 +49,7 @@ test('without a bundle the log names the folders and the page says what to do', 
     [new URL('file:///none/')],
   );
   expect(lines).toEqual([expect.stringContaining('not built')]);
-  const bare = new Hono();
-  serveUi(bare, none);
+  const bare = uiRoutes(none);
   const answer = await bare.request('/ui/dc1/services');
   expect([answer.status, await answer.text()]).toEqual([200, expect.stringContaining('npm run build')]);
   expect(loadUiFiles(silentLogger, [])('app.js')).toBeUndefined();

@@ -1,32 +1,45 @@
-/** The gateway's own copy of the web UI under `/ui/`. */
+/** The web UI under `/ui/`. Its URLs are relative, so it works under a mount prefix and behind a proxy's sub-path. */
 
-import type { Context, Hono } from 'hono';
-import { isUnchanged, UI_HEADERS, type UiFiles } from '../../shared/ui-bundle.ts';
+import { type Context, Hono } from 'hono';
+import { html } from 'hono/html';
+import { isUnchanged, UI_HEADERS, type UiFiles, withRelativeBase } from '../../shared/ui-bundle.ts';
+import { exchangeOf } from '../http/context.ts';
+import { toHeaders } from '../http/message.ts';
 
 const ROOT = '/ui/';
+/** Left to the agents, which redirect such paths. */
+const UNCLEAN = /\\|\/(?:\.|%2e){1,2}(?:\/|$)/i;
 
-/** Names that are no file of the bundle are pages of the UI; the root leads there, as at an agent with its UI on. */
-export function serveUi(app: Hono, files: UiFiles): void {
-  const page = (c: Context) => {
-    const file = files(c.req.path.slice(ROOT.length)) ?? files('index.html');
-    if (file === undefined) return c.notFound();
-    const headers = new Headers({ 'Content-Type': file.contentType, ETag: file.etag });
-    for (let i = 0; i + 1 < UI_HEADERS.length; i += 2)
-      headers.set(UI_HEADERS[i] ?? '', UI_HEADERS[i + 1] ?? '');
-    if (isUnchanged(c.req.header('If-None-Match'), file.etag))
-      return new Response(null, { status: 304, headers });
-    headers.set('Content-Length', String(file.body.length));
-    return new Response(c.req.method === 'HEAD' ? null : new Uint8Array(file.body), { headers });
-  };
+export function uiRoutes(files: UiFiles): Hono {
+  const app = new Hono();
   app.all('/', redirectToUi);
   app.all('/ui', redirectToUi);
-  app.get('/ui/*', page);
+  app.get('/ui/*', async (c, next) => {
+    const [path = ''] = exchangeOf(c).target.split('?', 1);
+    const name = path.slice(ROOT.length);
+    const page = files('index.html');
+    // Any name that is not a file is a route of the single-page app.
+    const file = files(name) ?? page;
+    if (file === undefined || UNCLEAN.test(path)) return next();
+    const headers = toHeaders([...UI_HEADERS, 'Content-Type', file.contentType, 'ETag', file.etag]);
+    if (isUnchanged(c.req.header('If-None-Match'), file.etag))
+      return new Response(null, { status: 304, headers });
+    const body = file === page ? withRelativeBase(file.body, name) : file.body;
+    headers.set('Content-Length', String(body.length));
+    return new Response(new Uint8Array(body), { headers });
+  });
+  return app;
 }
 
-/** As an agent does it: a page for whoever reads, nothing but the header for other methods. */
-function redirectToUi(c: Context): Response {
-  c.header('Location', ROOT);
-  if (c.req.method !== 'GET' && c.req.method !== 'HEAD') return c.body(null, 301);
-  c.header('Content-Type', 'text/html; charset=utf-8');
-  return c.body(`<a href="${ROOT}">Moved Permanently</a>.\n\n`, 301);
+async function redirectToUi(c: Context): Promise<Response> {
+  const { prefix, method } = exchangeOf(c);
+  // Only a relative location survives a proxy that strips a sub-path. API clients get the same location as from an agent.
+  const isBrowser = c.req.header('Accept')?.includes('text/html') === true;
+  const isBarePrefix = new URL(c.req.url).pathname === prefix;
+  const relative = `.${isBarePrefix ? prefix.slice(prefix.lastIndexOf('/')) : ''}${ROOT}`;
+  const location = isBrowser ? relative : prefix + ROOT;
+  const headers = { Location: location, Vary: 'Accept' };
+  if (method !== 'GET' && method !== 'HEAD') return c.body(null, 301, headers);
+  const link = await html`<a href="${location}">Moved Permanently</a>`;
+  return c.body(`${link}.\n\n`, 301, { ...headers, 'Content-Type': 'text/html; charset=utf-8' });
 }

@@ -2,6 +2,7 @@
 
 import type { MetricFamily } from '../../shared/telemetry-export.ts';
 import type { Views } from '../cache/views.ts';
+import type { Gauge } from '../gauge.ts';
 import type { Changes } from '../routes/watch/changes.ts';
 import type { NodePool } from '../upstream/node-pool.ts';
 
@@ -40,18 +41,16 @@ const COUNTED = {
 type Counted = keyof typeof COUNTED;
 const NAMES = Object.keys(COUNTED) as readonly Counted[];
 
-export type Counters = Readonly<Record<Counted, Counter>> & {
-  /** Requests and waits in progress. */
-  inFlight: number;
-};
+export type Counters = Readonly<Record<Counted, Counter>>;
 
 export function createCounters(): Counters {
   const counters = Object.fromEntries(NAMES.map((name) => [name, new Counter()]));
-  return { ...(counters as Record<Counted, Counter>), inFlight: 0 };
+  return counters as Counters;
 }
 
 export interface Measured {
   readonly counters: Counters;
+  readonly inFlight: Pick<Gauge, 'total'>;
   readonly pool: Pick<NodePool, 'nodes' | 'usable' | 'dead' | 'leader'>;
   readonly views: Pick<Views, 'size'>;
   readonly changes: Pick<Changes, 'size'>;
@@ -59,7 +58,7 @@ export interface Measured {
 
 /** Everything as data. */
 export function metricFamilies(
-  { counters, pool, views, changes }: Measured,
+  { counters, inFlight, pool, views, changes }: Measured,
   redis: { isDegraded(): boolean } | undefined,
   nowMs: number,
 ): MetricFamily[] {
@@ -80,7 +79,7 @@ export function metricFamilies(
       const [name, label, unit, help] = COUNTED[key];
       return { name, unit, help, kind: 'sum', label, values: [...counters[key]] };
     }),
-    gauge('in_flight', 'requests', 'Requests in progress.', { '': counters.inFlight }),
+    gauge('in_flight', 'requests', 'Requests in progress.', { '': inFlight.total() }),
     {
       ...gauge('pool_nodes', 'agents', 'Agents in the pool.', {
         usable,

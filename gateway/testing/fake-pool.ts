@@ -123,6 +123,7 @@ export class FakePool {
 
   async #route(node: FakeNode, method: string, path: string, query: URLSearchParams, body: string) {
     if (path.startsWith('/v1/agent/')) return answerAgent(node, method, path, query, body);
+    if (path === '/v1/catalog/datacenters') return { status: 200, text: '["dc1"]' };
     if (path === '/v1/status/leader') {
       const leads = this.cluster.leader !== undefined;
       return { status: 200, text: JSON.stringify(leads ? '127.0.0.1:8300' : '') };

@@ -1,13 +1,18 @@
 /** Puts a gateway in front of a fake pool, over sockets or in memory. */
 
+import type { Hono } from 'hono';
 import { silentLogger } from '../../shared/log.ts';
 import { type RunningGateway, startGateway } from '../adapters/node/start.ts';
-import { openWebExchange } from '../adapters/workers/web-exchange.ts';
-import { createGateway, type Gateway } from '../app.ts';
+import { createApp } from '../app.ts';
 import { createMemoryState } from '../cache/store.ts';
+import { createServices, type Services } from '../services.ts';
 import { type GatewaySettings, parseSettings } from '../settings.ts';
 import { createUndiciTransport } from '../upstream/undici-transport.ts';
 import type { FakePool } from './fake-pool.ts';
+
+export interface TestApp extends Services {
+  readonly app: Hono;
+}
 
 export function testSettings(
   nodes: readonly string[],
@@ -18,20 +23,20 @@ export function testSettings(
 }
 
 /** The app alone, over real upstream sockets; requests come through `app.request()`. Waits for the first listing. */
-export async function openTestApp(pool: FakePool, changes: Partial<GatewaySettings> = {}): Promise<Gateway> {
+export async function openTestApp(pool: FakePool, changes: Partial<GatewaySettings> = {}): Promise<TestApp> {
   // Those of a plain Consul are found by nobody.
   const seeds = pool.nodes.slice(0, pool.hasPoolRoute ? 1 : undefined).map(({ url }) => url);
   const settings = testSettings(seeds, changes);
-  const gateway = createGateway({
+  const services = createServices({
     settings,
     transport: createUndiciTransport({ ...settings, connectTimeoutMs: 60_000 }),
     sharedState: createMemoryState(1e6, () => pool.env.clock.monotonicMs()),
-    openExchange: openWebExchange,
     sharesWork: true,
     env: pool.env,
     logger: silentLogger,
   });
-  gateway.start();
+  const gateway = { ...services, app: createApp(services) };
+  gateway.poller.start();
   while ((await gateway.app.request('/ready')).status !== 200);
   return gateway;
 }

@@ -54,7 +54,8 @@ export type CallApi = (request: ApiRequest) => Promise<ApiAnswer>;
 /** Detects dead connections. Must exceed the wait time of every blocking query. */
 const PATIENCE_MS = 90_000;
 
-export function createApi(token: () => string, clock: Clock): CallApi {
+/** @param prefix the path that precedes `/v1/` */
+export function createApi(token: () => string, clock: Clock, prefix = ''): CallApi {
   return async (request) => {
     const { answers, method = 'GET', path, query = {}, body, patienceMs = PATIENCE_MS, signal } = request;
     const silence = new AbortController();
@@ -62,7 +63,7 @@ export function createApi(token: () => string, clock: Clock): CallApi {
     const stop = () => silence.abort();
     signal?.addEventListener('abort', stop);
     try {
-      const response = await fetch(path + queryText(query), {
+      const response = await fetch(prefix + path + queryText(query), {
         method,
         headers: token() === '' ? {} : { 'X-Consul-Token': token() },
         body: body ?? null,

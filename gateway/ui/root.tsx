@@ -30,8 +30,15 @@ interface Left {
   readonly address: string;
 }
 
-/** @param root the UI's base path, with leading and trailing slashes */
-export function Root({ root, env }: { readonly root: string; readonly env: Env }) {
+interface RootProps {
+  /** The UI's base path, with leading and trailing slashes. */
+  readonly root: string;
+  /** The path that precedes `/v1/`. */
+  readonly apiPrefix: string;
+  readonly env: Env;
+}
+
+export function Root({ root, apiPrefix, env }: RootProps) {
   const [place, setPlace] = useState(currentPlace);
   const [token, setToken] = useState(() => kept('sessionStorage', TOKEN_KEY));
   const [notice, setNotice] = useState('');
@@ -102,7 +109,7 @@ export function Root({ root, env }: { readonly root: string; readonly env: Env }
   }, [notice, env]);
 
   const api = useMemo(() => {
-    const call = createApi(() => token, env.clock);
+    const call = createApi(() => token, env.clock, apiPrefix);
     const known = new Map<string, ApiAnswer>();
     const remember = (key: string, answer: ApiAnswer) => {
       known.delete(key);
@@ -140,13 +147,13 @@ export function Root({ root, env }: { readonly root: string; readonly env: Env }
       });
     };
     return { call, watch };
-  }, [token, env]);
+  }, [token, apiPrefix, env]);
 
   const scope = useMemo(
     (): Scope => ({
       ...api,
       dc: address.dc,
-      origin: location.origin,
+      origin: location.origin + apiPrefix,
       clock: env.clock,
       unsaved,
       href: (section, ...parts) => root + addressPath(address.dc, section, ...parts),
@@ -167,7 +174,7 @@ export function Root({ root, env }: { readonly root: string; readonly env: Env }
       confirm: setQuestion,
       announce: setNotice,
     }),
-    [api, address.dc, go, place.search, root, env, unsaved],
+    [api, address.dc, go, place.search, root, apiPrefix, env, unsaved],
   );
 
   const chooseToken = (chosen: string) => {

@@ -2,6 +2,7 @@
 
 import type { Env } from '../../shared/env.ts';
 import { isBuffered } from '../http/message.ts';
+import { onStreamEnd } from '../http/streams.ts';
 import type { GatewaySettings } from '../settings.ts';
 import type { Counters } from '../telemetry/metrics.ts';
 import type { TokenBucket } from '../token-bucket.ts';
@@ -26,7 +27,10 @@ export interface Upstream extends Env {
    */
   readonly budget: TokenBucket;
   readonly counters: Counters;
-  /** False where a request may not wait for another request's work, and what it may send is counted (Workers). */
+  /**
+   * False on Workers, where a request's promises, timers and I/O end with it. State that requests share there holds
+   * only plain values, and none that a request has to release.
+   */
   readonly sharesWork: boolean;
 }
 
@@ -49,12 +53,15 @@ function limitMs({ kind, body, ...request }: PoolRequest, settings: GatewaySetti
 }
 
 /** The innermost: over the network, and given up when the client leaves or the agent is reported dead. */
-export function overTransport({ transport, settings }: Upstream): Dispatch<Attempt> {
+export function overTransport({ transport, settings, sharesWork }: Upstream): Dispatch<Attempt> {
   return async (request) => {
     const { node, kind, cancel, method, target, headers, requestId, body } = request;
-    const waits = isBlockingQuery(request) ? 1 : 0;
+    const isBlocking = isBlockingQuery(request);
+    // Workers cancel a request without running `finally`, so there it leaves no count or callback in the pool.
+    const load = sharesWork ? 1 : 0;
+    const waits = isBlocking ? load : 0;
     const end = () => {
-      node.outstanding--;
+      node.outstanding -= load;
       node.waits -= waits;
     };
     let clientLeft = NOTHING;
@@ -64,13 +71,13 @@ export function overTransport({ transport, settings }: Upstream): Dispatch<Attem
         clientLeft = () => abort(new UpstreamError('abandoned', 'the client went away'));
         cancel.add(clientLeft);
       }
-      if (kind.replay !== 'always' && kind.replay !== 'once') return;
+      if (!sharesWork || (kind.replay !== 'always' && kind.replay !== 'once')) return;
       place = node.abandon.add(() =>
         abort(new UpstreamError('broken', 'the agent was reported dead or replaced as leader')),
       );
     };
     node.multiplexedWaits = transport.maxWaits?.(node.url) ?? 0;
-    node.outstanding++;
+    node.outstanding += load;
     node.waits += waits;
     let isStreaming = false;
     try {
@@ -81,12 +88,12 @@ export function overTransport({ transport, settings }: Upstream): Dispatch<Attem
         requestId,
         body,
         delivery: kind.delivery,
-        isBlockingQuery: waits > 0,
+        isBlockingQuery: isBlocking,
         timeoutMs: limitMs(request, settings),
         onStart,
       });
       isStreaming = !isBuffered(answer);
-      return isBuffered(answer) ? answer : { ...answer, body: notingEnd(answer.body, end) };
+      return isBuffered(answer) ? answer : { ...answer, body: onStreamEnd(answer.body, end) };
     } finally {
       if (!isStreaming) end();
       cancel.remove(clientLeft);
@@ -96,30 +103,6 @@ export function overTransport({ transport, settings }: Upstream): Dispatch<Attem
 }
 
 const NOTHING = (): void => undefined;
-
-/** The same stream; `ended` is called once, when it was read, broke or was cancelled: its connection is free again. */
-function notingEnd(body: ReadableStream<Uint8Array>, ended: () => void): ReadableStream<Uint8Array> {
-  const reader = body.getReader();
-  return new ReadableStream<Uint8Array>(
-    {
-      pull: async (sink) => {
-        try {
-          const { done, value } = await reader.read();
-          if (!done) return sink.enqueue(value);
-          sink.close();
-        } catch (error) {
-          sink.error(error);
-        }
-        ended();
-      },
-      cancel: async (reason) => {
-        ended();
-        await reader.cancel(reason);
-      },
-    },
-    { highWaterMark: 0 },
-  );
-}
 
 /** A short read that any agent may answer. */
 export function isQuickRead({ kind }: PoolRequest): boolean {

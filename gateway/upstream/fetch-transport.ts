@@ -2,7 +2,7 @@
 
 import { collect } from '../../shared/body.ts';
 import type { Clock } from '../../shared/env.ts';
-import { EMPTY, type RequestBody, type UpstreamResponse } from '../http/message.ts';
+import { EMPTY, type RequestBody, toHeaders, type UpstreamResponse } from '../http/message.ts';
 import { allHeaders, type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
 
 export interface FetchTransportOptions {
@@ -24,6 +24,10 @@ export function createFetchTransport(options: FetchTransportOptions): Transport 
       const attempt = startAttempt(request, options.clock);
       try {
         const response = await call(baseUrl + request.target, requestInit(request, attempt.signal));
+        if (isEdgeError(response)) {
+          await response.body?.cancel();
+          throw new Error(`status ${response.status} from a proxy in front of the agent`);
+        }
         const body = response.body ?? EMPTY;
         const isWanted = request.delivery === 'whole';
         return {
@@ -64,10 +68,16 @@ function startAttempt(request: UpstreamRequest, clock: Clock): Attempt {
 }
 
 function requestInit(request: UpstreamRequest, signal: AbortSignal): RequestInit {
-  const headers = new Headers();
-  const sent = allHeaders(request);
-  for (let i = 0; i < sent.length; i += 2) headers.append(sent[i] as string, sent[i + 1] as string);
-  const init: RequestInit = { method: request.method, headers, redirect: 'manual', signal };
+  const headers = toHeaders(allHeaders(request));
+  // `fetch` would decompress the response anyway.
+  headers.set('accept-encoding', 'identity');
+  const init: RequestInit & { duplex: 'half' } = {
+    duplex: 'half',
+    method: request.method,
+    headers,
+    redirect: 'manual',
+    signal,
+  };
   const body = bodyOf(request.body);
   return body === null ? init : { ...init, body };
 }
@@ -93,19 +103,20 @@ function streamOf(chunks: AsyncIterable<Uint8Array>): ReadableStream<Uint8Array>
   });
 }
 
-/** `fetch` has undone the transfer encoding and, on Workers, compresses again what says it is compressed. */
-function headersOf(response: Response): string[] {
-  const list: string[] = [];
-  response.headers.forEach((value, name) => {
-    if (name !== 'content-length' || response.headers.get('content-encoding') === null)
-      list.push(name, value);
-  });
-  return list;
+/** `fetch` has decoded the body, so the headers that describe its encoding no longer apply. */
+function headersOf({ headers }: Response): string[] {
+  const outdated = headers.has('content-encoding') ? ['content-encoding', 'content-length'] : [];
+  return [...headers].filter(([name]) => !outdated.includes(name)).flat();
+}
+
+/** Cloudflare's edge and tunnels report an unreachable origin with a response of their own. */
+function isEdgeError({ status, headers }: Response): boolean {
+  return (status >= 520 && status <= 530) || (status === 502 && !headers.has('x-consul-default-acl-policy'));
 }
 
 function classify(error: unknown): UpstreamError {
   const text = error instanceof Error ? causeChain(error) : String(error);
-  const isRefused = /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|connection refused/i.test(text);
+  const isRefused = /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|connection ?refused/i.test(text);
   return new UpstreamError(isRefused ? 'not-sent' : 'broken', text, error);
 }
 

@@ -23,10 +23,10 @@ import { Cancellation } from './cancellation.ts';
 import { type Dispatch, kindOf, type Layer, type PoolRequest } from './request.ts';
 import { bareText } from './retry-rules.ts';
 
-/** Invariant: `open` holds the sequence numbers given out and not settled, ascending: a Set keeps the order of insertion. */
+/** Invariant: `open` maps the unsettled sequence numbers, in ascending order, to the time at which they expire. */
 interface Session {
   readonly id: string;
-  readonly open: Set<number>;
+  readonly open: Map<number, number>;
   next: number;
 }
 
@@ -35,6 +35,8 @@ const MAX_SESSIONS_TRIED = 2;
 /** How long agents that know nothing of sessions are believed. */
 const UNSUPPORTED_MS = 60_000;
 const FAILED_MS = 1000;
+/** Longer than any write can be retried. Settles the keys of requests that Workers cancelled. */
+const KEY_TTL_MS = 15 * 60_000;
 
 /**
  * Gives writes whose replay is `once` their ID; without a session they go as `if-not-applied`.
@@ -53,7 +55,7 @@ export function idempotencyKeys(
     const outcome = await openSession(ask, token);
     if (outcome === 'unsupported') notBeforeMs = clock.monotonicMs() + UNSUPPORTED_MS;
     else if (outcome === 'failed') notBeforeMs = clock.monotonicMs() + FAILED_MS;
-    else session ??= { id: outcome.session, open: new Set(), next: 1 };
+    else session ??= { id: outcome.session, open: new Map(), next: 1 };
   };
   const opened = (): Promise<void> => {
     if (!sharesWork) return open();
@@ -69,8 +71,9 @@ export function idempotencyKeys(
       const current = session;
       if (current === undefined) break;
       const sequence = current.next++;
-      current.open.add(sequence);
-      const [settledBelow = sequence] = current.open;
+      const nowMs = clock.monotonicMs();
+      current.open.set(sequence, nowMs + KEY_TTL_MS);
+      const settledBelow = oldestOpen(current, nowMs);
       try {
         const requestId = formatRequestId({ session: current.id, sequence, settledBelow });
         const answer = await next({ ...request, requestId });
@@ -93,6 +96,14 @@ export function idempotencyKeys(
       request.kind.replay === 'once' && headerOf(request.headers, REQUEST_ID_HEADER) === undefined;
     return isMeant ? sendOnce(next, request) : next(request);
   };
+}
+
+function oldestOpen({ open, next }: Session, nowMs: number): number {
+  for (const [sequence, expiresMs] of open) {
+    if (expiresMs > nowMs) return sequence;
+    open.delete(sequence);
+  }
+  return next;
 }
 
 const FORGOTTEN =

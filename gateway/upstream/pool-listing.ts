@@ -1,6 +1,6 @@
 /** What agents say about the pool: by our own route, or by what a plain Consul offers instead. */
 
-import { isRecord, jsonOf, type UpstreamResponse } from '../http/message.ts';
+import { type HeaderList, isRecord, jsonOf, type UpstreamResponse } from '../http/message.ts';
 import { UpstreamError } from './transport.ts';
 
 export interface ListedAgent {
@@ -21,6 +21,10 @@ export interface PoolListing {
   readonly isPlain: boolean;
   /** The gateway's token may not see who is in the pool; then it counts as a plain Consul's. */
   readonly isHidden?: boolean;
+  /** The name of the agent that sent the listing. */
+  readonly selfName?: string | undefined;
+  /** The `Access-Control-*` headers of its response. */
+  readonly corsHeaders?: HeaderList | undefined;
 }
 
 /** Asks an agent. @throws UpstreamError */
@@ -43,7 +47,8 @@ export async function listPool(
   const isSecure = seeds.some((seed) => seed.startsWith('https:'));
   const listing = answer.status === 200 ? parsePool(jsonOf(answer), isSecure) : undefined;
   // Every agent knows itself at least: this one shows its pool to others only.
-  return listing?.agents.length === 0 ? { ...(await listPlainConsul(seeds, get)), isHidden: true } : listing;
+  if (listing?.agents.length === 0) return { ...(await listPlainConsul(seeds, get)), isHidden: true };
+  return listing && { ...listing, corsHeaders: corsHeadersOf(answer) };
 }
 
 /**
@@ -65,15 +70,21 @@ export function parsePool(parsed: unknown, isSecure = false): PoolListing | unde
     return [{ name: node, role, url, isAlive: status === 'alive', isLeader: isLeader === true }];
   });
   const hasLeader = agents.some(({ isLeader, isAlive }) => isLeader && isAlive);
-  return { agents, hasLeader, isPlain: false };
+  const self = fieldOf(
+    parsed.find((entry) => fieldOf(entry, 'isSelf') === true),
+    'node',
+  );
+  return { agents, hasLeader, isPlain: false, selfName: typeof self === 'string' ? self : undefined };
 }
 
 /** The configured agents are the pool, and the leader is told by the host of its Raft address. */
 async function listPlainConsul(seeds: readonly string[], get: Get): Promise<PoolListing> {
+  let corsHeaders: HeaderList | undefined;
   const described = await Promise.all(
     seeds.map(async (url) => {
       try {
         const [self, leader] = await Promise.all([get(url, '/v1/agent/self'), get(url, '/v1/status/leader')]);
+        corsHeaders ??= corsHeadersOf(leader);
         const config = fieldOf(jsonOf(self), 'Config');
         // Without permission for agent/self the name stays unknown; requests still work.
         const name = fieldOf(config, 'NodeName') ?? '';
@@ -97,7 +108,12 @@ async function listPlainConsul(seeds: readonly string[], get: Get): Promise<Pool
     })),
     hasLeader: described.some(({ leaderHost }) => leaderHost !== ''),
     isPlain: true,
+    corsHeaders,
   };
+}
+
+function corsHeadersOf({ headers }: UpstreamResponse): HeaderList {
+  return headers.filter((_, i) => /^access-control-/i.test(headers[i - (i % 2)] ?? ''));
 }
 
 function fieldOf(value: unknown, name: string): unknown {

@@ -164,7 +164,7 @@ test('nobody there: no leader, and the agents are kept for another try', async (
   const { pool, poller } = setUp(() => undefined);
   await poller.refresh();
   expect(poller.hasLeader()).toBe(false);
-  expect(poller.ageMs()).toBe(Number.POSITIVE_INFINITY);
+  await expect(poller.refreshIfStale()).resolves.toBeUndefined();
   expect(pool.nodes().length).toBe(2);
 });
 

@@ -5,7 +5,8 @@
 
 import type { Clock, Random, Timer } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
-import { credentials, NO_BODY } from '../http/message.ts';
+import { credentials, type HeaderList, NO_BODY } from '../http/message.ts';
+import { type RestrictListing, restrictToConfigured } from './configured-agents.ts';
 import { abandonRequests, isUsable, type NodePool, type PoolNode } from './node-pool.ts';
 import { type Get, listPool, type PoolListing } from './pool-listing.ts';
 import { type Transport, UpstreamError } from './transport.ts';
@@ -15,8 +16,10 @@ export interface PoolPoller {
   refresh(): Promise<void>;
   /** Asks soon, unless that is under way. Cheap: called on every failure. */
   nudge(): void;
-  /** Milliseconds since the last question; Infinity before the first answer. */
-  ageMs(): number;
+  /** Refreshes if there is no listing yet, or if it has expired where nothing polls in the background. */
+  refreshIfStale(): Promise<void> | undefined;
+  /** The `Access-Control-*` headers that the agents are configured to send. */
+  corsHeaders(): HeaderList;
   /** Whether the last listing knew a leader. */
   hasLeader(): boolean;
   /** Whether the agents are those of a plain Consul, which has none of our own routes. */
@@ -29,6 +32,8 @@ export interface PoolPollerOptions {
   readonly pool: NodePool;
   readonly transport: Transport;
   readonly seeds: readonly string[];
+  /** False restricts the pool to the seeds. Default: true. */
+  readonly discovery?: boolean;
   readonly pollMs: number;
   /** The gateway's own token; '' for none. */
   readonly token: string;
@@ -54,7 +59,15 @@ const HIDDEN =
 /** Questions that no answer has come to yet, at most one an agent. */
 type OpenQuestions = Map<PoolNode, Promise<PoolListing | undefined>>;
 
-export function createPoolPoller(options: PoolPollerOptions): PoolPoller {
+interface Polling extends PoolPollerOptions {
+  readonly restrict: RestrictListing;
+}
+
+export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
+  const options: Polling = {
+    ...given,
+    restrict: restrictToConfigured(given.seeds, getter(given), given.clock),
+  };
   const { pool, transport, clock, random, logger } = options;
   let running: Promise<void> | undefined;
   let timer: Timer | undefined;
@@ -64,6 +77,7 @@ export function createPoolPoller(options: PoolPollerOptions): PoolPoller {
   let wasReachable = true;
   let hasLeader = false;
   let isPlain = false;
+  let corsHeaders: HeaderList = [];
   let wasHidden = false;
   const open: OpenQuestions = new Map();
   /** Who led when last anybody did, and since when it says nothing. */
@@ -72,7 +86,7 @@ export function createPoolPoller(options: PoolPollerOptions): PoolPoller {
 
   const ask = async (): Promise<void> => {
     startedAtMs = clock.monotonicMs();
-    const listing = await askAround(options, open);
+    const listing = await askAround(options, options.sharesWork ? open : new Map());
     if (listing === undefined) {
       if (wasReachable) logger.error('no agent tells who is in the pool', { tried: pool.nodes().length });
       wasReachable = false;
@@ -84,6 +98,7 @@ export function createPoolPoller(options: PoolPollerOptions): PoolPoller {
     hasListing = true;
     hasLeader = listing.hasLeader;
     isPlain = listing.isPlain;
+    corsHeaders = listing.corsHeaders ?? [];
     if (listing.isHidden === true && !wasHidden) logger.warn(HIDDEN);
     wasHidden = listing.isHidden === true;
     for (const url of pool.apply(listing.agents, clock.monotonicMs())) {
@@ -131,7 +146,12 @@ export function createPoolPoller(options: PoolPollerOptions): PoolPoller {
       if (waitMs <= 0) void refresh();
       else schedule(waitMs);
     },
-    ageMs: () => (hasListing ? clock.monotonicMs() - startedAtMs : Number.POSITIVE_INFINITY),
+    refreshIfStale: () => {
+      const isFresh =
+        hasListing && (options.sharesWork || clock.monotonicMs() - startedAtMs <= options.pollMs);
+      return isFresh ? undefined : refresh();
+    },
+    corsHeaders: () => corsHeaders,
     hasLeader: () => hasLeader,
     isPlainConsul: () => isPlain,
     start: () => {
@@ -152,7 +172,7 @@ export function createPoolPoller(options: PoolPollerOptions): PoolPoller {
  *
  * @returns the first listing with a leader, else the first at all, else undefined
  */
-async function askAround(options: PoolPollerOptions, open: OpenQuestions): Promise<PoolListing | undefined> {
+async function askAround(options: Polling, open: OpenQuestions): Promise<PoolListing | undefined> {
   const { pool, clock } = options;
   let fallback: PoolListing | undefined;
   const tried = new Set<PoolNode>();
@@ -174,11 +194,7 @@ async function askAround(options: PoolPollerOptions, open: OpenQuestions): Promi
   return fallback;
 }
 
-function askOpenly(
-  node: PoolNode,
-  options: PoolPollerOptions,
-  open: OpenQuestions,
-): Promise<PoolListing | undefined> {
+function askOpenly(node: PoolNode, options: Polling, open: OpenQuestions): Promise<PoolListing | undefined> {
   const asked = askOne(node, options).finally(() => open.delete(node));
   open.set(node, asked);
   return asked;
@@ -192,12 +208,15 @@ function within<T>(work: Promise<T>, limitMs: number, clock: Clock): Promise<T |
   });
 }
 
-async function askOne(node: PoolNode, options: PoolPollerOptions): Promise<PoolListing | undefined> {
+async function askOne(node: PoolNode, options: Polling): Promise<PoolListing | undefined> {
   const { pool, seeds, clock, logger } = options;
   try {
     const listing = await listPool(node.url, seeds, getter(options));
     pool.note(node, 'answered', clock.monotonicMs());
-    return listing;
+    if (listing === undefined || listing.isPlain) return listing;
+    // Behind a TLS tunnel, agents that serve plain HTTP advertise no usable address.
+    const isDiscoverable = options.discovery !== false && listing.agents.some(({ url }) => url !== '');
+    return isDiscoverable ? listing : await options.restrict(listing, node.url);
   } catch (error) {
     if (!(error instanceof UpstreamError)) throw error;
     const wasWell = node.circuit.state === 'closed';

@@ -145,7 +145,7 @@ function outcomeUnknown(where: string, cause?: UpstreamError): ConsulError {
 
 function tooMany(isOpenLong: boolean): ConsulError {
   const text = isOpenLong
-    ? 'Too many blocking queries are waiting through this gateway. Raise GATEWAY_MAX_WAITS (-max-waits) or add gateways.'
+    ? 'Too many blocking queries are waiting through this gateway. Raise GATEWAY_MAX_BLOCKING_QUERIES (-max-blocking-queries) or add gateways.'
     : 'Every agent has too many requests of this gateway in progress. Try again, or add agents.';
   return new ConsulError('rate-limited', 503, text);
 }

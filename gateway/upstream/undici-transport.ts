@@ -1,9 +1,8 @@
 /** The transport on Node: undici's dispatcher with keep-alive pools, raw headers in and out, no Request or Response. */
 
 import { Readable } from 'node:stream';
-import { type Dispatcher, Pool } from 'undici';
+import { type buildConnector, type Dispatcher, Pool } from 'undici';
 import { joined } from '../../shared/body.ts';
-import type { AgentsTls } from '../adapters/node/tls-identity.ts';
 import { EMPTY, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 import { allHeaders, type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
 
@@ -18,8 +17,8 @@ export interface UndiciTransportOptions {
   readonly maxHeaderBytes: number;
   /** Milliseconds to open a connection. */
   readonly connectTimeoutMs: number;
-  /** What agents are shown and believed by, where their URL says https. */
-  readonly tls?: AgentsTls;
+  /** Opens connections, with their TLS settings. Default: undici's connector. */
+  readonly connect?: buildConnector.connector;
 }
 
 interface AgentPools {
@@ -42,7 +41,7 @@ export function createUndiciTransport(options: UndiciTransportOptions): Transpor
       keepAliveTimeout: 30_000,
       maxHeaderSize: options.maxHeaderBytes,
       allowH2: false,
-      connect: { ...options.tls, timeout: options.connectTimeoutMs },
+      connect: options.connect ?? { timeout: options.connectTimeoutMs },
     });
   const poolsOf = (baseUrl: string): AgentPools => {
     const known = agents.get(baseUrl);

@@ -1,6 +1,6 @@
 /** The transport to agents that take connections of gateways: one each, and plain HTTP for all others. */
 
-import { Agent, upgrade } from 'undici';
+import { Agent, type buildConnector, upgrade } from 'undici';
 import { collect } from '../../shared/body.ts';
 import type { Clock } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
@@ -10,7 +10,6 @@ import { Connection, MAX_STREAMS } from '../../shared/wire/connection.ts';
 import type { WireError } from '../../shared/wire/frames.ts';
 import { HeaderLists, headText, UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../shared/wire/http.ts';
 import type { StreamListener } from '../../shared/wire/stream.ts';
-import type { AgentsTls } from '../adapters/node/tls-identity.ts';
 import { EMPTY, type HeaderList, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 import { type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
 
@@ -20,8 +19,8 @@ export interface WireTransportOptions {
   readonly clock: Clock;
   /** Milliseconds to open a connection and have it accepted. */
   readonly connectTimeoutMs: number;
-  /** What agents are shown and believed by, where their URL says https. */
-  readonly tls?: AgentsTls;
+  /** Opens connections, with their TLS settings. Default: undici's connector. */
+  readonly connect?: buildConnector.connector;
   /** Largest answer that is collected, bytes. */
   readonly answerLimitBytes: number;
 }
@@ -52,7 +51,7 @@ export function createWireTransport(options: WireTransportOptions): Transport {
   const { fallback, clock, answerLimitBytes } = options;
   const dispatcher = new Agent({
     allowH2: false,
-    connect: { ...options.tls, timeout: options.connectTimeoutMs },
+    connect: options.connect ?? { timeout: options.connectTimeoutMs },
   });
   const links = new Map<string, AgentLink>();
   const connections = new Set<Connection>();

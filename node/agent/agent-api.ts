@@ -75,7 +75,10 @@ export function createAgentApi(parts: AgentApiParts): AgentApi {
     },
     async pool() {
       const leader = await leaderAddress(core);
-      return pools.lan.members().map((member) => poolAgent(member, pools.lan.isSuspect(member.name), leader));
+      return pools.lan.members().map((member) => ({
+        ...poolAgent(member, pools.lan.isSuspect(member.name), leader),
+        isSelf: member.name === config.nodeName,
+      }));
     },
     async join(address, wan) {
       if (wan && !config.isServer) throw refused('Must be a server to join WAN cluster');

@@ -25,6 +25,8 @@ export interface PoolAgent {
   /** Base URL of its HTTPS API, or ''. */
   readonly httpsAddress: string;
   readonly isLeader: boolean;
+  /** The agent that sends the listing. Absent before 0.3.0. */
+  readonly isSelf?: boolean;
 }
 
 /**

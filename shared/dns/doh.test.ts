@@ -52,7 +52,7 @@ describe('the wire format', () => {
       'content-type': 'application/dns-message',
       'cache-control': 'max-age=5',
       'content-length': '52',
-      vary: 'Accept',
+      vary: 'Accept, X-Consul-Token',
     });
     expect(hexOf(await bodyOf(got))).toBe(VECTOR_ANSWER);
     const posted = await post(Uint8Array.from(atob(`${VECTOR}`), (c) => c.charCodeAt(0)));

@@ -10,6 +10,11 @@ import { padMessage } from './edns.ts';
 import { type DnsMessage, decodeMessage, MAX_MESSAGE_BYTES } from './message.ts';
 import type { DnsResolver } from './resolver.ts';
 
+/** The parts of a `Request` that are read. */
+export interface DohRequest extends Pick<Request, 'method' | 'url' | 'headers'> {
+  readonly body: AsyncIterable<Uint8Array> | Iterable<Uint8Array> | null;
+}
+
 const BINARY = 'application/dns-message';
 const JSON_TYPE = 'application/dns-json';
 const PLAIN_JSON_TYPE = 'application/json';
@@ -33,7 +38,7 @@ interface Plan {
  * @param clientAddress the client's IP address, for prepared queries that sort by distance
  */
 export async function answerDohRequest(
-  request: Request,
+  request: DohRequest,
   resolver: DnsResolver,
   clientAddress: string,
 ): Promise<Response> {
@@ -43,7 +48,8 @@ export async function answerDohRequest(
     const plan = await planAnswer(request, url);
     const reply = await resolver.answer(plan.query, 'https', clientAddress);
     if (reply === undefined) throw new DohError(400, 'not a DNS query');
-    const isPrivate = resolver.dependsOnClient(plan.query);
+    // A shared cache must not reuse an answer across identities (RFC 8484 §5.1).
+    const isPrivate = request.headers.has('x-consul-token') || resolver.dependsOnClient(plan.query);
     const response = render(plan, reply, isPrivate);
     return request.method === 'HEAD' ? new Response(null, response) : response;
   } catch (thrown) {
@@ -54,7 +60,7 @@ export async function answerDohRequest(
   }
 }
 
-async function planAnswer(request: Request, url: URL): Promise<Plan> {
+async function planAnswer(request: DohRequest, url: URL): Promise<Plan> {
   const { method } = request;
   const isResolve = url.pathname === '/resolve';
   if (!isResolve && url.pathname !== '/dns-query') throw new DohError(404, 'no such path');
@@ -83,7 +89,7 @@ function jsonForm(accept: Accepted): { form: 'json'; contentType: string } {
   return { form: 'json', contentType: accept.prefersPlainJson ? PLAIN_JSON_TYPE : JSON_TYPE };
 }
 
-async function postedMessage(request: Request): Promise<Uint8Array> {
+async function postedMessage(request: DohRequest): Promise<Uint8Array> {
   const type = (request.headers.get('content-type') ?? '').split(';')[0]?.trim().toLowerCase();
   if (type !== BINARY) throw new DohError(415, `Content-Type must be ${BINARY}`);
   if (Number(request.headers.get('content-length') ?? 0) > MAX_MESSAGE_BYTES)
@@ -92,7 +98,7 @@ async function postedMessage(request: Request): Promise<Uint8Array> {
 }
 
 /** Enforces the maximum message size regardless of Content-Length. */
-async function readBody(request: Request): Promise<Uint8Array> {
+async function readBody(request: DohRequest): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let length = 0;
   for await (const chunk of request.body ?? []) {
@@ -162,8 +168,7 @@ function render(plan: Plan, reply: Uint8Array, isPrivate: boolean): Response {
   const headers = new Headers({
     'Content-Type': plan.contentType,
     'Cache-Control': cacheControl(message, isPrivate),
-    Vary: 'Accept',
-    'Access-Control-Allow-Origin': '*',
+    Vary: 'Accept, X-Consul-Token',
   });
   const body =
     plan.form === 'json' ? new TextEncoder().encode(messageToJson(message)) : padded(plan, reply, message);
@@ -193,7 +198,6 @@ function errorResponse(status: number, text: string, isJson: boolean, path: stri
   const headers = new Headers({
     'Content-Type': isJson ? PLAIN_JSON_TYPE : 'text/plain; charset=utf-8',
     'Cache-Control': 'no-store',
-    'Access-Control-Allow-Origin': '*',
   });
   if (status === 405) headers.set('Allow', path === '/resolve' ? 'GET, HEAD' : 'GET, HEAD, POST');
   return new Response(isJson ? JSON.stringify({ error: text }) : `${text}\n`, { status, headers });

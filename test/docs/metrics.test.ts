@@ -57,6 +57,7 @@ function gatewayFamilies() {
   const pool = { nodes: () => [], usable: () => [], dead: () => [], leader: () => undefined };
   const measured = {
     counters: createCounters(),
+    inFlight: { total: () => 0 },
     pool,
     views: { size: () => nothing },
     changes: { size: () => nothing },

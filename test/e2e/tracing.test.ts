@@ -42,8 +42,8 @@ describe('with a collector', () => {
       return ours.length >= 4 ? ours : undefined;
     }, 'all spans');
     expect(chainOf(spans, 'b7ad6b7169203331')).toEqual([
-      'proconsul-gateway: PUT /v1/kv/traced',
-      'proconsul-gateway: upstream PUT /v1/kv/traced',
+      'proconsul-gateway: PUT /v1/kv/*',
+      'proconsul-gateway: upstream PUT /v1/kv/*',
       'proconsul: PUT /v1/kv/',
       'proconsul: raft.commit',
     ]);

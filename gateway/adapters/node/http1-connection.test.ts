@@ -51,7 +51,7 @@ beforeEach(async () => {
   env = simulatedEnv(1);
   plain = [];
   odd = [];
-  answer = async (exchange) => exchange.respond(textResponse(200, `plain ${exchange.target}`));
+  answer = async (exchange) => exchange.send(textResponse(200, `plain ${exchange.target}`));
   server = createServer((incoming, outgoing) => {
     odd.push(`${incoming.method} ${incoming.url}`);
     incoming.resume();
@@ -106,7 +106,7 @@ describe('a connection', () => {
       await new Promise((resolve) => setImmediate(resolve));
     }
     await client.sees('plain /v1/kv/a');
-    expect(await plain[0]?.readBody(10)).toMatchObject({ kind: 'bytes', bytes: Buffer.from('abc') });
+    expect(plain[0]?.openBody()).toEqual(Buffer.from('abc'));
   });
 
   test('is handed over with what is unread as soon as something is odd', async () => {
@@ -144,7 +144,7 @@ describe('a connection', () => {
     await eventually(() => gone === 1, 'the end of the client');
     answer = async (exchange) => {
       exchange.gone.add(() => gone++);
-      return exchange.respond(textResponse(200, 'done'));
+      return exchange.send(textResponse(200, 'done'));
     };
     const other = new Client().say(get('/v1/b'));
     await other.sees('done');
@@ -165,7 +165,7 @@ describe('a connection', () => {
 
 describe('an answer', () => {
   const answers = (given: BufferedResponse) => {
-    answer = async (exchange) => exchange.respond(given);
+    answer = async (exchange) => exchange.send(given);
   };
 
   test('has its length, a date and the headers of the agent', async () => {
@@ -211,7 +211,7 @@ describe('an answer', () => {
     answer = (exchange) =>
       new Promise<void>((resolve) => {
         finish = () => {
-          exchange.respond(textResponse(200, 'late'));
+          exchange.send(textResponse(200, 'late'));
           resolve();
         };
       });
@@ -240,7 +240,7 @@ describe('an answer', () => {
   test('a stream is chunked, and cut where the agent broke off', async () => {
     let sink: ReadableStreamDefaultController<Uint8Array> | undefined;
     answer = async (exchange) =>
-      exchange.respond({
+      exchange.send({
         status: 200,
         headers: [],
         body: new ReadableStream({
@@ -306,7 +306,7 @@ describe('time', () => {
 
   test('a client that takes nothing of its answer for a minute is cut off', async () => {
     const body = new Uint8Array(32 * 1024 * 1024);
-    answer = async (exchange) => exchange.respond({ status: 200, headers: [], body });
+    answer = async (exchange) => exchange.send({ status: 200, headers: [], body });
     const client = new Client();
     client.socket.pause();
     client.say(get('/v1/a'));

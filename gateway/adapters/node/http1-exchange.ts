@@ -1,18 +1,19 @@
-/** An exchange straight over a socket: the answer is one buffer in one write, shared by callers who get the same at the same time. */
+/** Passes one request of the HTTP/1.1 fast path to the app, and writes the response to the socket. */
 
 import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
-import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import type { Clock } from '../../../shared/env.ts';
+import { EXCHANGE, type Exchange, type Fetch } from '../../http/exchange.ts';
 import {
   type BufferedResponse,
-  type Exchange,
   type HeaderList,
+  isBuffered,
   NO_BODY,
   type RequestBody,
   type UpstreamResponse,
 } from '../../http/message.ts';
 import { Cancellation } from '../../upstream/cancellation.ts';
+import { lazyRequest, lazyResponse, partsOf } from './lazy-messages.ts';
 import { copyBody } from './node-exchange.ts';
 
 export interface PlainParts {
@@ -37,6 +38,10 @@ export class PlainExchange implements Exchange {
   readonly headers: HeaderList;
   readonly clientAddress: string;
   readonly protocol = 'HTTP/1.1';
+  readonly prefix = '';
+  body: RequestBody = NO_BODY;
+  responseBytes: number | undefined;
+  streamEnd: Cancellation | undefined;
   readonly gone = new Cancellation();
   /** The connection ends with this answer. */
   closesAfter = false;
@@ -54,24 +59,35 @@ export class PlainExchange implements Exchange {
     this.#clock = clock;
   }
 
-  readBody(limitBytes: number): RequestBody | Promise<RequestBody> {
-    const bytes = this.#body;
-    if (bytes === undefined) return NO_BODY;
-    if (bytes.length <= limitBytes) return { kind: 'bytes', bytes, isChunked: false };
-    return { kind: 'stream', chunks: once(bytes), length: bytes.length };
+  openBody(): Uint8Array | undefined {
+    return this.#body;
   }
 
-  respond(answer: UpstreamResponse): Response | Promise<Response> {
-    const socket = this.#socket;
-    if (answer.body instanceof Uint8Array) {
-      if (!socket.destroyed) this.#write(answer as BufferedResponse);
-      return RESPONSE_ALREADY_SENT;
+  toResponse(upstream: UpstreamResponse): Response {
+    return lazyResponse(upstream);
+  }
+
+  /** Resolves when the response is written. Never rejects. */
+  async serve(fetch: Fetch): Promise<void> {
+    try {
+      const streaming = this.send(partsOf(await fetch(lazyRequest(this, this.#body), { [EXCHANGE]: this })));
+      if (streaming !== undefined) await streaming;
+    } catch {
+      // The app turns errors into responses, so nothing more can be sent here.
+      this.#socket.destroy();
     }
-    if (socket.destroyed) {
-      void answer.body.cancel();
-      return RESPONSE_ALREADY_SENT;
-    }
-    return this.#stream(answer.status, answer.headers, answer.body).then(() => RESPONSE_ALREADY_SENT);
+    this.streamEnd?.cancel();
+  }
+
+  /** @returns a promise if the body is a stream */
+  send(response: UpstreamResponse): Promise<void> | undefined {
+    const { destroyed } = this.#socket;
+    if (!isBuffered(response))
+      return destroyed
+        ? response.body.cancel()
+        : this.#stream(response.status, response.headers, response.body);
+    if (!destroyed) this.#write(response);
+    return undefined;
   }
 
   #write({ status, headers, body }: BufferedResponse): void {
@@ -213,8 +229,4 @@ function writePart(socket: Socket, part: Uint8Array, isChunked: boolean): boolea
   const isReady = socket.write('\r\n', 'latin1');
   socket.uncork();
   return isReady;
-}
-
-async function* once(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
-  yield bytes;
 }

@@ -1,24 +1,16 @@
 /** One port for HTTP/1.1 and HTTP/2: told apart by the first bytes in clear text, by ALPN under TLS. */
 
-import http, { type IncomingMessage, type ServerResponse } from 'node:http';
-import http2, {
-  type Http2ServerRequest,
-  type Http2ServerResponse,
-  type ServerHttp2Session,
-} from 'node:http2';
+import http from 'node:http';
+import http2, { type ServerHttp2Session } from 'node:http2';
 import https from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import type { Clock } from '../../../shared/env.ts';
 import { inOrder } from '../../../shared/http-order.ts';
+import type { Fetch } from '../../http/exchange.ts';
 import { createPlainLane } from './http1-connection.ts';
-import type { PlainExchange } from './http1-exchange.ts';
+import { createRequestListener, type RequestListener } from './node-exchange.ts';
 import type { TlsIdentity } from './tls-identity.ts';
-
-export type OnRequest = (
-  incoming: IncomingMessage | Http2ServerRequest,
-  outgoing: ServerResponse | Http2ServerResponse,
-) => void;
 
 export interface ListenerOptions {
   readonly host: string;
@@ -30,15 +22,16 @@ export interface ListenerOptions {
   readonly maxHeaderBytes: number;
   /** How long a request may take to arrive; its head at most a minute. HTTP/1.1 gets 408 beyond it. */
   readonly requestTimeoutMs: number;
-  readonly onRequest: OnRequest;
-  /** Answers a plain request for an agent; everything else comes to `onRequest`. Never rejects. */
-  readonly onExchange: (exchange: PlainExchange) => Promise<unknown>;
+  readonly fetch: Fetch;
+  readonly isDraining: () => boolean;
   readonly clock: Clock;
 }
 
 export interface Listener {
   /** `http://HOST:PORT` or `https://HOST:PORT` as bound. */
   readonly url: string;
+  /** Replaces the certificate for new connections. */
+  setTls(identity: TlsIdentity): void;
   /** No new connections and no new requests on those that are idle. Resolves when the last connection has ended. */
   close(): Promise<void>;
   /** Cuts every connection. */
@@ -56,8 +49,13 @@ const MAX_STREAMS_PER_SESSION = 250;
 /** @throws the system's error when the address can't be bound */
 export async function openListener(options: ListenerOptions): Promise<Listener> {
   const sessions = new Set<ServerHttp2Session>();
-  const server = openHttp1Server(options);
-  const http2Server = openHttp2Server(options, sessions);
+  const serve = createRequestListener(options.fetch);
+  const onRequest: RequestListener = (incoming, outgoing) => {
+    if (options.isDraining() && 'shouldKeepAlive' in outgoing) outgoing.shouldKeepAlive = false;
+    serve(incoming, outgoing);
+  };
+  const server = openHttp1Server(options, onRequest);
+  const http2Server = openHttp2Server(options, onRequest, sessions);
   const isTls = options.tls !== undefined;
   const event = isTls ? 'secureConnection' : 'connection';
   // The server's own listener takes a connection for HTTP/1.1; from now on it is called only for what is.
@@ -73,6 +71,7 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
   };
   const lane = createPlainLane({
     ...options,
+    onExchange: (exchange) => exchange.serve(options.fetch),
     handOver: (socket, head) => (protocolOf(head) === 'http2' ? acceptHttp2 : acceptHttp1)(socket),
   });
   server.removeAllListeners(event);
@@ -83,6 +82,9 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
   await listen(server, options.host, options.port);
   return {
     url: urlOf(server, isTls),
+    setTls: (identity) => {
+      if (server instanceof https.Server) server.setSecureContext(identity);
+    },
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve());
@@ -97,12 +99,10 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
   };
 }
 
-function openHttp1Server({
-  tls,
-  maxHeaderBytes,
-  requestTimeoutMs,
-  onRequest,
-}: ListenerOptions): http.Server | https.Server {
+function openHttp1Server(
+  { tls, maxHeaderBytes, requestTimeoutMs }: ListenerOptions,
+  onRequest: RequestListener,
+): http.Server | https.Server {
   const options = {
     maxHeaderSize: maxHeaderBytes,
     keepAliveTimeout: KEEP_ALIVE_MS,
@@ -118,7 +118,11 @@ function openHttp1Server({
 }
 
 /** A server that never listens: it is given connections. */
-function openHttp2Server({ maxHeaderBytes, onRequest }: ListenerOptions, sessions: Set<ServerHttp2Session>) {
+function openHttp2Server(
+  { maxHeaderBytes }: ListenerOptions,
+  onRequest: RequestListener,
+  sessions: Set<ServerHttp2Session>,
+) {
   const settings = { maxConcurrentStreams: MAX_STREAMS_PER_SESSION, maxHeaderListSize: maxHeaderBytes };
   const server = http2.createServer({ settings }, onRequest);
   server.on('session', (session) => {

@@ -1,28 +1,51 @@
-/** An exchange straight over node:http or node:http2, past Request and Response: raw target, raw headers, one write per answer. */
+/**
+ * Passes requests of node:http and node:http2 to the app through @hono/node-server. Proxied responses are written here,
+ * to keep the case of header names, disconnect stalled clients and abort a stream that an agent cut short.
+ */
 
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { constants, type Http2ServerRequest, type Http2ServerResponse } from 'node:http2';
+import { getRequestListener } from '@hono/node-server';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
-import { badRequest } from '../../../shared/errors.ts';
-import {
-  type Exchange,
-  NO_BODY,
-  type RequestBody,
-  readUpTo,
-  type UpstreamResponse,
-} from '../../http/message.ts';
+import { EXCHANGE, type Exchange, type Fetch } from '../../http/exchange.ts';
+import { NO_BODY, type UpstreamResponse } from '../../http/message.ts';
+import { targetOfUrl } from '../../http/target.ts';
 import { Cancellation } from '../../upstream/cancellation.ts';
+import { isLazy, lazyResponse, partsOf } from './lazy-messages.ts';
 
 type AnyRequest = IncomingMessage | Http2ServerRequest;
 type AnyResponse = ServerResponse | Http2ServerResponse;
 
-/** Path and query of an absolute-form target (RFC 9112 §3.2.2); `/` for `*`. */
-function originForm(target: string): string {
-  const start = target.indexOf('/', target.indexOf('://') + 3);
-  return target.includes('://') && start !== -1 ? target.slice(start) : '/';
+export type RequestListener = (incoming: AnyRequest, outgoing: AnyResponse) => void;
+
+export function createRequestListener(fetch: Fetch): RequestListener {
+  const exchanges = new WeakMap<AnyRequest, Exchange>();
+  const listener = getRequestListener(
+    async (request, { incoming, outgoing }) => {
+      const exchange = exchanges.get(incoming);
+      try {
+        const response = await fetch(request, { [EXCHANGE]: exchange });
+        if (!isLazy(response)) return response;
+        await send(outgoing, partsOf(response));
+        return RESPONSE_ALREADY_SENT;
+      } finally {
+        exchange?.streamEnd?.cancel();
+      }
+    },
+    { hostname: 'localhost', overrideGlobalObjects: false, autoCleanupIncoming: false },
+  );
+  return (incoming, outgoing) => {
+    const exchange = openExchange(incoming, outgoing);
+    exchanges.set(incoming, exchange);
+    // @hono/node-server refuses backslashes, which keys may contain, and hosts that are not in canonical form. The
+    // exchange keeps the originals.
+    incoming.url = exchange.target.replaceAll('\\', '%5C');
+    incoming.headers.host = '';
+    void listener(incoming, outgoing);
+  };
 }
 
-export function openNodeExchange(incoming: AnyRequest, outgoing: AnyResponse): Exchange {
+function openExchange(incoming: AnyRequest, outgoing: AnyResponse): Exchange {
   const target = incoming.url ?? '/';
   const gone = new Cancellation();
   outgoing.once('close', () => {
@@ -30,21 +53,22 @@ export function openNodeExchange(incoming: AnyRequest, outgoing: AnyResponse): E
   });
   return {
     method: incoming.method ?? 'GET',
-    target: target.startsWith('/') ? target : originForm(target),
+    target: target.startsWith('/') ? target : targetOfUrl(target),
+    prefix: '',
     headers: 'stream' in incoming ? endToEndHeaders(incoming.rawHeaders) : incoming.rawHeaders,
     clientAddress: incoming.socket.remoteAddress?.replace(/^::ffff:/, '') ?? '',
     protocol: `HTTP/${incoming.httpVersion}`,
-    readBody: (limitBytes) => readBody(incoming, limitBytes),
     gone,
-    respond: (answer) => respond(outgoing, answer),
+    body: NO_BODY,
+    responseBytes: undefined,
+    streamEnd: undefined,
+    openBody: () => (hasBody(incoming) ? incoming : undefined),
+    toResponse: lazyResponse,
   };
 }
 
-function respond(outgoing: AnyResponse, answer: UpstreamResponse): Response | Promise<Response> {
-  if (isGone(outgoing)) {
-    if (!(answer.body instanceof Uint8Array)) void answer.body.cancel();
-    return RESPONSE_ALREADY_SENT;
-  }
+function send(outgoing: AnyResponse, answer: UpstreamResponse): Promise<void> | undefined {
+  if (isGone(outgoing)) return answer.body instanceof Uint8Array ? undefined : answer.body.cancel();
   if (answer.body instanceof Uint8Array) {
     const hasLength = outgoing.req.method !== 'HEAD' && answer.status !== 204 && answer.status !== 304;
     writeHead(
@@ -54,11 +78,11 @@ function respond(outgoing: AnyResponse, answer: UpstreamResponse): Response | Pr
     );
     outgoing.end(answer.body);
     if (outgoing.writableLength > 0) guardAgainstStall(outgoing);
-    return RESPONSE_ALREADY_SENT;
+    return undefined;
   }
   writeHead(outgoing, answer.status, answer.headers);
   if (!isHttp2(outgoing)) outgoing.flushHeaders();
-  return pump(answer.body, outgoing).then(() => RESPONSE_ALREADY_SENT);
+  return pump(answer.body, outgoing);
 }
 
 function writeHead(outgoing: AnyResponse, status: number, headers: readonly string[]): void {
@@ -157,22 +181,11 @@ function guardAgainstStall(outgoing: AnyResponse): void {
   outgoing.setTimeout(STALL_MS);
 }
 
-async function readBody(incoming: AnyRequest, limitBytes: number): Promise<RequestBody> {
-  const announced = incoming.headers['content-length'];
-  const hasBody =
-    'stream' in incoming
-      ? !incoming.stream.endAfterHeaders
-      : announced !== undefined || incoming.headers['transfer-encoding'] !== undefined;
-  if (!hasBody || announced === '0') {
-    // Otherwise an HTTP/2 request counts as unread, and the framework would end its stream under the answer.
-    incoming.resume();
-    return NO_BODY;
-  }
-  const length = announced === undefined ? undefined : Number(announced);
-  // Nobody is left to read this; it keeps a client's departure out of the error log.
-  return readUpTo(limitBytes, incoming[Symbol.asyncIterator](), length).catch(() => {
-    throw badRequest('The client went away while it sent the body.');
-  });
+function hasBody(incoming: AnyRequest): boolean {
+  const length = incoming.headers['content-length'];
+  if (length === '0') return false;
+  if ('stream' in incoming) return !incoming.stream.endAfterHeaders;
+  return length !== undefined || incoming.headers['transfer-encoding'] !== undefined;
 }
 
 // Header lists as HTTP/2 has them, to and from those of HTTP/1.1, which agents speak (RFC 9113 §8).
@@ -194,6 +207,7 @@ export function endToEndHeaders(headers: readonly string[]): string[] {
   for (let i = 0; i < headers.length; i += 2) {
     const name = headers[i] as string;
     const value = headers[i + 1] as string;
+    if (name === ':authority') kept.push('host', value);
     if (name.startsWith(':')) continue;
     if (name === 'cookie' && cookieAt !== -1) {
       kept[cookieAt] += `; ${value}`;

@@ -9,6 +9,7 @@ import type { Logger } from '../../../shared/log.ts';
 import type { MetricFamily } from '../../../shared/telemetry-export.ts';
 import { LruCache } from '../../lru-cache.ts';
 import type { Lease, SharedBuckets } from '../../middleware/rate-limiter.ts';
+import type { GatewaySettings } from '../../settings.ts';
 import { type RateLimit, TokenBucket } from '../../token-bucket.ts';
 
 type Question =
@@ -21,6 +22,9 @@ type Question =
 type Message =
   | { readonly id: number; readonly question: Question }
   | { readonly id: number; readonly answer: unknown };
+
+/** Sent by a process when all of its listeners are open. */
+export const STARTED = 'started';
 
 const ANSWER_MS = 1000;
 const MAX_KEYS = 100_000;
@@ -41,7 +45,8 @@ class Line {
     this.#clock = clock;
     // What a process was to be told is lost with it, and nobody waits for long.
     peer.on('error', () => undefined);
-    peer.on('message', async (message: Message) => {
+    peer.on('message', async (message: Message | typeof STARTED) => {
+      if (message === STARTED) return;
       if ('question' in message) peer.send({ id: message.id, answer: await answer(message.question) });
       else this.#pending.get(message.id)?.(message.answer);
     });
@@ -85,6 +90,17 @@ export function meetSiblings(self: Worker, own: () => readonly MetricFamily[], c
   };
 }
 
+/** Divides the limits that apply to the whole gateway among its processes. Agents limit connections per address. */
+export function settingsPerProcess(settings: GatewaySettings, processes: number): GatewaySettings {
+  const share = (total: number) => Math.max(1, Math.floor(total / processes));
+  return {
+    ...settings,
+    maxConnections: share(settings.maxConnections),
+    maxWaits: share(settings.maxWaits),
+    uploadBudgetBytes: share(settings.uploadBudgetBytes),
+  };
+}
+
 /** Ends with 0 when all were told to stop, or with the status of one that could not even begin. */
 export async function runProcesses(count: number, clock: Clock, logger: Logger): Promise<number> {
   const lines = new Map<Worker, Line>();
@@ -106,8 +122,9 @@ export async function runProcesses(count: number, clock: Clock, logger: Logger):
   };
   const start = () => {
     const worker = cluster.fork();
-    worker.on('listening', () => {
-      hasBegun = true;
+    // Not the `listening` event: the DNS port may be bound and the HTTP port then turn out to be taken.
+    worker.on('message', (message: unknown) => {
+      hasBegun ||= message === STARTED;
     });
     lines.set(worker, new Line(worker, clock, (question) => answer(question, worker)));
     worker.on('exit', async (status) => {
@@ -130,6 +147,9 @@ export async function runProcesses(count: number, clock: Clock, logger: Logger):
     for (const worker of lines.keys()) worker.process.kill('SIGTERM');
     if (lines.size === 0) ended.resolve(failure);
   };
+  process.on('SIGHUP', () => {
+    for (const worker of lines.keys()) worker.process.kill('SIGHUP');
+  });
   process.on('SIGINT', stop);
   process.on('SIGTERM', stop);
   for (let i = 0; i < count; i++) start();

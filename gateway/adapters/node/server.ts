@@ -4,8 +4,8 @@ import cluster from 'node:cluster';
 import { availableParallelism } from 'node:os';
 import { realEnv } from '../../../shared/env.ts';
 import { createLogger, formatLogLine, isAtLeast, type LogLevel, type LogSink } from '../../../shared/log.ts';
-import { describeSettings, type GatewaySettings, parseSettings, SettingsError } from '../../settings.ts';
-import { runProcesses } from './processes.ts';
+import { describeSettings, parseSettings, SettingsError } from '../../settings.ts';
+import { runProcesses, STARTED, settingsPerProcess } from './processes.ts';
 
 /** Errors go to stderr, the rest to stdout. */
 function consoleSink(threshold: LogLevel): LogSink {
@@ -18,16 +18,6 @@ function consoleSink(threshold: LogLevel): LogSink {
   };
 }
 
-/** Off, and not even loaded, unless a collector is configured. @returns what sends pending spans at the end */
-async function startTraceExport({
-  telemetryEndpoint,
-  listen,
-}: GatewaySettings): Promise<() => Promise<void>> {
-  if (telemetryEndpoint === '') return async () => undefined;
-  const { registerTraceExport } = await import('../../../shared/telemetry-export.ts');
-  return registerTraceExport('proconsul-gateway', `${listen.host}:${listen.port}`);
-}
-
 /** @returns the exit status when the program ended before it ran, undefined while it runs */
 async function main(args: readonly string[]): Promise<number | undefined> {
   if (args.some((arg) => /^--?h(elp)?$/.test(arg))) {
@@ -38,21 +28,24 @@ async function main(args: readonly string[]): Promise<number | undefined> {
   const logger = createLogger('gateway', [consoleSink(settings.logLevel)], () => realEnv.clock.nowMs());
   // Without a listener Node would open its debugger.
   process.on('SIGUSR1', (signal) => logger.info('signal ignored; GET /metrics has the numbers', { signal }));
-  const processes = settings.processes || availableParallelism();
+  // Windows cannot share a UDP socket between processes.
+  const cannotSharePorts = process.platform === 'win32' && settings.dnsListen !== 'none';
+  const processes = settings.processes || (cannotSharePorts ? 1 : availableParallelism());
   if (processes > 1 && cluster.isPrimary) return runProcesses(processes, realEnv.clock, logger);
-  const flushTraces = await startTraceExport(settings);
-  const { startGateway } = await import('./start.ts');
-  const starting = startGateway({ settings, logger });
+  const starting = import('./start.ts').then(({ startGateway }) =>
+    startGateway({ settings: settingsPerProcess(settings, processes), logger }),
+  );
+  process.on('SIGHUP', async () => (await starting).reload());
   const stop = async (signal: string) => {
     logger.info('stopping', { signal });
     await (await starting).stop();
-    await flushTraces();
     process.exit(0);
   };
   process.once('SIGINT', stop);
   // Each of several may be told by systemd and by the first of them: the second time must not end it at once.
   process.on('SIGTERM', stop);
   await starting;
+  cluster.worker?.send(STARTED);
   return undefined;
 }
 

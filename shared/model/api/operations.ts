@@ -54,6 +54,7 @@ export const INTERNAL_OPERATIONS = {
         httpAddress: text(),
         httpsAddress: text(),
         isLeader: bool(),
+        isSelf: bool('The agent that sent this response.'),
       }),
     ),
   ),

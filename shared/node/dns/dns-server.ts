@@ -13,7 +13,7 @@ export interface DnsServerOptions {
   readonly addresses: readonly string[];
   /** 0 picks a free port, shared by UDP and TCP on each address. */
   readonly port: number;
-  readonly resolver: DnsResolver;
+  readonly resolver: Pick<DnsResolver, 'answer'>;
   readonly env: Env;
   readonly log: Logger;
   readonly limits?: Partial<DnsServerLimits>;

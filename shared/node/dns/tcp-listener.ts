@@ -24,7 +24,7 @@ export interface TcpListener {
 export async function listenTcp(
   address: string,
   port: number,
-  resolver: DnsResolver,
+  resolver: Pick<DnsResolver, 'answer'>,
   limits: TcpLimits,
   env: Env,
   log: Logger,
@@ -58,7 +58,7 @@ export async function listenTcp(
 /** Answers go out as they are ready, which may not be the order of the queries (RFC 7766 §7). */
 function serveConnection(
   socket: net.Socket,
-  resolver: DnsResolver,
+  resolver: Pick<DnsResolver, 'answer'>,
   limits: TcpLimits,
   env: Env,
   log: Logger,

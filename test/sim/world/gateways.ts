@@ -1,6 +1,10 @@
 /** Gateways of a simulated cluster: the real layers over the simulated transport, and how a client calls through them. */
 
+import type { Hono } from 'hono';
+import { lazyRequest, lazyResponse, partsOf } from '../../../gateway/adapters/node/lazy-messages.ts';
+import { createApp } from '../../../gateway/app.ts';
 import { createMemoryState } from '../../../gateway/cache/store.ts';
+import { EXCHANGE, type Exchange } from '../../../gateway/http/exchange.ts';
 import {
   type BufferedResponse,
   EMPTY,
@@ -9,7 +13,7 @@ import {
   NO_BODY,
   type UpstreamResponse,
 } from '../../../gateway/http/message.ts';
-import { buildLayers, type Layers } from '../../../gateway/layers.ts';
+import { createServices } from '../../../gateway/services.ts';
 import { parseSettings } from '../../../gateway/settings.ts';
 import { Cancellation } from '../../../gateway/upstream/cancellation.ts';
 import { UpstreamError } from '../../../gateway/upstream/transport.ts';
@@ -46,7 +50,7 @@ export class Gateway implements Access {
   readonly host: Host;
   readonly #around: Surroundings;
   readonly #agents: readonly Host[];
-  #layers: Layers | undefined;
+  #app: Hono | undefined;
   /** How those who wait for an answer learn that there will be none. */
   readonly #waiting = new Set<(error: Error) => void>();
 
@@ -63,22 +67,20 @@ export class Gateway implements Access {
   boot(variables: Readonly<Record<string, string>> = {}): void {
     const env = this.host.boot();
     const nodes = this.#agents.map(({ ip }) => `http://${ip}:${HTTP_PORT}`).join(',');
-    this.#layers = buildLayers({
+    const services = createServices({
       settings: parseSettings({ GATEWAY_NODES: nodes, ...variables }),
       transport: this.#around.http.transportOf(this.host),
       sharedState: createMemoryState(1_000_000, () => env.clock.monotonicMs()),
-      openExchange: () => {
-        throw new Error('requests come as exchanges');
-      },
       sharesWork: true,
       env,
       logger: logOf(this.host, 'gateway', this.#around),
     });
-    this.#layers.poller.start();
+    this.#app = createApp(services);
+    services.poller.start();
   }
 
   end(): void {
-    this.#layers = undefined;
+    this.#app = undefined;
     endProcess(this.host, this.#around);
     for (const reject of this.#waiting) reject(new Error('the gateway died'));
     this.#waiting.clear();
@@ -86,28 +88,30 @@ export class Gateway implements Access {
 
   call(request: HttpRequestText): Promise<HttpAnswer> {
     const { host } = this;
-    const layers = this.#layers;
-    if (layers === undefined) return Promise.reject(new NotSent('the gateway is down'));
-    const body = bodyOf(request);
+    const app = this.#app;
+    if (app === undefined) return Promise.reject(new NotSent('the gateway is down'));
+    const body = request.body === undefined ? undefined : Buffer.from(request.body);
     const { life } = host;
     return new Promise((resolve, reject) => {
       this.#waiting.add(reject);
       host.run(life, () => {
-        const answered = layers.answer({
+        const exchange: Exchange = {
+          prefix: '',
           method: request.method,
           target: request.target,
           headers: request.headers ?? [],
           protocol: '',
           clientAddress: host.ip,
-          readBody: async () => body,
           gone: new Cancellation(),
-          respond: () => {
-            throw new Error('answers are taken as they are');
-          },
-        });
-        answered.then((answer) => {
+          body: NO_BODY,
+          responseBytes: undefined,
+          streamEnd: undefined,
+          openBody: () => body,
+          toResponse: lazyResponse,
+        };
+        Promise.resolve(app.fetch(lazyRequest(exchange, body), { [EXCHANGE]: exchange })).then((response) => {
           // Nobody hears of an answer that a former life of the process gave.
-          if (this.#waiting.delete(reject)) host.run(life, () => resolve(textOf(whole(answer))));
+          if (this.#waiting.delete(reject)) host.run(life, () => resolve(textOf(whole(partsOf(response)))));
         }, reject);
       });
     });

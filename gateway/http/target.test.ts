@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { requestHeaders, responseHeaders } from '../http/headers.ts';
-import { queryValue, splitTarget, withoutQuery, withQuery } from '../http/target.ts';
+import { requestHeaders, responseHeaders } from './headers.ts';
+import { queryValue, splitTarget, withoutQuery, withQuery } from './target.ts';
 
 describe('targets', () => {
   test('paths are decoded for decisions, unless the agent would redirect or refuse them', () => {

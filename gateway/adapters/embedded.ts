@@ -1,0 +1,107 @@
+/** The gateway inside another program's server: the parts that all runtimes of the library have in common. */
+
+import { Hono } from 'hono';
+import { realEnv } from '../../shared/env.ts';
+import { createLogger, formatLogLine, isAtLeast, type LogSink } from '../../shared/log.ts';
+import { assembleUi, type UiFiles } from '../../shared/ui-bundle.ts';
+import type { Gateway, GatewayOptions } from '../api.ts';
+import { createApp } from '../app.ts';
+import { createMemoryState } from '../cache/store.ts';
+import { untilIdle } from '../gauge.ts';
+import { createServices, type Runtime } from '../services.ts';
+import {
+  type GatewaySettings,
+  requireSupported,
+  type Scope,
+  SettingsError,
+  type Variables,
+} from '../settings.ts';
+
+/** The UI's files by name. The build defines it; it is absent when running from source. */
+declare const PROCONSUL_UI: Readonly<Record<string, string>> | undefined;
+
+const STORE_BYTES = 16 * 1024 * 1024;
+
+export function embedGateway(runtime: Runtime): Gateway {
+  const services = createServices(runtime);
+  const app = createApp(services);
+  keepRoutesLast(app);
+  if (runtime.sharesWork) services.poller.start();
+  let closing: Promise<void> | undefined;
+  return {
+    app,
+    close: () => {
+      services.drain();
+      closing ??= untilIdle(services.inFlight, services.clock, runtime.settings.drainMs).then(services.stop);
+      return closing;
+    },
+  };
+}
+
+export function embeddedRuntime(settings: GatewaySettings): Omit<Runtime, 'transport' | 'sharesWork'> {
+  const { clock } = realEnv;
+  const sink: LogSink = {
+    wants: (level) => isAtLeast(level, settings.logLevel),
+    write: (record) => print(isAtLeast(record.level, 'ERROR') ? 'error' : 'log', formatLogLine(record)),
+  };
+  return {
+    settings,
+    sharedState: createMemoryState(STORE_BYTES, () => clock.monotonicMs()),
+    accessLines: (line) => print('log', line.trimEnd()),
+    ui: typeof PROCONSUL_UI === 'undefined' ? undefined : bundledUi(PROCONSUL_UI),
+    env: realEnv,
+    logger: createLogger('gateway', [sink], () => clock.nowMs()),
+  };
+}
+
+/** @throws SettingsError for an unknown option, or a setting outside `scopes` */
+export function variablesOf(options: GatewayOptions, scopes: readonly Scope[]): Variables {
+  if (!Array.isArray(options?.nodes) || options.nodes.length === 0)
+    throw new SettingsError(
+      "createGateway needs at least one agent, as in { nodes: ['http://127.0.0.1:8500'] }.",
+    );
+  const { nodes, token, ui, logLevel, settings = {}, ...rest } = options;
+  const [unknown] = Object.keys(rest);
+  if (unknown !== undefined)
+    throw new SettingsError(
+      `Unknown option "${unknown}". The options are nodes, token, ui, logLevel and settings.`,
+    );
+  const named = {
+    GATEWAY_NODES: nodes.join(','),
+    GATEWAY_TOKEN: token,
+    GATEWAY_UI: ui,
+    GATEWAY_LOG_LEVEL: logLevel,
+  };
+  const given = [...Object.entries(settings), ...Object.entries(named)].filter(
+    ([, value]) => value !== undefined,
+  );
+  for (const [name] of given) requireSupported(name, scopes);
+  return Object.fromEntries(given.map(([name, value]) => [name, String(value)]));
+}
+
+/** Hono runs handlers in registration order, so middleware added to a finished app would silently never run. */
+function keepRoutesLast(app: Hono): void {
+  const { use, routes } = app;
+  const builtIn = new Set(routes);
+  app.use = (...args: unknown[]) => {
+    Reflect.apply(use, app, args);
+    routes.sort((a, b) => Number(builtIn.has(a)) - Number(builtIn.has(b)));
+    app.router = new Hono().router;
+    for (const route of routes) app.router.add(route.method, route.path, [route.handler, route]);
+    return app;
+  };
+}
+
+/** Assembled on first use, to keep it out of a Worker's startup time. */
+function bundledUi(texts: Readonly<Record<string, string>>): UiFiles {
+  let files: UiFiles | undefined;
+  return (name) => {
+    files ??= assembleUi((file) => new TextEncoder().encode(texts[file]), '/ui/');
+    return files?.(name);
+  };
+}
+
+function print(method: 'log' | 'error', line: string): void {
+  // biome-ignore lint/suspicious/noConsole: the console is the only log that every runtime has.
+  console[method](line);
+}

@@ -1,0 +1,66 @@
+/** Outbound connections on Node: to the agents and to Redis. */
+
+import { Redis } from 'ioredis';
+import { buildConnector } from 'undici';
+import type { Clock } from '../../../shared/env.ts';
+import type { Logger } from '../../../shared/log.ts';
+import {
+  createEmbeddedState,
+  createRedisBuckets,
+  createRedisLink,
+  createRedisState,
+} from '../../cache/redis.ts';
+import { createMemoryState, type SharedState } from '../../cache/store.ts';
+import type { Runtime } from '../../services.ts';
+import type { GatewaySettings } from '../../settings.ts';
+import type { Transport } from '../../upstream/transport.ts';
+import { createUndiciTransport } from '../../upstream/undici-transport.ts';
+import { createWireTransport } from '../../upstream/wire-transport.ts';
+import { type AgentsTls, readAgentsTls } from './tls-identity.ts';
+
+export interface NodeTransport extends Transport {
+  /** Applies to new connections; established ones stay open. */
+  setTls(tls: AgentsTls): void;
+}
+
+const CONNECT_TIMEOUT_MS = 2000;
+const STORE_BYTES = 64 * 1024 * 1024;
+const REDIS_TIMEOUT_MS = 500;
+
+/** @throws SettingsError if a certificate file is unusable */
+export function openTransport(settings: GatewaySettings, clock: Clock): NodeTransport {
+  const connectorFor = (tls: AgentsTls) =>
+    buildConnector({ ...tls, allowH2: false, timeout: CONNECT_TIMEOUT_MS });
+  let connector = connectorFor(readAgentsTls(settings));
+  const connect: buildConnector.connector = (target, callback) => connector(target, callback);
+  const options = { ...settings, connectTimeoutMs: CONNECT_TIMEOUT_MS, connect };
+  const fallback = createUndiciTransport(options);
+  return {
+    ...(settings.mux ? createWireTransport({ ...options, fallback, clock }) : fallback),
+    setTls: (tls) => {
+      connector = connectorFor(tls);
+    },
+  };
+}
+
+export function openRedis(
+  url: string,
+  clock: Clock,
+  logger: Logger,
+): Pick<Runtime, 'sharedState' | 'sharedBuckets' | 'redis'> {
+  const client = new Redis(url, {
+    enableOfflineQueue: false,
+    maxRetriesPerRequest: 1,
+    commandTimeout: REDIS_TIMEOUT_MS,
+  });
+  const redis = createRedisLink(client, logger.named('redis'));
+  const local = createMemoryState(STORE_BYTES, () => clock.monotonicMs());
+  return { sharedState: createRedisState(redis, local), sharedBuckets: createRedisBuckets(redis), redis };
+}
+
+/** ioredis-mock runs the same commands in this process, so the store has one code path with and without Redis. */
+export async function openEmbeddedRedis(clock: Clock, logger: Logger): Promise<SharedState> {
+  const { default: RedisMock } = await import('ioredis-mock');
+  const link = createRedisLink(new RedisMock(), logger.named('redis'));
+  return createEmbeddedState(link, STORE_BYTES, () => clock.monotonicMs());
+}

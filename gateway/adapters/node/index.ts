@@ -1,0 +1,18 @@
+/** `proconsul/gateway` on Node, with multiplexed agent connections, TLS files and Redis. */
+
+import type { Gateway, GatewayOptions } from '../../api.ts';
+import { parseSettings } from '../../settings.ts';
+import { embeddedRuntime, embedGateway, variablesOf } from '../embedded.ts';
+import { openRedis, openTransport } from './backends.ts';
+
+export function createGateway(options: GatewayOptions): Gateway {
+  const settings = parseSettings(variablesOf(options, ['all', 'node']));
+  const runtime = embeddedRuntime(settings);
+  const { clock } = runtime.env;
+  return embedGateway({
+    ...runtime,
+    transport: openTransport(settings, clock),
+    ...(settings.redisUrl !== '' && openRedis(settings.redisUrl, clock, runtime.logger)),
+    sharesWork: true,
+  });
+}

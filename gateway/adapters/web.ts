@@ -1,0 +1,35 @@
+/** The runtime for Workers, Bun and Deno, which reach the agents with `fetch`. */
+
+import { getRuntimeKey } from 'hono/adapter';
+import { parseIp } from '../../shared/ip.ts';
+import type { Runtime } from '../services.ts';
+import { parseSettings, type Variables } from '../settings.ts';
+import { createFetchTransport } from '../upstream/fetch-transport.ts';
+import { embeddedRuntime } from './embedded.ts';
+
+/** These runtimes cut a silent upstream request, Workers after about 100 s. */
+const DEFAULTS: Variables = { GATEWAY_MAX_UPSTREAM_WAIT: '25s' };
+/** An isolate has 128 MB. */
+const WORKERS_UPLOAD_BUDGET_BYTES = 32 * 1024 * 1024;
+
+/** @throws SettingsError */
+export function webRuntime(variables: Variables): Runtime {
+  const sharesWork = ['bun', 'deno', 'node'].includes(getRuntimeKey());
+  const settings = parseSettings(variables, [], sharesWork ? DEFAULTS : workersDefaults(variables));
+  const runtime = embeddedRuntime(settings);
+  return {
+    ...runtime,
+    sharesWork,
+    transport: createFetchTransport({ ...settings, clock: runtime.env.clock }),
+  };
+}
+
+/** Agents advertise IP addresses, which Cloudflare does not fetch. Only a self-hosted workerd is configured with them. */
+function workersDefaults(variables: Variables): Variables {
+  const isIp = (url: string) => parseIp(new URL(url).hostname.replace(/^\[|\]$/g, '')) !== undefined;
+  return {
+    ...DEFAULTS,
+    GATEWAY_DISCOVERY: String(parseSettings(variables).nodes.every(isIp)),
+    GATEWAY_UPLOAD_BUDGET: String(WORKERS_UPLOAD_BUDGET_BYTES),
+  };
+}

@@ -1,0 +1,26 @@
+/** The public types of `proconsul/gateway`. */
+
+import type { Hono } from 'hono';
+
+export interface GatewayOptions {
+  /** Base URLs of agents, such as `http://127.0.0.1:8500`; at least one. */
+  readonly nodes: readonly string[];
+  /** ACL token for the gateway's own requests, such as pool discovery. Never used on behalf of a client. */
+  readonly token?: string | undefined;
+  /** Whether to serve the web UI at `/ui/`. Default: true. */
+  readonly ui?: boolean | undefined;
+  /** Threshold of the log, which goes to the console. Default: `info`. */
+  readonly logLevel?: 'trace' | 'debug' | 'info' | 'warn' | 'err' | undefined;
+  /**
+   * Any other settings, by the names of their environment variables: `{ GATEWAY_RATE_LIMIT_TOKEN: '100/200' }`. The
+   * process's environment is not read.
+   */
+  readonly settings?: Readonly<Record<string, string | number | boolean | undefined>> | undefined;
+}
+
+export interface Gateway {
+  /** Serve it, or mount it with `route`. Middleware added with `use` runs before the gateway's own. */
+  readonly app: Hono;
+  /** Completes blocking queries, ends watches, waits up to `GATEWAY_DRAIN` for other requests and disconnects. Idempotent. */
+  close(): Promise<void>;
+}

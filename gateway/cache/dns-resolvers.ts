@@ -1,0 +1,64 @@
+/** The resolvers behind DNS over HTTPS, UDP and TCP: one per ACL token, so that cached answers never cross tokens. */
+
+import { DEFAULT_DNS_CONFIG } from '../../shared/dns/config.ts';
+import type { Recursor } from '../../shared/dns/recursion.ts';
+import { createResolver, type DnsResolver } from '../../shared/dns/resolver.ts';
+import { ConsulError } from '../../shared/errors.ts';
+import type { Logger } from '../../shared/log.ts';
+import { credentials, expectBuffered, jsonOf } from '../http/message.ts';
+import { LruCache } from '../lru-cache.ts';
+import type { Upstream } from '../upstream/attempt.ts';
+import { type Dispatch, internalRead } from '../upstream/request.ts';
+import { createHttpLookups, type ReadThrough } from './dns-lookups.ts';
+
+export interface DnsResolvers {
+  /** @param recursor forwards names outside the served zones; without it they are refused */
+  forToken(token: string, recursor?: Recursor): DnsResolver | Promise<DnsResolver>;
+}
+
+const MAX_RESOLVERS = 64;
+const MAX_CACHED_LOOKUPS = 500;
+
+export function createDnsResolvers(dispatch: Dispatch, upstream: Upstream, log: Logger): DnsResolvers {
+  const { altDomain, dns, domain, dnsRecursors, token: ownToken } = upstream.settings;
+  const config = { ...DEFAULT_DNS_CONFIG, ...dns, altDomain, domain, nodeName: 'gateway' };
+  const resolvers = new LruCache<string, DnsResolver>(MAX_RESOLVERS);
+  const readPool: ReadThrough = async (target, headers) =>
+    expectBuffered(await dispatch(internalRead(target, headers)));
+  let { datacenter } = upstream.settings;
+
+  const create = (read: ReadThrough, token: string, recursor: Recursor | undefined) =>
+    createResolver(
+      { ...config, datacenter: datacenter || config.datacenter, recursors: recursor ? dnsRecursors : [] },
+      createHttpLookups({ read, token, maxKept: MAX_CACHED_LOOKUPS }),
+      { env: upstream, log, recursor },
+    );
+  const cached = (token: string, recursor: Recursor | undefined): DnsResolver => {
+    // A resolver may hold pending lookups, which another request cannot await on Workers.
+    if (!upstream.sharesWork) return create(readPool, token, recursor);
+    const key = `${recursor === undefined} ${token}`;
+    return resolvers.get(key) ?? resolvers.set(key, create(readPool, token, recursor));
+  };
+  return {
+    forToken: (token, recursor) => {
+      if (datacenter !== '') return cached(token, recursor);
+      return readDatacenter(readPool, ownToken).then(
+        (name) => {
+          datacenter = name;
+          return cached(token, recursor);
+        },
+        // SERVFAIL is better than an answer from the wrong datacenter.
+        (error: unknown) => create(() => Promise.reject(error), token, recursor),
+      );
+    },
+  };
+}
+
+/** Agents list their own datacenter first, and require no permission for the list. */
+async function readDatacenter(read: ReadThrough, token: string): Promise<string> {
+  const response = await read('/v1/catalog/datacenters?stale', credentials(token));
+  const names = jsonOf(response);
+  if (Array.isArray(names) && typeof names[0] === 'string') return names[0];
+  const text = `The agents did not report their datacenter (status ${response.status}). Set GATEWAY_DATACENTER.`;
+  throw new ConsulError('internal', 500, text);
+}

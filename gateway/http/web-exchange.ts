@@ -1,0 +1,88 @@
+/** Derives an exchange from a standard `Request`: on Workers, Bun and Deno, and wherever the app is mounted. */
+
+import type { Context } from 'hono';
+import { getRuntimeKey } from 'hono/adapter';
+import { basePath } from 'hono/route';
+import { Cancellation } from '../upstream/cancellation.ts';
+import type { Exchange } from './exchange.ts';
+import { hasNoBody, isBuffered, NO_BODY, toHeaders } from './message.ts';
+import { onStreamEnd } from './streams.ts';
+import { targetOfUrl } from './target.ts';
+
+/** What servers pass as `c.env`. */
+interface ServerBindings {
+  /** @hono/node-server. */
+  readonly incoming?: { readonly url?: string; readonly socket?: { readonly remoteAddress?: string } };
+  /** Deno. */
+  readonly remoteAddr?: { readonly hostname?: string };
+  /** Bun. */
+  requestIP?(request: Request): { readonly address: string } | null;
+}
+
+export function openWebExchange(c: Context): Exchange {
+  const request = c.req.raw;
+  const bindings: ServerBindings = c.env ?? {};
+  const gone = new Cancellation();
+  if (request.signal.aborted) gone.cancel();
+  else request.signal.addEventListener('abort', () => gone.cancel(), { once: true });
+  const exchange: Exchange = {
+    ...splitPrefix(request.url, basePath(c), bindings.incoming?.url),
+    method: request.method,
+    headers: [...request.headers].flat(),
+    clientAddress: peerAddress(request, bindings)?.replace(/^::ffff:/, '') ?? '',
+    protocol: '',
+    gone,
+    body: NO_BODY,
+    responseBytes: undefined,
+    streamEnd: undefined,
+    openBody: () => (request.bodyUsed ? cachedBody(c) : (request.body ?? undefined)),
+    toResponse: (upstream) => {
+      const { status } = upstream;
+      const headers = toHeaders(upstream.headers);
+      const location = headers.get('location');
+      if (location?.startsWith('/')) headers.set('location', exchange.prefix + location);
+      const body = isBuffered(upstream)
+        ? upstream.body
+        : onStreamEnd(upstream.body, () => exchange.streamEnd?.cancel(), gone);
+      // BodyInit excludes shared memory, which no body uses.
+      return new Response(hasNoBody(status) ? null : (body as BodyInit), { status, headers });
+    },
+  };
+  return exchange;
+}
+
+/**
+ * @param mountPath decoded, so only its number of segments applies to the URL
+ * @param rawTarget the target before the server resolved dot segments, where it is exposed
+ */
+function splitPrefix(
+  url: string,
+  mountPath: string,
+  rawTarget: string | undefined,
+): Pick<Exchange, 'prefix' | 'target'> {
+  const normalized = targetOfUrl(url);
+  const [path = ''] = normalized.split('?', 1);
+  const prefix = path.split('/', mountPath.replace(/\/$/, '').split('/').length).join('/');
+  // The raw target does not apply if the application has rewritten the URL.
+  const isRaw =
+    rawTarget?.startsWith(`${prefix}/`) &&
+    !rawTarget.includes('#') &&
+    URL.parse(rawTarget, url)?.href === url;
+  const rest = (isRaw && rawTarget ? rawTarget : normalized).slice(prefix.length);
+  return { prefix, target: rest.startsWith('/') ? rest : `/${rest}` };
+}
+
+function peerAddress(request: Request, bindings: ServerBindings): string | undefined {
+  // Anywhere else, a client could forge this header.
+  if (getRuntimeKey() === 'workerd') return request.headers.get('cf-connecting-ip') ?? undefined;
+  return (
+    bindings.incoming?.socket?.remoteAddress ??
+    bindings.remoteAddr?.hostname ??
+    bindings.requestIP?.(request)?.address
+  );
+}
+
+/** Hono keeps a body that the application's middleware has read. */
+async function* cachedBody(c: Context): AsyncGenerator<Uint8Array> {
+  yield new Uint8Array(await c.req.arrayBuffer());
+}

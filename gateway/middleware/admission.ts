@@ -1,0 +1,30 @@
+/** Admits a request once the pool is known and there is capacity, and accounts for it until its response has ended. */
+
+import type { MiddlewareHandler } from 'hono';
+import { exchangeOf, respond } from '../http/context.ts';
+import { textResponse } from '../http/message.ts';
+import type { Services } from '../services.ts';
+
+const OVERLOADED = textResponse(
+  503,
+  'The gateway has too many requests in progress. Raise GATEWAY_MAX_IN_FLIGHT (-max-in-flight) or add gateways.',
+);
+const STATUS_CLASSES = ['0xx', '1xx', '2xx', '3xx', '4xx', '5xx'];
+
+export function admission({ settings, inFlight, poller, counters, isDraining }: Services): MiddlewareHandler {
+  return async (c, next) => {
+    const exchange = exchangeOf(c);
+    const isFull = inFlight.total() >= settings.maxInFlight;
+    const share = inFlight.open();
+    share.add(1);
+    try {
+      if (isFull) c.res = respond(exchange, OVERLOADED);
+      else await (poller.refreshIfStale()?.then(next) ?? next());
+    } finally {
+      if (exchange.streamEnd === undefined) share.add(-1);
+      else exchange.streamEnd.add(() => share.add(-1));
+    }
+    counters.requests.add(STATUS_CLASSES[Math.floor(c.res.status / 100)] ?? 'other');
+    if (isDraining()) c.res.headers.set('Connection', 'close');
+  };
+}

@@ -1,0 +1,135 @@
+/**
+ * Buffers request bodies so that they can be retried, within a limit per request and a budget for all of them. Unlike
+ * Hono's `bodyLimit` it streams a longer body: only the agents know each endpoint's maximum.
+ */
+
+import type { MiddlewareHandler } from 'hono';
+import { joined } from '../../shared/body.ts';
+import type { Clock, Timer } from '../../shared/env.ts';
+import { badRequest } from '../../shared/errors.ts';
+import { createGauge } from '../gauge.ts';
+import { exchangeOf, respond } from '../http/context.ts';
+import { headerOf, type RequestBody, textResponse } from '../http/message.ts';
+import type { Services } from '../services.ts';
+
+/** Longer bodies may fill only this share of the budget, so that uploads cannot starve registrations and heartbeats. */
+const SMALL_BODY_BYTES = 64 * 1024;
+const LARGE_BODY_SHARE = 0.75;
+const MAX_DISCARD_BYTES = 64 * 1024 * 1024;
+const MAX_DISCARD_MS = 10_000;
+const DISCARD_IDLE_MS = 1000;
+
+const OVER_BUDGET = textResponse(
+  503,
+  'The gateway is buffering too many uploads. Retry later, or raise GATEWAY_UPLOAD_BUDGET (-upload-budget).',
+  ['Retry-After', '1'],
+);
+
+export function bodyLimit(services: Pick<Services, 'settings' | 'sharesWork' | 'clock'>): MiddlewareHandler {
+  const { bodyLimitBytes, uploadBudgetBytes } = services.settings;
+  const buffered = createGauge(services);
+  return async (c, next) => {
+    const exchange = exchangeOf(c);
+    const source = exchange.openBody();
+    if (source === undefined) return next();
+    const share = buffered.open();
+    let heldBytes = 0;
+    const reserve = (bytes: number): boolean => {
+      const totalBytes = buffered.total();
+      const budget = uploadBudgetBytes * (heldBytes + bytes > SMALL_BODY_BYTES ? LARGE_BODY_SHARE : 1);
+      // A lone upload always fits, even if the budget is below the body limit.
+      if (totalBytes + bytes > budget && totalBytes > heldBytes) return false;
+      heldBytes += bytes;
+      share.add(bytes);
+      return true;
+    };
+    let upload: Upload | undefined;
+    try {
+      let body: RequestBody | undefined;
+      if (source instanceof Uint8Array && source.length <= bodyLimitBytes) {
+        if (reserve(source.length)) body = { kind: 'bytes', bytes: source, isChunked: false };
+      } else {
+        upload = new Upload(source);
+        body = await upload.read(bodyLimitBytes, headerOf(exchange.headers, 'content-length'), reserve);
+      }
+      if (body === undefined) c.res = respond(exchange, OVER_BUDGET);
+      else {
+        exchange.body = body;
+        await next();
+      }
+    } finally {
+      share.add(-heldBytes);
+    }
+    if (upload === undefined || (upload.isComplete && c.res.status !== 413)) return;
+    c.res.headers.set('Connection', 'close');
+    await upload.discard(services.clock);
+  };
+}
+
+/** Invariant: after `discard` has begun, the forwarded stream fails. An agent never takes a partial body as complete. */
+class Upload {
+  isComplete = false;
+  #isDiscarded = false;
+  readonly #chunks: AsyncIterator<Uint8Array> | Iterator<Uint8Array>;
+  #head: Uint8Array[] = [];
+
+  constructor(source: Uint8Array | AsyncIterable<Uint8Array>) {
+    this.#chunks = source instanceof Uint8Array ? [source].values() : source[Symbol.asyncIterator]();
+  }
+
+  /** @returns undefined if `reserve` refuses */
+  async read(
+    limitBytes: number,
+    contentLength: string | undefined,
+    reserve: (bytes: number) => boolean,
+  ): Promise<RequestBody | undefined> {
+    const length = contentLength === undefined ? undefined : Number(contentLength);
+    for (let size = 0; size <= limitBytes; ) {
+      const chunk = await this.#next();
+      if (chunk === undefined)
+        return { kind: 'bytes', bytes: joined(this.#head.splice(0), size), isChunked: length === undefined };
+      if (!reserve(chunk.length)) return undefined;
+      this.#head.push(chunk);
+      size += chunk.length;
+    }
+    return { kind: 'stream', chunks: this.#forward(), length };
+  }
+
+  /** Drops the rest, within bounds: closing a connection with unread data resets it, and the response is lost. */
+  async discard(clock: Clock): Promise<void> {
+    this.#isDiscarded = true;
+    this.#head = [];
+    const deadlineMs = clock.monotonicMs() + MAX_DISCARD_MS;
+    for (let size = 0; size < MAX_DISCARD_BYTES && clock.monotonicMs() < deadlineMs; ) {
+      let idle: Timer | undefined;
+      const chunk = await new Promise<Uint8Array | undefined>((resolve) => {
+        const giveUp = () => resolve(undefined);
+        idle = clock.setTimer(DISCARD_IDLE_MS, giveUp);
+        this.#next().then(resolve, giveUp);
+      });
+      idle?.cancel();
+      if (chunk === undefined) return;
+      size += chunk.length;
+    }
+  }
+
+  async *#forward(): AsyncGenerator<Uint8Array> {
+    for (;;) {
+      const chunk = this.#head.shift() ?? (await this.#next());
+      if (this.#isDiscarded) throw new Error('the rest of the request body was discarded');
+      if (chunk === undefined) return;
+      yield chunk;
+    }
+  }
+
+  async #next(): Promise<Uint8Array | undefined> {
+    try {
+      const part = await this.#chunks.next();
+      if (!part.done) return part.value;
+      this.isComplete = true;
+      return undefined;
+    } catch {
+      throw badRequest('The client disconnected while sending the body.');
+    }
+  }
+}

@@ -1,0 +1,64 @@
+/** Cross-origin policy: the gateway's own allowed origins, the agents' CORS headers, and the guard for local use. */
+
+import type { MiddlewareHandler } from 'hono';
+import { cors as honoCors } from 'hono/cors';
+import { isForeignBrowserRequest, isLoopbackHost } from '../../shared/cross-origin.ts';
+import { exchangeOf, respond } from '../http/context.ts';
+import { EMPTY, headerOf, textResponse, toHeaders } from '../http/message.ts';
+import type { Services } from '../services.ts';
+
+const ALLOW_ORIGIN = 'access-control-allow-origin';
+const PREFLIGHT_MAX_AGE_SECONDS = 600;
+const FOREIGN_ORIGIN = textResponse(
+  403,
+  'Browser requests from other origins are refused. Add the origin to GATEWAY_CORS_ORIGINS (-cors-origins) to allow it.',
+);
+
+/** Allows `origins`. Hono's middleware handles only preflights, because it copies every other response into a stream. */
+export function cors(origins: readonly string[]): MiddlewareHandler {
+  const preflight = honoCors({
+    origin: (origin) => allowed(origins, origin),
+    maxAge: PREFLIGHT_MAX_AGE_SECONDS,
+  });
+  return async (c, next) => {
+    const { method, headers } = exchangeOf(c);
+    const origin = allowed(origins, headerOf(headers, 'origin'));
+    const isPreflight =
+      method === 'OPTIONS' && headerOf(headers, 'access-control-request-method') !== undefined;
+    if (isPreflight && origin !== undefined) return preflight(c, next);
+    await next();
+    c.res.headers.append('Vary', 'Origin');
+    if (origin === undefined) return;
+    c.res.headers.set(ALLOW_ORIGIN, origin);
+    c.res.headers.set('Access-Control-Expose-Headers', '*');
+  };
+}
+
+/** Gives the gateway's own `/v1` routes the CORS headers of the agents' `http_config.response_headers`. */
+export function agentCors({ poller }: Services): MiddlewareHandler {
+  return async (c, next) => {
+    const headers = poller.corsHeaders();
+    if (headers.length === 0) return next();
+    if (c.req.method === 'OPTIONS') return respond(exchangeOf(c), { status: 204, headers, body: EMPTY });
+    await next();
+    for (const [name, value] of toHeaders(headers)) c.res.headers.set(name, value);
+  };
+}
+
+/** Refuses requests from foreign web pages, including DNS rebinding, unless CORS allows their origin. */
+export function originGuard({ settings, poller }: Services): MiddlewareHandler {
+  const isLoopback = isLoopbackHost(settings.listen.host);
+  return async (c, next) => {
+    const exchange = exchangeOf(c);
+    const header = (name: string) => headerOf(exchange.headers, name);
+    const allowedOrigin =
+      allowed(settings.corsOrigins, header('origin')) ?? headerOf(poller.corsHeaders(), ALLOW_ORIGIN);
+    const isForeign = isForeignBrowserRequest(exchange.method, header, { allowedOrigin, isLoopback });
+    return isForeign ? respond(exchange, FOREIGN_ORIGIN) : next();
+  };
+}
+
+/** The value of `Access-Control-Allow-Origin` for a request's origin, if it is allowed. */
+function allowed(origins: readonly string[], origin: string | undefined): string | undefined {
+  return origins.find((each) => each === '*' || each === origin);
+}

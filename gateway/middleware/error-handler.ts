@@ -1,0 +1,22 @@
+/** Turns a thrown error into a response. */
+
+import type { ErrorHandler } from 'hono';
+import { ConsulError } from '../../shared/errors.ts';
+import type { Logger } from '../../shared/log.ts';
+import { exchangeOf, respond } from '../http/context.ts';
+import { textResponse } from '../http/message.ts';
+import { maskedPath } from '../http/secrets.ts';
+
+const FAILED = textResponse(500, 'The gateway failed on this request; its log says why.');
+
+export function errorHandler(logger: Logger): ErrorHandler {
+  return (error, c) => {
+    // An HTTPException from the application's middleware, such as `basicAuth`.
+    if ('getResponse' in error) return error.getResponse();
+    const exchange = exchangeOf(c);
+    if (error instanceof ConsulError) return respond(exchange, textResponse(error.status, error.message));
+    const [path = ''] = exchange.target.split('?', 1);
+    logger.error('request failed', { error: error.message, path: maskedPath(path) });
+    return respond(exchange, FAILED);
+  };
+}

@@ -1,0 +1,27 @@
+/** DNS over HTTPS on `/dns-query` and `/resolve`, resolved with the caller's token. */
+
+import type { Handler } from 'hono';
+import { answerDohRequest, type DohRequest } from '../../shared/dns/doh.ts';
+import { exchangeOf } from '../http/context.ts';
+import { headerOf } from '../http/message.ts';
+import type { Services } from '../services.ts';
+
+export function dnsOverHttps({ resolvers, settings, poller }: Services): Handler {
+  const hasOriginPolicy = settings.localOnly || settings.corsOrigins.length > 0;
+  return async (c) => {
+    const { method, target, body, clientAddress } = exchangeOf(c);
+    const request: DohRequest = {
+      method,
+      url: `http://gateway${target}`,
+      headers: c.req.raw.headers,
+      body: body.kind === 'none' ? null : body.kind === 'bytes' ? [body.bytes] : body.chunks,
+    };
+    const resolver = await resolvers.forToken(c.req.header('x-consul-token') ?? '');
+    const allowedOrigin = hasOriginPolicy
+      ? headerOf(poller.corsHeaders(), 'access-control-allow-origin')
+      : '*';
+    const response = await answerDohRequest(request, resolver, clientAddress);
+    if (allowedOrigin !== undefined) response.headers.set('Access-Control-Allow-Origin', allowedOrigin);
+    return response;
+  };
+}

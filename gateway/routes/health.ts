@@ -1,0 +1,33 @@
+/** `/ready` and `/metrics`. */
+
+import type { Handler } from 'hono';
+import { OPERATOR_READ, PERMISSION_DENIED } from '../cache/token-validator.ts';
+import { tokenOf } from '../http/caller.ts';
+import { exchangeOf, respond } from '../http/context.ts';
+import { hashed } from '../http/secrets.ts';
+import type { Services } from '../services.ts';
+import { renderMetrics } from '../telemetry/metrics.ts';
+
+export function ready({ poller, pool, clock, isDraining }: Services): Handler {
+  return async (c) => {
+    if (isDraining()) return c.text('draining\n', 503);
+    await poller.refreshIfStale();
+    const isReady = poller.hasLeader() && pool.usable(clock.monotonicMs()).length > 0;
+    return isReady ? c.text('ready\n') : c.text('no leader is known\n', 503);
+  };
+}
+
+/** Requires the gateway's own token or `operator:read`. */
+export function metrics(services: Services): Handler {
+  const { token } = services.settings;
+  return async (c) => {
+    const exchange = exchangeOf(c);
+    // Comparing hashes avoids a timing side channel.
+    const isOwn = token !== '' && hashed(tokenOf(exchange.target, exchange.headers)) === hashed(token);
+    const [mayRead] = isOwn ? [true] : await services.tokens.has(exchange, [OPERATOR_READ]);
+    if (!mayRead) return respond(exchange, PERMISSION_DENIED);
+    const own = services.metrics();
+    const text = renderMetrics((await services.totalMetrics?.(own)) ?? own);
+    return c.body(text, 200, { 'Content-Type': 'text/plain; version=0.0.4; charset=utf-8' });
+  };
+}

@@ -1,0 +1,80 @@
+/** The catch-all route: `/v1/agent/*` goes to the virtual agent, and everything else through the caches to the pool. */
+
+import type { Context, Handler } from 'hono';
+import { type AddressBlocks, addressOf } from '../http/caller.ts';
+import { exchangeOf, respond } from '../http/context.ts';
+import type { Exchange } from '../http/exchange.ts';
+import { CLIENT_ADDRESS_HEADER, requestHeaders } from '../http/headers.ts';
+import { type HeaderList, headerOf, textResponse, type UpstreamResponse } from '../http/message.ts';
+import type { Services } from '../services.ts';
+import { kindOf, type PoolRequest } from '../upstream/request.ts';
+import { FLOATING, NODE_HEADER } from './virtual-agent/virtual-agent.ts';
+
+export function proxy(services: Services): Handler {
+  const { cached, sharesWork, settings } = services;
+  const toPoolRequest = poolRequests(settings.trustedProxies);
+  return (c) => {
+    const exchange = exchangeOf(c);
+    const request = toPoolRequest(exchange);
+    const pending = request.kind.isAgentCall
+      ? callAgent(services, request, headerOf(exchange.headers, NODE_HEADER))
+      : cached(request);
+    if (!sharesWork && !request.kind.isRead) outliveClient(c, pending);
+    return pending.then((response) => respond(exchange, response));
+  };
+}
+
+/** Makes a route of a function that responds like an agent. */
+export function route(serve: (exchange: Exchange) => Promise<UpstreamResponse>): Handler {
+  return async (c) => {
+    const exchange = exchangeOf(c);
+    return respond(exchange, await serve(exchange));
+  };
+}
+
+function poolRequests(trustedProxies: AddressBlocks): (exchange: Exchange) => PoolRequest {
+  // Transports cache the encoding of a header list by its identity, so a client's writes share one list.
+  const writeHeaders = new WeakMap<HeaderList, HeaderList>();
+  const withClientAddress = (endToEnd: HeaderList, { clientAddress, headers }: Exchange): HeaderList => {
+    const address = addressOf(clientAddress, headers, trustedProxies);
+    const list = address === '' ? endToEnd : [...endToEnd, CLIENT_ADDRESS_HEADER, address];
+    writeHeaders.set(endToEnd, list);
+    return list;
+  };
+  return (exchange) => {
+    const { method, target, body, gone } = exchange;
+    const kind = kindOf(method, target);
+    let headers = requestHeaders(exchange.headers, exchange.clientAddress);
+    if (!kind.isRead) headers = writeHeaders.get(headers) ?? withClientAddress(headers, exchange);
+    // The client did not choose the agent, so its session must not depend on that agent.
+    if (kind.prefer.kind === 'client') headers = [...headers, ...FLOATING];
+    return {
+      method,
+      target,
+      headers,
+      body,
+      kind: body.kind === 'stream' ? { ...kind, replay: 'never' } : kind,
+      cancel: gone,
+    };
+  };
+}
+
+function callAgent(
+  { virtualAgent, pool, sendTo }: Services,
+  request: PoolRequest,
+  name: string | undefined,
+): Promise<UpstreamResponse> {
+  if (name === undefined) return virtualAgent(request);
+  const node = pool.byName(name);
+  if (node !== undefined) return sendTo(node, request);
+  return Promise.resolve(textResponse(404, `No agent named ${JSON.stringify(name)} is in the pool.`));
+}
+
+/** Lets a write finish on Workers after its client has disconnected. */
+function outliveClient(c: Context, write: Promise<unknown>): void {
+  try {
+    c.executionCtx.waitUntil(Promise.allSettled([write]));
+  } catch {
+    // The application called `fetch` without an execution context; the write then ends with its request.
+  }
+}

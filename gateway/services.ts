@@ -1,0 +1,132 @@
+/** The gateway's composition root: the long-lived objects that middleware and routes use. */
+
+import type { MetricFamily } from '../shared/telemetry-export.ts';
+import type { UiFiles } from '../shared/ui-bundle.ts';
+import { type Coalescer, type CoalescerOptions, createCoalescer } from './cache/coalesce.ts';
+import { createDnsResolvers, type DnsResolvers } from './cache/dns-resolvers.ts';
+import { createReadCaches, type ReadCaches } from './cache/read-caches.ts';
+import type { SharedState } from './cache/store.ts';
+import { createGauge, type Gauge } from './gauge.ts';
+import type { SharedBuckets } from './middleware/rate-limiter.ts';
+import { createServiceDiscovery, type ServiceDiscovery } from './routes/prometheus/service-discovery.ts';
+import { type SendToAgent, sendingTo } from './routes/virtual-agent/agents.ts';
+import { findOwnerViaAgents, findOwnerViaServers } from './routes/virtual-agent/owner-lookup.ts';
+import { createVirtualAgent } from './routes/virtual-agent/virtual-agent.ts';
+import { type Changes, createChanges } from './routes/watch/changes.ts';
+import { metricFamilies } from './telemetry/metrics.ts';
+import type { Upstream } from './upstream/attempt.ts';
+import type { Dispatch } from './upstream/request.ts';
+import { createUpstream, type UpstreamOptions } from './upstream/upstream.ts';
+
+/** What an adapter provides. */
+export interface Runtime extends UpstreamOptions {
+  readonly sharedState: SharedState;
+  /** Rate-limit buckets shared with other gateways or processes. */
+  readonly sharedBuckets?: SharedBuckets | undefined;
+  /** Adds the metrics of the other processes behind the same port. */
+  readonly totalMetrics?: ((own: readonly MetricFamily[]) => Promise<readonly MetricFamily[]>) | undefined;
+  /** Receives the lines of the access log. */
+  readonly accessLines?: ((line: string) => void) | undefined;
+  readonly redis?: { isDegraded(): boolean } | undefined;
+  /** The web UI's bundle. Without it, `/` and `/ui/` are proxied. */
+  readonly ui?: UiFiles | undefined;
+}
+
+export interface Services extends Runtime, Upstream, ReadCaches {
+  /** Requests in progress, including open streams. */
+  readonly inFlight: Gauge;
+  readonly sendTo: SendToAgent;
+  readonly virtualAgent: Dispatch;
+  readonly watch: Changes['open'];
+  readonly prometheusTargets: ServiceDiscovery;
+  readonly resolvers: DnsResolvers;
+  metrics(): readonly MetricFamily[];
+  /** Fails readiness, completes blocking queries, ends watches and closes each connection after its next response. */
+  drain(): void;
+  isDraining(): boolean;
+  stop(): Promise<void>;
+}
+
+const MAX_WATCHED_TOPICS = 10_000;
+/** How long a topic outlives its last stream, so that a reconnecting client resumes without a gap. */
+const WATCH_LINGER_MS = 120_000;
+
+/** Starts no timer and no I/O, so it may run in a Worker's global scope. */
+export function createServices(runtime: Runtime): Services {
+  const { upstream, dispatch } = createUpstream(runtime);
+  const { sharesWork, clock } = upstream;
+  const coalescer = coalescerOf(upstream);
+  const live = coalescer.layer(dispatch);
+  const caches = createReadCaches(live, upstream, runtime.sharedState);
+  const changes = changesOf(live, upstream, caches);
+  const inFlight = createGauge(upstream);
+  let isDraining = false;
+  const drain = () => {
+    isDraining = true;
+    changes.stop();
+    caches.views.stop();
+    coalescer.endWaits();
+  };
+  return {
+    ...runtime,
+    ...upstream,
+    ...caches,
+    inFlight,
+    sendTo: sendingTo(live),
+    virtualAgent: virtualAgentOf(live, upstream, caches),
+    watch: (request) => (sharesWork ? changes : changesOf(live, upstream, caches)).open(request),
+    prometheusTargets: createServiceDiscovery(caches.readHeld, runtime.logger.named('prometheus')),
+    resolvers: createDnsResolvers(caches.cached, upstream, runtime.logger.named('dns')),
+    metrics: () =>
+      metricFamilies({ ...upstream, ...caches, changes, inFlight }, runtime.redis, clock.monotonicMs()),
+    drain,
+    isDraining: () => isDraining,
+    stop: async () => {
+      drain();
+      upstream.poller.stop();
+      await Promise.all([runtime.transport.close(), runtime.sharedState.close()]);
+    },
+  };
+}
+
+function coalescerOf({ settings, counters, sharesWork, clock }: Upstream): Coalescer {
+  const options: CoalescerOptions = {
+    isOn: settings.collapse,
+    legMs: settings.legMs,
+    clock,
+    onShared: (by, callers) => counters.collapsed.add(by, callers),
+  };
+  if (sharesWork) return createCoalescer(options);
+  // A coalescer per request still splits long waits, and is collected with a request that the runtime cancels.
+  return {
+    layer: (next) => (request) => createCoalescer(options).layer(next)(request),
+    endWaits: () => undefined,
+  };
+}
+
+function changesOf(live: Dispatch, upstream: Upstream, { tokens }: ReadCaches): Changes {
+  return createChanges({
+    ...upstream,
+    ask: live,
+    tokens,
+    maxFeeds: MAX_WATCHED_TOPICS,
+    maxBytes: upstream.settings.viewBytes,
+    lingerMs: upstream.sharesWork ? WATCH_LINGER_MS : 0,
+  });
+}
+
+function virtualAgentOf(live: Dispatch, upstream: Upstream, { tokens, withFallback }: ReadCaches): Dispatch {
+  const { pool, poller, settings, clock } = upstream;
+  const sendTo = sendingTo(live);
+  const nowMs = () => clock.monotonicMs();
+  const viaServers = findOwnerViaServers(pool, live, nowMs);
+  const viaAgents = findOwnerViaAgents(pool, sendTo, nowMs);
+  return createVirtualAgent({
+    ...upstream,
+    sendTo,
+    ask: withFallback,
+    find: (query) => (poller.isPlainConsul() ? viaAgents : viaServers)(query),
+    retryDeadlineMs: settings.retryDeadlineMs,
+    tokens,
+  });
+}

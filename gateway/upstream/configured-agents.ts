@@ -1,0 +1,47 @@
+/** A pool of the configured URLs only, for gateways that cannot reach the addresses that agents advertise. */
+
+import type { Clock } from '../../shared/env.ts';
+import { isRecord, jsonOf } from '../http/message.ts';
+import { type Get, type ListedAgent, POOL_PATH, type PoolListing, parsePool } from './pool-listing.ts';
+import { UpstreamError } from './transport.ts';
+
+/** Replaces the agents of a listing that came from `url` by the configured ones. */
+export type RestrictListing = (listing: PoolListing, url: string) => Promise<PoolListing>;
+
+/** A URL may come to stand for another agent. Looking on every poll would cost Workers a subrequest per URL. */
+const NAME_TTL_MS = 10_000;
+
+export function restrictToConfigured(seeds: readonly string[], get: Get, clock: Clock): RestrictListing {
+  const names = new Map<string, { readonly name: string; readonly expiresMs: number }>();
+  const nameAt = async (url: string, reported: string | undefined): Promise<string> => {
+    const cached = names.get(url);
+    if (reported === undefined && cached !== undefined && clock.monotonicMs() < cached.expiresMs)
+      return cached.name;
+    const name = reported ?? (await fetchName(url, get)) ?? cached?.name ?? '';
+    names.set(url, { name, expiresMs: clock.monotonicMs() + NAME_TTL_MS });
+    return name;
+  };
+  return async (listing, source) => {
+    const describe = async (url: string): Promise<ListedAgent> => {
+      const name = await nameAt(url, url === source ? listing.selfName : undefined);
+      const listed = listing.agents.find((agent) => agent.name === name);
+      return { name, role: 'server', isAlive: true, isLeader: false, ...listed, url };
+    };
+    const agents = await Promise.all(seeds.map(describe));
+    // The servers report owners by name. Without names, each agent has to be asked, as in front of Consul.
+    return { ...listing, agents, isPlain: agents.every(({ name }) => name === '') };
+  };
+}
+
+async function fetchName(url: string, get: Get): Promise<string | undefined> {
+  try {
+    const name = parsePool(jsonOf(await get(url, POOL_PATH)))?.selfName;
+    if (name !== undefined) return name;
+    // Agents before 0.3.0 do not mark themselves in the listing.
+    const self = jsonOf(await get(url, '/v1/agent/self'));
+    return isRecord(self) && isRecord(self.Config) ? String(self.Config.NodeName) : undefined;
+  } catch (error) {
+    if (error instanceof UpstreamError) return undefined;
+    throw error;
+  }
+}

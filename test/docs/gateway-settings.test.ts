@@ -1,0 +1,46 @@
+/** Generates docs/gateway-settings.md. Update it with `npx vitest run test/docs/gateway-settings -u`. */
+
+import { expect, test } from 'vitest';
+import { ALL_SETTINGS, type Scope, type Setting } from '../../gateway/settings.ts';
+
+test('docs/gateway-settings.md lists every setting', async () => {
+  const aliases = ALL_SETTINGS.filter(({ alias }) => alias !== undefined).map(({ flags, variables }) =>
+    row(`${code(flags[1])}, ${code(variables[1])}`, `${code(flags[0])}, ${code(variables[0])}`),
+  );
+  await expect(`# Gateway settings
+
+Flags take precedence over environment variables. If a setting is invalid or a required one is missing, the gateway prints an
+explanation and exits with status 2. \`proconsul-gateway -help\` prints the same descriptions.
+
+## All runtimes
+
+[Cloudflare Workers](gateway-workers.md#configuration) lists the exceptions on that platform.
+
+${table('all')}
+## Node.js
+
+For the standalone gateway and the [library](gateway-library.md) on Node.js. Only the standalone gateway handles signals.
+
+${table('node')}
+## Standalone gateway
+
+${table('server')}
+## Aliases
+
+| Alias | Setting |
+| --- | --- |
+${aliases.join('')}`).toMatchFileSnapshot('../../docs/gateway-settings.md');
+});
+
+function table(scope: Scope): string {
+  const rows = ALL_SETTINGS.filter((setting) => (setting.scope ?? 'all') === scope).map(settingRow);
+  return `| Flag | Variable | Default | Description |\n| --- | --- | --- | --- |\n${rows.join('')}`;
+}
+
+function settingRow({ flags, variables, required, default: fallback, help }: Setting): string {
+  const description = help.replace(/(?<= )(?:-[a-z-]+|\/[a-z][\w/]*|\*|\w+_\w+)/g, '`$&`');
+  return row(code(flags[0]), code(variables[0]), required ? 'required' : code(fallback), description);
+}
+
+const code = (text: string | undefined) => (text === undefined ? '' : `\`${text}\``);
+const row = (...cells: readonly string[]) => `| ${cells.join(' | ')} |\n`;
