@@ -110,7 +110,7 @@ export class ByteReader {
 
   bool(): boolean {
     const value = this.u8();
-    if (value > 1) throw new FormatError(`truth value is ${value}`);
+    if (value > 1) throw new FormatError(`invalid boolean value ${value}`);
     return value === 1;
   }
 

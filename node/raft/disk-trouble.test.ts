@@ -39,14 +39,16 @@ describe('a leader', () => {
     expect(three.clock.monotonicMs() - sentAt).toBeLessThan(TEST_TIMING.electionMs);
     expect(leader.events.some((event) => event.kind === 'fatal')).toBe(false);
     expect(lines).toContain(
-      `${leader.peer.id} disk is full: nothing more is logged or acknowledged until there is room`,
+      `${leader.peer.id} disk is full: writes are not logged or acknowledged until space is freed`,
     );
     const { node } = await three.elected();
     await three.propose(node, 'c');
     expect(leader.node?.status().role).toBe('follower');
     leader.disk.freeSpace();
     await three.until('it has all', () => commandsOf(leader).at(-1) === 'c');
-    await three.until('it has it on disk', () => lines.includes(`${leader.peer.id} disk has room again`));
+    await three.until('it has it on disk', () =>
+      lines.includes(`${leader.peer.id} disk space is available again`),
+    );
     three.crash(leader);
     await three.start(leader);
     await three.until('it still has all', () => commandsOf(leader).at(-1) === 'c');

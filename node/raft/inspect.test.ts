@@ -156,6 +156,6 @@ describe('inspectRaft', () => {
   it('reports a gap between snapshot and log', async () => {
     const { defects } = await look(await write([range(7, 9, 1)], [[4, 1]]));
     expect(soundnessOf(defects)).toBe('damaged');
-    expect(defects[0]?.what).toContain('raft log begins at entry 7, but the newest sound snapshot ends at 4');
+    expect(defects[0]?.what).toContain('raft log begins at entry 7, but the newest valid snapshot ends at 4');
   });
 });

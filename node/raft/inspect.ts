@@ -165,7 +165,7 @@ async function inspectPeersFile(
   const report = { path: `${directory}/peers.json`, kind: 'raft recovery file', bytes: bytes.length };
   try {
     const peers = parsePeersFile(new TextDecoder().decode(bytes), outline.configuration.peers);
-    return { ...report, detail: `${peers.length} servers, taken up at the next start`, defects: [] };
+    return { ...report, detail: `${peers.length} servers, applied at the next start`, defects: [] };
   } catch (error) {
     return {
       ...report,

@@ -105,7 +105,8 @@ function knownPeer(address: string, known: readonly RaftPeer[]): RaftPeer {
 }
 
 function describedPeer(item: unknown): RaftPeer {
-  if (typeof item !== 'object' || item === null) throw new PeersFileError('an item is no object or address');
+  if (typeof item !== 'object' || item === null)
+    throw new PeersFileError('an item is neither an object nor an address');
   const { id, address, non_voter: nonVoter = false } = item as Record<string, unknown>;
   if (typeof id !== 'string' || id === '') throw new PeersFileError('an item has no "id"');
   if (typeof address !== 'string' || address === '')

@@ -23,7 +23,7 @@ const BY_NAME: ReadonlyMap<string, AnyPermission> = new Map(
 
 function permission(name: string): AnyPermission {
   const found = BY_NAME.get(name);
-  if (found === undefined) throw new Error(`no permission says who may ask ${name}`);
+  if (found === undefined) throw new Error(`no permissions are defined for ${name}`);
   return found;
 }
 
@@ -76,7 +76,7 @@ export interface Seen {
 /** @throws ConsulError 403 */
 export function* seen(name: string, value: unknown, args: unknown, { authorizer }: View): Steps<Seen> {
   const keep = permission(name).filter?.keep;
-  if (typeof keep !== 'function') throw new Error(`${name} says nothing of what callers see`);
+  if (typeof keep !== 'function') throw new Error(`${name} has no response filter`);
   const sieve = new Sieve(authorizer);
   const kept =
     Array.isArray(value) || value instanceof LazyList

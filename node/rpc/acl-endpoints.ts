@@ -18,7 +18,7 @@ import {
 import { bool, listOf, mapOf, orNull, struct, text } from '../../shared/model/shape.ts';
 import { readEndpoint, writeEndpoint } from './endpoint.ts';
 
-const isNew = bool('Otherwise there must be one.');
+const isNew = bool('Whether to create the object. If false, it must exist.');
 /** By ID, or by name where the ID is ''. */
 const idOrName = { id: text(), name: text() };
 
@@ -28,8 +28,8 @@ export const aclTokenList = readEndpoint(
   {
     policy: text('ID of a policy that it links to.'),
     role: text('ID of a role that it links to.'),
-    serviceName: text('Of a service identity.'),
-    authMethod: text('By which it was made.'),
+    serviceName: text('Name of a service identity that it has.'),
+    authMethod: text('The auth method that created it.'),
   },
   listOf(AclToken),
 );
@@ -52,7 +52,7 @@ export const aclTokenClone = writeEndpoint(
 );
 export const aclTokenDelete = writeEndpoint(
   'ACL.TokenDelete',
-  { accessor: text(), requester: text('The secret by which this is asked, which cannot delete itself.') },
+  { accessor: text(), requester: text('The secret of the caller, which cannot delete its own token.') },
   bool(),
 );
 
@@ -64,7 +64,7 @@ export const aclPolicyDelete = writeEndpoint('ACL.PolicyDelete', { id: text() },
 
 export const aclRoleList = readEndpoint(
   'ACL.RoleList',
-  { policy: text('ID of a policy that they link to; all without.') },
+  { policy: text('ID of a linked policy. Empty lists all roles.') },
   listOf(AclRole),
 );
 /** Returns null if the role does not exist. */
@@ -84,7 +84,7 @@ export const aclAuthMethodDelete = writeEndpoint('ACL.AuthMethodDelete', { name:
 
 export const aclBindingRuleList = readEndpoint(
   'ACL.BindingRuleList',
-  { authMethod: text("'' is all.") },
+  { authMethod: text('Empty lists the rules of all methods.') },
   listOf(BindingRule),
 );
 /** Returns null if the rule does not exist. */

@@ -66,7 +66,7 @@ export class ConnectionPool {
     if (whole instanceof Uint8Array) return readReply(request.kind, head, whole);
     if (isText) return jsonReply(head, await textFrom(whole, true));
     void whole.cancel();
-    throw new ConsulError('too-large', 500, `answer of more than ${MAX_REPLY_BYTES} bytes is too large`);
+    throw new ConsulError('too-large', 500, `response of more than ${MAX_REPLY_BYTES} bytes is too large`);
   }
 
   /**

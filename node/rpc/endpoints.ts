@@ -76,8 +76,8 @@ export const NO_MODIFIERS: ListModifiers = { filter: '', near: '', nodeMeta: {} 
 
 const ServiceArgs = struct('', {
   ...modifiers,
-  service: text('Service name, any case.'),
-  tags: listOf(text(), 'All must be present, any case.'),
+  service: text('Service name, case-insensitive.'),
+  tags: listOf(text(), 'Required tags, case-insensitive.'),
   kind: choice('connect: proxies and native instances for the service.', 'service', 'connect'),
 });
 export type ServiceArgs = Static<typeof ServiceArgs>;
@@ -90,7 +90,7 @@ const HealthServiceArgs = struct('', {
 export type HealthServiceArgs = Static<typeof HealthServiceArgs>;
 
 const nodeArgs = {
-  node: text('Node name (any case), or where Consul allows it a unique ID prefix.'),
+  node: text('Node name (case-insensitive), or where Consul allows it a unique ID prefix.'),
   filter: modifiers.filter,
 };
 
@@ -99,10 +99,7 @@ export const catalogListServices = readEndpoint(
   'Catalog.ListServices',
   {
     nodeMeta: modifiers.nodeMeta,
-    filter: text(
-      'Only instances for which it holds count, as `Catalog.ServiceNodes` shows them.',
-      SINCE_1_16,
-    ),
+    filter: text('A filter expression over instances in the form of `Catalog.ServiceNodes`.', SINCE_1_16),
   },
   mapOf(listOf(text())),
 );
@@ -147,7 +144,7 @@ export const kvApply = writeEndpoint('KVS.Apply', KvApplyArgs, bool());
 
 const SessionCreateArgs = struct('', {
   ...SESSION_FIELDS,
-  Floating: optional(bool('Made through a gateway, for no node in particular: it belongs to the cluster.')),
+  Floating: optional(bool('A cluster-scoped session, created through a gateway without a node.')),
 });
 export type SessionCreateArgs = Static<typeof SessionCreateArgs>;
 /** The new session's ID. */
@@ -339,10 +336,10 @@ const KeyringArgs = struct('', {
 export type KeyringArgs = Static<typeof KeyringArgs>;
 
 const { Segment: _, ...keyring } = KeyringEntry.fields;
-const KeyringAnswer = struct('What one pool answered.', {
+const KeyringAnswer = struct('The response of one gossip pool.', {
   ...keyring,
   Messages: mapOf(text(), 'By node.'),
-  Error: text('Empty when all went well.'),
+  Error: text('Empty on success.'),
 });
 export type KeyringAnswer = Static<typeof KeyringAnswer>;
 /** Runs a keyring operation on the receiving server's LAN pool. */
@@ -355,7 +352,7 @@ export const internalKeyringOperation = writeEndpoint(
 const QueryApplyArgs = unionOf(
   '',
   struct('', {
-    op: choice('`create` wants the ID to be empty, unless it is to be kept.', 'create', 'update'),
+    op: choice('`create` requires an empty ID unless `keepsId` is set.', 'create', 'update'),
     query: PreparedQueryDefinition,
     keepsId: optional(bool()),
   }),
@@ -376,9 +373,9 @@ export const preparedQueryExecute = readEndpoint(
   {
     query: text('Name or ID.'),
     connect: bool('Look for mesh proxies even if the query does not say so.'),
-    near: text('What to be near to instead of what the query says: a node name, `_ip` or nothing.'),
-    agentNode: text('What `_agent` stands for.'),
-    sourceAddress: text('What `_ip` stands for; empty when not known, or not yet asked for.'),
+    near: text('Overrides the `Near` of the query: a node name, `_ip` or empty.'),
+    agentNode: text('The node that `_agent` resolves to.'),
+    sourceAddress: text('The address that `_ip` resolves to. Empty if unknown or not yet needed.'),
   },
   answer<QueryMatches>(),
 );

@@ -42,7 +42,7 @@ export class LongText {
   /** Resolves to the next chunk, or undefined at the end. Rejects if the source fails. */
   next(): Promise<LongText | undefined> {
     const readers = this.#readers--;
-    if (readers <= 0) throw new Error('long text: more readers than it was made for');
+    if (readers <= 0) throw new Error('chunked body: too many readers');
     this.#rest ??= this.#make().then(
       (bytes) => bytes && new LongText(bytes, this.#make, readers, this.leave),
     );

@@ -51,12 +51,14 @@ export function createAdmission(options: AdmissionOptions): RpcListenerOptions['
         return calls(!isStrict || isNamed(proof, datacenters()) ? 'server' : 'client');
       case 'raft':
         if (isStrict && !isNamed(proof, [config.datacenter]))
-          throw new PeerRefused('Raft connection attempted with a certificate that is not that of a server');
+          throw new PeerRefused('Raft connection attempted without a server certificate');
         if (peer.from === undefined || !isServer(peer.from))
-          throw new PeerRefused('Raft connection attempted by who is no server of this datacenter');
+          throw new PeerRefused(
+            'Raft connection attempted by a peer that is not a server of this datacenter',
+          );
         return raft.admit(peer, connection);
       case 'http':
-        throw new ConsulError('refused', 500, 'the RPC port serves no HTTP');
+        throw new ConsulError('refused', 500, 'the RPC port does not serve HTTP');
     }
   };
 }
@@ -73,7 +75,7 @@ function strangeness(
       ? 'TLS connection without a valid certificate attempted with VerifyIncoming set'
       : 'Non-TLS connection attempted with VerifyIncoming set';
   return verifiesKey && gossipKeys().length > 0 && !proof.knowsGossipKey
-    ? 'Connection attempted by who does not know the gossip key'
+    ? 'Connection attempted by a peer that does not know the gossip key'
     : undefined;
 }
 
@@ -106,9 +108,9 @@ export function callsFor(caller: Caller, calls: RpcService): RpcService {
 /** The snapshot service for peers without a certificate. */
 export const NO_SNAPSHOTS: SnapshotService = {
   save: async () => {
-    throw refused('a newcomer may not have snapshots');
+    throw refused('a peer without a certificate may not save snapshots');
   },
   restore: async () => {
-    throw refused('a newcomer may not restore snapshots');
+    throw refused('a peer without a certificate may not restore snapshots');
   },
 };

@@ -62,7 +62,7 @@ test.each<[Partial<SigningRequest>, string]>([
   [{ dnsNames: ['a, DNS:server.dc1.consul'] }, "a client's certificate can't be for"],
   [{ ipAddresses: ['x'] }, '"x" is not an IP address'],
   [{ dnsNames: Array<string>(65).fill('a') }, 'more than 64 names'],
-  [{ publicKey: new Uint8Array(3) }, 'the certificate could not be made'],
+  [{ publicKey: new Uint8Array(3) }, 'failed to sign the certificate'],
   [
     { datacenter: 'dc2' },
     "mismatched datacenter (client_dc='dc2' server_dc='dc1'); check client has same datacenter set as servers",

@@ -52,7 +52,7 @@ export async function signAgent(options: SigningOptions, request: SigningRequest
     const { serverAuthorities, verifyServerHostname } = manner();
     return { cert, authorities: [...serverAuthorities], verifyServerHostname };
   } catch (error) {
-    throw badRequest(`the certificate could not be made: ${messageOf(error)}`);
+    throw badRequest(`failed to sign the certificate: ${messageOf(error)}`);
   }
 }
 

@@ -74,7 +74,8 @@ export function createRaftNetwork(options: RaftNetworkOptions): RaftNetwork {
       if (joined === undefined) throw new Error('raft is not open yet');
       const [self, hear] = joined;
       if (to !== self.from) throw new Error(`message for server ${to} reached ${self.from}`);
-      if (from === undefined || address === undefined) throw new Error('a server without a name');
+      if (from === undefined || address === undefined)
+        throw new Error('the peer sent no server ID or address');
       verifyLevel(from, level);
       return hear({ id: from as NodeId, address, close: () => connection.close() });
     },

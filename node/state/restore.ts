@@ -99,7 +99,7 @@ export class Restore {
 
   /** Decodes the chunks that arrived as part of a Raft snapshot. */
   *#catchUp(tables: Tables, id: string): Steps<void> {
-    if (id === '' || Restore.pendingId(tables) !== id) throw new Refusal('this restore is not under way');
+    if (id === '' || Restore.pendingId(tables) !== id) throw new Refusal('this restore is not in progress');
     if (this.#id === id) {
       if (this.#failure !== undefined) throw new Refusal(this.#failure);
       return;

@@ -333,12 +333,12 @@ export class SnapshotReader {
   /** @throws Error if the stream is truncated */
   finish(): Tables {
     this.#frames.end();
-    if (this.#expects !== 'nothing') throw new Error('state snapshot: ends before its end');
+    if (this.#expects !== 'nothing') throw new Error('state snapshot: unexpected end of data');
     return this.#tables;
   }
 
   #take(row: unknown): void {
-    if (this.#expects === 'nothing') throw new Error('state snapshot: bytes after its end');
+    if (this.#expects === 'nothing') throw new Error('state snapshot: trailing data');
     if (this.#expects === 'header') {
       checkHeader(row);
       this.#expects = 'table';
@@ -375,7 +375,7 @@ function* frames(
 
 function checkHeader(row: unknown): void {
   if (typeof row !== 'object' || row === null || !('format' in row) || row.format !== FORMAT) {
-    throw new Error('state snapshot: not one of this program');
+    throw new Error('state snapshot: not a Proconsul snapshot');
   }
   if (!('version' in row) || row.version !== VERSION) {
     const version = 'version' in row ? String(row.version) : 'none';

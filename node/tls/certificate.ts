@@ -80,7 +80,7 @@ export async function createLeaf(authority: CertifiedKey, spec: LeafSpec): Promi
 export function signLeaf(authority: CertifiedKey, spec: LeafSpec, publicKey: Buffer): string {
   const issuer = new X509Certificate(authority.cert);
   const signingKey = createPrivateKey(authority.key);
-  if (!issuer.ca) throw new Error('the certificate is not one of an authority');
+  if (!issuer.ca) throw new Error('the certificate is not a CA certificate');
   if (!issuer.checkPrivateKey(signingKey)) throw new Error('the key does not belong to the certificate');
   if (signingKey.asymmetricKeyType !== 'ec') throw new Error('the key must be an elliptic curve key');
   const wrong = spec.ipAddresses.find((ip) => isIP(ip) === 0);

@@ -82,7 +82,7 @@ describe('a sound directory', () => {
       'raft/log-….wal: raft log segment: 3 batches, entries 1 to 3',
       'raft/log-….wal: raft log segment: 6 batches, entries 4 to 9',
       'raft/log-….wal: raft log segment: 3 batches, entries 10 to 12',
-      'raft/snapshots/1-5-1000/meta.json: raft snapshot description: index 5, term 1, 3 servers',
+      'raft/snapshots/1-5-1000/meta.json: raft snapshot metadata: index 5, term 1, 3 servers',
       'raft/snapshots/1-5-1000/state.bin: raft snapshot state: indexes 1, kv 4',
       'serf/local.keyring: gossip keys: 1 keys',
       'serf/local.snapshot: gossip snapshot: 4 lines',
@@ -200,7 +200,7 @@ describe('damage', () => {
     expect(found).toMatchObject([
       {
         path: 'raft',
-        what: expect.stringContaining('begins at entry 10, but the newest sound snapshot ends at 5'),
+        what: expect.stringContaining('begins at entry 10, but the newest valid snapshot ends at 5'),
       },
     ]);
   });

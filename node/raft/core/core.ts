@@ -183,7 +183,7 @@ export class RaftCore {
     if (leadership !== undefined) leadership.waitingReads.push({ from: undefined, context });
     else if (leader === undefined) return NOT_LEADER;
     else if (!remoteReads.add(context))
-      return { kind: 'refused', reason: 'overloaded', text: 'too many reads wait for the leader' };
+      return { kind: 'refused', reason: 'overloaded', text: 'too many reads are waiting for the leader' };
     return DONE;
   }
 

@@ -18,7 +18,7 @@ export function startTransfer(
   if (target === undefined) return 'cannot find peer';
   if (target === state.options.id) return 'cannot transfer leadership to itself';
   if (!isVoterIn(state.configurations.current.peers, target))
-    return `cannot transfer leadership to "${target}", which is no voter`;
+    return `cannot transfer leadership to "${target}", which is not a voter`;
   if (leadership.transfer !== undefined) {
     return leadership.transfer.to === target ? undefined : 'leadership transfer is already in progress';
   }

@@ -12,11 +12,11 @@ const heartbeat = (term: number): WireMessage => ({
 });
 
 test.each<[role: 'leader' | 'follower', own: number, said: number, untruth: string | undefined]>([
-  ['leader', 7, 7, 'this server leads term 7, and so claims another'],
+  ['leader', 7, 7, 'a peer claims to lead term 7, which this server leads'],
   ['leader', 7, 8, undefined],
   ['leader', 7, 6, undefined],
   ['follower', 7, 7, undefined],
-  ['follower', 7, Number.MAX_SAFE_INTEGER, 'term 9007199254740991 is out of reach from 7'],
+  ['follower', 7, Number.MAX_SAFE_INTEGER, 'term 9007199254740991 is too far ahead of 7'],
   // A new server accepts any term.
   ['follower', 0, 100_000_000, undefined],
 ])('a %s in term %i receives term %i: %s', (role, own, said, untruth) => {

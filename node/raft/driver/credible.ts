@@ -15,10 +15,10 @@ export function untruthOf(
   message: WireMessage,
 ): string | undefined {
   if (term > 0 && message.term - term > MAX_TERMS_AHEAD)
-    return `term ${message.term} is out of reach from ${term}`;
+    return `term ${message.term} is too far ahead of ${term}`;
   const isLeaders =
     message.kind === 'append' || message.kind === 'heartbeat' || message.kind === 'snapshot-chunk';
   if (isLeaders && role === 'leader' && message.term === term)
-    return `this server leads term ${term}, and so claims another`;
+    return `a peer claims to lead term ${term}, which this server leads`;
   return undefined;
 }

@@ -63,7 +63,7 @@ export function logNotice(
       log.warn('leadership transfer timed out', { id: notice.to });
       return;
     case 'storage-stuck':
-      log.warn('disk takes no more writes, giving up leadership');
+      log.warn('cannot write the log, giving up leadership');
       return;
     case 'configuration':
     case 'reads-confirmed':

@@ -97,7 +97,7 @@ export class Peers {
     const { id } = speaker;
     const before = this.#speakers.get(id);
     if (this.#isClosed || (before === undefined && this.#speakers.size >= MAX_SPEAKERS))
-      throw new Error('no more servers are heard');
+      throw new Error('not accepting more Raft peers');
     this.#speakers.set(id, speaker);
     before?.close();
     return {

@@ -320,8 +320,8 @@ export class RaftDriver implements RaftNode {
 
   #diskFull(isFull: boolean): void {
     const { log } = this.#options;
-    if (isFull) log.error('disk is full: nothing more is logged or acknowledged until there is room');
-    else log.info('disk has room again');
+    if (isFull) log.error('disk is full: writes are not logged or acknowledged until space is freed');
+    else log.info('disk space is available again');
     this.#checkStorage();
   }
 

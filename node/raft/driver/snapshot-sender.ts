@@ -106,7 +106,7 @@ export class SnapshotSender {
     const offset = this.#next;
     const bytes = await this.#options.readAt(offset, length, this.#memory.take(offset + length));
     if (this.#isOver || this.#next !== offset) return;
-    if (bytes.length !== length) throw new Error('snapshot is shorter than its description');
+    if (bytes.length !== length) throw new Error('snapshot is shorter than its metadata states');
     this.#next += length;
     this.#send(offset, bytes);
   }

@@ -44,7 +44,7 @@ export async function inspectSnapshots(
 }
 
 function leftOver(path: string): FileReport {
-  const what = 'a snapshot that a crash left half written; removed at the next start';
+  const what = 'incomplete snapshot left by a crash; removed at the next start';
   return {
     path,
     kind: 'raft snapshot',
@@ -62,7 +62,7 @@ async function inspectSnapshot(
   onBytes: (bytes: number) => void,
 ): Promise<{ readonly reports: readonly FileReport[]; readonly sound: StoredSnapshot | undefined }> {
   const metaBytes = await disk.read(`${path}/meta.json`);
-  const metaReport = { path: `${path}/meta.json`, kind: 'raft snapshot description' };
+  const metaReport = { path: `${path}/meta.json`, kind: 'raft snapshot metadata' };
   let snapshot: StoredSnapshot;
   try {
     if (metaBytes === undefined) throw new Error('is missing');

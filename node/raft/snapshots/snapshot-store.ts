@@ -213,8 +213,7 @@ export function decodeMeta(path: string, bytes: Uint8Array): StoredSnapshot {
   const value: unknown = JSON.parse(new TextDecoder().decode(bytes));
   if (typeof value !== 'object' || value === null) throw new Error('not an object');
   const { MetaCRC, ...fields } = value as Record<string, unknown>;
-  if (MetaCRC !== crc32(JSON.stringify(fields)))
-    throw new Error('checksum of the description does not match');
+  if (MetaCRC !== crc32(JSON.stringify(fields))) throw new Error('checksum of the metadata does not match');
   if (fields.Version !== FORMAT_VERSION) throw new Error(`unknown format version ${String(fields.Version)}`);
   if (typeof fields.Configuration !== 'string') throw new Error('no configuration');
   return {

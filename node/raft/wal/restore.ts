@@ -18,7 +18,7 @@ export class LogGapError extends Error {
 
   constructor(logStart: number, snapshotEnd: number) {
     super(
-      `raft log begins at entry ${logStart}, but the newest sound snapshot ends at ${snapshotEnd}: entries are missing. ` +
+      `raft log begins at entry ${logStart}, but the newest valid snapshot ends at ${snapshotEnd}: entries are missing. ` +
         'Restore the snapshots directory from a copy, or move the raft directory and the node-id file of this server ' +
         'away and let it join as a new one.',
     );

@@ -67,7 +67,7 @@ export function* piecesOf(
   } catch (error) {
     const isBegun = isNewest && bytes.length <= SEGMENT_HEADER_BYTES;
     yield isBegun
-      ? { kind: 'torn', offset: 0, what: 'begun, nothing in it yet' }
+      ? { kind: 'torn', offset: 0, what: 'incomplete header, no entries' }
       : { kind: 'damaged', offset: 0, what: messageOf(error) };
     return;
   }
@@ -85,7 +85,7 @@ export function* piecesOf(
       yield {
         kind: 'torn',
         offset,
-        what: `torn tail of ${bytes.length - offset} bytes, as a crash leaves it`,
+        what: `torn tail of ${bytes.length - offset} bytes, left by a crash`,
       };
       return;
     }

@@ -15,7 +15,7 @@ import type { Tables } from '../../state/tables.ts';
 import { topic } from '../../state/topics.ts';
 
 /** Aborts a blocking query whose caller's permissions changed, so that it is authorized again. */
-export const LAPSED = new ConsulError('permission-denied', 403, 'the rights of the token have changed');
+export const LAPSED = new ConsulError('permission-denied', 403, 'the permissions of the token have changed');
 
 const MAX_KEPT = 16_384;
 /** The topics that affect permissions. */

@@ -131,7 +131,7 @@ export function endOf(
   if (ttlNs > 0 && end !== '') throw refused('Token Expiration TTL and Expiration Time cannot both be set');
   if (ttlNs === 0 && end === '') return undefined;
   const endMs = ttlNs > 0 ? nowMs + ttlNs / NS_PER_MS : Date.parse(end);
-  if (Number.isNaN(endMs)) throw refused(`ExpirationTime is no time: ${end}`);
+  if (Number.isNaN(endMs)) throw refused(`ExpirationTime is not a valid time: ${end}`);
   if (endMs < nowMs) throw refused('ExpirationTime cannot be before CreateTime');
   if (endMs - nowMs < SHORTEST_LIFE_MS) {
     const [least, given] = [SHORTEST_LIFE_MS, endMs - nowMs].map(formatDurationMs);

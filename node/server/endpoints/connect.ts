@@ -44,7 +44,9 @@ export const connectHandlers = [
       throw badRequest('Provider State is read-only. It must be omitted or identical to the current value');
     const replaced = ['PrivateKey', 'RootCert'].find((key) => (config[key] ?? '') !== '');
     if (replaced !== undefined)
-      throw refused(`error configuring provider: ${replaced} cannot be replaced: the servers keep their own`);
+      throw refused(
+        `error configuring provider: ${replaced} cannot be replaced: only the built-in CA is supported`,
+      );
     requireLeafTtl(config.LeafCertTTL ?? '72h');
     // As in Consul, the provider has no state except the `test_state` that client test suites set.
     const State = isTree(config.test_state) ? asTexts(config.test_state) : kept;

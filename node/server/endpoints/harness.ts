@@ -109,7 +109,8 @@ export class Harness {
 /** @throws Error if the value does not match the endpoint's result schema */
 function described<Result>({ name, result }: Pick<AnyEndpoint, 'name' | 'result'>, value: unknown): Result {
   const problem = problemOf(result, value);
-  if (problem !== undefined) throw new Error(`${name} answers what it doesn't describe: ${problem}`);
+  if (problem !== undefined)
+    throw new Error(`${name} returned a value that does not match its schema: ${problem}`);
   return value as Result;
 }
 

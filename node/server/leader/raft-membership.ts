@@ -158,7 +158,7 @@ export class RaftMembership {
       }
     } catch (error) {
       if (!this.#isStopped)
-        this.#o.log.error('failed to change who votes', { error: toConsulError(error).message });
+        this.#o.log.error('failed to promote or demote a server', { error: toConsulError(error).message });
     }
   }
 
@@ -176,7 +176,7 @@ export class RaftMembership {
       id === ownId || (progress.get(id)?.lastContactMs ?? Number.POSITIVE_INFINITY) <= MAX_SILENCE_MS;
     if (rest.length === 0 || rest.filter(isLive).length < quorumOf(rest.length)) return;
     if (peer.id === ownId) return raft.transferLeadership();
-    log.info('Taking the vote of a read replica', { server: peer.id });
+    log.info('Demoting read replica to non-voter', { server: peer.id });
     await this.#change({ kind: 'add', peer: { ...peer, isVoter: false } });
   }
 

@@ -15,20 +15,25 @@ import { claimsProblem, type JwtClaims, mappedClaims } from './claims.ts';
 import { readConfig, type Validator } from './validator.ts';
 import { fetchText } from './web-request.ts';
 
-export const JwtConfig = struct('Exactly one of the first three says which keys count.', {
+export const JwtConfig = struct('Exactly one of the first three fields must be set.', {
   JWTValidationPubKeys: listOf(text('PEM.')),
   JWKSURL: text(),
   OIDCDiscoveryURL: text('Without `/.well-known/…`.'),
   JWKSCACert: text('PEM.'),
   OIDCDiscoveryCACert: text('PEM.'),
-  JWTSupportedAlgs: listOf(text(), 'Without any, RS256 for discovery and else what the keys are for.'),
-  BoundIssuer: text('What the claim `iss` must be.'),
+  JWTSupportedAlgs: listOf(
+    text(),
+    'Defaults to RS256 with OIDC discovery, and otherwise to any algorithm of the keys.',
+  ),
+  BoundIssuer: text('The required `iss` claim.'),
   BoundAudiences: listOf(text(), 'One of them must be in the claim `aud`.'),
-  ClaimMappings: mapOf(text(), 'From a claim, or a JSON pointer to one, to its name in binding rules.'),
+  ClaimMappings: mapOf(text(), 'Maps claim names or JSON pointers to names in binding rules.'),
   ListClaimMappings: mapOf(text(), 'The same for claims that are lists.'),
-  ExpirationLeeway: durationMs('Life of a token that names no end; 0: 150 s, below: none.'),
-  NotBeforeLeeway: durationMs('How long before its end a token that names no beginning begins; as above.'),
-  ClockSkewLeeway: durationMs("How much the issuer's clock may differ; 0: 60 s, below: none."),
+  ExpirationLeeway: durationMs('Lifetime of a token without `exp`. 0 means 150 s; negative means none.'),
+  NotBeforeLeeway: durationMs(
+    'How long before `exp` a token without `nbf` or `iat` is valid. Same defaults.',
+  ),
+  ClockSkewLeeway: durationMs('Allowed clock skew. 0 means 60 s; negative means none.'),
 });
 export type JwtConfig = Static<typeof JwtConfig>;
 
@@ -170,7 +175,8 @@ function publishedKeys(url: string, ca: string | undefined) {
     keyFor: createRemoteJWKSet(new URL(url), { [customFetch]: fetched }),
     probe: async () => {
       const found: unknown = JSON.parse(await fetchText(url, { ca }));
-      if (!Array.isArray((found as { keys?: unknown } | null)?.keys)) throw new Error('no key set there');
+      if (!Array.isArray((found as { keys?: unknown } | null)?.keys))
+        throw new Error('the response is not a JSON Web Key Set');
     },
   };
 }

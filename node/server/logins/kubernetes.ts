@@ -6,7 +6,7 @@ import { struct, text } from '../../../shared/model/shape.ts';
 import { readConfig, type Validator } from './validator.ts';
 import { fetchText } from './web-request.ts';
 
-const KubernetesConfig = struct('How to ask the API server.', {
+const KubernetesConfig = struct('The connection to the Kubernetes API server.', {
   Host: text('`host`, `host:port` or a URL.'),
   CACert: text('PEM.'),
   ServiceAccountJWT: text('May review tokens and read service accounts.'),

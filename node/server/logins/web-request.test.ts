@@ -4,6 +4,6 @@ import { fetchText } from './web-request.ts';
 test('a timeout error names the host', async () => {
   vi.spyOn(AbortSignal, 'timeout').mockReturnValueOnce(AbortSignal.abort());
   await expect(fetchText('http://idp.example/keys')).rejects.toThrow(
-    'idp.example has not answered within 10 s',
+    'idp.example did not respond within 10 s',
   );
 });

@@ -39,7 +39,7 @@ export function fetchText(url: string, { bearer, body, ca }: WebRequest = {}): P
   return new Promise((resolve, reject) => {
     const fail = (error: Error) =>
       reject(
-        signal.aborted ? new Error(`${target.host} has not answered within ${TIMEOUT_MS / 1000} s`) : error,
+        signal.aborted ? new Error(`${target.host} did not respond within ${TIMEOUT_MS / 1000} s`) : error,
       );
     const asked = request(target, options, (answer) => {
       const chunks: Buffer[] = [];
@@ -47,7 +47,7 @@ export function fetchText(url: string, { bearer, body, ca }: WebRequest = {}): P
       answer.on('data', (chunk: Buffer) => {
         length += chunk.length;
         if (length > MAX_BYTES)
-          asked.destroy(new Error(`${target.host} answers more than ${MAX_BYTES} bytes`));
+          asked.destroy(new Error(`${target.host} returned more than ${MAX_BYTES} bytes`));
         else chunks.push(chunk);
       });
       answer.on('error', fail);

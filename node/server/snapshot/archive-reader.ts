@@ -99,7 +99,7 @@ async function readFiles(
   let stateSize = 0;
   let listed = '';
   for await (const entry of entries) {
-    if (sums.has(entry.name)) throw new Error(`file ${JSON.stringify(entry.name)} is there twice`);
+    if (sums.has(entry.name)) throw new Error(`file ${JSON.stringify(entry.name)} appears twice`);
     switch (entry.name) {
       case META_FILE: {
         const text = await wholeText(entry);

@@ -144,7 +144,7 @@ describe('corruption', () => {
         ['meta.json', META],
         ['meta.json', META],
       ]),
-      'failed to read snapshot file: file "meta.json" is there twice',
+      'failed to read snapshot file: file "meta.json" appears twice',
     ],
     [
       'no sums',

@@ -75,7 +75,7 @@ export class RestoreRun {
     try {
       await this.#o.propose(abortRestore({ id }));
     } catch (error) {
-      this.#o.log.warn('failed to drop the pieces of a restore', { error: toConsulError(error).message });
+      this.#o.log.warn('failed to discard the chunks of a restore', { error: toConsulError(error).message });
     }
   }
 }

@@ -500,8 +500,8 @@ describe('snapshots', () => {
     return Buffer.concat([header, body]);
   };
   it.each([
-    ['nothing', Buffer.alloc(0), 'ends before its end'],
-    ['something else', frame({ format: 'tar' }), 'not one of this program'],
+    ['nothing', Buffer.alloc(0), 'unexpected end of data'],
+    ['something else', frame({ format: 'tar' }), 'not a Proconsul snapshot'],
     [
       'a newer version',
       frame({ format: 'proconsul-state', version: 99 }),

@@ -146,7 +146,7 @@ describe('a restore through the log', () => {
         restorePiece({ id: 'r', sequence: 0, bytes: deflateRawSync(Buffer.from([0, 0, 0, 1, 5])) }),
         finishRestore({ id: 'r', pieces: 1, snapshotIndex: index }),
       ],
-      'state snapshot: not one of this program',
+      'state snapshot: not a Proconsul snapshot',
     ],
     [
       'uncompressed bytes',
@@ -165,7 +165,7 @@ describe('a restore through the log', () => {
         beginRestore({ id: 's' }),
         finishRestore({ id: 'r', pieces: 1, snapshotIndex: index }),
       ],
-      'this restore is not under way',
+      'this restore is not in progress',
     ],
     [
       'an abort',
@@ -175,7 +175,7 @@ describe('a restore through the log', () => {
         abortRestore({ id: 'r' }),
         finishRestore({ id: 'r', pieces: 1, snapshotIndex: index }),
       ],
-      'this restore is not under way',
+      'this restore is not in progress',
     ],
     [
       'an index out of range',

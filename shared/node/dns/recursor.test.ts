@@ -83,7 +83,7 @@ describe('the recursor', () => {
     const address = closing.address();
     const server = `127.0.0.1:${typeof address === 'object' && address !== null ? address.port : 0}`;
     const first = recursor.exchange(server, query, 'tcp', 2000);
-    await expect(recursor.exchange(server, query, 'tcp', 2000)).rejects.toThrow('under way already');
+    await expect(recursor.exchange(server, query, 'tcp', 2000)).rejects.toThrow('already in flight');
     await expect(first).rejects.toThrow('closed the connection without a reply');
   });
 

@@ -29,7 +29,7 @@ export function createRecursor({ env, log, maxConcurrent = MAX_CONCURRENT }: Rec
       const address = parseServerAddress(server);
       if (address === undefined) throw new Error(`"${server}" is not an IP address with an optional port`);
       if (underWay >= maxConcurrent)
-        throw new Error(`${maxConcurrent} recursive queries are under way already`);
+        throw new Error(`${maxConcurrent} recursive queries are already in flight`);
       underWay++;
       try {
         const attempt = transport === 'udp' ? exchangeUdp : exchangeTcp;
