@@ -5,6 +5,7 @@ import { ConsulError, toConsulError } from '../../shared/errors.ts';
 import { joinHostPort } from '../../shared/go-errors.ts';
 import { chain } from '../../shared/maybe-promise.ts';
 import type { Service } from '../../shared/wire/connection.ts';
+import { BASE_LEVEL } from '../../shared/wire/protocol-level.ts';
 import type { Callers } from '../acl/callers.ts';
 import type { GossipEvent } from '../gossip/types.ts';
 import type { RaftNodeOptions } from '../raft/driver/options.ts';
@@ -19,7 +20,7 @@ import { requestOf } from '../rpc/messages.ts';
 import { type RpcNetwork, tcpNetwork } from '../rpc/network.ts';
 import { secureNetwork } from '../rpc/secure-network.ts';
 import { serveRpc } from '../rpc/serve.ts';
-import { describeServer, type MemberView, serverMember } from '../rpc/server-members.ts';
+import { describeServer, type MemberView, type ServerMember, serverMember } from '../rpc/server-members.ts';
 import type { SavedSnapshot, SnapshotOptions } from '../rpc/snapshots.ts';
 import { type Caller, callsFor, createAdmission, NO_SNAPSHOTS } from './admission.ts';
 import { leaveCluster } from './graceful-leave.ts';
@@ -307,7 +308,7 @@ class RunningServer implements Server {
     const { datacenter, env, lan, log, wan } = this.#o;
     for (const member of lan.members()) {
       const server = serverMember(member);
-      if (server?.status === 'alive') log.info('Adding LAN server', { server: describeServer(server) });
+      if (server?.status === 'alive') this.#logJoin(server);
     }
     this.#unsubscribe = lan.subscribe((event) => this.#onGossip(event));
     if (wan === undefined) return;
@@ -320,13 +321,22 @@ class RunningServer implements Server {
     if (event.kind === 'user') return;
     const servers = event.members.map(serverMember).filter((server) => server !== undefined);
     for (const server of servers) {
-      if (event.kind === 'member-join') log.info('Adding LAN server', { server: describeServer(server) });
+      if (event.kind === 'member-join') this.#logJoin(server);
       else if (event.kind !== 'member-update')
         log.info('Removing LAN server', { server: describeServer(server) });
     }
     if (servers.length === 0) return;
     void this.#bootstrap?.check();
     if (event.kind === 'member-join') void this.#flood?.flood();
+  }
+
+  #logJoin(server: ServerMember): void {
+    const { log } = this.#o;
+    log.info('Adding LAN server', { server: describeServer(server) });
+    if (server.version === '' && server.protocolLevel === BASE_LEVEL)
+      log.error(
+        `Server ${server.name} runs 0.1.0 or Consul and cannot be a peer. To upgrade from 0.1.0, restart all agents together.`,
+      );
   }
 
   #isServer(id: string): boolean {

@@ -36,7 +36,7 @@ const here = (text: string) =>
 
 const [init = '', toServers = '', firstLook = ''] = documentedCommands('operations.md', 'Day one').map(here);
 const [cron = '', rehearsal = ''] = documentedCommands('backups.md').map(here);
-const [install = '', restarts = ''] = documentedCommands('operations.md', 'Upgrade').map(here);
+const [install = '', restarts = ''] = documentedCommands('upgrading.md', 'Rolling upgrade').map(here);
 const [, backup = ''] = /^[\d*/ ]+ root (.*)$/m.exec(cron) ?? [];
 const forClient = (text: string) => text.replace('1 2 3', `${CLIENT}`).replaceAll('server$n', 'client');
 const forGateway = (text: string) =>

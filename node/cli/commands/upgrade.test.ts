@@ -43,7 +43,12 @@ test.each<[string, readonly Server[], string | undefined, string[]]>([
   ['alone', [server('s1')], 's1', ['without s1, 0 of 1 voters would remain, but a quorum needs 1']],
   ['a new one', [...three(), server('s4', { Status: 'non-voter' })], 's2', ['s4 has no vote yet']],
   ['a read replica', [...three(), server('r', { Status: 'non-voter', ReadReplica: true })], 's2', []],
-  ['an old release that says nothing', three({ version: '' }), 's2', []],
+  [
+    'a server of unknown version',
+    three({ version: '' }),
+    's2',
+    ['the version of s3 is unknown: it runs 0.1.0, or the token lacks node:read'],
+  ],
   [
     'a way back',
     three({ version: '1.10.0' }),

@@ -5,6 +5,7 @@ import { PRODUCT_VERSION } from '../../agent/product-version.ts';
 import type { ApiClient } from '../api-client.ts';
 import { clientCommand } from '../client-command.ts';
 import type { CommandGroup } from '../command.ts';
+import { describeFirstRelease, FIRST_RELEASE_REMEDY, type PoolVersion } from '../first-release.ts';
 
 interface Server {
   readonly ID: string;
@@ -22,10 +23,11 @@ const SILENCE_MS = 1000;
 
 async function serversNow(client: ApiClient): Promise<readonly Server[]> {
   type State = { Servers: Readonly<Record<string, Omit<Server, 'version'>>> };
-  const [state, pool] = await Promise.all([
-    client.get<State>('/v1/operator/autopilot/state'),
-    client.get<{ id: string; version?: string }[]>('/v1/internal/proconsul/pool'),
-  ]);
+  // The pool comes first: it needs no leader, and an upgraded server among 0.1.0 servers has none.
+  const pool = await client.get<PoolVersion[]>('/v1/internal/proconsul/pool');
+  const incompatible = describeFirstRelease(pool);
+  if (incompatible !== undefined) throw new Error(`${incompatible}. ${FIRST_RELEASE_REMEDY}`);
+  const state = await client.get<State>('/v1/operator/autopilot/state');
   const versions = new Map(pool.map(({ id, version = '' }) => [id, version]));
   return Object.values(state.Servers).map((server) => ({
     ...server,
@@ -105,8 +107,9 @@ export function obstacles(servers: readonly Server[], stopped: Server | undefine
     else if (Status === 'non-voter' && !ReadReplica) reasons.push(`${Name} has no vote yet`);
   }
   for (const { Name, version } of servers) {
-    if (version === '') continue;
-    if (compared(version, own) > 0)
+    if (version === '')
+      reasons.push(`the version of ${Name} is unknown: it runs 0.1.0, or the token lacks node:read`);
+    else if (compared(version, own) > 0)
       reasons.push(`${Name} runs ${version}: this program, ${own}, may be unable to read its data`);
     else if (isSkipping(version, own))
       reasons.push(`${Name} runs ${version}: upgrade to the release between that and ${own} first`);

@@ -165,6 +165,7 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
     { versions: ['0.3.0', '', '0.2.0', '0.3.0'] },
     { 'versions-differ': 'agents have the versions unknown, 0.2.0, 0.3.0' },
   ],
+  [{ firstRelease: 'n2 runs 0.1.0' }, { 'incompatible-release': 'n2 runs 0.1.0' }],
   [second({ settings: { DevMode: true } }), { 'dev-mode': 'n2: state is not persisted' }],
   [second({ settings: { Bootstrap: true } }), { 'bootstrap-left-on': 'n2: `bootstrap` is still on' }],
   [
@@ -222,6 +223,7 @@ describe('doctor', () => {
     id: `id of ${node}`,
     node,
     role: 'server',
+    version: '0.2.0',
     status: 'alive',
     httpAddress: address && `http://${address}`,
     httpsAddress: '',
@@ -260,7 +262,10 @@ describe('doctor', () => {
     expect(await runCli(['doctor'], asked)).toEqual({ code: 0, out: 'All is well with n1.\n', err: '' });
     await asked.close();
     expect(await runCli(['doctor'], asked)).toMatchObject({ code: 1, out: '' });
-    const old = await startFakeAgent({});
+    const old = await startFakeAgent({
+      'GET /v1/status/leader': { body: '""' },
+      'GET /v1/agent/members': { body: [] },
+    });
     agents.push(old);
     expect(await runCli(['doctor'], old)).toEqual({
       code: 1,

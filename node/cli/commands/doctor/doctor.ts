@@ -5,6 +5,7 @@ import { renderJson } from '../../../../shared/json.ts';
 import type { Member } from '../../../../shared/model/agent.ts';
 import { type ApiClient, CLIENT_FLAGS, createApiClient } from '../../api-client.ts';
 import { type CliIo, command as defineCommand, text } from '../../command.ts';
+import { describeFirstRelease } from '../../first-release.ts';
 import { type AgentFacts, type ClusterFacts, FINDINGS } from './findings.ts';
 
 /** Keeps an unreachable server from blocking the report. */
@@ -74,7 +75,6 @@ async function look(
   clientAt: (address: string) => Promise<ApiClient>,
   io: CliIo,
 ): Promise<{ facts: ClusterFacts; unseen: string[] }> {
-  const asked = await factsOf(client, io);
   const unseen: string[] = [];
   const seen = <T>(what: string, work: Promise<T>): Promise<T | undefined> =>
     work.catch((error: unknown) => void unseen.push(`${what} (${messageOf(error)})`));
@@ -83,6 +83,14 @@ async function look(
     client.get<Member[] | null>('/v1/agent/members'),
     seen('other servers', client.get<PoolAgent[]>('/v1/internal/proconsul/pool')),
   ]);
+  const firstRelease = describeFirstRelease(pool ?? []);
+  // 0.1.0 lacks the endpoints behind the other findings.
+  if (firstRelease !== undefined)
+    return {
+      facts: { agents: [], leader, members: members ?? [], versions: [], autopilot: undefined, firstRelease },
+      unseen,
+    };
+  const asked = await factsOf(client, io);
   const alive = (pool ?? []).filter(({ status }) => status === 'alive');
   const versions = alive.map(({ version = '' }) => version);
   const others = alive.filter(({ id, role }) => role === 'server' && id !== asked.self.Config.NodeID);

@@ -2,6 +2,7 @@
 
 import type { MetricsReport } from '../../../../shared/metrics.ts';
 import type { Member } from '../../../../shared/model/agent.ts';
+import { FIRST_RELEASE_REMEDY } from '../../first-release.ts';
 
 const DAY_S = 86_400;
 const FAILED = 4;
@@ -49,6 +50,8 @@ export interface ClusterFacts {
   readonly members: readonly Member[];
   /** Versions of the alive agents; '' for an agent that reports none. */
   readonly versions: readonly string[];
+  /** Names the agents that run 0.1.0, if there are any. */
+  readonly firstRelease?: string | undefined;
   /** Undefined if the autopilot state could not be read. */
   readonly autopilot:
     | {
@@ -79,6 +82,12 @@ const inEach =
     });
 
 export const FINDINGS: readonly FindingKind[] = [
+  {
+    name: 'incompatible-release',
+    when: 'An agent runs 0.1.0, which cannot communicate with later releases.',
+    remedy: FIRST_RELEASE_REMEDY,
+    find: ({ firstRelease }) => (firstRelease === undefined ? [] : [firstRelease]),
+  },
   {
     name: 'no-leader',
     when: 'The cluster has no leader and cannot accept writes.',

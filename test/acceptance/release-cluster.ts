@@ -1,0 +1,126 @@
+/** Agents and gateways on loopback that can each be restarted on any release, keeping their ports and data. */
+
+import { execFile } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { parseEnv } from 'node:util';
+import { AGENT_PROGRAM, GATEWAY_PROGRAM, portFlags } from '../../launch/pool.ts';
+import { type LocalProcess, startProcess } from '../../launch/process.ts';
+import { freePorts } from '../../shared/testing/ports.ts';
+import type { ReleaseBuild } from '../releases.ts';
+
+type Build = Pick<ReleaseBuild, 'agent' | 'gateway'>;
+
+export const CURRENT: Build = { agent: AGENT_PROGRAM, gateway: GATEWAY_PROGRAM };
+
+export interface Machine {
+  readonly name: string;
+  readonly url: string;
+  process?: LocalProcess;
+  /** Stops the running process, if any, and starts this build. */
+  run(build: Build, signal?: NodeJS.Signals): Promise<void>;
+}
+
+export class ReleaseCluster {
+  readonly folder = mkdtempSync(join(tmpdir(), 'proconsul-releases-'));
+  /** The management token; empty on an open cluster. */
+  token = '';
+  readonly #machines: Machine[] = [];
+  readonly #gossipAddresses: string[] = [];
+  readonly #httpsUrls: string[] = [];
+
+  /** Generates the files of a secured cluster with this build's `init`. */
+  async init(build: Build, servers: number): Promise<void> {
+    const addresses = Array.from({ length: servers }, (_, i) => `-address=127.0.0.${i + 1}`);
+    const args = ['init', `-out=${this.#initPath()}`, `-servers=${servers}`, ...addresses];
+    const { code, output } = await this.cli({ url: '' }, args, build);
+    if (code !== 0) throw new Error(output);
+    this.token = readFileSync(this.#initPath('management.token'), 'utf8').trim();
+  }
+
+  /** @param role the `init` folder to take the configuration from, on a secured cluster */
+  async agent(name: string, settings: object = {}, role = name): Promise<Machine> {
+    const [http = 0, https = 0, dns = 0, server = 0, serfLan = 0, serfWan = 0] = await freePorts(6);
+    const secured = this.token !== '' && {
+      ...JSON.parse(readFileSync(this.#initPath(role, 'agent.json'), 'utf8')),
+      addresses: {},
+      ports: { https },
+    };
+    const file = join(this.folder, `${name}.json`);
+    const own = { node_name: name, data_dir: join(this.folder, name), retry_interval: '1s' };
+    writeFileSync(
+      file,
+      JSON.stringify({ ...secured, ...own, retry_join: this.#gossipAddresses, ...settings }),
+    );
+    this.#gossipAddresses.push(`127.0.0.1:${serfLan}`);
+    this.#httpsUrls.push(`https://127.0.0.1:${https}`);
+    const flags = [`-config-file=${file}`, ...portFlags({ http, dns, server, serfLan, serfWan })];
+    return this.#machine(name, http, (build) =>
+      startProcess({ name, args: [build.agent, 'agent', ...flags] }),
+    );
+  }
+
+  /** A gateway in front of the secured agents added so far. */
+  async gateway(name: string): Promise<Machine> {
+    const [port = 0] = await freePorts(1);
+    const env = {
+      ...parseEnv(readFileSync(this.#initPath('gateway/gateway.env'), 'utf8')),
+      GATEWAY_NODES: this.#httpsUrls.join(','),
+      GATEWAY_LISTEN: `127.0.0.1:${port}`,
+      GATEWAY_PROCESSES: '1',
+    };
+    return this.#machine(name, port, (build) => startProcess({ name, args: [build.gateway], env }));
+  }
+
+  fetch({ url }: Machine, path: string, init: RequestInit = {}): Promise<Response> {
+    return fetch(`${url}/v1/${path}`, { headers: { 'X-Consul-Token': this.token }, ...init });
+  }
+
+  /** GET, or PUT when there is a body. @returns the parsed response @throws Error unless the status is 200 */
+  async call(machine: Machine, path: string, body?: unknown, method = 'PUT'): Promise<unknown> {
+    const response = await this.fetch(
+      machine,
+      path,
+      body === undefined ? {} : { method, body: JSON.stringify(body) },
+    );
+    const text = await response.text();
+    if (response.status !== 200) throw new Error(`${machine.name} ${path}: ${response.status} ${text}`);
+    return text === '' ? null : JSON.parse(text);
+  }
+
+  cli(
+    { url }: Pick<Machine, 'url'>,
+    args: readonly string[],
+    build = CURRENT,
+  ): Promise<{ code: number; output: string }> {
+    const env = { ...process.env, CONSUL_HTTP_ADDR: url, CONSUL_HTTP_TOKEN: this.token };
+    return new Promise((resolve) => {
+      execFile(process.execPath, [build.agent, ...args], { env }, (error, stdout, stderr) =>
+        resolve({ code: error === null ? 0 : Number(error.code), output: stdout + stderr }),
+      );
+    });
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.#machines.map((machine) => machine.process?.stop('SIGKILL')));
+    rmSync(this.folder, { recursive: true, force: true });
+  }
+
+  #initPath(...parts: string[]): string {
+    return join(this.folder, 'init', ...parts);
+  }
+
+  #machine(name: string, port: number, start: (build: Build) => LocalProcess): Machine {
+    const machine: Machine = {
+      name,
+      url: `http://127.0.0.1:${port}`,
+      async run(build, signal = 'SIGTERM') {
+        await machine.process?.stop(signal, 60_000);
+        machine.process = start(build);
+      },
+    };
+    this.#machines.push(machine);
+    return machine;
+  }
+}
