@@ -41,6 +41,14 @@ groups:
           summary: Servers keep replacing their leader.
           description: Look for pauses of the machines and of the network between servers, and for slow disks.
 
+      - alert: ProconsulStorageQuota
+        expr: consul_state_bytes / consul_state_max_bytes >= 0.8
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The state of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of its quota.'
+          description: Delete data, or give the servers more memory and a higher `limits.state_max_bytes`.
+
       - alert: ProconsulSlowDisk
         expr: rate(consul_raft_boltdb_storeLogs_sum[5m]) / rate(consul_raft_boltdb_storeLogs_count[5m]) > 50
         for: 10m

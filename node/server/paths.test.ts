@@ -84,6 +84,7 @@ beforeEach(() => {
   writes = new WritePath({
     ...shared,
     store,
+    quota: { admit() {} },
     levels: new LevelGate({ nodeId: 'n1', raft, tables: () => store.tables, servers: () => [] }),
     holdMs: 7000,
     context: { env, datacenter, nodeName: 'n1', sessionTtlMinMs: 0 },

@@ -40,6 +40,7 @@ import { collectServerGauges, createServerMetrics, type ServerMetrics } from './
 import { RestoreRun } from './snapshot/restore-run.ts';
 import { SnapshotPath } from './snapshot/snapshot-path.ts';
 import { createStateMachine } from './writes/fsm.ts';
+import { StorageQuota } from './writes/storage-quota.ts';
 import { WritePath } from './writes/write-path.ts';
 
 const AUTHORITY_DELAY_MS = 1000;
@@ -110,7 +111,14 @@ export class ServerCore {
     const isShared = standing !== undefined;
     this.reads = new ReadPath({ ...shared, answers, handlers: this.#readHandlers, liveReads, isShared });
     if (isShared) store.watches.watch(RIGHTS_TOPICS, () => standing.endAll());
+    const quota = new StorageQuota({
+      ...options,
+      store,
+      maxBytes: options.stateMaxBytes,
+      clock: env.clock,
+    });
     this.writes = new WritePath({
+      quota,
       ...shared,
       holdMs,
       store,
@@ -124,7 +132,10 @@ export class ServerCore {
           ...aclOperations({
             ...options,
             tables: () => store.tables,
-            propose: (command, by) => this.writes.propose(command, by),
+            propose: async (command, by) => {
+              quota.admit(command);
+              return this.writes.propose(command, by);
+            },
           }),
         ],
         (operation) => operation.name,

@@ -80,17 +80,26 @@ export class OrderedMap<V> {
   #version = 0;
   #root: TreeNode<V>;
   #size: number;
+  #bytes = 0;
+  readonly #sizeOf: ((value: never, key: string) => number) | undefined;
   /** The last key added to the undo log, and its transaction. */
   #notedKey = '';
   #notedIn = 0;
 
-  constructor() {
+  /** @param sizeOf estimates an entry's memory for `bytes`; without it the map counts nothing */
+  constructor(sizeOf?: (value: V, key: string) => number) {
+    this.#sizeOf = sizeOf;
     this.#root = new Leaf<V>(0, [], []);
     this.#size = 0;
   }
 
   get size(): number {
     return this.#size;
+  }
+
+  /** Estimated memory of all entries. */
+  get bytes(): number {
+    return this.#bytes;
   }
 
   get(key: string): V | undefined {
@@ -105,6 +114,7 @@ export class OrderedMap<V> {
     this.#root = this.#editable(this.#root);
     const { split, previous } = this.#insert(this.#root, key, value);
     if (split !== undefined) this.#root = new Inner<V>(this.#version, [split.key], [this.#root, split.right]);
+    this.#bytes += this.#entryBytes(value, key) - this.#entryBytes(previous, key);
     this.#note(key, previous);
     return previous;
   }
@@ -117,6 +127,7 @@ export class OrderedMap<V> {
     this.#remove(this.#root, key);
     this.#lower();
     this.#size--;
+    this.#bytes -= this.#entryBytes(value, key);
     this.#note(key, value);
     return value;
   }
@@ -127,17 +138,24 @@ export class OrderedMap<V> {
    * @returns the number of deleted keys
    */
   deleteRange(range: KeyRange): number {
-    const [root, size] = [this.#root, this.#size];
+    const [root, size, bytes] = [this.#root, this.#size, this.#bytes];
     // Freeze all nodes, so that a rollback can restore the old root.
     this.#version++;
     const left = without(root, range.from, range.to, this.#version);
     if (left.removed === 0) return 0;
+    // Measures whichever part is smaller, the deleted one or the rest.
+    if (left.removed < size / 2) this.#bytes -= this.#rangeBytes(range);
+    else {
+      const after = range.to === undefined ? 0 : this.#rangeBytes({ from: range.to, to: undefined });
+      this.#bytes = this.#rangeBytes({ from: '', to: range.from }) + after;
+    }
     this.#root = left.node ?? new Leaf<V>(this.#version, [], []);
     this.#lower();
     this.#size -= left.removed;
     replaced?.push(() => {
       this.#root = root;
       this.#size = size;
+      this.#bytes = bytes;
     });
     return left.removed;
   }
@@ -202,11 +220,30 @@ export class OrderedMap<V> {
 
   /** The map as it is now; takes constant time and is not affected by later changes. */
   snapshot(): MapSnapshot<V> {
-    const copy = new OrderedMap<V>();
+    return this.fork();
+  }
+
+  /** A writable copy, made in constant time. @param sizeOf measures later changes differently */
+  fork(sizeOf = this.#sizeOf as ((value: V, key: string) => number) | undefined): OrderedMap<V> {
+    const copy = new OrderedMap<V>(sizeOf);
+    copy.#bytes = this.#bytes;
     copy.#root = this.#root;
     copy.#size = this.#size;
     copy.#version = ++this.#version;
     return copy;
+  }
+
+  #entryBytes(value: V | undefined, key: string): number {
+    return value === undefined || this.#sizeOf === undefined ? 0 : this.#sizeOf(value as never, key);
+  }
+
+  #rangeBytes(range: KeyRange): number {
+    let bytes = 0;
+    if (this.#sizeOf !== undefined)
+      this.scan(range, (value, key) => {
+        bytes += this.#entryBytes(value, key);
+      });
+    return bytes;
   }
 
   /** Collapses root nodes that have a single child. */

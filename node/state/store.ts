@@ -21,12 +21,18 @@ export interface StoreSnapshot {
  * `indexOffset` and `restoredIndex`.
  */
 export class Store {
-  #tables = new Tables();
+  #tables: Tables;
   #version = 0;
-  #indexOffset = 0;
-  #lowestIndex = 0;
+  #indexOffset: number;
+  #lowestIndex: number;
   readonly #restore = new Restore();
   readonly watches = new WatchRegistry();
+
+  constructor(tables = new Tables()) {
+    this.#tables = tables;
+    this.#indexOffset = indexOffset(tables);
+    this.#lowestIndex = restoredIndex(tables);
+  }
 
   /** The current tables, for queries. Do not retain them, since `restore` replaces them. */
   get tables(): Tables {

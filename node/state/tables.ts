@@ -6,6 +6,7 @@ import type { HealthCheck } from '../../shared/model/catalog.ts';
 import type { ConfigEntry } from '../../shared/model/config-entry.ts';
 import type { Authority } from '../../shared/model/connect.ts';
 import { OrderedMap } from './ordered-map.ts';
+import { catalogSize, kvSize, recordSize } from './record-size.ts';
 import type {
   CoordinateRecord,
   FloatingRecord,
@@ -33,44 +34,44 @@ export class Tables {
   readonly protocol = new OrderedMap<number>();
 
   /** (node) */
-  readonly nodes = new OrderedMap<NodeRecord>();
+  readonly nodes = new OrderedMap<NodeRecord>(({ node }, key) => catalogSize(node, key));
   /** (node ID), nodes that have one. */
   readonly nodesById = new OrderedMap<NodeRecord>();
 
   /** (node, service ID) */
-  readonly instances = new OrderedMap<InstanceRecord>();
+  readonly instances = new OrderedMap<InstanceRecord>(({ service }, key) => catalogSize(service, key));
   /** (service name, node, service ID) */
   readonly instancesByName = new OrderedMap<InstanceRecord>();
   /** (destination service name, node, service ID), for proxies and Connect-native instances. */
   readonly instancesByConnect = new OrderedMap<InstanceRecord>();
   /** (exact service name) counts its instances; (exact service name, exact tag) those with the tag. */
-  readonly serviceTags = new OrderedMap<TagRecord>();
+  readonly serviceTags = new OrderedMap<TagRecord>(recordSize);
 
   /** (node, check ID) */
-  readonly checks = new OrderedMap<HealthCheck>();
+  readonly checks = new OrderedMap<HealthCheck>(catalogSize);
   /** (service name, node, check ID), checks of services. */
   readonly checksByService = new OrderedMap<HealthCheck>();
   /** (status, node, check ID), checks that don't pass. */
   readonly checksNotPassing = new OrderedMap<HealthCheck>();
 
   /** byteText(key) */
-  readonly kv = new OrderedMap<KvRecord>();
+  readonly kv = new OrderedMap<KvRecord>(kvSize);
   /** (session ID, byteText(key)), keys that are locked. */
   readonly kvBySession = new OrderedMap<KvRecord>();
   /** byteText(key or prefix) that was deleted → index of the deletion. */
-  readonly tombstones = new OrderedMap<number>();
+  readonly tombstones = new OrderedMap<number>(recordSize);
   /** byteText(key) */
   readonly lockDelays = new OrderedMap<LockDelay>();
 
   /** (session ID) */
-  readonly sessions = new OrderedMap<SessionRecord>();
+  readonly sessions = new OrderedMap<SessionRecord>(recordSize);
   /** (node, session ID) */
   readonly sessionsByNode = new OrderedMap<SessionRecord>();
   /** (node, check ID, session ID), one entry for each check that a session depends on. */
   readonly sessionsByCheck = new OrderedMap<SessionRecord>();
 
   /** (query ID) */
-  readonly preparedQueries = new OrderedMap<PreparedQueryRecord>();
+  readonly preparedQueries = new OrderedMap<PreparedQueryRecord>(recordSize);
   /** (query name), those that have one, templates included. */
   readonly preparedQueriesByName = new OrderedMap<PreparedQueryRecord>();
   /** (query name), templates; the name may be ''. */
@@ -79,10 +80,10 @@ export class Tables {
   readonly preparedQueriesBySession = new OrderedMap<PreparedQueryRecord>();
 
   /** (exact kind, entry name) */
-  readonly configEntries = new OrderedMap<ConfigEntry>();
+  readonly configEntries = new OrderedMap<ConfigEntry>(recordSize);
 
   /** (accessor) */
-  readonly aclTokens = new OrderedMap<AclToken>();
+  readonly aclTokens = new OrderedMap<AclToken>(recordSize);
   /** (exact secret) */
   readonly aclTokensBySecret = new OrderedMap<AclToken>();
   /** (auth method, accessor), for login tokens. */
@@ -90,20 +91,20 @@ export class Tables {
   /** (expiration time in milliseconds, accessor), for tokens that expire. */
   readonly aclTokensByEnd = new OrderedMap<AclToken>();
   /** (policy ID) */
-  readonly aclPolicies = new OrderedMap<AclPolicy>();
+  readonly aclPolicies = new OrderedMap<AclPolicy>(recordSize);
   /** (policy name) */
   readonly aclPoliciesByName = new OrderedMap<AclPolicy>();
   /** (role ID) */
-  readonly aclRoles = new OrderedMap<AclRole>();
+  readonly aclRoles = new OrderedMap<AclRole>(recordSize);
   /** (role name) */
   readonly aclRolesByName = new OrderedMap<AclRole>();
   /** (method name) */
-  readonly authMethods = new OrderedMap<AuthMethod>();
+  readonly authMethods = new OrderedMap<AuthMethod>(recordSize);
   /** (rule ID) */
-  readonly bindingRules = new OrderedMap<BindingRule>();
+  readonly bindingRules = new OrderedMap<BindingRule>(recordSize);
 
   /** (service ID) of the main service. */
-  readonly floating = new OrderedMap<FloatingRecord>();
+  readonly floating = new OrderedMap<FloatingRecord>(recordSize);
   /** (service ID) of each of its services, sidecars included. */
   readonly floatingByService = new OrderedMap<FloatingRecord>();
   /** (check ID) of each of its checks. */
@@ -144,4 +145,11 @@ export function snapshotOf(tables: Tables): Tables {
     map.snapshot(),
   ]);
   return Object.fromEntries(views) as Tables;
+}
+
+/** Estimated memory of the tables that users can grow. History and idempotency keys have bounds of their own. */
+export function stateBytes(tables: Tables): number {
+  let bytes = 0;
+  for (const table of Object.values(tables)) bytes += table.bytes;
+  return bytes;
 }

@@ -5,7 +5,6 @@ import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { setTimeout } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { readArchive } from '../../node/server/snapshot/archive-reader.ts';
 import { levelOfSnapshot } from '../../node/state/snapshot.ts';
@@ -164,11 +163,11 @@ function keepWriting(cluster, fronts) {
   let state = 'writing';
   const run = (async () => {
     for (let n = 0; state !== 'stopped'; n++) {
-      await setTimeout(20);
-      if (state !== 'writing') continue;
+      await eventually(() => state !== 'paused');
+      const key = `ledger/${n}`;
       // A front that is restarting acknowledges nothing.
-      const result = await cluster.call(fronts[n % fronts.length], `kv/ledger/${n}`, n).catch(() => false);
-      if (result === true) acknowledged.push(`ledger/${n}`);
+      if ((await cluster.call(fronts[n % fronts.length], `kv/${key}`, n).catch(() => false)) === true)
+        acknowledged.push(key);
     }
   })();
   const stop = async () => {

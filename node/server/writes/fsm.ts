@@ -33,7 +33,7 @@ export const COMMANDS: ReadonlyMap<string, AnyLogCommand> = new Map<string, AnyL
  * @returns the command's result, or `Refused`
  * @throws Error for a command of an unknown type: a newer server wrote it, and going on without it would corrupt
  */
-function* applyCommand(store: Store, command: Command, index: number, log?: Logger): Steps<unknown> {
+export function* applyCommand(store: Store, command: Command, index: number, log?: Logger): Steps<unknown> {
   const apply = function* (): Steps<unknown> {
     const known = COMMANDS.get(command.type);
     if (known === undefined)

@@ -20,12 +20,14 @@ import { type Command, encodeCommand, resultOf } from './commands.ts';
 import { COMMANDS } from './fsm.ts';
 import { KeyedQueue } from './keyed-queue.ts';
 import { checkApplied, onceCommand, recalled, requestIdOf } from './once.ts';
+import type { StorageQuota } from './storage-quota.ts';
 
 export interface WritePathOptions {
   readonly handlers: ReadonlyMap<string, AnyWriteHandler>;
   readonly operations: ReadonlyMap<string, ServerOperation>;
   readonly store: Store;
   readonly levels: LevelGate;
+  readonly quota: Pick<StorageQuota, 'admit'>;
   readonly context: HandlerContext;
   readonly leadership: Leadership;
   readonly routing: Routing;
@@ -132,6 +134,8 @@ export class WritePath {
     const settled = handler.settled?.(args as never, context, store.tables);
     if (settled !== undefined) return settled;
     const command = handler.command(args as never, context, store.tables);
+    // The leader's own writes record membership and health, which must stay true.
+    if (token !== undefined) this.#o.quota.admit(command);
     const applied =
       id === undefined
         ? await this.propose(command, caller?.accessor)

@@ -166,6 +166,11 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
     { 'versions-differ': 'agents have the versions unknown, 0.2.0, 0.3.0' },
   ],
   [{ firstRelease: 'n2 runs 0.1.0' }, { 'incompatible-release': 'n2 runs 0.1.0' }],
+  [second({ gauges: { 'state.bytes': 79, 'state.max_bytes': 100 } }), {}],
+  [
+    second({ gauges: { 'state.bytes': 80, 'state.max_bytes': 100 } }),
+    { 'storage-quota': 'n2: the state takes 80 % of its quota' },
+  ],
   [second({ settings: { DevMode: true } }), { 'dev-mode': 'n2: state is not persisted' }],
   [second({ settings: { Bootstrap: true } }), { 'bootstrap-left-on': 'n2: `bootstrap` is still on' }],
   [

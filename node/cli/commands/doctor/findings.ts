@@ -91,7 +91,7 @@ export const FINDINGS: readonly FindingKind[] = [
   {
     name: 'no-leader',
     when: 'The cluster has no leader and cannot accept writes.',
-    remedy: 'Restart servers until a quorum is available. If they are lost, see docs/operations.md.',
+    remedy: 'Restart servers until a quorum is available. If they are lost, see docs/recovery.md.',
     find: ({ leader }) => (leader === '' ? ['the cluster has no leader and cannot accept writes'] : []),
   },
   {
@@ -105,6 +105,16 @@ export const FINDINGS: readonly FindingKind[] = [
     when: 'A certificate that the agent uses has expired.',
     remedy: 'Replace the certificate and run `proconsul reload`. See docs/security.md.',
     find: inEach((agent) => (certificateLeftS(agent) <= 0 ? 'a certificate has expired' : undefined)),
+  },
+  {
+    name: 'storage-quota',
+    when: 'The state takes 80 % of `limits.state_max_bytes`. At 100 %, writes that grow it are refused.',
+    remedy: 'Delete data, or give the servers more memory and a higher `limits.state_max_bytes`.',
+    find: inEach(({ metrics }) => {
+      const gauge = (name: string) => metrics.Gauges.find(({ Name }) => Name.endsWith(name))?.Value;
+      const percent = (100 * (gauge('.state.bytes') ?? 0)) / (gauge('.state.max_bytes') ?? 1);
+      return percent >= 80 && `the state takes ${Math.floor(percent)} % of its quota`;
+    }),
   },
   {
     name: 'server-unhealthy',

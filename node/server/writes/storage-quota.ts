@@ -1,0 +1,121 @@
+/** Enforces `limits.state_max_bytes` on the leader, before a command is logged. */
+
+import { totalmem } from 'node:os';
+import { getHeapStatistics } from 'node:v8';
+import type { Clock } from '../../../shared/env.ts';
+import { ConsulError } from '../../../shared/errors.ts';
+import type { Logger } from '../../../shared/log.ts';
+import { defineMetric, type Metrics } from '../../../shared/metrics.ts';
+import { atOnce } from '../../../shared/steps.ts';
+import { checkDefinitionSize } from '../../state/record-size.ts';
+import { Store } from '../../state/store.ts';
+import { snapshotOf, stateBytes } from '../../state/tables.ts';
+import type { Command } from './commands.ts';
+import { applyCommand } from './fsm.ts';
+
+const USED = defineMetric('gauge', 'state.bytes', 'bytes', 'Estimated memory of the replicated state.');
+const QUOTA = defineMetric('gauge', 'state.max_bytes', 'bytes', 'Storage quota (`limits.state_max_bytes`).');
+
+const WARNING_SHARE = 0.8;
+const WARNING_INTERVAL_MS = 60_000;
+/** Output up to this length is a health update, not growth. The default `check_output_max_size` is 4 KiB. */
+const FREE_OUTPUT_LENGTH = 64 * 1024;
+/** Deletions, whose trial run can take long, and the bootstrap that an operator needs in order to delete. */
+const EXEMPT: ReadonlySet<string> = new Set([
+  'acl-bootstrap',
+  'acl-delete',
+  'deregister',
+  'floating-deregister',
+  'session-destroy',
+]);
+/** Above every real index, as the command's own would be. */
+const TRIAL_INDEX = 2 ** 51;
+
+export interface StorageQuotaOptions {
+  readonly store: Store;
+  /** 0 derives the quota from the available memory. */
+  readonly maxBytes: number;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly metrics: Metrics;
+}
+
+/** Commands in flight are not counted, so the state can exceed the quota by one batch of writes. */
+export class StorageQuota {
+  readonly #o: StorageQuotaOptions;
+  readonly #maxBytes: number;
+  #measured = { version: -1, bytes: 0 };
+  #warnedMs = Number.NEGATIVE_INFINITY;
+
+  constructor(options: StorageQuotaOptions) {
+    this.#o = options;
+    this.#maxBytes = options.maxBytes || defaultQuota(heapLimit(), memoryLimit());
+    const [used, quota] = [options.metrics.gauge(USED), options.metrics.gauge(QUOTA)];
+    options.metrics.onCollect(() => {
+      used.set(this.#usedBytes());
+      quota.set(this.#maxBytes);
+    });
+  }
+
+  /** @throws ConsulError 507 when the state is over its quota and the command would grow it */
+  admit(command: Command): void {
+    const usedBytes = this.#usedBytes();
+    if (usedBytes < this.#maxBytes * WARNING_SHARE) return;
+    this.#warn(usedBytes);
+    if (usedBytes < this.#maxBytes || isExempt(command) || this.#bytesAfter(command) <= usedBytes) return;
+    throw new ConsulError(
+      'refused',
+      507,
+      `Storage quota exceeded: the state takes ${usedBytes} bytes and limits.state_max_bytes is ${this.#maxBytes}. Delete data or raise the limit.`,
+    );
+  }
+
+  #usedBytes(): number {
+    const { tables, version } = this.#o.store;
+    if (this.#measured.version !== version) this.#measured = { version, bytes: stateBytes(tables) };
+    return this.#measured.bytes;
+  }
+
+  /** Applies the command to a copy of the state, so that no command needs growth rules of its own. */
+  #bytesAfter(command: Command): number {
+    const { clock, store } = this.#o;
+    const checks = store.tables.checks.fork((check, key) =>
+      checkDefinitionSize(check, key, FREE_OUTPUT_LENGTH),
+    );
+    const trial = new Store({ ...snapshotOf(store.tables), checks });
+    // The history appends to arrays that the copy shares with the real state.
+    trial.tables.historyLimit.clear();
+    atOnce(applyCommand(trial, { nowMs: clock.nowMs(), ...command }, TRIAL_INDEX));
+    return stateBytes(trial.tables);
+  }
+
+  #warn(usedBytes: number): void {
+    const nowMs = this.#o.clock.monotonicMs();
+    if (nowMs - this.#warnedMs < WARNING_INTERVAL_MS) return;
+    this.#warnedMs = nowMs;
+    this.#o.log.warn('the state takes more than 80 % of limits.state_max_bytes', {
+      bytes: usedBytes,
+      limit: this.#maxBytes,
+    });
+  }
+}
+
+function isExempt({ type, verb }: Command): boolean {
+  return EXEMPT.has(type) || (type === 'kv' && String(verb).startsWith('delete'));
+}
+
+/** Leaves room for the second copy of the state that a restore holds, and for caches and the log. */
+export function defaultQuota(heapBytes: number, memoryBytes: number): number {
+  return Math.floor(Math.min(heapBytes / 3, memoryBytes / 4));
+}
+
+/** V8's own figure includes the young generation, which matters beside a small configured heap. */
+function heapLimit(): number {
+  const flags = `${process.env.NODE_OPTIONS ?? ''} ${process.execArgv.join(' ')}`;
+  const configuredMb = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1]);
+  return configuredMb > 0 ? configuredMb * 2 ** 20 : getHeapStatistics().heap_size_limit;
+}
+
+function memoryLimit(): number {
+  return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
+}

@@ -1,0 +1,48 @@
+/** Estimates the memory that a record takes, for the storage quota. Equal records give equal estimates. */
+
+import type { HealthCheck } from '../../shared/model/catalog.ts';
+import type { KvRecord } from './records.ts';
+
+/** A record's key header and its slots in the table and in secondary indexes. */
+const ENTRY_BYTES = 128;
+const HEADER_BYTES = 24;
+const SLOT_BYTES = 8;
+/** A `KvRecord` with the headers of its strings and its slots in the table. */
+const KV_BYTES = 176;
+
+export function recordSize(record: unknown, key: string): number {
+  return ENTRY_BYTES + key.length + valueSize(record);
+}
+
+/** Instances and checks have a compound key in each of several indexes. */
+export function catalogSize(record: object, key: string): number {
+  return recordSize(record, key) + key.length;
+}
+
+/** A key outside ASCII is stored twice. Taking a lock does not change the size. */
+export function kvSize(record: KvRecord, key: string): number {
+  return (
+    KV_BYTES +
+    key.length +
+    (record.key.length === key.length ? 0 : 2 * record.key.length) +
+    record.value.length
+  );
+}
+
+/** The size of a check without its status and the first `outputLength` characters of its output. */
+export function checkDefinitionSize(check: HealthCheck, key: string, outputLength: number): number {
+  return catalogSize({ ...check, Status: '', Output: check.Output.slice(outputLength) }, key);
+}
+
+function valueSize(value: unknown): number {
+  if (typeof value === 'string') return value === '' ? 0 : HEADER_BYTES + value.length;
+  if (typeof value !== 'object' || value === null) return 0;
+  if (value instanceof Uint8Array) return HEADER_BYTES + value.length;
+  let bytes = HEADER_BYTES;
+  if (Array.isArray(value)) for (const item of value) bytes += SLOT_BYTES + valueSize(item);
+  // Property names count because users choose those of maps such as `Meta`.
+  else
+    for (const name in value)
+      bytes += Math.max(SLOT_BYTES, name.length) + valueSize(Reflect.get(value, name));
+  return bytes;
+}

@@ -1,0 +1,92 @@
+/** Secured servers with a 256 MB heap and the default quota survive floods through the gateway. */
+
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
+import { CURRENT, ReleaseCluster } from './release-cluster.ts';
+
+const smallKeys = (n) =>
+  Array.from({ length: 64 }, (_, i) => ({
+    KV: { Verb: 'set', Key: `flood/${n}/${i}`.padEnd(200, 'k'), Value: btoa('v'.repeat(100)) },
+  }));
+
+/** Each bound is several times what fits. */
+const FLOODS = [
+  { requests: 12_000, request: (n) => ['txn', smallKeys(n)] },
+  { requests: 1000, request: (n) => [`kv/flood/${n}`, 'v'.repeat(400_000)] },
+];
+
+test('growth gets 507 while reads, deletes, health updates, renewals and snapshots continue', async () => {
+  vi.stubEnv('NODE_OPTIONS', '--max-old-space-size=256');
+  onTestFinished(() => void vi.unstubAllEnvs());
+  await using cluster = new ReleaseCluster();
+  await cluster.init(CURRENT, 3);
+  const servers = [];
+  for (const n of [1, 2, 3])
+    servers.push(await cluster.agent(`server${n}`, { performance: { raft_multiplier: 10 } }));
+  const gateway = await cluster.gateway('gateway');
+  for (const machine of [...servers, gateway]) await machine.run(CURRENT);
+  const call = (...args) => cluster.call(gateway, ...args);
+  await eventually(async () => (await call('catalog/nodes')).length === 3);
+  const service = (ID) => ({ ID, Name: 'web', Address: '127.0.0.9', Check: { TTL: '1h' } });
+  await call('agent/service/register', service('floating'));
+  await cluster.call(servers[0], 'agent/service/register', service('local'));
+  const session = await call('session/create', { TTL: '1h' });
+  await call('kv/lock', 1);
+
+  for (const [round, flood] of FLOODS.entries()) {
+    await fill(call, flood);
+    for (const [path, body] of [
+      ['kv/new', 1],
+      ['kv/lock', 1000],
+      ['acl/token', {}],
+      ['agent/service/register', service('new')],
+    ])
+      await expect(call(path, body), path).rejects.toThrow(/ 507 .*limits.state_max_bytes/);
+    // An agent accepts a registration that it cannot sync, which must not block its other updates.
+    await cluster.call(servers[0], 'agent/service/register', { Name: `a-pending-${round}` });
+    const update = { Status: ['passing', 'critical'][round], Output: 'long'.repeat(100 + round) };
+    for (const id of ['floating', 'local']) await call(`agent/check/update/service:${id}`, update);
+    await eventuallyHolds(async () =>
+      expect(await call('health/checks/web')).toMatchObject([update, update]),
+    );
+    expect(await call(`session/renew/${session.ID}`, {})).toHaveLength(1);
+    expect(await call(`kv/lock?acquire=${session.ID}`, 2)).toBe(true);
+    expect((await cluster.cli(servers[0], ['doctor'])).output).toContain('storage-quota: server1');
+    if (round === 0) {
+      const body = await (await cluster.fetch(servers[0], 'snapshot')).arrayBuffer();
+      const restored = await cluster.fetch(servers[0], 'snapshot', { method: 'PUT', body });
+      expect([restored.status, await restored.text()]).toEqual([200, '']);
+      await expect(call('kv/new', 1)).rejects.toThrow(' 507 ');
+    }
+    expect(await call('kv/flood/?recurse', {}, 'DELETE')).toBe(true);
+    expect(await call(`kv/after-${round}`, 1)).toBe(true);
+  }
+  expect(servers.map((server) => server.process.isRunning())).toEqual([true, true, true]);
+});
+
+test('a server loads data above a lowered quota', async () => {
+  await using cluster = new ReleaseCluster();
+  const server = await cluster.agent('n1', { server: true, bootstrap: true });
+  await server.run(CURRENT);
+  await eventually(() => cluster.call(server, 'kv/a', 1));
+  await server.process.stop();
+  const limited = await cluster.agent('n1', {
+    server: true,
+    bootstrap: true,
+    retry_join: [],
+    limits: { state_max_bytes: 1 },
+  });
+  await limited.run(CURRENT);
+  expect(await eventually(() => cluster.call(limited, 'kv/a?raw'))).toBe(1);
+  await expect(cluster.call(limited, 'kv/b', 1)).rejects.toThrow('limits.state_max_bytes is 1.');
+  for (const path of ['kv/a', 'kv/absent', 'kv/absent/?recurse'])
+    expect(await cluster.call(limited, path, {}, 'DELETE')).toBe(true);
+});
+
+async function fill(call, { request, requests }) {
+  let next = 0;
+  const write = async () => {
+    while (next < requests) await call(...request(next++));
+  };
+  await Promise.all(Array.from({ length: 8 }, () => expect(write()).rejects.toThrow(' 507 ')));
+}
