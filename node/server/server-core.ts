@@ -1,4 +1,4 @@
-/** A server's parts put together: state, Raft, reads and writes, and the duties of a leader. Knows no sockets. */
+/** Wires together a server's state store, Raft, read and write paths and leader tasks. Opens no sockets. */
 
 import { randomUuid, sleep } from '../../shared/env.ts';
 import { toConsulError } from '../../shared/errors.ts';
@@ -97,7 +97,7 @@ export class ServerCore {
     const routing = new Routing({ datacenter, leadership, datacenters, pool, env, holdMs });
     const local = { datacenter, raft, lan, wan, datacenters, duties: () => this.#duties };
     const liveReads = byName(localReads(local), (read) => read.name);
-    // What this server answers by itself is never taken from the state.
+    // Live reads take precedence over state store handlers.
     const stored = READ_HANDLERS.filter(({ endpoint }) => !liveReads.has(endpoint.name));
     this.#readHandlers = byName(
       stored.map((handler) => gated(handler, levels)),
@@ -164,7 +164,7 @@ export class ServerCore {
     ];
   }
 
-  /** Who asks with which secret. */
+  /** Resolves token secrets to callers. */
   get callers(): Callers {
     return this.#guard?.callers ?? EVERYBODY;
   }
@@ -195,7 +195,7 @@ export class ServerCore {
     });
   }
 
-  /** As any client reads, also from other datacenters. */
+  /** The regular read path, which can reach other datacenters. */
   readonly #read: Backend['read'] = async ({ name }, args, options) => {
     const request = requestOf('read', name, args, options);
     const answered = await this.reads.answer({ ...request, signal: options.signal });
@@ -223,7 +223,7 @@ export class ServerCore {
     if (event.role !== this.#role) this.metrics.roles[event.role].add();
     this.#role = event.role;
     const hasLost = this.leadership.update(event);
-    // A deposed leader that hangs would keep those waiting whose requests it has.
+    // Probe the previous leader, since requests forwarded to it would hang if it does.
     if (before !== '' && before !== this.leadership.leaderAddress) this.#pool.probe(before);
     if (hasLost || this.#dutiesTerm !== event.term) this.#endDuties();
     if (hasLost) this.#answers.leadershipLost();
@@ -233,7 +233,7 @@ export class ServerCore {
     void this.#duties.start();
   }
 
-  /** Only where peers prove who they are a certificate is worth something. */
+  /** Certificates are signed only if RPC authentication is available. */
   #signing(): readonly ServerOperation[] {
     const { env, security, ...config } = this.#options;
     if (security === undefined) return [];
@@ -279,7 +279,7 @@ export class ServerCore {
     };
   }
 
-  /** The stored settings; before any are, those that this server would store. */
+  /** The stored autopilot settings, or the configured ones until they are stored. */
   #autopilot(): AutopilotSettings {
     return autopilotConfig(this.#store.tables).value ?? this.#options.autopilot;
   }
@@ -298,11 +298,11 @@ export class ServerCore {
     await this.#makeAuthority();
   }
 
-  /** Once in the life of a cluster. */
+  /** Creates the built-in CA, once per cluster. */
   async #makeAuthority(): Promise<void> {
     const { caConfig, env, log, newAuthority } = this.#options;
     if (newAuthority === undefined || authorityOf(this.#store.tables) !== undefined) return;
-    // It keeps a core busy for a quarter of a second: the agent starts first.
+    // This takes about 250 ms of CPU, so let the agent finish starting first.
     await sleep(env.clock, AUTHORITY_DELAY_MS);
     if (!this.leadership.isLeader) return;
     try {

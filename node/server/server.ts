@@ -1,4 +1,4 @@
-/** A server as the agent runs it: the RPC port around the core, joined to the gossip pools. */
+/** The server: `ServerCore` with its RPC listener, connected to the gossip pools. */
 
 import { join } from 'node:path';
 import { ConsulError, toConsulError } from '../../shared/errors.ts';
@@ -34,7 +34,10 @@ import { ServerCore } from './server-core.ts';
 import { replicationMetrics } from './server-metrics.ts';
 import { consulSection, raftSection } from './stats.ts';
 
-/** How long the log of a server without a data directory gets: it is all in memory, and there is no disk to spare. */
+/**
+ * The snapshot threshold without a data directory. It is low because the log is only in memory and snapshots
+ * cost no disk I/O.
+ */
 const MEMORY_LOG_BYTES = 2 * 1024 * 1024;
 
 /** Makes a server; nothing is opened before `start`. */
@@ -133,7 +136,10 @@ class RunningServer implements Server {
     await running.listener.stop();
   }
 
-  /** So that nobody has to miss this leader first, and no write is left half done. Takes an election time at most. */
+  /**
+   * Transfers leadership before stopping, to avoid a failover delay and interrupted writes. Takes at most one
+   * election timeout.
+   */
   async #handOver(): Promise<void> {
     const raft = this.#running?.core.raft;
     if (raft === undefined || raft.status().role !== 'leader' || raft.status().peers.length < 2) return;
@@ -355,7 +361,7 @@ class RunningServer implements Server {
   }
 }
 
-/** Where gossip shows the server with this id alive, `host:port`. */
+/** The `host:port` of a live server according to gossip. */
 function liveAddress(lan: MemberView, id: string): string | undefined {
   const member = lan.members().find(({ status, tags }) => status === 'alive' && tags.id === id);
   return member === undefined ? undefined : serverMember(member)?.address;

@@ -27,11 +27,11 @@ export const COMMANDS: ReadonlyMap<string, AnyLogCommand> = new Map<string, AnyL
 );
 
 /**
- * A command that fails was undone, on every server alike: its caller gets an error, and nobody stops over what is in
- * the log for good.
+ * A failing command is rolled back identically on every server, and its caller gets an error. It must not
+ * stop the servers, since it stays in the log permanently.
  *
  * @returns the command's result, or `Refused`
- * @throws Error for a command of an unknown type: a newer server wrote it, and going on without it would corrupt
+ * @throws Error for an unknown command type: a newer server wrote it, and skipping it would corrupt the state
  */
 export function* applyCommand(store: Store, command: Command, index: number, log?: Logger): Steps<unknown> {
   const apply = function* (): Steps<unknown> {
@@ -71,7 +71,7 @@ export function createStateMachine(store: Store, measure?: StateMachineMeasure):
   };
 }
 
-/** What the steps make, or they themselves when that takes more than one. */
+/** Runs the first step. Returns the result if that was the last, and otherwise the remaining steps. */
 function begun(steps: Steps<unknown>): unknown {
   const first = steps.next();
   return first.done === true ? first.value : steps;

@@ -1,4 +1,4 @@
-/** Decides who carries out a write, and retries only what certainly was not applied. */
+/** Routes writes to the leader and proposes them. Retries a write only if it cannot be applied twice. */
 
 import type { Env } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
@@ -35,11 +35,11 @@ export interface WritePathOptions {
   readonly env: Env;
   readonly holdMs: number;
   readonly metrics: ServerMetrics;
-  /** As of reads. */
+  /** Selects the datacenter for ACL endpoints. Undefined if all are handled locally. */
   readonly home: AclHome | undefined;
-  /** undefined while access control is off. */
+  /** Undefined if ACLs are disabled. */
   readonly guard: Guard | undefined;
-  /** Told, on the leader only, what has just been applied here. */
+  /** Called on the leader after each applied write. */
   readonly onApplied: (name: string, args: unknown, result: unknown) => void;
 }
 
@@ -53,7 +53,7 @@ export class WritePath {
     this.#o = options;
   }
 
-  /** @throws ConsulError by rejection */
+  /** @throws ConsulError */
   async apply(given: RpcRequest): Promise<unknown> {
     const { handlers, home, operations, routing } = this.#o;
     const call = routing.atHome(given, home);
@@ -77,10 +77,11 @@ export class WritePath {
   }
 
   /**
-   * Logs a command with the time and with who asked for it.
+   * Proposes a command, stamped with the time and the caller.
    *
-   * @param by accessor of a token, '': the leader itself
-   * @returns what `apply` returned @throws ConsulError by rejection
+   * @param by the token's accessor ID, or '' for the leader itself
+   * @returns the result of `apply`
+   * @throws ConsulError
    */
   async propose(command: Command, by = ''): Promise<unknown> {
     const kind = COMMANDS.get(command.type);
@@ -97,9 +98,10 @@ export class WritePath {
   }
 
   /**
-   * Carries out a write here. @throws ConsulError `not-leader` when this server does not lead
+   * Executes a write locally.
    *
-   * @param token undefined: this server itself writes
+   * @param token undefined for the server's own writes
+   * @throws ConsulError `not-leader`
    */
   asLeader(write: LeaderWrite): Promise<unknown> {
     const { guard, handlers } = this.#o;
@@ -110,7 +112,7 @@ export class WritePath {
   async #commit({ args, name, requestId, token }: LeaderWrite): Promise<unknown> {
     const { context, env, guard, leadership, metrics, store } = this.#o;
     const startMs = env.clock.monotonicMs();
-    // A new leader first applies what its predecessors committed: validation looks at the state.
+    // Validation reads the state, so a new leader must first apply all committed entries.
     if (!leadership.isReady) await this.#untilReady();
     if (!leadership.isReady) throw notLeader();
     const isUnjudged = guard === undefined || token === undefined || isOpen(name);
@@ -124,7 +126,7 @@ export class WritePath {
     const handler = this.#o.handlers.get(name);
     if (handler === undefined) throw unknownEndpoint(name);
     const id = requestId === undefined ? undefined : requestIdOf(requestId);
-    // Before validation, which would look at a state that the write itself has changed.
+    // Check for a retry before validating, since the original write may have changed the state.
     const known = id === undefined ? undefined : recalled(store, id);
     const shown = (result: unknown) => (caller === undefined ? result : seenResult(name, result, caller));
     if (known !== undefined) return shown(resultOf(known.applied));
@@ -148,7 +150,7 @@ export class WritePath {
 
   async #untilReady(): Promise<void> {
     const { env, leadership } = this.#o;
-    // Half the hold time, so that a caller elsewhere has time left to try again.
+    // Wait for half the hold timeout, so that a remote caller has time to retry.
     const endMs = env.clock.monotonicMs() + this.#o.holdMs / 2;
     while (leadership.isLeader && !leadership.isReady) {
       const leftMs = endMs - env.clock.monotonicMs();
