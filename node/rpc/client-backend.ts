@@ -31,9 +31,9 @@ const REBALANCE_MIN_MS = 120_000;
 const REBALANCE_SPREAD_MS = 60_000;
 
 const calls = (name: string, help: string) => defineMetric('counter', name, 'calls', help);
-const CALLS = calls('client.rpc', 'Calls of this client agent to servers.');
-const FAILED = calls('client.rpc.failed', 'Calls of this client agent to servers that failed.');
-const EXCEEDED = calls('client.rpc.exceeded', 'Calls that `limits.rpc_rate` refused.');
+const CALLS = calls('client.rpc', 'RPCs from this client agent to servers.');
+const FAILED = calls('client.rpc.failed', 'Failed RPCs from this client agent to servers.');
+const EXCEEDED = calls('client.rpc.exceeded', 'RPCs rejected by `limits.rpc_rate`.');
 
 export function createClientBackend(options: ClientBackendOptions): ClientBackend {
   return new RemoteBackend(options);
@@ -241,5 +241,5 @@ function repeatsAs({ kind, requestId }: RpcRequest): 'read' | 'write' {
 }
 
 function unexpected(): ConsulError {
-  return new ConsulError('internal', 500, 'unexpected answer from server');
+  return new ConsulError('internal', 500, 'unexpected response from server');
 }

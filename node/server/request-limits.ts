@@ -23,7 +23,7 @@ const EXCEEDED = defineMetric(
   'counter',
   'rpc.rate_limit.exceeded',
   'calls',
-  'Calls beyond `limits.request_limits`, refused or not.',
+  'RPCs that exceeded `limits.request_limits`, whether rejected or not.',
 );
 
 /** @returns a function that counts a call, and throws a `ConsulError` if an enforced limit is exceeded */

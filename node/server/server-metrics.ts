@@ -44,27 +44,27 @@ export interface ServerMetrics {
 }
 
 const commandTime = (name: string, what: string) =>
-  defineMetric('sample', `fsm.${name}`, 'ms', `Time that the state took to ${what}.`);
-const SESSION_TIME = commandTime('session', 'make or end a session');
+  defineMetric('sample', `fsm.${name}`, 'ms', `State machine time to ${what}.`);
+const SESSION_TIME = commandTime('session', 'create or destroy a session');
 const QUERY_TIME = commandTime('prepared-query', 'change a prepared query');
 
 const COMMANDS: Readonly<Record<string, MetricDefinition<'sample'>>> = {
   kv: commandTime('kvs', 'change a key'),
-  register: commandTime('register', 'take in a node, service or check'),
-  deregister: commandTime('deregister', 'take out a node, service or check'),
+  register: commandTime('register', 'register a node, service or check'),
+  deregister: commandTime('deregister', 'deregister a node, service or check'),
   'session-create': SESSION_TIME,
   'session-destroy': SESSION_TIME,
   txn: commandTime('txn', 'run a transaction'),
   'query-set': QUERY_TIME,
   'query-delete': QUERY_TIME,
-  'tombstone-reap': commandTime('tombstone', 'forget deleted keys'),
-  'coordinate-update': commandTime('coordinate.batch-update', 'take in network coordinates'),
+  'tombstone-reap': commandTime('tombstone', 'reap tombstones'),
+  'coordinate-update': commandTime('coordinate.batch-update', 'update network coordinates'),
   'autopilot-set': commandTime('autopilot', "change autopilot's settings"),
 };
 
 const writeTime = (name: string, what: string) =>
-  defineMetric('sample', name, 'ms', `Time that ${what} took on the leader, from the call to the answer.`);
-const SESSION_WRITE = writeTime('session.apply', 'making or ending a session');
+  defineMetric('sample', name, 'ms', `Time that ${what} took on the leader, from request to response.`);
+const SESSION_WRITE = writeTime('session.apply', 'creating or destroying a session');
 
 const WRITES: Readonly<Record<string, MetricDefinition<'sample'>>> = {
   [catalogRegister.name]: writeTime('catalog.register', 'a registration'),
@@ -80,7 +80,7 @@ const RAFT_APPLY = defineMetric(
   'counter',
   'raft.apply',
   'commands',
-  'Writes that this leader put into the log.',
+  'Writes that this leader proposed to the Raft log.',
 );
 const COMMIT_TIME = defineMetric(
   'sample',
@@ -92,27 +92,27 @@ const FSM_APPLY = defineMetric(
   'sample',
   'raft.fsm.apply',
   'ms',
-  'Time that the state took for a command of any kind.',
+  'State machine time to apply a command of any type.',
 );
 const BARRIER = defineMetric(
   'counter',
   'raft.barrier',
   'barriers',
-  'Waits until everything committed was applied.',
+  'Read barriers, which wait until all committed entries are applied.',
 );
-const REQUEST = defineMetric('counter', 'rpc.request', 'calls', 'Calls of other agents to this server.');
+const REQUEST = defineMetric('counter', 'rpc.request', 'calls', 'RPCs received from other agents.');
 const REQUEST_ERROR = defineMetric(
   'counter',
   'rpc.request_error',
   'calls',
-  'Calls of other agents that ended with an error.',
+  'RPCs from other agents that returned an error.',
 );
-const QUERY = defineMetric('counter', 'rpc.query', 'reads', 'Reads among the calls of other agents.');
+const QUERY = defineMetric('counter', 'rpc.query', 'reads', 'Read RPCs received from other agents.');
 const CONSISTENT_READ = defineMetric(
   'sample',
   'rpc.consistentRead',
   'ms',
-  'Time that a leader took to make sure that it still leads, for a consistent read.',
+  'Time to confirm leadership for a consistent read.',
 );
 const becoming = (role: string) =>
   defineMetric('counter', `raft.state.${role}`, 'changes', `How often this server became a ${role}.`);
@@ -156,13 +156,13 @@ const APPEND_TIME = defineMetric(
   'sample',
   'raft.replication.appendEntries.rpc.<peer>',
   'ms',
-  'Time that a server took to store what this leader sent.',
+  'Round-trip time of an append to a follower, including its disk write.',
 );
 const HEARTBEAT_TIME = defineMetric(
   'sample',
   'raft.replication.heartbeat.<peer>',
   'ms',
-  'Time that a server took to answer a heartbeat of this leader.',
+  'Round-trip time of a heartbeat to a follower.',
 );
 
 /** Consul's name for it, although there is no BoltDB here. */
@@ -206,28 +206,28 @@ export interface ServerGaugeSources {
 }
 
 const gauge = (name: string, unit: string, help: string) => defineMetric('gauge', name, unit, help);
-const APPLIED_INDEX = gauge('raft.applied_index', 'index', 'The last log entry that the state has taken in.');
+const APPLIED_INDEX = gauge('raft.applied_index', 'index', 'Index of the last applied log entry.');
 const LAST_INDEX = gauge('raft.last_index', 'index', 'The last entry of the log.');
 const WAITING = gauge('rpc.queries_blocking', 'reads', 'Blocking queries that wait for a change.');
 const TIMED_SESSIONS = gauge(
   'session_ttl.active',
   'sessions',
-  'Sessions with a TTL. Only the leader has it.',
+  'Sessions with a TTL. Reported only by the leader.',
 );
 const HEALTHY = gauge(
   'autopilot.healthy',
   '0 or 1',
-  'Whether all servers are healthy. Only the leader has it.',
+  'Whether all servers are healthy. Reported only by the leader.',
 );
 const TOLERANCE = gauge(
   'autopilot.failure_tolerance',
   'servers',
-  'How many servers may still fail without loss of the quorum. Only the leader has it.',
+  'Number of servers that can fail without losing quorum. Reported only by the leader.',
 );
 const NODES = gauge('state.nodes', 'nodes', 'Nodes in the catalog.');
 const INSTANCES = gauge('state.service_instances', 'instances', 'Instances of services in the catalog.');
-const SERVERS = gauge('members.servers', 'agents', 'Living servers in the LAN pool.');
-const CLIENTS = gauge('members.clients', 'agents', 'Other living agents in the LAN pool.');
+const SERVERS = gauge('members.servers', 'agents', 'Live servers in the LAN pool.');
+const CLIENTS = gauge('members.clients', 'agents', 'Live client agents in the LAN pool.');
 
 /** Updates the gauges before every report. */
 export function collectServerGauges(registry: Metrics, sources: ServerGaugeSources): void {

@@ -306,7 +306,7 @@ class RunningServer implements Server {
     const request = requestOf('read', statusPeers.name, {}, options);
     const reply = await this.#pool.call(address, { ...request, isForwarded: true });
     const value = reply.kind === 'read' ? reply.reply.value : undefined;
-    if (!Array.isArray(value)) throw new ConsulError('internal', 500, 'unexpected answer from peer');
+    if (!Array.isArray(value)) throw new ConsulError('internal', 500, 'unexpected response from peer');
     return value.map(String);
   }
 

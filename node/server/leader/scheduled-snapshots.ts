@@ -9,17 +9,12 @@ import { defineMetric } from '../../../shared/metrics.ts';
 import type { SnapshotStore } from '../snapshot/snapshot-store.ts';
 import type { LeaderParts } from './parts.ts';
 
-const SAVED = defineMetric(
-  'sample',
-  'snapshot_agent.save',
-  'ms',
-  'Time that the leader took to save a snapshot by itself.',
-);
+const SAVED = defineMetric('sample', 'snapshot_agent.save', 'ms', 'Time to save a scheduled snapshot.');
 const FAILED = defineMetric(
   'counter',
   'snapshot_agent.failure',
   'attempts',
-  'Snapshots that could not be saved; each is tried again.',
+  'Failed attempts to save a scheduled snapshot. Each is retried.',
 );
 const FIRST_RETRY_MS = 10_000;
 const MOST_RETRY_MS = 3_600_000;

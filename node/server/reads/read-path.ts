@@ -207,7 +207,7 @@ export class ReadPath {
   async #forward(address: string, call: ReadCall, isForwarded: boolean): Promise<ReadRpcReply> {
     const { signal, ...request } = call;
     const reply = await this.#o.routing.forward(address, request, isForwarded, signal);
-    if (reply.kind !== call.kind) throw new ConsulError('internal', 500, 'unexpected answer from peer');
+    if (reply.kind !== call.kind) throw new ConsulError('internal', 500, 'unexpected response from peer');
     return reply;
   }
 

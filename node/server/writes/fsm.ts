@@ -47,7 +47,7 @@ export function* applyCommand(store: Store, command: Command, index: number, log
       if (thrown instanceof Undone) return thrown.result;
       if (thrown instanceof Refusal) return { refused: thrown.message } satisfies Refused;
       const error = thrown instanceof Error ? thrown.message : String(thrown);
-      log?.error('a command of the log failed and was undone', { type: command.type, index, error });
+      log?.error('a log command failed and was rolled back', { type: command.type, index, error });
       return { refused: `internal error: ${error}` } satisfies Refused;
     }
   };

@@ -161,7 +161,7 @@ export class WritePath {
 
   async #forward(address: string, call: RpcRequest, isForwarded: boolean): Promise<unknown> {
     const reply = await this.#o.routing.forward(address, call, isForwarded);
-    if (reply.kind !== 'write') throw new ConsulError('internal', 500, 'unexpected answer from peer');
+    if (reply.kind !== 'write') throw new ConsulError('internal', 500, 'unexpected response from peer');
     return reply.result;
   }
 }
