@@ -1,4 +1,4 @@
-/** The files of the web UI and how they are served, the same at an agent and at a gateway. */
+/** The web UI's files and response headers, shared by agents and gateways. */
 
 export interface UiFile {
   readonly body: Uint8Array;
@@ -10,7 +10,7 @@ export interface UiFile {
 /** A file of the bundle by its name, such as `index.html`; undefined when there is none. */
 export type UiFiles = (name: string) => UiFile | undefined;
 
-/** Everything that a build puts into the bundle's folder. */
+/** The files of a built bundle and their content types. */
 export const UI_FILE_TYPES: Readonly<Record<string, string>> = {
   'index.html': 'text/html; charset=utf-8',
   'app.js': 'text/javascript; charset=utf-8',
@@ -19,7 +19,9 @@ export const UI_FILE_TYPES: Readonly<Record<string, string>> = {
   'robots.txt': 'text/plain; charset=utf-8',
 };
 
-/** Names and values in turn: nothing but the bundle's own files may run or be asked, and nobody may frame it. */
+/**
+ * Response headers as alternating names and values. They allow only same-origin resources and forbid framing.
+ */
 export const UI_HEADERS: readonly string[] = [
   'Content-Security-Policy',
   "default-src 'self'; base-uri 'self'; form-action 'self'; frame-ancestors 'none'; object-src 'none'",
@@ -27,17 +29,17 @@ export const UI_HEADERS: readonly string[] = [
   'nosniff',
   'Referrer-Policy',
   'no-referrer',
-  // Always asked for again, answered 304 while unchanged: an upgrade shows at once.
+  // Browsers revalidate on every load, so an upgrade is visible immediately.
   'Cache-Control',
   'no-cache',
 ];
 
 /**
- * The bundle as read from its folder, its pages told where they are served.
+ * Loads the bundle and sets the base path in `index.html`.
  *
- * @param read a file's bytes by its name; undefined when there is no such file
- * @param root path below which it is served, with slashes around it
- * @returns undefined unless the bundle is complete
+ * @param read returns a file's bytes, or undefined if it does not exist
+ * @param root the base path, with leading and trailing slashes
+ * @returns undefined if the bundle is incomplete
  */
 export function assembleUi(
   read: (name: string) => Uint8Array | undefined,
@@ -53,7 +55,7 @@ export function assembleUi(
   return (name) => files.get(name);
 }
 
-/** A page in place of a bundle that was never built. */
+/** A placeholder page for when the bundle has not been built. */
 export function missingUi(): UiFiles {
   const body = new TextEncoder().encode(
     '<!doctype html><html lang="en"><meta charset="utf-8"><title>Proconsul</title><h1>The web UI is not built</h1>' +
@@ -63,7 +65,7 @@ export function missingUi(): UiFiles {
   return (name) => (name === 'index.html' ? page : undefined);
 }
 
-/** Whether a caller who sent this `If-None-Match` already has what carries the tag (RFC 9110 §13.1.2). */
+/** Whether an `If-None-Match` header matches the ETag (RFC 9110 §13.1.2). */
 export function isUnchanged(ifNoneMatch: string | undefined, etag: string): boolean {
   if (ifNoneMatch === undefined) return false;
   return ifNoneMatch.split(',').some((tag) => tag.trim().replace(/^W\//, '') === etag || tag.trim() === '*');
@@ -90,7 +92,7 @@ function atRoot(page: Uint8Array, root: string): Uint8Array {
   return new TextEncoder().encode(html);
 }
 
-/** FNV-1a over 64 bits and the length: tells builds apart, guards nothing. */
+/** The length and a 64-bit FNV-1a hash. It distinguishes builds but is not cryptographic. */
 function etagOf(bytes: Uint8Array): string {
   let hash = 0xcbf29ce484222325n;
   for (const byte of bytes) hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100000001b3n);

@@ -1,4 +1,4 @@
-/** Gateways of a simulated cluster: the real layers over the simulated transport, and how a client calls through them. */
+/** Real gateways on the simulated transport, and the clients' access to gateways and agents. */
 
 import type { Hono } from 'hono';
 import { lazyRequest, lazyResponse, partsOf } from '../../../gateway/adapters/node/lazy-messages.ts';
@@ -34,24 +34,24 @@ export interface HttpAnswer {
   readonly text: string;
 }
 
-/** Nobody took the request: it certainly had no effect. */
+/** The request was not sent, so it had no effect. */
 export class NotSent extends Error {
   override readonly name = 'NotSent';
 }
 
-/** How a client reaches the cluster. Rejects, or never answers, when it is not known what became of the request. */
+/** A client's route to the cluster. If the outcome is unknown, `call` rejects or never settles. */
 export interface Access {
   readonly name: string;
   call(request: HttpRequestText): Promise<HttpAnswer>;
 }
 
-/** Its clients are on the same machine: only the way from the gateway to the agents can fail. */
+/** Clients run on the gateway's machine, so only the links to the agents can fail. */
 export class Gateway implements Access {
   readonly host: Host;
   readonly #around: Surroundings;
   readonly #agents: readonly Host[];
   #app: Hono | undefined;
-  /** How those who wait for an answer learn that there will be none. */
+  /** The reject functions of pending requests. */
   readonly #waiting = new Set<(error: Error) => void>();
 
   constructor(host: Host, around: Surroundings, agents: readonly Host[]) {
@@ -110,7 +110,7 @@ export class Gateway implements Access {
           toResponse: lazyResponse,
         };
         Promise.resolve(app.fetch(lazyRequest(exchange, body), { [EXCHANGE]: exchange })).then((response) => {
-          // Nobody hears of an answer that a former life of the process gave.
+          // Discard responses from a process that has since exited.
           if (this.#waiting.delete(reject)) host.run(life, () => resolve(textOf(whole(partsOf(response)))));
         }, reject);
       });
@@ -119,9 +119,9 @@ export class Gateway implements Access {
 }
 
 /**
- * A client that talks to one agent, without anybody's retries but the agent's own.
+ * Calls one agent directly, without gateway retries.
  *
- * @param agentNow which one; another only when that one is gone for good
+ * @param agentNow returns the agent, which changes only if the previous one is permanently gone
  */
 export function directAccess(host: Host, agentNow: () => Host, { http }: Surroundings): Access {
   const transport = http.transportOf(host);
