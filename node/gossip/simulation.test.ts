@@ -4,9 +4,10 @@
  * @module-tag long
  */
 
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { Env } from '../../shared/env.ts';
 import { SeededRandom, SimulatedClock } from '../../shared/simulated-env.ts';
+import { Swim } from './swim/swim.ts';
 import { type TestPool, testConfig, testPool } from './testing/pool-fixture.ts';
 import { SimulatedNetwork } from './testing/simulated-network.ts';
 import type { GossipConfig } from './types.ts';
@@ -155,14 +156,19 @@ describe('a pool of 30 members', { timeout: TIMEOUT_MS }, () => {
 
 describe('single members', { timeout: TIMEOUT_MS }, () => {
   it('a restart under the same name and address is alive again, with a higher incarnation', async () => {
+    using steps = vi.spyOn(Swim.prototype, 'step');
+    // The first core to take a step is member 0's.
+    const incarnation = () => steps.mock.contexts[0].table().find(({ name }) => name === 'n2').incarnation;
     const world = new World(5);
     await world.grow(5);
     await world.until(() => world.allSee(range(0, 5), range(0, 5), 'alive'), 30);
+    const before = incarnation();
     await world.member(2).pool.shutdown();
     await world.until(() => world.allSee([0, 1, 3, 4], [2], 'failed'), 60);
     const { pool } = await world.start(2);
     await world.during(pool.join([hostOf(0)], true));
     await world.until(() => world.allSee(range(0, 5), range(0, 5), 'alive'), 30);
+    expect(incarnation()).toBeGreaterThan(before);
   });
 
   it('a quick restart is not even noticed as a failure', async () => {

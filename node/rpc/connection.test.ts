@@ -4,6 +4,7 @@ import { realEnv } from '../../shared/env.ts';
 import { ConsulError, refused } from '../../shared/errors.ts';
 import { createLogger, type LogRecord, silentLogger } from '../../shared/log.ts';
 import { SeededRandom, simulatedEnv } from '../../shared/simulated-env.ts';
+import { eventually } from '../../shared/testing/eventually.ts';
 import { Connection } from '../../shared/wire/connection.ts';
 import { FrameWriter, KIND } from '../../shared/wire/frames.ts';
 import { ConnectionPool } from './connection-pool.ts';
@@ -354,17 +355,27 @@ describe('the listener', () => {
   });
 
   test('closes a connection that sends no handshake', async () => {
-    const { closed } = await rawConnection(await listen(echo, { handshakeTimeoutMs: 20 }));
-    await closed;
+    const env = simulatedEnv(1);
+    const listener = await listen(echo, { env, handshakeTimeoutMs: 20 });
+    const { socket } = await rawConnection(listener);
+    // Connections are accepted in order, so the first one's timer is running once the second is served.
+    expect(await isServed(listener)).toBe(true);
+    expect(socket.closed).toBe(false);
+    env.clock.advance(20);
+    await eventually(() => socket.closed);
   });
 
   test('enforces the per-client connection limit', async () => {
     const listener = await listen(echo, { maxConnectionsPerClient: 2 });
-    await rawConnection(listener);
-    await rawConnection(listener);
-    const third = await rawConnection(listener);
-    await third.closed;
+    for (const expected of [true, true, false]) expect(await isServed(listener)).toBe(expected);
   });
+
+  async function isServed(listener: RpcListener): Promise<boolean> {
+    const { received, socket } = await rawConnection(listener);
+    socket.write(HELLO);
+    await eventually(() => socket.closed || received.length > 0);
+    return received.length > 0;
+  }
 });
 
 test('reports an invalid address', async () => {
