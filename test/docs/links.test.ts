@@ -1,0 +1,44 @@
+/** Relative links, anchors and source paths in the documentation resolve. */
+
+import { existsSync, globSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { expect, test } from 'vitest';
+
+const ROOT = join(import.meta.dirname, '../..');
+const PAGES = globSync(['*.md', 'docs/**/*.md'], { cwd: ROOT });
+
+const proseOf = (page) => readFileSync(join(ROOT, page), 'utf8').replace(/^ *```.*?^ *```/gms, '');
+const captures = (text, pattern) => [...text.matchAll(pattern)].map((match) => match[1]);
+
+test.each(PAGES)('%s has no broken links or source paths', (page) => {
+  const text = proseOf(page);
+  const links = captures(text.replace(/`[^`\n]*`/g, ''), /(?:\]\(|(?:href|src)=")(?![a-z]+:)([^)" ]+)/g);
+  const paths = captures(text, /`((?:gateway|node|shared|test|bench|launch)\/[\w./-]+\.tsx?)`/g);
+  expect([
+    ...links.filter((link) => !resolves(page, link)),
+    ...paths.filter((path) => !existsSync(join(ROOT, path))),
+  ]).toEqual([]);
+});
+
+test('the README links to every page', () => {
+  expect(
+    PAGES.filter((page) => dirname(page) === 'docs' && !proseOf('README.md').includes(`(${page}`)),
+  ).toEqual([]);
+});
+
+function resolves(page, link) {
+  const [path, anchor] = link.split('#');
+  const target = path === '' ? page : join(dirname(page), path);
+  if (!existsSync(join(ROOT, target))) return false;
+  const slug = (heading) =>
+    heading
+      .toLowerCase()
+      .replace(/[^\w\- ]/g, '')
+      .replaceAll(' ', '-');
+  return (
+    anchor === undefined ||
+    captures(proseOf(target), /^#+ (.*)$/gm)
+      .map(slug)
+      .includes(anchor)
+  );
+}
