@@ -16,7 +16,6 @@ import type { EventLog } from './events/event-log.ts';
 import { fireUserEvent } from './events/fire-event.ts';
 import { hostFacts } from './host/host-facts.ts';
 import { keyringOperation } from './keyring.ts';
-import { OWN_NODE_META } from './local/local-agent.ts';
 import type { LocalAgent } from './local/types.ts';
 import type { MonitorSink } from './logging/monitor-sink.ts';
 import type { Pools } from './pools.ts';
@@ -67,7 +66,7 @@ export function createAgentApi(parts: AgentApiParts): AgentApi {
       Coord: config.disableCoordinates ? null : pools.lan.coordinate(),
       Member: toApiMember(pools.lan.localMember()),
       Stats: stats(),
-      Meta: { ...OWN_NODE_META, ...config.nodeMeta },
+      Meta: { ...local.nodeMeta() },
     }),
     members(wan) {
       if (!wan) return pools.lan.members().map(toApiMember);

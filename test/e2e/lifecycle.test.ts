@@ -65,6 +65,10 @@ describe('one server with a config directory', () => {
       return list?.[0]?.ServicePort === 8080;
     }, 'the new port');
 
+    writeFileSync(join(configDir, 'meta.json'), '{"node_meta": {"rack": "r2"}}');
+    await cli(server, 'reload');
+    expect(await fetchJson(`${server.url}/v1/agent/self`)).toMatchObject({ Meta: { rack: 'r2' } });
+
     writeFileSync(join(configDir, 'web.json'), '{"service": {"name": "web", ');
     expect(await cli(server, 'reload')).toMatchObject({
       code: 1,

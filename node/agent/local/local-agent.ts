@@ -282,6 +282,10 @@ class LocalServices implements LocalAgent {
     this.#registry.setDiscardOutput(discard);
   }
 
+  nodeMeta(): Readonly<Record<string, string>> {
+    return this.#node.nodeMeta;
+  }
+
   setNodeMeta(nodeMeta: Readonly<Record<string, string>>): void {
     this.#node = nodeEntry(this.#options, nodeMeta);
     this.#sync.nodeChanged();

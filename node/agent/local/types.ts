@@ -112,6 +112,8 @@ export interface LocalAgent {
   setDiscardCheckOutput(discard: boolean): void;
   /** New node metadata after a reload; pushed with the next sync. */
   setNodeMeta(nodeMeta: Readonly<Record<string, string>>): void;
+  /** The current node metadata, including the built-in keys. */
+  nodeMeta(): Readonly<Record<string, string>>;
 
   /** Nested; a full sync follows the last resume. */
   pauseSync(): void;
