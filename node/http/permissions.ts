@@ -158,6 +158,8 @@ export const HTTP_PERMISSIONS = {
   internalUiServices: 'servers',
   internalUiGatewayServices: 'servers',
   internalUiLocks: 'servers',
+  internalFloatingService: 'servers',
+  internalFloatingCheck: 'servers',
   internalServiceHolders: 'servers',
   internalCheckHolders: 'servers',
   internalMux: 'anybody',

@@ -96,7 +96,7 @@ export function serveValue<Args, Result>(
   endpoint: ReadEndpoint<Args, Result>,
   args: Args,
   style: ServeStyle,
-  render: (value: Result, headers: readonly string[], meta: ReadMeta) => Reply,
+  render: (value: Result, headers: readonly string[], meta: ReadMeta) => Reply | Promise<Reply>,
 ): Promise<Reply> {
   const parsed = readOptions(request, style);
   const { backend } = request.context.dependencies;

@@ -18,6 +18,7 @@ import { PLAIN_READ, type ServeStyle, serveRead, serveValue } from '../read.ts';
 import { jsonReply, NOT_FOUND, type Reply, rawJsonReply, textReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import type { Handlers } from '../router.ts';
+import { floatingPlacement } from './floating-placement.ts';
 import { requiredPart, withoutNamespaces, write } from './parts.ts';
 
 /** The UI falls back to stale data while there is no leader. */
@@ -46,6 +47,8 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
     const { headers, items } = await visible(request, 'internalPool', pool);
     return jsonReply(items, request.isPretty, headers);
   },
+  internalFloatingService: (request) => floatingPlacement(request, 'service'),
+  internalFloatingCheck: (request) => floatingPlacement(request, 'check'),
   internalServiceHolders: (request) => holders(request, 'service'),
   internalCheckHolders: (request) => holders(request, 'check'),
   // A valid upgrade request is handled before routing.

@@ -2,7 +2,7 @@
 
 import { UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../wire/http.ts';
 import { Holders } from '../floating.ts';
-import { anything, bool, listOf, mapOf, struct, text } from '../shape.ts';
+import { anything, bool, int, listOf, mapOf, struct, text } from '../shape.ts';
 import { Lock, NodeInfo, ServiceSummary } from '../ui.ts';
 import { ACL_OPERATIONS } from './acl-operations.ts';
 import { AGENT_OPERATIONS } from './agent-operations.ts';
@@ -10,6 +10,8 @@ import { MESH_OPERATIONS } from './mesh-operations.ts';
 import { get, MISSING, put, READ } from './operation.ts';
 import { OPERATOR_OPERATIONS } from './operator-operations.ts';
 import { SERVER_OPERATIONS } from './server-operations.ts';
+
+const PLACEMENT = struct('', { ID: text(), Node: text(), Generation: int() });
 
 export const INTERNAL_OPERATIONS = {
   internalNodeInfos: get(
@@ -57,6 +59,20 @@ export const INTERNAL_OPERATIONS = {
         isSelf: bool('The agent that sent this response.'),
       }),
     ),
+  ),
+  internalFloatingService: get(
+    '/v1/internal/proconsul/floating/service/{serviceId}',
+    'Returns the placement of a floating service.',
+    PLACEMENT,
+    READ,
+    { otherwise: MISSING },
+  ),
+  internalFloatingCheck: get(
+    '/v1/internal/proconsul/floating/check/{check}',
+    'Returns the placement of the floating service that has a check.',
+    PLACEMENT,
+    READ,
+    { otherwise: MISSING },
   ),
   internalServiceHolders: get(
     '/v1/internal/proconsul/holders/service/{serviceId}',
