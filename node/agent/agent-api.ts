@@ -1,4 +1,4 @@
-/** The agent as its HTTP routes see it: local services, membership, and what it knows about itself. */
+/** Implements the `AgentApi` of the HTTP routes: local services, membership and agent status. */
 
 import type { Env } from '../../shared/env.ts';
 import { ConsulError, messageOf, refused } from '../../shared/errors.ts';
@@ -129,13 +129,13 @@ export function createAgentApi(parts: AgentApiParts): AgentApi {
   };
 }
 
-/** RPC address of the leader; '' while there is none or no server can say. */
+/** The leader's RPC address, or '' if there is no leader or no reachable server. */
 async function leaderAddress(core: Core): Promise<string> {
   try {
     const options = { datacenter: '', token: '', consistency: 'stale' } as const;
     return (await core.backend.read(statusLeader, {}, options)).value;
   } catch (error) {
-    // Without a server in reach nobody is known to lead; the member list is still worth having.
+    // The member list is still useful when no server is reachable.
     if (error instanceof ConsulError) return '';
     throw error;
   }
@@ -167,7 +167,7 @@ async function forceLeave(pools: Pools, node: string, prune: boolean, isWan: boo
   for (const pool of known) await asRefusal(async () => pool?.forceLeave(node, prune));
 }
 
-/** Failures of gossip and configuration are plain errors; clients see their text with status 500. */
+/** Converts plain gossip and configuration errors to status 500 with the same message. */
 async function asRefusal<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work();

@@ -1,4 +1,4 @@
-/** The agent's own services and checks as one: registered, run, persisted and kept in the catalog. */
+/** Manages the agent's services and checks: registration, execution, persistence and catalog sync. */
 
 import { NS_PER_MS } from '../../../shared/durations.ts';
 import type { Timer } from '../../../shared/env.ts';
@@ -36,10 +36,10 @@ import type {
   RegisterServiceOptions,
 } from './types.ts';
 
-/** What every agent says of its node. */
+/** Node metadata that every agent sets. */
 export const OWN_NODE_META = { 'consul-network-segment': '', 'consul-version': CONSUL_API_VERSION };
 
-/** Until a development agent sends its first network coordinate; others begin as they go on. */
+/** Delay before the first coordinate update in dev mode. Other agents wait the regular interval. */
 const DEV_COORDINATE_DELAY_MS = 100;
 
 export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
@@ -47,8 +47,9 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
 }
 
 /**
- * Invariant: a mutation is validated, applied to memory and handed to runner and anti-entropy within one turn, so no
- * other sees half of it; what takes time (disk, catalog) follows, and the caller waits for both.
+ * Invariant: a mutation is validated, applied in memory and passed to the check runner and anti-entropy in
+ * one event loop turn, so it is never partially visible. The disk write and the catalog sync follow, and the
+ * caller awaits both.
  */
 class LocalServices implements LocalAgent {
   readonly #options: LocalAgentOptions;
@@ -141,7 +142,7 @@ class LocalServices implements LocalAgent {
       (carriage !== undefined || registry.state.service(mainId) === undefined)
     )
       return this.#carrier.register(floatingParts(prepared), options.replaceExistingChecks, caller);
-    // Who registers it directly wants it to be this agent's.
+    // A direct registration converts a floating service to a local one.
     if (carriage !== undefined) await this.#carrier.release(carriage.id, caller.token);
     const isNew = registry.state.service(mainId) === undefined;
     const unwanted = new Set(options.replaceExistingChecks ? registry.state.checkIdsOf(mainId) : []);
@@ -357,7 +358,7 @@ class LocalServices implements LocalAgent {
     await pushed;
   }
 
-  /** @throws ConsulError 500 when something could not be written, after `undo` */
+  /** @throws ConsulError 500 if a write failed, after calling `undo` */
   async #saved(saves: readonly Promise<void>[], undo: () => void = () => {}): Promise<void> {
     const failed = (await Promise.allSettled(saves)).find((save) => save.status === 'rejected');
     if (failed === undefined) return;
@@ -393,7 +394,7 @@ class LocalServices implements LocalAgent {
     }
   }
 
-  /** What was moved away meanwhile may be well where it is now. */
+  /** Passes the generation, because a service that has since moved may be healthy on its new agent. */
   async #reapService(serviceId: string): Promise<void> {
     const record = this.#registry.state.service(serviceId);
     if (record?.floating === undefined) return this.#removeService(serviceId);

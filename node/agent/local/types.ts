@@ -1,4 +1,4 @@
-/** What the agent's own services and checks need from outside, and what they offer to the rest of the agent. */
+/** The options and interface of the local service and check manager. */
 
 import type { Env } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
@@ -14,7 +14,7 @@ import type { AgentCaller } from '../../http/agent-api.ts';
 import type { Backend } from '../../rpc/backend.ts';
 import type { ProbeSettings } from '../checks/kinds.ts';
 
-/** The agent's configuration, and what else its services and checks need. `nodeId` is the one in use. */
+/** The agent's configuration plus runtime dependencies. `nodeId` is the resolved ID. */
 export interface LocalAgentOptions extends Config {
   readonly backend: Backend;
   readonly env: Env;
@@ -23,17 +23,20 @@ export interface LocalAgentOptions extends Config {
   readonly clusterSize: () => number;
   /** Checks that may run at the same time; default 256. */
   readonly maxRunningChecks?: number | undefined;
-  /** What checks over TLS show and believe, the same value until it changes; without it what the system believes. */
+  /**
+   * The certificate and CAs for TLS checks; returns the same object until they change. Defaults to the system
+   * trust store.
+   */
   readonly checkTls?: ProbeSettings['tls'] | undefined;
   /** Token of the agent itself (node, reads); default ''. */
   readonly agentToken?: (() => string) | undefined;
   /** Token of items registered without one; default ''. */
   readonly defaultToken?: (() => string) | undefined;
-  /** The same for those of files; default `defaultToken`. */
+  /** Token of config file items that set none; default `defaultToken`. */
   readonly fileToken?: (() => string) | undefined;
   /** Full sync interval before scaling; default 1 m. */
   readonly fullSyncIntervalMs?: number | undefined;
-  /** undefined: coordinates are off. The callback answers null while there is none yet. */
+  /** Undefined if coordinates are disabled. Returns null until a coordinate is available. */
   readonly coordinate?: (() => Coordinate | null) | undefined;
 }
 
@@ -45,12 +48,12 @@ export interface Definitions {
 export interface RegisterServiceOptions {
   readonly source: DefinitionSource;
   readonly replaceExistingChecks: boolean;
-  /** The service belongs to the cluster and this agent is to carry it; one that is this agent's own stays its own. */
+  /** Register as a cluster-owned service placed on this agent. An existing local service stays local. */
   readonly isFloating?: boolean | undefined;
 }
 
 export interface DeregisterServiceOptions {
-  /** Also when it is a floating service that another agent carries. */
+  /** Also deregister a floating service placed on another agent. */
   readonly isFloating: boolean;
 }
 
@@ -77,10 +80,13 @@ export interface LocalAgent {
   checks(): ReadonlyMap<string, HealthCheck>;
   /** Whether this is a floating service assigned to the agent. */
   isFloating(serviceId: string): boolean;
-  /** Calls back once when this service's definition changes or goes. */
+  /** Calls back once when this service changes or is removed. */
   onServiceChange(serviceId: string, changed: () => void): () => void;
 
-  /** Resolves when on disk and pushed (floating: committed); a failed push is only logged. @throws ConsulError, nothing changed then */
+  /**
+   * Resolves once persisted and synced, or committed if floating. A failed sync is only logged.
+   * @throws ConsulError, leaving the state unchanged
+   */
   registerService(
     caller: AgentCaller,
     definition: ServiceDefinition,
@@ -97,7 +103,7 @@ export interface LocalAgent {
     options?: { readonly source: DefinitionSource },
   ): Promise<void>;
   deregisterCheck(caller: AgentCaller, checkId: string): Promise<void>;
-  /** Cuts the output to the limit itself. Resolves at once; the push follows. */
+  /** Truncates the output to the limit. Resolves immediately and syncs in the background. */
   updateTtl(caller: AgentCaller, checkId: string, status: CheckStatus, output: string): Promise<void>;
   setNodeMaintenance(caller: AgentCaller, enable: boolean, reason: string): Promise<void>;
   setServiceMaintenance(
@@ -107,7 +113,9 @@ export interface LocalAgent {
     reason: string,
   ): Promise<void>;
 
-  /** Replaces all file definitions; checks that stay keep their status. @throws ConsulError as `start` */
+  /**
+   * Replaces all config file definitions. Retained checks keep their status. @throws ConsulError see `start`
+   */
   reloadDefinitions(definitions: Definitions): Promise<void>;
   setDiscardCheckOutput(discard: boolean): void;
   /** New node metadata after a reload; pushed with the next sync. */
@@ -115,7 +123,7 @@ export interface LocalAgent {
   /** The current node metadata, including the built-in keys. */
   nodeMeta(): Readonly<Record<string, string>>;
 
-  /** Nested; a full sync follows the last resume. */
+  /** Calls nest. The last `resumeSync` starts a full sync. */
   pauseSync(): void;
   resumeSync(): void;
   /** A server joined or a leader was elected: a full sync follows within 3 s. */
