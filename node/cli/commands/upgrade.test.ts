@@ -31,9 +31,9 @@ const three = (changes: Partial<Server> = {}) => [server('s1'), server('s2'), se
 
 test.each<[string, readonly Server[], string | undefined, string[]]>([
   ['all is well', three(), 's2', []],
-  ['the leader may go too', three(), 's1', []],
+  ['the leader can be stopped too', three(), 's1', []],
   ['any one', three(), undefined, []],
-  ['the one that is down itself', three({ Healthy: false }), 's3', []],
+  ['the server to stop is already down', three({ Healthy: false }), 's3', []],
   [
     'another is down',
     three({ Healthy: false }),
@@ -50,7 +50,7 @@ test.each<[string, readonly Server[], string | undefined, string[]]>([
     ['the version of s3 is unknown: it runs 0.1.0, or the token lacks node:read'],
   ],
   [
-    'a way back',
+    'a downgrade',
     three({ version: '1.10.0' }),
     's2',
     ['s3 runs 1.10.0: this program, 1.5.0, may be unable to read its data'],
