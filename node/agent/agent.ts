@@ -145,7 +145,7 @@ export function createAgent(options: AgentOptions): Agent {
           await autoEncrypt.begin();
         }
         await core.start();
-        autoEncrypt?.watchAuthority(core.backend);
+        autoEncrypt?.watchAuthority(core.backend, () => local.serverJoined());
         await local.start({ services: config.services, checks: config.checks });
       } catch (error) {
         throw startFailure(dataDir, error);

@@ -36,7 +36,7 @@ export interface AutoEncrypt {
   /** Retries until the first certificate is issued. Rejects if stopped earlier. */
   begin(): Promise<void>;
   /** Renews early when the servers no longer trust the certificate: a restore or new servers bring another CA. */
-  watchAuthority(backend: Backend): void;
+  watchAuthority(backend: Backend, onRenewed: () => void): void;
   stop(): void;
 }
 
@@ -50,6 +50,7 @@ export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
   const log = options.log.named('auto_config');
   const ending = new AbortController();
   const first = Promise.withResolvers<void>();
+  let onIssued: () => void = first.resolve;
   /** The certificate in use; aborting `wait` renews it at once. */
   let current: { readonly certificate: X509Certificate; readonly wait: AbortController } | undefined;
 
@@ -63,7 +64,7 @@ export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
         const { key, signed } = await requestCertificate(options, log);
         tls.setAutomatic({ ...signed, own: { cert: signed.cert, key } });
         log.info('automatically upgraded to TLS');
-        first.resolve();
+        onIssued();
         failures = 0;
         current = { certificate: new X509Certificate(signed.cert), wait };
         const leftMs = current.certificate.validToDate.getTime() - env.clock.nowMs();
@@ -84,7 +85,8 @@ export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
       void run().finally(() => first.reject(new Error('the agent is shutting down')));
       return first.promise;
     },
-    watchAuthority(backend) {
+    watchAuthority(backend, onRenewed) {
+      onIssued = onRenewed;
       const hasIssued = (root: string) => current?.certificate.verify(new X509Certificate(root).publicKey);
       followRoots(backend, env, ending.signal, {
         learn(roots) {
@@ -141,7 +143,7 @@ async function requestCertificate(
     isForwarded: false,
     traceparent: undefined,
   } as const;
-  const pool = new ConnectionPool(env, secureNetwork(security));
+  const pool = new ConnectionPool(env, secureNetwork(preferringGossipKey(security)));
   let failure: unknown = new Error('no auto-encrypt server addresses available for use');
   try {
     for (const address of serverAddresses(config, lan)) {
@@ -158,6 +160,12 @@ async function requestCertificate(
     pool.close();
   }
   throw failure;
+}
+
+/** Authenticates as the first request did, because the servers may no longer trust the current certificate. */
+function preferringGossipKey(security: RpcSecurity): RpcSecurity {
+  if (!security.usesGossipKey || security.gossipKeys().length === 0) return security;
+  return { ...security, manner: () => ({ ...security.manner(), own: undefined }) };
 }
 
 /**

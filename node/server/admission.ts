@@ -33,6 +33,8 @@ export interface AdmissionOptions {
  */
 export type Caller = 'server' | 'client' | 'newcomer';
 
+const NEWCOMER_CONNECTION_MS = 5000;
+
 export function createAdmission(options: AdmissionOptions): RpcListenerOptions['admit'] {
   const { calls, config, datacenters, isServer, raft, security } = options;
   const isNamed = (proof: PeerProof, names: readonly string[]) =>
@@ -40,8 +42,11 @@ export function createAdmission(options: AdmissionOptions): RpcListenerOptions['
   return (peer: Hello, connection: Connection, proof: PeerProof) => {
     const problem = security && strangeness(proof, security, config.encryptVerifyIncoming);
     if (problem !== undefined) {
-      if (peer.service === 'rpc' && mayAskForCertificate(proof, security, config)) return calls('newcomer');
-      throw new PeerRefused(problem);
+      if (peer.service !== 'rpc' || !mayAskForCertificate(proof, security, config))
+        throw new PeerRefused(problem);
+      // A client whose certificate a restore invalidated must reconnect with its next one.
+      security?.clock.setTimer(NEWCOMER_CONNECTION_MS, () => connection.leave());
+      return calls('newcomer');
     }
     const manner = security?.manner();
     // Certificates distinguish servers from clients only with both settings.
