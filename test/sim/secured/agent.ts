@@ -1,0 +1,124 @@
+/** One agent of the secured simulation: the real server or client, local services, HTTP routes and DNS resolver. */
+
+import { AgentTokens } from '../../../node/acl/agent-tokens.ts';
+import type { Callers } from '../../../node/acl/callers.ts';
+import { createLocal } from '../../../node/agent/agent.ts';
+import { type AgentApiParts, createAgentApi } from '../../../node/agent/agent-api.ts';
+import { type Core, clientCallers } from '../../../node/agent/core.ts';
+import { createAgentResolver } from '../../../node/agent/dns/agent-resolver.ts';
+import type { Config } from '../../../node/config/config.ts';
+import type { GossipPool } from '../../../node/gossip/types.ts';
+import { createDispatcher } from '../../../node/http/dispatch.ts';
+import { ROUTER } from '../../../node/http/routes/table.ts';
+import { Waits } from '../../../node/http/waits.ts';
+import { raftTiming } from '../../../node/raft/driver/options.ts';
+import { RaftDriver } from '../../../node/raft/driver/raft-driver.ts';
+import { SimulatedDisk } from '../../../node/raft/wal/simulated-disk.ts';
+import { AgentCache } from '../../../node/rpc/agent-cache.ts';
+import type { JsonReply } from '../../../node/rpc/backend.ts';
+import { createClientBackend } from '../../../node/rpc/client-backend.ts';
+import type { Server } from '../../../node/server/options.ts';
+import { createServer } from '../../../node/server/server.ts';
+import { DEFAULT_DNS_CONFIG } from '../../../shared/dns/config.ts';
+import type { DnsResolver } from '../../../shared/dns/resolver.ts';
+import type { Env } from '../../../shared/env.ts';
+import type { Logger } from '../../../shared/log.ts';
+import { Metrics } from '../../../shared/metrics.ts';
+import { logOf, type Surroundings, USUAL_DISK_MS } from '../world/agents.ts';
+import type { Host } from '../world/host.ts';
+
+export interface SimulatedAgent {
+  readonly host: Host;
+  readonly nodeId: string;
+  readonly server: Server | undefined;
+  readonly dns: DnsResolver;
+}
+
+interface Machine {
+  readonly around: Surroundings;
+  readonly host: Host;
+  readonly env: Env;
+  readonly lan: GossipPool;
+  readonly config: Config;
+}
+
+const UNCOUNTED = { add: (): void => {} };
+
+export async function startAgent(machine: Machine): Promise<SimulatedAgent> {
+  const { around, config, env, host, lan } = machine;
+  const { nodeId } = config;
+  const log = logOf(host, 'agent', around);
+  const tokens = new AgentTokens(config.acl.tokens);
+  const server = config.isServer ? await startServer(machine, log) : undefined;
+  const core = server
+    ? { backend: server, callers: (secret: string) => server.callers(secret) }
+    : startClient(machine, tokens, log);
+  const pools = { lan, wan: undefined };
+  const local = createLocal({ config, env, log }, nodeId, pools, core, tokens, { checks: {} });
+  await local.start({ services: [], checks: [] });
+  // Events, metrics, reload and leave are never requested.
+  const agent = createAgentApi({ config, nodeId, env, log, pools, core, local } as AgentApiParts);
+  const shared = { waits: new Waits(), cache: new AgentCache<JsonReply>(env) };
+  around.http.listen(
+    host,
+    createDispatcher(ROUTER, { ...core, agent, tokens, env, log }, { ...config, isTracing: false }, shared),
+  );
+  const dns = createAgentResolver(DEFAULT_DNS_CONFIG, {
+    backend: core.backend,
+    token: () => tokens.dns,
+    env,
+    log,
+    times: { domain: UNCOUNTED, ptr: UNCOUNTED },
+    staleQueries: UNCOUNTED,
+  });
+  return { host, nodeId, server, dns };
+}
+
+async function startServer({ around, config, env, host, lan }: Machine, log: Logger): Promise<Server> {
+  const disk = new SimulatedDisk({ clock: around.clock, random: around.random, maxDelayMs: USUAL_DISK_MS });
+  const server = createServer({
+    ...config,
+    dataDir: 'data',
+    raftTiming: raftTiming(5),
+    lan,
+    wan: undefined,
+    env,
+    log,
+    metrics: new Metrics(),
+    onFatal(error) {
+      if (host.isUp) throw error;
+    },
+    platform: {
+      reconcileIntervalMs: 60_000,
+      network: around.sockets.of(host),
+      createRaft: (options) =>
+        new RaftDriver({
+          ...options,
+          disk: disk.connect(),
+          segmentBytes: around.sizes.segmentBytes,
+          endOfTurn: (run) => void env.clock.setTimer(0, run),
+        }),
+    },
+  });
+  await server.start();
+  return server;
+}
+
+function startClient(
+  { around, config, env, host, lan }: Machine,
+  tokens: AgentTokens,
+  log: Logger,
+): Pick<Core, 'backend' | 'callers'> {
+  const network = around.sockets.of(host);
+  const backend = createClientBackend({
+    datacenter: 'dc1',
+    lan,
+    env,
+    log,
+    network,
+    callers: (secret) => callers(secret),
+  });
+  const callers: Callers = clientCallers(config, backend, tokens, env, log);
+  backend.start();
+  return { backend, callers };
+}

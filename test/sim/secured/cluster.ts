@@ -1,0 +1,309 @@
+/** A default-deny cluster in simulated time: three servers, two clients and a gateway, with least-privilege tokens. */
+
+import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
+import type { Config } from '../../../node/config/config.ts';
+import { DEFAULT_CONFIG } from '../../../node/config/testing.ts';
+import type { GossipEvent, GossipPool } from '../../../node/gossip/types.ts';
+import type { Server } from '../../../node/server/options.ts';
+import { clientTags, serverTags } from '../../../node/server/testing/fake-gossip.ts';
+import { ask } from '../../../shared/dns/testing.ts';
+import { randomUuid, sleep } from '../../../shared/env.ts';
+import { SeededRandom, SimulatedClock } from '../../../shared/simulated-env.ts';
+import { endProcess, type Surroundings } from '../world/agents.ts';
+import { directAccess, Gateway, type HttpAnswer, type HttpRequestText } from '../world/gateways.ts';
+import { Host } from '../world/host.ts';
+import { HTTP_PORT, HttpNetwork } from '../world/http.ts';
+import { Links } from '../world/links.ts';
+import { PoolOracle } from '../world/pool-view.ts';
+import { SocketNetwork } from '../world/sockets.ts';
+import { type SimulatedAgent, startAgent } from './agent.ts';
+import { trackZlib } from './zlib.ts';
+
+export const SERVERS = ['server1', 'server2', 'server3'];
+/** Only the first runs script checks. */
+export const CLIENTS = ['client1', 'client2'];
+export const NODES = [...CLIENTS, ...SERVERS];
+
+const secret = (number: number): string => `00000000-0000-4000-8000-${String(number).padStart(12, '0')}`;
+export const MANAGEMENT = secret(100);
+const GATEWAY_TOKEN = secret(101);
+const DNS_TOKEN = secret(102);
+export const agentToken = (node: string): string => secret(110 + NODES.indexOf(node));
+
+const SNAPSHOT_OPTIONS = { datacenter: '', token: MANAGEMENT, isStale: false };
+const FAILURE_DETECTION_MS = 4000;
+const GOSSIP_MS = 500;
+/** Below the minute between full syncs, so that convergence cannot depend on them. */
+const CONVERGENCE_MS = 40_000;
+const LONGEST_RUN_MS = 3_600_000;
+
+export interface Call {
+  /** `gateway` (the default) or a node name. */
+  readonly via?: string;
+  /** Defaults to the management token. */
+  readonly token?: string;
+  readonly body?: unknown;
+  readonly headers?: readonly string[];
+}
+
+export class SecuredCluster {
+  readonly #clock = new SimulatedClock();
+  readonly #random = new SeededRandom(1);
+  readonly #around: Surroundings;
+  readonly #agents = new Map<string, SimulatedAgent>();
+  readonly #listeners = new Set<(event: GossipEvent) => void>();
+  readonly #user: Host;
+  #gateway: Gateway | undefined;
+  #hosts = 0;
+
+  /** Starts a cluster and advances its clock until the scenario has finished. */
+  static async run(
+    scenario: (cluster: SecuredCluster) => Promise<void>,
+    log?: (line: string) => void,
+  ): Promise<void> {
+    const cluster = new SecuredCluster(log);
+    using zlib = trackZlib();
+    let isDone = false;
+    const result = cluster.#start().then(() => scenario(cluster));
+    void Promise.allSettled([result]).then(() => {
+      isDone = true;
+    });
+    while (!isDone) {
+      if (cluster.nowMs > LONGEST_RUN_MS) throw new Error('the scenario hangs');
+      cluster.#clock.fireNext();
+      await endOfTurn();
+      while (zlib.isBusy()) {
+        while (zlib.isBusy()) await endOfTurn();
+        await endOfTurn();
+      }
+    }
+    return result;
+  }
+
+  private constructor(log: ((line: string) => void) | undefined) {
+    const [clock, random] = [this.#clock, this.#random];
+    const links = new Links(random);
+    this.#around = {
+      clock,
+      random,
+      sockets: new SocketNetwork(clock, links),
+      http: new HttpNetwork(clock, links),
+      oracle: new PoolOracle(clock, links, random),
+      sizes: {
+        segmentBytes: 100_000,
+        snapshotThreshold: 10_000,
+        snapshotIntervalMs: 1000,
+        trailingLogs: 1000,
+        maxEntriesPerAppend: 64,
+      },
+      log: log && ((line) => log(`${this.nowMs.toFixed(0)} ${line}`)),
+    };
+    this.#user = this.#newHost('user');
+    this.#user.boot();
+  }
+
+  get nowMs(): number {
+    return this.#clock.monotonicMs();
+  }
+
+  agent(node: string): SimulatedAgent {
+    const agent = this.#agents.get(node);
+    if (agent === undefined) throw new Error(`no agent ${node}`);
+    return agent;
+  }
+
+  call(method: HttpRequestText['method'], path: string, call: Call = {}): Promise<HttpAnswer> {
+    const { via = 'gateway', token = MANAGEMENT, body, headers = [] } = call;
+    const access =
+      (via === 'gateway' && this.#gateway) ||
+      directAccess(this.#user, () => this.agent(via).host, this.#around);
+    return access.call({
+      method,
+      target: `/v1/${path}`,
+      headers: ['X-Consul-Token', token, ...headers],
+      body: JSON.stringify(body),
+    });
+  }
+
+  /** @returns the parsed body @throws Error unless the status is 200 */
+  async ok<T>(method: HttpRequestText['method'], path: string, call?: Call): Promise<T> {
+    const { status, text } = await this.call(method, path, call);
+    if (status !== 200) throw new Error(`${method} ${path}: ${status} ${text}`);
+    return JSON.parse(text || 'null');
+  }
+
+  /** The sorted addresses of a service in DNS. */
+  async resolve(service: string): Promise<string[]> {
+    const { answers } = await ask(this.agent('server1').dns, `${service}.service.consul.`, 'A', {
+      transport: 'tcp',
+    });
+    return answers.map((record) => record.split(' ').at(-1) ?? '').sort();
+  }
+
+  sleep(ms: number): Promise<void> {
+    return sleep(this.#clock, ms);
+  }
+
+  /** Retries until `attempt` stops throwing. */
+  async eventually<T>(attempt: () => T | Promise<T>, limitMs = CONVERGENCE_MS): Promise<T> {
+    const endMs = this.nowMs + limitMs;
+    for (let pauseMs = 100; ; pauseMs = Math.min(2000, 2 * pauseMs)) {
+      try {
+        return await attempt();
+      } catch (error) {
+        if (this.nowMs >= endMs) throw error;
+      }
+      await this.sleep(pauseMs);
+    }
+  }
+
+  kill(node: string): void {
+    endProcess(this.agent(node).host, this.#around);
+  }
+
+  /** Starts killed agents with empty data directories. Clients move to a new address. */
+  async replace(...nodes: readonly string[]): Promise<void> {
+    // New servers must not bootstrap with the IDs of predecessors that gossip still lists as alive.
+    if (SERVERS.every((node) => nodes.includes(node) && this.#agents.has(node)))
+      await this.sleep(FAILURE_DETECTION_MS);
+    await Promise.all(nodes.map((node) => this.#boot(node)));
+    await this.eventually(() => {
+      const voters = this.#leader()
+        .raft.status()
+        .peers.flatMap(({ id, isVoter }): string[] => (isVoter ? [id] : []));
+      if (!SERVERS.every((node) => voters.includes(this.agent(node).nodeId)))
+        throw new Error('a server has no vote');
+    });
+  }
+
+  changeLeader(): Promise<void> {
+    return this.eventually(() => this.#leader().raft.transferLeadership());
+  }
+
+  save(): Promise<Uint8Array> {
+    return this.#atLeader(async (server) => buffer((await server.saveSnapshot(SNAPSHOT_OPTIONS)).archive));
+  }
+
+  restore(archive: Uint8Array): Promise<void> {
+    return this.#atLeader((server) => server.restoreSnapshot(SNAPSHOT_OPTIONS, Readable.from([archive])));
+  }
+
+  /** Waits until the gateway has noticed every replacement. */
+  untilRouted(): Promise<void> {
+    return this.eventually(async () => {
+      for (const node of NODES)
+        await this.ok('GET', 'agent/services', { headers: ['X-Proconsul-Node', node] });
+    });
+  }
+
+  async #atLeader<T>(work: (server: Server) => Promise<T>): Promise<T> {
+    await this.eventually(() => this.ok('GET', 'acl/token/self', { via: 'server1' }));
+    return work(await this.eventually(() => this.#leader()));
+  }
+
+  #leader(): Server {
+    const leader = [...this.#agents.values()].find(
+      ({ host, server }) => host.isUp && server?.isLeader(),
+    )?.server;
+    if (leader === undefined) throw new Error('no leader');
+    return leader;
+  }
+
+  async #start(): Promise<void> {
+    await this.replace(...SERVERS);
+    for (const NodeName of NODES) {
+      const body = { SecretID: agentToken(NodeName), NodeIdentities: [{ NodeName, Datacenter: 'dc1' }] };
+      await this.eventually(() => this.ok('PUT', 'acl/token', { via: 'server1', body }));
+    }
+    await this.replace(...CLIENTS);
+    await this.sleep(GOSSIP_MS);
+    const seeds = SERVERS.map((node) => this.agent(node).host);
+    this.#gateway = new Gateway(this.#newHost('gateway'), this.#around, seeds);
+    this.#gateway.boot({ GATEWAY_TOKEN });
+    await this.untilRouted();
+  }
+
+  async #boot(node: string): Promise<void> {
+    const isServer = SERVERS.includes(node);
+    const former = this.#agents.get(node)?.host;
+    const host = (isServer && former) || this.#newHost(node);
+    const env = host.boot();
+    const config = configOf(host, randomUuid(this.#random), isServer);
+    const tags = isServer
+      ? serverTags(config.nodeId, config.ports.server, SERVERS.length)
+      : clientTags(config.nodeId);
+    const lan = this.#join(host, { ...tags, pc_http: `${host.ip}:${HTTP_PORT}` });
+    if (former !== undefined) this.#gossip({ kind: 'member-update', members: [lan.localMember()] });
+    this.#agents.set(node, await startAgent({ around: this.#around, host, env, lan, config }));
+  }
+
+  /** Adds user events and tag updates to the oracle, which reports only changes of status. */
+  #join(host: Host, tags: Readonly<Record<string, string>>): GossipPool {
+    const { ip: address, life, name } = host;
+    const pool = this.#around.oracle.join(host, {
+      name,
+      address,
+      port: 8301,
+      tags,
+      status: 'alive',
+      versions: [1, 5, 2, 2, 5, 4],
+    });
+    return {
+      ...pool,
+      fireEvent: (event, payload) => this.#gossip({ kind: 'user', lTime: 0n, name: event, payload }),
+      subscribe: (listener) => {
+        const deliver = (event: GossipEvent): void => host.run(life, () => listener(event));
+        const unsubscribe = pool.subscribe(listener);
+        this.#listeners.add(deliver);
+        return () => {
+          unsubscribe();
+          this.#listeners.delete(deliver);
+        };
+      },
+    };
+  }
+
+  #gossip(event: GossipEvent): void {
+    this.#clock.setTimer(GOSSIP_MS, () => {
+      for (const deliver of [...this.#listeners]) deliver(event);
+    });
+  }
+
+  #newHost(name: string): Host {
+    const host = new Host(name, `10.0.0.${++this.#hosts}`, this.#clock, this.#random);
+    this.#around.sockets.add(host);
+    return host;
+  }
+}
+
+function endOfTurn(): Promise<void> {
+  return new Promise((resolve) => setImmediate(() => setImmediate(resolve)));
+}
+
+function configOf({ ip, name }: Host, nodeId: string, isServer: boolean): Config {
+  const { acl, autopilot } = DEFAULT_CONFIG;
+  const tokens = {
+    ...acl.tokens,
+    agent: agentToken(name),
+    dns: DNS_TOKEN,
+    initialManagement: MANAGEMENT,
+    initialGateway: GATEWAY_TOKEN,
+    initialDiscovery: DNS_TOKEN,
+  };
+  return {
+    ...DEFAULT_CONFIG,
+    nodeName: name,
+    nodeId,
+    isServer,
+    bindAddress: ip,
+    advertiseAddress: ip,
+    taggedAddresses: { lan: ip },
+    dataDir: undefined,
+    bootstrapExpect: SERVERS.length,
+    disableCoordinates: true,
+    enableScriptChecks: name === CLIENTS[0],
+    autopilot: { ...autopilot, ServerStabilizationTime: 500 },
+    acl: { ...acl, enabled: true, defaultPolicy: 'deny', tokens },
+  };
+}

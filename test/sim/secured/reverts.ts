@@ -1,0 +1,102 @@
+/** Faults that the model test must find. Each undoes one safeguard while the source is loaded. */
+
+import type { Edit } from '../bugs.ts';
+
+export interface Revert {
+  readonly name: string;
+  /** The difference from the model that it causes. */
+  readonly caughtBy: RegExp;
+  /** How many histories of seed 1 to skip, to save time. */
+  readonly skip: number;
+  readonly edits: readonly Edit[];
+}
+
+const edit = (file: string, find: string, replace: string): Edit => ({ file, find, replace });
+const LOCAL_AGENT = 'node/agent/local/local-agent.ts';
+const CARRIER = 'node/agent/floating/carrier.ts';
+const SYNC = 'node/agent/anti-entropy/catalog-requests.ts';
+const NEEDS = 'node/rpc/needs.ts';
+
+export const REVERTS: readonly Revert[] = [
+  {
+    name: 'takeover',
+    caughtBy: /^status of register p\d by rival.*got 200/,
+    skip: 1,
+    edits: [edit(NEEDS, '...facts.placedServices(service.ID)', '')],
+  },
+  {
+    name: 'racing-takeover',
+    caughtBy: /^statuses of a race/,
+    skip: 6,
+    edits: [edit('node/server/writes/keyed-queue.ts', 'earlier.length > 0', 'false')],
+  },
+  {
+    name: 'anonymous-floating-maintenance',
+    caughtBy: /^status of drain.*got 403/,
+    skip: 1,
+    edits: [edit(LOCAL_AGENT, 'definition: null }] }, caller)', "definition: null }] }, { token: '' })")],
+  },
+  {
+    name: 'anonymous-local-maintenance',
+    caughtBy: /^catalog.*maintenance/,
+    skip: 1,
+    edits: [
+      edit(LOCAL_AGENT, 'token: caller.token', "token: ''"),
+      edit(SYNC, "check?.check.Type === 'maintenance'", 'false'),
+    ],
+  },
+  {
+    name: 'deregister-with-stored-token',
+    caughtBy: /^status of deregister.*got 403/,
+    skip: 0,
+    edits: [
+      edit(
+        LOCAL_AGENT,
+        'deregister(serviceId, caller)',
+        "deregister(serviceId, { token: state.service(serviceId)?.token ?? '' })",
+      ),
+    ],
+  },
+  {
+    name: 'report-with-stored-token',
+    caughtBy: /^catalog/,
+    skip: 5,
+    edits: [edit(SYNC, 'return [own, ...tokens]', 'return tokens.slice(0, 1)')],
+  },
+  {
+    name: 'reap-with-stored-token',
+    caughtBy: /^abandoned instances/,
+    skip: 2,
+    edits: [edit(CARRIER, '[this.#o.agentToken(), registeredWith]', '[registeredWith]')],
+  },
+  {
+    name: 'unrunnable-check-passes',
+    caughtBy: /^script check/,
+    skip: 0,
+    edits: [edit('node/agent/floating/carry.ts', "{ Status: 'critical', Output: problem }", '{}')],
+  },
+  {
+    name: 'ownerless-sessions',
+    caughtBy: /^status of session destroy/,
+    skip: 2,
+    edits: [edit(NEEDS, '!facts.isForeignSession(id, accessor)', 'true')],
+  },
+  {
+    name: 'name-stays-reserved',
+    caughtBy: /^nodes/,
+    skip: 0,
+    edits: [edit('node/server/leader/catalog-reconciler.ts', 'await this.#takeOverName(member);', '')],
+  },
+  {
+    name: 'restored-placement-ignored',
+    caughtBy: /^(catalog|status)/,
+    skip: 1,
+    edits: [edit(CARRIER, '(wanted.get(id) ?? 0) < generation', '!wanted.has(id)')],
+  },
+  {
+    name: 'nomad-unprotected',
+    caughtBy: /^status of deregister\S* _nomad/,
+    skip: 1,
+    edits: [edit('shared/nomad.ts', "id.startsWith('_nomad-')", 'false')],
+  },
+];
