@@ -15,12 +15,13 @@ ENV NODE_ENV=production
 WORKDIR /opt/proconsul
 COPY --from=build /src/node_modules ./node_modules
 COPY --from=build /src/package ./
-COPY docker/entrypoint docker/healthy /usr/local/bin/
+COPY docker/entrypoint docker/healthy docker/init-cluster /usr/local/bin/
 RUN chmod 0755 packaging/proconsul.cjs \
   && ln -s /opt/proconsul/packaging/proconsul.cjs /usr/local/bin/proconsul \
   && ln -s proconsul /usr/local/bin/consul \
   && ln -s proconsul /usr/local/bin/proconsul-gateway \
   && mkdir -p /consul/data /consul/config /consul/cluster \
+  && for role in server1 server2 server3 client gateway prometheus; do mkdir -p /consul/secrets/$role; done \
   && chown -R 1000:1000 /consul
 USER 1000:1000
 VOLUME /consul/data

@@ -1,6 +1,7 @@
 # Three servers, two client agents and a gateway. `docker compose up`, then use http://localhost:8500 and DNS on 8600.
-# It is closed: at the first start `proconsul init` fills the volume `cluster` with keys, certificates and tokens. Yours:
+# ACLs deny by default. To get the management token:
 #   docker compose exec server1 cat /consul/cluster/management.token
+# `PROCONSUL_ACLS=false docker compose up` starts an open cluster instead.
 # Profiles: `--profile prometheus` adds Prometheus on 9090, `--profile redis` a Redis for the gateway's shared state.
 
 x-program: &program
@@ -24,70 +25,96 @@ x-agent: &agent
     retries: 12
     start_period: 10s
 
+x-acls: &acls "-hcl=acl { enabled = ${PROCONSUL_ACLS:-true} }"
+
 services:
+  # The only container that mounts the CA key. It gives every other container just the files that it needs.
   init:
     <<: *program
-    command: ["sh", "-c", "[ -e cluster/management.token ] || proconsul init -out cluster"]
+    # An image built from an earlier checkout does not match this file.
+    pull_policy: build
+    command: ["init-cluster"]
     working_dir: /consul
-    volumes: ["cluster:/consul/cluster"]
+    environment:
+      PROCONSUL_ACLS: ${PROCONSUL_ACLS:-true}
+    volumes:
+      - cluster:/consul/cluster
+      - server1-secrets:/consul/secrets/server1
+      - server2-secrets:/consul/secrets/server2
+      - server3-secrets:/consul/secrets/server3
+      - client-secrets:/consul/secrets/client
+      - gateway-secrets:/consul/secrets/gateway
+      - prometheus-secrets:/consul/secrets/prometheus
     tmpfs: [/consul/data]
 
   server1:
     <<: *agent
     hostname: server1
-    command: ["agent"]
+    command: ["agent", *acls]
     environment: &server1
       CONSUL_CONFIG_DIR: /consul/cluster/server1
       # For commands: `docker compose exec server1 proconsul doctor`.
       CONSUL_HTTP_TOKEN_FILE: /consul/cluster/management.token
       CONSUL_CACERT: /consul/cluster/consul-agent-ca.pem
       CONSUL_TLS_SERVER_NAME: server.dc1.consul
-    volumes: ["cluster:/consul/cluster:ro", "server1-data:/consul/data"]
+    volumes: ["server1-secrets:/consul/cluster:ro", "server1-data:/consul/data"]
 
   server2:
     <<: *agent
     hostname: server2
-    command: ["agent"]
+    command: ["agent", *acls]
     environment: { <<: *server1, CONSUL_CONFIG_DIR: /consul/cluster/server2 }
-    volumes: ["cluster:/consul/cluster:ro", "server2-data:/consul/data"]
+    volumes: ["server2-secrets:/consul/cluster:ro", "server2-data:/consul/data"]
 
   server3:
     <<: *agent
     hostname: server3
-    command: ["agent"]
+    command: ["agent", *acls]
     environment: { <<: *server1, CONSUL_CONFIG_DIR: /consul/cluster/server3 }
-    volumes: ["cluster:/consul/cluster:ro", "server3-data:/consul/data"]
+    volumes: ["server3-secrets:/consul/cluster:ro", "server3-data:/consul/data"]
 
   client1:
     <<: *agent
     hostname: client1
-    command: ["agent", "-node=client1", '-hcl=addresses { dns = "0.0.0.0" }']
+    command: ["agent", *acls, "-node=client1", '-hcl=addresses { dns = "0.0.0.0" }']
     environment: &client { CONSUL_CONFIG_DIR: /consul/cluster/client }
-    volumes: ["cluster:/consul/cluster:ro", "client1-data:/consul/data"]
-    ports:
-      - "127.0.0.1:8600:8600/udp"
-      - "127.0.0.1:8600:8600/tcp"
+    volumes: ["client-secrets:/consul/cluster:ro", "client1-data:/consul/data"]
 
   client2:
     <<: *agent
     hostname: client2
-    command: ["agent", "-node=client2"]
+    command: ["agent", *acls, "-node=client2"]
     environment: *client
-    volumes: ["cluster:/consul/cluster:ro", "client2-data:/consul/data"]
+    volumes: ["client-secrets:/consul/cluster:ro", "client2-data:/consul/data"]
 
   gateway:
     <<: *agent
     hostname: gateway
-    command: ["sh", "-c", "set -a; . /consul/cluster/gateway/gateway.env; exec proconsul-gateway"]
+    depends_on:
+      init: { condition: service_completed_successfully }
+      # In an upgrade from 0.2.0, client1 has to release port 8600 first.
+      client1: { condition: service_started }
+    command:
+      - sh
+      - -c
+      - |
+        set -a
+        . /consul/cluster/gateway/gateway.env
+        [ "${PROCONSUL_ACLS:-true}" = true ] || GATEWAY_LOCAL_ONLY=true
+        exec proconsul-gateway
     environment:
       GATEWAY_LISTEN: 0.0.0.0:8500
-      # All these share the cores; on a machine of its own it takes each of them.
+      GATEWAY_DNS_LISTEN: 0.0.0.0:8600
+      GATEWAY_DNS_TOKEN: ${GATEWAY_DNS_TOKEN:-}
+      # One process, because the containers share this machine's cores.
       GATEWAY_PROCESSES: ${GATEWAY_PROCESSES:-1}
       REDIS_URL: ${REDIS_URL:-}
-    volumes: ["cluster:/consul/cluster:ro"]
+    volumes: ["gateway-secrets:/consul/cluster:ro"]
     tmpfs: [/consul/data]
     ports:
       - "127.0.0.1:8500:8500"
+      - "127.0.0.1:8600:8600/udp"
+      - "127.0.0.1:8600:8600/tcp"
     healthcheck:
       test: ["CMD", "healthy", "/ready"]
       interval: 5s
@@ -99,11 +126,11 @@ services:
     image: prom/prometheus:v2.53.0@sha256:075b1ba2c4ebb04bc3a6ab86c06ec8d8099f8fda1c96ef6d104d9bb1def1d8bc
     profiles: [prometheus]
     networks: [pool]
-    # Who may read the token.
+    # The owner of the token file.
     user: "1000:1000"
     command: ["--config.file=/etc/prometheus/prometheus.yml", "--storage.tsdb.path=/data"]
     tmpfs: ["/data"]
-    volumes: ["./docker/prometheus.yml:/etc/prometheus/prometheus.yml:ro", "cluster:/consul/cluster:ro"]
+    volumes: ["./docker/prometheus.yml:/etc/prometheus/prometheus.yml:ro", "prometheus-secrets:/consul/cluster:ro"]
     ports:
       - "127.0.0.1:9090:9090"
     depends_on: [gateway]
@@ -118,6 +145,12 @@ networks:
 
 volumes:
   cluster: {}
+  server1-secrets: {}
+  server2-secrets: {}
+  server3-secrets: {}
+  client-secrets: {}
+  gateway-secrets: {}
+  prometheus-secrets: {}
   server1-data: {}
   server2-data: {}
   server3-data: {}

@@ -2,7 +2,7 @@
 
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { parse } from 'yaml';
@@ -23,7 +23,7 @@ const [programs, data, config] = ['bin', 'data', 'config'].map((name) => {
 symlinkSync(process.execPath, join(programs, 'node'));
 writeFileSync(join(programs, 'consul'), `#!/bin/sh\nexec node ${AGENT_PROGRAM} "$@"\n`, { mode: 0o755 });
 symlinkSync('consul', join(programs, 'proconsul'));
-const PATH = `${programs}:${process.env.PATH}`;
+const PATH = `${programs}:${SCRIPTS}:${process.env.PATH}`;
 
 test.skipIf(process.platform !== 'linux')('an agent as the variables of the container say', async () => {
   const ports = (await freePorts(1))(0);
@@ -94,28 +94,83 @@ test('containers are heard on this machine alone, and what is downloaded is know
   expect(dockerfile).toMatch(/^CMD \["agent", "-dev"\]$/m);
 });
 
-test('all that containers refer to is there, and the first start makes what they read', () => {
-  const { init } = compose.services;
-  const [program = '', ...args] = init?.command ?? [];
-  const run = () =>
-    spawnSync(join(SCRIPTS, 'entrypoint'), [program, ...args], {
-      cwd: folder.path,
-      env: { PATH },
-      encoding: 'utf8',
+function runInitContainer(
+  cwd: string,
+  env: NodeJS.ProcessEnv = {},
+  command = compose.services.init?.command ?? [],
+) {
+  mkdirSync(cwd, { recursive: true });
+  return spawnSync(join(SCRIPTS, 'entrypoint'), command, { cwd, env: { PATH, ...env }, encoding: 'utf8' });
+}
+
+/** The folder that a container sees as /consul/cluster, after the init container has run in `root`. */
+function mountOf(root: string, { volumes = [] }: Service): string | undefined {
+  const volume = volumes.find((each) => each.split(':')[1] === '/consul/cluster')?.split(':')[0];
+  const path = compose.services.init?.volumes
+    ?.find((each) => each.startsWith(`${volume}:`))
+    ?.split(':/consul/')[1];
+  return path && join(root, path);
+}
+
+function containersThatCanRead(root: string, secret: string): string[] {
+  return services.flatMap(([name, service]) => {
+    const mount = mountOf(root, service);
+    const entries = mount ? readdirSync(mount, { recursive: true, withFileTypes: true }) : [];
+    const texts = entries
+      .filter((entry) => entry.isFile())
+      .map((file) => readFileSync(join(file.parentPath, file.name), 'utf8'));
+    return name !== 'init' && texts.some((text) => text.includes(secret)) ? name : [];
+  });
+}
+
+test.each(['new', 'existing'])(
+  'each container of the %s cluster gets its own files and no other secrets',
+  (kind) => {
+    const root = join(folder.path, kind);
+    runInitContainer(root, {}, kind === 'new' ? undefined : ['init', '-out', 'cluster']);
+    const secrets = [
+      'consul-agent-ca-key.pem',
+      'management.token',
+      'server2/key.pem',
+      'client/key.pem',
+      'discovery.token',
+    ].map((file) => readFileSync(join(root, 'cluster', file), 'utf8').trim());
+    expect(runInitContainer(root)).toMatchObject({
+      status: 0,
+      stdout: expect.stringContaining('export CONSUL_HTTP_TOKEN='),
     });
-  expect(run().stdout).toContain('Saved the files of a secured cluster');
-  expect(run()).toMatchObject({ status: 0, stdout: '' });
-  for (const [name, { command = [], depends_on = [], environment = {}, volumes = [] }] of services) {
-    const needed = Array.isArray(depends_on) ? depends_on : Object.keys(depends_on);
-    expect(Object.keys(compose.services), name).toEqual(expect.arrayContaining(needed));
-    const named = volumes
-      .map((volume) => volume.split(':')[0] ?? '')
-      .filter((volume) => !volume.startsWith('.'));
-    expect(Object.keys(compose.volumes), name).toEqual(expect.arrayContaining(named));
-    const texts = [...command, ...Object.values(environment)].join(' ');
-    for (const [path] of texts.matchAll(/(?<=\/consul\/)cluster\/[\w./-]+/g))
-      expect(existsSync(join(folder.path, path)), path).toBe(true);
-  }
-  const token = /(?<=\/consul\/)cluster\/.*token/.exec(readFileSync(join(SCRIPTS, 'prometheus.yml'), 'utf8'));
-  expect(existsSync(join(folder.path, token?.[0] ?? ''))).toBe(true);
+    const servers = ['server1', 'server2', 'server3'];
+    expect(secrets.map((secret) => containersThatCanRead(root, secret))).toEqual([
+      [],
+      servers,
+      ['server2'],
+      ['client1', 'client2'],
+      [...servers, ...(kind === 'new' ? ['gateway'] : []), 'prometheus'],
+    ]);
+    for (const [name, service] of services) {
+      const { command = [], environment = {} } = service;
+      const file = name === 'prometheus' ? readFileSync(join(SCRIPTS, 'prometheus.yml'), 'utf8') : '';
+      for (const [path] of [...command, ...Object.values(environment), file]
+        .join(' ')
+        .matchAll(/(?<=\/consul\/cluster\/)[\w./-]+/g))
+        expect(existsSync(join(mountOf(root, service) ?? '', path)), `${name}: ${path}`).toBe(true);
+    }
+  },
+);
+
+test('a mistyped PROCONSUL_ACLS stops the start', () => {
+  expect(runInitContainer(folder.path, { PROCONSUL_ACLS: 'off' })).toMatchObject({
+    status: 1,
+    stderr: "PROCONSUL_ACLS must be true or false, not 'off'.\n",
+  });
 });
+
+test.each(services)(
+  'the services and volumes that %s refers to are declared',
+  (_, { depends_on = [], volumes = [] }) => {
+    const needed = Array.isArray(depends_on) ? depends_on : Object.keys(depends_on);
+    expect(Object.keys(compose.services)).toEqual(expect.arrayContaining(needed));
+    const named = volumes.filter((volume) => !volume.startsWith('.')).map((volume) => volume.split(':')[0]);
+    expect(Object.keys(compose.volumes)).toEqual(expect.arrayContaining(named));
+  },
+);

@@ -4,7 +4,7 @@
  */
 
 import { execFile, execFileSync } from 'node:child_process';
-import { cpSync, existsSync, readFileSync, realpathSync, symlinkSync } from 'node:fs';
+import { cpSync, existsSync, realpathSync, symlinkSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import { connect } from 'node:net';
 import { join } from 'node:path';
@@ -26,9 +26,6 @@ const PROXY_PORT = 18_128;
 
 const [, cluster = ''] = documentedCommands('../README.md', 'A cluster on this machine');
 const [register = ''] = documentedCommands('../README.md', 'Walk-through');
-const names = /^ +proconsul acl [\s\S]*?(?=\n +```)/m.exec(
-  readFileSync(join(ROOT, 'docs/security.md'), 'utf8').split('To let everybody look up names')[1] ?? '',
-)?.[0];
 
 /** What somebody does who reads the README; each line of output is a fact that the test expects. */
 const STEPS = `
@@ -42,15 +39,25 @@ service() { dig +short @127.0.0.1 -p 8600 front.service.consul SRV | cut -d ' ' 
 ${cluster}
 echo "users: $(docker compose exec -T client1 id -u) $(docker compose exec -T gateway id -u)"
 ( ${register} ) >/dev/null
-( ${names} ) >/dev/null
 until [ -n "$(service)" ]; do sleep 1; done
 echo "by DNS: port $(service)"
+echo "token hints: $(docker compose logs init | grep -c 'export CONSUL_HTTP_TOKEN')"
+for name in server2 client1 gateway; do echo "$name sees:" $(docker compose exec -T $name ls /consul/cluster); done
+docker compose kill client1
 docker compose kill $(proconsul operator raft list-peers | awk '$4 == "leader" { print $1 }')
 echo "written without the leader: $(curl -X PUT -d yes http://127.0.0.1:8500/v1/kv/kept)"
+until [ "$(service)" = 8500 ]; do sleep 1; done
 docker compose down
 docker compose up -d
 echo "kept: $(curl 'http://127.0.0.1:8500/v1/kv/?keys')"
 echo "volumes: $(docker volume ls -q | wc -l)"
+docker compose kill
+docker compose down -v
+export PROCONSUL_ACLS=false CONSUL_HTTP_TOKEN=
+docker compose up -d
+( ${register} ) >/dev/null
+until [ -n "$(service)" ]; do sleep 1; done
+echo "open, without a token: $(curl -X PUT -d yes http://127.0.0.1:8500/v1/kv/open)"
 `;
 
 const canRun =
@@ -130,15 +137,20 @@ describe.runIf(canRun)('Docker', () => {
     expect((await docker('run', '--rm', 'proconsul:local', 'version')).stdout).toContain(manifest.version);
   });
 
-  test('the containers are a cluster', async () => {
+  test('the containers are a cluster', { timeout: 900_000 }, async () => {
     const inside = ['netns', 'exec', network.hub, 'sh', '-ec', STEPS];
     const { stdout } = await run('ip', inside, { env, cwd: folder.path });
     expect(stdout).toMatchInlineSnapshot(`
       "users: 1000 1000
       by DNS: port 8500
+      token hints: 1
+      server2 sees: consul-agent-ca.pem management.token server2
+      client1 sees: client
+      gateway sees: gateway
       written without the leader: true
       kept: ["kept"]
-      volumes: 6
+      volumes: 12
+      open, without a token: true
       "
     `);
   });
