@@ -14,6 +14,8 @@ const REHEARSALS = [
   'test/e2e/{closing,consul-elections,docker,import,majority-recovery,moving,packages,replacement-recovery,runbook,upgrade}.test.ts',
 ];
 
+const globalSetup = 'test/e2e/global-setup.ts';
+
 export default defineConfig({
   test: {
     // For hangs alone, beyond the patience of `eventually`: no test fails for being slow.
@@ -29,8 +31,17 @@ export default defineConfig({
       },
     ],
     projects: [
-      { extends: true, test: { name: 'e2e', include: E2E, exclude: REHEARSALS } },
-      { extends: true, test: { name: 'rehearsal', include: REHEARSALS } },
+      {
+        extends: true,
+        test: {
+          name: 'e2e',
+          include: E2E,
+          exclude: REHEARSALS,
+          globalSetup,
+          setupFiles: 'test/e2e/setup.ts',
+        },
+      },
+      { extends: true, test: { name: 'rehearsal', include: REHEARSALS, globalSetup } },
       {
         extends: true,
         test: {

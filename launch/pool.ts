@@ -170,7 +170,10 @@ async function hasAll(url: string, count: number): Promise<boolean> {
  */
 async function gatewaySeesAll(url: string, agents: number, clients: number): Promise<boolean> {
   try {
-    const response = await fetch(`${url}/metrics`, { signal: AbortSignal.timeout(REPLY_MS) });
+    const response = await fetch(`${url}/metrics`, {
+      headers: operatorHeaders(),
+      signal: AbortSignal.timeout(REPLY_MS),
+    });
     const metrics = await response.text();
     const nodes = { usable: agents, leader: 1, client: clients };
     return Object.entries(nodes).every(([state, count]) =>
@@ -185,12 +188,18 @@ async function gatewaySeesAll(url: string, agents: number, clients: number): Pro
 /** undefined on any failure, a status other than 200 included. */
 export async function fetchJson<T>(url: string): Promise<T | undefined> {
   try {
-    const response = await fetch(url, { signal: AbortSignal.timeout(REPLY_MS) });
+    const response = await fetch(url, { headers: operatorHeaders(), signal: AbortSignal.timeout(REPLY_MS) });
     return response.ok ? ((await response.json()) as T) : undefined;
   } catch {
     // Not up yet is an answer here.
     return undefined;
   }
+}
+
+/** The credentials for a secured test cluster, from PROCONSUL_OPERATOR_TOKEN. */
+export function operatorHeaders(): Record<string, string> {
+  const token = process.env.PROCONSUL_OPERATOR_TOKEN;
+  return token === undefined ? {} : { 'X-Consul-Token': token };
 }
 
 function startAgent(options: PoolOptions, index: number): LocalAgentProcess {

@@ -46,7 +46,12 @@ export function startProcess(options: ProcessOptions): LocalProcess {
   const child: ChildProcess = spawn(program, args, {
     stdio: ['ignore', 'pipe', 'pipe'],
     // A gateway that shares its cores with the agents and their clients is no faster for taking all of them.
-    env: { GATEWAY_PROCESSES: '1', ...withoutConsulVariables(process.env), ...options.env },
+    env: {
+      GATEWAY_PROCESSES: '1',
+      GATEWAY_TOKEN: process.env.PROCONSUL_GATEWAY_TOKEN,
+      ...withoutConsulVariables(process.env),
+      ...options.env,
+    },
   });
   const { pid } = child;
   if (pid === undefined) throw new Error(`${options.name} could not be started`);

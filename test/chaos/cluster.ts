@@ -11,6 +11,7 @@ import {
   GATEWAY_PROGRAM,
   type LocalAgentProcess,
   type LocalGatewayProcess,
+  operatorHeaders,
   waitUntilReady,
 } from '../../launch/pool.ts';
 import { startProcess } from '../../launch/process.ts';
@@ -108,7 +109,7 @@ export class Cluster {
 
   /** The Raft term in which the first server is. */
   async term(): Promise<string> {
-    const self = await fetch(`${this.#server(0).url}/v1/agent/self`);
+    const self = await fetch(`${this.#server(0).url}/v1/agent/self`, { headers: operatorHeaders() });
     return ((await self.json()) as { Stats: { raft: { term: string } } }).Stats.raft.term;
   }
 

@@ -1,6 +1,7 @@
 /** One HTTP request of the workload, and what can be said about its effect when no proper answer came. */
 
 import { Agent, request } from 'undici';
+import { operatorHeaders } from '../../launch/pool.ts';
 
 export type Outcome =
   | { readonly kind: 'answered'; readonly status: number; readonly text: string; readonly index: number }
@@ -40,6 +41,7 @@ export class Connections implements Disposable {
     try {
       const response = await request(`${base}${path}`, {
         method,
+        headers: operatorHeaders(),
         dispatcher: this.#agent,
         signal: signal === undefined ? limit : AbortSignal.any([limit, signal]),
         ...(body === undefined ? {} : { body }),

@@ -1,5 +1,6 @@
 /** Somebody who asks for everything there is, again and again. */
 
+import { operatorHeaders } from '../../launch/pool.ts';
 import type { Cluster } from './cluster.ts';
 import { pause } from './kv-clients.ts';
 
@@ -30,7 +31,11 @@ async function fill(url: string, first: number): Promise<void> {
   const body = Array.from({ length: OPERATIONS }, (_, i) => ({
     KV: { Verb: 'set', Key: `heavy/${first + i}`, Value: 'eHh4eHh4eHh4eHh4eHh4eA==' },
   }));
-  const answer = await fetch(`${url}/v1/txn`, { method: 'PUT', body: JSON.stringify(body) });
+  const answer = await fetch(`${url}/v1/txn`, {
+    method: 'PUT',
+    headers: operatorHeaders(),
+    body: JSON.stringify(body),
+  });
   if (!answer.ok) throw new Error(`${answer.status} ${await answer.text()}`);
   await answer.arrayBuffer();
 }
@@ -40,6 +45,7 @@ async function read(cluster: Cluster, reader: number, stop: AbortSignal): Promis
     const urls = cluster.urls();
     try {
       const answer = await fetch(`${urls[turn % urls.length]}${READS[turn % READS.length]}`, {
+        headers: operatorHeaders(),
         signal: stop,
       });
       for await (const _ of answer.body ?? []) if (stop.aborted) return;

@@ -6,7 +6,10 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type RunHistory, readHistory, writeHistory } from '../chaos/run-history.ts';
 import { temporaryFolder } from './agent-process.ts';
+import { useSecuredCluster } from './security.ts';
 import { canCutNetworks } from './tools.ts';
+
+useSecuredCluster({ httpThreads: true });
 
 const PROGRAM = fileURLToPath(new URL('../chaos/main.ts', import.meta.url));
 

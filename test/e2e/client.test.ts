@@ -8,7 +8,10 @@ import { fileURLToPath } from 'node:url';
 import { type Client, createClient, RequestError, valueText } from 'proconsul/client';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { useSecuredCluster } from './security.ts';
 import { type SmallPool, startSmallPool } from './small-pool.ts';
+
+useSecuredCluster({ httpThreads: true });
 
 let pool: SmallPool;
 let client: Client;

@@ -6,6 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { TOKENS } from '../secured-config.ts';
 import { cli, startAgent, type TestAgent, temporaryFolder, untilLed } from './agent-process.ts';
 
 const folder = temporaryFolder();
@@ -31,8 +32,8 @@ test('a program and a URL are told of changes; a reload replaces the watches', a
   const seen = join(folder.path, 'seen');
   const config = join(folder.path, 'watches.hcl');
   const keyWatch = (key: string, file: string) =>
-    `{ type = "key" key = "${key}" args = ["/bin/sh", "-c", "echo $CONSUL_INDEX >>${file}.index; cat >>${file}"] }`;
-  const hookWatch = `{ type = "services" handler_type = "http"
+    `{ type = "key" key = "${key}" token = "${TOKENS.management}" args = ["/bin/sh", "-c", "echo $CONSUL_INDEX >>${file}.index; cat >>${file}"] }`;
+  const hookWatch = `{ type = "services" token = "${TOKENS.discovery}" handler_type = "http"
     http_handler_config { path = "http://127.0.0.1:${port}/hook" header = { X-A = ["b"] } } }`;
   writeFileSync(config, `watches = [${keyWatch('app/a', seen)}, ${hookWatch}]\n`);
   agent = await startAgent(folder.path, 'watcher', ['-server', '-bootstrap', `-config-file=${config}`]);

@@ -6,6 +6,7 @@ import { afterAll, expect, test } from 'vitest';
 import { fetchJson } from '../../launch/pool.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
 import { cli, startAgent, type TestAgent, temporaryFolder, untilLed } from './agent-process.ts';
+import { createToken, putJson } from './security.ts';
 
 const folder = temporaryFolder();
 const agents: TestAgent[] = [];
@@ -33,6 +34,10 @@ test('exec runs on the nodes that allow it and tells their output and exit codes
       const members = await fetchJson<unknown[]>(`${agent.url}/v1/agent/members`);
       return members?.length === 3 ? members : undefined;
     }, `three members at ${agent.name}`);
+  for (const { name, url } of agents) {
+    const rules = `node "${name}" { policy = "write" } key_prefix "_rexec" { policy = "write" }`;
+    await putJson(`${url}/v1/agent/token/agent`, { Token: (await createToken(url, rules)).secret });
+  }
 
   // It gives up on nodes that say nothing for a second, as on a busy machine they may.
   await eventuallyHolds(async () => {

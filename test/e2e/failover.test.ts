@@ -14,6 +14,9 @@ import {
 } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { temporaryFolder } from './agent-process.ts';
+import { useSecuredCluster, waitUntilSecured } from './security.ts';
+
+useSecuredCluster({ httpThreads: true });
 
 const WRITERS = 6;
 const FAULTS_EACH = 2;
@@ -38,7 +41,7 @@ beforeAll(async () => {
   const gatewayPort = portsOf(3).http;
   pool = startPool({ servers: 3, clients: 0, dataRoot: folder.path, portsOf, gatewayPort, gatewayEnv });
   gateway = pool.gateway?.url ?? '';
-  await waitUntilReady(pool);
+  await waitUntilSecured(pool);
 });
 afterAll(async () => {
   await pool?.stop();

@@ -17,6 +17,10 @@ import {
 } from '../../launch/pool.ts';
 import { startProcess } from '../../launch/process.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { TOKENS } from '../secured-config.ts';
+import { useSecuredCluster, waitUntilSecured } from './security.ts';
+
+useSecuredCluster({ httpThreads: true });
 
 let pool: LocalPool;
 let gateway: string;
@@ -30,7 +34,7 @@ beforeAll(async () => {
   const portsOf = await freePorts(6);
   pool = startPool({ servers: 3, clients: 2, dataRoot, portsOf, gatewayPort: portsOf(5).http });
   gateway = pool.gateway?.url ?? '';
-  await waitUntilReady(pool);
+  await waitUntilSecured(pool);
 });
 
 afterAll(async () => {
@@ -196,7 +200,7 @@ test('a lock that is held through the gateway outlives the agent that was asked 
   const holder = async () =>
     (await fetchJson<{ Session?: string }[]>(`${gateway}/v1/kv/locks/job/.lock`))?.[0]?.Session;
   const args = [AGENT_PROGRAM, 'lock', `-http-addr=${gateway}`, 'locks/job', 'sleep 600'];
-  const locker = startProcess({ name: 'locker', args });
+  const locker = startProcess({ name: 'locker', args, env: { CONSUL_HTTP_TOKEN: TOKENS.management } });
   const session = await eventually(holder, 'the lock to be taken');
   const lasting = await fetch(`${gateway}/v1/session/create`, { method: 'PUT' });
   const { ID } = (await lasting.json()) as { ID: string };

@@ -11,7 +11,9 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type DevAgent, startDevAgent } from '../../launch/dev-agent.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { TOKENS } from '../secured-config.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
+import { allowAnonymousDiscovery } from './security.ts';
 import { dig, hasTool } from './tools.ts';
 
 const run = promisify(execFile);
@@ -28,6 +30,7 @@ beforeAll(async () => {
   await new Promise<void>((resolve) => web.listen(0, '127.0.0.1', resolve));
   webPort = (web.address() as AddressInfo).port;
   agent = await startDevAgent();
+  await allowAnonymousDiscovery(agent.url);
   const body = JSON.stringify({ Name: 'web', Address: '127.0.0.1', Port: webPort });
   const put = await fetch(`${agent.url}/v1/agent/service/register`, { method: 'PUT', body });
   expect(put.status).toBe(200);
@@ -123,7 +126,15 @@ describe.runIf(hasTool('openssl'))('over TLS', () => {
     const ask = (version: string) =>
       execFileSync(
         'curl',
-        ['-sS', version, '--cacert', cert, '-w', ' %{http_version}', `${gateway.url}/v1/kv/none?raw`],
+        [
+          '-sS',
+          version,
+          '--cacert',
+          cert,
+          '-w',
+          ' %{http_version}',
+          `${gateway.url}/v1/kv/none?token=${TOKENS.management}&raw`,
+        ],
         { encoding: 'utf8' },
       );
     expect(ask('--http2')).toBe(' 2');

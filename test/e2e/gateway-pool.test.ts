@@ -13,6 +13,7 @@ import {
   waitUntilReady,
 } from '../../launch/pool.ts';
 import { eventually, eventuallyHolds, Hopeless } from '../../shared/testing/eventually.ts';
+import { waitUntilSecured } from './security.ts';
 
 const IDS = Array.from({ length: 20 }, (_, i) => `api-${i}`);
 
@@ -25,7 +26,7 @@ beforeAll(async () => {
   const portsOf = await freePorts(6);
   pool = startPool({ servers: 3, clients: 2, dataRoot, portsOf, gatewayPort: portsOf(5).http });
   gateway = pool.gateway?.url ?? '';
-  await waitUntilReady(pool);
+  await waitUntilSecured(pool);
 });
 
 afterAll(async () => {

@@ -3,6 +3,7 @@
 import http from 'node:http';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type DevAgent, startDevAgent } from '../../launch/dev-agent.ts';
+import { operatorHeaders } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
 
@@ -29,7 +30,14 @@ interface Reply {
 
 function ask(connection: http.Agent, method: string, path: string, body = ''): Promise<Reply> {
   return new Promise((resolve, reject) => {
-    const options = { method, path, port: gateway.port, host: '127.0.0.1', agent: connection };
+    const options = {
+      method,
+      path,
+      headers: operatorHeaders(),
+      port: gateway.port,
+      host: '127.0.0.1',
+      agent: connection,
+    };
     const request = http.request(options, (response) => {
       const chunks: Buffer[] = [];
       response.on('data', (chunk: Buffer) => chunks.push(chunk));

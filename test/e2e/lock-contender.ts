@@ -7,6 +7,7 @@
 
 import { appendFileSync } from 'node:fs';
 import { Agent, request } from 'undici';
+import { operatorHeaders } from '../../launch/pool.ts';
 
 export const LOCK_KEY = 'contended/lock';
 export const SESSION_TTL_SECONDS = 10;
@@ -124,7 +125,12 @@ class Contender {
   }
 
   async #send(method: 'GET' | 'PUT', path: string, body?: string): Promise<Reply> {
-    const options = { method, dispatcher: this.#connections, ...(body === undefined ? {} : { body }) };
+    const options = {
+      method,
+      headers: operatorHeaders(),
+      dispatcher: this.#connections,
+      ...(body === undefined ? {} : { body }),
+    };
     const response = await request(`${this.#base}${path}`, options);
     const text = await response.body.text();
     return { status: response.statusCode, index: String(response.headers['x-consul-index']), text };

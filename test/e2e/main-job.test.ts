@@ -9,7 +9,10 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { fetchJson, freePorts, type LocalPool, startPool, waitUntilReady } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { type Prometheus, startPrometheus } from './prometheus.ts';
+import { allowAnonymousDiscovery, useSecuredCluster, waitUntilSecured } from './security.ts';
 import { dig, findPrometheus, hasTool } from './tools.ts';
+
+useSecuredCluster({ httpThreads: true });
 
 const SERVICE = 'node-exporter-172-16-0-1';
 
@@ -49,7 +52,7 @@ beforeAll(async () => {
   const gatewayEnv = { GATEWAY_RETRY_DEADLINE: '2m' };
   pool = startPool({ servers: 3, clients: 2, dataRoot, portsOf, gatewayPort: portsOf(5).http, gatewayEnv });
   gateway = pool.gateway?.url ?? '';
-  await waitUntilReady(pool);
+  await waitUntilSecured(pool);
 });
 
 afterAll(async () => {
@@ -105,20 +108,31 @@ describe('a registration through the gateway', () => {
     );
   });
 
-  test.runIf(hasTool('dig'))('is found by dig at every agent and over HTTPS-style DNS at the gateway', () => {
-    const name = `${SERVICE}.service.consul`;
-    for (const agent of pool.agents) {
-      const answer = dig('@127.0.0.1', '-p', String(agent.ports.dns), '+short', name, 'SRV');
-      expect(answer).toBe(`1 10 ${exporterPort} 7f000001.addr.dc1.consul.`);
-    }
-    const port = String(pool.gateway?.port);
-    expect(dig('@127.0.0.1', '-p', port, '+http-plain=/dns-query', '+short', name, 'SRV')).toBe(
-      `1 10 ${exporterPort} 7f000001.addr.dc1.consul.`,
-    );
-    expect(dig('@127.0.0.1', '-p', port, '+http-plain-get=/dns-query', '+short', name, 'A')).toBe(
-      '127.0.0.1',
-    );
-  });
+  test.runIf(hasTool('dig'))(
+    'is found by dig at every agent and over HTTPS-style DNS at the gateway',
+    async () => {
+      const name = `${SERVICE}.service.consul`;
+      for (const agent of pool.agents) {
+        const answer = dig('@127.0.0.1', '-p', String(agent.ports.dns), '+short', name, 'SRV');
+        expect(answer).toBe(`1 10 ${exporterPort} 7f000001.addr.dc1.consul.`);
+      }
+      const port = String(pool.gateway?.port);
+      const overHttp = () => dig('@127.0.0.1', '-p', port, '+http-plain=/dns-query', '+short', name, 'SRV');
+      expect(overHttp()).toBe('');
+      await allowAnonymousDiscovery(`${pool.gateway?.url}`);
+      for (const { url } of pool.agents)
+        await eventually(async () => {
+          const response = await fetch(`${url}/v1/catalog/services?stale`, {
+            headers: { 'X-Consul-Token': '' },
+          });
+          return (await response.text()).includes(SERVICE);
+        }, 'every server to apply the policy');
+      expect(overHttp()).toBe(`1 10 ${exporterPort} 7f000001.addr.dc1.consul.`);
+      expect(dig('@127.0.0.1', '-p', port, '+http-plain-get=/dns-query', '+short', name, 'A')).toBe(
+        '127.0.0.1',
+      );
+    },
+  );
 });
 
 const prometheusProgram = findPrometheus();

@@ -1,9 +1,12 @@
 /** A pool that has lost its majority: what is refused, in which words, and what still answers. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { freePorts, type LocalPool, startPool, waitUntilReady } from '../../launch/pool.ts';
+import { freePorts, type LocalPool, startPool } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { temporaryFolder } from './agent-process.ts';
+import { useSecuredCluster, waitUntilSecured } from './security.ts';
+
+useSecuredCluster({ httpThreads: true });
 
 const folder = temporaryFolder();
 let pool: LocalPool;
@@ -18,7 +21,7 @@ beforeAll(async () => {
     gatewayPort: undefined,
     extraAgentArgs: ['-hcl=performance { rpc_hold_timeout = "1s" }'],
   });
-  await waitUntilReady(pool);
+  await waitUntilSecured(pool);
 });
 afterAll(async () => {
   await pool?.stop();

@@ -3,7 +3,11 @@
 import Consul from 'consul';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { TOKENS } from '../secured-config.ts';
+import { useSecuredCluster } from './security.ts';
 import { type SmallPool, startSmallPool } from './small-pool.ts';
+
+useSecuredCluster({ httpThreads: true });
 
 /** What the client makes of a `false` from any server: it hands on true, and undefined for false. */
 const NO = undefined;
@@ -14,7 +18,12 @@ let consul: Consul;
 
 beforeAll(async () => {
   pool = await startSmallPool();
-  consul = new Consul({ host: '127.0.0.1', port: pool.gatewayPort });
+  // The client moves a default token into the body of prepared queries, so the token goes in a header.
+  consul = new Consul({
+    host: '127.0.0.1',
+    port: pool.gatewayPort,
+    headers: { 'x-consul-token': TOKENS.management },
+  });
 });
 afterAll(async () => {
   consul?.destroy();

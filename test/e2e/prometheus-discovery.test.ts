@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type DevAgent, startDevAgent } from '../../launch/dev-agent.ts';
 import { freePorts } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { TOKENS } from '../secured-config.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
 import { type Prometheus, startPrometheusWith } from './prometheus.ts';
 import { findPrometheus, findPrometheusWithHttp } from './tools.ts';
@@ -133,9 +134,15 @@ const job = (jobName: string, discovery: string) => `
     ${discovery}
 `;
 const consulJob = (jobName: string) =>
-  job(jobName, `consul_sd_configs: [{ server: '127.0.0.1:${gateway.port}', refresh_interval: 1s }]`);
+  job(
+    jobName,
+    `consul_sd_configs: [{ server: '127.0.0.1:${gateway.port}', token: ${TOKENS.discovery}, refresh_interval: 1s }]`,
+  );
 const httpJob = (jobName: string, query = '') =>
-  job(jobName, `http_sd_configs: [{ url: '${gateway.url}/v1/prometheus/sd${query}', refresh_interval: 1s }]`);
+  job(
+    jobName,
+    `http_sd_configs: [{ url: '${gateway.url}/v1/prometheus/sd${query}', authorization: { type: Bearer, credentials: ${TOKENS.discovery} }, refresh_interval: 1s }]`,
+  );
 
 async function run<T>(
   program: string,
@@ -203,7 +210,9 @@ describe.runIf(withHttp !== undefined)('http_sd_configs', () => {
 
   test('costs the agents nothing while nothing changes, and follows what does', async () => {
     const scrape = async (query = '') => {
-      const response = await fetch(`${gateway.url}/v1/prometheus/sd${query}`);
+      const response = await fetch(`${gateway.url}/v1/prometheus/sd${query}`, {
+        headers: { 'X-Consul-Token': TOKENS.discovery },
+      });
       expect(response.status).toBe(200);
       return (await response.json()) as { targets: string[]; labels: Record<string, string> }[];
     };

@@ -3,8 +3,12 @@
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { TOKENS } from '../secured-config.ts';
+import { useSecuredCluster } from './security.ts';
 import { type SmallPool, startSmallPool } from './small-pool.ts';
 import { findPythonConsul } from './tools.ts';
+
+useSecuredCluster({ httpThreads: true });
 
 const SCRIPT = fileURLToPath(new URL('python/consul_steps.py', import.meta.url));
 const STEPS = [
@@ -33,7 +37,12 @@ describe.skipIf(python === undefined)('python3-consul', () => {
   afterAll(() => pool?.stop());
 
   test('takes every step', async () => {
-    const { steps, errors } = await run(python ?? '', [SCRIPT, '127.0.0.1', String(pool.gatewayPort)]);
+    const { steps, errors } = await run(python ?? '', [
+      SCRIPT,
+      '127.0.0.1',
+      String(pool.gatewayPort),
+      TOKENS.management,
+    ]);
     expect({ steps, errors }).toEqual({ steps: STEPS, errors: '' });
   });
 });

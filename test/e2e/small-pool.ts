@@ -3,7 +3,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePorts, type LocalPool, startPool, waitUntilReady } from '../../launch/pool.ts';
+import { freePorts, type LocalPool, startPool } from '../../launch/pool.ts';
+import { waitUntilSecured } from './security.ts';
 
 export interface SmallPool {
   /** Base URL of the gateway. */
@@ -25,7 +26,7 @@ export async function startSmallPool(): Promise<SmallPool> {
     rmSync(dataRoot, { recursive: true, force: true });
   };
   try {
-    await waitUntilReady(pool);
+    await waitUntilSecured(pool);
   } catch (error) {
     await stop();
     throw error;

@@ -5,9 +5,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type DevAgent, startDevAgent } from '../../launch/dev-agent.ts';
-import { freePorts, startPool, waitUntilReady } from '../../launch/pool.ts';
+import { freePorts, startPool } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
+import { waitUntilSecured } from './security.ts';
 import { type CollectedSpan, startTraceCollector, type TraceCollector } from './trace-collector.ts';
 
 let agent: DevAgent | undefined;
@@ -56,7 +57,7 @@ describe('with a collector', () => {
     const both = { agentEnv: env, gatewayEnv: env, gatewayPort: portsOf(2).http };
     const pool = startPool({ servers: 1, clients: 1, dataRoot, portsOf, ...both });
     try {
-      await waitUntilReady(pool);
+      await waitUntilSecured(pool);
       await eventually(async () => {
         const text = await (await fetch(`${pool.gateway?.url}/metrics`)).text();
         return text.includes('state="usable"} 2');

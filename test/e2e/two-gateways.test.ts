@@ -10,6 +10,9 @@ import type { HealthEntry } from '../../shared/model/catalog.ts';
 import type { KvEntry } from '../../shared/model/kv.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
+import { useSecuredCluster, waitUntilSecured } from './security.ts';
+
+useSecuredCluster({ httpThreads: true });
 
 let pool: LocalPool;
 let gateways: TestGateway[];
@@ -21,7 +24,7 @@ beforeAll(async () => {
   dataRoot = mkdtempSync(join(tmpdir(), 'proconsul-two-'));
   const portsOf = await freePorts(4);
   pool = startPool({ servers: 3, clients: 1, dataRoot, portsOf, gatewayPort: undefined });
-  await waitUntilReady(pool);
+  await waitUntilSecured(pool);
   gateways = await Promise.all([startTestGateway(nodes()), startTestGateway(nodes())]);
 });
 

@@ -1,6 +1,6 @@
 """Debian's python3-consul against the gateway: asserts what each call returns and prints one line per step.
 
-Usage: consul_steps.py HOST PORT
+Usage: consul_steps.py HOST PORT TOKEN
 """
 
 import sys
@@ -10,7 +10,15 @@ import time
 import consul
 from consul.base import CB, BadRequest, ConsulException
 
-c = consul.Consul(host=sys.argv[1], port=int(sys.argv[2]))
+
+def connect():
+    client = consul.Consul(host=sys.argv[1], port=int(sys.argv[2]))
+    # This release omits the token from many calls.
+    client.http.session.headers["X-Consul-Token"] = sys.argv[3]
+    return client
+
+
+c = connect()
 
 
 def step(name):
@@ -102,7 +110,7 @@ def blocking_health():
     index, before = c.health.service("py-web", passing=True)
     assert before == []
     answers = []
-    other = consul.Consul(host=sys.argv[1], port=int(sys.argv[2]))
+    other = connect()
 
     def wait():
         at = index
@@ -146,7 +154,7 @@ def key_value():
 def blocking_key():
     c.kv.put("py-watched", "1")
     index, _ = c.kv.get("py-watched")
-    other = consul.Consul(host=sys.argv[1], port=int(sys.argv[2]))
+    other = connect()
     writer = threading.Timer(0.2, lambda: other.kv.put("py-watched", "2"))
     writer.start()
     later, entry = c.kv.get("py-watched", index=index, wait="15s")

@@ -1,0 +1,23 @@
+/** Writes the secured agent configuration once per test run. */
+
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { TestProject } from 'vitest/node';
+import { HTTP_THREADS, securedConfig } from '../secured-config.ts';
+import { temporaryFolder } from './agent-process.ts';
+
+declare module 'vitest' {
+  interface ProvidedContext {
+    securedConfigFiles: { readonly plain: string; readonly threaded: string };
+  }
+}
+
+export function setup(project: TestProject): () => void {
+  const folder = temporaryFolder();
+  const config = securedConfig(folder.path);
+  const files = { plain: join(folder.path, 'plain.json'), threaded: join(folder.path, 'threaded.json') };
+  writeFileSync(files.plain, JSON.stringify(config));
+  writeFileSync(files.threaded, JSON.stringify({ ...config, ...HTTP_THREADS }));
+  project.provide('securedConfigFiles', files);
+  return folder.remove;
+}
