@@ -211,7 +211,7 @@ describe.runIf(withHttp !== undefined)('http_sd_configs', () => {
   test('costs the agents nothing while nothing changes, and follows what does', async () => {
     const scrape = async (query = '') => {
       const response = await fetch(`${gateway.url}/v1/prometheus/sd${query}`, {
-        headers: { 'X-Consul-Token': TOKENS.discovery },
+        headers: { Authorization: `Bearer ${TOKENS.discovery}` },
       });
       expect(response.status).toBe(200);
       return (await response.json()) as { targets: string[]; labels: Record<string, string> }[];
