@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { sleep } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { simulatedEnv } from '../../shared/simulated-env.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
@@ -145,4 +146,12 @@ describe('through a gateway with access control', () => {
     expect(await read('bob', '/v1/agent/services')).toBe('403 ACL not found');
     expect(await read('bob', '/health')).toBe('200 ok\n');
   });
+});
+
+test('a slow validation counts for the request that waited for it', async () => {
+  const { clock } = simulatedEnv(1);
+  const ask = () => sleep(clock, 1500).then(() => textResponse(200, '{}'));
+  const since = createTokenValidator({ ask, keepMs: 1000, sharesWork: true, clock }).since(caller);
+  await clock.advanceAsync(1500);
+  expect(await since).toEqual(expect.any(Number));
 });

@@ -75,7 +75,7 @@ interface Validation {
   readonly expiresMs: number;
 }
 
-const TIMEOUT = { patienceMs: 1000, limitMs: 1000 };
+const TIMEOUT = { patienceMs: 1000, limitMs: 3000 };
 const MAX_TOKENS = 10_000;
 const SELF = '/v1/acl/token/self';
 const AUTHORIZE = '/v1/internal/acl/authorize';
@@ -111,22 +111,24 @@ export function createTokenValidator({
     pending.set(token, running);
     return running;
   };
-  const epochStart = (token: string, maxAgeMs: number): number | undefined => {
+  const epochStart = (token: string, notBeforeMs: number): number | undefined => {
     if (aclsEnabled !== true) return Number.NEGATIVE_INFINITY;
     const last = validations.get(token);
     if (last?.epoch.fingerprint === undefined || last.expiresMs <= clock.nowMs()) return undefined;
-    return clock.monotonicMs() - last.sentMs <= maxAgeMs ? last.epoch.startMs : undefined;
+    return last.sentMs >= notBeforeMs ? last.epoch.startMs : undefined;
   };
   const since = (caller: Caller): MaybePromise<number | undefined> => {
     const token = aclsEnabled === false ? '' : tokenOf(caller.target, caller.headers);
     const sentMs = aclsEnabled === true ? validations.get(token)?.sentMs : lastSentMs;
-    const ageMs = clock.monotonicMs() - (sentMs ?? Number.NEGATIVE_INFINITY);
-    if (ageMs < PREFETCH_MS) return epochStart(token, REVALIDATE_MS);
+    // Age counts up to the request's arrival. Otherwise a slow agent would disable the caches that relieve it.
+    const arrivedMs = clock.monotonicMs();
+    const ageMs = arrivedMs - (sentMs ?? Number.NEGATIVE_INFINITY);
+    if (ageMs < PREFETCH_MS) return epochStart(token, arrivedMs - REVALIDATE_MS);
     const validated = validateCoalesced(token);
     const isFresh = ageMs < REVALIDATE_MS || aclsEnabled === false;
     return isFresh && sharesWork
-      ? epochStart(token, REVALIDATE_MS)
-      : validated.then(() => epochStart(token, keepMs));
+      ? epochStart(token, arrivedMs - REVALIDATE_MS)
+      : validated.then(() => epochStart(token, arrivedMs - keepMs));
   };
   return {
     since,
