@@ -87,3 +87,12 @@ test('an unreplicated token is accepted only while the primary datacenter confir
     await expect(canRead()).rejects.toThrow('ACL not found');
   }
 });
+
+test('a token expires during an outage', async () => {
+  const { canRead, clock, server } = setUp();
+  server.respond = async () => ({ ...READER, endsMs: clock.nowMs() + 100 });
+  expect(await canRead()).toBe(true);
+  server.respond = unreachable;
+  await clock.advanceAsync(100);
+  await expect(canRead()).rejects.toThrow('ACL not found');
+});

@@ -292,14 +292,17 @@ export const ACL = struct(
           known: ['allow', 'deny', 'extend-cache', 'async-cache'],
         },
       ),
-      tokenTtlMs: durationMs('How long an agent caches a resolved token.', {
-        old: ['acl_ttl'],
+      tokenTtlMs: durationMs(
+        'How long an agent uses a token that it cannot revalidate, before `down_policy` applies.',
+        {
+          old: ['acl_ttl'],
+          default: 30_000,
+        },
+      ),
+      policyTtlMs: durationMs('Like `token_ttl`, for policies. The shortest TTL applies.', {
         default: 30_000,
       }),
-      policyTtlMs: durationMs('How long an agent caches a policy.', {
-        default: 30_000,
-      }),
-      roleTtlMs: durationMs('How long an agent caches a role.'),
+      roleTtlMs: durationMs('Like `token_ttl`, for roles.'),
       enableKeyListPolicy: bool('Requires the `list` permission to read keys by prefix.', {
         old: ['acl_enable_key_list_policy'],
       }),
