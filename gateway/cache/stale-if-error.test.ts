@@ -1,5 +1,6 @@
 import RedisMock from 'ioredis-mock';
 import { describe, expect, test } from 'vitest';
+import { sleep } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { createLogger, type LogRecord } from '../../shared/log.ts';
 import { FINGERPRINT_HEADER } from '../../shared/permission-epoch.ts';
@@ -226,10 +227,11 @@ describe('with ACLs and a long token TTL', () => {
       storedKeys.push(key);
       return memory.set(key, ...rest);
     };
+    const get: SharedState['get'] = (key) => sleep(clock, 5).then(() => memory.get(key));
     const keepMs = 3_600_000;
     const tokens = createTokenValidator({ ask, keepMs, sharesWork: true, clock });
     const dispatch = staleIfError({
-      state: { ...memory, set },
+      state: { ...memory, set, get },
       keepMs,
       retryDeadlineMs: 100,
       tokens,

@@ -44,6 +44,8 @@ interface StoredHead {
 
 /** How long a read tries the pool before it falls back. */
 const PATIENCE_MS = 2000;
+/** Epochs use the monotonic clock and stored responses the wall clock, and a first read starts both at once. */
+const CLOCK_SLACK_MS = 100;
 const REWRITE_MS = 1000;
 const MAX_KEYS = 10_000;
 const MAX_BODY_BYTES = 1024 * 1024;
@@ -87,7 +89,7 @@ export function staleIfError(options: StaleIfErrorOptions): Layer {
       failure = error;
     }
     const sinceMs = await tokens.since(request);
-    const epochAgeMs = sinceMs === undefined ? -1 : Math.ceil(clock.monotonicMs() - sinceMs);
+    const epochAgeMs = sinceMs === undefined ? -1 : clock.monotonicMs() - sinceMs + CLOCK_SLACK_MS;
     const stored = await recall(key, Math.min(maxStaleMs, epochAgeMs), tokens.aclsEnabled());
     if (stored !== undefined) {
       onServed();
@@ -163,11 +165,12 @@ export function createLastKnownGood({
       if (keepMs > 0) await state.delete(`lkg:${hashed(key)}`);
     },
     recall: async (key, maxStaleMs, aclsEnabled = false) => {
+      const nowMs = clock.nowMs();
       const stored = await state.get(`lkg:${hashed(key)}`);
       const lineEnd = stored?.indexOf(LINE_FEED) ?? -1;
       const head = stored === undefined || lineEnd === -1 ? undefined : headOf(stored.subarray(0, lineEnd));
       if (stored === undefined || head === undefined || (head.isGuarded && !aclsEnabled)) return undefined;
-      const ageMs = Math.floor(Math.max(0, clock.nowMs() - head.storedMs));
+      const ageMs = Math.floor(Math.max(0, nowMs - head.storedMs));
       if (ageMs > Math.min(maxStaleMs, keepMs)) return undefined;
       const contact = ['X-Consul-Knownleader', 'false', 'X-Consul-Lastcontact', String(ageMs)];
       const marks = ['Age', String(Math.floor(ageMs / 1000)), 'X-Proconsul-Stale', 'true'];

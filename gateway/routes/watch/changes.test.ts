@@ -45,7 +45,9 @@ function reader(answer: UpstreamResponse) {
 
 function setUp(body: string, limits: { maxFeeds?: number; maxBytes?: number } = {}) {
   const read = fakeRead({ index: 10, body });
+  const epoch = { startMs: Number.NEGATIVE_INFINITY };
   const changes = createChanges({
+    tokens: { since: () => epoch.startMs },
     ask: read.ask,
     maxFeeds: limits.maxFeeds ?? 10,
     maxBytes: limits.maxBytes ?? 4e6,
@@ -64,7 +66,7 @@ function setUp(body: string, limits: { maxFeeds?: number; maxBytes?: number } = 
     await tick();
     return streamed;
   };
-  return { read, changes, open, stream, tick };
+  return { read, changes, epoch, open, stream, tick };
 }
 
 const brief = ({ event, data }: Event) => [
@@ -279,4 +281,13 @@ describe('what is refused', () => {
     const answer = await changes.open({ method: 'PUT', target: '/v1/watch?kv=', headers: [] });
     expect(answer.status).toBe(405);
   });
+});
+
+test('a stream does not join a feed from an earlier permission epoch', async () => {
+  const { changes, epoch, read, stream } = setUp(kv(['a', '1', 5]));
+  await stream('kv=');
+  epoch.startMs = read.env.clock.monotonicMs();
+  await stream('kv=');
+  await stream('kv=');
+  expect(changes.size()).toMatchObject({ feeds: 2, streams: 3 });
 });

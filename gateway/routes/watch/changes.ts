@@ -37,7 +37,7 @@ export interface Changes {
 export interface ChangesOptions {
   readonly ask: Dispatch;
   /** Keeps a new stream from joining a feed that predates the caller's permission epoch. */
-  readonly tokens?: Pick<TokenValidator, 'since'>;
+  readonly tokens: Pick<TokenValidator, 'since'>;
   /** Topics followed at most; each holds one wait at an agent. */
   readonly maxFeeds: number;
   /** States and histories kept together at most, bytes. One may take a quarter of it. */
@@ -103,7 +103,7 @@ export function createChanges(options: ChangesOptions): Changes {
       const { query } = splitTarget(target);
       const topics = parseTopics(query);
       const seen = seenIndexes(query, headers, topics);
-      const sinceMs = options.tokens ? await options.tokens.since({ target, headers }) : 0;
+      const sinceMs = await options.tokens.since({ target, headers });
       const nowMs = clock.monotonicMs();
       // Outside an epoch, only streams that open at about the same time share a feed.
       const epoch =
