@@ -1,0 +1,118 @@
+/** The install commands of docs/install.md, run outside the checkout. They install the last commit, not the work tree. */
+
+import { execFile } from 'node:child_process';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { temporaryFolder } from '../e2e/agent-process.ts';
+import { hasTool } from '../e2e/tools.ts';
+
+const ROOT = join(import.meta.dirname, '../..');
+const GIT_URL = `git+${pathToFileURL(ROOT)}`;
+/** `.ci/run` installs the older versions, each with its own npm. */
+const NODES = {
+  22: join(ROOT, '.cache/conda/node22/bin/node'),
+  24: join(ROOT, '.cache/conda/node24/bin/node'),
+  26: process.execPath,
+};
+type Version = keyof typeof NODES;
+
+const folder = temporaryFolder();
+afterAll(() => folder.remove());
+
+/** Runs with the given Node first on the PATH, and without the checkout's tools. */
+async function run(version: Version, cwd: string, program: string, ...args: string[]): Promise<string> {
+  const system = (process.env.PATH ?? '').split(':').filter((entry) => !entry.includes('node_modules'));
+  const env = {
+    ...process.env,
+    PATH: [dirname(NODES[version]), ...system].join(':'),
+    npm_config_audit: 'false',
+    npm_config_prefer_offline: 'true',
+    npm_config_update_notifier: 'false',
+  };
+  const { stdout } = await promisify(execFile)(program, args, { cwd, env }).catch((error) => {
+    throw new Error(error.message + error.stdout);
+  });
+  return stdout.trim();
+}
+
+function createProject(name: string): string {
+  const path = join(folder.path, name);
+  mkdirSync(path);
+  writeFileSync(join(path, 'package.json'), '{}');
+  return path;
+}
+
+const smoke = (version: Version, cwd: string) =>
+  run(version, cwd, 'node', join(import.meta.dirname, 'smoke.ts'));
+
+describe.runIf([NODES[22], NODES[24]].every((path) => hasTool(`"${path}"`)))('installation', () => {
+  const clone = join(folder.path, 'my clone 项目');
+  const project = createProject('my project 项目');
+  let tarball = '';
+
+  beforeAll(async () => {
+    await run(22, folder.path, 'git', 'clone', '--quiet', ROOT, clone);
+    tarball = join(clone, await run(22, clone, 'npm', 'pack', '--silent'));
+    await run(22, project, 'npm', 'install', tarball, 'typescript@5');
+  });
+
+  test.each([22, 26] as const)('the tarball of a fresh clone works on Node %i', async (version) => {
+    expect(await smoke(version, project)).toContain(`with Node v${version}.`);
+  });
+
+  test('a git install works on Node 24', async () => {
+    const cwd = createProject('git');
+    await run(24, cwd, 'npm', 'install', GIT_URL);
+    expect(await smoke(24, cwd)).toContain('with Node v24.');
+  });
+
+  test('a global install provides both commands', async () => {
+    const prefix = join(folder.path, 'global');
+    await run(26, folder.path, 'npm', 'install', '--global', `--prefix=${prefix}`, tarball);
+    expect(await run(26, prefix, 'bin/proconsul', 'version')).toContain('+proconsul.');
+    expect(await run(26, prefix, 'bin/proconsul-gateway', '-h')).toContain('GATEWAY_NODES');
+  });
+
+  test('the launcher finds the programs in a path with spaces and Chinese characters', async () => {
+    const script = `const { AGENT_PROGRAM, GATEWAY_PROGRAM } = require('./launch/pool.ts');
+      [AGENT_PROGRAM, GATEWAY_PROGRAM].every(fs.existsSync)`;
+    expect(await run(26, clone, 'node', '-p', script)).toBe('true');
+  });
+
+  test.each(['commonjs', 'node16'])(
+    'TypeScript 5 compiles a CommonJS client with --module %s',
+    async (module) => {
+      writeFileSync(
+        join(project, 'program.ts'),
+        `import { createClient, type HealthEntry } from 'proconsul/client';
+      // @ts-expect-error the types are not \`any\`
+      export type Misspelled = HealthEntry['Servcie'];
+      console.log(typeof createClient().kv.get);`,
+      );
+      await run(
+        22,
+        project,
+        'node_modules/.bin/tsc',
+        '--strict',
+        '--skipDefaultLibCheck',
+        '--module',
+        module,
+        'program.ts',
+      );
+      expect(await run(22, project, 'node', '--no-experimental-require-module', 'program.js')).toBe(
+        'function',
+      );
+    },
+  );
+
+  test('the package contains the Workers module and its configuration', async () => {
+    const script = "import('proconsul/worker').then((worker) => console.log(typeof worker.default.fetch))";
+    expect(await run(26, project, 'node', '-e', script)).toBe('function');
+    const installed = join(project, 'node_modules/proconsul');
+    const [, main] = /^main = "(.+)"$/m.exec(readFileSync(join(installed, 'wrangler.toml'), 'utf8')) ?? [];
+    expect(existsSync(`${installed}/${main}`)).toBe(true);
+  });
+});
