@@ -41,6 +41,18 @@ describe.skipIf(!canCutNetworks())('on a machine of its own', () => {
       () => shell('curl -s "http://127.0.0.1:8500/v1/health/service/front?passing"').includes('front-1'),
       'a check that passes',
     );
+    for (const port of [8500, 8501]) {
+      const put = (flags: string) =>
+        shell(`curl -s -o /dev/null -w '%{http_code}' -X PUT ${flags} http://127.0.0.1:${port}/v1/kv/a`);
+      const foreign = '-H Origin:http://app.example';
+      const requests = [
+        foreign,
+        `${foreign} -H Host:app.example`,
+        '-H Host:app.example',
+        `-H Origin:http://127.0.0.1:${port}`,
+      ];
+      expect(requests.map(put)).toEqual(['403', '403', '200', '200']);
+    }
     for (const name of ['start', 'cluster']) {
       const second = launch(name);
       expect(await second.exited).toMatchObject({ code: 1 });
