@@ -10,7 +10,7 @@ import type { Config } from '../config/config.ts';
 import type { GossipMember, GossipPool } from '../gossip/types.ts';
 import type { AgentApi, PoolAgent } from '../http/agent-api.ts';
 import { statusLeader } from '../rpc/endpoints.ts';
-import { HTTP_ADDRESS_TAG, HTTPS_ADDRESS_TAG, VERSION_TAG } from '../rpc/server-members.ts';
+import { HTTP_ADDRESS_TAG, HTTPS_ADDRESS_TAG, SYNC_REFUSED_TAG, VERSION_TAG } from '../rpc/server-members.ts';
 import type { Core } from './core.ts';
 import type { EventLog } from './events/event-log.ts';
 import { fireUserEvent } from './events/fire-event.ts';
@@ -150,6 +150,7 @@ function poolAgent(member: GossipMember, isSuspect: boolean, leader: string): Po
     role: isServer ? 'server' : 'client',
     status: member.status,
     isSuspect,
+    ...(SYNC_REFUSED_TAG in member.tags && { isSyncRefused: true }),
     version: member.tags[VERSION_TAG] ?? '',
     httpAddress: http === undefined ? '' : `http://${http}`,
     httpsAddress: https === undefined ? '' : `https://${https}`,

@@ -9,6 +9,7 @@ import type { AgentTokens } from '../acl/agent-tokens.ts';
 import type { Config } from '../config/config.ts';
 import { type HttpServer, startHttpServer } from '../http/http-server.ts';
 import type { BoundAddress, ListenAddress } from '../http/options.ts';
+import { SYNC_REFUSED_TAG } from '../rpc/server-members.ts';
 import { Standing } from '../rpc/standing.ts';
 import { AgentTls } from '../tls/agent-tls.ts';
 import { createAgentApi } from './agent-api.ts';
@@ -296,6 +297,10 @@ export function createLocal(
     defaultToken: () => tokens.default,
     fileToken: () => tokens.configFileServiceRegistration,
     clusterSize: () => Math.max(1, aliveMembers()),
+    onSyncRefused(isRefused) {
+      const { [SYNC_REFUSED_TAG]: _previous, ...tags } = pools.lan.localMember().tags;
+      pools.lan.setTags(isRefused ? { ...tags, [SYNC_REFUSED_TAG]: '1' } : tags);
+    },
     coordinate: config.disableCoordinates ? undefined : () => pools.lan.coordinate(),
   });
   tokens.subscribe(() => {

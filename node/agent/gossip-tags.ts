@@ -5,7 +5,13 @@ import { joinHostPort } from '../../shared/go-errors.ts';
 import { CONSUL_API_VERSION } from '../../shared/model/agent.ts';
 import { SUPPORTED_LEVEL } from '../../shared/wire/protocol-level.ts';
 import type { Config } from '../config/config.ts';
-import { HTTP_ADDRESS_TAG, HTTPS_ADDRESS_TAG, LEVEL_TAG, VERSION_TAG } from '../rpc/server-members.ts';
+import {
+  HTTP_ADDRESS_TAG,
+  HTTPS_ADDRESS_TAG,
+  LEVEL_TAG,
+  SYNC_REFUSED_TAG,
+  VERSION_TAG,
+} from '../rpc/server-members.ts';
 import { PRODUCT_VERSION } from './product-version.ts';
 
 export function lanTags(config: Config, nodeId: string): Record<string, string> {
@@ -49,6 +55,7 @@ export function visibleTags(tags: Readonly<Record<string, string>>): Record<stri
     [HTTPS_ADDRESS_TAG]: _https,
     [VERSION_TAG]: _version,
     [LEVEL_TAG]: _level,
+    [SYNC_REFUSED_TAG]: _refused,
     ...visible
   } = tags;
   return visible;

@@ -18,6 +18,8 @@ export interface PoolAgent {
   readonly status: 'alive' | 'leaving' | 'left' | 'failed' | 'none';
   /** The agent is alive but not responding to probes, and may be declared failed within seconds. */
   readonly isSuspect: boolean;
+  /** Present while the servers refuse the agent's catalog updates. */
+  readonly isSyncRefused?: boolean;
   /** The Proconsul version, or '' if not advertised. */
   readonly version: string;
   /** Base URL of its HTTP API, '' when it did not announce one. */

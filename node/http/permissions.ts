@@ -162,6 +162,7 @@ export const HTTP_PERMISSIONS = {
   internalFloatingCheck: 'servers',
   internalServiceHolders: 'servers',
   internalCheckHolders: 'servers',
+  internalHostBound: 'servers',
   internalMux: 'anybody',
   internalWriteSession: 'servers',
   openApi: 'anybody',

@@ -24,6 +24,7 @@ import {
   FloatingPlace,
   FloatingRegistration,
   Holders,
+  HostBoundService,
   PlacedService,
 } from '../../shared/model/floating.ts';
 import { HistoryEntry, HistoryQuestion } from '../../shared/model/history.ts';
@@ -308,6 +309,7 @@ export const catalogHolders = readEndpoint(
   { kind: choice('', 'service', 'check'), id: text() },
   Holders,
 );
+export const floatingHostBound = readEndpoint('Floating.HostBound', {}, listOf(HostBoundService), 3);
 export const floatingList = readEndpoint('Floating.List', {}, listOf(FloatingPlace));
 /** Returns the service with its current placement. */
 export const floatingRegister = writeEndpoint('Floating.Register', FloatingRegistration, PlacedService);

@@ -338,6 +338,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   floatingOnNode: { needs: ({ node }) => [reading('node', node)] },
   // The definitions hold tokens.
   floatingGet: { needs: ({ node }) => [writing('node', node)] },
+  floatingHostBound: OPERATOR_READ,
   floatingList: OPERATOR_READ,
   floatingRegister: { needs: floatingRegistrationNeeds },
   floatingChecks: { needs: floatingCheckChangeNeeds },

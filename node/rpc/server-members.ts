@@ -14,6 +14,8 @@ export const HTTPS_ADDRESS_TAG = 'pc_https';
 export const VERSION_TAG = 'pc_version';
 /** The highest protocol level that the agent supports. */
 export const LEVEL_TAG = 'pc_level';
+/** Present while the servers refuse the agent's catalog updates. Gossip needs no token, so it can still report this. */
+export const SYNC_REFUSED_TAG = 'pc_refused';
 
 /** The protocol level of any member, server or client. */
 export function memberLevel({ tags }: Pick<PoolMember, 'tags'>): number {

@@ -45,6 +45,13 @@ export const FloatingPlace = struct('The placement of a floating service.', {
 });
 export type FloatingPlace = Static<typeof FloatingPlace>;
 
+export const HostBoundService = struct('A floating service that depends on the machine it is assigned to.', {
+  ID: text('Service ID.'),
+  HasAddress: bool("False if the service resolves to its current agent's address."),
+  LocalChecks: listOf(text(), 'IDs of the checks that probe localhost.'),
+});
+export type HostBoundService = Static<typeof HostBoundService>;
+
 export const Holders = struct('The nodes that have a service or check with a given ID.', {
   Nodes: listOf(text(), 'Names of the nodes that have the ID in the catalog.'),
   Services: listOf(text(), 'The service name on each node, in the same order. Empty for a node check.'),

@@ -23,12 +23,14 @@ let backend: FakeBackend;
 let state: LocalState;
 let sync: AntiEntropy;
 let lines: string[];
+let refusalReports: boolean[];
 
 beforeEach(() => {
   env = simulatedEnv(1);
   backend = new FakeBackend();
   state = new LocalState();
   lines = [];
+  refusalReports = [];
   sync = createSync(1, 300_000);
 });
 
@@ -50,6 +52,7 @@ function createSync(
     defaultToken: () => 'default',
     fileToken: () => 'file',
     onMisplaced: () => {},
+    onSyncRefused: (isRefused) => refusalReports.push(isRefused),
   });
 }
 
@@ -448,4 +451,20 @@ describe.each(Array.from({ length: 30 }, (_, seed) => seed))('after random chang
     await env.clock.advanceAsync(600_000);
     expect(backend.writes).toHaveLength(length);
   });
+});
+
+it.each([
+  ['a denied write', { refuse: () => permissionDenied() }, [true, false]],
+  ['a rejected write', { refuse: () => refused('no') }, [true, false]],
+  ['a denied comparison', { failure: permissionDenied() }, [true, false]],
+  ['an election', { failure: noClusterLeader() }, []],
+])('reports refusal and recovery at most once for %s', async (_, fault, expected) => {
+  Object.assign(backend, fault);
+  setService('web');
+  sync.start();
+  await env.clock.advanceAsync(600_000);
+  expect(refusalReports).toEqual(expected.slice(0, 1));
+  Object.assign(backend, { refuse: () => undefined, failure: undefined });
+  await env.clock.advanceAsync(180_000);
+  expect(refusalReports).toEqual(expected);
 });

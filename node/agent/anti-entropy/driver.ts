@@ -8,7 +8,7 @@ import type { Logger } from '../../../shared/log.ts';
 import type { LocalChange } from '../local/local-state.ts';
 import { type CatalogRequestOptions, CatalogRequests } from './catalog-requests.ts';
 import { isRegistration, type Operation, type Outcome, SyncCore } from './core.ts';
-import { isMissingService, isNameReserved, isNotPlaced, outcomeOf } from './messages.ts';
+import { isDenied, isMissingService, isNameReserved, isNotPlaced, outcomeOf } from './messages.ts';
 import { fullSyncDelayMs, outputDelayMs, retryDelayMs, serverJoinedDelayMs } from './timing.ts';
 
 export interface AntiEntropyOptions extends CatalogRequestOptions {
@@ -19,6 +19,8 @@ export interface AntiEntropyOptions extends CatalogRequestOptions {
   readonly checkUpdateIntervalMs: number;
   /** Called when the servers report that a floating service is no longer placed on this agent. */
   readonly onMisplaced: () => void;
+  /** Called when the servers start or stop refusing this agent's updates. */
+  readonly onSyncRefused?: ((isRefused: boolean) => void) | undefined;
 }
 
 export interface AntiEntropy {
@@ -61,6 +63,9 @@ class SyncDriver implements AntiEntropy {
   readonly #deferred = new Map<string, Timer>();
   readonly #unsubscribe: () => void;
   #state: 'new' | 'running' | 'stopped' = 'new';
+  /** What the servers have refused since the last comparison, which retries all of it. */
+  readonly #refusals = new Set<string>();
+  #isRefusalReported = false;
   #pauses = 0;
   #inFlight = 0;
   #isAnswering = true;
@@ -199,6 +204,15 @@ class SyncDriver implements AntiEntropy {
       this.#inFlight++;
       void this.#run(operation);
     }
+    this.#reportRefusals();
+  }
+
+  /** Recovery is reported only once the retries have finished, so that a lasting refusal does not flap. */
+  #reportRefusals(): void {
+    const isRefused = this.#refusals.size > 0;
+    if (isRefused === this.#isRefusalReported || (!isRefused && this.#inFlight > 0)) return;
+    this.#isRefusalReported = isRefused;
+    this.#options.onSyncRefused?.(isRefused);
   }
 
   async #run(operation: Operation): Promise<void> {
@@ -225,6 +239,8 @@ class SyncDriver implements AntiEntropy {
       return;
     }
     this.#isAnswering = true;
+    if (outcome === 'done') this.#refusals.delete(subjectOf(operation));
+    else if (!isMisplaced && !isMissingService(failure)) this.#refusals.add(subjectOf(operation));
     if (outcome === 'refused') this.#onRefused(operation, failure);
     this.#flush();
   }
@@ -256,10 +272,15 @@ class SyncDriver implements AntiEntropy {
     let delayMs = fullSyncDelayMs(fullSyncIntervalMs, clusterSize(), env.random);
     try {
       await this.#compare();
+      this.#refusals.clear();
       this.#isAnswering = true;
     } catch (error) {
       delayMs = retryDelayMs(env.random);
       this.#isAnswering = false;
+      if (isDenied(error) && this.#mayRun()) {
+        this.#refusals.add('comparison');
+        this.#reportRefusals();
+      }
       const text = toConsulError(error).message;
       if (this.#mayRun()) log.named('anti_entropy').error('failed to sync remote state', { error: text });
     }
@@ -310,6 +331,11 @@ const LOG_TEXTS = {
   'deregister-check': ['Deregistered check', 'Check deregistration'],
   'update-node': ['Synced node info', 'Node info update'],
 } as const;
+
+function subjectOf(operation: Operation): string {
+  if ('check' in operation) return `check ${operation.check}`;
+  return 'service' in operation ? `service ${operation.service}` : 'node';
+}
 
 function logOutcome(log: Logger, operation: Operation, outcome: Outcome, failure: unknown): void {
   const [done, attempt] = LOG_TEXTS[operation.kind];

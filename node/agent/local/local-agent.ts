@@ -77,6 +77,7 @@ class LocalServices implements LocalAgent {
       agentToken: options.agentToken ?? (() => ''),
       defaultToken: options.defaultToken ?? (() => ''),
       fileToken: options.fileToken ?? options.defaultToken ?? (() => ''),
+      onSyncRefused: options.onSyncRefused,
       onMisplaced: () => this.#carrier.refresh(),
     });
     this.#carrier = new Carrier({

@@ -21,6 +21,8 @@ export interface LocalAgentOptions extends Config {
   readonly log: Logger;
   /** LAN members, ≥ 1: scales the anti-entropy and coordinate intervals. */
   readonly clusterSize: () => number;
+  /** Called when the servers start or stop refusing this agent's catalog updates. */
+  readonly onSyncRefused?: ((isRefused: boolean) => void) | undefined;
   /** Checks that may run at the same time; default 256. */
   readonly maxRunningChecks?: number | undefined;
   /**

@@ -6,6 +6,7 @@ import { type INTERNAL_OPERATIONS, OPERATIONS } from '../../../shared/model/api/
 import { UPGRADE_PROTOCOL } from '../../../shared/wire/http.ts';
 import {
   catalogHolders,
+  floatingHostBound,
   internalGatewayServiceSummary,
   internalLocks,
   internalNodeDump,
@@ -49,6 +50,7 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
   },
   internalFloatingService: (request) => floatingPlacement(request, 'service'),
   internalFloatingCheck: (request) => floatingPlacement(request, 'check'),
+  internalHostBound: (request) => serveRead(request, floatingHostBound, {}, PLAIN_READ),
   internalServiceHolders: (request) => holders(request, 'service'),
   internalCheckHolders: (request) => holders(request, 'check'),
   // A valid upgrade request is handled before routing.

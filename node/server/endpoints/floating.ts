@@ -14,6 +14,7 @@ import {
   floatingChecks,
   floatingDeregister,
   floatingGet,
+  floatingHostBound,
   floatingList,
   floatingOnNode,
   floatingRegister,
@@ -25,6 +26,7 @@ import {
   registerFloating,
 } from '../../state/floating.ts';
 import { floatingPlaces, holders, placedOn, placedServices } from '../../state/floating-records.ts';
+import { hostBoundServices } from '../../state/host-bound.ts';
 import { logCommand } from '../writes/commands.ts';
 import { checkNodeId, namedService } from './catalog.ts';
 import { readFromTables, writeByCommand } from './define.ts';
@@ -60,6 +62,7 @@ export const floatingHandlers = [
   readFromTables(floatingOnNode, (tables, { node }) => placedOn(tables, node)),
   readFromTables(floatingGet, (tables, { node, ids }) => placedServices(tables, node, ids)),
   readFromTables(catalogHolders, (tables, { kind, id }) => holders(tables, kind, id)),
+  readFromTables(floatingHostBound, hostBoundServices),
   readFromTables(floatingList, floatingPlaces),
   {
     ownershipKeys: ({ parts }: FloatingRegistration) =>

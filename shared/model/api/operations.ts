@@ -1,8 +1,8 @@
 /** The table of all HTTP API operations. It drives both the agent's routing and the OpenAPI document. */
 
 import { UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../wire/http.ts';
-import { Holders } from '../floating.ts';
-import { anything, bool, int, listOf, mapOf, struct, text } from '../shape.ts';
+import { Holders, HostBoundService } from '../floating.ts';
+import { anything, bool, int, listOf, mapOf, optional, struct, text } from '../shape.ts';
 import { Lock, NodeInfo, ServiceSummary } from '../ui.ts';
 import { ACL_OPERATIONS } from './acl-operations.ts';
 import { AGENT_OPERATIONS } from './agent-operations.ts';
@@ -52,6 +52,7 @@ export const INTERNAL_OPERATIONS = {
         role: text(),
         status: text(),
         isSuspect: bool('The agent is not responding but has not been declared failed.'),
+        isSyncRefused: optional(bool("The servers refuse the agent's catalog updates.")),
         version: text(),
         httpAddress: text(),
         httpsAddress: text(),
@@ -73,6 +74,12 @@ export const INTERNAL_OPERATIONS = {
     PLACEMENT,
     READ,
     { otherwise: MISSING },
+  ),
+  internalHostBound: get(
+    '/v1/internal/proconsul/host-bound',
+    'Lists floating services that have no address or a localhost check.',
+    listOf(HostBoundService),
+    READ,
   ),
   internalServiceHolders: get(
     '/v1/internal/proconsul/holders/service/{serviceId}',

@@ -85,6 +85,8 @@ const WELL: ClusterFacts = {
   members: [member('n1'), member('n2'), member('n3')],
   versions: ['0.2.0', '0.2.0'],
   autopilot: quorum(3),
+  // Harmless while all members share one address.
+  hostBound: [{ ID: 'web', HasAddress: false, LocalChecks: ['ping'] }],
 };
 
 /** A three-server cluster with overrides applied to the second server. */
@@ -147,6 +149,15 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
   [
     second({ settings: { HTTPAddrs: ['tcp://10.0.0.2:8500'] } }),
     { 'readable-tokens': 'n2: tokens are sent unencrypted to port 8500' },
+  ],
+  [{ syncRefused: ['c1'] }, { 'sync-refused': 'c1: the servers refuse its catalog updates' }],
+  [{ catalogDrift: ['c1 is missing'] }, { 'catalog-mismatch': 'c1 is missing' }],
+  [
+    { members: [member('n1'), { ...member('n2'), Addr: '10.0.0.2' }] },
+    {
+      'floating-without-address': 'service "web" has no address',
+      'floating-localhost-check': 'check "ping" of service "web" probes localhost',
+    },
   ],
   [second({ storeMs: 80.2 }), { 'slow-disk': 'n2: disk write latency is 80 ms' }],
   [
@@ -217,6 +228,11 @@ describe('doctor', () => {
       'GET /v1/agent/metrics': { body: facts.metrics },
       'GET /v1/agent/host': { body: { ...facts.host, CollectionTime: 0 } },
       'GET /v1/agent/members': { body: WELL.members },
+      'GET /v1/catalog/nodes': {
+        body: WELL.members.map(({ Addr, Name }) => ({ Node: Name, Address: Addr })),
+      },
+      'GET /v1/health/state/passing': { body: WELL.members.map(({ Name }) => ({ Node: Name })) },
+      'GET /v1/internal/proconsul/host-bound': { body: WELL.hostBound },
       'GET /v1/status/leader': { body: '"10.0.0.1:8300"' },
       'GET /v1/operator/autopilot/state': { body: WELL.autopilot },
       'GET /v1/internal/proconsul/pool': { body: others },

@@ -6,6 +6,7 @@ import type { Member } from '../../../../shared/model/agent.ts';
 import { type ApiClient, CLIENT_FLAGS, createApiClient } from '../../api-client.ts';
 import { type CliIo, command as defineCommand, text } from '../../command.ts';
 import { describeFirstRelease } from '../../first-release.ts';
+import { readCatalogDrift } from './catalog-drift.ts';
 import { type AgentFacts, type ClusterFacts, FINDINGS } from './findings.ts';
 
 /** Keeps an unreachable server from blocking the report. */
@@ -23,6 +24,7 @@ interface PoolAgent {
   readonly role: string;
   readonly status: string;
   readonly version?: string;
+  readonly isSyncRefused?: boolean;
   readonly httpAddress: string;
   readonly httpsAddress: string;
 }
@@ -97,12 +99,32 @@ async function look(
   const servers = await Promise.all(
     others.map((server) => seen(`${server.node} itself`, serverFacts(server, clientAt, io))),
   );
-  const autopilot =
+  const [autopilot, catalogDrift, hostBound] =
     leader === ''
-      ? undefined
-      : await seen('the quorum', client.get<ClusterFacts['autopilot']>('/v1/operator/autopilot/state'));
+      ? []
+      : await Promise.all([
+          seen('the quorum', client.get<ClusterFacts['autopilot']>('/v1/operator/autopilot/state')),
+          seen('the catalog', readCatalogDrift(client, io.clock)),
+          seen(
+            'floating services',
+            client.get<ClusterFacts['hostBound']>('/v1/internal/proconsul/host-bound'),
+          ),
+        ]);
+  const syncRefused = alive.filter(({ isSyncRefused }) => isSyncRefused).map(({ node }) => node);
   const agents = [asked, ...servers.filter((server) => server !== undefined)];
-  return { facts: { agents, leader, members: members ?? [], versions, autopilot }, unseen: unseen.sort() };
+  return {
+    facts: {
+      agents,
+      leader,
+      members: members ?? [],
+      versions,
+      autopilot,
+      catalogDrift,
+      hostBound,
+      syncRefused,
+    },
+    unseen: unseen.sort(),
+  };
 }
 
 /**

@@ -2,9 +2,12 @@
 
 import type { MetricsReport } from '../../../../shared/metrics.ts';
 import type { Member } from '../../../../shared/model/agent.ts';
+import type { HostBoundService } from '../../../../shared/model/floating.ts';
 import { FIRST_RELEASE_REMEDY } from '../../first-release.ts';
 
 const DAY_S = 86_400;
+const MAX_LISTED = 10;
+const ALIVE = 1;
 const FAILED = 4;
 
 /** The state that one agent reports about itself. */
@@ -52,6 +55,11 @@ export interface ClusterFacts {
   readonly versions: readonly string[];
   /** Names the agents that run 0.1.0, if there are any. */
   readonly firstRelease?: string | undefined;
+  /** Disagreements between the catalog and gossip. */
+  readonly catalogDrift?: readonly string[] | undefined;
+  /** Names of the agents whose catalog updates are refused. */
+  readonly syncRefused?: readonly string[] | undefined;
+  readonly hostBound?: readonly HostBoundService[] | undefined;
   /** Undefined if the autopilot state could not be read. */
   readonly autopilot:
     | {
@@ -124,6 +132,21 @@ export const FINDINGS: readonly FindingKind[] = [
       Object.values(autopilot?.Servers ?? {}).flatMap(({ Healthy, Name }) =>
         Healthy ? [] : `${Name || 'a server missing from the gossip pool'} is down or far behind`,
       ),
+  },
+  {
+    name: 'sync-refused',
+    when: "The servers refuse an agent's catalog updates, so its services and health are out of date.",
+    remedy:
+      "The agent's log names the update. Set a valid token with `proconsul acl set-agent-token agent`, or register the service again with one.",
+    find: ({ syncRefused = [] }) =>
+      capped(syncRefused.map((name) => `${name}: the servers refuse its catalog updates`)),
+  },
+  {
+    name: 'catalog-mismatch',
+    when: "A node's ID, address or liveness in the catalog disagrees with gossip.",
+    remedy:
+      "If it persists, check the leader's log and make sure that no two agents share a name or node ID. See docs/recovery.md.",
+    find: ({ catalogDrift = [] }) => capped(catalogDrift),
   },
   {
     name: 'scripts-for-everybody',
@@ -259,6 +282,31 @@ export const FINDINGS: readonly FindingKind[] = [
     },
   },
   {
+    name: 'floating-without-address',
+    when: 'On a multi-machine cluster, a floating service has no address and resolves to whichever agent it is assigned to.',
+    remedy: 'Register it with `Address`, or directly at the agent on its own machine.',
+    find: (facts) =>
+      capped(
+        movable(facts).flatMap(({ HasAddress, ID }) =>
+          HasAddress ? [] : `service ${JSON.stringify(ID)} has no address`,
+        ),
+      ),
+  },
+  {
+    name: 'floating-localhost-check',
+    when: "On a multi-machine cluster, a floating service's check probes localhost on whichever agent it is assigned to.",
+    remedy:
+      "Point the check at the service's address, or register the service directly at the agent on its own machine.",
+    find: (facts) =>
+      capped(
+        movable(facts).flatMap(({ ID, LocalChecks }) =>
+          LocalChecks.map(
+            (check) => `check ${JSON.stringify(check)} of service ${JSON.stringify(ID)} probes localhost`,
+          ),
+        ),
+      ),
+  },
+  {
     name: 'late-gossip',
     when: 'An agent is missing gossip deadlines and may wrongly mark other members as failed.',
     remedy: 'Check the host for overload, and check that UDP traffic reaches port 8301.',
@@ -324,6 +372,19 @@ export const FINDINGS: readonly FindingKind[] = [
     }),
   },
 ];
+
+function capped(messages: readonly string[]): readonly string[] {
+  const omitted = messages.length - MAX_LISTED;
+  return omitted > 0 ? [...messages.slice(0, MAX_LISTED), `and ${omitted} more`] : messages;
+}
+
+/** Returns the host-bound services, unless all agents share one address. */
+function movable({ hostBound = [], members }: ClusterFacts): readonly HostBoundService[] {
+  const addresses = members
+    .filter(({ Status }) => Status === ALIVE || Status === FAILED)
+    .map(({ Addr }) => Addr);
+  return new Set(addresses).size > 1 ? hostBound : [];
+}
 
 function diskUse({ host }: AgentFacts, from: number, below: number): string | undefined {
   const { inodesUsedPercent, path, usedPercent } = host.Disk;

@@ -1,0 +1,83 @@
+/** `doctor` finds catalog problems on a running secured cluster, using only its documented permissions. */
+
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { fetchJson } from '../../launch/pool.ts';
+import { eventually } from '../../shared/testing/eventually.ts';
+import { cli, startAgent, type TestAgent, temporaryFolder, untilLed } from '../e2e/agent-process.ts';
+import { createToken, putJson, useSecuredCluster } from '../e2e/security.ts';
+import { TOKENS } from '../secured-config.ts';
+
+useSecuredCluster();
+
+const folder = temporaryFolder();
+let server: TestAgent;
+let client: TestAgent;
+let token: string;
+
+beforeAll(async () => {
+  server = await startAgent(folder.path, 'server', ['-server', '-bootstrap']);
+  await untilLed(server);
+  client = await startAgent(folder.path, 'client', [
+    '-bind=127.0.0.2',
+    `-retry-join=127.0.0.1:${server.ports.serfLan}`,
+  ]);
+  await untilLed(client);
+  const rules = 'operator = "read" agent_prefix "" { policy = "read" } node_prefix "" { policy = "read" }';
+  token = (await createToken(server.url, rules)).secret;
+});
+
+afterAll(async () => {
+  await Promise.all([client, server].map((agent) => agent?.process.stop('SIGKILL')));
+  folder.remove();
+});
+
+async function findings(prefix: string): Promise<string[]> {
+  const { stdout } = await cli(server, 'doctor', '-format=json', `-token=${token}`);
+  const report = JSON.parse(stdout) as { Findings: { Name: string; Text: string }[]; Unseen: string[] };
+  expect(report.Unseen).toEqual([]);
+  return report.Findings.filter(({ Name }) => Name.startsWith(prefix)).map(({ Text }) => Text);
+}
+
+test('reports a client agent whose token is invalid, until it gets a valid one', async () => {
+  await putJson(`${client.url}/v1/agent/token/agent`, { Token: 'lost-in-a-restore' });
+  await expect
+    .poll(() => findings('sync-refused'))
+    .toEqual(['client: the servers refuse its catalog updates']);
+  await putJson(`${client.url}/v1/agent/token/agent`, { Token: TOKENS.agent });
+  await expect.poll(() => findings('sync-refused')).toEqual([]);
+});
+
+test('reports floating services that depend on their machine', async () => {
+  const Check = { TCP: `localhost:${client.ports.http}`, Interval: '1h' };
+  const url = `${client.url}/v1/agent/service/register`;
+  await putJson(url, { Name: 'pinned', Check });
+  for (const service of [
+    { Name: 'bare' },
+    { Name: 'probed', Address: '192.0.2.1', Check },
+    { Name: 'fine', Address: '192.0.2.1' },
+  ])
+    await fetch(url, {
+      method: 'PUT',
+      headers: { 'X-Proconsul-Floating': '1' },
+      body: JSON.stringify(service),
+    });
+  expect(await findings('floating-')).toEqual([
+    'service "bare" has no address',
+    'check "service:probed" of service "probed" probes localhost',
+  ]);
+});
+
+test('reports a catalog record that disagrees with gossip', async () => {
+  await expect.poll(() => findings('catalog-mismatch')).toEqual([]);
+  const record = await fetchJson<{ Node: { ID: string } }>(`${server.url}/v1/catalog/node/client`);
+  // The agent repairs its record at the next full sync, which may come first.
+  const found = await eventually(async () => {
+    await putJson(`${server.url}/v1/catalog/register`, {
+      ID: record?.Node.ID,
+      Node: 'client',
+      Address: '192.0.2.9',
+    });
+    return (await findings('catalog-mismatch'))[0];
+  }, 'the finding');
+  expect(found).toBe('client has the address 127.0.0.2, but the catalog has 192.0.2.9');
+});
