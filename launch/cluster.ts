@@ -1,4 +1,4 @@
-/** `npm run cluster`: three servers, two clients and a gateway on this machine until Ctrl-C. */
+/** `npm run cluster`: runs three servers, two clients and a gateway locally until Ctrl-C. */
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

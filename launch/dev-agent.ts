@@ -1,4 +1,4 @@
-/** One agent in development mode on free loopback ports, for tests and benchmarks that need no pool. */
+/** A dev-mode agent on free loopback ports, for tests and benchmarks that need no cluster. */
 
 import { eventually, Hopeless } from '../shared/testing/eventually.ts';
 import { AGENT_PROGRAM, fetchJson, freePorts, portFlags } from './pool.ts';
@@ -11,9 +11,9 @@ export interface DevAgent {
 }
 
 /**
- * Starts `agent -dev` and waits until it leads.
+ * Starts `agent -dev` and waits until it is the leader.
  *
- * @param program another one that takes Consul's arguments
+ * @param program an alternative executable that accepts Consul's arguments
  */
 export async function startDevAgent(
   env: Readonly<Record<string, string>> = {},

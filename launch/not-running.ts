@@ -1,4 +1,7 @@
-/** Comes before the build of `npm start` and `npm run cluster`: it would replace the programs of one that runs. */
+/**
+ * Runs before the build in `npm start` and `npm run cluster`, which would overwrite a running instance's
+ * files.
+ */
 
 import { requirePorts } from './pool.ts';
 

@@ -1,4 +1,4 @@
-/** A whole pool on this machine: servers, client agents and a gateway as separate processes on loopback. */
+/** A local cluster: servers, client agents and a gateway as separate processes on loopback. */
 
 import { once } from 'node:events';
 import { createServer } from 'node:net';
@@ -12,7 +12,7 @@ import { type LocalProcess, startProcess } from './process.ts';
 export const AGENT_PROGRAM = fileURLToPath(new URL('../dist/node/main.js', import.meta.url));
 export const GATEWAY_PROGRAM = fileURLToPath(new URL('../dist/gateway/server.js', import.meta.url));
 
-/** A process that was stopped says nothing, and may have been asked. */
+/** Request timeout. A process paused with SIGSTOP never responds. */
 const REPLY_MS = 20_000;
 
 export interface AgentPorts {
@@ -29,7 +29,7 @@ export interface LocalAgentProcess {
   readonly ports: AgentPorts;
   readonly url: string;
   readonly dataDir: string;
-  /** Starts it again with the same arguments after it has ended. */
+  /** Restarts the exited process with the same arguments. */
   restart(): void;
   process: LocalProcess;
 }
@@ -51,19 +51,19 @@ export interface PoolOptions {
   readonly servers: number;
   readonly clients: number;
   readonly dataRoot: string;
-  /** Which ports the n-th agent takes. */
+  /** Returns the ports of the agent at `index`. */
   readonly portsOf: (index: number) => AgentPorts;
-  /** undefined: no gateway. */
+  /** Undefined starts no gateway. */
   readonly gatewayPort: number | undefined;
   readonly extraAgentArgs?: readonly string[];
-  /** A configuration file of the agent's own. */
+  /** Returns the path of a per-agent configuration file. */
   readonly configFileOf?: (name: string) => string;
   readonly agentEnv?: Readonly<Record<string, string>>;
   readonly gatewayEnv?: Readonly<Record<string, string>>;
   readonly onOutput?: (name: string, text: string) => void;
 }
 
-/** Ends this program with a sentence when another has one of the ports, such as the same one started before. */
+/** Exits with an error message if one of the ports is in use, for example by an earlier instance. */
 export async function requirePorts(ports: readonly number[]): Promise<void> {
   for (const port of ports) {
     const server = createServer().listen(port, '127.0.0.1');
@@ -88,7 +88,7 @@ export function blockPorts(base: number): (index: number) => AgentPorts {
   };
 }
 
-/** Has an agent listen there, and nowhere but on this machine. */
+/** Flags that bind an agent to these ports on loopback. */
 export function portFlags(ports: AgentPorts): string[] {
   return [
     '-bind=127.0.0.1',
@@ -109,7 +109,7 @@ export async function freePorts(count: number): Promise<(index: number) => Agent
   };
 }
 
-/** Starts all processes and returns at once; see `waitUntilReady`. */
+/** Starts all processes without waiting for readiness; see `waitUntilReady`. */
 export function startPool(options: PoolOptions): LocalPool {
   const count = options.servers + options.clients;
   const agents = Array.from({ length: count }, (_, i) => startAgent(options, i));
@@ -126,9 +126,10 @@ export function startPool(options: PoolOptions): LocalPool {
 }
 
 /**
- * Waits until every agent sees a leader, all nodes and all servers, every server has its vote, and the gateway knows all
- * agents. A server that was dead for some seconds may have lost its vote: until it has it back, no other may fail.
- * @throws Error with the last output of a process that ended, or of the first agent when it looks like a hang
+ * Waits until every agent sees a leader, all nodes and all servers, every server is a voter, and the gateway
+ * has discovered all agents. A server that was down may have been demoted, and the cluster cannot tolerate
+ * another failure until it is promoted again.
+ * @throws Error with the output of a process that exited, or of the first agent on timeout
  */
 export async function waitUntilReady(pool: LocalPool): Promise<void> {
   const processes = [...pool.agents, ...(pool.gateway === undefined ? [] : [pool.gateway])].map(
@@ -165,8 +166,8 @@ async function hasAll(url: string, count: number): Promise<boolean> {
 }
 
 /**
- * The gateway asks for the pool once a second. Until it knows an agent, it gives it nothing; and while nobody leads, or its
- * token isn't known yet, it can't tell clients from servers and gives one of them what belongs on a client.
+ * The gateway refreshes its pool once a second and routes only to discovered agents. Without a leader or a
+ * valid token it cannot distinguish clients from servers, and may send a server requests meant for a client.
  */
 async function gatewaySeesAll(url: string, agents: number, clients: number): Promise<boolean> {
   try {
@@ -180,18 +181,18 @@ async function gatewaySeesAll(url: string, agents: number, clients: number): Pro
       metrics.includes(`proconsul_gateway_pool_nodes{state="${state}"} ${count}\n`),
     );
   } catch {
-    // Not up yet is an answer here.
+    // The gateway is not listening yet.
     return false;
   }
 }
 
-/** undefined on any failure, a status other than 200 included. */
+/** Returns undefined on any failure, including a non-2xx status. */
 export async function fetchJson<T>(url: string): Promise<T | undefined> {
   try {
     const response = await fetch(url, { headers: operatorHeaders(), signal: AbortSignal.timeout(REPLY_MS) });
     return response.ok ? ((await response.json()) as T) : undefined;
   } catch {
-    // Not up yet is an answer here.
+    // The process is not listening yet.
     return undefined;
   }
 }

@@ -1,41 +1,40 @@
-/** One child process of a local pool: started with its output kept, watched, and stopped for good. */
+/** Starts, monitors and stops a child process of a local cluster, and captures its output. */
 
 import { type ChildProcess, spawn } from 'node:child_process';
 
-/** Bytes of output kept to explain a failure. */
+/** Characters of output retained for failure reports. */
 const KEPT_OUTPUT = 64 * 1024;
 
 export interface LocalProcess {
   readonly name: string;
   readonly pid: number;
-  /** The newest part of standard output and error. */
+  /** The tail of stdout and stderr. */
   output(): string;
-  /** Resolves with how it ended; the same promise each time. */
+  /** Resolves with the exit status. */
   readonly exited: Promise<{ readonly code: number | null; readonly signal: NodeJS.Signals | null }>;
   isRunning(): boolean;
   kill(signal: NodeJS.Signals): void;
-  /** Asks with `signal`, waits for at most `graceMs`, then kills. */
+  /** Sends `signal`, then SIGKILL if the process is still running after `graceMs`. */
   stop(signal?: NodeJS.Signals, graceMs?: number): Promise<void>;
 }
 
 export interface ProcessOptions {
   readonly name: string;
-  /** Another one than the Node executable. */
+  /** Defaults to the Node executable. */
   readonly program?: string;
-  /** Arguments after the program. */
   readonly args: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
-  /** A program and its arguments that replaces itself by the Node executable, such as `ip netns exec NAME`. */
+  /** A command prefix that execs the program, such as `ip netns exec NAME`. */
   readonly wrapper?: readonly string[];
-  /** Receives each piece of output as it comes. */
+  /** Called with each chunk of output. */
   readonly onOutput?: (text: string) => void;
 }
 
-/** Has the children stopped when the user, or the terminal with its end, stops this program. */
+/** Calls `stop` on interrupt, termination or terminal hangup. */
 export function whenInterrupted(stop: () => void): void {
-  // More than once: npm passes on what the terminal has sent already.
+  // Signals can arrive twice, because npm forwards those that the terminal already sent.
   for (const signal of ['SIGHUP', 'SIGINT', 'SIGTERM'] as const) process.on(signal, stop);
-  // A terminal that is gone takes no text.
+  // Writes fail after the terminal has closed.
   process.stdout.on('error', () => undefined);
 }
 
@@ -45,7 +44,7 @@ export function startProcess(options: ProcessOptions): LocalProcess {
   const [program = own, ...args] = [...(options.wrapper ?? []), own, ...withSharedConfig(options.args)];
   const child: ChildProcess = spawn(program, args, {
     stdio: ['ignore', 'pipe', 'pipe'],
-    // A gateway that shares its cores with the agents and their clients is no faster for taking all of them.
+    // More gateway processes do not help when agents and clients share the same cores.
     env: {
       GATEWAY_PROCESSES: '1',
       GATEWAY_TOKEN: process.env.PROCONSUL_GATEWAY_TOKEN,
@@ -84,7 +83,7 @@ export function startProcess(options: ProcessOptions): LocalProcess {
   };
 }
 
-/** Agents get the configuration file that PROCONSUL_AGENT_CONFIG names besides their own settings. */
+/** Adds the configuration file named by PROCONSUL_AGENT_CONFIG to an agent's arguments. */
 function withSharedConfig(args: readonly string[]): readonly string[] {
   const file = process.env.PROCONSUL_AGENT_CONFIG;
   const [program = '', command = '', ...flags] = args;
@@ -93,7 +92,7 @@ function withSharedConfig(args: readonly string[]): readonly string[] {
     : [program, command, `-config-file=${file}`, ...flags];
 }
 
-/** Variables that would steer the children elsewhere. */
+/** Removes inherited variables that could point the children at another cluster. */
 function withoutConsulVariables(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(env).filter(([key]) => !/^(?:CONSUL|GATEWAY)_/.test(key)));
 }

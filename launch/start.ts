@@ -1,4 +1,4 @@
-/** `npm start`: one server agent and a gateway in front of it, on embedded defaults, until Ctrl-C. */
+/** `npm start`: runs one server agent behind a gateway with default settings until Ctrl-C. */
 
 import { AGENT_PROGRAM, fetchJson, GATEWAY_PROGRAM, requirePorts } from './pool.ts';
 import { type LocalProcess, startProcess, whenInterrupted } from './process.ts';

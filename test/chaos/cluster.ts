@@ -1,4 +1,4 @@
-/** The servers and the gateway of a run: started, killed, paused and started again; on loopback or each in a namespace. */
+/** Starts, kills, pauses and restarts the processes of a chaos run, on loopback or in network namespaces. */
 
 import { appendFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -20,9 +20,9 @@ import { type Network, serverAddress } from './network.ts';
 export interface ClusterOptions {
   readonly servers: number;
   readonly hasGateway: boolean;
-  /** undefined: all on loopback. */
+  /** Undefined runs all processes on loopback. */
   readonly network: Network | undefined;
-  /** Folder for what the processes print, one file each; undefined: not kept. */
+  /** Directory for one log file per process. Undefined disables log files. */
   readonly logs: string | undefined;
 }
 
@@ -35,11 +35,11 @@ interface Place {
 const CONSUL_PORTS: AgentPorts = { http: 8500, dns: 8600, server: 8300, serfLan: 8301, serfWan: 8302 };
 const OUTPUT_SHOWN = 3000;
 
-/** Invariant: a server that is not in `#killed` runs, unless it ended by itself, and then `crashes` says so. */
+/** Invariant: every server is running, in `#killed`, or reported in `crashes`. */
 export class Cluster {
   readonly servers: readonly LocalAgentProcess[];
   readonly gateway: LocalGatewayProcess | undefined;
-  /** Processes that ended without being asked to, with the end of their output. */
+  /** Unexpected exits, each with the tail of the process's output. */
   readonly crashes: string[] = [];
   readonly #dataRoot: string;
   readonly #logs: string | undefined;
@@ -59,7 +59,10 @@ export class Cluster {
     this.gateway = gatewayPort === undefined ? undefined : this.#startGateway(gatewayPort);
   }
 
-  /** Ready for requests when it resolves. @throws Error with the output of a process, and nothing runs then */
+  /**
+   * Resolves when the cluster is ready.
+   * @throws Error with a process's output, after stopping all processes
+   */
   static async start(options: ClusterOptions): Promise<Cluster> {
     const { servers, network, hasGateway } = options;
     const portsOf = await freePorts(servers + 1);
@@ -84,7 +87,7 @@ export class Cluster {
     return cluster;
   }
 
-  /** Waits until all servers run, know each other and follow one leader, and the gateway knows them. */
+  /** Waits until all servers have joined and follow one leader, and the gateway has discovered them. */
   async untilReady(): Promise<void> {
     const stop = async () => {};
     await waitUntilReady({ agents: this.servers, gateway: this.gateway, stop });
@@ -95,7 +98,7 @@ export class Cluster {
     return this.gateway === undefined ? this.servers.map(({ url }) => url) : [this.gateway.url];
   }
 
-  /** The server that most of those that answer take for the leader; undefined when none is known. */
+  /** Returns the leader reported by most responding servers, or undefined if none reports one. */
   async leader(): Promise<number | undefined> {
     const answers = await Promise.all(
       this.servers.map((_, server) => (this.#killed.has(server) ? undefined : this.#leaderAsSeenBy(server))),
@@ -107,13 +110,13 @@ export class Cluster {
     return [...votes].sort(([, a], [, b]) => b.length - a.length)[0]?.[0];
   }
 
-  /** The Raft term in which the first server is. */
+  /** Returns the first server's Raft term. */
   async term(): Promise<string> {
     const self = await fetch(`${this.#server(0).url}/v1/agent/self`, { headers: operatorHeaders() });
     return ((await self.json()) as { Stats: { raft: { term: string } } }).Stats.raft.term;
   }
 
-  /** @returns false when it is dead already */
+  /** @returns false if the server was already killed */
   async kill(server: number): Promise<boolean> {
     const agent = this.#server(server);
     if (this.#killed.has(server)) return false;
@@ -123,7 +126,7 @@ export class Cluster {
     return true;
   }
 
-  /** After `kill`, on the same data. */
+  /** Restarts a killed server with the same data directory. */
   restart(server: number): void {
     this.#killed.delete(server);
     this.#server(server).restart();

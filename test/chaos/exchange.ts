@@ -1,13 +1,13 @@
-/** One HTTP request of the workload, and what can be said about its effect when no proper answer came. */
+/** Sends a workload request and classifies its outcome as completed, failed or indeterminate. */
 
 import { Agent, request } from 'undici';
 import { operatorHeaders } from '../../launch/pool.ts';
 
 export type Outcome =
   | { readonly kind: 'answered'; readonly status: number; readonly text: string; readonly index: number }
-  /** It certainly had no effect. */
+  /** The request definitely had no effect. */
   | { readonly kind: 'failed'; readonly reason: string }
-  /** It may have had its effect, may have it later, or never. */
+  /** The request may have been applied, or may still be. */
   | { readonly kind: 'unknown'; readonly reason: string };
 
 export interface Exchange {
@@ -18,7 +18,7 @@ export interface Exchange {
   readonly signal?: AbortSignal;
 }
 
-/** Nothing was sent: the connection itself could not be made. */
+/** Connection errors, which guarantee that nothing was sent. */
 const NOT_CONNECTED = new Set([
   'ECONNREFUSED',
   'EHOSTUNREACH',
@@ -26,7 +26,7 @@ const NOT_CONNECTED = new Set([
   'UND_ERR_CONNECT_TIMEOUT',
   'EADDRNOTAVAIL',
 ]);
-/** Said by a server that has given up before it proposed anything, or by a gateway that has reached none. */
+/** Errors from a server that proposed nothing, or from a gateway that reached no server. */
 const NOT_PROPOSED =
   /^(?:rpc error (?:making call|getting client): )?No cluster leader$|Nothing was changed\./;
 const CONNECT_TIMEOUT_MS = 1500;
@@ -34,7 +34,7 @@ const CONNECT_TIMEOUT_MS = 1500;
 export class Connections implements Disposable {
   readonly #agent = new Agent({ connections: 64, connect: { timeout: CONNECT_TIMEOUT_MS } });
 
-  /** Never throws. Answers with a status from 500 up count as none, except where they rule an effect out. */
+  /** Never throws. A 5xx response is indeterminate unless its message rules out an effect. */
   async send(base: string, exchange: Exchange): Promise<Outcome> {
     const { method, path, body, timeoutMs, signal } = exchange;
     const limit = AbortSignal.timeout(timeoutMs);
@@ -63,7 +63,7 @@ export class Connections implements Disposable {
   }
 }
 
-/** A 500 by which the state machine itself refuses: an answer like any other. */
+/** Whether a 500 is a rejection by the state machine, which is a definite result. */
 function isRefusal(text: string): boolean {
   return text.includes('invalid session');
 }

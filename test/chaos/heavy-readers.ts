@@ -1,4 +1,4 @@
-/** Somebody who asks for everything there is, again and again. */
+/** Background load that repeatedly reads the largest listings. */
 
 import { operatorHeaders } from '../../launch/pool.ts';
 import type { Cluster } from './cluster.ts';
@@ -13,10 +13,10 @@ const READS = [
   '/v1/internal/ui/nodes',
   '/v1/health/state/any?filter=Output+matches+".*x.*"',
 ];
-/** For so long nothing is broken: whoever stands for election then was held up by a reader. */
+/** Fault-free period. An election during it means that a read stalled a server. */
 const CALM_MS = 10_000;
 
-/** @returns an election that nothing but the reading caused, if there was one */
+/** @returns a description of the election that the reads caused, if any */
 export async function readHeavily(cluster: Cluster, stop: AbortSignal): Promise<string | undefined> {
   const [url = ''] = cluster.urls();
   for (let i = 0; i < KEYS; i += OPERATIONS) await fill(url, i);
@@ -50,7 +50,7 @@ async function read(cluster: Cluster, reader: number, stop: AbortSignal): Promis
       });
       for await (const _ of answer.body ?? []) if (stop.aborted) return;
     } catch {
-      // Servers are being broken.
+      // Requests are expected to fail during fault injection.
       await pause(100);
     }
   }

@@ -1,4 +1,4 @@
-/** docs/metrics.md, written from what agents and the gateway define. */
+/** Generates docs/metrics.md from the agent's and gateway's metric definitions. */
 
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import type { MetricDefinition } from '../../shared/metrics.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 
-/** Written anew by `vitest run test/docs -u`. */
+/** Update the page with `npx vitest run test/docs -u`. */
 test('docs/metrics.md lists every metric', async () => {
   const agent = (await agentMetrics()).sort((a, b) => (a.name < b.name ? -1 : 1));
   expect(new Set(agent.map(({ name }) => name)).size).toBe(agent.length);
@@ -42,7 +42,7 @@ ${gatewayFamilies()
 
 const row = (...cells: readonly string[]) => `| ${cells.join(' | ')} |\n`;
 
-/** Loads each module that defines some into a fresh list, which other tests have added nothing to. */
+/** Reloads the modules that define metrics, so that metrics defined by other tests are excluded. */
 async function agentMetrics(): Promise<MetricDefinition[]> {
   vi.resetModules();
   const files = globSync('{node,shared}/**/*.ts', { cwd: ROOT }).filter(

@@ -1,4 +1,4 @@
-/** Single agents in tests: started with flags as a user would give them, on free loopback ports. */
+/** Starts individual test agents from command-line flags, on free loopback ports. */
 
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -14,11 +14,11 @@ export interface TestAgent {
   readonly ports: AgentPorts;
   readonly dataDir: string;
   process: LocalProcess;
-  /** Starts it again, with other flags if given. */
+  /** Restarts the agent, optionally with different flags. */
   start(flags?: readonly string[]): void;
 }
 
-/** A folder of its own for a test file; `remove` deletes it. */
+/** Creates a temporary directory; `remove` deletes it. */
 export function temporaryFolder(): { readonly path: string; remove(): void } {
   const path = mkdtempSync(join(tmpdir(), 'proconsul-test-'));
   return { path, remove: () => rmSync(path, { recursive: true, force: true }) };
@@ -46,7 +46,7 @@ export async function startAgent(folder: string, name: string, flags: readonly s
   return agent;
 }
 
-/** Waits until the agent answers reads that need a leader. */
+/** Waits until the agent serves reads that require a leader. */
 export async function untilLed(agent: TestAgent): Promise<void> {
   await eventually(
     () => fetchJson<unknown[]>(`${agent.url}/v1/catalog/nodes`),

@@ -1,4 +1,4 @@
-/** The rules of monitoring/alerts.yml by the real Prometheus: each alert fires when it should, and none before. */
+/** Evaluates monitoring/alerts.yml with Prometheus: each alert fires on its condition and only then. */
 
 import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -32,7 +32,7 @@ const WELL: Readonly<Record<string, string>> = {
   [`proconsul_gateway_requests_total{code="5xx",${gateway}}`]: '0+1x60',
 };
 
-/** What is different then, and the labels of the alert besides its name and severity. */
+/** For each alert, the series that trigger it and its labels other than name and severity. */
 const CASES: Readonly<Record<string, readonly [Readonly<Record<string, string>>, labels: string]>> = {
   ProconsulNoLeader: [{ [`consul_autopilot_healthy${agent}`]: '_x60' }, ''],
   ProconsulAgentGone: [
@@ -75,7 +75,7 @@ describe.runIf(prometheus !== undefined)('alerts', () => {
   const folder = temporaryFolder();
   afterAll(() => folder.remove());
 
-  /** @param firing as PromQL shows the alerts that fire after half an hour */
+  /** @param firing the alerts expected after 30 minutes, in PromQL notation */
   function check(changes: Readonly<Record<string, string>>, firing: readonly string[]): void {
     const file = join(folder.path, 'test.yml');
     const series = Object.entries({ ...WELL, ...changes }).map(([name, values]) => ({
@@ -94,9 +94,9 @@ describe.runIf(prometheus !== undefined)('alerts', () => {
     expect(status, stdout + stderr).toBe(0);
   }
 
-  test('none fires when all is well', () => check({}, []));
+  test('no alert fires on a healthy cluster', () => check({}, []));
 
-  test('each has a case here', () => {
+  test('every alert has a test case', () => {
     expect(Object.keys(CASES).sort()).toEqual(rules.map(({ alert }) => alert).sort());
   });
 

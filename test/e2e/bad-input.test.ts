@@ -1,4 +1,4 @@
-/** Garbage from outside and damage on disk: a clear error or silence, never a crash. */
+/** Malformed input and disk corruption are ignored or reported clearly, and never crash the agent. */
 
 import dgram from 'node:dgram';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -24,7 +24,7 @@ afterEach(async () => {
 });
 afterAll(() => folder.remove());
 
-/** Sends the bytes and all that there is, and waits until the other side closes, too. */
+/** Sends the bytes, half-closes the socket and waits for the peer to close. */
 function sendTcp(port: number, bytes: Uint8Array): Promise<void> {
   return new Promise((resolve) => {
     const socket = net.connect(port, '127.0.0.1', () => socket.end(bytes));
@@ -42,7 +42,7 @@ async function sendUdp(port: number, packets: readonly Uint8Array[]): Promise<vo
   socket.close();
 }
 
-describe('noise on every port', () => {
+describe('random bytes on every port', () => {
   let agent: TestAgent;
   beforeAll(async () => {
     agent = await startAgent(folder.path, 'noise', ['-server', '-bootstrap']);
@@ -50,10 +50,10 @@ describe('noise on every port', () => {
   });
   afterAll(() => agent?.process.stop('SIGKILL'));
 
-  test('leaves the agent answering', async () => {
+  test('leave the agent responsive', async () => {
     const random = new SeededRandom(20);
     const noise = Array.from({ length: 60 }, (_, i) => random.bytes(1 + i * 20));
-    // First bytes that mean something to each protocol, followed by nonsense.
+    // Valid message-type bytes of each protocol, followed by random data.
     const shaped = [0, 3, 4, 6, 7, 8, 9, 10, 12, 0xf4, 0x50].flatMap((first) =>
       noise.slice(0, 20).map((bytes) => Buffer.concat([Buffer.from([first]), bytes])),
     );
@@ -101,15 +101,15 @@ describe('noise on every port', () => {
     ],
     ['GET', '/v1/kv/a?index=x', undefined, 400, 'Invalid index'],
     ['GET', '/v1/kv/a?index=1&wait=5', undefined, 400, 'Invalid wait time'],
-  ])('%s %s is refused with the known words', async (method, path, body, status, text) => {
+  ])("%s %s is rejected with Consul's error message", async (method, path, body, status, text) => {
     const response = await fetch(`${agent.url}${path}`, { method, ...(body === undefined ? {} : { body }) });
     expect(response.status).toBe(status);
     expect(await response.text()).toContain(text);
   });
 });
 
-describe('what stops an agent says why', () => {
-  test('a damaged log: the file, the offset and what to do', async () => {
+describe('startup errors', () => {
+  test('a corrupt log reports the file, offset and remedy', async () => {
     const agent = await start('damaged', '-server', '-bootstrap');
     await untilLed(agent);
     for (let i = 0; i < 20; i++)
@@ -124,7 +124,7 @@ describe('what stops an agent says why', () => {
     expect(agent.process.output()).toMatch(/offset \d+/);
   });
 
-  test('a node-id file that holds none', async () => {
+  test('an invalid node-id file', async () => {
     const agent = await start('nameless', '-server', '-bootstrap');
     await untilLed(agent);
     await agent.process.stop('SIGKILL');
@@ -160,7 +160,7 @@ describe('what stops an agent says why', () => {
   });
 });
 
-/** The oldest log segment, and how to flip a bit early in it, where no torn write can have been. */
+/** The oldest log segment. `damage` flips a bit near its start, where it cannot pass for a torn write. */
 function logFile(agent: TestAgent): { readonly path: string; damage(): void } {
   const raft = join(agent.dataDir, 'raft');
   const candidates = readdirSync(raft, { recursive: true, encoding: 'utf8' })

@@ -8,17 +8,20 @@ import { eventually, Hopeless } from '../../shared/testing/eventually.ts';
 
 export interface BrowserPage {
   open(url: string): Promise<void>;
-  /** Value of an expression in the page; promises are waited for. @throws Error with the page's exception */
+  /**
+   * Evaluates an expression in the page and awaits the result.
+   * @throws Error with the page's exception
+   */
   evaluate<T>(expression: string): Promise<T>;
   /** Waits until the expression is true in the page. */
   until(what: string, expression: string): Promise<void>;
-  /** Types into the element with the keyboard, replacing what it holds. */
+  /** Types into the element, replacing its value. */
   type(selector: string, text: string): Promise<void>;
-  /** Clicks the element as soon as it is there. */
+  /** Waits for the element and clicks it. */
   click(selector: string): Promise<void>;
-  /** Any command of the protocol. */
+  /** Sends a raw DevTools command. */
   send(method: string, parameters?: Readonly<Record<string, unknown>>): Promise<Record<string, unknown>>;
-  /** Errors, warnings and violations of the page's policy that it reported so far. */
+  /** Errors, warnings and Content Security Policy violations reported so far. */
   readonly complaints: readonly string[];
 }
 
@@ -40,7 +43,7 @@ const FLAGS = [
   '--remote-debugging-port=0',
 ];
 
-/** Starts it with a profile of its own, one blank page open. */
+/** Starts Chromium with a temporary profile and one blank page. */
 export async function startBrowser(): Promise<Browser> {
   const profile = mkdtempSync(join(tmpdir(), 'chromium-'));
   const child = spawn('chromium', [...FLAGS, `--user-data-dir=${profile}`, 'about:blank'], {
@@ -151,7 +154,7 @@ function createPage(send: BrowserPage['send'], complaints: readonly string[]): B
   };
   const until = (what: string, expression: string) =>
     eventually(() => evaluate<boolean>(`Boolean(${expression})`), what).then(() => undefined);
-  // Found and clicked in one step: a page that still arranges itself would move from under a pointer.
+  // Query and click in one step, because layout shifts would make a pointer miss.
   const click = (selector: string) =>
     until(
       `${selector} to be clicked`,

@@ -1,4 +1,7 @@
-/** Faults against three real servers behind a gateway: what clients saw must hold together, and a lie about it must not. */
+/**
+ * Injects faults into three servers behind a gateway. The history must pass the checker, and a tampered one
+ * must fail.
+ */
 
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
@@ -27,7 +30,7 @@ interface Ended {
 function chaos(...args: string[]): Promise<Ended> {
   return new Promise((resolve) => {
     const child = spawn(process.execPath, [PROGRAM, ...args], { stdio: ['ignore', 'pipe', 'pipe'] });
-    // It stops its servers before it ends.
+    // On SIGTERM the runner stops its servers before exiting.
     onTestFinished(() => void child.kill('SIGTERM'));
     let output = '';
     child.stdout.on('data', (chunk) => {
@@ -46,14 +49,14 @@ async function run(script: string): Promise<{ readonly file: string; readonly hi
   expect(ended).toEqual({ code: 0, output: expect.not.stringContaining('VIOLATION') });
   const history = readHistory(file);
   const writes = history.operations.filter(({ output }) => output?.kind === 'done' && output.applied);
-  // Each script waits for 20 after each of its faults; with hardly anything acknowledged a verdict would say nothing.
+  // Each script waits for 20 writes after each fault. A nearly empty history would pass trivially.
   expect(writes.length).toBeGreaterThan(60);
   return { file, history };
 }
 
 const faultsOf = (history: RunHistory) => history.faults.map(({ text }) => text.replace(/: .*/, ''));
 
-/** One of the last reads shows a value that was acknowledged, but written over since. */
+/** Changes one of the last reads to return an acknowledged value that had since been overwritten. */
 function withStaleRead(history: RunHistory): RunHistory {
   const reads = history.operations.filter(
     ({ key, input, output }) =>
@@ -73,7 +76,7 @@ function withStaleRead(history: RunHistory): RunHistory {
 
 const isSame = (a: unknown, b: unknown) => JSON.stringify(a) === JSON.stringify(b);
 
-test('kill -9, SIGSTOP and the death of all servers; a stale read put into the record is found', async () => {
+test('survives kill -9, SIGSTOP and a crash of all servers, and detects an injected stale read', async () => {
   const { file, history } = await run('processes');
   expect(faultsOf(history)).toEqual([
     'kill -9 leader',
@@ -89,7 +92,7 @@ test('kill -9, SIGSTOP and the death of all servers; a stale read put into the r
   expect(ended.output).toMatch(/^VIOLATION keys: writes and consistent reads: key .*: of \d+ operations/m);
 });
 
-test.skipIf(!canCutNetworks())('cuts between the servers’ networks', async () => {
+test.skipIf(!canCutNetworks())('survives network partitions', async () => {
   const { history } = await run('network');
   expect(faultsOf(history)).toEqual([
     'cut isolate leader',

@@ -1,4 +1,4 @@
-/** The package's own client, as built and as its users import it, through the gateway. */
+/** Tests the built `proconsul/client` export against the gateway. */
 
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -23,7 +23,7 @@ beforeAll(async () => {
 afterAll(() => pool?.stop());
 
 describe('the client through the gateway', () => {
-  test('registers, follows the health of a service and deregisters', async () => {
+  test('registers a service, watches its health and deregisters it', async () => {
     const caller = new AbortController();
     const seen: string[][] = [];
     const following = (async () => {
@@ -49,7 +49,7 @@ describe('the client through the gateway', () => {
     expect(Object.keys(await client.agent.services.list())).toEqual([]);
   });
 
-  test('writes, locks and reads keys, large numbers included', async () => {
+  test('writes, locks and reads keys, including 64-bit flags', async () => {
     expect(await client.kv.put('c/a', 'é', { flags: 2n ** 64n - 1n, cas: 0 })).toBe(true);
     expect(await client.kv.put('c/a', 'again', { cas: 0 })).toBe(false);
     const entry = await client.kv.get('c/a', { consistency: 'consistent' });
@@ -69,7 +69,7 @@ describe('the client through the gateway', () => {
     expect(await client.kv.get('c/a')).toBeUndefined();
   });
 
-  test('applies transactions, fires events, and says why something is refused', async () => {
+  test('applies transactions, fires events and reports errors', async () => {
     const write = await client.txn([{ KV: { Verb: 'set', Key: 't', Value: btoa('1') } }]);
     expect(write).toMatchObject({ Results: [{ KV: { Key: 't' } }], Errors: null });
     const refused = await client.txn([{ KV: { Verb: 'check-not-exists', Key: 't' } }]);
@@ -86,7 +86,7 @@ describe('the client through the gateway', () => {
   });
 });
 
-test('its declarations are complete for a program that installs the package', () => {
+test('ships complete type declarations', () => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-consumer-'));
   const root = fileURLToPath(new URL('../..', import.meta.url));
   try {

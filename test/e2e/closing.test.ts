@@ -1,4 +1,6 @@
-/** An open cluster gets tokens and a gossip key by what docs/security.md says, while somebody writes and reads all the time. */
+/**
+ * Follows docs/security.md to enable ACLs and gossip encryption on a running cluster under continuous load.
+ */
 
 import { execFile } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -24,7 +26,7 @@ const [makeTokens = '', giveToken = ''] = [...section.matchAll(/^```sh\n(.*?)^``
   ([, text]) => text,
 );
 
-/** The settings of the table's columns. */
+/** Returns the settings in one column of the guide's table. */
 function settingsAt(time: 1 | 2 | 3, key: string): Tree {
   const tree: Tree = { encrypt: key };
   for (const [, name = '', ...cells] of section.matchAll(
@@ -39,7 +41,7 @@ const programs = join(folder.path, 'bin');
 const configFileOf = (name: string) => join(folder.path, `${name}.json`);
 const gateways: LocalProcess[] = [];
 let pool: LocalPool;
-/** What clients know now. */
+/** The gateway address and token that clients currently use. */
 const known = { gateway: '', token: '' };
 
 beforeAll(async () => {
@@ -67,7 +69,7 @@ afterAll(async () => {
   folder.remove();
 });
 
-/** Runs commands as they stand on the page, at the agent's machine. */
+/** Runs the guide's commands verbatim against the agent. */
 function shell(agent: LocalAgentProcess, commands: string, token = ''): Promise<string> {
   const env = {
     PATH: `${programs}:${process.env.PATH}`,
@@ -94,7 +96,7 @@ async function configureAndRestart(tree: Tree): Promise<void> {
   }
 }
 
-/** One who writes and one who reads, each as fast as they are answered. */
+/** Starts one writer and one reader in closed loops. */
 function useOnAndOn() {
   const failures: string[] = [];
   let done = 0;
@@ -141,7 +143,7 @@ function useOnAndOn() {
   };
 }
 
-test('nobody notices but who shows no token in the end', async () => {
+test('no request fails during the rollout, and anonymous requests are denied afterwards', async () => {
   const [first] = pool.agents as [LocalAgentProcess];
   const use = useOnAndOn();
   const key = (await shell(first, 'proconsul keygen')).trim();

@@ -1,4 +1,4 @@
-/** An agent that finds its server at a cloud, played by a server of the test's own. */
+/** Cloud auto-join against a fake provider API. */
 
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -10,7 +10,7 @@ import { cli, startAgent, temporaryFolder } from './agent-process.ts';
 const folder = temporaryFolder();
 afterAll(() => folder.remove());
 
-test('retry_join with provider=aws joins who is there, once the cloud knows him', async () => {
+test('retry_join with provider=aws joins a server once the provider lists it', async () => {
   let isKnown = false;
   const cloud = createServer((_, response) => {
     response.statusCode = isKnown ? 200 : 503;
@@ -39,7 +39,7 @@ test('retry_join with provider=aws joins who is there, once the cloud knows him'
   }
 });
 
-test('an unknown provider stops the start and says what to do', async () => {
+test('an unknown provider fails startup with a remedy', async () => {
   const agent = await startAgent(folder.path, 'lost', ['-retry-join=provider=vsphere host=x']);
   expect(await agent.process.exited).toMatchObject({ code: 1 });
   expect(agent.process.output()).toContain(

@@ -1,4 +1,4 @@
-/** Watches of the configuration: handlers run at the start and for every change, and a reload takes others up. */
+/** Configured watches run their handlers at startup and on every change, and are replaced on reload. */
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -26,7 +26,7 @@ afterAll(async () => {
   folder.remove();
 });
 
-test('a program and a URL are told of changes; a reload replaces the watches', async () => {
+test('script and HTTP handlers receive changes, and a reload replaces the watches', async () => {
   await new Promise<void>((resolve) => hook.listen(0, '127.0.0.1', resolve));
   const { port } = hook.address() as AddressInfo;
   const seen = join(folder.path, 'seen');
@@ -69,7 +69,7 @@ test('a program and a URL are told of changes; a reload replaces the watches', a
   expect(refused.stderr).toContain('Must define a watch handler');
 });
 
-test('a reload takes up DNS settings', async () => {
+test('a reload applies DNS settings', async () => {
   if (agent === undefined) throw new Error('the agent was not started');
   const config = join(folder.path, 'watches.hcl');
   writeFileSync(config, 'dns_config { node_ttl = "33s" }\n');

@@ -1,4 +1,4 @@
-/** A pool of real Consul servers behind the gateway: clients wait out an election. */
+/** The gateway hides leader elections of real Consul servers from its clients. */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type AgentPorts, fetchJson, freePorts, portFlags } from '../../launch/pool.ts';
@@ -12,7 +12,7 @@ const consul = findConsul();
 const SERVERS = 3;
 const CLIENTS = 16;
 
-describe.runIf(consul !== undefined)('three servers of a real Consul behind the gateway', () => {
+describe.runIf(consul !== undefined)('three Consul servers behind the gateway', () => {
   const folder = temporaryFolder();
   let ports: readonly AgentPorts[];
   let servers: readonly LocalProcess[];
@@ -47,7 +47,7 @@ describe.runIf(consul !== undefined)('three servers of a real Consul behind the 
     folder.remove();
   });
 
-  test('nobody is told of an election but who had a write at the leader that died', async () => {
+  test('an election fails only the writes in flight at the killed leader', async () => {
     const failures: string[] = [];
     let done = 0;
     let isOver = false;
@@ -74,7 +74,7 @@ describe.runIf(consul !== undefined)('three servers of a real Consul behind the 
     await eventually(() => done > before + 10 * CLIENTS, 'clients at work again');
     isOver = true;
     await Promise.all(clients);
-    // A write that the dead leader had may have been applied: a plain Consul can't tell, and it isn't sent twice.
+    // An in-flight write may have been applied. Consul has no idempotency keys, so it is not retried.
     const isOpen = (failure: string) =>
       /^write 50\d .*(may or may not|: EOF$|: stream closed$)/.test(failure);
     expect(failures.filter((failure) => !isOpen(failure))).toEqual([]);

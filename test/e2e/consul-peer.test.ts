@@ -1,4 +1,4 @@
-/** A real Consul 1.8 and Proconsul in one gossip pool, and Consul's own command line against our API. */
+/** Runs Consul 1.8 and Proconsul in one gossip pool, and the Consul CLI against Proconsul's API. */
 
 import { execFileSync, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -19,7 +19,7 @@ interface Started {
   stop(): Promise<void>;
 }
 
-/** Runs `program … agent`, which Consul and we start with the same flags. */
+/** Runs `program … agent`. Consul and Proconsul accept the same flags. */
 function startAgent(
   program: readonly string[],
   name: string,
@@ -52,7 +52,7 @@ async function statusOf(url: string, name: string): Promise<number | undefined> 
     ?.Status;
 }
 
-describe.runIf(consul !== undefined)('a pool of our server and a real Consul client', () => {
+describe.runIf(consul !== undefined)('a Proconsul server and a Consul client', () => {
   let server: Started;
   let client: Started;
 
@@ -70,7 +70,7 @@ describe.runIf(consul !== undefined)('a pool of our server and a real Consul cli
     await server?.stop();
   });
 
-  test('both see each other alive, and the leader vouches for the Consul agent', async () => {
+  test('both see each other alive, and the leader marks the Consul agent healthy', async () => {
     await eventually(async () => (await statusOf(server.url, 'theirs')) === 1, 'theirs at ours');
     await eventually(async () => (await statusOf(client.url, 'ours')) === 1, 'ours at theirs');
     const check = await eventually(async () => {
@@ -80,7 +80,7 @@ describe.runIf(consul !== undefined)('a pool of our server and a real Consul cli
     expect(check).toMatchObject({ Status: 'passing', Output: 'Agent alive and reachable' });
   });
 
-  test("Consul's command line prints our members and our raft peers", () => {
+  test('the Consul CLI lists members and Raft peers', () => {
     const run = (...args: string[]) =>
       execFileSync(consul ?? '', args, {
         encoding: 'utf8',
@@ -113,7 +113,7 @@ describe.runIf(consul !== undefined)('a pool of our server and a real Consul cli
     expect(run('kv', 'get', 'a/b')).toBe('hello\n');
   });
 
-  test('a Consul agent that leaves is left here, one that is killed is failed', async () => {
+  test('a Consul agent is marked left after leaving and failed after being killed', async () => {
     execFileSync(consul ?? '', ['leave'], { env: { ...process.env, CONSUL_HTTP_ADDR: client.url } });
     await eventually(async () => (await statusOf(server.url, 'theirs')) === 3, 'theirs to have left');
     await eventually(async () => {
@@ -123,7 +123,7 @@ describe.runIf(consul !== undefined)('a pool of our server and a real Consul cli
   });
 });
 
-describe.runIf(consul !== undefined)('a real Consul server and our client', () => {
+describe.runIf(consul !== undefined)('a Consul server and a Proconsul client', () => {
   let server: Started;
   let client: Started;
 
@@ -141,7 +141,7 @@ describe.runIf(consul !== undefined)('a real Consul server and our client', () =
     await server?.stop();
   });
 
-  test('Consul counts our agent as an alive client and, once killed, as failed', async () => {
+  test('Consul reports the client as alive, and as failed after it is killed', async () => {
     await eventually(async () => (await statusOf(server.url, 'ours')) === 1, 'ours at theirs');
     const passing = await eventually(() => healthOf('passing'), 'serfHealth of ours');
     expect(passing).toBe(true);

@@ -1,4 +1,4 @@
-/** What the container starts and how it tells that it is well, by the scripts of the image and without one. */
+/** Tests the image's entrypoint, init and health check scripts without Docker. */
 
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -25,39 +25,42 @@ writeFileSync(join(programs, 'consul'), `#!/bin/sh\nexec node ${AGENT_PROGRAM} "
 symlinkSync('consul', join(programs, 'proconsul'));
 const PATH = `${programs}:${SCRIPTS}:${process.env.PATH}`;
 
-test.skipIf(process.platform !== 'linux')('an agent as the variables of the container say', async () => {
-  const ports = (await freePorts(1))(0);
-  const env = {
-    PATH,
-    CONSUL_DATA_DIR: data,
-    CONSUL_CONFIG_DIR: config,
-    CONSUL_BIND_INTERFACE: 'lo',
-    CONSUL_CLIENT_INTERFACE: 'lo',
-    CONSUL_LOCAL_CONFIG: '{"datacenter": "box", "server": true}',
-  };
-  const flags = portFlags(ports).filter((flag) => !flag.startsWith('-bind'));
-  const agent = spawn(join(SCRIPTS, 'entrypoint'), ['agent', ...flags, '-bootstrap-expect=1'], {
-    env,
-    stdio: 'ignore',
-  });
-  const healthy = (port: number) =>
-    spawnSync(join(SCRIPTS, 'healthy'), { env: { PATH, CONSUL_HTTP_ADDR: `127.0.0.1:${port}` } }).status;
-  try {
-    await eventually(() => healthy(ports.http) === 0, 'health');
-    expect(await fetchJson(`http://127.0.0.1:${ports.http}/v1/agent/self`)).toMatchObject({
-      Config: { Datacenter: 'box', Server: true },
-      DebugConfig: { BindAddr: '127.0.0.1', DataDir: data },
+test.skipIf(process.platform !== 'linux')(
+  "configures an agent from the container's environment variables",
+  async () => {
+    const ports = (await freePorts(1))(0);
+    const env = {
+      PATH,
+      CONSUL_DATA_DIR: data,
+      CONSUL_CONFIG_DIR: config,
+      CONSUL_BIND_INTERFACE: 'lo',
+      CONSUL_CLIENT_INTERFACE: 'lo',
+      CONSUL_LOCAL_CONFIG: '{"datacenter": "box", "server": true}',
+    };
+    const flags = portFlags(ports).filter((flag) => !flag.startsWith('-bind'));
+    const agent = spawn(join(SCRIPTS, 'entrypoint'), ['agent', ...flags, '-bootstrap-expect=1'], {
+      env,
+      stdio: 'ignore',
     });
-    expect(healthy(ports.dns)).not.toBe(0);
-  } finally {
-    const ended = once(agent, 'exit');
-    agent.kill('SIGKILL');
-    await ended;
-  }
-  expect(healthy(ports.http)).not.toBe(0);
-});
+    const healthy = (port: number) =>
+      spawnSync(join(SCRIPTS, 'healthy'), { env: { PATH, CONSUL_HTTP_ADDR: `127.0.0.1:${port}` } }).status;
+    try {
+      await eventually(() => healthy(ports.http) === 0, 'health');
+      expect(await fetchJson(`http://127.0.0.1:${ports.http}/v1/agent/self`)).toMatchObject({
+        Config: { Datacenter: 'box', Server: true },
+        DebugConfig: { BindAddr: '127.0.0.1', DataDir: data },
+      });
+      expect(healthy(ports.dns)).not.toBe(0);
+    } finally {
+      const ended = once(agent, 'exit');
+      agent.kill('SIGKILL');
+      await ended;
+    }
+    expect(healthy(ports.http)).not.toBe(0);
+  },
+);
 
-test('other commands, and an interface that is not there', () => {
+test('runs other commands and rejects an unknown interface', () => {
   const run = (env: NodeJS.ProcessEnv, ...args: string[]) =>
     spawnSync(join(SCRIPTS, 'entrypoint'), args, { env: { PATH, ...env }, encoding: 'utf8' });
   expect(run({}, 'keygen').stdout).toMatch(/^[\w+/]{43}=\n$/);
@@ -82,7 +85,7 @@ const compose: { services: Record<string, Service>; volumes: object } = parse(
 );
 const services = Object.entries(compose.services);
 
-test('containers are heard on this machine alone, and what is downloaded is known by its content', () => {
+test('ports are published on loopback only, and images are pinned by digest', () => {
   const ports = services.flatMap(([, { ports = [] }]) => ports);
   expect(ports).toContain('127.0.0.1:8500:8500');
   expect(ports.filter((port) => !port.startsWith('127.0.0.1:'))).toEqual([]);
@@ -158,7 +161,7 @@ test.each(['new', 'existing'])(
   },
 );
 
-test('a mistyped PROCONSUL_ACLS stops the start', () => {
+test('a mistyped PROCONSUL_ACLS fails startup', () => {
   expect(runInitContainer(folder.path, { PROCONSUL_ACLS: 'off' })).toMatchObject({
     status: 1,
     stderr: "PROCONSUL_ACLS must be true or false, not 'off'.\n",

@@ -1,6 +1,6 @@
 /**
- * The image and the containers as the README has them, by a Docker daemon of this test on a network of its own. Only the
- * image that they are built on is a stand-in: a Debian with this machine's Node and npm, for want of a registry.
+ * Builds the image and runs the documented containers on a private Docker daemon and network. To avoid
+ * needing a registry, the base image is replaced by Debian with the host's Node and npm.
  */
 
 import { execFile, execFileSync } from 'node:child_process';
@@ -20,14 +20,14 @@ import { canCutNetworks, DEBIAN_MIRRORS, hasTool } from './tools.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const CERTIFICATES = '/etc/ssl/certs/ca-certificates.crt';
-/** Of this machine, seen from the containers. */
+/** The host's address as seen from the containers. */
 const OUTSIDE = '10.254.78.1';
 const PROXY_PORT = 18_128;
 
 const [, cluster = ''] = documentedCommands('../README.md', 'A cluster on this machine');
 const [register = ''] = documentedCommands('../README.md', 'Walk-through');
 
-/** What somebody does who reads the README; each line of output is a fact that the test expects. */
+/** The README's steps. The test asserts every line of output. */
 const STEPS = `
 # As of docker-compose 1.29, which doesn't wait.
 up() { docker-compose up -d; until [ $(healthy) = 6 ]; do sleep 1; done; }
@@ -70,7 +70,7 @@ describe.runIf(canRun)('Docker', () => {
   const run = promisify(execFile);
   const env = {
     ...process.env,
-    // Debian's client builds with BuildKit as it is; others may need a plug-in for that.
+    // Debian's client has BuildKit built in; others may need a plugin.
     PATH: `/usr/bin:${process.env.PATH}`,
     DOCKER_BUILDKIT: '1',
     DOCKER_HOST: `unix://${folder.path}/docker.sock`,
@@ -117,8 +117,8 @@ describe.runIf(canRun)('Docker', () => {
     folder.remove();
   });
 
-  // Long, for it downloads and installs as much as a checkout does.
-  test('the image is built', { timeout: 900_000 }, async () => {
+  // The build downloads and installs all dependencies, hence the long timeout.
+  test('builds the image', { timeout: 900_000 }, async () => {
     const base = join(folder.path, 'base');
     const programs = '--include=base-files,bash,coreutils,dash,gzip,libatomic1,libstdc++6,tar';
     await run('mmdebstrap', ['--quiet', '--variant=extract', programs, 'bookworm', base, ...DEBIAN_MIRRORS]);
@@ -137,7 +137,7 @@ describe.runIf(canRun)('Docker', () => {
     expect((await docker('run', '--rm', 'proconsul:local', 'version')).stdout).toContain(manifest.version);
   });
 
-  test('the containers are a cluster', { timeout: 900_000 }, async () => {
+  test('the containers form a cluster', { timeout: 900_000 }, async () => {
     const inside = ['netns', 'exec', network.hub, 'sh', '-ec', STEPS];
     const { stdout } = await run('ip', inside, { env, cwd: folder.path });
     expect(stdout).toMatchInlineSnapshot(`
@@ -156,7 +156,7 @@ describe.runIf(canRun)('Docker', () => {
   });
 });
 
-/** The way to npm's registry for the build, as the network of this test has none. */
+/** Proxies the npm registry for the build, because the test network is isolated. */
 async function startProxy(): Promise<Server> {
   const server = createServer((_, response) => response.writeHead(501).end());
   server.on('connect', ({ url = '' }, client) => {

@@ -1,4 +1,4 @@
-/** `exec` from the command line to agents that allow it, and to one that doesn't. */
+/** Runs the `exec` command against agents with remote exec enabled and disabled. */
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,7 +16,7 @@ afterAll(async () => {
   folder.remove();
 });
 
-test('exec runs on the nodes that allow it and tells their output and exit codes', async () => {
+test('exec runs on the nodes that allow it and reports their output and exit codes', async () => {
   const allowed = join(folder.path, 'exec.hcl');
   writeFileSync(allowed, 'disable_remote_exec = false\n');
   const server = await startAgent(folder.path, 'server', [
@@ -39,7 +39,7 @@ test('exec runs on the nodes that allow it and tells their output and exit codes
     await putJson(`${url}/v1/agent/token/agent`, { Token: (await createToken(url, rules)).secret });
   }
 
-  // It gives up on nodes that say nothing for a second, as on a busy machine they may.
+  // Retry, because a node on a busy machine may exceed the one-second wait.
   await eventuallyHolds(async () => {
     const all = await cli(server, 'exec', '-wait=1s', 'echo hello from a node');
     expect({ code: all.code, stderr: all.stderr }).toEqual({ code: 0, stderr: '' });

@@ -1,6 +1,6 @@
 /**
- * Services that have no agent: somebody watches them from outside and writes what it finds into the catalog, as consul-esm
- * does, and Prometheus picks some of them by `filter`.
+ * External services: a monitor such as consul-esm writes check results to the catalog, and Prometheus selects
+ * services with `filter`.
  */
 
 import http from 'node:http';
@@ -45,9 +45,9 @@ interface Check {
   readonly Definition: { readonly HTTP: string; readonly IntervalDuration: string };
 }
 
-test('a monitor finds the checks that are its own, runs them, and writes what changed', async () => {
+test('a monitor discovers its checks, runs them and writes status changes', async () => {
   const { port } = service.address() as AddressInfo;
-  // All fields that the Go client has, also those that say nothing.
+  // All fields that the Go client sends, including zero values.
   const check = {
     Node: 'legacy',
     CheckID: 'api-http',
@@ -93,7 +93,7 @@ test('a monitor finds the checks that are its own, runs them, and writes what ch
   );
 });
 
-test('Prometheus gets the services that its filter names, and no others', async () => {
+test('Prometheus discovers only the services that match its filter', async () => {
   for (let i = 0; i < 12; i++) {
     const Tags = i % 4 === 0 ? ['metrics'] : ['other'];
     await put('catalog/register', {

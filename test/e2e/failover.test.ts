@@ -1,6 +1,6 @@
 /**
- * Leaders killed, and leaders that hang, under writers: clients of the gateway see no error, and nothing is applied
- * twice. How long it takes is measured in `bench/gateway.ts`.
+ * Kills and pauses leaders under write load. Gateway clients see no errors and no write is applied twice.
+ * `bench/gateway.ts` measures the failover time.
  */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -22,7 +22,7 @@ const WRITERS = 6;
 const FAULTS_EACH = 2;
 const ROUNDS_BETWEEN = 30;
 
-/** Killed, its connections break at once; stopped, they stay and say nothing. */
+/** SIGKILL resets the leader's connections immediately; SIGSTOP leaves them open and unresponsive. */
 const FAULTS: readonly (readonly [name: string, strike: Strike, mend: Mend])[] = [
   ['kill -9', (leader) => leader.process.stop('SIGKILL'), (leader) => leader.restart()],
   ['SIGSTOP', (leader) => leader.process.kill('SIGSTOP'), (leader) => leader.process.kill('SIGCONT')],
@@ -36,7 +36,7 @@ let gateway: string;
 
 beforeAll(async () => {
   const portsOf = await freePorts(4);
-  // On a busy machine an election may take longer than the gateway waits for one by default.
+  // On a busy machine an election may exceed the default retry deadline.
   const gatewayEnv = { GATEWAY_RETRY_DEADLINE: '2m' };
   const gatewayPort = portsOf(3).http;
   pool = startPool({ servers: 3, clients: 0, dataRoot: folder.path, portsOf, gatewayPort, gatewayEnv });
@@ -63,8 +63,8 @@ async function send(method: string, path: string, body = ''): Promise<string> {
 const entryOf = async (key: string) => (JSON.parse(await send('GET', `/v1/kv/${key}`)) as Entry[])[0];
 
 /**
- * One round of writes that each show a second application: a check-and-set on a key of its own would be refused, a
- * key's index would be another than the one that its transaction has told, a session would be listed twice.
+ * Performs writes that reveal being applied twice: a check-and-set would fail, a key's index would differ
+ * from its transaction's result, and a session would be listed twice.
  */
 async function round(writer: string, turn: number, index: number): Promise<number> {
   const key = `counter-${writer}`;
@@ -91,7 +91,7 @@ async function leaderOf(): Promise<LocalAgentProcess> {
   return leader;
 }
 
-test.each(FAULTS)('%s of the leader under writers', async (name, strike, mend) => {
+test.each(FAULTS)('%s of the leader under write load', async (name, strike, mend) => {
   let isOver = false;
   const errors: string[] = [];
   const done = { rounds: 0 };
