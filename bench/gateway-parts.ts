@@ -5,10 +5,11 @@
 
 import type { LocalAgentProcess, LocalPool } from '../launch/pool.ts';
 import { fetchJson, waitUntilReady } from '../launch/pool.ts';
-import { type LoadResult, runHttpLoad } from './http-load.ts';
+import { httpRequestBytes, type LoadResult, runHttpLoad } from './http-load.ts';
 import { cpuUs, residentKib } from './process-use.ts';
 import { affordableWatchers, quantileOf, WatchCrowd } from './watch-crowd.ts';
 import {
+  always,
   changeWatched,
   HTTP_WORKLOADS,
   type HttpWorkload,
@@ -35,7 +36,27 @@ export interface RequestOptions {
   readonly rounds: number;
 }
 
-const HEAD = ['workload', 'through', 'req/s', 'p50 ms', 'p99 ms', 'errors', 'ratio'];
+const HEAD = ['workload', 'through', 'req/s', 'p50 ms', 'p99 ms', 'errors', 'ratio', 'CPU µs/req'];
+
+const WORKLOADS: readonly HttpWorkload[] = [
+  ...HTTP_WORKLOADS,
+  { name: 'stale', requests: always('GET', '/v1/health/service/bench?stale') },
+  {
+    name: 'register',
+    requests: (url) => (n) =>
+      httpRequestBytes(
+        'PUT',
+        url,
+        '/v1/agent/service/register',
+        Buffer.from(JSON.stringify({ ID: `r${n % 100}`, Name: 'registered', Port: n % 65_536 })),
+      ),
+  },
+];
+
+interface Round extends LoadResult {
+  /** CPU time of the front end's own processes per request. */
+  readonly cpuUs: number;
+}
 
 /** Runs each workload through all front ends in alternating rounds and reports the medians. */
 export async function measureRequests(fronts: readonly Front[], options: RequestOptions): Promise<void> {
@@ -43,14 +64,17 @@ export async function measureRequests(fronts: readonly Front[], options: Request
     `\n${options.connections} connections, ${options.rounds} rounds of ${options.seconds} s through each in turn; the median round`,
   );
   console.log(tableRow(HEAD));
-  for (const workload of HTTP_WORKLOADS) {
+  for (const workload of WORKLOADS) {
     if (options.only.length > 0 && !options.only.includes(workload.name)) continue;
-    const results = new Map<Front, LoadResult[]>(fronts.map((front) => [front, []]));
+    const results = new Map<Front, Round[]>(fronts.map((front) => [front, []]));
     // The first round warms up and doesn't count.
     for (let round = 0; round <= options.rounds; round++) {
-      for (const front of fronts) {
+      // Alternating the order cancels drift.
+      for (const front of round % 2 === 0 ? fronts : fronts.toReversed()) {
+        const startUs = cpuUs(front.pids());
         const result = await load(workload, front.url, options);
-        if (round > 0) results.get(front)?.push(result);
+        if (round > 0)
+          results.get(front)?.push({ ...result, cpuUs: (cpuUs(front.pids()) - startUs) / result.requests });
       }
     }
     printWorkload(workload.name, results);
@@ -66,16 +90,17 @@ function load(
 }
 
 /** Ratios are the gateway's to each of the others. */
-function printWorkload(workload: string, results: ReadonlyMap<Front, readonly LoadResult[]>): void {
+function printWorkload(workload: string, results: ReadonlyMap<Front, readonly Round[]>): void {
   const rows = [...results].map(([front, rounds]) => ({
     front,
     rate: median(rounds.map(({ perSecond }) => perSecond)),
     p50: median(rounds.map(({ p50 }) => p50)),
     p99: median(rounds.map(({ p99 }) => p99)),
+    cpu: median(rounds.map((round) => round.cpuUs)),
     errors: rounds.reduce((sum, { errors }) => sum + errors, 0),
   }));
   const gatewayRate = rows[0]?.rate ?? Number.NaN;
-  for (const { front, rate, p50, p99, errors } of rows) {
+  for (const { front, rate, p50, p99, errors, cpu } of rows) {
     const ratio = front === rows[0]?.front ? '' : `${(gatewayRate / rate).toFixed(2)} × ${front.name}`;
     console.log(
       tableRow([
@@ -86,6 +111,7 @@ function printWorkload(workload: string, results: ReadonlyMap<Front, readonly Lo
         p99.toFixed(2),
         String(errors),
         ratio,
+        cpu > 0 ? cpu.toFixed(1) : '',
       ]),
     );
   }

@@ -5,6 +5,9 @@
  *
  * npm run bench:gateway -- [--part requests] [--only kv-get] [--seconds 3] [--rounds 3] [--connections 64]
  * [--watchers 5000] [--failures 3] [--peer consul=http://127.0.0.1:9500] [--gateway-env NAME=VALUE]
+ *       [--baseline 0.2.0]
+ *
+ * `--baseline` runs the gateway of an earlier release in front of the same pool, instead of nginx.
  *
  * Parts: `requests`, `watchers`, `killed` (SIGKILL to the leader during writes) and `hung` (SIGSTOP). The
  * gateway and this process each need one file descriptor per watcher (`ulimit -n`), and nginx needs two.
@@ -14,7 +17,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { freePorts, type LocalPool, startPool, waitUntilReady } from '../launch/pool.ts';
+import { freePorts, startPool, waitUntilReady } from '../launch/pool.ts';
+import { startTestGateway, type TestGateway } from '../test/e2e/gateway-process.ts';
+import { RELEASES, releaseBuild } from '../test/releases.ts';
 import { type Front, measureFailover, measureRequests, measureWatchers } from './gateway-parts.ts';
 import { isNginxInstalled, type Nginx, startNginx } from './nginx.ts';
 import { childrenOf } from './process-use.ts';
@@ -33,6 +38,7 @@ const { values: flags } = parseArgs({
     connections: { type: 'string', default: '64' },
     watchers: { type: 'string', default: '5000' },
     failures: { type: 'string', default: '3' },
+    baseline: { type: 'string' },
     peer: { type: 'string', multiple: true, default: [] },
     'gateway-env': { type: 'string', multiple: true, default: [] },
   },
@@ -43,6 +49,7 @@ if (unknown !== undefined) throw new Error(`unknown part ${unknown}; expected on
 const watchers = Number(flags.watchers);
 const say = (line: string) => console.error(`  … ${line}`);
 
+const baselineProgram = flags.baseline === undefined ? undefined : gatewayOf(flags.baseline);
 const dataRoot = mkdtempSync(join(tmpdir(), 'proconsul-bench-gateway-'));
 const portsOf = await freePorts(7);
 const gatewayEnv = Object.fromEntries(flags['gateway-env'].map((pair) => pair.split(/=(.*)/s).slice(0, 2)));
@@ -58,10 +65,22 @@ const pool = startPool({
   gatewayEnv,
 });
 let nginx: Nginx | undefined;
+let baseline: TestGateway | undefined;
 try {
   await waitUntilReady(pool);
-  nginx = await startNginxIfInstalled();
-  const fronts = [gatewayFront(pool), ...(nginx === undefined ? [] : [nginxFront(nginx)])];
+  if (pool.gateway === undefined) throw new Error('the pool has no gateway');
+  const fronts = [gatewayFront('gateway', pool.gateway)];
+  if (baselineProgram === undefined) {
+    nginx = await startNginxIfInstalled();
+    if (nginx !== undefined) fronts.push(nginxFront(nginx));
+  } else {
+    baseline = await startTestGateway(
+      pool.agents.map(({ url }) => url).join(','),
+      gatewayEnv,
+      baselineProgram,
+    );
+    fronts.push(gatewayFront(`${flags.baseline}`, baseline));
+  }
   const peers = flags.peer
     .map(parsePeer)
     .map(({ name, url }) => ({ name, url, pids: () => [], isOurs: false }));
@@ -86,6 +105,7 @@ try {
   if (parts.includes('hung')) await measureFailover('hung', fronts, pool, failover);
 } finally {
   await nginx?.stop();
+  await baseline?.process.stop('SIGTERM');
   await pool.stop();
   rmSync(dataRoot, { recursive: true, force: true });
 }
@@ -103,10 +123,15 @@ async function startNginxIfInstalled(): Promise<Nginx | undefined> {
   });
 }
 
-function gatewayFront({ gateway }: LocalPool): Front {
-  if (gateway === undefined) throw new Error('the pool has no gateway');
+function gatewayOf(version: string): string {
+  if (!Object.hasOwn(RELEASES, version))
+    throw new Error(`--baseline must be one of ${Object.keys(RELEASES).join(', ')}`);
+  return releaseBuild(version as keyof typeof RELEASES).gateway;
+}
+
+function gatewayFront(name: string, gateway: TestGateway): Front {
   return {
-    name: 'gateway',
+    name,
     url: new URL(gateway.url),
     pids: () => [gateway.process.pid, ...childrenOf(gateway.process.pid)],
     isOurs: true,

@@ -14,10 +14,11 @@ export interface TestGateway {
 export async function startTestGateway(
   nodes: string,
   env: Readonly<Record<string, string>> = {},
+  program = GATEWAY_PROGRAM,
 ): Promise<TestGateway> {
   const process = startProcess({
     name: 'gateway',
-    args: [GATEWAY_PROGRAM, `-nodes=${nodes}`, '-listen=127.0.0.1:0'],
+    args: [program, `-nodes=${nodes}`, '-listen=127.0.0.1:0'],
     env,
   });
   const url = await eventually(async () => {
