@@ -1,10 +1,12 @@
-// Replays the recorded groups that are done. A failed step fails the gate unless docs/compatibility.md names it (`group/case #step`).
+// Replays the recorded cases against an agent and through a gateway: `conformance.ts KIT [agent|gateway] [GROUP...]`.
+// A failed step fails CI unless docs/compatibility.md lists it, as `group/case #1 #2` or `gateway:group/case #1 #2`.
 
-import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync } from 'node:fs';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { text } from 'node:stream/consumers';
 
 interface Report {
   readonly cases: readonly {
@@ -13,35 +15,53 @@ interface Report {
   }[];
 }
 
-const kit = process.argv[2] ?? '';
-const root = fileURLToPath(new URL('..', import.meta.url));
-const groups = readFileSync(join(root, '.ci/conformance-groups.txt'), 'utf8').split(/\s+/).filter(Boolean);
-if (groups.length === 0) {
-  process.stdout.write('no group is done yet\n');
-  process.exit(0);
-}
-const decisions = readFileSync(join(root, 'docs/compatibility.md'), 'utf8');
-const report = join(mkdtempSync(join(tmpdir(), 'conformance-')), 'report.json');
+const ROOT = join(import.meta.dirname, '..');
+const AGENT = `${process.execPath} ${join(ROOT, 'dist/node/main.js')}`;
+const GATEWAY = `${process.execPath} ${join(ROOT, '.ci/conformance-gateway.ts')}`;
 
-const only = groups.flatMap((group) => ['--only', `${group}/*`]);
-const run = spawnSync(
-  process.execPath,
-  [kit, '--start', `${process.execPath} ${join(root, 'dist/node/main.js')}`, ...only, '--json', report],
-  {
-    encoding: 'utf8',
-    maxBuffer: 64 * 1024 * 1024,
-  },
-);
-process.stdout.write(run.stdout);
-process.stderr.write(run.stderr);
-if (run.status === 0) process.exit(0);
-if (run.status !== 1) process.exit(run.status ?? 2);
+const [kit = '', only, ...onlyGroups] = process.argv.slice(2);
+const allGroups = readFileSync(join(ROOT, '.ci/conformance-groups.txt'), 'utf8').trim().split(/\s+/);
+const groups = onlyGroups.length > 0 ? onlyGroups : allGroups;
+const httpGroups = groups.filter((group) => !group.endsWith('cli'));
+const documented = documentedSteps(readFileSync(join(ROOT, 'docs/compatibility.md'), 'utf8'));
 
-const { cases } = JSON.parse(readFileSync(report, 'utf8')) as Report;
-const failed = cases.flatMap((result) => result.failures.map(({ step }) => `${result.case} #${step}`));
-const undecided = failed.filter((name) => !decisions.includes(`\`${name}\``));
-if (failed.length === 0 || undecided.length > 0) {
-  process.stdout.write(`failed without a reason in docs/compatibility.md: ${undecided.join(', ')}\n`);
-  process.exit(1);
+// The replays mostly wait, so they run side by side.
+const [atAgent, atGateway] = await Promise.all([
+  only === 'gateway' ? [] : failedSteps('against an agent', AGENT, groups),
+  only === 'agent' ? [] : failedSteps('through a gateway', GATEWAY, httpGroups),
+]);
+const undocumented = [
+  ...atAgent,
+  ...atGateway.filter((step) => !documented.has(step)).map((step) => `gateway:${step}`),
+].filter((step) => !documented.has(step));
+if (undocumented.length > 0) {
+  process.stdout.write(`differences that docs/compatibility.md does not list: ${undocumented.join(', ')}\n`);
+  process.exitCode = 1;
+} else process.stdout.write('docs/compatibility.md lists every difference\n');
+
+function documentedSteps(page: string): ReadonlySet<string> {
+  const references = [...page.matchAll(/`(\S+\/\S+) (#\d+(?: #\d+)*)`/g)];
+  return new Set(
+    references.flatMap(([, name, steps = '']) => steps.split(' ').map((step) => `${name} ${step}`)),
+  );
 }
-process.stdout.write(`every failed step is a decision of docs/compatibility.md: ${failed.join(', ')}\n`);
+
+async function failedSteps(title: string, start: string, selected: readonly string[]): Promise<string[]> {
+  const folder = mkdtempSync(join(tmpdir(), 'conformance-'));
+  try {
+    const file = join(folder, 'report.json');
+    const filters = selected.flatMap((group) => ['--only', `${group}/*`]);
+    const args = [kit, '--start', start, '--cli', AGENT, ...filters, '--json', file];
+    const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
+    const [output, [status]] = await Promise.all([text(child.stdout), once(child, 'close')]);
+    process.stdout.write(`-- ${title}\n${output}`);
+    if (status === 0) return [];
+    const report: Report = status === 1 ? JSON.parse(readFileSync(file, 'utf8')) : { cases: [] };
+    const failed = report.cases.flatMap((result) =>
+      result.failures.map(({ step }) => `${result.case} #${step}`),
+    );
+    return failed.length > 0 ? failed : [`(the replay exited with status ${status})`];
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
+}

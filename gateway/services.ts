@@ -15,6 +15,7 @@ import { createVirtualAgent } from './routes/virtual-agent/virtual-agent.ts';
 import { type Changes, createChanges } from './routes/watch/changes.ts';
 import { metricFamilies } from './telemetry/metrics.ts';
 import type { Upstream } from './upstream/attempt.ts';
+import { registrationKeys } from './upstream/idempotency.ts';
 import type { Dispatch } from './upstream/request.ts';
 import { createUpstream, type UpstreamOptions } from './upstream/upstream.ts';
 
@@ -124,6 +125,7 @@ function virtualAgentOf(live: Dispatch, upstream: Upstream, { tokens, withFallba
   return createVirtualAgent({
     ...upstream,
     sendTo,
+    withKey: registrationKeys(live, upstream),
     ask: withFallback,
     find: (query) => (poller.isPlainConsul() ? viaAgents : viaServers)(query),
     retryDeadlineMs: settings.retryDeadlineMs,

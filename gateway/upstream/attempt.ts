@@ -10,7 +10,7 @@ import { type RecentLatencies, SlowAgents } from './latencies.ts';
 import type { NodePool, PoolNode } from './node-pool.ts';
 import type { PoolPoller } from './pool-poller.ts';
 import { type Dispatch, type Layer, longestWaitMs, type PoolRequest } from './request.ts';
-import { isLeadershipLost } from './retry-rules.ts';
+import { isFailure, isLeadershipLost } from './retry-rules.ts';
 import { type Transport, UpstreamError } from './transport.ts';
 
 /** What all requests to the pool have in common. */
@@ -46,9 +46,9 @@ export function isBlockingQuery({ kind }: PoolRequest): boolean {
   return kind.isRead && (kind.blocking !== undefined || kind.delivery === 'stream');
 }
 
-function limitMs({ kind, body, ...request }: PoolRequest, settings: GatewaySettings): number {
+function limitMs({ kind, body, limitMs: givenMs }: PoolRequest, settings: GatewaySettings): number {
   if (body.kind === 'stream' || (kind.isRead && kind.delivery === 'stream')) return STREAM_TIMEOUT_MS;
-  const usualMs = request.limitMs ?? (kind.isRead ? settings.readTimeoutMs : settings.writeTimeoutMs);
+  const usualMs = givenMs ?? (kind.isRead ? settings.readTimeoutMs : settings.writeTimeoutMs);
   return kind.blocking === undefined ? usualMs : longestWaitMs(kind.blocking.waitMs) + usualMs;
 }
 
@@ -131,7 +131,7 @@ export function recordUpstreamHealth({ pool, latencies, counters, clock }: Upstr
         const slow = slowAgents.note(node, nowMs - startedMs);
         if (slow !== undefined) note(slow, 'slow');
       }
-      if (await isLeadershipLost(answer)) node.isLeader = false;
+      if (isFailure(answer) && (await isLeadershipLost(answer))) node.isLeader = false;
       return answer;
     } catch (error) {
       if (!(error instanceof UpstreamError)) throw error;

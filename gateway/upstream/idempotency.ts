@@ -23,6 +23,12 @@ import { Cancellation } from './cancellation.ts';
 import { type Dispatch, kindOf, type Layer, type PoolRequest } from './request.ts';
 import { bareText } from './retry-rules.ts';
 
+export interface IdempotencyOptions extends Pick<Upstream, 'sharesWork' | 'clock'> {
+  readonly token: string;
+  /** Sends a write again under a new key, instead of failing, if the servers have evicted its key or result. */
+  readonly resendsIfEvicted?: boolean;
+}
+
 /** Invariant: `open` maps the unsettled sequence numbers, in ascending order, to the time at which they expire. */
 interface Session {
   readonly id: string;
@@ -45,7 +51,7 @@ const KEY_TTL_MS = 15 * 60_000;
  */
 export function idempotencyKeys(
   ask: Dispatch,
-  { sharesWork, clock, token }: Pick<Upstream, 'sharesWork' | 'clock'> & { readonly token: string },
+  { sharesWork, clock, token, resendsIfEvicted }: IdempotencyOptions,
 ): Layer {
   let session: Session | undefined;
   let opening: Promise<void> | undefined;
@@ -78,6 +84,7 @@ export function idempotencyKeys(
         const requestId = formatRequestId({ session: current.id, sequence, settledBelow });
         const answer = await next({ ...request, requestId });
         const meaning = answer.status === 409 ? await bareText(answer) : '';
+        if (resendsIfEvicted && (meaning === FORGOTTEN_REQUEST_ID || meaning === RESULT_NOT_KEPT)) continue;
         if (meaning === FORGOTTEN_REQUEST_ID) throw new ConsulError('outcome-unknown', 502, FORGOTTEN);
         if (meaning === RESULT_NOT_KEPT) throw new ConsulError('outcome-unknown', 502, RESULT_LOST);
         if (meaning !== UNKNOWN_WRITE_SESSION) return answer;
@@ -93,9 +100,27 @@ export function idempotencyKeys(
   return (next) => (request) => {
     // A client that numbers its writes itself has its own session.
     const isMeant =
-      request.kind.replay === 'once' && headerOf(request.headers, REQUEST_ID_HEADER) === undefined;
+      request.kind.replay === 'once' &&
+      request.requestId === undefined &&
+      headerOf(request.headers, REQUEST_ID_HEADER) === undefined;
     return isMeant ? sendOnce(next, request) : next(request);
   };
+}
+
+/**
+ * Keys for registrations at the virtual agent. Their results are large, so a burst can evict keys that are still in
+ * use. They therefore have a session of their own, and are sent again if that happens.
+ */
+export function registrationKeys(dispatch: Dispatch, upstream: Upstream): Layer {
+  const keys = idempotencyKeys(dispatch, {
+    ...upstream,
+    token: upstream.settings.token,
+    resendsIfEvicted: true,
+  });
+  return (next) => (request) =>
+    upstream.poller.supportsRegistrationKeys()
+      ? keys(next)({ ...request, kind: { ...request.kind, replay: 'once' } })
+      : next(request);
 }
 
 function oldestOpen({ open, next }: Session, nowMs: number): number {

@@ -21,6 +21,7 @@ export interface PoolListing {
   readonly isPlain: boolean;
   /** The gateway's token may not see who is in the pool; then it counts as a plain Consul's. */
   readonly isHidden?: boolean;
+  readonly supportsRegistrationKeys?: boolean;
   /** The name of the agent that sent the listing. */
   readonly selfName?: string | undefined;
   /** The `Access-Control-*` headers of its response. */
@@ -74,7 +75,13 @@ export function parsePool(parsed: unknown, isSecure = false): PoolListing | unde
     parsed.find((entry) => fieldOf(entry, 'isSelf') === true),
     'node',
   );
-  return { agents, hasLeader, isPlain: false, selfName: typeof self === 'string' ? self : undefined };
+  return {
+    agents,
+    hasLeader,
+    isPlain: false,
+    supportsRegistrationKeys: !parsed.some(ignoresRegistrationKeys),
+    selfName: typeof self === 'string' ? self : undefined,
+  };
 }
 
 /** The configured agents are the pool, and the leader is told by the host of its Raft address. */
@@ -110,6 +117,13 @@ async function listPlainConsul(seeds: readonly string[], get: Get): Promise<Pool
     isPlain: true,
     corsHeaders,
   };
+}
+
+/** Agents before 0.3.0; those of 0.1.0 report no version. */
+function ignoresRegistrationKeys(entry: unknown): boolean {
+  return (
+    fieldOf(entry, 'status') === 'alive' && /^$|^0\.[12]\./.test(String(fieldOf(entry, 'version') ?? ''))
+  );
 }
 
 function corsHeadersOf({ headers }: UpstreamResponse): HeaderList {

@@ -24,6 +24,8 @@ export interface PoolPoller {
   hasLeader(): boolean;
   /** Whether the agents are those of a plain Consul, which has none of our own routes. */
   isPlainConsul(): boolean;
+  /** Whether every live agent applies a registration only once per idempotency key. */
+  supportsRegistrationKeys(): boolean;
   start(): void;
   stop(): void;
 }
@@ -72,13 +74,10 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   let running: Promise<void> | undefined;
   let timer: Timer | undefined;
   let isStarted = false;
-  let hasListing = false;
+  let latest: PoolListing | undefined;
   let startedAtMs = Number.NEGATIVE_INFINITY;
   let wasReachable = true;
   let hasLeader = false;
-  let isPlain = false;
-  let corsHeaders: HeaderList = [];
-  let wasHidden = false;
   const open: OpenQuestions = new Map();
   /** Who led when last anybody did, and since when it says nothing. */
   let leader: PoolNode | undefined;
@@ -95,12 +94,9 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     }
     if (!wasReachable) logger.info('the pool is reachable again');
     wasReachable = true;
-    hasListing = true;
     hasLeader = listing.hasLeader;
-    isPlain = listing.isPlain;
-    corsHeaders = listing.corsHeaders ?? [];
-    if (listing.isHidden === true && !wasHidden) logger.warn(HIDDEN);
-    wasHidden = listing.isHidden === true;
+    if (listing.isHidden && !latest?.isHidden) logger.warn(HIDDEN);
+    latest = listing;
     for (const url of pool.apply(listing.agents, clock.monotonicMs())) {
       logger.info('agent left the pool', { url });
       transport.forget(url);
@@ -148,12 +144,13 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     },
     refreshIfStale: () => {
       const isFresh =
-        hasListing && (options.sharesWork || clock.monotonicMs() - startedAtMs <= options.pollMs);
+        latest !== undefined && (options.sharesWork || clock.monotonicMs() - startedAtMs <= options.pollMs);
       return isFresh ? undefined : refresh();
     },
-    corsHeaders: () => corsHeaders,
+    corsHeaders: () => latest?.corsHeaders ?? [],
     hasLeader: () => hasLeader,
-    isPlainConsul: () => isPlain,
+    isPlainConsul: () => latest?.isPlain === true,
+    supportsRegistrationKeys: () => latest?.supportsRegistrationKeys === true,
     start: () => {
       isStarted = true;
       void refresh();

@@ -1,6 +1,6 @@
 /** All agents as one: `/v1/agent/*` finds the agent that a service or check lives on, or asks all and merges. */
 
-import { type Clock, type Random, sleep } from '../../../shared/env.ts';
+import type { Clock, Random } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { isNomadId, unknownNomadId } from '../../../shared/nomad.ts';
 import { byRendezvous } from '../../../shared/rendezvous.ts';
@@ -9,11 +9,12 @@ import { EMPTY, errorText, textResponse, type UpstreamResponse } from '../../htt
 import { splitTarget } from '../../http/target.ts';
 import { LruCache } from '../../lru-cache.ts';
 import { canOwn, type NodePool, type PoolNode } from '../../upstream/node-pool.ts';
-import type { Dispatch, PoolRequest } from '../../upstream/request.ts';
+import type { Dispatch, Layer, PoolRequest } from '../../upstream/request.ts';
 import { agentHas, nameOf, type OwnedKind, ownRequest, type SendToAgent } from './agents.ts';
 import { createFanOut } from './fan-out.ts';
 import { firstValue, goField } from './json-members.ts';
 import type { FindOwner } from './owner-lookup.ts';
+import { retryOperation } from './retry.ts';
 
 export interface VirtualAgentOptions {
   readonly pool: NodePool;
@@ -21,6 +22,8 @@ export interface VirtualAgentOptions {
   readonly sendTo: SendToAgent;
   /** For what any one agent may answer. */
   readonly ask: Dispatch;
+  /** Gives a write an idempotency key, if it has none and all agents honour them for registrations. */
+  readonly withKey: Layer;
   readonly tokens: Pick<TokenValidator, 'has'>;
   readonly retryDeadlineMs: number;
   readonly clock: Clock;
@@ -34,9 +37,6 @@ export const NODE_HEADER = 'x-proconsul-node';
 export const FLOATING = ['X-Proconsul-Floating', '1'];
 
 const MAX_REMEMBERED = 50_000;
-/** Doubling from attempt to attempt. */
-const RETRY_PAUSE_MS = 100;
-const RETRY_PAUSE_MAX_MS = 800;
 
 const LEAVE_REFUSED =
   'This gateway stands for all agents at once, so it does not know which of them should leave. Ask the agent itself, or name it in the header X-Proconsul-Node.';
@@ -50,8 +50,13 @@ const TOO_LARGE = textResponse(
 );
 
 export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
-  const { pool, find, sendTo, ask, clock, random } = options;
-  const everyone = createFanOut(pool, sendTo, options.tokens, () => clock.monotonicMs());
+  const { pool, find, ask, withKey, clock } = options;
+  // With a key, the agent retries its own write to the servers across an election.
+  const sendTo: SendToAgent = (node, request, limitMs) =>
+    request.kind.replay === 'if-not-applied' && request.requestId === undefined
+      ? withKey((keyed) => options.sendTo(node, keyed))(request)
+      : options.sendTo(node, request, limitMs);
+  const everyone = createFanOut(pool, options.sendTo, options.tokens, () => clock.monotonicMs());
   /** Who had it when last asked: a heartbeat costs one request. */
   const owners = new LruCache<string, PoolNode>(MAX_REMEMBERED);
 
@@ -85,40 +90,19 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
   };
 
   /**
-   * Starts over while the agent chosen could certainly not be reached: by then the pool knows that it is gone, and the
-   * search finds another.
-   */
-  const untilReached = async (
-    request: PoolRequest,
-    attempt: () => Promise<UpstreamResponse>,
-  ): Promise<UpstreamResponse> => {
-    const deadlineMs = clock.monotonicMs() + options.retryDeadlineMs;
-    for (let pauseMs = RETRY_PAUSE_MS; ; pauseMs = Math.min(RETRY_PAUSE_MAX_MS, 2 * pauseMs)) {
-      try {
-        return await attempt();
-      } catch (error) {
-        const mayRepeat =
-          error instanceof ConsulError && (error.applied === 'no' || request.kind.replay === 'always');
-        const isLate = clock.monotonicMs() >= deadlineMs || request.cancel.isCancelled;
-        if (!mayRepeat || isLate) throw error;
-        await sleep(clock, pauseMs * (0.5 + random.next()));
-      }
-    }
-  };
-
-  /**
    * To the agent that has it, else to the chosen one; to the next when an agent dies before it got the request. What a
    * dead agent had under the same ID goes: there is one virtual agent, and it has each ID once.
    */
   const register = (kind: OwnedKind, id: string, request: PoolRequest): Promise<UpstreamResponse> =>
-    untilReached(request, async () => {
+    retryOperation(options, request, async (mayBeReplay) => {
       const known = remembered(kind, id);
       const { agents, abandoned } = await find({ kind, id, caller: request, known, isSure: true });
       const first = agents[0] ?? chosen(id);
       if (first === undefined) return ask(request);
       const [node, answer] = await sendToPermitted(first, agents.slice(1), request);
       if (answer.status !== 200) return answer;
-      owners.set(`${kind} ${id}`, node);
+      // A replayed registration stays with the agent of the first attempt.
+      if (!mayBeReplay) owners.set(`${kind} ${id}`, node);
       // The registration stands whatever becomes of the old entries, which the next one will find again.
       await removeAbandoned(kind, id, abandoned, request).catch(() => undefined);
       return answer;
@@ -129,7 +113,7 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
    * What is on its way from a dead agent to the next is waited for.
    */
   const askOwner = (kind: OwnedKind, id: string, request: PoolRequest): Promise<UpstreamResponse> =>
-    untilReached(request, async () => {
+    retryOperation(options, request, async () => {
       const known = remembered(kind, id) ?? remembered('service', serviceOfCheck(kind, id));
       if (known !== undefined) {
         const answer = await sendTo(known, request);
@@ -155,7 +139,7 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
    * catalog does so for agents that died. When nobody has it, the chosen one gives its answer.
    */
   const removeEverywhere = (kind: OwnedKind, id: string, request: PoolRequest): Promise<UpstreamResponse> =>
-    untilReached(request, async () => {
+    retryOperation(options, request, async () => {
       const found = await find({ kind, id, caller: request, isSure: true });
       const { carrier } = found;
       if (found.isForbidden) return FORBIDDEN;
@@ -180,7 +164,9 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
     {
       'register service': (_, request) => {
         const id = fieldOf(request, 'ID', 'Name');
-        return id === '' ? ask(request) : register('service', id, floating(request));
+        return id === ''
+          ? ask(request)
+          : withKey((keyed) => register('service', id, keyed))(floating(request));
       },
       // A check of a service lives with it; one of its own where it already is, else where the hash of its ID says.
       'register check': (_, request) => {
@@ -189,7 +175,8 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
         const id = fieldOf(request, 'ID', 'Name');
         return id === '' ? ask(request) : register('check', id, request);
       },
-      'remove service': (id, request) => removeEverywhere('service', id, floating(request)),
+      'remove service': (id, request) =>
+        withKey((keyed) => removeEverywhere('service', id, keyed))(floating(request)),
       'remove check': (id, request) => removeEverywhere('check', id, floating(request)),
       'ask service': (id, request) => askOwner('service', id, request),
       'ask check': (id, request) => askOwner('check', id, request),

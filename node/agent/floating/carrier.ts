@@ -92,7 +92,7 @@ export class Carrier {
   async register(parts: readonly FloatingPart[], replaceChecks: boolean, caller: Credentials): Promise<void> {
     const { backend, env } = this.#o;
     const node = registerRequest(this.#o.node(), undefined, [], true);
-    const options = this.#callFor(caller);
+    let options = this.#callFor(caller);
     const endMs = env.clock.monotonicMs() + REVIVAL_MS;
     for (;;) {
       try {
@@ -102,6 +102,8 @@ export class Carrier {
       } catch (error) {
         const isReviving = toConsulError(error).message.includes(CARRIER_FAILED) || isNameReserved(error);
         if (!isReviving || env.clock.monotonicMs() >= endMs) throw error;
+        // The servers would only replay the refusal for this key.
+        options = { ...options, requestId: undefined };
         await sleep(env.clock, REVIVAL_PAUSE_MS);
       }
     }

@@ -1,0 +1,49 @@
+/** Retries a whole operation of the virtual agent, so that each attempt looks up the owner again. */
+
+import { type Env, sleep } from '../../../shared/env.ts';
+import { ConsulError } from '../../../shared/errors.ts';
+import type { UpstreamResponse } from '../../http/message.ts';
+import type { PoolRequest } from '../../upstream/request.ts';
+import { bareText, isLeadershipLost, mayHaveApplied } from '../../upstream/retry-rules.ts';
+
+export interface OperationRetryOptions extends Env {
+  readonly retryDeadlineMs: number;
+}
+
+const FIRST_BACKOFF_MS = 100;
+const MAX_BACKOFF_MS = 800;
+
+/**
+ * Retries if the attempt was certainly not applied, or if the request is idempotent or has an idempotency key.
+ *
+ * @param attempt is told whether an earlier attempt may have been applied
+ * @returns at the deadline, the outcome of such an attempt if there was one: a later "nothing was changed" would be false
+ */
+export async function retryOperation(
+  { clock, random, retryDeadlineMs }: OperationRetryOptions,
+  request: PoolRequest,
+  attempt: (mayBeReplay: boolean) => Promise<UpstreamResponse>,
+): Promise<UpstreamResponse> {
+  const deadlineMs = clock.monotonicMs() + retryDeadlineMs;
+  const hasKey = request.requestId !== undefined;
+  let uncertain: Promise<UpstreamResponse> | undefined;
+  for (let backoffMs = FIRST_BACKOFF_MS; ; backoffMs = Math.min(MAX_BACKOFF_MS, 2 * backoffMs)) {
+    const outcome = attempt(uncertain !== undefined);
+    try {
+      const response = await outcome;
+      if (request.kind.isRead || !(await isLeadershipLost(response))) return response;
+      if (mayHaveApplied({ kind: 'answer', text: await bareText(response) })) {
+        if (!hasKey) return response;
+        uncertain = outcome;
+      }
+    } catch (error) {
+      if (!(error instanceof ConsulError)) throw error;
+      if (error.applied !== 'no' && request.kind.replay !== 'always') {
+        if (!hasKey) throw error;
+        uncertain = outcome;
+      }
+    }
+    if (clock.monotonicMs() >= deadlineMs || request.cancel.isCancelled) return uncertain ?? outcome;
+    await sleep(clock, backoffMs * (0.5 + random.next()));
+  }
+}

@@ -1,0 +1,54 @@
+/** Registrations through the gateway while the leader is killed. */
+
+import { expect, onTestFinished, test } from 'vitest';
+import { fetchJson, freePorts, startPool, waitUntilReady } from '../../launch/pool.ts';
+import { eventually } from '../../shared/testing/eventually.ts';
+import { temporaryFolder } from '../e2e/agent-process.ts';
+
+// Without client agents, the killed leader also holds a third of the services.
+test.each([1, 0])('no registration or deregistration fails with %i client agents', async (clients) => {
+  const folder = temporaryFolder();
+  const portsOf = await freePorts(5);
+  const pool = startPool({
+    servers: 3,
+    clients,
+    dataRoot: folder.path,
+    portsOf,
+    gatewayPort: portsOf(4).http,
+  });
+  onTestFinished(() => pool.stop().then(folder.remove));
+  await waitUntilReady(pool);
+  const api = `${pool.gateway?.url}/v1`;
+  const address = await fetchJson<string>(`${api}/status/leader`);
+  const leader = pool.agents.find(({ ports }) => address?.endsWith(`:${ports.server}`));
+  if (leader === undefined) throw new Error(`no agent has the address ${address}`);
+
+  const errors: string[] = [];
+  const put = async (path: string, body?: object) => {
+    const response = await fetch(`${api}/agent/service/${path}`, {
+      method: 'PUT',
+      body: JSON.stringify(body),
+    });
+    const text = await response.text();
+    if (!response.ok) errors.push(`${path}: ${response.status} ${text}`);
+  };
+  const kept: string[] = [];
+  let started = 0;
+  let limit = Number.POSITIVE_INFINITY;
+  const writers = Array.from({ length: 32 }, async () => {
+    while (started < limit) {
+      const n = started++;
+      await put('register', { ID: `web${n}`, Name: 'web' });
+      if (n % 4 === 0) kept.push(`web${n}`);
+      else await put(`deregister/web${n}`);
+    }
+  });
+  await eventually(() => started > 100, 'registrations');
+  await leader.process.stop('SIGKILL');
+  limit = started + 100;
+  await Promise.all(writers);
+
+  expect(errors).toEqual([]);
+  const catalog = await fetchJson<{ ServiceID: string }[]>(`${api}/catalog/service/web`);
+  expect(catalog?.map(({ ServiceID }) => ServiceID).sort()).toEqual(kept.sort());
+});

@@ -1,0 +1,197 @@
+/** Starts the gateway from the packed package, outside the checkout, on each runtime that it supports. */
+
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { build } from 'tsup';
+import { type LocalProcess, startProcess } from '../../launch/process.ts';
+import manifest from '../../package.json' with { type: 'json' };
+
+const ROOT = join(import.meta.dirname, '../..');
+
+export interface Deployment {
+  /** A project with the package installed. */
+  readonly project: string;
+  readonly port: number;
+  readonly agentUrl: string;
+  readonly settings: Readonly<Record<string, string>>;
+}
+
+export interface Runtime {
+  readonly name: string;
+  readonly prefix: string;
+  /** Whether the app sees dot segments before they are resolved. */
+  readonly hasRawPaths?: true;
+  start(deployment: Deployment): LocalProcess | Promise<LocalProcess>;
+}
+
+/** Only the simulated edge knows this name. */
+const TUNNEL_URL = 'https://agent.test';
+
+export const RUNTIMES: readonly Runtime[] = [
+  {
+    name: 'Node, standalone',
+    prefix: '',
+    hasRawPaths: true,
+    start: ({ project, port, agentUrl, settings }) =>
+      startProcess({
+        name: 'gateway',
+        args: [
+          join(project, 'node_modules/proconsul/dist/gateway/server.js'),
+          `-nodes=${agentUrl}`,
+          `-listen=127.0.0.1:${port}`,
+        ],
+        env: settings,
+      }),
+  },
+  {
+    name: 'Node, mounted',
+    prefix: '/registry',
+    hasRawPaths: true,
+    start: (deployment) =>
+      startScript(
+        deployment,
+        [process.execPath],
+        "(await import('@hono/node-server')).serve({ ...listen, fetch: app.fetch })",
+      ),
+  },
+  {
+    name: 'workerd, proconsul/worker',
+    prefix: '',
+    start: (deployment) => startWorkerd(deployment, "export { default } from 'proconsul/worker';"),
+  },
+  {
+    name: 'workerd, mounted',
+    prefix: '/registry',
+    // Over plain HTTP the agent's advertised IP address would be a candidate.
+    start: (deployment) =>
+      startWorkerd(deployment, `${hostApp('http://agent.test', deployment)} export default app;`),
+  },
+  {
+    name: 'Bun, mounted',
+    prefix: '/registry',
+    start: (deployment) =>
+      startScript(
+        deployment,
+        [join(ROOT, '.cache/conda/bun/bin/bun'), '--no-install'],
+        'Bun.serve({ ...listen, idleTimeout: 0, fetch: app.fetch })',
+      ),
+  },
+  {
+    name: 'Deno, mounted',
+    prefix: '/registry',
+    start: (deployment) =>
+      startScript(
+        deployment,
+        [join(ROOT, '.cache/conda/deno/bin/deno'), 'run', '--allow-net=127.0.0.1'],
+        'Deno.serve(listen, app.fetch)',
+      ),
+  },
+];
+
+/** Unpacks the output of `npm pack` into `project`, and links only the declared dependencies. */
+export function installPackage(project: string): void {
+  const target = join(project, 'node_modules/proconsul');
+  mkdirSync(target, { recursive: true });
+  execFileSync('npm', ['pack', '--ignore-scripts', '--silent', '--pack-destination', project], { cwd: ROOT });
+  execFileSync('tar', [
+    '-xzf',
+    join(project, `proconsul-${manifest.version}.tgz`),
+    '--strip-components=1',
+    '-C',
+    target,
+  ]);
+  for (const name of Object.keys(manifest.dependencies)) {
+    const link = join(project, 'node_modules', name);
+    mkdirSync(dirname(link), { recursive: true });
+    symlinkSync(join(ROOT, 'node_modules', name), link);
+  }
+  writeFileSync(
+    join(project, 'package.json'),
+    JSON.stringify({ type: 'module', dependencies: { hono: '*', proconsul: '*' } }),
+  );
+}
+
+/** The source of an application that mounts the gateway behind its own middleware. */
+export function hostApp(agentUrl: string, { settings }: Pick<Deployment, 'settings'>): string {
+  return `import { Hono } from 'hono';
+import { createGateway } from 'proconsul/gateway';
+const gateway = createGateway(${JSON.stringify({ nodes: [agentUrl], settings })});
+const app = new Hono();
+app.use('/registry/*', async (c, next) => {
+  await next();
+  c.header('X-Host-App', 'seen');
+});
+app.route('/registry', gateway.app);
+`;
+}
+
+function startScript(
+  deployment: Deployment,
+  [program = '', ...args]: readonly string[],
+  serve: string,
+): LocalProcess {
+  const { project, port, agentUrl } = deployment;
+  const script = join(project, `app-${port}.js`);
+  writeFileSync(
+    script,
+    `${hostApp(agentUrl, deployment)}const listen = { hostname: '127.0.0.1', port: ${port} };\n${serve};`,
+  );
+  const env = { DENO_NO_UPDATE_CHECK: '1', DENO_DIR: join(project, 'deno'), DO_NOT_TRACK: '1' };
+  return startProcess({ name: 'app', program, args: [...args, script], env });
+}
+
+/** Refuses IP addresses as Cloudflare does, and delays pool lookups so that clients can disconnect during them. */
+const EDGE = `export default {
+  async fetch(request, { agent }) {
+    const { hostname, pathname } = new URL(request.url);
+    if (hostname !== 'agent.test') return new Response('error code: 1003', { status: 403 });
+    if (pathname.endsWith('/pool')) await scheduler.wait(20);
+    return agent.fetch(request);
+  },
+};`;
+
+async function startWorkerd(
+  { project, port, agentUrl, settings }: Deployment,
+  source: string,
+): Promise<LocalProcess> {
+  const folder = join(project, `worker-${port}`);
+  mkdirSync(folder);
+  writeFileSync(join(folder, 'entry.js'), source);
+  await build({
+    entry: { main: join(folder, 'entry.js') },
+    outDir: folder,
+    format: 'esm',
+    platform: 'browser',
+    target: 'es2022',
+    noExternal: [/.*/],
+    config: false,
+    silent: true,
+    // Wrangler's export conditions.
+    esbuildOptions: (options) =>
+      void Object.assign(options, { conditions: ['workerd', 'worker', 'browser'] }),
+  });
+  const bindings = Object.entries({ GATEWAY_NODES: TUNNEL_URL, ...settings }).map(
+    ([name, text]) => `(name = "${name}", text = "${text}")`,
+  );
+  const compatibility = 'compatibilityDate = "2026-06-01", compatibilityFlags = ["enable_request_signal"]';
+  writeFileSync(
+    join(folder, 'config.capnp'),
+    `using Workerd = import "/workerd/workerd.capnp";
+const config :Workerd.Config = (
+  services = [
+    (name = "gateway", worker = (${compatibility}, globalOutbound = "edge",
+      modules = [(name = "main", esModule = embed "main.js")], bindings = [${bindings.join(', ')}])),
+    (name = "edge", worker = (${compatibility},
+      modules = [(name = "main", esModule = ${JSON.stringify(EDGE)})], bindings = [(name = "agent", service = "agent")])),
+    (name = "agent", external = (address = "${new URL(agentUrl).host}", http = ())),
+  ],
+  sockets = [(name = "http", address = "127.0.0.1:${port}", http = (), service = "gateway")],
+);`,
+  );
+  return startProcess({
+    name: 'workerd',
+    program: join(ROOT, 'node_modules/.bin/workerd'),
+    args: ['serve', join(folder, 'config.capnp')],
+  });
+}
