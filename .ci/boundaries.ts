@@ -50,7 +50,16 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 const SPANNING = ['test', 'bench', 'launch', 'packaging', '.ci'];
 
 /** Everything that these import may use only Web APIs. So may `shared`, except for `shared/node`. */
-const RUNTIME_NEUTRAL_ROOTS = ['gateway/app.ts', 'gateway/adapters/workers/worker.ts'];
+const RUNTIME_NEUTRAL_ROOTS = ['gateway/index.ts', 'gateway/adapters/workers/worker.ts'];
+
+/** The gateway's layers from the outside in. A layer imports none before it; other files are open to all. */
+const GATEWAY_LAYERS = [
+  /^(adapters\/|index\.ts)/,
+  /^app\.ts/,
+  /^(middleware\/|routes\/|services\.ts)/,
+  /^cache\//,
+  /^(upstream|http)\//,
+];
 
 const FORBIDDEN =
   /\b(?:Date\.now|Math\.random|performance\.now)\b|(?<![.\w])(?:setTimeout|setInterval)\(|new Date\(\)/;
@@ -96,6 +105,8 @@ function checkImports(file: string, text: string, isTest: boolean): void {
     if (specifier.startsWith('.')) {
       const target = normalize(join(dirname(file), specifier));
       if (target === 'package.json') continue;
+      if (!isTest && gatewayLayer(target) < gatewayLayer(file))
+        problems.push(`${file} may not import the outer layer ${target}`);
       const to = moduleOf(target);
       const isFine = to === from || (to !== undefined && (MAY_IMPORT[from] ?? []).includes(to));
       if (!isFine && !(isTest && target.startsWith('node/') && from === 'node/server'))
@@ -140,6 +151,12 @@ function forbid(file: string, text: string, pattern: RegExp, rule: string): void
     const code = line.replace(/^\s*(?:\*|\/\/|\/\*).*$/, '').replace(/\/\/ .*$/, '');
     if (pattern.test(code)) problems.push(`${file}:${i + 1}: ${rule}: ${line.trim()}`);
   });
+}
+
+/** NaN outside the layers, so that every comparison is false. */
+function gatewayLayer(path: string): number {
+  const index = GATEWAY_LAYERS.findIndex((layer) => layer.test(path.slice('gateway/'.length)));
+  return path.startsWith('gateway/') && index !== -1 ? index : Number.NaN;
 }
 
 function moduleOf(path: string): string | undefined {

@@ -5,6 +5,7 @@ import { routingPath } from './http/context.ts';
 import { accessLog } from './middleware/access-log.ts';
 import { admission } from './middleware/admission.ts';
 import { bodyLimit } from './middleware/body-limit.ts';
+import { canonicalPath } from './middleware/canonical-path.ts';
 import { agentCors, cors, originGuard } from './middleware/cors.ts';
 import { errorHandler } from './middleware/error-handler.ts';
 import { rateLimit } from './middleware/rate-limit.ts';
@@ -17,11 +18,12 @@ import { proxy, route } from './routes/proxy.ts';
 import { uiRoutes } from './routes/ui.ts';
 import type { Services } from './services.ts';
 
-export function createApp(services: Services): Hono {
+export function createApp(services: Services, { mayBeMounted = false } = {}): Hono {
   const { settings, ui } = services;
   const app = new Hono({ getPath: routingPath });
   app.onError(errorHandler(services.logger));
 
+  if (mayBeMounted) app.use(canonicalPath());
   if (settings.localOnly) app.use(originGuard(services));
   if (settings.corsOrigins.length > 0) app.use(cors(settings.corsOrigins));
 
@@ -30,7 +32,7 @@ export function createApp(services: Services): Hono {
   app.get('/ready', ready(services));
   app.get('/metrics', metrics(services));
   app.get('/openapi.json', (c) => c.body(openApiText(), 200, { 'Content-Type': 'application/json' }));
-  if (ui !== undefined && settings.ui) app.route('/', uiRoutes(ui));
+  if (ui !== undefined && settings.ui) app.route('/', uiRoutes(ui, mayBeMounted));
 
   if (settings.accessLog !== 'off') app.use(accessLog(settings.accessLog, services));
   if (settings.telemetryEndpoint !== '') app.use(tracing());

@@ -7,7 +7,7 @@ import { createDnsResolvers, type DnsResolvers } from './cache/dns-resolvers.ts'
 import { createReadCaches, type ReadCaches } from './cache/read-caches.ts';
 import type { SharedState } from './cache/store.ts';
 import { createGauge, type Gauge } from './gauge.ts';
-import type { SharedBuckets } from './middleware/rate-limiter.ts';
+import type { SharedBuckets } from './rate-limiter.ts';
 import { createServiceDiscovery, type ServiceDiscovery } from './routes/prometheus/service-discovery.ts';
 import { type SendToAgent, sendingTo } from './routes/virtual-agent/agents.ts';
 import { findOwnerViaAgents, findOwnerViaServers } from './routes/virtual-agent/owner-lookup.ts';

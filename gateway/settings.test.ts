@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { describeSettings, parseSettings } from './settings.ts';
+import { ALL_SETTINGS, describeSettings, parseSettings } from './settings.ts';
 
 const NODES = { GATEWAY_NODES: 'http://10.0.0.1:8500' };
 
@@ -82,6 +82,9 @@ describe('what is wrong is said, with what to do', () => {
     [NODES, ['-rate-limit-token=fast'], /requests per second and requests at once, such as 100\/200/],
     [NODES, ['-rate-limit-address=1/0'], /requests per second/],
     [NODES, ['-trusted-proxies=10.0.0.0/99'], /addresses or blocks such as/],
+    [NODES, ['-cors-origins=https://a.example/'], /without a path/],
+    [NODES, ['-dns-listen=8600'], /HOST:PORT/],
+    [NODES, ['-dns-recursors=a.example'], /IP or IP:PORT/],
     [NODES, ['-bogus=1'], /Unknown argument "-bogus=1"/],
     [NODES, ['-nodes'], /-nodes needs a value/],
     [NODES, ['-log-level=loud'], /trace, debug, info, warn, err/],
@@ -100,4 +103,26 @@ test('the help names every setting', () => {
     'default 30s',
   ])
     expect(describeSettings()).toContain(name);
+});
+
+test.each([
+  ['leg', 'max-upstream-wait', '7s'],
+  ['answer-limit', 'response-buffer-limit', '7'],
+  ['max-waits', 'max-blocking-queries', '7'],
+  ['collapse', 'coalesce', 'false'],
+  ['stale-keep', 'stale-if-error', '7s'],
+  ['rights-keep', 'acl-cache-ttl', '7s'],
+])('-%s and its variable are aliases of -%s', (alias, name, value) => {
+  const variable = `GATEWAY_${alias.toUpperCase().replaceAll('-', '_')}`;
+  const parsed = (variables: object, ...args: string[]) =>
+    JSON.stringify(parseSettings({ ...NODES, ...variables }, args, { GATEWAY_MAX_UPSTREAM_WAIT: '25s' }));
+  const expected = parsed({}, `-${name}=${value}`);
+  expect(expected).not.toBe(parsed({}));
+  expect([parsed({}, `-${alias}=${value}`), parsed({ [variable]: value })]).toEqual([expected, expected]);
+  expect(describeSettings()).toContain(`Alias: -${alias}, ${variable}`);
+});
+
+test('the help explains every setting', () => {
+  const text = describeSettings().replace(/\s+/g, ' ');
+  for (const { help } of ALL_SETTINGS) expect(text).toContain(help);
 });

@@ -24,7 +24,7 @@ const STORE_BYTES = 16 * 1024 * 1024;
 
 export function embedGateway(runtime: Runtime): Gateway {
   const services = createServices(runtime);
-  const app = createApp(services);
+  const app = createApp(services, { mayBeMounted: true });
   keepRoutesLast(app);
   if (runtime.sharesWork) services.poller.start();
   let closing: Promise<void> | undefined;

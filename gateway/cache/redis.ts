@@ -2,7 +2,7 @@
 
 import type { Logger } from '../../shared/log.ts';
 import { hashed } from '../http/secrets.ts';
-import type { SharedBuckets } from '../middleware/rate-limiter.ts';
+import type { SharedBuckets } from '../rate-limiter.ts';
 import { createMemoryState, type SharedState } from './store.ts';
 
 /** The few commands used, as ioredis and ioredis-mock have them. */

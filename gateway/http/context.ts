@@ -1,11 +1,11 @@
 /** Connects Hono's context to the request's exchange. */
 
 import type { Context } from 'hono';
+import { getPath } from 'hono/utils/url';
 import { Cancellation } from '../upstream/cancellation.ts';
 import { EXCHANGE, type Exchange, type ExchangeBindings } from './exchange.ts';
 import { responseHeaders } from './headers.ts';
 import { EMPTY, hasNoBody, isBuffered, type UpstreamResponse } from './message.ts';
-import { targetOfUrl } from './target.ts';
 import { openWebExchange } from './web-exchange.ts';
 
 const derived = new WeakMap<Context, Exchange>();
@@ -19,10 +19,11 @@ export function exchangeOf(c: Context): Exchange {
   return exchange;
 }
 
-/** Routes match the path as it was sent: `/v1/kv/../../health` is the agent's to redirect. */
+/** With an adapter's exchange, routes match the raw path: `/v1/kv/../../health` is the agent's to redirect. */
 export function routingPath(request: Request, options?: { env?: unknown }): string {
   const bindings = options?.env as ExchangeBindings | undefined;
-  const target = bindings?.[EXCHANGE]?.target ?? targetOfUrl(request.url);
+  const target = bindings?.[EXCHANGE]?.target;
+  if (target === undefined) return getPath(request);
   const end = target.indexOf('?');
   return end === -1 ? target : target.slice(0, end);
 }

@@ -2,13 +2,15 @@
 
 import type { MiddlewareHandler } from 'hono';
 import { exchangeOf, respond } from '../http/context.ts';
-import { textResponse } from '../http/message.ts';
+import { textResponse, toHeaders } from '../http/message.ts';
 import type { Services } from '../services.ts';
 
 const OVERLOADED = textResponse(
   503,
   'The gateway has too many requests in progress. Raise GATEWAY_MAX_IN_FLIGHT (-max-in-flight) or add gateways.',
 );
+/** The gateway may produce these itself. Without the agents' CORS headers a web page could not read them. */
+const REFUSALS: ReadonlySet<number> = new Set([403, 413, 429, 502, 503, 504]);
 const STATUS_CLASSES = ['0xx', '1xx', '2xx', '3xx', '4xx', '5xx'];
 
 export function admission({ settings, inFlight, poller, counters, isDraining }: Services): MiddlewareHandler {
@@ -25,6 +27,9 @@ export function admission({ settings, inFlight, poller, counters, isDraining }: 
       else exchange.streamEnd.add(() => share.add(-1));
     }
     counters.requests.add(STATUS_CLASSES[Math.floor(c.res.status / 100)] ?? 'other');
+    if (REFUSALS.has(c.res.status))
+      for (const [name, value] of toHeaders(poller.commonHeaders()))
+        if (!c.res.headers.has(name)) c.res.headers.set(name, value);
     if (isDraining()) c.res.headers.set('Connection', 'close');
   };
 }

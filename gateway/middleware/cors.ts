@@ -37,8 +37,8 @@ export function cors(origins: readonly string[]): MiddlewareHandler {
 /** Gives the gateway's own `/v1` routes the CORS headers of the agents' `http_config.response_headers`. */
 export function agentCors({ poller }: Services): MiddlewareHandler {
   return async (c, next) => {
-    const headers = poller.corsHeaders();
-    if (headers.length === 0) return next();
+    const headers = poller.commonHeaders();
+    if (headerOf(headers, ALLOW_ORIGIN) === undefined) return next();
     if (c.req.method === 'OPTIONS') return respond(exchangeOf(c), { status: 204, headers, body: EMPTY });
     await next();
     for (const [name, value] of toHeaders(headers)) c.res.headers.set(name, value);
@@ -52,7 +52,7 @@ export function originGuard({ settings, poller }: Services): MiddlewareHandler {
     const exchange = exchangeOf(c);
     const header = (name: string) => headerOf(exchange.headers, name);
     const allowedOrigin =
-      allowed(settings.corsOrigins, header('origin')) ?? headerOf(poller.corsHeaders(), ALLOW_ORIGIN);
+      allowed(settings.corsOrigins, header('origin')) ?? headerOf(poller.commonHeaders(), ALLOW_ORIGIN);
     const isForeign = isForeignBrowserRequest(exchange.method, header, { allowedOrigin, isLoopback });
     return isForeign ? respond(exchange, FOREIGN_ORIGIN) : next();
   };

@@ -6,9 +6,9 @@ import { type AddressBlocks, addressKey, addressOf, tokenOf } from '../http/call
 import { exchangeOf, respond } from '../http/context.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { textResponse, type UpstreamResponse } from '../http/message.ts';
+import { createLimiter, type SharedBuckets } from '../rate-limiter.ts';
 import type { Services } from '../services.ts';
 import type { RateLimit } from '../token-bucket.ts';
-import { createLimiter, type SharedBuckets } from './rate-limiter.ts';
 
 /** Counts a request at its arrival. @returns the refusal, or undefined when it may go on */
 export type CheckLimits = (exchange: Exchange) => Promise<UpstreamResponse | undefined>;

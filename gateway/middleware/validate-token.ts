@@ -32,6 +32,7 @@ export function validateAgentToken({ tokens }: Services): MiddlewareHandler {
     const { method, target } = exchangeOf(c);
     if (tokens.aclsEnabled() === false || !/^\/v1\/agent\/|%/.test(target)) return next();
     const { isAgentCall, isRead, replay } = kindOf(method, target);
-    return isAgentCall && (isRead || replay !== 'always') ? validate(c, next) : next();
+    const isPublic = /^\/v1\/agent\/version(\?|$)/.test(target);
+    return isAgentCall && !isPublic && (isRead || replay !== 'always') ? validate(c, next) : next();
   };
 }

@@ -18,7 +18,7 @@ export function dnsOverHttps({ resolvers, settings, poller }: Services): Handler
     };
     const resolver = await resolvers.forToken(c.req.header('x-consul-token') ?? '');
     const allowedOrigin = hasOriginPolicy
-      ? headerOf(poller.corsHeaders(), 'access-control-allow-origin')
+      ? headerOf(poller.commonHeaders(), 'access-control-allow-origin')
       : '*';
     const response = await answerDohRequest(request, resolver, clientAddress);
     if (allowedOrigin !== undefined) response.headers.set('Access-Control-Allow-Origin', allowedOrigin);

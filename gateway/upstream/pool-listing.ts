@@ -24,8 +24,8 @@ export interface PoolListing {
   readonly supportsRegistrationKeys?: boolean;
   /** The name of the agent that sent the listing. */
   readonly selfName?: string | undefined;
-  /** The `Access-Control-*` headers of its response. */
-  readonly corsHeaders?: HeaderList | undefined;
+  /** The headers that agents put on every API response. */
+  readonly commonHeaders?: HeaderList | undefined;
 }
 
 /** Asks an agent. @throws UpstreamError */
@@ -49,7 +49,7 @@ export async function listPool(
   const listing = answer.status === 200 ? parsePool(jsonOf(answer), isSecure) : undefined;
   // Every agent knows itself at least: this one shows its pool to others only.
   if (listing?.agents.length === 0) return { ...(await listPlainConsul(seeds, get)), isHidden: true };
-  return listing && { ...listing, corsHeaders: corsHeadersOf(answer) };
+  return listing && { ...listing, commonHeaders: commonHeadersOf(answer) };
 }
 
 /**
@@ -86,12 +86,12 @@ export function parsePool(parsed: unknown, isSecure = false): PoolListing | unde
 
 /** The configured agents are the pool, and the leader is told by the host of its Raft address. */
 async function listPlainConsul(seeds: readonly string[], get: Get): Promise<PoolListing> {
-  let corsHeaders: HeaderList | undefined;
+  let commonHeaders: HeaderList | undefined;
   const described = await Promise.all(
     seeds.map(async (url) => {
       try {
         const [self, leader] = await Promise.all([get(url, '/v1/agent/self'), get(url, '/v1/status/leader')]);
-        corsHeaders ??= corsHeadersOf(leader);
+        commonHeaders ??= commonHeadersOf(leader);
         const config = fieldOf(jsonOf(self), 'Config');
         // Without permission for agent/self the name stays unknown; requests still work.
         const name = fieldOf(config, 'NodeName') ?? '';
@@ -115,7 +115,7 @@ async function listPlainConsul(seeds: readonly string[], get: Get): Promise<Pool
     })),
     hasLeader: described.some(({ leaderHost }) => leaderHost !== ''),
     isPlain: true,
-    corsHeaders,
+    commonHeaders,
   };
 }
 
@@ -126,8 +126,10 @@ function ignoresRegistrationKeys(entry: unknown): boolean {
   );
 }
 
-function corsHeadersOf({ headers }: UpstreamResponse): HeaderList {
-  return headers.filter((_, i) => /^access-control-/i.test(headers[i - (i % 2)] ?? ''));
+function commonHeadersOf({ headers }: UpstreamResponse): HeaderList {
+  return headers.filter((_, i) =>
+    /^(access-control-|x-consul-default-acl-policy$)/i.test(headers[i - (i % 2)] ?? ''),
+  );
 }
 
 function fieldOf(value: unknown, name: string): unknown {

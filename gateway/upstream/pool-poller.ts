@@ -18,8 +18,8 @@ export interface PoolPoller {
   nudge(): void;
   /** Refreshes if there is no listing yet, or if it has expired where nothing polls in the background. */
   refreshIfStale(): Promise<void> | undefined;
-  /** The `Access-Control-*` headers that the agents are configured to send. */
-  corsHeaders(): HeaderList;
+  /** The headers that agents put on every API response: their CORS configuration and default ACL policy. */
+  commonHeaders(): HeaderList;
   /** Whether the last listing knew a leader. */
   hasLeader(): boolean;
   /** Whether the agents are those of a plain Consul, which has none of our own routes. */
@@ -147,7 +147,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
         latest !== undefined && (options.sharesWork || clock.monotonicMs() - startedAtMs <= options.pollMs);
       return isFresh ? undefined : refresh();
     },
-    corsHeaders: () => latest?.corsHeaders ?? [],
+    commonHeaders: () => latest?.commonHeaders ?? [],
     hasLeader: () => hasLeader,
     isPlainConsul: () => latest?.isPlain === true,
     supportsRegistrationKeys: () => latest?.supportsRegistrationKeys === true,

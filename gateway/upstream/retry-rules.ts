@@ -1,4 +1,4 @@
-/** What to do with a failed attempt: the table of `docs/gateway.md`, and the texts by which agents say what went wrong. */
+/** What to do with a failed attempt: the table of `docs/gateway-routing.md`, and the texts by which agents say what went wrong. */
 
 import { errorText, type UpstreamResponse } from '../http/message.ts';
 import type { Replay } from './request.ts';

@@ -8,7 +8,7 @@ import { type Clock, sleep } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
 import type { MetricFamily } from '../../../shared/telemetry-export.ts';
 import { LruCache } from '../../lru-cache.ts';
-import type { Lease, SharedBuckets } from '../../middleware/rate-limiter.ts';
+import type { Lease, SharedBuckets } from '../../rate-limiter.ts';
 import type { GatewaySettings } from '../../settings.ts';
 import { type RateLimit, TokenBucket } from '../../token-bucket.ts';
 

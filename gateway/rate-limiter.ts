@@ -3,9 +3,9 @@
  * together keep the limit and most requests ask nobody.
  */
 
-import type { Clock } from '../../shared/env.ts';
-import { LruCache } from '../lru-cache.ts';
-import { type RateLimit, TokenBucket } from '../token-bucket.ts';
+import type { Clock } from '../shared/env.ts';
+import { LruCache } from './lru-cache.ts';
+import { type RateLimit, TokenBucket } from './token-bucket.ts';
 
 /** Counts one request. @returns 0 when it may go on, else milliseconds after which it may be tried again */
 export type Limiter = (key: string) => number | Promise<number>;

@@ -1,0 +1,121 @@
+import { Hono } from 'hono';
+import { bearerAuth } from 'hono/bearer-auth';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { eventually } from '../shared/testing/eventually.ts';
+import { createGateway, type GatewayOptions } from './index.ts';
+import { FakePool } from './testing/fake-pool.ts';
+
+let pool: FakePool;
+beforeAll(async () => {
+  pool = await FakePool.start(['s1'], ['c1']);
+});
+afterAll(() => pool.stop());
+
+function open(settings: GatewayOptions['settings'] = {}) {
+  const gateway = createGateway({ nodes: [pool.node('s1').url], logLevel: 'err', settings });
+  onTestFinished(gateway.close);
+  return gateway;
+}
+
+test('middleware added to the app guards /v1, also when mounted', async () => {
+  const { app } = open();
+  app.use('/v1/*', bearerAuth({ token: 'secret' }));
+  const headers = { Authorization: 'Bearer secret' };
+  for (const path of ['/v1/status/leader', '/%76%31/status/leader', '/v1%2Fstatus/leader']) {
+    expect((await app.request(path)).status).not.toBe(200);
+    expect((await new Hono().route('/r', app).request(`/r${path}`)).status).not.toBe(200);
+  }
+  expect((await app.request('/v1/status/leader')).status).toBe(401);
+  expect((await app.request('/v1/status/leader', { headers })).status).toBe(200);
+  expect((await app.request('/health')).status).toBe(200);
+});
+
+test.each([
+  ['/', ''],
+  ['/a/v1/', '/a/v1'],
+  ['/:team/registry', '/a%20b/registry'],
+  ['/目录', '/目录'],
+])('mounted at %s, it forwards only the rest of the path', async (mount, prefix) => {
+  await new Hono().route(mount, open().app).request(`${prefix}/v1/kv/a%2Fb?x=/y`);
+  expect(pool.node('s1').requests.pop()).toBe('GET /v1/kv/a%2Fb?x=/y');
+});
+
+test("forwards a body that the application's middleware has read", async () => {
+  const app = new Hono().use((c, next) => c.req.text().then(next)).route('/r', open().app);
+  await app.request('/r/v1/kv/read', { method: 'PUT', body: 'value' });
+  expect(pool.cluster.keys.get('read')?.value).toBe('value');
+});
+
+test('ignores CF-Connecting-IP outside Workers', async () => {
+  const bindings = { incoming: { socket: { remoteAddress: '::ffff:192.0.2.1' } } };
+  await open().app.request('/v1/kv/a', { headers: { 'CF-Connecting-IP': '192.0.2.2' } }, bindings);
+  expect(pool.node('s1').lastHeaders['x-forwarded-for']).toBe('192.0.2.1');
+});
+
+test('close() completes blocking queries', async () => {
+  const { app, close } = open({ GATEWAY_DRAIN: '2m' });
+  pool.cluster.put('held', 'v');
+  const pending = app.request(`/v1/kv/held?index=${pool.cluster.index}`);
+  await eventually(() => pool.node('s1').requests.some((line) => line.includes('held')), 'the query');
+  await close();
+  expect([(await pending).status, (await app.request('/ready')).status]).toEqual([200, 503]);
+});
+
+test('without discovery, only the configured agents are used', async () => {
+  const { app } = open({ GATEWAY_DISCOVERY: false });
+  await app.request('/v1/agent/service/register', { method: 'PUT', body: '{"Name":"web"}' });
+  expect(pool.nodes.map(({ services }) => services.has('web'))).toEqual([true, false]);
+});
+
+test.each([
+  [{ nodes: [] }, /at least one agent/],
+  [{ nodes: ['ftp://a'] }, /base URLs/],
+  [{ tokn: 'a' }, /Unknown option "tokn"/],
+  [{ settings: { GATEWAY_TOKN: 'a' } }, /Unknown setting/],
+  [{ settings: { GATEWAY_TLS_CERT: 'a' } }, /only to the standalone gateway/],
+  [{ settings: { GATEWAY_NODES_CA: 'a' } }, /only on Node.js/],
+])('rejects %j', (options, message) => {
+  expect(() => createGateway({ nodes: [pool.node('s1').url], ...options })).toThrow(message);
+});
+
+describe('cross-origin requests', () => {
+  const ALLOWED = 'https://app.example';
+  const from = (origin: string, host = 'localhost') => ({ Origin: origin, Host: host });
+
+  test.each(['/v1/catalog/nodes', '/resolve?name=a.node.consul'])(
+    '%s admits only local and allowed origins',
+    async (path) => {
+      const { app } = open({ GATEWAY_LOCAL_ONLY: true, GATEWAY_CORS_ORIGINS: ALLOWED });
+      const outcome = async (headers: HeadersInit) => {
+        const response = await app.request(path, { headers });
+        return [response.status, response.headers.get('access-control-allow-origin')];
+      };
+      expect(await outcome({ Host: 'registry.example' })).toEqual([200, null]);
+      expect(await outcome(from('http://localhost'))).toEqual([200, null]);
+      expect(await outcome(from(ALLOWED))).toEqual([200, ALLOWED]);
+      expect(await outcome(from('http://localhost:3000'))).toEqual([403, null]);
+      expect(await outcome(from('http://rebound.example', 'rebound.example'))).toEqual([403, null]);
+    },
+  );
+
+  test('a preflight allows the token header', async () => {
+    const headers = {
+      ...from(ALLOWED),
+      'Access-Control-Request-Method': 'PUT',
+      'Access-Control-Request-Headers': 'x-consul-token',
+    };
+    const response = await open({ GATEWAY_CORS_ORIGINS: ALLOWED }).app.request('/v1/kv/a', {
+      method: 'OPTIONS',
+      headers,
+    });
+    expect([response.status, response.headers.get('access-control-allow-headers')]).toEqual([
+      204,
+      'x-consul-token',
+    ]);
+  });
+
+  test('without a policy, DNS over HTTPS is open to every origin', async () => {
+    const response = await open().app.request('/resolve?name=a.node.consul', { headers: from(ALLOWED) });
+    expect(response.headers.get('access-control-allow-origin')).toBe('*');
+  });
+});
