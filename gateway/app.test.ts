@@ -96,7 +96,7 @@ describe('passing through', () => {
 
   test('an answer longer than what is collected is streamed through', async () => {
     await gateway.stop();
-    gateway = await openTestApp(pool, { answerLimitBytes: 1000 });
+    gateway = await openTestApp(pool, { responseLimitBytes: 1000 });
     pool.cluster.put('big', 'y'.repeat(200_000));
     const [entry] = (await (await gateway.app.request('/v1/kv/big')).json()) as { Value: string }[];
     expect(atob(entry?.Value ?? '')).toBe('y'.repeat(200_000));

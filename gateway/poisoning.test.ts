@@ -49,7 +49,7 @@ const CALLERS: readonly (readonly [path: string, headers: Record<string, string>
   ['/v1/kv/a/b', {}, 'anonymous|none|/v1/kv/a/b'],
 ];
 
-const ask = async (path: string, headers: Record<string, string>) => {
+const dispatch = async (path: string, headers: Record<string, string>) => {
   const response = await gateway.app.request(path, { headers });
   return { text: await response.text(), isStale: response.headers.get('x-proconsul-stale') === 'true' };
 };
@@ -57,18 +57,18 @@ const ask = async (path: string, headers: Record<string, string>) => {
 test.each(['', 'stale', 'index=3&wait=1s', 'cached'])('concurrent reads with ?%s', async (mode) => {
   const asked = [...CALLERS, ...CALLERS, ...CALLERS].map(async ([path, headers, answer]) => {
     const joined = mode === '' ? path : `${path}${path.includes('?') ? '&' : '?'}${mode}`;
-    return [(await ask(joined, headers)).text, answer];
+    return [(await dispatch(joined, headers)).text, answer];
   });
   for (const [text, answer] of await Promise.all(asked)) expect(text).toBe(answer);
 });
 
 test('last-known-good answers', async () => {
   const stale = (path: string) => `${path}${path.includes('?') ? '&' : '?'}stale`;
-  for (const [path, headers] of CALLERS) await ask(stale(path), headers);
+  for (const [path, headers] of CALLERS) await dispatch(stale(path), headers);
   await Promise.all(['s1', 's2'].map((name) => pool.kill(name)));
-  const recalled = await Promise.all(CALLERS.map(([path, headers]) => ask(stale(path), headers)));
+  const recalled = await Promise.all(CALLERS.map(([path, headers]) => dispatch(stale(path), headers)));
   expect(recalled).toEqual(CALLERS.map(([, , text]) => ({ text, isStale: true })));
-  const stranger = await ask('/v1/kv/a?stale', { 'X-Consul-Token': 'nobody' });
+  const stranger = await dispatch('/v1/kv/a?stale', { 'X-Consul-Token': 'nobody' });
   expect(stranger.isStale).toBe(false);
   expect(stranger.text).toContain('No Consul agent could be reached');
 });

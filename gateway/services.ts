@@ -66,7 +66,7 @@ export function createServices(runtime: Runtime): Services {
     isDraining = true;
     changes.stop();
     caches.views.stop();
-    coalescer.endWaits();
+    coalescer.completeBlockingQueries();
   };
   return {
     ...runtime,
@@ -92,23 +92,23 @@ export function createServices(runtime: Runtime): Services {
 
 function coalescerOf({ settings, counters, sharesWork, clock }: Upstream): Coalescer {
   const options: CoalescerOptions = {
-    isOn: settings.collapse,
-    legMs: settings.legMs,
+    isOn: settings.coalesce,
+    maxUpstreamWaitMs: settings.maxUpstreamWaitMs,
     clock,
-    onShared: (by, callers) => counters.collapsed.add(by, callers),
+    onShared: (by, callers) => counters.coalesced.add(by, callers),
   };
   if (sharesWork) return createCoalescer(options);
   // A coalescer per request still splits long waits, and is collected with a request that the runtime cancels.
   return {
     layer: (next) => (request) => createCoalescer(options).layer(next)(request),
-    endWaits: () => undefined,
+    completeBlockingQueries: () => undefined,
   };
 }
 
 function changesOf(live: Dispatch, upstream: Upstream, { tokens }: ReadCaches): Changes {
   return createChanges({
     ...upstream,
-    ask: live,
+    dispatch: live,
     tokens,
     maxFeeds: MAX_WATCHED_TOPICS,
     maxBytes: upstream.settings.viewBytes,
@@ -126,7 +126,7 @@ function virtualAgentOf(live: Dispatch, upstream: Upstream, { tokens, withFallba
     ...upstream,
     sendTo,
     withKey: registrationKeys(live, upstream),
-    ask: withFallback,
+    dispatch: withFallback,
     find: (query) => (poller.isPlainConsul() ? viaAgents : viaServers)(query),
     retryDeadlineMs: settings.retryDeadlineMs,
     tokens,

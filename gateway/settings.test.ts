@@ -12,7 +12,7 @@ test('defaults', () => {
     retryDeadlineMs: 30_000,
     logLevel: 'INFO',
     domain: 'consul.',
-    collapse: true,
+    coalesce: true,
   });
   expect(Object.isFrozen(settings)).toBe(true);
 });

@@ -138,7 +138,7 @@ const SETTINGS = {
     type: duration(100, 600_000),
     default: '30s',
   }),
-  legMs: setting('GATEWAY_MAX_UPSTREAM_WAIT', {
+  maxUpstreamWaitMs: setting('GATEWAY_MAX_UPSTREAM_WAIT', {
     help: 'Splits blocking queries into upstream requests of at most this duration; 0 disables splitting. Defaults to 25s on Workers, Bun and Deno.',
     type: duration(0, 600_000),
     default: '0s',
@@ -154,7 +154,7 @@ const SETTINGS = {
     type: integer(1024, 2 ** 34),
     default: '134217728',
   }),
-  answerLimitBytes: setting('GATEWAY_RESPONSE_BUFFER_LIMIT', {
+  responseLimitBytes: setting('GATEWAY_RESPONSE_BUFFER_LIMIT', {
     help: 'Largest response that is buffered for coalescing and caching, in bytes. Larger responses are streamed.',
     type: integer(0, 2 ** 30),
     default: '1048576',
@@ -171,7 +171,7 @@ const SETTINGS = {
     default: '64',
     scope: 'node',
   }),
-  maxWaits: setting('GATEWAY_MAX_BLOCKING_QUERIES', {
+  maxBlockingQueries: setting('GATEWAY_MAX_BLOCKING_QUERIES', {
     help: 'Maximum blocking queries and streams to each agent without multiplexing, divided among the processes.',
     type: integer(1, 100_000),
     default: '128',
@@ -201,7 +201,7 @@ const SETTINGS = {
     default: '65536',
     scope: 'server',
   }),
-  collapse: setting('GATEWAY_COALESCE', {
+  coalesce: setting('GATEWAY_COALESCE', {
     help: 'Serve identical concurrent reads with one upstream request.',
     type: flag,
     default: 'true',

@@ -7,7 +7,7 @@ import { LruCache } from '../lru-cache.ts';
 import type { PoolRequest } from '../upstream/request.ts';
 
 /** Headers that change what an agent answers. The client's address does too, but only for answers that aren't shared. */
-const TELLING: ReadonlySet<string> = new Set([
+const VARY_HEADERS: ReadonlySet<string> = new Set([
   'accept',
   'accept-encoding',
   'authorization',
@@ -17,18 +17,18 @@ const TELLING: ReadonlySet<string> = new Set([
 ]);
 
 /** By the identity of the list, which repeats with the header block that it was made of. */
-const tellingParts = new WeakMap<HeaderList, string>();
+const varyingParts = new WeakMap<HeaderList, string>();
 
 /** Equal for requests that get the same answer. Holds tokens: not to leave the process. */
 export function coalescingKey(target: string, headers: HeaderList): string {
-  let part = tellingParts.get(headers);
+  let part = varyingParts.get(headers);
   if (part === undefined) {
     part = '';
     for (let i = 0; i < headers.length; i += 2) {
       const name = (headers[i] as string).toLowerCase();
-      if (TELLING.has(name)) part += `\n${name}:${headers[i + 1]}`;
+      if (VARY_HEADERS.has(name)) part += `\n${name}:${headers[i + 1]}`;
     }
-    tellingParts.set(headers, part);
+    varyingParts.set(headers, part);
   }
   return target + part;
 }
@@ -58,7 +58,7 @@ const UNVIEWABLE = ['near', 'index', 'wait', 'consistent', 'leader'];
 const MAX_KEY = 4096;
 
 /** By the identity of the headers, which repeat, and the target. */
-const questions = new WeakMap<HeaderList, LruCache<string, { readonly question: ViewQuery | undefined }>>();
+const queries = new WeakMap<HeaderList, LruCache<string, { readonly query: ViewQuery | undefined }>>();
 const MAX_TARGETS = 1000;
 
 /** @returns undefined when the read has to go to an agent each time */
@@ -67,17 +67,17 @@ export function viewQuery(request: PoolRequest): ViewQuery | undefined {
   if (!kind.isShareable || kind.blocking !== undefined) return undefined;
   // `?cached` prefers one agent for each question.
   if (kind.maxStaleMs === undefined && kind.prefer.kind !== 'stable') return undefined;
-  const known = questions.get(headers) ?? new LruCache(MAX_TARGETS);
+  const known = queries.get(headers) ?? new LruCache(MAX_TARGETS);
   let found = known.get(target);
   if (found === undefined) {
-    found = { question: questionOf(request) };
+    found = { query: viewQueryOf(request) };
     known.set(target, found);
-    questions.set(headers, known);
+    queries.set(headers, known);
   }
-  return found.question;
+  return found.query;
 }
 
-function questionOf({ kind, target, headers }: PoolRequest): ViewQuery | undefined {
+function viewQueryOf({ kind, target, headers }: PoolRequest): ViewQuery | undefined {
   const { path = '', query } = splitTarget(target);
   const isCached = queryValue(query, 'cached') !== undefined && CACHEABLE.test(path);
   if (!BLOCKABLE.test(path) || (!isCached && kind.maxStaleMs === undefined)) return undefined;
@@ -119,7 +119,7 @@ function sentHeaders(headers: HeaderList): string[] {
     const value = headers[i + 1] as string;
     if (name === 'accept-encoding') {
       if (value.toLowerCase().includes('gzip')) sent.push('Accept-Encoding', 'gzip');
-    } else if (name !== 'cache-control' && TELLING.has(name)) sent.push(headers[i] as string, value);
+    } else if (name !== 'cache-control' && VARY_HEADERS.has(name)) sent.push(headers[i] as string, value);
   }
   return sent;
 }

@@ -9,19 +9,19 @@ const settle = async () => {
   for (let i = 0; i < 20; i++) await undefined;
 };
 
-function sharing(ask: Dispatch, changes: { isOn?: boolean; legMs?: number } = {}) {
+function sharing(dispatch: Dispatch, changes: { isOn?: boolean; maxUpstreamWaitMs?: number } = {}) {
   const { clock } = simulatedEnv(1);
   let shared = 0;
-  const { layer, endWaits } = createCoalescer({
+  const { layer, completeBlockingQueries } = createCoalescer({
     isOn: true,
-    legMs: 0,
+    maxUpstreamWaitMs: 0,
     clock,
     onShared: (_by, callers) => {
       shared += callers;
     },
     ...changes,
   });
-  return { clock, read: layer(ask), endWaits, shared: () => shared };
+  return { clock, read: layer(dispatch), completeBlockingQueries, shared: () => shared };
 }
 
 describe('reads', () => {
@@ -37,12 +37,12 @@ describe('reads', () => {
   function setUp() {
     const open: { finish(answer: UpstreamResponse): void; fail(error: Error): void; cancel: Cancellation }[] =
       [];
-    const ask: Dispatch = ({ cancel }) =>
+    const dispatch: Dispatch = ({ cancel }) =>
       new Promise<UpstreamResponse>((resolve, reject) => {
         open.push({ finish: resolve, fail: reject, cancel });
         cancel.add(() => reject(new Error('cancelled')));
       });
-    const { read, shared } = sharing(ask);
+    const { read, shared } = sharing(dispatch);
     const readKey = (key = 'k', cancel?: Cancellation) => read(internalRead(`/v1/kv/${key}`, [], cancel));
     return { read: readKey, open, shared };
   }
@@ -152,7 +152,7 @@ describe('watchers', () => {
     /** Upstream waits under way. */
     const waiting = new Set<() => void>();
     let index = SEEN;
-    const ask: Dispatch = ({ kind, cancel }) => {
+    const dispatch: Dispatch = ({ kind, cancel }) => {
       const waitMs = kind.blocking?.waitMs ?? 0;
       waits.push(Math.round(waitMs));
       return new Promise<UpstreamResponse>((resolve, reject) => {
@@ -170,7 +170,7 @@ describe('watchers', () => {
         });
       });
     };
-    const { clock, read, shared } = sharing(ask);
+    const { clock, read, shared } = sharing(dispatch);
     const watch = (waitMs: number, cancel?: Cancellation) => {
       const startMs = clock.monotonicMs();
       return read(internalRead(`/v1/kv/k?index=${SEEN}&wait=${waitMs}ms`, [], cancel)).then((answer) => ({
@@ -289,15 +289,19 @@ describe('watchers', () => {
 
 describe('a wait in legs', () => {
   /** Each leg takes its time on the simulated clock, then gives the next answer. */
-  function scripted(legMs: number, answers: readonly UpstreamResponse[], takesMs = legMs) {
+  function scripted(
+    maxUpstreamWaitMs: number,
+    answers: readonly UpstreamResponse[],
+    takesMs = maxUpstreamWaitMs,
+  ) {
     const asked: string[] = [];
     const queue = [...answers];
-    const ask: Dispatch = async ({ target }) => {
+    const dispatch: Dispatch = async ({ target }) => {
       asked.push(target);
       clock.advance(takesMs);
       return queue.shift() ?? at(SEEN);
     };
-    const { clock, read } = sharing(ask, { legMs, isOn: false });
+    const { clock, read } = sharing(dispatch, { maxUpstreamWaitMs, isOn: false });
     return { asked, result: read(internalRead('/v1/kv/a?index=5&wait=1s', [])) };
   }
 
@@ -331,7 +335,7 @@ describe('a wait in legs', () => {
 test('when waits end, each is given up and asked the same without waiting', async () => {
   const asked: string[] = [];
   const left: string[] = [];
-  const ask = ({ target, kind, cancel }: PoolRequest): Promise<UpstreamResponse> => {
+  const dispatch = ({ target, kind, cancel }: PoolRequest): Promise<UpstreamResponse> => {
     asked.push(target);
     if (kind.blocking === undefined) return Promise.resolve(at('7'));
     return new Promise((_, reject) => {
@@ -341,7 +345,7 @@ test('when waits end, each is given up and asked the same without waiting', asyn
       });
     });
   };
-  const { read, endWaits } = sharing(ask);
+  const { read, completeBlockingQueries } = sharing(dispatch);
   const route = (target: string) => read(internalRead(target, []));
   const waits = [
     route('/v1/kv/a?index=7&wait=5m&stale'),
@@ -349,7 +353,7 @@ test('when waits end, each is given up and asked the same without waiting', asyn
     route('/v1/agent/service/x?hash=abc&wait=1m'),
   ];
   expect(asked).toEqual(['/v1/kv/a?index=7&wait=5m&stale', '/v1/agent/service/x?hash=abc&wait=1m']);
-  endWaits();
+  completeBlockingQueries();
   expect((await Promise.all(waits)).map(indexOf)).toEqual(['7', '7', '7']);
   expect(left).toHaveLength(2);
   expect(asked.slice(2).toSorted()).toEqual(['/v1/agent/service/x', '/v1/kv/a?stale']);

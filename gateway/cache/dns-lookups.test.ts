@@ -6,7 +6,7 @@ function setUp(answers: Record<string, unknown>, token = '') {
   const asked: [target: string, headers: readonly string[]][] = [];
   const lookups = createHttpLookups({
     token,
-    maxKept: 10,
+    maxCached: 10,
     read: async (target, headers) => {
       asked.push([decodeURIComponent(target), headers]);
       const value = answers[decodeURIComponent(target)];

@@ -15,10 +15,10 @@ export interface HttpLookupsOptions {
   /** ACL token of the client, '' for none. */
   readonly token: string;
   /** Answers kept to compare with; the least recently used go first. */
-  readonly maxKept: number;
+  readonly maxCached: number;
 }
 
-interface Kept {
+interface CachedLookup {
   readonly body: Uint8Array;
   readonly value: unknown;
 }
@@ -26,24 +26,24 @@ interface Kept {
 /** Services searched for an address when the agents have no list of everything. */
 const MAX_SEARCHED_SERVICES = 500;
 
-export function createHttpLookups({ read, token, maxKept }: HttpLookupsOptions): DnsLookups {
-  const kept = new LruCache<string, Kept>(maxKept);
+export function createHttpLookups({ read, token, maxCached }: HttpLookupsOptions): DnsLookups {
+  const cache = new LruCache<string, CachedLookup>(maxCached);
   const headers = token === '' ? [] : ['X-Consul-Token', token];
 
   /** The parsed answer: the very same value as before when the body is. undefined for 404. */
-  const ask = async (target: string, extra: readonly string[] = []): Promise<unknown> => {
-    const answer = await read(target, [...headers, ...extra]);
-    if (answer.status === 404) return undefined;
-    if (answer.status !== 200) throw lookupError(answer);
-    const known = kept.get(target);
-    const isKnown = known !== undefined && isSameBody(known.body, answer.body);
-    const entry = isKnown ? known : { body: answer.body, value: jsonOf(answer) };
-    kept.set(target, entry);
+  const get = async (target: string, extra: readonly string[] = []): Promise<unknown> => {
+    const response = await read(target, [...headers, ...extra]);
+    if (response.status === 404) return undefined;
+    if (response.status !== 200) throw lookupError(response);
+    const known = cache.get(target);
+    const isKnown = known !== undefined && isSameBody(known.body, response.body);
+    const entry = isKnown ? known : { body: response.body, value: jsonOf(response) };
+    cache.set(target, entry);
     return entry.value;
   };
 
   const searchServices = async (address: string): Promise<string | undefined> => {
-    const services = await ask('/v1/catalog/services?stale');
+    const services = await get('/v1/catalog/services?stale');
     const names = isRecord(services) ? Object.keys(services).sort() : [];
     for (const name of names.slice(0, MAX_SEARCHED_SERVICES)) {
       const query = `stale&${equals('ServiceAddress', address)}`;
@@ -60,25 +60,25 @@ export function createHttpLookups({ read, token, maxKept }: HttpLookupsOptions):
 
   return {
     node: async (name, datacenter) => {
-      const found = await ask(
+      const found = await get(
         `/v1/catalog/node/${encodeURIComponent(name)}?stale${inDatacenter(datacenter)}`,
       );
       return isRecord(found) && isRecord(found.Node) ? asNode(found.Node) : undefined;
     },
     service: async (lookup) => {
-      const found = await ask(serviceTarget(lookup));
+      const found = await get(serviceTarget(lookup));
       return Array.isArray(found) ? (found as readonly HealthEntry[]) : NO_ENTRIES;
     },
     preparedQuery: async (nameOrId, datacenter, clientAddress) => {
       const target = `/v1/query/${encodeURIComponent(nameOrId)}/execute?stale${inDatacenter(datacenter)}`;
       const forwarded = clientAddress === '' ? [] : ['X-Forwarded-For', clientAddress];
-      return asQueryAnswer(await ask(target, forwarded));
+      return asQueryAnswer(await get(target, forwarded));
     },
     nodeByAddress: async (address) => {
-      return listOf<Node>(await ask(`/v1/catalog/nodes?stale&${equals('Address', address)}`))[0];
+      return listOf<Node>(await get(`/v1/catalog/nodes?stale&${equals('Address', address)}`))[0];
     },
     serviceByAddress: async (address) => {
-      const found = await ask(`/v1/internal/ui/nodes?stale&${equals('Services.Address', address)}`);
+      const found = await get(`/v1/internal/ui/nodes?stale&${equals('Services.Address', address)}`);
       if (found === undefined) return searchServices(address);
       const services = listOf<{ Services: ServiceBrief[] | null }>(found).flatMap(
         (node) => node.Services ?? [],
@@ -134,9 +134,9 @@ function asQueryAnswer(value: unknown): PreparedQueryAnswer | undefined {
 }
 
 /** The resolver tells apart a datacenter that isn't there and names that are none; the rest is a failure. */
-function lookupError(answer: BufferedResponse): ConsulError {
-  const text = new TextDecoder().decode(answer.body.subarray(0, 4096));
+function lookupError(response: BufferedResponse): ConsulError {
+  const text = new TextDecoder().decode(response.body.subarray(0, 4096));
   if (text.includes('No path to datacenter')) return noPathToDatacenter();
-  if (answer.status === 403) return new ConsulError('permission-denied', 403, text);
-  return answer.status === 400 ? notFound(text) : new ConsulError('internal', 500, text);
+  if (response.status === 403) return new ConsulError('permission-denied', 403, text);
+  return response.status === 400 ? notFound(text) : new ConsulError('internal', 500, text);
 }

@@ -30,7 +30,7 @@ export function createDnsResolvers(dispatch: Dispatch, upstream: Upstream, log: 
   const create = (read: ReadThrough, token: string, recursor: Recursor | undefined) =>
     createResolver(
       { ...config, datacenter: datacenter || config.datacenter, recursors: recursor ? dnsRecursors : [] },
-      createHttpLookups({ read, token, maxKept: MAX_CACHED_LOOKUPS }),
+      createHttpLookups({ read, token, maxCached: MAX_CACHED_LOOKUPS }),
       { env: upstream, log, recursor },
     );
   const cached = (token: string, recursor: Recursor | undefined): DnsResolver => {

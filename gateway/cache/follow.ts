@@ -18,7 +18,7 @@ export interface FollowOptions {
   readonly target: string;
   readonly headers: HeaderList;
   /** Never answers from a memory of the gateway's own. */
-  readonly ask: Dispatch;
+  readonly dispatch: Dispatch;
   /**
    * Longest wait of the next upstream question, > 0. It bounds for how long an agent cut off from the others is
    * believed.
@@ -27,11 +27,11 @@ export interface FollowOptions {
   /** Largest body that is followed, bytes. */
   readonly limitBytes: number;
   /** Every good answer, also those that say that nothing changed. */
-  readonly onAnswer: (answer: BufferedResponse, index: number) => void;
+  readonly onResponse: (response: BufferedResponse, index: number) => void;
   /** What may pass; it is tried again. */
   readonly onFailure: (error: ConsulError) => void;
   /** An answer that would only come again: a refusal, no index, too large, or no waiting. Nothing is asked after it. */
-  readonly onRefusal: (answer: BufferedResponse) => void;
+  readonly onRefusal: (response: BufferedResponse) => void;
   readonly clock: Clock;
   readonly random: Random;
 }
@@ -41,7 +41,7 @@ const MAX_PAUSE_MS = 10_000;
 /** A read that changes all the time is asked so often at most. */
 const MIN_ROUND_MS = 20;
 /** Answers without news, long before the wait is over, after which the agent counts as not waiting on this. */
-const MAX_HASTY = 3;
+const MAX_EARLY_RETURNS = 3;
 
 /** @returns stops following; nothing is told after it */
 export function follow(options: FollowOptions): () => void {
@@ -51,44 +51,47 @@ export function follow(options: FollowOptions): () => void {
   let isStopped = false;
   /** 0: the next question doesn't wait. */
   let index = 0;
-  let isDoubted = false;
+  let needsLeader = false;
   /** In a row. What is asked after one doesn't wait: what was known may have become old meanwhile. */
   let failures = 0;
-  let hasty = 0;
+  let earlyReturns = 0;
 
   const stop = () => {
     isStopped = true;
     timer?.cancel();
     cancel.cancel();
   };
-  const refuse = (answer: BufferedResponse) => {
+  const refuse = (response: BufferedResponse) => {
     stop();
-    options.onRefusal(answer);
+    options.onRefusal(response);
     return 0;
   };
   /** @returns milliseconds until the next question */
   const round = async (): Promise<number> => {
     const startMs = clock.monotonicMs();
     const waitMs = options.waitMs();
-    const target = isDoubted ? leaderTarget(options.target) : options.target;
-    const isBlockingQuery = index > 0 && failures === 0 && !isDoubted;
+    const target = needsLeader ? leaderTarget(options.target) : options.target;
+    const isBlockingQuery = index > 0 && failures === 0 && !needsLeader;
     const wait = isBlockingQuery ? `${target.includes('?') ? '&' : '?'}index=${index}&wait=${waitMs}ms` : '';
     cancel = new Cancellation();
-    const answer = await whole(await options.ask(internalRead(target + wait, headers, cancel)), limitBytes);
+    const response = await whole(
+      await options.dispatch(internalRead(target + wait, headers, cancel)),
+      limitBytes,
+    );
     if (isStopped) return 0;
-    const found = indexOf(answer);
-    if (answer.status >= 500 || answer.status === 429) throw failed(answer);
-    if (found === undefined || (answer.status !== 200 && answer.status !== 404)) return refuse(answer);
+    const found = indexOf(response);
+    if (response.status >= 500 || response.status === 429) throw failed(response);
+    if (found === undefined || (response.status !== 200 && response.status !== 404)) return refuse(response);
     const tookMs = clock.monotonicMs() - startMs;
-    hasty = isBlockingQuery && found === index && tookMs <= waitMs / 2 ? hasty + 1 : 0;
-    if (hasty > MAX_HASTY) return refuse(answer);
+    earlyReturns = isBlockingQuery && found === index && tookMs <= waitMs / 2 ? earlyReturns + 1 : 0;
+    if (earlyReturns > MAX_EARLY_RETURNS) return refuse(response);
     failures = 0;
     // Another agent knows less, or the state was replaced. The leader can tell.
-    isDoubted = found < index && !isDoubted && mayBeStale(target);
-    if (isDoubted) return 0;
+    needsLeader = found < index && !needsLeader && mayBeStale(target);
+    if (needsLeader) return 0;
     index = found;
-    options.onAnswer(answer, index);
-    return hasty > 0 ? FIRST_PAUSE_MS : Math.max(0, MIN_ROUND_MS - tookMs);
+    options.onResponse(response, index);
+    return earlyReturns > 0 ? FIRST_PAUSE_MS : Math.max(0, MIN_ROUND_MS - tookMs);
   };
   const run = async (): Promise<void> => {
     while (!isStopped) {
@@ -117,9 +120,9 @@ function failed({ status, headers, body }: BufferedResponse): ConsulError {
 }
 
 /** @returns 413 beyond `limitBytes` */
-async function whole(answer: UpstreamResponse, limitBytes: number): Promise<BufferedResponse> {
-  const body = await collect(answer.body, limitBytes);
-  if (body instanceof Uint8Array && body.length <= limitBytes) return { ...answer, body };
+async function whole(response: UpstreamResponse, limitBytes: number): Promise<BufferedResponse> {
+  const body = await collect(response.body, limitBytes);
+  if (body instanceof Uint8Array && body.length <= limitBytes) return { ...response, body };
   if (!(body instanceof Uint8Array)) body.cancel().catch(() => undefined);
   return textResponse(413, `The answer is larger than ${limitBytes} bytes, too large to be followed.`);
 }

@@ -12,21 +12,25 @@ import { indexOf } from './follow.ts';
  *
  * @throws ConsulError 400 when it is no index
  */
-export const enforceMinIndex: Layer = (ask) => (request) => {
-  if (!request.kind.isRead) return ask(request);
+export const enforceMinIndex: Layer = (dispatch) => (request) => {
+  if (!request.kind.isRead) return dispatch(request);
   const { headers } = request;
   const text = headerOf(headers, 'x-proconsul-min-index') ?? headerOf(headers, 'x-consul-index');
-  if (text === undefined) return ask(request);
+  if (text === undefined) return dispatch(request);
   if (!/^\d{1,15}$/.test(text))
     throw badRequest('X-Proconsul-Min-Index must be an index, such as that of X-Consul-Index.');
-  return readAtLeast(ask, request, Number(text));
+  return readAtLeast(dispatch, request, Number(text));
 };
 
 /** An index is that of what was read, so a lower one may also mean that nothing of it changed: the leader knows. */
-async function readAtLeast(ask: Dispatch, request: PoolRequest, minIndex: number): Promise<UpstreamResponse> {
-  const answer = await ask(request);
-  const found = indexOf(answer);
-  if (found === undefined || found >= minIndex || !mayBeStale(request.target)) return answer;
-  if (!isBuffered(answer)) answer.body.cancel().catch(() => undefined);
-  return ask(redirected(request, leaderTarget(request.target)));
+async function readAtLeast(
+  dispatch: Dispatch,
+  request: PoolRequest,
+  minIndex: number,
+): Promise<UpstreamResponse> {
+  const response = await dispatch(request);
+  const found = indexOf(response);
+  if (found === undefined || found >= minIndex || !mayBeStale(request.target)) return response;
+  if (!isBuffered(response)) response.body.cancel().catch(() => undefined);
+  return dispatch(redirected(request, leaderTarget(request.target)));
 }

@@ -25,19 +25,19 @@ export function createReadCaches(live: Dispatch, upstream: Upstream, store: Shar
   const { settings, counters, sharesWork, clock } = upstream;
   const views = createViews({
     ...upstream,
-    ask: live,
+    dispatch: live,
     // Half of the pool's capacity is reserved for clients' own blocking queries.
     maxViews: () =>
       sharesWork ? Math.min(settings.maxViews, Math.floor(blockingCapacity(upstream) / 2)) : 0,
     maxBytes: settings.viewBytes,
     onHit: () => counters.views.add('hit'),
   });
-  const tokens = createTokenValidator({ ask: live, keepMs: settings.aclCacheTtlMs, sharesWork, clock });
+  const tokens = createTokenValidator({ dispatch: live, ttlMs: settings.aclCacheTtlMs, sharesWork, clock });
   const withFallback = compose(
     live,
     staleIfError({
       state: store,
-      keepMs: settings.staleIfErrorMs,
+      ttlMs: settings.staleIfErrorMs,
       retryDeadlineMs: settings.retryDeadlineMs,
       onServed: () => counters.stale.add('served'),
       tokens,
@@ -64,7 +64,7 @@ export function createReadCaches(live: Dispatch, upstream: Upstream, store: Shar
 /** Skips a view that predates the last change of the caller's permissions. */
 function serveFromViews(views: Views, tokens: TokenValidator): Layer {
   return (next) => (request) => {
-    const viewed = views.answer(request);
+    const viewed = views.lookup(request);
     if (viewed === undefined) return next(request);
     const choose = (sinceMs = Number.POSITIVE_INFINITY) =>
       viewed.confirmedMs >= sinceMs ? Promise.resolve(viewed) : next(request);
@@ -77,5 +77,5 @@ function serveFromViews(views: Views, tokens: TokenValidator): Layer {
 function blockingCapacity({ pool, settings, clock }: Upstream): number {
   return pool
     .usable(clock.monotonicMs())
-    .reduce((sum, node) => sum + Math.max(settings.maxWaits, node.multiplexedWaits), 0);
+    .reduce((sum, node) => sum + Math.max(settings.maxBlockingQueries, node.multiplexedCapacity), 0);
 }

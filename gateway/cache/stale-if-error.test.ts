@@ -120,7 +120,7 @@ describe('last known good', () => {
         return memory.set(key, value, ttlMs);
       },
     };
-    return { clock, keys, known: createLastKnownGood({ state, keepMs: 60_000, clock }) };
+    return { clock, keys, known: createLastKnownGood({ state, ttlMs: 60_000, clock }) };
   }
 
   test('is marked and aged, and its key tells no token', async () => {
@@ -175,22 +175,22 @@ test.each([
   ['what he may see', 3_600_000],
 ])(
   'while the pool is gone, whom an agent vouched for before gets %s when rights are kept for %i ms',
-  async (found, keepMs) => {
+  async (found, ttlMs) => {
     const { clock } = simulatedEnv(1);
     let isGone = false;
-    const ask: Dispatch = async ({ headers, target }) => {
+    const dispatch: Dispatch = async ({ headers, target }) => {
       if (isGone) throw new ConsulError('no-servers', 503, 'nobody');
       if (target !== '/v1/acl/token/self') return answer('secret');
       return headers[1] === 'ann' ? answer('ann: reads') : textResponse(403, 'ACL not found');
     };
     const read = compose(
-      ask,
+      dispatch,
       staleIfError({
         state: createMemoryState(1000, () => clock.monotonicMs()),
-        keepMs: 3_600_000,
+        ttlMs: 3_600_000,
         retryDeadlineMs: 100,
-        tokens: createTokenValidator({ ask, keepMs, sharesWork: true, clock }),
-        aclCacheTtlMs: keepMs,
+        tokens: createTokenValidator({ dispatch, ttlMs, sharesWork: true, clock }),
+        aclCacheTtlMs: ttlMs,
         onServed: () => undefined,
         clock,
       }),
@@ -215,7 +215,7 @@ describe('with ACLs and a long token TTL', () => {
     const { clock } = simulatedEnv(1);
     const token = JSON.stringify({ ExpirationTime: new Date(clock.nowMs() + expiresInMs).toISOString() });
     const agent = { isUp: true, status: 200, tokenHeaders: [FINGERPRINT_HEADER, 'a'] };
-    const ask: Dispatch = async ({ target }) => {
+    const dispatch: Dispatch = async ({ target }) => {
       if (!agent.isUp) throw new ConsulError('no-servers', 503, 'unreachable');
       return target === '/v1/acl/token/self'
         ? answer(token, agent.tokenHeaders)
@@ -228,19 +228,19 @@ describe('with ACLs and a long token TTL', () => {
       return memory.set(key, ...rest);
     };
     const get: SharedState['get'] = (key) => sleep(clock, 5).then(() => memory.get(key));
-    const keepMs = 3_600_000;
-    const tokens = createTokenValidator({ ask, keepMs, sharesWork: true, clock });
-    const dispatch = staleIfError({
+    const ttlMs = 3_600_000;
+    const tokens = createTokenValidator({ dispatch, ttlMs, sharesWork: true, clock });
+    const cached = staleIfError({
       state: { ...memory, set, get },
-      keepMs,
+      ttlMs,
       retryDeadlineMs: 100,
       tokens,
-      aclCacheTtlMs: keepMs,
+      aclCacheTtlMs: ttlMs,
       onServed: () => undefined,
       clock,
-    })(ask);
+    })(dispatch);
     const read = async (target = '/v1/kv/a?stale') => {
-      const status = dispatch(internalRead(target, ['X-Consul-Token', 'ann'])).then(
+      const status = cached(internalRead(target, ['X-Consul-Token', 'ann'])).then(
         ({ status }) => status,
         () => 503,
       );

@@ -23,7 +23,7 @@ import type { TokenValidator } from './token-validator.ts';
 export interface StaleIfErrorOptions {
   readonly state: SharedState;
   /** How long a stored response may be served; 0 disables the cache. */
-  readonly keepMs: number;
+  readonly ttlMs: number;
   readonly retryDeadlineMs: number;
   readonly onServed: () => void;
   readonly tokens: Pick<TokenValidator, 'aclsEnabled' | 'revalidate' | 'since'>;
@@ -43,7 +43,7 @@ interface StoredHead {
 }
 
 /** How long a read tries the pool before it falls back. */
-const PATIENCE_MS = 2000;
+const RETRY_FOR_MS = 2000;
 /** Epochs use the monotonic clock and stored responses the wall clock, and a first read starts both at once. */
 const CLOCK_SLACK_MS = 100;
 const REWRITE_MS = 1000;
@@ -58,9 +58,9 @@ const SECRET_PATHS =
 export function staleIfError(options: StaleIfErrorOptions): Layer {
   const { clock, retryDeadlineMs, tokens, aclCacheTtlMs, onServed } = options;
   const { evict, remember, recall } = createLastKnownGood(options);
-  const patienceMs = Math.min(PATIENCE_MS, retryDeadlineMs);
+  const retryForMs = Math.min(RETRY_FOR_MS, retryDeadlineMs);
   // With a shorter TTL, the token's validation has expired by the time the fallback is needed.
-  const storesWithAcls = options.keepMs > 0 && aclCacheTtlMs > patienceMs;
+  const storesWithAcls = options.ttlMs > 0 && aclCacheTtlMs > retryForMs;
 
   const store = async (request: PoolRequest, key: string, response: UpstreamResponse): Promise<void> => {
     const sinceMs = await tokens.since(request);
@@ -78,7 +78,7 @@ export function staleIfError(options: StaleIfErrorOptions): Layer {
     let response: UpstreamResponse | undefined;
     let failure: ConsulError | undefined;
     try {
-      response = await next({ ...request, patienceMs });
+      response = await next({ ...request, retryForMs });
       if (!(await isLeadershipLost(response))) {
         if (response.status === 403) await evict(key);
         else void store(request, key, response);
@@ -96,9 +96,9 @@ export function staleIfError(options: StaleIfErrorOptions): Layer {
       return stored;
     }
     if (response !== undefined) return response;
-    const leftMs = retryDeadlineMs - patienceMs;
+    const leftMs = retryDeadlineMs - retryForMs;
     if (leftMs <= 0 || request.cancel.isCancelled) throw failure;
-    return next({ ...request, patienceMs: leftMs });
+    return next({ ...request, retryForMs: leftMs });
   };
   /** A refusal may be the last sign of a policy edit before an outage, and the token may have other stored responses. */
   const revalidateIfRefused = async (request: PoolRequest, response: UpstreamResponse) => {
@@ -127,7 +127,7 @@ export interface LastKnownGood {
 }
 
 /** Headers that are regenerated each time the response is served. */
-const NOT_KEPT: ReadonlySet<string> = new Set([
+const NOT_STORED: ReadonlySet<string> = new Set([
   'age',
   'date',
   'x-consul-knownleader',
@@ -136,33 +136,38 @@ const NOT_KEPT: ReadonlySet<string> = new Set([
 
 export function createLastKnownGood({
   state,
-  keepMs,
+  ttlMs,
   clock,
-}: Pick<StaleIfErrorOptions, 'state' | 'keepMs' | 'clock'>): LastKnownGood {
+}: Pick<StaleIfErrorOptions, 'state' | 'ttlMs' | 'clock'>): LastKnownGood {
   /** When each key was last written, so that a hot read doesn't become a hot write. */
   const writtenMs = new LruCache<string, number>(MAX_KEYS);
   return {
-    remember: async (key, answer, aclsEnabled = false) => {
-      if (keepMs === 0 || answer.status !== 200 || !isBuffered(answer) || answer.body.length > MAX_BODY_BYTES)
+    remember: async (key, response, aclsEnabled = false) => {
+      if (
+        ttlMs === 0 ||
+        response.status !== 200 ||
+        !isBuffered(response) ||
+        response.body.length > MAX_BODY_BYTES
+      )
         return;
       const nowMs = clock.monotonicMs();
       if (nowMs - (writtenMs.get(key) ?? Number.NEGATIVE_INFINITY) < REWRITE_MS) return;
       writtenMs.set(key, nowMs);
-      const headers = withoutHeaders(answer.headers, NOT_KEPT);
+      const headers = withoutHeaders(response.headers, NOT_STORED);
       const head: StoredHead = {
-        status: answer.status,
+        status: response.status,
         headers,
         storedMs: clock.nowMs(),
         isGuarded: aclsEnabled,
       };
       // A line of JSON, then the body. Keys hold tokens; only their hash leaves the process.
       const line = new TextEncoder().encode(`${JSON.stringify(head)}\n`);
-      const stored = joined([line, answer.body], line.length + answer.body.length);
-      await state.set(`lkg:${hashed(key)}`, stored, keepMs);
+      const stored = joined([line, response.body], line.length + response.body.length);
+      await state.set(`lkg:${hashed(key)}`, stored, ttlMs);
     },
     evict: async (key) => {
       writtenMs.delete(key);
-      if (keepMs > 0) await state.delete(`lkg:${hashed(key)}`);
+      if (ttlMs > 0) await state.delete(`lkg:${hashed(key)}`);
     },
     recall: async (key, maxStaleMs, aclsEnabled = false) => {
       const nowMs = clock.nowMs();
@@ -171,7 +176,7 @@ export function createLastKnownGood({
       const head = stored === undefined || lineEnd === -1 ? undefined : headOf(stored.subarray(0, lineEnd));
       if (stored === undefined || head === undefined || (head.isGuarded && !aclsEnabled)) return undefined;
       const ageMs = Math.floor(Math.max(0, nowMs - head.storedMs));
-      if (ageMs > Math.min(maxStaleMs, keepMs)) return undefined;
+      if (ageMs > Math.min(maxStaleMs, ttlMs)) return undefined;
       const contact = ['X-Consul-Knownleader', 'false', 'X-Consul-Lastcontact', String(ageMs)];
       const marks = ['Age', String(Math.floor(ageMs / 1000)), 'X-Proconsul-Stale', 'true'];
       const headers = [...head.headers, ...contact, ...marks];

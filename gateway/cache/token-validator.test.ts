@@ -11,17 +11,17 @@ import { createTokenValidator } from './token-validator.ts';
 const caller = { target: '/v1/kv/a?stale', headers: ['X-Consul-Token', 'ann'] };
 
 describe('what is known of a token', () => {
-  function setUp(keepMs = 1000) {
+  function setUp(ttlMs = 1000) {
     const { clock } = simulatedEnv(1);
     const asked: string[] = [];
     const agents = { says: textResponse(200, 'ann: reads') as ReturnType<typeof textResponse> | undefined };
     const tokens = createTokenValidator({
-      ask: async ({ headers, target }) => {
+      dispatch: async ({ headers, target }) => {
         asked.push(`${target} ${headers[1] ?? ''}`);
         if (agents.says === undefined) throw new ConsulError('no-servers', 503, 'nobody');
         return agents.says;
       },
-      keepMs,
+      ttlMs,
       sharesWork: true,
       clock,
     });
@@ -150,8 +150,8 @@ describe('through a gateway with access control', () => {
 
 test('a slow validation counts for the request that waited for it', async () => {
   const { clock } = simulatedEnv(1);
-  const ask = () => sleep(clock, 1500).then(() => textResponse(200, '{}'));
-  const since = createTokenValidator({ ask, keepMs: 1000, sharesWork: true, clock }).since(caller);
+  const dispatch = () => sleep(clock, 1500).then(() => textResponse(200, '{}'));
+  const since = createTokenValidator({ dispatch, ttlMs: 1000, sharesWork: true, clock }).since(caller);
   await clock.advanceAsync(1500);
   expect(await since).toEqual(expect.any(Number));
 });

@@ -59,9 +59,9 @@ export interface TokenValidator {
 
 export interface TokenValidatorOptions {
   /** Must bypass the gateway's caches. */
-  readonly ask: Dispatch;
+  readonly dispatch: Dispatch;
   /** How long a validation stays usable while no agent responds. */
-  readonly keepMs: number;
+  readonly ttlMs: number;
   /** False where a request must not await another request's work (Workers). */
   readonly sharesWork: boolean;
   readonly clock: Clock;
@@ -75,7 +75,7 @@ interface Validation {
   readonly expiresMs: number;
 }
 
-const TIMEOUT = { patienceMs: 1000, limitMs: 3000 };
+const TIMEOUT = { retryForMs: 1000, limitMs: 3000 };
 const MAX_TOKENS = 10_000;
 const SELF = '/v1/acl/token/self';
 const AUTHORIZE = '/v1/internal/acl/authorize';
@@ -83,9 +83,9 @@ const ACLS_DISABLED = 401;
 const NOT_FOUND = textResponse(403, 'ACL not found');
 
 export function createTokenValidator({
-  ask,
+  dispatch,
   clock,
-  keepMs,
+  ttlMs,
   sharesWork,
 }: TokenValidatorOptions): TokenValidator {
   const validations = new LruCache<string, Validation>(MAX_TOKENS);
@@ -95,7 +95,7 @@ export function createTokenValidator({
 
   const validate = async (token: string): Promise<void> => {
     const sentMs = clock.monotonicMs();
-    const response = await readToken(ask, token).catch(ignoreUnreachable);
+    const response = await readToken(dispatch, token).catch(ignoreUnreachable);
     if (response === undefined || response.status >= 429) return;
     aclsEnabled = response.status !== ACLS_DISABLED;
     lastSentMs = sentMs;
@@ -128,7 +128,7 @@ export function createTokenValidator({
     const isFresh = ageMs < REVALIDATE_MS || aclsEnabled === false;
     return isFresh && sharesWork
       ? epochStart(token, arrivedMs - REVALIDATE_MS)
-      : validated.then(() => epochStart(token, arrivedMs - keepMs));
+      : validated.then(() => epochStart(token, arrivedMs - ttlMs));
   };
   return {
     since,
@@ -142,14 +142,14 @@ export function createTokenValidator({
       const token = tokenOf(caller.target, caller.headers);
       const last = validations.get(token);
       if (last !== undefined && last.epoch.fingerprint === undefined) return NOT_FOUND;
-      const response = await readToken(ask, token);
+      const response = await readToken(dispatch, token);
       return response.status === 200 || response.status === ACLS_DISABLED ? undefined : response;
     },
     has: async (caller, wanted) => {
       await since(caller);
       if (aclsEnabled !== true) return wanted.map(() => true);
       const token = tokenOf(caller.target, caller.headers);
-      const response = await ask(authorizeRequest(token, wanted)).catch(ignoreUnreachable);
+      const response = await dispatch(authorizeRequest(token, wanted)).catch(ignoreUnreachable);
       const results = response?.status === 200 ? jsonOf(response) : undefined;
       return wanted.map(
         (_, i) => Array.isArray(results) && isRecord(results[i]) && results[i].Allow === true,
@@ -158,10 +158,10 @@ export function createTokenValidator({
   };
 }
 
-async function readToken(ask: Dispatch, token: string): Promise<UpstreamResponse> {
-  const response = await ask({ ...internalRead(SELF, credentials(token)), ...TIMEOUT });
+async function readToken(dispatch: Dispatch, token: string): Promise<UpstreamResponse> {
+  const response = await dispatch({ ...internalRead(SELF, credentials(token)), ...TIMEOUT });
   // Without a default token on the agent, this endpoint needs the anonymous token spelled out.
-  return token === '' && response.status === 403 ? readToken(ask, 'anonymous') : response;
+  return token === '' && response.status === 403 ? readToken(dispatch, 'anonymous') : response;
 }
 
 /** Consul and agents before 0.3.0 send no fingerprint. The index stands in, although unrelated ACL writes also raise it. */

@@ -11,14 +11,14 @@ const TARGET = '/v1/health/service/web?stale';
 function setUp(limits: { maxViews?: number; maxBytes?: number } = {}, read = fakeRead({ body: '["a"]' })) {
   let hits = 0;
   const views = createViews({
-    ask: read.ask,
+    dispatch: read.dispatch,
     maxViews: () => limits.maxViews ?? 10,
     maxBytes: limits.maxBytes ?? 1e6,
     onHit: () => hits++,
     ...read.env,
   });
   const get = (target = TARGET, headers: readonly string[] = []) =>
-    views.answer(internalRead(target, headers));
+    views.lookup(internalRead(target, headers));
   /** Asks until the view is open and has its answer. */
   const warm = async (target = TARGET, headers: readonly string[] = []) => {
     for (let i = 0; i < 3; i++) expect(get(target, headers)).toBeUndefined();
@@ -97,8 +97,8 @@ describe('a view', () => {
       {},
       {
         ...hanging,
-        ask: (request) =>
-          request.target.includes('index=') ? new Promise(() => undefined) : hanging.ask(request),
+        dispatch: (request) =>
+          request.target.includes('index=') ? new Promise(() => undefined) : hanging.dispatch(request),
       },
     );
     await warm();

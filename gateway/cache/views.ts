@@ -18,7 +18,7 @@ export interface Views {
    * An answer from memory, or undefined when an agent has to be asked: the read isn't of the kind, isn't asked often
    * enough, its view isn't there yet or is too old for it.
    */
-  answer(request: PoolRequest): ViewResponse | undefined;
+  lookup(request: PoolRequest): ViewResponse | undefined;
   /**
    * For readers that come back: opens the view at the first read and keeps it for `idleMs` after the last.
    *
@@ -32,7 +32,7 @@ export interface Views {
 }
 
 export interface ViewsOptions {
-  readonly ask: Dispatch;
+  readonly dispatch: Dispatch;
   /** Views at most, asked anew each time: each holds one wait at an agent. */
   readonly maxViews: () => number;
   /** Answers kept together at most, bytes. One answer may take a quarter of it. */
@@ -91,7 +91,7 @@ interface State extends BufferedResponse {
   /** What the agent's own cache said, milliseconds; 0 while that is connected. */
   readonly cacheAgeMs: number;
   /** What was answered last, and in which millisecond: whoever comes within it gets the same, rendered once. */
-  told: { readonly answer: ViewResponse; readonly contactMs: number } | undefined;
+  rendered: { readonly response: ViewResponse; readonly contactMs: number } | undefined;
 }
 
 /** Invariant: `views` is ordered from least to most recently used; `bytes` is the sum over them. */
@@ -129,8 +129,8 @@ export function createViews(options: ViewsOptions): Views {
     if (bytes > maxBytes) makeRoom(maxViews());
   };
 
-  const open = (question: ViewQuery, idleMs: number, waitMs: number): View | undefined => {
-    const { key, isCached } = question;
+  const open = (query: ViewQuery, idleMs: number, waitMs: number): View | undefined => {
+    const { key, isCached } = query;
     if (isStopped || maxViews() < 1 || !makeRoom(maxViews() - 1)) return undefined;
     const view: View = {
       isCached,
@@ -150,18 +150,18 @@ export function createViews(options: ViewsOptions): Views {
     views.set(key, view);
     view.stop = follow({
       ...options,
-      target: question.target,
-      headers: question.headers,
+      target: query.target,
+      headers: query.headers,
       waitMs: () => view.waitMs,
       limitBytes: maxBytes / 4,
-      onAnswer: (answer) => {
+      onResponse: (response) => {
         // With its cache turned off an agent answers `?cached` like any read: then there is nothing to take the place of.
-        if (isCached && headerOf(answer.headers, 'x-cache') === undefined) return refuse();
+        if (isCached && headerOf(response.headers, 'x-cache') === undefined) return refuse();
         const before = view.state?.body;
-        view.state = stateOf(answer, before, clock.monotonicMs());
+        view.state = stateOf(response, before, clock.monotonicMs());
         view.isBroken = false;
         view.ready.resolve();
-        grow(view, answer.body.length - (before?.length ?? 0));
+        grow(view, response.body.length - (before?.length ?? 0));
       },
       onFailure: () => {
         view.isBroken = true;
@@ -173,20 +173,20 @@ export function createViews(options: ViewsOptions): Views {
     grow(view, OVERHEAD_BYTES);
     return view;
   };
-  const openIfOften = (question: ViewQuery): void => {
+  const openIfOften = (query: ViewQuery): void => {
     const nowMs = clock.monotonicMs();
-    const known = tallies.get(question.key);
+    const known = tallies.get(query.key);
     if (known !== undefined && nowMs < known.refusedUntilMs) return;
     const isCurrent = known !== undefined && nowMs - known.sinceMs <= OFTEN_MS;
     const tally = isCurrent ? known : { count: 0, sinceMs: nowMs, refusedUntilMs: 0 };
-    if (++tally.count >= OFTEN) open(question, IDLE_MS, WAIT_MS);
-    if (!isCurrent) tallies.set(question.key, tally);
+    if (++tally.count >= OFTEN) open(query, IDLE_MS, WAIT_MS);
+    if (!isCurrent) tallies.set(query.key, tally);
   };
   /** Doesn't push others out: more held views than there is room for would push each other out at every turn. */
-  const openHeld = (question: ViewQuery, idleMs: number): View | undefined => {
-    const isRefused = (tallies.get(question.key)?.refusedUntilMs ?? 0) > clock.monotonicMs();
+  const openHeld = (query: ViewQuery, idleMs: number): View | undefined => {
+    const isRefused = (tallies.get(query.key)?.refusedUntilMs ?? 0) > clock.monotonicMs();
     if (isRefused || views.size >= maxViews() || bytes >= maxBytes) return undefined;
-    return open(question, idleMs, HELD_WAIT_MS);
+    return open(query, idleMs, HELD_WAIT_MS);
   };
   const use = (key: string, view: View): void => {
     view.usedMs = clock.monotonicMs();
@@ -195,32 +195,32 @@ export function createViews(options: ViewsOptions): Views {
   };
 
   return {
-    answer: (request) => {
-      const question = viewQuery(request);
-      if (question === undefined) return undefined;
-      const view = views.get(question.key);
+    lookup: (request) => {
+      const query = viewQuery(request);
+      if (query === undefined) return undefined;
+      const view = views.get(query.key);
       if (view === undefined) {
-        openIfOften(question);
+        openIfOften(query);
         return undefined;
       }
       const ageMs = allowedAgeMs(request.headers);
       if (ageMs === undefined) return undefined;
-      use(question.key, view);
+      use(query.key, view);
       view.waitMs = WAIT_MS;
       const maxStaleMs = request.kind.maxStaleMs ?? Number.POSITIVE_INFINITY;
-      const found = answerNow(view, Math.min(ageMs, trustedMs(WAIT_MS)), maxStaleMs, clock);
+      const found = currentResponse(view, Math.min(ageMs, trustedMs(WAIT_MS)), maxStaleMs, clock);
       if (found !== undefined) options.onHit();
       return found;
     },
     hold: async (request, idleMs) => {
-      const question = viewQuery(request);
-      if (question === undefined) return undefined;
-      const view = views.get(question.key) ?? openHeld(question, idleMs);
+      const query = viewQuery(request);
+      if (query === undefined) return undefined;
+      const view = views.get(query.key) ?? openHeld(query, idleMs);
       if (view === undefined) return undefined;
       view.idleMs = Math.max(view.idleMs, idleMs);
-      use(question.key, view);
+      use(query.key, view);
       await view.ready.promise;
-      return answerNow(view, trustedMs(HELD_WAIT_MS), Number.POSITIVE_INFINITY, clock);
+      return currentResponse(view, trustedMs(HELD_WAIT_MS), Number.POSITIVE_INFINITY, clock);
     },
     size: () => ({ count: views.size, bytes }),
     stop: () => {
@@ -252,7 +252,7 @@ function stateOf(
     confirmedMs: nowMs,
     contactMs: wholeNumber(headerOf(headers, 'x-consul-lastcontact')),
     cacheAgeMs: wholeNumber(headerOf(headers, 'age')) * 1000,
-    told: undefined,
+    rendered: undefined,
   };
 }
 
@@ -262,7 +262,7 @@ function stateOf(
  * @param maxAgeMs   since an agent last confirmed it
  * @param maxStaleMs as `max_stale`: since that agent, or the server behind it, last heard of the leader
  */
-function answerNow(
+function currentResponse(
   { state, isBroken, isCached }: View,
   maxAgeMs: number,
   maxStaleMs: number,
@@ -273,13 +273,13 @@ function answerNow(
   const contactMs = state.contactMs + sinceMs;
   if (sinceMs > maxAgeMs || contactMs > maxStaleMs) return undefined;
   const wholeMs = Math.floor(contactMs);
-  if (state.told?.contactMs === wholeMs) return state.told.answer;
+  if (state.rendered?.contactMs === wholeMs) return state.rendered.response;
   const headers = [...state.headers, 'X-Consul-Lastcontact', String(wholeMs)];
   const ageMs = state.cacheAgeMs === 0 ? 0 : state.cacheAgeMs + sinceMs;
   if (isCached) headers.push('X-Cache', 'HIT', 'Age', String(Math.floor(ageMs / 1000)));
-  const answer = { status: state.status, body: state.body, headers, confirmedMs: state.confirmedMs };
-  state.told = { answer, contactMs: wholeMs };
-  return answer;
+  const response = { status: state.status, body: state.body, headers, confirmedMs: state.confirmedMs };
+  state.rendered = { response, contactMs: wholeMs };
+  return response;
 }
 
 function wholeNumber(text: string | undefined): number {

@@ -30,7 +30,7 @@ const REQUEST_ONLY = [
 ];
 
 const REQUEST_DROPPED: ReadonlySet<string> = new Set([...HOP_BY_HOP, ...REQUEST_ONLY]);
-const ANSWER_DROPPED: ReadonlySet<string> = new Set(HOP_BY_HOP);
+const RESPONSE_DROPPED: ReadonlySet<string> = new Set(HOP_BY_HOP);
 const DROPPED_LENGTHS: ReadonlySet<number> = new Set(HOP_BY_HOP.map(({ length }) => length));
 
 /** What was made of a list last time: the listener hands out the same list for the same header block. */
@@ -56,8 +56,8 @@ function endToEnd(headers: HeaderList, clientAddress: string): string[] {
 export function responseHeaders(headers: HeaderList): HeaderList {
   for (let i = 0; i < headers.length; i += 2) {
     const name = headers[i] ?? '';
-    if (DROPPED_LENGTHS.has(name.length) && ANSWER_DROPPED.has(name.toLowerCase()))
-      return withoutHeaders(headers, namedToo(headers, ANSWER_DROPPED));
+    if (DROPPED_LENGTHS.has(name.length) && RESPONSE_DROPPED.has(name.toLowerCase()))
+      return withoutHeaders(headers, namedToo(headers, RESPONSE_DROPPED));
   }
   return headers;
 }

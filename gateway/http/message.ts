@@ -17,18 +17,18 @@ export type RequestBody =
       readonly length: number | undefined;
     };
 
-interface AnswerHead {
+interface ResponseHead {
   readonly status: number;
   readonly headers: HeaderList;
 }
 
 /** An answer that may be given to several callers, kept, and looked into. */
-export interface BufferedResponse extends AnswerHead {
+export interface BufferedResponse extends ResponseHead {
   readonly body: Uint8Array;
 }
 
 /** An answer for one reader. Cancelling the stream ends the upstream request behind it. */
-export interface StreamedResponse extends AnswerHead {
+export interface StreamedResponse extends ResponseHead {
   readonly body: ReadableStream<Uint8Array>;
 }
 
@@ -40,14 +40,14 @@ export const EMPTY: Uint8Array = new Uint8Array(0);
 
 const encoder = new TextEncoder();
 
-export function isBuffered(answer: UpstreamResponse): answer is BufferedResponse {
-  return answer.body instanceof Uint8Array;
+export function isBuffered(response: UpstreamResponse): response is BufferedResponse {
+  return response.body instanceof Uint8Array;
 }
 
 /** @throws ConsulError when it is a stream, which the caller has no use for */
-export function expectBuffered(answer: UpstreamResponse): BufferedResponse {
-  if (isBuffered(answer)) return answer;
-  answer.body.cancel().catch(() => undefined);
+export function expectBuffered(response: UpstreamResponse): BufferedResponse {
+  if (isBuffered(response)) return response;
+  response.body.cancel().catch(() => undefined);
   const text = 'A response exceeded GATEWAY_RESPONSE_BUFFER_LIMIT (-response-buffer-limit).';
   throw new ConsulError('too-large', 500, text);
 }
@@ -110,13 +110,13 @@ export function isSameBody(a: Uint8Array, b: Uint8Array): boolean {
   return true;
 }
 
-export function textOf(answer: UpstreamResponse): string {
-  return new TextDecoder().decode(isBuffered(answer) ? answer.body : EMPTY);
+export function textOf(response: UpstreamResponse): string {
+  return new TextDecoder().decode(isBuffered(response) ? response.body : EMPTY);
 }
 
 /** undefined when the body is no JSON: whatever answered is no agent. */
-export function jsonOf(answer: UpstreamResponse): unknown {
-  return parseJson(textOf(answer));
+export function jsonOf(response: UpstreamResponse): unknown {
+  return parseJson(textOf(response));
 }
 
 export function parseJson(text: string): unknown {
@@ -135,10 +135,10 @@ export function isRecord(value: unknown): value is Record<string, unknown> {
 const MAX_BYTES = 4096;
 
 /** The body as text, its compression undone; '' when it is long or streamed. */
-export async function errorText(answer: UpstreamResponse): Promise<string> {
-  if (!isBuffered(answer) || answer.body.length > MAX_BYTES) return '';
-  const { body } = answer;
-  if (headerOf(answer.headers, 'content-encoding') !== 'gzip') return new TextDecoder().decode(body);
+export async function errorText(response: UpstreamResponse): Promise<string> {
+  if (!isBuffered(response) || response.body.length > MAX_BYTES) return '';
+  const { body } = response;
+  if (headerOf(response.headers, 'content-encoding') !== 'gzip') return new TextDecoder().decode(body);
   try {
     // TypeScript's lib keeps ArrayBuffer and SharedArrayBuffer apart; no body here is ever shared memory.
     const plain = new Response(body as BodyInit).body?.pipeThrough(new DecompressionStream('gzip'));

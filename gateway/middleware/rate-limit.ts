@@ -24,7 +24,7 @@ export interface RateLimitsOptions {
   readonly onRefused: (by: LimitedBy) => void;
 }
 
-const SAID: Readonly<Record<LimitedBy, string>> = {
+const SUBJECTS: Readonly<Record<LimitedBy, string>> = {
   token: 'with this ACL token',
   address: 'from this address',
 };
@@ -63,7 +63,7 @@ export function createRateLimits(options: RateLimitsOptions): CheckLimits | unde
       if (waitMs === 0) continue;
       onRefused(by);
       const seconds = Math.max(1, Math.ceil(waitMs / 1000));
-      const text = `Too many requests ${SAID[by]}: this gateway allows ${rate.perSecond} per second, ${rate.burst} at once. Try again in ${seconds} s.`;
+      const text = `Too many requests ${SUBJECTS[by]}: this gateway allows ${rate.perSecond} per second, ${rate.burst} at once. Try again in ${seconds} s.`;
       return textResponse(429, text, ['Retry-After', String(seconds)]);
     }
     return undefined;

@@ -26,7 +26,7 @@ const COUNTED = {
     'Failed upstream attempts.',
   ],
   retries: ['proconsul_gateway_retries_total', 'after', 'attempts', 'Upstream attempts after the first.'],
-  collapsed: [
+  coalesced: [
     'proconsul_gateway_collapsed_total',
     'kind',
     'requests',

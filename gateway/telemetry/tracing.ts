@@ -33,10 +33,10 @@ export async function recordOutcome<T extends { readonly status: number }>(
   run: () => Promise<T>,
 ): Promise<T> {
   try {
-    const answer = await run();
-    span.setAttribute('http.response.status_code', answer.status);
-    if (answer.status >= 500) span.setStatus({ code: SpanStatusCode.ERROR });
-    return answer;
+    const response = await run();
+    span.setAttribute('http.response.status_code', response.status);
+    if (response.status >= 500) span.setStatus({ code: SpanStatusCode.ERROR });
+    return response;
   } catch (error) {
     if (error instanceof UpstreamError) span.setAttribute('error.type', error.kind);
     span.setStatus({ code: SpanStatusCode.ERROR, message: String(error) });

@@ -27,7 +27,7 @@ export function fakeRead(first: { index?: number; body?: string; headers?: reado
     ],
     body: new TextEncoder().encode(state.body),
   });
-  const ask: Dispatch = ({ target, cancel }) =>
+  const dispatch: Dispatch = ({ target, cancel }) =>
     new Promise((resolve, reject) => {
       asked.push(target);
       const seen = Number(/[?&]index=(\d+)/.exec(target)?.[1] ?? 0);
@@ -55,7 +55,7 @@ export function fakeRead(first: { index?: number; body?: string; headers?: reado
   };
   return {
     env,
-    ask,
+    dispatch,
     asked,
     waits: () => waiting.size,
     change: (index: number, body = state.body) => {

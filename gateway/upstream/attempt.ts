@@ -76,12 +76,12 @@ export function overTransport({ transport, settings, sharesWork }: Upstream): Di
         abort(new UpstreamError('broken', 'the agent was reported dead or replaced as leader')),
       );
     };
-    node.multiplexedWaits = transport.maxWaits?.(node.url) ?? 0;
+    node.multiplexedCapacity = transport.maxBlockingQueries?.(node.url) ?? 0;
     node.outstanding += load;
     node.waits += waits;
     let isStreaming = false;
     try {
-      const answer = await transport.send(node.url, {
+      const response = await transport.send(node.url, {
         method,
         target,
         headers,
@@ -92,8 +92,8 @@ export function overTransport({ transport, settings, sharesWork }: Upstream): Di
         timeoutMs: limitMs(request, settings),
         onStart,
       });
-      isStreaming = !isBuffered(answer);
-      return isBuffered(answer) ? answer : { ...answer, body: onStreamEnd(answer.body, end) };
+      isStreaming = !isBuffered(response);
+      return isBuffered(response) ? response : { ...response, body: onStreamEnd(response.body, end) };
     } finally {
       if (!isStreaming) end();
       cancel.remove(clientLeft);
@@ -123,7 +123,7 @@ export function recordUpstreamHealth({ pool, latencies, counters, clock }: Upstr
     // A wait says for minutes nothing about the agent: it is no trial.
     if (!isBlockingQuery(request)) pool.note(node, 'trial', startedMs);
     try {
-      const answer = await next(request);
+      const response = await next(request);
       const nowMs = clock.monotonicMs();
       pool.note(node, 'answered', nowMs);
       if (isQuickRead(request)) {
@@ -131,8 +131,8 @@ export function recordUpstreamHealth({ pool, latencies, counters, clock }: Upstr
         const slow = slowAgents.note(node, nowMs - startedMs);
         if (slow !== undefined) note(slow, 'slow');
       }
-      if (isFailure(answer) && (await isLeadershipLost(answer))) node.isLeader = false;
-      return answer;
+      if (isFailure(response) && (await isLeadershipLost(response))) node.isLeader = false;
+      return response;
     } catch (error) {
       if (!(error instanceof UpstreamError)) throw error;
       counters.upstreamErrors.add(error.kind);

@@ -24,7 +24,7 @@ function describe(circuit: Circuit, nowMs: number): string {
     circuit.state === 'open'
       ? `until ${circuit.untilMs} (${circuit.trips}${circuit.isSlow ? ', slow' : ''})`
       : circuit.state === 'closed'
-        ? `${share}%${circuit.silences > 0 ? ` silences ${circuit.silences}` : ''}`
+        ? `${share}%${circuit.timeouts > 0 ? ` silences ${circuit.timeouts}` : ''}`
         : `(${circuit.trips})`;
   return `${circuit.state} ${detail}, admits ${admits(circuit, nowMs)}`;
 }

@@ -9,7 +9,7 @@ export type Circuit =
   | {
       readonly state: 'closed';
       /** Requests in a row that got no answer in time. */
-      readonly silences: number;
+      readonly timeouts: number;
       readonly recoveredAtMs: number | undefined;
     }
   | {
@@ -32,13 +32,13 @@ export type Circuit =
  */
 export type CircuitEvent = 'answered' | 'broken' | 'silent' | 'slow' | 'trial' | 'joined';
 
-export const CLOSED: Circuit = { state: 'closed', silences: 0, recoveredAtMs: undefined };
+export const CLOSED: Circuit = { state: 'closed', timeouts: 0, recoveredAtMs: undefined };
 
 const OPEN_BASE_MS = 500;
 const OPEN_MAX_MS = 30_000;
 const SLOW_START_MS = 10_000;
 /** One slow request is no silent agent. */
-const MAX_SILENCES = 3;
+const MAX_TIMEOUTS = 3;
 /** A trial that was never heard of again makes room for another. */
 const TRIAL_MS = 10_000;
 
@@ -48,8 +48,8 @@ export function step(circuit: Circuit, event: CircuitEvent, nowMs: number, jitte
     case 'answered':
       return answered(circuit, nowMs);
     case 'silent':
-      if (circuit.state === 'closed' && circuit.silences + 1 < MAX_SILENCES)
-        return { ...circuit, silences: circuit.silences + 1 };
+      if (circuit.state === 'closed' && circuit.timeouts + 1 < MAX_TIMEOUTS)
+        return { ...circuit, timeouts: circuit.timeouts + 1 };
       return opened(circuit, nowMs, jitter, false);
     case 'broken':
       return opened(circuit, nowMs, jitter, false);
@@ -67,9 +67,9 @@ export function step(circuit: Circuit, event: CircuitEvent, nowMs: number, jitte
 }
 
 function answered(circuit: Circuit, nowMs: number): Circuit {
-  if (circuit.state === 'closed') return circuit.silences === 0 ? circuit : { ...circuit, silences: 0 };
+  if (circuit.state === 'closed') return circuit.timeouts === 0 ? circuit : { ...circuit, timeouts: 0 };
   if (circuit.state === 'open' && circuit.isSlow && nowMs < circuit.untilMs) return circuit;
-  return { state: 'closed', silences: 0, recoveredAtMs: nowMs };
+  return { state: 'closed', timeouts: 0, recoveredAtMs: nowMs };
 }
 
 /** For 0.5 s, doubling up to 30 s, ± 20 %. What breaks together with what opened it doesn't count again. */

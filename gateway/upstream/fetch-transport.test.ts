@@ -15,10 +15,10 @@ const request = (changes: Partial<UpstreamRequest> = {}): UpstreamRequest => ({
   ...changes,
 });
 
-function open(answer: (url: string, init: RequestInit) => Promise<Response>, answerLimitBytes = 100) {
+function open(answer: (url: string, init: RequestInit) => Promise<Response>, responseLimitBytes = 100) {
   const { clock } = simulatedEnv(1);
   const transport = createFetchTransport({
-    answerLimitBytes,
+    responseLimitBytes,
     clock,
     fetch: (input, init) => answer(String(input), init ?? {}),
   });

@@ -7,7 +7,7 @@ import { allHeaders, type Transport, UpstreamError, type UpstreamRequest } from 
 
 export interface FetchTransportOptions {
   /** Largest answer that is collected, bytes. */
-  readonly answerLimitBytes: number;
+  readonly responseLimitBytes: number;
   readonly clock: Clock;
   /** The runtime's own unless a test brings another. */
   readonly fetch?: typeof fetch;
@@ -33,7 +33,7 @@ export function createFetchTransport(options: FetchTransportOptions): Transport 
         return {
           status: response.status,
           headers: headersOf(response),
-          body: isWanted ? await collect(body, options.answerLimitBytes) : body,
+          body: isWanted ? await collect(body, options.responseLimitBytes) : body,
         } as UpstreamResponse;
       } catch (error) {
         throw attempt.failure() ?? classify(error);

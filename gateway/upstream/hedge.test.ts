@@ -31,7 +31,7 @@ async function run(
   const latencies = new RecentLatencies();
   for (let i = 0; i < 64; i++) latencies.note(10);
   const counters = createCounters();
-  const ask: Dispatch<Attempt> = ({ node, cancel: ownCancel }) =>
+  const dispatch: Dispatch<Attempt> = ({ node, cancel: ownCancel }) =>
     new Promise((resolve, reject) => {
       const { afterMs = 0, status = 200 } = agents[node.url] ?? {};
       events.push(`ask ${node.url}`);
@@ -46,7 +46,7 @@ async function run(
     });
   const budget = new TokenBucket({ perSecond: 1, burst: 10 });
   const known = { pool, latencies, budget, counters, clock: env.clock, sharesWork: true };
-  const read = hedging(known)(ask);
+  const read = hedging(known)(dispatch);
   const node = pool.nodes()[0];
   if (node === undefined) throw new Error('no agents');
   const outcome = read({ ...internalRead('/v1/kv/a?stale', [], cancel), node }).then(

@@ -33,7 +33,7 @@ export function hedging(upstream: Known): Layer<Attempt> {
 
 /** @returns the first good answer, the loser cancelled; when both are bad, what came last */
 function hedged(
-  ask: Dispatch<Attempt>,
+  dispatch: Dispatch<Attempt>,
   request: Attempt,
   another: () => Attempt['node'] | undefined,
   delayMs: number,
@@ -58,8 +58,8 @@ function hedged(
         for (const loser of losers) loser.cancel();
         tell();
       };
-      ask({ ...request, node, cancel }).then(
-        (answer) => settle(!isFailure(answer), () => resolve(answer)),
+      dispatch({ ...request, node, cancel }).then(
+        (response) => settle(!isFailure(response), () => resolve(response)),
         (error: unknown) => settle(false, () => reject(error)),
       );
     };

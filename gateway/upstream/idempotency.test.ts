@@ -47,7 +47,7 @@ beforeEach(() => {
 });
 
 function open(sharesWork = true): Dispatch {
-  const ask: Dispatch = async ({ method, target, headers }) => {
+  const dispatch: Dispatch = async ({ method, target, headers }) => {
     expect([method, target, headers]).toEqual(['PUT', WRITE_SESSION_PATH, ['X-Consul-Token', 'own']]);
     opened++;
     const outcome = sessions.shift() ?? new ConsulError('no-servers', 503, 'nobody');
@@ -58,7 +58,7 @@ function open(sharesWork = true): Dispatch {
     sent.push(`${kind.replay} ${requestId ?? 'none'}`);
     return answers.shift() ?? reply(200, 'true');
   };
-  return idempotencyKeys(ask, { sharesWork, clock: env.clock, token: 'own' })(send);
+  return idempotencyKeys(dispatch, { sharesWork, clock: env.clock, token: 'own' })(send);
 }
 
 describe('numbers', () => {

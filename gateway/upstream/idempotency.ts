@@ -50,7 +50,7 @@ const KEY_TTL_MS = 15 * 60_000;
  * @param ask opens sessions
  */
 export function idempotencyKeys(
-  ask: Dispatch,
+  dispatch: Dispatch,
   { sharesWork, clock, token, resendsIfEvicted }: IdempotencyOptions,
 ): Layer {
   let session: Session | undefined;
@@ -58,7 +58,7 @@ export function idempotencyKeys(
   let notBeforeMs = Number.NEGATIVE_INFINITY;
 
   const open = async (): Promise<void> => {
-    const outcome = await openSession(ask, token);
+    const outcome = await openSession(dispatch, token);
     if (outcome === 'unsupported') notBeforeMs = clock.monotonicMs() + UNSUPPORTED_MS;
     else if (outcome === 'failed') notBeforeMs = clock.monotonicMs() + FAILED_MS;
     else session ??= { id: outcome.session, open: new Map(), next: 1 };
@@ -82,12 +82,12 @@ export function idempotencyKeys(
       const settledBelow = oldestOpen(current, nowMs);
       try {
         const requestId = formatRequestId({ session: current.id, sequence, settledBelow });
-        const answer = await next({ ...request, requestId });
-        const meaning = answer.status === 409 ? await bareText(answer) : '';
+        const response = await next({ ...request, requestId });
+        const meaning = response.status === 409 ? await bareText(response) : '';
         if (resendsIfEvicted && (meaning === FORGOTTEN_REQUEST_ID || meaning === RESULT_NOT_KEPT)) continue;
         if (meaning === FORGOTTEN_REQUEST_ID) throw new ConsulError('outcome-unknown', 502, FORGOTTEN);
         if (meaning === RESULT_NOT_KEPT) throw new ConsulError('outcome-unknown', 502, RESULT_LOST);
-        if (meaning !== UNKNOWN_WRITE_SESSION) return answer;
+        if (meaning !== UNKNOWN_WRITE_SESSION) return response;
         if (session === current) session = undefined;
       } finally {
         // It will not be sent again.
@@ -99,11 +99,11 @@ export function idempotencyKeys(
 
   return (next) => (request) => {
     // A client that numbers its writes itself has its own session.
-    const isMeant =
+    const needsKey =
       request.kind.replay === 'once' &&
       request.requestId === undefined &&
       headerOf(request.headers, REQUEST_ID_HEADER) === undefined;
-    return isMeant ? sendOnce(next, request) : next(request);
+    return needsKey ? sendOnce(next, request) : next(request);
   };
 }
 
@@ -147,7 +147,7 @@ const OPEN_SESSION: PoolRequest = {
   kind: { ...kindOf('PUT', WRITE_SESSION_PATH), replay: 'always' },
   cancel: new Cancellation(),
   limitMs: OPEN_TIMEOUT_MS,
-  patienceMs: OPEN_TIMEOUT_MS,
+  retryForMs: OPEN_TIMEOUT_MS,
 };
 
 /**
@@ -155,14 +155,14 @@ const OPEN_SESSION: PoolRequest = {
  * - `failed`: nobody could open one just now
  */
 async function openSession(
-  ask: Dispatch,
+  dispatch: Dispatch,
   token: string,
 ): Promise<{ readonly session: string } | 'unsupported' | 'failed'> {
   try {
-    const answer = await ask({ ...OPEN_SESSION, headers: credentials(token) });
-    if (answer.status === 404 || answer.status === 405) return 'unsupported';
-    if (answer.status !== 200 || !isBuffered(answer)) return 'failed';
-    const body = jsonOf(answer);
+    const response = await dispatch({ ...OPEN_SESSION, headers: credentials(token) });
+    if (response.status === 404 || response.status === 405) return 'unsupported';
+    if (response.status !== 200 || !isBuffered(response)) return 'failed';
+    const body = jsonOf(response);
     const session = isRecord(body) ? body.ID : undefined;
     return typeof session === 'string' && /^[0-9a-f]{16}$/.test(session) ? { session } : 'unsupported';
   } catch (error) {

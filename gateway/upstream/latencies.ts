@@ -34,9 +34,9 @@ export class RecentLatencies {
 /** Weight of a new latency in an agent's average. */
 const ALPHA = 0.1;
 /** Answers of an agent before it is judged. */
-const MIN_JUDGED = 20;
+const MIN_AGENT_SAMPLES = 20;
 /** All are judged after so many answers. */
-const JUDGE_EVERY = 64;
+const EVALUATE_EVERY = 64;
 /** Slower than the median by this factor and this much. */
 const FACTOR = 5;
 const MARGIN_MS = 50;
@@ -52,7 +52,7 @@ export class SlowAgents<Agent> {
     known.ms += (tookMs - known.ms) * ALPHA;
     known.count++;
     this.#averages.set(agent, known);
-    return ++this.#noted % JUDGE_EVERY === 0 ? this.#judge() : undefined;
+    return ++this.#noted % EVALUATE_EVERY === 0 ? this.#judge() : undefined;
   }
 
   forget(agent: Agent): void {
@@ -60,8 +60,8 @@ export class SlowAgents<Agent> {
   }
 
   #judge(): Agent | undefined {
-    const judged = [...this.#averages].filter(([, { count }]) => count >= MIN_JUDGED);
-    const sorted = judged.toSorted(([, a], [, b]) => a.ms - b.ms);
+    const evaluated = [...this.#averages].filter(([, { count }]) => count >= MIN_AGENT_SAMPLES);
+    const sorted = evaluated.toSorted(([, a], [, b]) => a.ms - b.ms);
     const median = sorted[Math.floor((sorted.length - 1) / 2)]?.[1].ms;
     const slowest = sorted.at(-1);
     if (median === undefined || slowest === undefined || sorted.length < 3) return undefined;

@@ -29,7 +29,7 @@ export interface PoolNode {
   /** Waits and streams under way. */
   waits: number;
   /** Waits that it takes over a multiplexed connection; 0: it has none, and each wait needs a connection. */
-  multiplexedWaits: number;
+  multiplexedCapacity: number;
   /** Abandons one repeatable request each; used when the agent is reported dead, or is silent while another leads. */
   readonly abandon: Slots<() => void>;
 }
@@ -100,7 +100,7 @@ export class NodePool {
   }
 
   /** Who was last said to lead, whether or not it answers. */
-  believedLeader(): PoolNode | undefined {
+  lastKnownLeader(): PoolNode | undefined {
     for (const node of this.#nodes.values()) if (node.isLeader) return node;
     return undefined;
   }
@@ -154,20 +154,20 @@ export class NodePool {
     prefer: Preference,
     tried: ReadonlySet<PoolNode>,
     nowMs: number,
-    maxWaits: number,
+    maxBlockingQueries: number,
   ): PoolNode | undefined {
     if (prefer.kind === 'only') {
       const node = this.#nodes.get(prefer.url);
       return node === undefined || tried.has(node) ? undefined : node;
     }
     const open: PoolNode[] = [];
-    const doubtful: PoolNode[] = [];
+    const unhealthy: PoolNode[] = [];
     for (const node of this.#nodes.values()) {
-      if (tried.has(node) || isFull(node, maxWaits)) continue;
-      (isUsable(node, nowMs) ? open : doubtful).push(node);
+      if (tried.has(node) || isFull(node, maxBlockingQueries)) continue;
+      (isUsable(node, nowMs) ? open : unhealthy).push(node);
     }
     if (open.length > 0) return this.#choose(prefer, open, nowMs);
-    return doubtful.sort((a, b) => triedAgainAtMs(a.circuit) - triedAgainAtMs(b.circuit))[0];
+    return unhealthy.sort((a, b) => triedAgainAtMs(a.circuit) - triedAgainAtMs(b.circuit))[0];
   }
 
   #choose(prefer: Exclude<Preference, { kind: 'only' }>, open: readonly PoolNode[], nowMs: number) {
@@ -219,8 +219,11 @@ export function canOwn(node: PoolNode, nowMs: number): boolean {
   return isUsable(node, nowMs) || (node.isAlive && node.circuit.state === 'half-open');
 }
 
-function isFull({ outstanding, waits, multiplexedWaits }: PoolNode, maxWaits: number): boolean {
-  return waits >= Math.max(maxWaits, multiplexedWaits) || outstanding - waits >= MAX_REQUESTS_PER_AGENT;
+function isFull({ outstanding, waits, multiplexedCapacity }: PoolNode, maxBlockingQueries: number): boolean {
+  return (
+    waits >= Math.max(maxBlockingQueries, multiplexedCapacity) ||
+    outstanding - waits >= MAX_REQUESTS_PER_AGENT
+  );
 }
 
 /** Reads that hang on a dead agent are given up, so that they can go on elsewhere. */
@@ -258,7 +261,7 @@ function newNode(url: string): PoolNode {
     circuit: CLOSED,
     outstanding: 0,
     waits: 0,
-    multiplexedWaits: 0,
+    multiplexedCapacity: 0,
     abandon: new Slots(),
   };
 }

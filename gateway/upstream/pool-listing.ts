@@ -42,14 +42,14 @@ export async function listPool(
   seeds: readonly string[],
   get: Get,
 ): Promise<PoolListing | undefined> {
-  const answer = await get(url, POOL_PATH);
-  if (answer.status === 404) return listPlainConsul(seeds, get);
+  const response = await get(url, POOL_PATH);
+  if (response.status === 404) return listPlainConsul(seeds, get);
   // Who was told to use TLS is not talked out of it.
   const isSecure = seeds.some((seed) => seed.startsWith('https:'));
-  const listing = answer.status === 200 ? parsePool(jsonOf(answer), isSecure) : undefined;
+  const listing = response.status === 200 ? parsePool(jsonOf(response), isSecure) : undefined;
   // Every agent knows itself at least: this one shows its pool to others only.
   if (listing?.agents.length === 0) return { ...(await listPlainConsul(seeds, get)), isHidden: true };
-  return listing && { ...listing, commonHeaders: commonHeadersOf(answer) };
+  return listing && { ...listing, commonHeaders: commonHeadersOf(response) };
 }
 
 /**

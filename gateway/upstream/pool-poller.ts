@@ -48,7 +48,7 @@ export interface PoolPollerOptions {
 
 const POLL_TIMEOUT_MS = 2000;
 /** After this another agent is asked as well, where requests can share work. */
-const PATIENCE_MS = 400;
+const HEDGE_AFTER_MS = 400;
 /** How soon the others are asked again while the leader says nothing, and for how long that is worth it. */
 const SILENCE_POLL_MS = 150;
 const ELECTION_MS = 10_000;
@@ -59,7 +59,7 @@ const HIDDEN =
   'the agents do not show their pool to this gateway: set GATEWAY_TOKEN to a token with node_prefix "" read';
 
 /** Questions that no answer has come to yet, at most one an agent. */
-type OpenQuestions = Map<PoolNode, Promise<PoolListing | undefined>>;
+type PendingPolls = Map<PoolNode, Promise<PoolListing | undefined>>;
 
 interface Polling extends PoolPollerOptions {
   readonly restrict: RestrictListing;
@@ -78,14 +78,14 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   let startedAtMs = Number.NEGATIVE_INFINITY;
   let wasReachable = true;
   let hasLeader = false;
-  const open: OpenQuestions = new Map();
+  const open: PendingPolls = new Map();
   /** Who led when last anybody did, and since when it says nothing. */
   let leader: PoolNode | undefined;
   let silentSinceMs: number | undefined;
 
-  const ask = async (): Promise<void> => {
+  const poll = async (): Promise<void> => {
     startedAtMs = clock.monotonicMs();
-    const listing = await askAround(options, options.sharesWork ? open : new Map());
+    const listing = await pollAgents(options, options.sharesWork ? open : new Map());
     if (listing === undefined) {
       if (wasReachable) logger.error('no agent tells who is in the pool', { tried: pool.nodes().length });
       wasReachable = false;
@@ -104,7 +104,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     // Whoever may be well again is asked before clients' requests are sent there.
     if (options.sharesWork)
       for (const node of pool.dueForTrial(clock.monotonicMs())) void probe(node, options);
-    noteLeader(pool.believedLeader());
+    noteLeader(pool.lastKnownLeader());
   };
   const noteLeader = (now: PoolNode | undefined): void => {
     const nowMs = clock.monotonicMs();
@@ -123,8 +123,8 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     return isElecting ? Math.min(SILENCE_POLL_MS, pollMs) : pollMs;
   };
   const refresh = (): Promise<void> => {
-    if (!options.sharesWork) return ask();
-    running ??= ask().finally(() => {
+    if (!options.sharesWork) return poll();
+    running ??= poll().finally(() => {
       running = undefined;
       schedule(nextPollMs());
     });
@@ -169,7 +169,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
  *
  * @returns the first listing with a leader, else the first at all, else undefined
  */
-async function askAround(options: Polling, open: OpenQuestions): Promise<PoolListing | undefined> {
+async function pollAgents(options: Polling, open: PendingPolls): Promise<PoolListing | undefined> {
   const { pool, clock } = options;
   let fallback: PoolListing | undefined;
   const tried = new Set<PoolNode>();
@@ -178,23 +178,23 @@ async function askAround(options: Polling, open: OpenQuestions): Promise<PoolLis
     if (node === undefined) break;
     tried.add(node);
     if (open.has(node)) continue;
-    const asked = askOpenly(node, options, open);
-    const listing = await (options.sharesWork ? within(asked, PATIENCE_MS, clock) : asked);
+    const polled = startPoll(node, options, open);
+    const listing = await (options.sharesWork ? within(polled, HEDGE_AFTER_MS, clock) : polled);
     if (listing?.hasLeader) return listing;
     fallback ??= listing;
   }
-  for (const asked of fallback === undefined ? [...open.values()] : []) {
-    const listing = await asked;
+  for (const polled of fallback === undefined ? [...open.values()] : []) {
+    const listing = await polled;
     if (listing?.hasLeader) return listing;
     fallback ??= listing;
   }
   return fallback;
 }
 
-function askOpenly(node: PoolNode, options: Polling, open: OpenQuestions): Promise<PoolListing | undefined> {
-  const asked = askOne(node, options).finally(() => open.delete(node));
-  open.set(node, asked);
-  return asked;
+function startPoll(node: PoolNode, options: Polling, open: PendingPolls): Promise<PoolListing | undefined> {
+  const polled = pollAgent(node, options).finally(() => open.delete(node));
+  open.set(node, polled);
+  return polled;
 }
 
 /** @returns undefined when it takes longer, too */
@@ -205,7 +205,7 @@ function within<T>(work: Promise<T>, limitMs: number, clock: Clock): Promise<T |
   });
 }
 
-async function askOne(node: PoolNode, options: Polling): Promise<PoolListing | undefined> {
+async function pollAgent(node: PoolNode, options: Polling): Promise<PoolListing | undefined> {
   const { pool, seeds, clock, logger } = options;
   try {
     const listing = await listPool(node.url, seeds, getter(options));
@@ -216,11 +216,11 @@ async function askOne(node: PoolNode, options: Polling): Promise<PoolListing | u
     return isDiscoverable ? listing : await options.restrict(listing, node.url);
   } catch (error) {
     if (!(error instanceof UpstreamError)) throw error;
-    const wasWell = node.circuit.state === 'closed';
+    const wasHealthy = node.circuit.state === 'closed';
     pool.note(node, 'broken', clock.monotonicMs());
     node.isLeader = false;
     // Said once: the polls that follow would only repeat it.
-    if (wasWell) logger.warn('agent does not answer', { url: node.url, error: error.message });
+    if (wasHealthy) logger.warn('agent does not answer', { url: node.url, error: error.message });
     return undefined;
   }
 }

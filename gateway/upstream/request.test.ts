@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { internalRead, kindOf as kind, waitingFor } from './request.ts';
+import { internalRead, kindOf as kind, withWait } from './request.ts';
 
 test.each([
   ['GET', '/v1/kv/a', 'leader'],
@@ -21,8 +21,8 @@ test.each([
 });
 
 test('the same cached question prefers the same agent whatever its token', () => {
-  const ask = (token: string) => kind('GET', `/v1/health/service/web?cached&token=${token}`).prefer;
-  expect(ask('a')).toEqual(ask('b'));
+  const dispatch = (token: string) => kind('GET', `/v1/health/service/web?cached&token=${token}`).prefer;
+  expect(dispatch('a')).toEqual(dispatch('b'));
 });
 
 test('only reads that are equal for everyone are shared', () => {
@@ -85,7 +85,7 @@ describe('a blocking query', () => {
   });
 
   test('gets another wait and nothing else', () => {
-    const targetFor = (target: string, waitMs: number) => waitingFor(internalRead(target, []), waitMs).target;
+    const targetFor = (target: string, waitMs: number) => withWait(internalRead(target, []), waitMs).target;
     expect(targetFor('/v1/kv/a%2Fb?index=5&wait=5m&x=%20', 1234.4)).toBe(
       '/v1/kv/a%2Fb?index=5&x=%20&wait=1234ms',
     );

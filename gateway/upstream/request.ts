@@ -20,7 +20,7 @@ export interface PoolRequest {
   /** Under which agents apply a write once, however often it comes. */
   readonly requestId?: string | undefined;
   /** How long to look for an agent that can serve it; the setting when absent. 0: one attempt. Milliseconds. */
-  readonly patienceMs?: number | undefined;
+  readonly retryForMs?: number | undefined;
   /** How long one attempt may take to its first byte; what is usual for its kind when absent. Milliseconds. */
   readonly limitMs?: number | undefined;
 }
@@ -83,7 +83,7 @@ export function redirected(request: PoolRequest, target: string): PoolRequest {
 }
 
 /** The same question with another wait; an agent takes 0 for its default, so at least a millisecond is asked. */
-export function waitingFor(request: PoolRequest, wantedMs: number): PoolRequest {
+export function withWait(request: PoolRequest, wantedMs: number): PoolRequest {
   const { blocking } = request.kind;
   const waitMs = Math.max(1, Math.round(wantedMs));
   if (blocking === undefined || Math.round(blocking.waitMs) === waitMs) return request;
@@ -92,7 +92,7 @@ export function waitingFor(request: PoolRequest, wantedMs: number): PoolRequest 
 }
 
 /** The question without its wait: agents answer at once, with the index of now. */
-export function notWaiting(request: PoolRequest): PoolRequest {
+export function withoutWait(request: PoolRequest): PoolRequest {
   return redirected(request, withoutQuery(request.target, 'index', 'wait', 'hash'));
 }
 
@@ -193,10 +193,10 @@ function blockingOf(path: string, query: string): BlockingQuery | undefined {
   const seen = queryValue(query, isByHash ? 'hash' : 'index');
   if (!seen || (!isByHash && !/^0*[1-9]\d*$/.test(seen))) return undefined;
   const wait = queryValue(query, 'wait');
-  const askedMs = wait ? durationMs(wait) : 0;
-  if (askedMs === undefined) return undefined;
+  const requestedMs = wait ? durationMs(wait) : 0;
+  if (requestedMs === undefined) return undefined;
   const fallbackMs = path === '/v1/event/list' ? MAX_WAIT_MS : DEFAULT_WAIT_MS;
-  const waitMs = askedMs <= 0 ? fallbackMs : Math.min(askedMs, MAX_WAIT_MS);
+  const waitMs = requestedMs <= 0 ? fallbackMs : Math.min(requestedMs, MAX_WAIT_MS);
   return { seen, seenHeader: isByHash ? 'x-consul-contenthash' : 'x-consul-index', waitMs };
 }
 
@@ -215,7 +215,7 @@ const READ_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS']);
  * Writes whose second application does nothing whatever happened in between: what they name is unique for all time, or
  * (TTL updates) is sent again within seconds anyway by the only one who sends it. POSTs that only compute.
  */
-const REPEATABLE: Readonly<Record<string, RegExp>> = {
+const IDEMPOTENT: Readonly<Record<string, RegExp>> = {
   PUT: /^\/v1\/(session\/(destroy|renew)|agent\/check\/(pass|warn|fail|update))\/./,
   DELETE: /^\/v1\/acl\/(token|policy|role|binding-rule)\/./,
   POST: /^\/v1\/(internal\/acl\/authorize$|acl\/rules\/translate$|agent\/connect\/authorize$|discovery-chain\/)/,
@@ -229,6 +229,6 @@ const REPEATABLE: Readonly<Record<string, RegExp>> = {
  * @param path decoded
  */
 function replayOf(method: string, path: string): Replay {
-  if (READ_METHODS.has(method) || REPEATABLE[method]?.test(path)) return 'always';
+  if (READ_METHODS.has(method) || IDEMPOTENT[method]?.test(path)) return 'always';
   return takesRequestId(method, path) ? 'once' : 'if-not-applied';
 }

@@ -52,27 +52,27 @@ export function isFailure({ status }: UpstreamResponse): boolean {
 }
 
 export function verdictOf(failure: Failure, replay: Replay): Verdict {
-  const isRepeatable = replay === 'always' || replay === 'once';
+  const isIdempotent = replay === 'always' || replay === 'once';
   switch (failure.kind) {
     case 'abandoned':
       // Only what may be repeated is given up on a dead agent; a caller that left is not served by anyone.
-      return isRepeatable ? 'elsewhere' : 'answer';
+      return isIdempotent ? 'elsewhere' : 'answer';
     case 'not-sent':
       return replay === 'never' ? 'answer' : 'elsewhere';
     case 'broken':
     case 'timeout':
-      return isRepeatable ? 'elsewhere' : 'answer';
+      return isIdempotent ? 'elsewhere' : 'answer';
     case 'answer':
-      if (tellsNotApplied(failure.text)) return replay === 'never' ? 'answer' : 'later';
-      return LEADER_CHANGES.has(failure.text) && isRepeatable ? 'later' : 'answer';
+      if (isNotApplied(failure.text)) return replay === 'never' ? 'answer' : 'later';
+      return LEADER_CHANGES.has(failure.text) && isIdempotent ? 'later' : 'answer';
   }
 }
 
 /** Whether an answer says that the agent knows no leader or is not it. */
-export async function isLeadershipLost(answer: UpstreamResponse): Promise<boolean> {
-  if (!isFailure(answer)) return false;
-  const text = await bareText(answer);
-  return tellsNotApplied(text) || LEADER_CHANGES.has(text);
+export async function isLeadershipLost(response: UpstreamResponse): Promise<boolean> {
+  if (!isFailure(response)) return false;
+  const text = await bareText(response);
+  return isNotApplied(text) || LEADER_CHANGES.has(text);
 }
 
 /** Whether something may have been applied although the attempt failed. */
@@ -80,11 +80,11 @@ export function mayHaveApplied(failure: Failure): boolean {
   return failure.kind === 'answer' ? LEADER_CHANGES.has(failure.text) : failure.kind !== 'not-sent';
 }
 
-function tellsNotApplied(text: string): boolean {
+function isNotApplied(text: string): boolean {
   return NOT_APPLIED.has(text) || text.startsWith(UNREACHED);
 }
 
 /** The reason that a short answer gives. */
-export async function bareText(answer: UpstreamResponse): Promise<string> {
-  return (await errorText(answer)).trim().replace(PREFIXES, '');
+export async function bareText(response: UpstreamResponse): Promise<string> {
+  return (await errorText(response)).trim().replace(PREFIXES, '');
 }

@@ -280,7 +280,7 @@ describe('a read', () => {
   test('to one agent only is tried once', async () => {
     const send = await setUp();
     script = () => 'not-sent';
-    const only = read({ prefer: { kind: 'only', url: 'http://s2' } }, { patienceMs: 0 });
+    const only = read({ prefer: { kind: 'only', url: 'http://s2' } }, { retryForMs: 0 });
     await expect(send(only)).rejects.toMatchObject({ applied: 'no' });
     expect(asked).toEqual(['s2']);
   });

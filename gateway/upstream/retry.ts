@@ -6,13 +6,13 @@ import { UNKNOWN_WRITE_SESSION } from '../../shared/request-id.ts';
 import type { UpstreamResponse } from '../http/message.ts';
 import { type Attempt, isBlockingQuery, type Upstream } from './attempt.ts';
 import { isUsable, type NodePool, type PoolNode } from './node-pool.ts';
-import { type Dispatch, type PoolRequest, waitingFor } from './request.ts';
+import { type Dispatch, type PoolRequest, withWait } from './request.ts';
 import { bareText, type Failure, isFailure, mayHaveApplied, verdictOf } from './retry-rules.ts';
 import { UpstreamError } from './transport.ts';
 
 /** What an attempt came to: an answer or an error, and what was wrong with it. */
 interface Outcome {
-  readonly answer?: UpstreamResponse;
+  readonly response?: UpstreamResponse;
   readonly error?: UpstreamError;
   readonly failure: Failure | undefined;
 }
@@ -40,38 +40,38 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
     const { kind, cancel } = request;
     const { prefer, blocking } = kind;
     const isOpenLong = isBlockingQuery(request);
-    const patienceMs = request.patienceMs ?? settings.retryDeadlineMs;
+    const retryForMs = request.retryForMs ?? settings.retryDeadlineMs;
     const startedMs = clock.monotonicMs();
     const tried = new Set<PoolNode>();
-    let deadlineMs = startedMs + patienceMs;
+    let deadlineMs = startedMs + retryForMs;
     let last: Outcome | undefined;
     let isTainted = false;
     let attempts = 0;
     budget.add(EARNED);
     for (let pauses = 0; ; ) {
       const nowMs = clock.monotonicMs();
-      const maxWaits = isOpenLong ? settings.maxWaits : Number.POSITIVE_INFINITY;
-      const node = pool.pick(prefer, tried, nowMs, maxWaits);
+      const maxBlockingQueries = isOpenLong ? settings.maxBlockingQueries : Number.POSITIVE_INFINITY;
+      const node = pool.pick(prefer, tried, nowMs, maxBlockingQueries);
       if (node !== undefined && (last === undefined || budget.take(nowMs) > 0)) {
         if (last !== undefined) counters.retries.add(last.failure?.kind ?? 'none');
         // Who takes over a wait is asked for the rest of it.
         const left =
           last === undefined || blocking === undefined
             ? request
-            : waitingFor(request, blocking.waitMs - (nowMs - startedMs));
+            : withWait(request, blocking.waitMs - (nowMs - startedMs));
         last = await outcomeOf(attempt, { ...left, node });
         tried.add(node);
         attempts++;
-        if (last.answer !== undefined && last.failure === undefined) return last.answer;
+        if (last.response !== undefined && last.failure === undefined) return last.response;
         isTainted ||= last.failure !== undefined && mayHaveApplied(last.failure);
         const verdict = last.failure === undefined ? 'answer' : verdictOf(last.failure, kind.replay);
         const isGivenUp = kind.isRead && cancel.isCancelled;
         if (isGivenUp || verdict === 'answer' || attempts >= maxAttempts) break;
         poller.nudge();
         const endedMs = clock.monotonicMs();
-        if (endedMs - nowMs >= SETTLED_MS && isOpenLong) deadlineMs = endedMs + patienceMs;
-        const isHopeful = verdict === 'elsewhere' && hasUntried(pool, tried, endedMs);
-        if (isHopeful && prefer.kind !== 'only' && endedMs <= deadlineMs) continue;
+        if (endedMs - nowMs >= SETTLED_MS && isOpenLong) deadlineMs = endedMs + retryForMs;
+        const hasAlternative = verdict === 'elsewhere' && hasUntried(pool, tried, endedMs);
+        if (hasAlternative && prefer.kind !== 'only' && endedMs <= deadlineMs) continue;
       } else if (node === undefined && tried.size === 0 && prefer.kind !== 'only') {
         throw tooMany(isOpenLong);
       }
@@ -86,12 +86,12 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
 
 async function outcomeOf(attempt: Dispatch<Attempt>, request: Attempt): Promise<Outcome> {
   try {
-    const answer = await attempt(request);
-    const isTelling = isFailure(answer) || (answer.status === 409 && request.requestId !== undefined);
-    if (!isTelling) return { answer, failure: undefined };
-    const text = await bareText(answer);
-    const hasFailed = isFailure(answer) || text === UNKNOWN_WRITE_SESSION;
-    return { answer, failure: hasFailed ? { kind: 'answer', text } : undefined };
+    const response = await attempt(request);
+    const mayBeFailure = isFailure(response) || (response.status === 409 && request.requestId !== undefined);
+    if (!mayBeFailure) return { response, failure: undefined };
+    const text = await bareText(response);
+    const hasFailed = isFailure(response) || text === UNKNOWN_WRITE_SESSION;
+    return { response, failure: hasFailed ? { kind: 'answer', text } : undefined };
   } catch (error) {
     if (!(error instanceof UpstreamError)) throw error;
     return { error, failure: { kind: error.kind } };
@@ -115,11 +115,11 @@ function conclude(
 ): UpstreamResponse {
   const isUnknown = isTainted && replay !== 'always';
   const where = [...tried].map(({ url }) => url).join(', ');
-  if (last?.answer !== undefined) {
+  if (last?.response !== undefined) {
     // What the last agent says of its own attempt is not the whole story.
     const isConclusive = last.failure === undefined || mayHaveApplied(last.failure);
     if (isUnknown && replay === 'once' && !isConclusive) throw outcomeUnknown(where);
-    return last.answer;
+    return last.response;
   }
   const cause = last?.error;
   if (cause?.kind === 'timeout') {

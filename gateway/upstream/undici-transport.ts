@@ -10,9 +10,9 @@ export interface UndiciTransportOptions {
   /** Connections per agent for short requests, ≥ 1. */
   readonly maxConnections: number;
   /** Connections per agent for waits and streams, ≥ 1. */
-  readonly maxWaits: number;
+  readonly maxBlockingQueries: number;
   /** Largest answer that is collected, bytes. */
-  readonly answerLimitBytes: number;
+  readonly responseLimitBytes: number;
   /** Largest header block of an answer, bytes. */
   readonly maxHeaderBytes: number;
   /** Milliseconds to open a connection. */
@@ -46,7 +46,10 @@ export function createUndiciTransport(options: UndiciTransportOptions): Transpor
   const poolsOf = (baseUrl: string): AgentPools => {
     const known = agents.get(baseUrl);
     if (known !== undefined) return known;
-    const pools = { short: open(baseUrl, options.maxConnections), waits: open(baseUrl, options.maxWaits) };
+    const pools = {
+      short: open(baseUrl, options.maxConnections),
+      waits: open(baseUrl, options.maxBlockingQueries),
+    };
     agents.set(baseUrl, pools);
     return pools;
   };
@@ -54,7 +57,7 @@ export function createUndiciTransport(options: UndiciTransportOptions): Transpor
     send: (baseUrl, request) =>
       new Promise((resolve, reject) => {
         const { short, waits } = poolsOf(baseUrl);
-        const handler = new AnswerHandler(request, options.answerLimitBytes, resolve, reject);
+        const handler = new ResponseHandler(request, options.responseLimitBytes, resolve, reject);
         dispatch(request.isBlockingQuery ? waits : short, request, handler);
       }),
     forget: (baseUrl) => {
@@ -70,7 +73,7 @@ export function createUndiciTransport(options: UndiciTransportOptions): Transpor
   };
 }
 
-function dispatch(pool: Pool, request: UpstreamRequest, handler: AnswerHandler): void {
+function dispatch(pool: Pool, request: UpstreamRequest, handler: ResponseHandler): void {
   try {
     pool.dispatch(
       {
@@ -103,10 +106,10 @@ type Collecting =
  * Follows one request through undici's callbacks.
  * Invariant: the promise is settled exactly once, when the stage leaves 'head' or 'whole'.
  */
-class AnswerHandler implements Dispatcher.DispatchHandler {
+class ResponseHandler implements Dispatcher.DispatchHandler {
   readonly #request: UpstreamRequest;
   readonly #limitBytes: number;
-  readonly #resolve: (answer: UpstreamResponse) => void;
+  readonly #resolve: (response: UpstreamResponse) => void;
   readonly #reject: (error: UpstreamError) => void;
   #controller: Dispatcher.DispatchController | undefined;
   #abandoned: UpstreamError | undefined;
@@ -117,7 +120,7 @@ class AnswerHandler implements Dispatcher.DispatchHandler {
   constructor(
     request: UpstreamRequest,
     limitBytes: number,
-    resolve: (answer: UpstreamResponse) => void,
+    resolve: (response: UpstreamResponse) => void,
     reject: (error: UpstreamError) => void,
   ) {
     this.#request = request;

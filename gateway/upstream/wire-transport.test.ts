@@ -11,8 +11,8 @@ import { createWireTransport } from './wire-transport.ts';
 
 const LIMITS = {
   maxConnections: 4,
-  maxWaits: 4,
-  answerLimitBytes: 512 * 1024,
+  maxBlockingQueries: 4,
+  responseLimitBytes: 512 * 1024,
   maxHeaderBytes: 65_536,
   connectTimeoutMs: 2000,
 };
@@ -32,7 +32,7 @@ afterEach(async () => {
   await agent.die();
 });
 
-const ask = (changes: Partial<UpstreamRequest> = {}): Promise<UpstreamResponse> =>
+const dispatch = (changes: Partial<UpstreamRequest> = {}): Promise<UpstreamResponse> =>
   transport.send(agent.url, {
     method: 'GET',
     target: '/v1/kv/a',
@@ -59,7 +59,7 @@ const echo = ({ stream, head }: AgentRequest) =>
 /** Opens the connection, so that what follows is about an open one. */
 async function connected(): Promise<void> {
   agent.onRequest = echo;
-  await ask();
+  await dispatch();
   agent.onRequest = () => undefined;
   agent.requests.splice(0);
 }
@@ -68,14 +68,14 @@ describe('requests', () => {
   test('share one connection, with all that HTTP would say', async () => {
     agent.onRequest = echo;
     const answers = await Promise.all(
-      ['/v1/kv/a', '/v1/kv/b?x', '/v1/kv/c'].map((target) => ask({ target })),
+      ['/v1/kv/a', '/v1/kv/b?x', '/v1/kv/c'].map((target) => dispatch({ target })),
     );
     expect(answers.map(textOf)).toEqual(['wire /v1/kv/a', 'wire /v1/kv/b?x', 'wire /v1/kv/c']);
     expect(answers[0]?.headers).toEqual(['X-Consul-Index', '7']);
     expect(agent.connections).toBe(1);
     const bytes = Buffer.from('abc');
-    await ask({ method: 'PUT', body: { kind: 'bytes', bytes, isChunked: false } });
-    await ask({ method: 'PUT', body: { kind: 'bytes', bytes, isChunked: true } });
+    await dispatch({ method: 'PUT', body: { kind: 'bytes', bytes, isChunked: false } });
+    await dispatch({ method: 'PUT', body: { kind: 'bytes', bytes, isChunked: true } });
     expect(agent.requests.slice(3)).toMatchObject([
       { head: ['PUT', '/v1/kv/a', 'Accept', '*/*', 'Content-Length', '3'], body: 'abc' },
       { head: ['PUT', '/v1/kv/a', 'Accept', '*/*', 'Transfer-Encoding', 'chunked'], body: 'abc' },
@@ -89,7 +89,7 @@ describe('requests', () => {
       { kind: 'stream', chunks: pieces(long), length: undefined },
     ];
     for (const [i, body] of bodies.entries()) {
-      const answer = ask({ method: 'PUT', body });
+      const answer = dispatch({ method: 'PUT', body });
       await eventually(() => agent.requests[i]?.isComplete === true, 'the whole body');
       const request = agent.requests[i];
       expect(request?.body).toBe(long);
@@ -100,15 +100,15 @@ describe('requests', () => {
 
   test('with a part that could pass as another header are not sent', async () => {
     await connected();
-    expect(await kindOf(ask({ headers: ['A', 'b\nX-Consul-Token\nc'] }))).toBe('not-sent');
-    expect(await kindOf(ask({ target: '/v1/kv/a\nA\nb' }))).toBe('not-sent');
+    expect(await kindOf(dispatch({ headers: ['A', 'b\nX-Consul-Token\nc'] }))).toBe('not-sent');
+    expect(await kindOf(dispatch({ target: '/v1/kv/a\nA\nb' }))).toBe('not-sent');
     expect(agent.requests).toEqual([]);
   });
 });
 
 describe('answers', () => {
   test('in pieces are put together', async () => {
-    const answer = ask();
+    const answer = dispatch();
     await arrived(1);
     const stream = agent.requests[0]?.stream;
     stream?.send(200, '', 'a', false);
@@ -119,7 +119,7 @@ describe('answers', () => {
   });
 
   test('over the limit, and those asked for as streams, come as streams that ask for more only when they are read', async () => {
-    const answer = ask({ delivery: 'stream' });
+    const answer = dispatch({ delivery: 'stream' });
     await arrived(1);
     const long = Buffer.alloc(4 * WINDOW_BYTES, 's');
     let isGone = false;
@@ -132,7 +132,7 @@ describe('answers', () => {
     const { body } = await answer;
     if (body instanceof Uint8Array) throw new Error('no stream');
     // Another answer comes through although nobody reads this one.
-    const other = ask();
+    const other = dispatch();
     await arrived(2);
     if (agent.requests[1] !== undefined) echo(agent.requests[1]);
     await other;
@@ -141,7 +141,7 @@ describe('answers', () => {
     for await (const chunk of body) size += chunk.length;
     expect([size, isGone]).toEqual([long.length, true]);
 
-    const large = ask();
+    const large = dispatch();
     await arrived(3);
     agent.requests[2]?.stream.send(200, '', long);
     const streamed = await large;
@@ -154,10 +154,10 @@ describe('answers', () => {
 describe('failures', () => {
   test('nobody listens, or nobody answers the upgrade: not sent', async () => {
     await agent.die();
-    expect(await kindOf(ask())).toBe('not-sent');
+    expect(await kindOf(dispatch())).toBe('not-sent');
     await agent.listen(0);
     agent.offers = 'silent';
-    const silent = kindOf(ask());
+    const silent = kindOf(dispatch());
     await eventually(() => env.clock.nextDueMs() !== undefined, 'the limit');
     env.clock.advance(LIMITS.connectTimeoutMs + 1);
     expect(await silent).toBe('not-sent');
@@ -165,35 +165,35 @@ describe('failures', () => {
 
   test('the connection breaks after sending: may have been applied', async () => {
     await connected();
-    const answer = kindOf(ask());
+    const answer = kindOf(dispatch());
     await arrived(1);
     agent.breakConnections();
     expect(await answer).toBe('broken');
     agent.onRequest = echo;
-    expect(textOf(await ask())).toBe('wire /v1/kv/a');
+    expect(textOf(await dispatch())).toBe('wire /v1/kv/a');
     expect(agent.connections).toBe(2);
   });
 
   test('the agent refuses, or is about to end: not sent', async () => {
     await connected();
-    const refused = kindOf(ask());
+    const refused = kindOf(dispatch());
     await arrived(1);
     agent.say((frames) => frames.number(KIND.reset, agent.requests[0]?.stream.id ?? 0, RESET.refused));
     expect(await refused).toBe('not-sent');
-    const served = ask();
+    const served = dispatch();
     await arrived(2);
     agent.connection?.leave();
-    const late = kindOf(ask());
+    const late = kindOf(dispatch());
     expect(await late).toBe('not-sent');
     if (agent.requests[1] !== undefined) echo(agent.requests[1]);
     expect(textOf(await served)).toBe('wire /v1/kv/a');
     agent.onRequest = echo;
-    await ask();
+    await dispatch();
     expect(agent.connections).toBe(2);
   });
 
   test('the agent breaks its answer off', async () => {
-    const answer = kindOf(ask());
+    const answer = kindOf(dispatch());
     await arrived(1);
     agent.requests[0]?.stream.send(200, '', 'half', false);
     agent.requests[0]?.stream.cancel();
@@ -202,7 +202,7 @@ describe('failures', () => {
 
   test('no answer in time, and the agent hears that nobody waits any more', async () => {
     await connected();
-    const answer = kindOf(ask({ timeoutMs: 1000 }));
+    const answer = kindOf(dispatch({ timeoutMs: 1000 }));
     await arrived(1);
     env.clock.advance(1200);
     expect(await answer).toBe('timeout');
@@ -215,11 +215,11 @@ describe('failures', () => {
       abort = given;
     };
     const reason = new UpstreamError('abandoned', 'the client went away');
-    const opening = kindOf(ask({ onStart }));
+    const opening = kindOf(dispatch({ onStart }));
     abort(reason);
     expect(await opening).toBe('abandoned');
     await connected();
-    const waiting = kindOf(ask({ onStart, isBlockingQuery: true, timeoutMs: 0 }));
+    const waiting = kindOf(dispatch({ onStart, isBlockingQuery: true, timeoutMs: 0 }));
     await arrived(1);
     abort(reason);
     expect(await waiting).toBe('abandoned');
@@ -228,7 +228,7 @@ describe('failures', () => {
 
   test('an agent that gives no sign of life counts as dead', async () => {
     await connected();
-    const answer = kindOf(ask({ isBlockingQuery: true, timeoutMs: 0 }));
+    const answer = kindOf(dispatch({ isBlockingQuery: true, timeoutMs: 0 }));
     await arrived(1);
     agent.hang();
     env.clock.advance(20_000);
@@ -236,7 +236,7 @@ describe('failures', () => {
   });
 
   test('noise from an agent ends the connection', async () => {
-    const answer = kindOf(ask());
+    const answer = kindOf(dispatch());
     await arrived(1);
     agent.sayBytes(Buffer.alloc(64, 0xff));
     expect(await answer).toBe('broken');
@@ -246,33 +246,33 @@ describe('failures', () => {
 describe('an agent that does not offer it', () => {
   test('is reached by HTTP, and asked again after a minute', async () => {
     agent.offers = 'http';
-    expect(textOf(await ask())).toBe('http /v1/kv/a');
-    expect(textOf(await ask())).toBe('http /v1/kv/a');
+    expect(textOf(await dispatch())).toBe('http /v1/kv/a');
+    expect(textOf(await dispatch())).toBe('http /v1/kv/a');
     expect(agent.byHttp.filter((target) => target.endsWith('/mux'))).toHaveLength(1);
     agent.offers = 'wire';
     agent.onRequest = echo;
     env.clock.advance(61_000);
-    expect(textOf(await ask())).toBe('wire /v1/kv/a');
+    expect(textOf(await dispatch())).toBe('wire /v1/kv/a');
   });
 
   test('ends a request that is abandoned like any other', async () => {
     agent.offers = 'http';
-    await ask();
-    expect(transport.maxWaits?.(agent.url)).toBeUndefined();
+    await dispatch();
+    expect(transport.maxBlockingQueries?.(agent.url)).toBeUndefined();
   });
 });
 
 test('tells how many waits an agent takes, and drops the connection to one that left', async () => {
   await connected();
-  expect(transport.maxWaits?.(agent.url)).toBe(MAX_STREAMS);
-  const last = ask();
+  expect(transport.maxBlockingQueries?.(agent.url)).toBe(MAX_STREAMS);
+  const last = dispatch();
   await arrived(1);
   transport.forget(agent.url);
   const [request] = agent.requests;
   if (request !== undefined) echo(request);
   expect(textOf(await last)).toBe('wire /v1/kv/a');
   agent.onRequest = echo;
-  await ask();
+  await dispatch();
   expect(agent.connections).toBe(2);
 });
 

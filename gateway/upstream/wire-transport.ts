@@ -22,11 +22,11 @@ export interface WireTransportOptions {
   /** Opens connections, with their TLS settings. Default: undici's connector. */
   readonly connect?: buildConnector.connector;
   /** Largest answer that is collected, bytes. */
-  readonly answerLimitBytes: number;
+  readonly responseLimitBytes: number;
 }
 
 /** An agent that refused is asked again after this time: it may have been replaced by a newer one. */
-const ASK_AGAIN_MS = 60_000;
+const UPGRADE_RETRY_MS = 60_000;
 /** Deadlines need no more precision than this, and no timer of their own. */
 const TICK_MS = 100;
 /** Answers differ by their index at least: enough for a few thousand hot objects. */
@@ -48,7 +48,7 @@ interface Deadline {
 }
 
 export function createWireTransport(options: WireTransportOptions): Transport {
-  const { fallback, clock, answerLimitBytes } = options;
+  const { fallback, clock, responseLimitBytes } = options;
   const dispatcher = new Agent({
     allowH2: false,
     connect: options.connect ?? { timeout: options.connectTimeoutMs },
@@ -100,13 +100,13 @@ export function createWireTransport(options: WireTransportOptions): Transport {
       const late: Deadline = { atMs: clock.monotonicMs() + timeoutMs, abandon };
       let place: number | undefined;
       const listener: StreamListener = {
-        answered(status, text, answer) {
+        answered(status, text, response) {
           late.atMs = Number.POSITIVE_INFINITY;
           const found = { status, headers: lists.parse(text) };
-          if (answer instanceof Uint8Array || delivery === 'stream')
-            resolve({ ...found, body: answer } as UpstreamResponse);
+          if (response instanceof Uint8Array || delivery === 'stream')
+            resolve({ ...found, body: response } as UpstreamResponse);
           else
-            collect(answer, answerLimitBytes).then(
+            collect(response, responseLimitBytes).then(
               (collected) => resolve({ ...found, body: collected } as UpstreamResponse),
               (error: WireError) => reject(upstreamError(error)),
             );
@@ -153,7 +153,7 @@ export function createWireTransport(options: WireTransportOptions): Transport {
       ({ socket }) => connection.start(socket),
       (error: Error) => {
         const isRefused = error.message === 'bad upgrade';
-        if (isRefused) link.httpUntilMs = clock.monotonicMs() + ASK_AGAIN_MS;
+        if (isRefused) link.httpUntilMs = clock.monotonicMs() + UPGRADE_RETRY_MS;
         connection.close(isRefused ? HTTP_ONLY : error);
       },
     );
@@ -173,7 +173,7 @@ export function createWireTransport(options: WireTransportOptions): Transport {
         return fallback.send(baseUrl, request);
       return call(baseUrl, link.connection, request);
     },
-    maxWaits(baseUrl) {
+    maxBlockingQueries(baseUrl) {
       const connection = links.get(baseUrl)?.connection;
       return connection?.isUsable && connection.isGreeted ? MAX_STREAMS : undefined;
     },

@@ -236,7 +236,7 @@ export const BUGS: readonly Bug[] = [
       IMPATIENT,
       {
         file: 'gateway/upstream/retry-rules.ts',
-        find: "case 'timeout':\n      return isRepeatable ? 'elsewhere' : 'answer';",
+        find: "case 'timeout':\n      return isIdempotent ? 'elsewhere' : 'answer';",
         replace: "case 'timeout':\n      return 'elsewhere';",
       },
       // Disable request IDs, which would mask the bug.
@@ -293,9 +293,9 @@ export const BUGS: readonly Bug[] = [
     edits: [
       {
         file: 'gateway/cache/coalesce.ts',
-        find: 'return await ask(question.request);',
+        find: 'return await dispatch(flight.request);',
         replace:
-          'const answer = ask(question.request); (question as { first?: Promise<Answer> }).first = answer; return await answer;',
+          'const answer = dispatch(flight.request); (flight as { first?: Promise<Answer> }).first = answer; return await answer;',
       },
       {
         file: 'gateway/cache/coalesce.ts',

@@ -5,19 +5,19 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { simulatedEnv } from '../../../shared/simulated-env.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { type BufferedResponse, textResponse } from '../../http/message.ts';
-import { createPlainLane, type PlainLane } from './http1-connection.ts';
-import type { PlainExchange } from './http1-exchange.ts';
+import { createFastPath, type FastPath } from './http1-connection.ts';
+import type { Http1Exchange } from './http1-exchange.ts';
 
 let server: Server;
-let lane: PlainLane;
+let fastPath: FastPath;
 let port: number;
 let env: ReturnType<typeof simulatedEnv>;
 /** What the lane and node:http were asked, in order. */
-let plain: PlainExchange[];
+let plain: Http1Exchange[];
 let odd: string[];
 /** The server's side of the last connection. */
 let accepted: Socket | undefined;
-let answer: (exchange: PlainExchange) => Promise<unknown>;
+let answer: (exchange: Http1Exchange) => Promise<unknown>;
 const clients: Client[] = [];
 
 class Client {
@@ -59,7 +59,7 @@ beforeEach(async () => {
   });
   const listeners = server.listeners('connection');
   server.removeAllListeners('connection');
-  lane = createPlainLane({
+  fastPath = createFastPath({
     requestTimeoutMs: 300_000,
     maxHeaderBytes: 1024 * 1024,
     clock: env.clock,
@@ -74,7 +74,7 @@ beforeEach(async () => {
   });
   server.on('connection', (socket: Socket) => {
     accepted = socket;
-    lane.accept(socket);
+    fastPath.accept(socket);
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   port = (server.address() as AddressInfo).port;
@@ -82,7 +82,7 @@ beforeEach(async () => {
 
 afterEach(async () => {
   for (const { socket } of clients.splice(0)) socket.destroy();
-  lane.destroyAll();
+  fastPath.destroyAll();
   server.closeAllConnections();
   await new Promise((resolve) => server.close(resolve));
 });
@@ -218,7 +218,7 @@ describe('an answer', () => {
     const waiting = new Client().say(get('/v1/a'));
     const idle = new Client().say('');
     await eventually(() => plain.length === 2, 'the request');
-    lane.close();
+    fastPath.close();
     await eventually(() => idle.isClosed, 'the idle one');
     finish();
     await eventually(() => waiting.isClosed, 'the waiting one');

@@ -5,21 +5,21 @@
 
 import type { Socket } from 'node:net';
 import type { Clock, Timer } from '../../../shared/env.ts';
-import { PlainExchange } from './http1-exchange.ts';
-import { type PlainRequest, PlainRequestReader } from './http1-parser.ts';
+import { Http1Exchange } from './http1-exchange.ts';
+import { Http1Parser, type Http1Request } from './http1-parser.ts';
 
-export interface PlainLaneOptions {
+export interface FastPathOptions {
   readonly maxHeaderBytes: number;
   /** How long a request may take to arrive, at most a minute; then 408. */
   readonly requestTimeoutMs: number;
   readonly clock: Clock;
   /** Answers through the exchange; resolves when that is done. Never rejects. */
-  readonly onExchange: (exchange: PlainExchange) => Promise<unknown>;
+  readonly onExchange: (exchange: Http1Exchange) => Promise<unknown>;
   /** Takes a connection over: paused, its bytes unread. `head` is a look at them; at least the first bytes of a connection. */
   readonly handOver: (socket: Socket, head: Uint8Array) => void;
 }
 
-export interface PlainLane {
+export interface FastPath {
   /** Takes over a connection of which nothing was read. */
   accept(socket: Socket): void;
   /** Ends connections without a request; the others end with their answer. */
@@ -37,10 +37,10 @@ const STALL_MS = 60_000;
 /** Requests that a client sends ahead are kept up to this; beyond it the client has to wait. */
 const MAX_AHEAD_BYTES = 64 * 1024;
 
-export function createPlainLane(options: PlainLaneOptions): PlainLane {
+export function createFastPath(options: FastPathOptions): FastPath {
   const shared: Shared = {
     ...options,
-    reader: new PlainRequestReader(options.maxHeaderBytes),
+    reader: new Http1Parser(options.maxHeaderBytes),
     open: new Set(),
     isClosing: false,
     arrivalMs: Math.min(ARRIVAL_MS, options.requestTimeoutMs),
@@ -61,7 +61,7 @@ export function createPlainLane(options: PlainLaneOptions): PlainLane {
   };
   return {
     accept: (socket) => {
-      shared.open.add(new PlainConnection(socket, shared));
+      shared.open.add(new Http1Connection(socket, shared));
       schedule();
     },
     close: () => {
@@ -75,25 +75,25 @@ export function createPlainLane(options: PlainLaneOptions): PlainLane {
   };
 }
 
-interface Shared extends PlainLaneOptions {
-  readonly reader: PlainRequestReader;
-  readonly open: Set<PlainConnection>;
+interface Shared extends FastPathOptions {
+  readonly reader: Http1Parser;
+  readonly open: Set<Http1Connection>;
   isClosing: boolean;
   readonly arrivalMs: number;
 }
 
 const CONNECTION = Symbol('plain connection');
 
-interface PlainSocket extends Socket {
-  [CONNECTION]?: PlainConnection | undefined;
+interface Http1Socket extends Socket {
+  [CONNECTION]?: Http1Connection | undefined;
 }
 
 /** Invariant: `#exchange` is the request in progress; `#unread` are bytes behind it, or the beginning of one that isn't complete. */
-class PlainConnection {
-  readonly #socket: PlainSocket;
+class Http1Connection {
+  readonly #socket: Http1Socket;
   readonly #shared: Shared;
   readonly #clientAddress: string;
-  #exchange: PlainExchange | undefined;
+  #exchange: Http1Exchange | undefined;
   #unread: Buffer | undefined;
   #hasServed = false;
   /** Since when nothing is in progress, or the request in arrival has been arriving. */
@@ -102,7 +102,7 @@ class PlainConnection {
   #takenBytes = 0;
   #takenAtMs = 0;
 
-  constructor(socket: PlainSocket, shared: Shared) {
+  constructor(socket: Http1Socket, shared: Shared) {
     this.#socket = socket;
     this.#shared = shared;
     this.#clientAddress = socket.remoteAddress?.replace(/^::ffff:/, '') ?? '';
@@ -170,7 +170,7 @@ class PlainConnection {
 
   #next(bytes: Buffer): void {
     const request = this.#shared.reader.read(bytes);
-    if (request === 'odd') {
+    if (request === 'unsupported') {
       this.#handOver(bytes);
       return;
     }
@@ -182,11 +182,11 @@ class PlainConnection {
     this.#serve(request, bytes);
   }
 
-  #serve(request: PlainRequest, bytes: Buffer): void {
+  #serve(request: Http1Request, bytes: Buffer): void {
     const body =
       request.end === request.bodyStart ? undefined : bytes.subarray(request.bodyStart, request.end);
     const { method, target, headers } = request;
-    const exchange = new PlainExchange(this.#socket, this.#shared.clock, {
+    const exchange = new Http1Exchange(this.#socket, this.#shared.clock, {
       method,
       target,
       headers,
@@ -199,7 +199,7 @@ class PlainConnection {
     void this.#shared.onExchange(exchange).then(() => this.#answered(exchange));
   }
 
-  #answered(exchange: PlainExchange): void {
+  #answered(exchange: Http1Exchange): void {
     if (this.#exchange !== exchange) return;
     const socket = this.#socket;
     // A client that sends ahead but doesn't read has to read first.
@@ -229,18 +229,18 @@ class PlainConnection {
   }
 }
 
-function onData(this: PlainSocket, chunk: Buffer): void {
+function onData(this: Http1Socket, chunk: Buffer): void {
   this[CONNECTION]?.receive(chunk);
 }
 
-function onEnd(this: PlainSocket): void {
+function onEnd(this: Http1Socket): void {
   this[CONNECTION]?.end();
 }
 
-function onError(this: PlainSocket): void {
+function onError(this: Http1Socket): void {
   this.destroy();
 }
 
-function onClose(this: PlainSocket): void {
+function onClose(this: Http1Socket): void {
   this[CONNECTION]?.closed();
 }

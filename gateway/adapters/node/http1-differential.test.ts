@@ -11,7 +11,7 @@ import { inOrder } from '../../../shared/http-order.ts';
 import { simulatedEnv } from '../../../shared/simulated-env.ts';
 import { exchangeOf, respond, routingPath } from '../../http/context.ts';
 import { textResponse } from '../../http/message.ts';
-import { PlainExchange } from './http1-exchange.ts';
+import { Http1Exchange } from './http1-exchange.ts';
 import { type Listener, openListener } from './listener.ts';
 import { createRequestListener } from './node-exchange.ts';
 
@@ -28,7 +28,7 @@ app.put(
 );
 app.all('*', async (c) => {
   const exchange = exchangeOf(c);
-  if (exchange instanceof PlainExchange) fastRequests++;
+  if (exchange instanceof Http1Exchange) fastRequests++;
   const source = exchange.openBody() ?? new Uint8Array();
   const body = Buffer.from(source instanceof Uint8Array ? source : await buffer(source)).toString('hex');
   return respond(

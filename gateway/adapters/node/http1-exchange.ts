@@ -16,7 +16,7 @@ import { Cancellation } from '../../upstream/cancellation.ts';
 import { lazyRequest, lazyResponse, partsOf } from './lazy-messages.ts';
 import { copyBody } from './node-exchange.ts';
 
-export interface PlainParts {
+export interface Http1Parts {
   readonly method: string;
   readonly target: string;
   readonly headers: HeaderList;
@@ -32,7 +32,7 @@ const CLOSE = 'Connection: close\r\n';
 /** Bodies from this size on are written as they are, behind their head; shorter ones are copied into one buffer with it. */
 const OWN_PIECE_FROM_BYTES = 16 * 1024;
 
-export class PlainExchange implements Exchange {
+export class Http1Exchange implements Exchange {
   readonly method: string;
   readonly target: string;
   readonly headers: HeaderList;
@@ -49,7 +49,7 @@ export class PlainExchange implements Exchange {
   readonly #clock: Clock;
   readonly #body: Uint8Array | undefined;
 
-  constructor(socket: Socket, clock: Clock, parts: PlainParts) {
+  constructor(socket: Socket, clock: Clock, parts: Http1Parts) {
     this.method = parts.method;
     this.target = parts.target;
     this.headers = parts.headers;

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { simulatedEnv } from '../../../shared/simulated-env.ts';
-import { PlainRequestReader } from './http1-parser.ts';
+import { Http1Parser } from './http1-parser.ts';
 
 const MAX_HEADER = 1024 * 1024;
-const reader = new PlainRequestReader(MAX_HEADER);
+const reader = new Http1Parser(MAX_HEADER);
 const read = (text: string) => reader.read(Buffer.from(text, 'latin1'));
 const GET = 'GET /v1/kv/a HTTP/1.1\r\n';
 const PUT = 'PUT /v1/kv/a HTTP/1.1\r\n';
@@ -88,11 +88,11 @@ describe('odd, and so left to node:http', () => {
     ['a connection header with names', `${GET}${HOST}Connection: keep-alive, X-Consul-Token\r\n\r\n`],
     ['a head without end', `${GET}${HOST}A: ${'x'.repeat(20_000)}`],
     ['a long head', `${GET}${HOST}A: ${'x'.repeat(20_000)}\r\n\r\n`],
-  ])('%s', (_what, text) => expect(read(text)).toBe('odd'));
+  ])('%s', (_what, text) => expect(read(text)).toBe('unsupported'));
 
   test('a head beyond the limit of the gateway', () => {
-    const small = new PlainRequestReader(1024);
-    expect(small.read(Buffer.from(`${GET}${HOST}A: ${'x'.repeat(2000)}\r\n\r\n`))).toBe('odd');
+    const small = new Http1Parser(1024);
+    expect(small.read(Buffer.from(`${GET}${HOST}A: ${'x'.repeat(2000)}\r\n\r\n`))).toBe('unsupported');
   });
 
   test('whatever noise comes, nothing is thrown and nothing passes that the grammar does not know', () => {

@@ -5,7 +5,7 @@
 
 import type { HeaderList } from '../../http/message.ts';
 
-export interface PlainRequest {
+export interface Http1Request {
   readonly method: string;
   readonly target: string;
   /** The same list for the same header block. Nobody may change it. */
@@ -19,7 +19,7 @@ export interface PlainRequest {
  * - `incomplete`: the beginning of what may become a plain request.
  * - `odd`: not for this reader, whatever may follow.
  */
-export type ReadOutcome = PlainRequest | 'incomplete' | 'odd';
+export type ReadOutcome = Http1Request | 'incomplete' | 'unsupported';
 
 /** Heads up to this are read here. Longer ones are rare, and node:http has the right answer to those that are too long. */
 const MAX_HEAD_BYTES = 16 * 1024;
@@ -37,7 +37,7 @@ const FIELD =
   /^([!#$%&'*+\-.^_`|~0-9A-Za-z]+):[ \t]*((?:[\x21-\x7e\x80-\xff](?:[\t\x20-\x7e\x80-\xff]*[\x21-\x7e\x80-\xff])?)?)[ \t]*$/;
 
 /** Headers that change how a message is framed or what becomes of its connection. */
-const ODD_FIELDS: ReadonlySet<string> = new Set([
+const UNSUPPORTED_FIELDS: ReadonlySet<string> = new Set([
   'transfer-encoding',
   'upgrade',
   'expect',
@@ -49,7 +49,7 @@ const ODD_FIELDS: ReadonlySet<string> = new Set([
 ]);
 
 /** A header block that was found plain. */
-interface PlainBlock {
+interface HeaderBlock {
   readonly headers: HeaderList;
   readonly contentLength: number;
 }
@@ -58,9 +58,9 @@ const MAX_KNOWN_BLOCKS = 1024;
 const MAX_KNOWN_TEXT = 2048;
 
 /** Remembers header blocks: a client sends the same one again and again. */
-export class PlainRequestReader {
+export class Http1Parser {
   /** Two generations: what no client sent while the young one filled up is forgotten. */
-  #young = new Map<string, PlainBlock | 'odd'>();
+  #young = new Map<string, HeaderBlock | 'unsupported'>();
   #old = this.#young;
   readonly #maxHeadBytes: number;
 
@@ -73,23 +73,23 @@ export class PlainRequestReader {
   read(bytes: Buffer): ReadOutcome {
     const headEnd = bytes.indexOf(HEAD_END);
     if (headEnd === -1)
-      return bytes.length > this.#maxHeadBytes || hasBareLineFeed(bytes) ? 'odd' : 'incomplete';
-    if (headEnd > this.#maxHeadBytes) return 'odd';
+      return bytes.length > this.#maxHeadBytes || hasBareLineFeed(bytes) ? 'unsupported' : 'incomplete';
+    if (headEnd > this.#maxHeadBytes) return 'unsupported';
     const head = bytes.toString('latin1', 0, headEnd);
     const lineEnd = head.indexOf('\r\n');
-    if (lineEnd === -1) return 'odd';
+    if (lineEnd === -1) return 'unsupported';
     const [, method, target] = REQUEST_LINE.exec(head.slice(0, lineEnd)) ?? [];
-    if (method === undefined || target === undefined) return 'odd';
+    if (method === undefined || target === undefined) return 'unsupported';
     const block = this.#block(head.slice(lineEnd + 2));
-    if (block === 'odd') return 'odd';
+    if (block === 'unsupported') return 'unsupported';
     const { headers, contentLength } = block;
-    if (contentLength > MAX_BODY_BYTES || (contentLength > 0 && method === 'GET')) return 'odd';
+    if (contentLength > MAX_BODY_BYTES || (contentLength > 0 && method === 'GET')) return 'unsupported';
     const bodyStart = headEnd + HEAD_END.length;
     const end = bodyStart + contentLength;
     return end > bytes.length ? 'incomplete' : { method, target, headers, bodyStart, end };
   }
 
-  #block(text: string): PlainBlock | 'odd' {
+  #block(text: string): HeaderBlock | 'unsupported' {
     const known = this.#young.get(text);
     if (known !== undefined) return known;
     const block = this.#old.get(text) ?? parseBlock(text);
@@ -112,24 +112,24 @@ function hasBareLineFeed(bytes: Buffer): boolean {
 }
 
 /** @param text the lines between the request line and the empty one, without the last line's end */
-function parseBlock(text: string): PlainBlock | 'odd' {
+function parseBlock(text: string): HeaderBlock | 'unsupported' {
   const headers: string[] = [];
   let hosts = 0;
   let lengths = 0;
   let contentLength = 0;
   for (const line of text.split('\r\n')) {
     const [, name, value] = FIELD.exec(line) ?? [];
-    if (name === undefined || value === undefined) return 'odd';
+    if (name === undefined || value === undefined) return 'unsupported';
     const lower = name.toLowerCase();
-    if (ODD_FIELDS.has(lower)) return 'odd';
-    if (lower === 'connection' && value.toLowerCase() !== 'keep-alive') return 'odd';
+    if (UNSUPPORTED_FIELDS.has(lower)) return 'unsupported';
+    if (lower === 'connection' && value.toLowerCase() !== 'keep-alive') return 'unsupported';
     if (lower === 'host') hosts++;
     if (lower === 'content-length') {
-      if (!/^\d{1,9}$/.test(value)) return 'odd';
+      if (!/^\d{1,9}$/.test(value)) return 'unsupported';
       lengths++;
       contentLength = Number(value);
     }
     headers.push(name, value);
   }
-  return hosts === 1 && lengths <= 1 ? { headers, contentLength } : 'odd';
+  return hosts === 1 && lengths <= 1 ? { headers, contentLength } : 'unsupported';
 }

@@ -48,7 +48,7 @@ async function replyOf(stream: ClientHttp2Stream): Promise<Reply> {
   return { status: Number(headers[':status']), headers, text: Buffer.concat(chunks).toString() };
 }
 
-const ask = (path: string, headers: OutgoingHttpHeaders = {}) =>
+const dispatch = (path: string, headers: OutgoingHttpHeaders = {}) =>
   replyOf(session.request({ ':path': path, ...headers }));
 
 function send(path: string, body: string | Buffer, headers: OutgoingHttpHeaders = {}): Promise<Reply> {
@@ -74,7 +74,7 @@ async function raw(parts: readonly string[], isEnough = (_: Buffer) => false): P
 describe('one port', () => {
   test('serves HTTP/2 with prior knowledge and HTTP/1.1 with keep-alive', async () => {
     pool.cluster.put('k', 'v');
-    const reply = await ask('/v1/kv/k');
+    const reply = await dispatch('/v1/kv/k');
     expect(reply.status).toBe(200);
     expect(JSON.parse(reply.text)).toEqual([{ Key: 'k', Value: btoa('v') }]);
     const agent = new http.Agent({ keepAlive: true, maxSockets: 1 });
@@ -110,7 +110,7 @@ describe('one port', () => {
     const answer = await raw(['PRI * HTTP/2.0\r\n\r\nXX\r\n\r\n']);
     expect(answer.toString('latin1')).not.toContain('HTTP/1.1');
     expect((await raw(['\u0016\u0003\u0001 no http at all\r\n\r\n'])).toString()).toMatch(/^HTTP\/1.1 400 /);
-    expect((await ask('/health')).text).toBe('ok\n');
+    expect((await dispatch('/health')).text).toBe('ok\n');
   });
 
   test('a client that leaves before it said anything leaves nothing behind', async () => {
@@ -118,7 +118,7 @@ describe('one port', () => {
     await once(socket, 'connect');
     socket.end('PR');
     await once(socket, 'close');
-    expect((await ask('/health')).status).toBe(200);
+    expect((await dispatch('/health')).status).toBe(200);
   });
 });
 
@@ -135,12 +135,12 @@ describe('over HTTP/2', () => {
       response.end('seen');
       return true;
     };
-    for (const target of targets) expect((await ask(target)).text).toBe('seen');
+    for (const target of targets) expect((await dispatch(target)).text).toBe('seen');
     for (const target of targets) expect(pool.node('s1').requests).toContain(`GET ${target}`);
   });
 
   test('headers travel without pseudo headers, with the client’s address', async () => {
-    await ask('/v1/kv/none', { 'x-consul-token': 'secret', cookie: ['a=1', 'b=2'], te: 'trailers' });
+    await dispatch('/v1/kv/none', { 'x-consul-token': 'secret', cookie: ['a=1', 'b=2'], te: 'trailers' });
     const { lastHeaders } = pool.node('s1');
     expect(Object.keys(lastHeaders).filter((name) => name.startsWith(':'))).toEqual([]);
     expect(lastHeaders).toMatchObject({
@@ -157,7 +157,7 @@ describe('over HTTP/2', () => {
       response.end('{}');
       return true;
     };
-    const { headers } = await ask('/v1/kv/k');
+    const { headers } = await dispatch('/v1/kv/k');
     expect(headers.connection).toBeUndefined();
     expect(headers.vary).toBe('a, b');
     expect(headers['x-consul-index']).toBe('7');
@@ -167,7 +167,7 @@ describe('over HTTP/2', () => {
   test('HEAD, a missing page and an answer of the gateway itself', async () => {
     const head = await replyOf(session.request({ ':method': 'HEAD', ':path': '/v1/catalog/nodes' }));
     expect([head.status, head.text]).toEqual([200, '']);
-    expect((await ask('/v1/nothing')).status).toBe(404);
+    expect((await dispatch('/v1/nothing')).status).toBe(404);
     expect((await send('/v1/agent/leave', '')).status).toBe(403);
   });
 
@@ -247,7 +247,7 @@ describe('limits over HTTP/2', () => {
     const [settings] = (await once(session, 'remoteSettings')) as [http2.Settings];
     expect(settings.maxConcurrentStreams).toBe(250);
     const target = `/v1/kv/k?index=${pool.cluster.index}&wait=30s`;
-    const waiting = Array.from({ length: 260 }, () => ask(target));
+    const waiting = Array.from({ length: 260 }, () => dispatch(target));
     await eventually(async () =>
       (await (await fetch(`${gateway.url}/metrics`)).text()).includes('in_flight 250\n'),
     );
@@ -261,7 +261,7 @@ describe('limits over HTTP/2', () => {
     expect(settings.maxHeaderListSize).toBe(4096);
     const stream = session.request({ ':path': '/v1/kv/a', 'x-long': 'x'.repeat(8000) });
     expect(String((await once(stream, 'error'))[0])).toContain('ENHANCE_YOUR_CALM');
-    expect((await ask('/health')).status).toBe(200);
+    expect((await dispatch('/health')).status).toBe(200);
     expect(pool.node('s1').requests).toEqual([]);
   });
 });
@@ -269,7 +269,7 @@ describe('limits over HTTP/2', () => {
 test('a stop tells sessions to go, and lets their requests finish', async () => {
   await reopen({ drainMs: 3000 });
   pool.cluster.put('k', 'old');
-  const waiting = ask(`/v1/kv/k?index=${pool.cluster.index}&wait=30s`);
+  const waiting = dispatch(`/v1/kv/k?index=${pool.cluster.index}&wait=30s`);
   await eventually(() => pool.node('s1').requests.length > 0, 'the wait is upstream');
   const goaway = once(session, 'goaway');
   const stopped = gateway.stop();

@@ -8,7 +8,7 @@ import { TLSSocket } from 'node:tls';
 import type { Clock } from '../../../shared/env.ts';
 import { inOrder } from '../../../shared/http-order.ts';
 import type { Fetch } from '../../http/exchange.ts';
-import { createPlainLane } from './http1-connection.ts';
+import { createFastPath } from './http1-connection.ts';
 import { createRequestListener, type RequestListener } from './node-exchange.ts';
 import type { TlsIdentity } from './tls-identity.ts';
 
@@ -69,7 +69,7 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
     socket.allowHalfOpen = false;
     http2Server.emit('connection', socket);
   };
-  const lane = createPlainLane({
+  const fastPath = createFastPath({
     ...options,
     onExchange: (exchange) => exchange.serve(options.fetch),
     handOver: (socket, head) => (protocolOf(head) === 'http2' ? acceptHttp2 : acceptHttp1)(socket),
@@ -77,7 +77,7 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
   server.removeAllListeners(event);
   server.on(event, (socket: Socket) => {
     if (socket instanceof TLSSocket && socket.alpnProtocol === 'h2') acceptHttp2(socket);
-    else lane.accept(socket);
+    else fastPath.accept(socket);
   });
   await listen(server, options.host, options.port);
   return {
@@ -88,12 +88,12 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve());
-        lane.close();
+        fastPath.close();
         for (const session of sessions) session.close();
       }),
     destroyConnections: () => {
       server.closeAllConnections();
-      lane.destroyAll();
+      fastPath.destroyAll();
       for (const session of sessions) session.destroy();
     },
   };

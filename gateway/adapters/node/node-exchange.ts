@@ -49,7 +49,7 @@ function openExchange(incoming: AnyRequest, outgoing: AnyResponse): Exchange {
   const target = incoming.url ?? '/';
   const gone = new Cancellation();
   outgoing.once('close', () => {
-    if (!isAnswered(outgoing)) gone.cancel();
+    if (!isResponseComplete(outgoing)) gone.cancel();
   });
   return {
     method: incoming.method ?? 'GET',
@@ -67,22 +67,22 @@ function openExchange(incoming: AnyRequest, outgoing: AnyResponse): Exchange {
   };
 }
 
-function send(outgoing: AnyResponse, answer: UpstreamResponse): Promise<void> | undefined {
-  if (isGone(outgoing)) return answer.body instanceof Uint8Array ? undefined : answer.body.cancel();
-  if (answer.body instanceof Uint8Array) {
-    const hasLength = outgoing.req.method !== 'HEAD' && answer.status !== 204 && answer.status !== 304;
+function send(outgoing: AnyResponse, response: UpstreamResponse): Promise<void> | undefined {
+  if (isGone(outgoing)) return response.body instanceof Uint8Array ? undefined : response.body.cancel();
+  if (response.body instanceof Uint8Array) {
+    const hasLength = outgoing.req.method !== 'HEAD' && response.status !== 204 && response.status !== 304;
     writeHead(
       outgoing,
-      answer.status,
-      hasLength ? withLength(answer.headers, answer.body.length) : answer.headers,
+      response.status,
+      hasLength ? withLength(response.headers, response.body.length) : response.headers,
     );
-    outgoing.end(answer.body);
+    outgoing.end(response.body);
     if (outgoing.writableLength > 0) guardAgainstStall(outgoing);
     return undefined;
   }
-  writeHead(outgoing, answer.status, answer.headers);
+  writeHead(outgoing, response.status, response.headers);
   if (!isHttp2(outgoing)) outgoing.flushHeaders();
-  return pump(answer.body, outgoing);
+  return pump(response.body, outgoing);
 }
 
 function writeHead(outgoing: AnyResponse, status: number, headers: readonly string[]): void {
@@ -168,7 +168,7 @@ async function pump(body: ReadableStream<Uint8Array>, outgoing: AnyResponse): Pr
 }
 
 /** A cancelled HTTP/2 stream counts as finished, whatever was written, but also as aborted. */
-function isAnswered(outgoing: AnyResponse): boolean {
+function isResponseComplete(outgoing: AnyResponse): boolean {
   return outgoing.writableFinished && !(isHttp2(outgoing) && outgoing.stream.aborted);
 }
 

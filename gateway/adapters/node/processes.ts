@@ -12,58 +12,58 @@ import type { Lease, SharedBuckets } from '../../rate-limiter.ts';
 import type { GatewaySettings } from '../../settings.ts';
 import { type RateLimit, TokenBucket } from '../../token-bucket.ts';
 
-type Question =
-  | { readonly ask: 'take'; readonly key: string; readonly limit: RateLimit; readonly wanted: number }
+type IpcRequest =
+  | { readonly type: 'take'; readonly key: string; readonly limit: RateLimit; readonly wanted: number }
   /** What all others count. */
-  | { readonly ask: 'others' }
+  | { readonly type: 'others' }
   /** What this process counts. */
-  | { readonly ask: 'counts' };
+  | { readonly type: 'counts' };
 
 type Message =
-  | { readonly id: number; readonly question: Question }
-  | { readonly id: number; readonly answer: unknown };
+  | { readonly id: number; readonly request: IpcRequest }
+  | { readonly id: number; readonly reply: unknown };
 
 /** Sent by a process when all of its listeners are open. */
 export const STARTED = 'started';
 
-const ANSWER_MS = 1000;
+const IPC_TIMEOUT_MS = 1000;
 const MAX_KEYS = 100_000;
 const RESTART_MS = 1000;
 /** Questions under way; beyond it nobody is asked. */
 const MAX_PENDING = 10_000;
 
 /** Questions both ways. An answer that doesn't come in time is undefined. */
-class Line {
+class IpcChannel {
   readonly #peer: Worker;
   readonly #clock: Clock;
-  readonly #pending = new Map<number, (answer: unknown) => void>();
+  readonly #pending = new Map<number, (reply: unknown) => void>();
   #lastId = 0;
 
   /** @param peer the process at one end of the line: this one or the other */
-  constructor(peer: Worker, clock: Clock, answer: (question: Question) => unknown) {
+  constructor(peer: Worker, clock: Clock, reply: (request: IpcRequest) => unknown) {
     this.#peer = peer;
     this.#clock = clock;
     // What a process was to be told is lost with it, and nobody waits for long.
     peer.on('error', () => undefined);
     peer.on('message', async (message: Message | typeof STARTED) => {
       if (message === STARTED) return;
-      if ('question' in message) peer.send({ id: message.id, answer: await answer(message.question) });
-      else this.#pending.get(message.id)?.(message.answer);
+      if ('request' in message) peer.send({ id: message.id, reply: await reply(message.request) });
+      else this.#pending.get(message.id)?.(message.reply);
     });
   }
 
-  ask(question: Question): Promise<unknown> {
+  call(request: IpcRequest): Promise<unknown> {
     if (this.#pending.size >= MAX_PENDING) return Promise.resolve(undefined);
     const id = ++this.#lastId;
     return new Promise((resolve) => {
-      const settle = (answer: unknown) => {
+      const settle = (reply: unknown) => {
         this.#pending.delete(id);
         late.cancel();
-        resolve(answer);
+        resolve(reply);
       };
-      const late = this.#clock.setTimer(ANSWER_MS, () => settle(undefined));
+      const late = this.#clock.setTimer(IPC_TIMEOUT_MS, () => settle(undefined));
       this.#pending.set(id, settle);
-      this.#peer.send({ id, question });
+      this.#peer.send({ id, request });
     });
   }
 }
@@ -76,15 +76,17 @@ export interface Siblings {
 }
 
 /** @param own what this process counts now */
-export function meetSiblings(self: Worker, own: () => readonly MetricFamily[], clock: Clock): Siblings {
-  const line = new Line(self, clock, own);
+export function connectToPrimary(self: Worker, own: () => readonly MetricFamily[], clock: Clock): Siblings {
+  const channel = new IpcChannel(self, clock, own);
   return {
     buckets: {
       take: async (key, limit, wanted) =>
-        (await line.ask({ ask: 'take', key, limit, wanted })) as Lease | undefined,
+        (await channel.call({ type: 'take', key, limit, wanted })) as Lease | undefined,
     },
     async total(families) {
-      const others = (await line.ask({ ask: 'others' })) as readonly (readonly MetricFamily[])[] | undefined;
+      const others = (await channel.call({ type: 'others' })) as
+        | readonly (readonly MetricFamily[])[]
+        | undefined;
       return (others ?? []).reduce(sumOf, families);
     },
   };
@@ -96,28 +98,28 @@ export function settingsPerProcess(settings: GatewaySettings, processes: number)
   return {
     ...settings,
     maxConnections: share(settings.maxConnections),
-    maxWaits: share(settings.maxWaits),
+    maxBlockingQueries: share(settings.maxBlockingQueries),
     uploadBudgetBytes: share(settings.uploadBudgetBytes),
   };
 }
 
 /** Ends with 0 when all were told to stop, or with the status of one that could not even begin. */
 export async function runProcesses(count: number, clock: Clock, logger: Logger): Promise<number> {
-  const lines = new Map<Worker, Line>();
+  const channels = new Map<Worker, IpcChannel>();
   const buckets = new LruCache<string, TokenBucket>(MAX_KEYS);
   const ended = Promise.withResolvers<number>();
   let isStopping = false;
   let hasBegun = false;
   /** Of the first that could not begin. */
   let failure = 0;
-  const answer = async (question: Question, from: Worker): Promise<unknown> => {
-    if (question.ask === 'take') {
-      const { key, limit, wanted } = question;
+  const reply = async (request: IpcRequest, from: Worker): Promise<unknown> => {
+    if (request.type === 'take') {
+      const { key, limit, wanted } = request;
       const bucket = buckets.get(key) ?? buckets.set(key, new TokenBucket(limit));
       return { got: bucket.take(clock.monotonicMs(), wanted), waitMs: bucket.waitMs };
     }
-    const others = [...lines].filter(([worker]) => worker !== from);
-    const counts = await Promise.all(others.map(([, line]) => line.ask({ ask: 'counts' })));
+    const others = [...channels].filter(([worker]) => worker !== from);
+    const counts = await Promise.all(others.map(([, channel]) => channel.call({ type: 'counts' })));
     return counts.filter((each) => each !== undefined);
   };
   const start = () => {
@@ -126,9 +128,9 @@ export async function runProcesses(count: number, clock: Clock, logger: Logger):
     worker.on('message', (message: unknown) => {
       hasBegun ||= message === STARTED;
     });
-    lines.set(worker, new Line(worker, clock, (question) => answer(question, worker)));
+    channels.set(worker, new IpcChannel(worker, clock, (request) => reply(request, worker)));
     worker.on('exit', async (status) => {
-      lines.delete(worker);
+      channels.delete(worker);
       if (!isStopping && hasBegun) {
         logger.error('a process ended; another takes its place', { status });
         await sleep(clock, RESTART_MS);
@@ -138,17 +140,17 @@ export async function runProcesses(count: number, clock: Clock, logger: Logger):
       if (!isStopping) {
         failure = status || 1;
         stop();
-      } else if (lines.size === 0) ended.resolve(failure);
+      } else if (channels.size === 0) ended.resolve(failure);
     });
   };
   const stop = () => {
     isStopping = true;
     // Of a key that stops the program, a terminal tells all of them: the same signal again would end them at once.
-    for (const worker of lines.keys()) worker.process.kill('SIGTERM');
-    if (lines.size === 0) ended.resolve(failure);
+    for (const worker of channels.keys()) worker.process.kill('SIGTERM');
+    if (channels.size === 0) ended.resolve(failure);
   };
   process.on('SIGHUP', () => {
-    for (const worker of lines.keys()) worker.process.kill('SIGHUP');
+    for (const worker of channels.keys()) worker.process.kill('SIGHUP');
   });
   process.on('SIGINT', stop);
   process.on('SIGTERM', stop);

@@ -80,8 +80,8 @@ test('several processes serve one port, keep one rate limit and count together',
     [...output.stdout.matchAll(/url=(\S+?)[\s:]*(?:nodes|\n)/g)].map(([, each]) => each),
   );
   expect(others).toEqual([]);
-  const ask = () => fetch(`${url}/v1/catalog/nodes`, { headers: { Connection: 'close' } });
-  const answers = await Promise.all(Array.from({ length: 60 }, ask));
+  const dispatch = () => fetch(`${url}/v1/catalog/nodes`, { headers: { Connection: 'close' } });
+  const answers = await Promise.all(Array.from({ length: 60 }, dispatch));
   const statuses = Map.groupBy(answers, ({ status }) => status);
   expect([statuses.get(200)?.length, statuses.get(429)?.length]).toEqual([20, 40]);
   const metrics = await (await fetch(`${url}/metrics`)).text();
@@ -122,15 +122,15 @@ test('a process that dies while the others count for it takes nobody along', asy
   const url = /url=(\S+?)[\s:]*(?:nodes|\n)/.exec(output.stdout)?.[1] ?? '';
   const [silent = 0, asking = 0] = childrenOf(child);
   process.kill(silent, 'SIGSTOP');
-  const ask = () => fetch(`${url}/metrics`, { headers: { Connection: 'close' } });
+  const dispatch = () => fetch(`${url}/metrics`, { headers: { Connection: 'close' } });
   // One of two gets to the process that still answers, after as long as it waits for the other.
-  await Promise.any([ask(), ask()]);
+  await Promise.any([dispatch(), dispatch()]);
   // These may be lost with it.
-  void Promise.allSettled([ask(), ask()]);
+  void Promise.allSettled([dispatch(), dispatch()]);
   process.kill(asking, 'SIGKILL');
   process.kill(silent, 'SIGCONT');
   await listening(3);
-  expect((await ask()).status).toBe(200);
+  expect((await dispatch()).status).toBe(200);
   child.kill('SIGTERM');
   expect(await closed).toEqual([0, null]);
   await pool.stop();

@@ -183,7 +183,7 @@ describe('blocking queries', () => {
   });
 
   test('a wait that is cut into legs looks like one', async () => {
-    await restart({ legMs: 60, collapse: false });
+    await restart({ maxUpstreamWaitMs: 60, coalesce: false });
     pool.cluster.put('k', 'old');
     const { index } = pool.cluster;
     const startMs = pool.env.clock.monotonicMs();

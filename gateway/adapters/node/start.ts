@@ -14,7 +14,7 @@ import { openAccessFile } from './access-file.ts';
 import { type NodeTransport, openEmbeddedRedis, openRedis, openTransport } from './backends.ts';
 import { openDnsListener } from './dns-listener.ts';
 import { type Listener, openListener } from './listener.ts';
-import { meetSiblings } from './processes.ts';
+import { connectToPrimary } from './processes.ts';
 import { readAgentsTls, readTlsIdentity } from './tls-identity.ts';
 import { loadUiFiles } from './ui-assets.ts';
 
@@ -53,7 +53,7 @@ export async function startGateway({
       : openRedis(redisUrl, clock, logger);
   const accessFile =
     settings.accessLog === 'off' ? undefined : openAccessFile(settings.accessLogPath, clock, logger);
-  const siblings = cluster.worker && meetSiblings(cluster.worker, () => services.metrics(), clock);
+  const siblings = cluster.worker && connectToPrimary(cluster.worker, () => services.metrics(), clock);
   const services: Services = createServices({
     settings,
     transport,

@@ -13,7 +13,7 @@ const FOLDERS = ['../ui/', '../../../dist/ui/'].map((path) => new URL(path, impo
 /** Every file is read once, at the start. Without a complete bundle there is a page that says so. */
 export function loadUiFiles(logger: Logger, folders: readonly URL[] = FOLDERS): UiFiles {
   for (const folder of folders) {
-    const files = assembleUi((name) => readIfThere(new URL(name, folder)), '/ui/');
+    const files = assembleUi((name) => readIfExists(new URL(name, folder)), '/ui/');
     if (files !== undefined) return files;
   }
   logger.warn('the web UI is not built; run `npm run build`', {
@@ -22,7 +22,7 @@ export function loadUiFiles(logger: Logger, folders: readonly URL[] = FOLDERS): 
   return missingUi();
 }
 
-function readIfThere(file: URL): Uint8Array | undefined {
+function readIfExists(file: URL): Uint8Array | undefined {
   try {
     // The single executable carries the bundle inside itself.
     return isSea() ? new Uint8Array(getAsset(basename(file.pathname))) : readFileSync(file);

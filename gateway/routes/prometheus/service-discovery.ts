@@ -88,7 +88,7 @@ export function createServiceDiscovery(read: ReadHeld, logger: Logger = silentLo
       const body = new TextEncoder().encode(`[${texts.filter((text) => text !== '').join(',')}]`);
       return { status: 200, headers: ['Content-Type', 'application/json'], body };
     } catch (error) {
-      if (error instanceof AnsweredOtherwise) return error.answer;
+      if (error instanceof UnexpectedResponse) return error.response;
       throw error;
     }
   };
@@ -126,7 +126,7 @@ function pairsOf(parameters: URLSearchParams, names: readonly string[]): string[
 function servicesOf({ body }: BufferedResponse, tags: readonly string[]): readonly string[] {
   const parsed = parseJson(new TextDecoder().decode(body));
   if (!isRecord(parsed))
-    throw new AnsweredOtherwise(textResponse(502, "The agent's list of services is no JSON."));
+    throw new UnexpectedResponse(textResponse(502, "The agent's list of services is no JSON."));
   const names = Object.keys(parsed).filter((name) => {
     const own = parsed[name];
     return tags.every((tag) => Array.isArray(own) && own.includes(tag));
@@ -148,17 +148,17 @@ function renderTargets(service: string, body: Uint8Array, { datacenter, separato
 }
 
 /** An answer that isn't what was asked for: the caller gets it in place of targets, so that it keeps those it has. */
-class AnsweredOtherwise extends Error {
-  readonly answer: UpstreamResponse;
+class UnexpectedResponse extends Error {
+  readonly response: UpstreamResponse;
 
-  constructor(answer: UpstreamResponse) {
-    super(`status ${answer.status}`);
-    this.answer = answer;
+  constructor(response: UpstreamResponse) {
+    super(`status ${response.status}`);
+    this.response = response;
   }
 }
 
-function expectGood(answer: UpstreamResponse): BufferedResponse {
-  const whole = expectBuffered(answer);
-  if (whole.status !== 200) throw new AnsweredOtherwise(whole);
+function expectGood(response: UpstreamResponse): BufferedResponse {
+  const whole = expectBuffered(response);
+  if (whole.status !== 200) throw new UnexpectedResponse(whole);
   return whole;
 }

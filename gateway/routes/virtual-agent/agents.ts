@@ -22,12 +22,12 @@ export type SendToAgent = (
 /** What an agent answers from its own memory is there at once; one that takes longer is not well. */
 export const LOCAL_TIMEOUT_MS = 2000;
 
-export function sendingTo(ask: Dispatch): SendToAgent {
+export function sendingTo(dispatch: Dispatch): SendToAgent {
   return ({ url }, request, limitMs) => {
     const { kind } = request;
     const prefer = { kind: 'only', url } as const;
     const own = { ...kind, prefer, isShareable: false, maxStaleMs: undefined };
-    return ask({ ...request, kind: own, patienceMs: 0, limitMs: kind.isRead ? limitMs : undefined });
+    return dispatch({ ...request, kind: own, retryForMs: 0, limitMs: kind.isRead ? limitMs : undefined });
   };
 }
 
@@ -53,7 +53,7 @@ export function nameOf(node: PoolNode): string {
 const OWN: ReadonlySet<string> = new Set(['accept', 'accept-encoding', 'content-type', 'content-encoding']);
 
 /** A request of the gateway's own: only the caller's token and address travel with it. */
-export function ownRequest(
+export function internalRequest(
   caller: PoolRequest,
   method: 'GET' | 'PUT',
   path: string,
@@ -62,11 +62,11 @@ export function ownRequest(
   // The token as it stands in the caller's query.
   const token = /[?&](token=[^&]*)/.exec(caller.target)?.[1];
   const target = token === undefined ? path : `${path}${path.includes('?') ? '&' : '?'}${token}`;
-  const question = internalRead(target, withoutHeaders(caller.headers, OWN));
-  if (method === 'GET') return question;
+  const query = internalRead(target, withoutHeaders(caller.headers, OWN));
+  if (method === 'GET') return query;
   const bytes = new TextEncoder().encode(JSON.stringify(body));
   return {
-    ...question,
+    ...query,
     method,
     body: { kind: 'bytes', bytes, isChunked: false },
     kind: kindOf(method, target),
@@ -81,12 +81,13 @@ export async function agentHas(
   id: string,
   caller: PoolRequest,
 ): Promise<boolean> {
-  const ask = (path: string) => sendTo(node, ownRequest(caller, 'GET', path), LOCAL_TIMEOUT_MS);
+  const dispatch = (path: string) => sendTo(node, internalRequest(caller, 'GET', path), LOCAL_TIMEOUT_MS);
   try {
-    if (kind === 'service') return (await ask(`/v1/agent/service/${encodeURIComponent(id)}`)).status === 200;
-    const filtered = await ask(`/v1/agent/checks${checkFilter(id)}`);
+    if (kind === 'service')
+      return (await dispatch(`/v1/agent/service/${encodeURIComponent(id)}`)).status === 200;
+    const filtered = await dispatch(`/v1/agent/checks${checkFilter(id)}`);
     // An agent that can't filter says 500; its whole list tells as well.
-    const listed = filtered.status === 500 ? await ask('/v1/agent/checks') : filtered;
+    const listed = filtered.status === 500 ? await dispatch('/v1/agent/checks') : filtered;
     const checks = listed.status === 200 ? jsonOf(listed) : undefined;
     return isRecord(checks) && Object.hasOwn(checks, id);
   } catch (error) {

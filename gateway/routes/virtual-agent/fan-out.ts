@@ -54,21 +54,21 @@ export function createFanOut(
     return names.map((name, i) => (mayBeNamed[i] ? name : '*')).join(',');
   };
   /** @param choose makes one answer of those that came, at least one and in the order of the agents' names */
-  const askAll = async (
+  const sendToAll = async (
     request: PoolRequest,
-    choose: (answers: readonly UpstreamResponse[]) => UpstreamResponse | undefined,
+    choose: (responses: readonly UpstreamResponse[]) => UpstreamResponse | undefined,
     nodes = liveAgents(pool, nowMs()),
   ) => {
-    const answers = await inParallel(nodes, PARALLEL, (node) =>
+    const responses = await inParallel(nodes, PARALLEL, (node) =>
       // Being unreachable is an answer too: the caller learns it from the header.
       sendTo(node, request, LOCAL_TIMEOUT_MS).catch(() => undefined),
     );
-    const given = answers.filter((answer) => answer !== undefined);
+    const given = responses.filter((response) => response !== undefined);
     const [first] = given;
     if (first === undefined) return textResponse(503, NOBODY);
     const chosen = choose(given) ?? first;
     const headers = [...chosen.headers];
-    const missing = nodes.filter((_, i) => answers[i] === undefined).map(nameOf);
+    const missing = nodes.filter((_, i) => responses[i] === undefined).map(nameOf);
     if (missing.length > 0) headers.push('X-Proconsul-Missing-Agents', await named(request, missing));
     if (given.some(isFiltered) && !isFiltered(chosen)) headers.push(FILTERED, 'true');
     return { ...chosen, headers };
@@ -78,17 +78,17 @@ export function createFanOut(
   };
   return {
     mergeLists: (request) =>
-      askAll(plain(request), (answers) => {
+      sendToAll(plain(request), (responses) => {
         // Bad filter, missing permission.
-        const refusal = answers.find(({ status }) => status !== 200);
-        const text = refusal === undefined ? mergeObjects(answers.map(textOf)) : undefined;
-        return refusal ?? (text === undefined ? undefined : reframed(answers[0], 200, text));
+        const refusal = responses.find(({ status }) => status !== 200);
+        const text = refusal === undefined ? mergeObjects(responses.map(textOf)) : undefined;
+        return refusal ?? (text === undefined ? undefined : reframed(responses[0], 200, text));
       }),
     mergeHealth: (request) =>
-      askAll(plain(request), (answers) => {
+      sendToAll(plain(request), (responses) => {
         // The others are values here; 404: the agent has no such service.
-        const refusal = answers.find(({ status }) => ![200, 404, 429, 503].includes(status));
-        const found = answers.filter(({ status }) => status !== 404);
+        const refusal = responses.find(({ status }) => ![200, 404, 429, 503].includes(status));
+        const found = responses.filter(({ status }) => status !== 404);
         const merge = wantsWord(request) ? mergeHealthWords : mergeHealth;
         const health = refusal === undefined ? merge(found.map(textOf)) : undefined;
         if (health === undefined) return refusal;
@@ -97,8 +97,9 @@ export function createFanOut(
       }),
     // Those too that seem to be down: an instruction that one of them misses is not made up for later.
     tell: (request) => {
-      const refusal = (answers: readonly UpstreamResponse[]) => answers.find(({ status }) => status !== 200);
-      return askAll(request, refusal, allAgents(pool));
+      const refusal = (responses: readonly UpstreamResponse[]) =>
+        responses.find(({ status }) => status !== 200);
+      return sendToAll(request, refusal, allAgents(pool));
     },
   };
 }

@@ -6,7 +6,7 @@ import { isRecord, jsonOf, type UpstreamResponse } from '../../http/message.ts';
 import { inParallel } from '../../in-parallel.ts';
 import { canOwn, type NodePool, type PoolNode } from '../../upstream/node-pool.ts';
 import type { Dispatch, PoolRequest } from '../../upstream/request.ts';
-import { agentHas, liveAgents, nameOf, type OwnedKind, ownRequest, type SendToAgent } from './agents.ts';
+import { agentHas, internalRequest, liveAgents, nameOf, type OwnedKind, type SendToAgent } from './agents.ts';
 import { isFiltered } from './fan-out.ts';
 
 export interface OwnerQuery {
@@ -17,7 +17,7 @@ export interface OwnerQuery {
   /** Who had it last; enough where it still says so. undefined: all are wanted. */
   readonly known?: PoolNode | undefined;
   /** That nobody has it must be true now; otherwise it may be true of a moment ago. */
-  readonly isSure: boolean;
+  readonly needsLeader: boolean;
 }
 
 export interface OwnerResult {
@@ -33,16 +33,16 @@ export interface OwnerResult {
   readonly isForbidden?: boolean;
 }
 
-export type FindOwner = (sought: OwnerQuery) => Promise<OwnerResult>;
+export type FindOwner = (query: OwnerQuery) => Promise<OwnerResult>;
 
-const NOBODY: OwnerResult = { agents: [], abandoned: [], carrier: undefined };
+const NO_OWNER: OwnerResult = { agents: [], abandoned: [], carrier: undefined };
 /** Without a leader the servers' own memory has to do. */
-const PATIENCE_MS = 2000;
+const RETRY_FOR_MS = 2000;
 
 /** Asks any server, and the leader where that isn't enough. */
-export function findOwnerViaServers(pool: NodePool, ask: Dispatch, nowMs: () => number): FindOwner {
-  const foundBy = ({ id, kind }: OwnerQuery, answer: UpstreamResponse): OwnerResult | undefined => {
-    const holders = answer.status === 200 ? jsonOf(answer) : undefined;
+export function findOwnerViaServers(pool: NodePool, dispatch: Dispatch, nowMs: () => number): FindOwner {
+  const foundBy = ({ id, kind }: OwnerQuery, response: UpstreamResponse): OwnerResult | undefined => {
+    const holders = response.status === 200 ? jsonOf(response) : undefined;
     if (!isRecord(holders) || !Array.isArray(holders.Nodes)) return undefined;
     const names = holders.Nodes.map(String);
     const carrier = typeof holders.Carrier === 'string' ? holders.Carrier : undefined;
@@ -61,24 +61,27 @@ export function findOwnerViaServers(pool: NodePool, ask: Dispatch, nowMs: () => 
       abandoned: pool.dead().flatMap(({ name }) => (names.includes(name) && name !== carrier ? [name] : [])),
       carrier: carrier === undefined ? undefined : carried === undefined ? 'away' : 'here',
       knowsPlacements: true,
-      isForbidden: isFiltered(answer) && !isReadable,
+      isForbidden: isFiltered(response) && !isReadable,
     };
   };
-  return async (sought) => {
-    const { kind, id, caller, isSure } = sought;
+  return async (query) => {
+    const { kind, id, caller, needsLeader } = query;
     const path = `/v1/internal/proconsul/holders/${kind}/${encodeURIComponent(id)}`;
-    for (const target of isSure ? [path, `${path}?stale`] : [`${path}?stale`, path]) {
+    for (const target of needsLeader ? [path, `${path}?stale`] : [`${path}?stale`, path]) {
       try {
-        const answer = await ask({ ...ownRequest(caller, 'GET', target), patienceMs: PATIENCE_MS });
-        const found = foundBy(sought, answer);
+        const response = await dispatch({
+          ...internalRequest(caller, 'GET', target),
+          retryForMs: RETRY_FOR_MS,
+        });
+        const found = foundBy(query, response);
         if (found === undefined) continue;
         const isLocated = !found.isForbidden && (found.agents.length > 0 || found.carrier !== undefined);
-        if (isSure || isLocated || target === path) return found;
+        if (needsLeader || isLocated || target === path) return found;
       } catch (error) {
         if (!(error instanceof ConsulError)) throw error;
       }
     }
-    return NOBODY;
+    return NO_OWNER;
   };
 }
 
@@ -89,14 +92,14 @@ const PARALLEL = 64;
 export function findOwnerViaAgents(pool: NodePool, sendTo: SendToAgent, nowMs: () => number): FindOwner {
   return async ({ kind, id, caller, known }) => {
     const has = (node: PoolNode) => agentHas(sendTo, node, kind, id, caller);
-    if (known !== undefined && (await has(known))) return { ...NOBODY, agents: [known] };
+    if (known !== undefined && (await has(known))) return { ...NO_OWNER, agents: [known] };
     const nodes = liveAgents(pool, nowMs());
-    const answers = await inParallel(nodes, PARALLEL, has);
+    const responses = await inParallel(nodes, PARALLEL, has);
     const agents = byRendezvous(
       id,
-      nodes.filter((_, i) => answers[i]),
+      nodes.filter((_, i) => responses[i]),
       nameOf,
     );
-    return { ...NOBODY, agents };
+    return { ...NO_OWNER, agents };
   };
 }

@@ -10,7 +10,7 @@ import { splitTarget } from '../../http/target.ts';
 import { LruCache } from '../../lru-cache.ts';
 import { canOwn, type NodePool, type PoolNode } from '../../upstream/node-pool.ts';
 import type { Dispatch, Layer, PoolRequest } from '../../upstream/request.ts';
-import { agentHas, nameOf, type OwnedKind, ownRequest, type SendToAgent } from './agents.ts';
+import { agentHas, internalRequest, nameOf, type OwnedKind, type SendToAgent } from './agents.ts';
 import { createFanOut } from './fan-out.ts';
 import { firstValue, goField } from './json-members.ts';
 import type { FindOwner } from './owner-lookup.ts';
@@ -21,7 +21,7 @@ export interface VirtualAgentOptions {
   readonly find: FindOwner;
   readonly sendTo: SendToAgent;
   /** For what any one agent may answer. */
-  readonly ask: Dispatch;
+  readonly dispatch: Dispatch;
   /** Gives a write an idempotency key, if it has none and all agents honour them for registrations. */
   readonly withKey: Layer;
   readonly tokens: Pick<TokenValidator, 'has'>;
@@ -36,7 +36,7 @@ export const NODE_HEADER = 'x-proconsul-node';
 /** Tells an agent that a service or session belongs to the cluster: only gateways say so, whatever their clients send. */
 export const FLOATING = ['X-Proconsul-Floating', '1'];
 
-const MAX_REMEMBERED = 50_000;
+const MAX_CACHED_OWNERS = 50_000;
 
 const LEAVE_REFUSED =
   'This gateway stands for all agents at once, so it does not know which of them should leave. Ask the agent itself, or name it in the header X-Proconsul-Node.';
@@ -50,17 +50,17 @@ const TOO_LARGE = textResponse(
 );
 
 export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
-  const { pool, find, ask, withKey, clock } = options;
+  const { pool, find, dispatch, withKey, clock } = options;
   // With a key, the agent retries its own write to the servers across an election.
   const sendTo: SendToAgent = (node, request, limitMs) =>
     request.kind.replay === 'if-not-applied' && request.requestId === undefined
       ? withKey((keyed) => options.sendTo(node, keyed))(request)
       : options.sendTo(node, request, limitMs);
-  const everyone = createFanOut(pool, options.sendTo, options.tokens, () => clock.monotonicMs());
+  const fanOut = createFanOut(pool, options.sendTo, options.tokens, () => clock.monotonicMs());
   /** Who had it when last asked: a heartbeat costs one request. */
-  const owners = new LruCache<string, PoolNode>(MAX_REMEMBERED);
+  const owners = new LruCache<string, PoolNode>(MAX_CACHED_OWNERS);
 
-  const remembered = (kind: OwnedKind, id: string): PoolNode | undefined => {
+  const cachedOwner = (kind: OwnedKind, id: string): PoolNode | undefined => {
     const node = owners.get(`${kind} ${id}`);
     return node !== undefined && canOwn(node, clock.monotonicMs()) ? node : undefined;
   };
@@ -73,7 +73,7 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
     Promise.all(
       nodes.map((node) => {
         const order = { Node: node, [kind === 'service' ? 'ServiceID' : 'CheckID']: id };
-        return ask(ownRequest(caller, 'PUT', '/v1/catalog/deregister', order));
+        return dispatch(internalRequest(caller, 'PUT', '/v1/catalog/deregister', order));
       }),
     );
 
@@ -95,42 +95,42 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
    */
   const register = (kind: OwnedKind, id: string, request: PoolRequest): Promise<UpstreamResponse> =>
     retryOperation(options, request, async (mayBeReplay) => {
-      const known = remembered(kind, id);
-      const { agents, abandoned } = await find({ kind, id, caller: request, known, isSure: true });
+      const known = cachedOwner(kind, id);
+      const { agents, abandoned } = await find({ kind, id, caller: request, known, needsLeader: true });
       const first = agents[0] ?? chosen(id);
-      if (first === undefined) return ask(request);
-      const [node, answer] = await sendToPermitted(first, agents.slice(1), request);
-      if (answer.status !== 200) return answer;
+      if (first === undefined) return dispatch(request);
+      const [node, response] = await sendToPermitted(first, agents.slice(1), request);
+      if (response.status !== 200) return response;
       // A replayed registration stays with the agent of the first attempt.
       if (!mayBeReplay) owners.set(`${kind} ${id}`, node);
       // The registration stands whatever becomes of the old entries, which the next one will find again.
       await removeAbandoned(kind, id, abandoned, request).catch(() => undefined);
-      return answer;
+      return response;
     });
 
   /**
    * The remembered owner is believed until its answer shows that it doesn't know the ID; then whoever has it is asked.
    * What is on its way from a dead agent to the next is waited for.
    */
-  const askOwner = (kind: OwnedKind, id: string, request: PoolRequest): Promise<UpstreamResponse> =>
+  const sendToOwner = (kind: OwnedKind, id: string, request: PoolRequest): Promise<UpstreamResponse> =>
     retryOperation(options, request, async () => {
-      const known = remembered(kind, id) ?? remembered('service', serviceOfCheck(kind, id));
+      const known = cachedOwner(kind, id) ?? cachedOwner('service', serviceOfCheck(kind, id));
       if (known !== undefined) {
-        const answer = await sendTo(known, request);
-        if (await isUnknownThere(answer)) owners.delete(`${kind} ${id}`);
-        else if (answer.status !== 403) return answer;
+        const response = await sendTo(known, request);
+        if (await isUnknownId(response)) owners.delete(`${kind} ${id}`);
+        else if (response.status !== 403) return response;
       }
-      const { agents, carrier, isForbidden } = await find({ kind, id, caller: request, isSure: false });
+      const { agents, carrier, isForbidden } = await find({ kind, id, caller: request, needsLeader: false });
       if (isForbidden) return FORBIDDEN;
-      if (carrier === 'away') throw onItsWay(kind, id);
+      if (carrier === 'away') throw reassignmentPending(kind, id);
       const first = agents[0] ?? known ?? chosen(id);
-      if (first === undefined) return ask(request);
-      const [node, answer] = await sendToPermitted(first, agents.slice(1), request);
-      const isUnknown = await isUnknownThere(answer);
-      if (agents.length > 0 && !isUnknown && answer.status !== 403) owners.set(`${kind} ${id}`, node);
-      if (!isUnknown || carrier === undefined) return answer;
+      if (first === undefined) return dispatch(request);
+      const [node, response] = await sendToPermitted(first, agents.slice(1), request);
+      const isUnknown = await isUnknownId(response);
+      if (agents.length > 0 && !isUnknown && response.status !== 403) owners.set(`${kind} ${id}`, node);
+      if (!isUnknown || carrier === undefined) return response;
       // It may not have heard yet what it carries. If it has by now, its answer counts.
-      if (!(await agentHas(sendTo, node, kind, id, request))) throw onItsWay(kind, id);
+      if (!(await agentHas(sendTo, node, kind, id, request))) throw reassignmentPending(kind, id);
       return sendTo(node, request);
     });
 
@@ -140,23 +140,25 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
    */
   const removeEverywhere = (kind: OwnedKind, id: string, request: PoolRequest): Promise<UpstreamResponse> =>
     retryOperation(options, request, async () => {
-      const found = await find({ kind, id, caller: request, isSure: true });
+      const found = await find({ kind, id, caller: request, needsLeader: true });
       const { carrier } = found;
       if (found.isForbidden) return FORBIDDEN;
       // Agents enforce this too, but not those of 0.2.0, and not for entries of dead nodes.
       if (isNomadId(id) && found.knowsPlacements && carrier === undefined)
         return textResponse(404, unknownNomadId(kind, id).message);
-      if (kind === 'check' && carrier === 'away') throw onItsWay(kind, id);
+      if (kind === 'check' && carrier === 'away') throw reassignmentPending(kind, id);
       const other = found.agents.length === 0 ? chosen(id) : undefined;
       const nodes = other === undefined ? found.agents : [other];
-      const answers = await Promise.all(nodes.map((node) => sendTo(node, request)));
+      const responses = await Promise.all(nodes.map((node) => sendTo(node, request)));
       // The assigned agent may not have learned of the placement yet.
-      if (kind === 'check' && carrier === 'here' && answers[0]?.status === 404) throw onItsWay(kind, id);
+      if (kind === 'check' && carrier === 'here' && responses[0]?.status === 404)
+        throw reassignmentPending(kind, id);
       const removed = await removeAbandoned(kind, id, found.abandoned, request);
       owners.delete(`${kind} ${id}`);
       const isOnlyInCatalog = other !== undefined && carrier === undefined && removed.length > 0;
       return (
-        removalResponse([...(isOnlyInCatalog ? [] : answers), ...removed.map(asAgentAnswer)]) ?? ask(request)
+        removalResponse([...(isOnlyInCatalog ? [] : responses), ...removed.map(asAgentResponse)]) ??
+        dispatch(request)
       );
     });
 
@@ -165,26 +167,26 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
       'register service': (_, request) => {
         const id = fieldOf(request, 'ID', 'Name');
         return id === ''
-          ? ask(request)
+          ? dispatch(request)
           : withKey((keyed) => register('service', id, keyed))(floating(request));
       },
       // A check of a service lives with it; one of its own where it already is, else where the hash of its ID says.
       'register check': (_, request) => {
         const serviceId = fieldOf(request, 'ServiceID', 'service_id');
-        if (serviceId !== '') return askOwner('service', serviceId, request);
+        if (serviceId !== '') return sendToOwner('service', serviceId, request);
         const id = fieldOf(request, 'ID', 'Name');
-        return id === '' ? ask(request) : register('check', id, request);
+        return id === '' ? dispatch(request) : register('check', id, request);
       },
       'remove service': (id, request) =>
         withKey((keyed) => removeEverywhere('service', id, keyed))(floating(request)),
       'remove check': (id, request) => removeEverywhere('check', id, floating(request)),
-      'ask service': (id, request) => askOwner('service', id, request),
-      'ask check': (id, request) => askOwner('check', id, request),
-      'merge services': (_, request) => everyone.mergeLists(floating(request)),
-      'merge health': (_, request) => everyone.mergeHealth(request),
-      every: (_, request) => everyone.tell(request),
+      'ask service': (id, request) => sendToOwner('service', id, request),
+      'ask check': (id, request) => sendToOwner('check', id, request),
+      'merge services': (_, request) => fanOut.mergeLists(floating(request)),
+      'merge health': (_, request) => fanOut.mergeHealth(request),
+      every: (_, request) => fanOut.tell(request),
       refuse: async () => textResponse(403, LEAVE_REFUSED),
-      one: (_, request) => ask(request),
+      one: (_, request) => dispatch(request),
     };
   return (request) => {
     const [call, id] = agentCall(request.method, splitTarget(request.target).path ?? '');
@@ -240,14 +242,16 @@ function removalResponse(responses: readonly UpstreamResponse[]): UpstreamRespon
   return responses.toSorted((a, b) => rank(a) - rank(b))[0];
 }
 
-function onItsWay(kind: OwnedKind, id: string): ConsulError {
+function reassignmentPending(kind: OwnedKind, id: string): ConsulError {
   const text = `The agent of ${kind} ${JSON.stringify(id)} is gone, and no other has taken it over yet.`;
   return new ConsulError('timeout', 503, text, { applied: 'no' });
 }
 
 /** An agent says nothing when it has deregistered something; the catalog says `true`. */
-function asAgentAnswer(answer: UpstreamResponse): UpstreamResponse {
-  return answer.status === 200 ? { status: 200, headers: ['Vary', 'Accept-Encoding'], body: EMPTY } : answer;
+function asAgentResponse(response: UpstreamResponse): UpstreamResponse {
+  return response.status === 200
+    ? { status: 200, headers: ['Vary', 'Accept-Encoding'], body: EMPTY }
+    : response;
 }
 
 /** A check that a service brought along is named after it (reference §4.9) and lives where the service does. */
@@ -256,11 +260,11 @@ function serviceOfCheck(kind: OwnedKind, id: string): string {
 }
 
 /** What an agent says about a service or check that it doesn't have. */
-async function isUnknownThere(answer: UpstreamResponse): Promise<boolean> {
-  if (answer.status === 404) return true;
-  if (answer.status !== 500) return false;
+async function isUnknownId(response: UpstreamResponse): Promise<boolean> {
+  if (response.status === 404) return true;
+  if (response.status !== 500) return false;
   return /does not have associated TTL|Unknown (service|check)|^ServiceID .* does not exist/.test(
-    await errorText(answer),
+    await errorText(response),
   );
 }
 

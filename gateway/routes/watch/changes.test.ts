@@ -48,7 +48,7 @@ function setUp(body: string, limits: { maxFeeds?: number; maxBytes?: number } = 
   const epoch = { startMs: Number.NEGATIVE_INFINITY };
   const changes = createChanges({
     tokens: { since: () => epoch.startMs },
-    ask: read.ask,
+    dispatch: read.dispatch,
     maxFeeds: limits.maxFeeds ?? 10,
     maxBytes: limits.maxBytes ?? 4e6,
     lingerMs: 60_000,

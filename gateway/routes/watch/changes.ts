@@ -35,7 +35,7 @@ export interface Changes {
 }
 
 export interface ChangesOptions {
-  readonly ask: Dispatch;
+  readonly dispatch: Dispatch;
   /** Keeps a new stream from joining a feed that predates the caller's permission epoch. */
   readonly tokens: Pick<TokenValidator, 'since'>;
   /** Topics followed at most; each holds one wait at an agent. */
@@ -160,8 +160,8 @@ const HEADERS: HeaderList = [
 ];
 
 function notAllowed(method: string): UpstreamResponse {
-  const { headers, ...answer } = textResponse(405, `method ${method} not allowed`);
-  return { ...answer, headers: [...headers, 'Allow', 'GET, HEAD'] };
+  const { headers, ...response } = textResponse(405, `method ${method} not allowed`);
+  return { ...response, headers: [...headers, 'Allow', 'GET, HEAD'] };
 }
 
 /** Goes on from an index when the topic's history still knows it, else from nothing: then a snapshot comes. */

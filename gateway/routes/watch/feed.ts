@@ -9,7 +9,7 @@ import { History } from './history.ts';
 import { entriesOf, type Topic } from './topics.ts';
 
 export interface FeedOptions {
-  readonly ask: Dispatch;
+  readonly dispatch: Dispatch;
   /** Largest answer that is followed, bytes. */
   readonly limitBytes: number;
   readonly clock: Clock;
@@ -44,16 +44,16 @@ export class Feed {
       this.problem = problem;
       inSlices([...this.listeners], (listener) => listener(), clock);
     };
-    const refuse = (answer: BufferedResponse) => {
+    const refuse = (response: BufferedResponse) => {
       this.isRefused = true;
-      tell(answer);
+      tell(response);
     };
     this.close = follow({
       ...options,
       target: topic.target,
       headers,
       waitMs: () => WAIT_MS,
-      onAnswer: ({ body }, index) => {
+      onResponse: ({ body }, index) => {
         const entries = entriesOf(topic.kind, body);
         if (entries === undefined) {
           this.close();
