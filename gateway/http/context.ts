@@ -6,6 +6,7 @@ import { Cancellation } from '../upstream/cancellation.ts';
 import { EXCHANGE, type Exchange, type ExchangeBindings } from './exchange.ts';
 import { responseHeaders } from './headers.ts';
 import { EMPTY, hasNoBody, isBuffered, type UpstreamResponse } from './message.ts';
+import { splitTarget } from './target.ts';
 import { openWebExchange } from './web-exchange.ts';
 
 const derived = new WeakMap<Context, Exchange>();
@@ -19,13 +20,14 @@ export function exchangeOf(c: Context): Exchange {
   return exchange;
 }
 
-/** With an adapter's exchange, routes match the raw path: `/v1/kv/../../health` is the agent's to redirect. */
+/** Routes match the path as agents do: fully decoded, but with its dot segments, which are the agent's to redirect. */
 export function routingPath(request: Request, options?: { env?: unknown }): string {
   const bindings = options?.env as ExchangeBindings | undefined;
   const target = bindings?.[EXCHANGE]?.target;
   if (target === undefined) return getPath(request);
   const end = target.indexOf('?');
-  return end === -1 ? target : target.slice(0, end);
+  const raw = end === -1 ? target : target.slice(0, end);
+  return raw.includes('%') ? (splitTarget(raw).path ?? raw) : raw;
 }
 
 /** Turns an upstream response into a `Response`, without its hop-by-hop headers. */

@@ -1,8 +1,9 @@
 /** Validates the caller's ACL token where the response would not otherwise reflect its revocation. */
 
-import type { Context, MiddlewareHandler, Next } from 'hono';
+import type { MiddlewareHandler } from 'hono';
 import { ConsulError } from '../../shared/errors.ts';
 import { exchangeOf, respond } from '../http/context.ts';
+import type { Exchange } from '../http/exchange.ts';
 import type { Services } from '../services.ts';
 import { kindOf } from '../upstream/request.ts';
 
@@ -16,23 +17,22 @@ export function requireToken({ tokens }: Services): MiddlewareHandler {
 }
 
 /**
- * For `/v1/agent/*` in any spelling, because client agents cache tokens. Heartbeats are exempt: they are frequent and
+ * For `/v1/agent/*`, because client agents cache tokens. Heartbeats are exempt: they are frequent and
  * disclose nothing. If validation is unavailable, the agent decides.
  */
 export function validateAgentToken({ tokens }: Services): MiddlewareHandler {
-  const validate = async (c: Context, next: Next) => {
+  return async (c, next) => {
     const exchange = exchangeOf(c);
+    if (tokens.aclsEnabled() === false || isExempt(exchange)) return next();
     const refusal = await tokens.refusal(exchange).catch((error: unknown) => {
       if (!(error instanceof ConsulError)) throw error;
       return undefined;
     });
     return refusal === undefined ? next() : respond(exchange, refusal);
   };
-  return (c, next) => {
-    const { method, target } = exchangeOf(c);
-    if (tokens.aclsEnabled() === false || !/^\/v1\/agent\/|%/.test(target)) return next();
-    const { isAgentCall, isRead, replay } = kindOf(method, target);
-    const isPublic = /^\/v1\/agent\/version(\?|$)/.test(target);
-    return isAgentCall && !isPublic && (isRead || replay !== 'always') ? validate(c, next) : next();
-  };
+}
+
+function isExempt({ method, target }: Exchange): boolean {
+  const { isRead, replay } = kindOf(method, target);
+  return isRead ? /^\/v1\/agent\/version(\?|$)/.test(target) : replay === 'always';
 }

@@ -20,7 +20,7 @@ afterEach(async () => {
 const UNDESCRIBED = /^\/(?:\*|ui\b.*|robots\.txt)?$/;
 
 test('the pages that the gateway describes are those that it serves', () => {
-  const served = gateway.app.routes.map(({ path }) => path).filter((path) => !UNDESCRIBED.test(path));
+  const served = gateway.app.routes.map(({ path }) => path).filter((path) => !path.endsWith('/*'));
   const described = [...Object.values(GATEWAY_OPERATIONS).map(({ path }) => path), '/openapi.json'];
   expect(new Set(served)).toEqual(new Set(described));
 });

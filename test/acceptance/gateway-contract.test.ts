@@ -103,7 +103,7 @@ describe.each(RUNTIMES)('$name', ({ name, prefix, hasRawPaths, start }) => {
   );
 
   const dotted = hasRawPaths ? ['/v1/kv/a/../b', '/v1/kv/a/%2e%2e/b', '/v1/kv/./b'] : [];
-  test.each(['/v1/kv//a', '/v1/kv/%zz', '/v1/kv/a%0Ab', '/v1/unknown', ...dotted])(
+  test.each(['/v1/kv//a', '/v1/kv/%zz', '/v1/kv/a%0Ab', '/v1/agent/service/a%0Ab', '/v1/unknown', ...dotted])(
     'responds to %s as the agent does',
     async (path) => {
       const direct = await rawGet(agent.ports.http, path);

@@ -172,3 +172,8 @@ test.each(['/v1/kv/a\\b', '/v1/kv/../middleware', '/v1/kv/%2e%2e/%zz'])(
     }
   },
 );
+
+test('an escaped path matches the same route as at an agent', async () => {
+  for (const port of ports)
+    expect((await fetch(`http://127.0.0.1:${port}/v1%2F%6Diddleware`, { method: 'PUT' })).status).toBe(201);
+});

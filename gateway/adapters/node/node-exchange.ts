@@ -7,8 +7,8 @@ import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:
 import { constants, type Http2ServerRequest, type Http2ServerResponse } from 'node:http2';
 import { getRequestListener } from '@hono/node-server';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
-import { EXCHANGE, type Exchange, type Fetch } from '../../http/exchange.ts';
-import { NO_BODY, type UpstreamResponse } from '../../http/message.ts';
+import { EXCHANGE, type Exchange, type ExchangeBindings, type Fetch } from '../../http/exchange.ts';
+import { type HeaderList, NO_BODY, type UpstreamResponse } from '../../http/message.ts';
 import { targetOfUrl } from '../../http/target.ts';
 import { Cancellation } from '../../upstream/cancellation.ts';
 import { isLazy, lazyResponse, partsOf } from './lazy-messages.ts';
@@ -19,10 +19,9 @@ type AnyResponse = ServerResponse | Http2ServerResponse;
 export type RequestListener = (incoming: AnyRequest, outgoing: AnyResponse) => void;
 
 export function createRequestListener(fetch: Fetch): RequestListener {
-  const exchanges = new WeakMap<AnyRequest, Exchange>();
   const listener = getRequestListener(
     async (request, { incoming, outgoing }) => {
-      const exchange = exchanges.get(incoming);
+      const exchange = (incoming as ExchangeBindings)[EXCHANGE];
       try {
         const response = await fetch(request, { [EXCHANGE]: exchange });
         if (!isLazy(response)) return response;
@@ -36,7 +35,7 @@ export function createRequestListener(fetch: Fetch): RequestListener {
   );
   return (incoming, outgoing) => {
     const exchange = openExchange(incoming, outgoing);
-    exchanges.set(incoming, exchange);
+    Object.assign(incoming, { [EXCHANGE]: exchange });
     // @hono/node-server refuses backslashes, which keys may contain, and hosts that are not in canonical form. The
     // exchange keeps the originals.
     incoming.url = exchange.target.replaceAll('\\', '%5C');
@@ -55,7 +54,7 @@ function openExchange(incoming: AnyRequest, outgoing: AnyResponse): Exchange {
     method: incoming.method ?? 'GET',
     target: target.startsWith('/') ? target : targetOfUrl(target),
     prefix: '',
-    headers: 'stream' in incoming ? endToEndHeaders(incoming.rawHeaders) : incoming.rawHeaders,
+    headers: headersOf(incoming),
     clientAddress: incoming.socket.remoteAddress?.replace(/^::ffff:/, '') ?? '',
     protocol: `HTTP/${incoming.httpVersion}`,
     gone,
@@ -65,6 +64,19 @@ function openExchange(incoming: AnyRequest, outgoing: AnyResponse): Exchange {
     openBody: () => (hasBody(incoming) ? incoming : undefined),
     toResponse: lazyResponse,
   };
+}
+
+const previousHeaders = new WeakMap<object, HeaderList>();
+
+/** Returns the same list while a connection repeats its headers, because later layers memoize by its identity. */
+function headersOf(incoming: AnyRequest): HeaderList {
+  const headers = 'stream' in incoming ? endToEndHeaders(incoming.rawHeaders) : incoming.rawHeaders;
+  const connection = ('stream' in incoming && incoming.stream.session) || incoming.socket;
+  const previous = previousHeaders.get(connection);
+  if (previous?.length === headers.length && previous.every((part, i) => part === headers[i]))
+    return previous;
+  previousHeaders.set(connection, headers);
+  return headers;
 }
 
 function send(outgoing: AnyResponse, response: UpstreamResponse): Promise<void> | undefined {
