@@ -17,10 +17,10 @@ afterEach(async () => {
 });
 
 /** Served, but not part of the API: whatever goes to the agents, and the web UI. */
-const UNDESCRIBED = /^\/(?:\*|ui\b.*|robots\.txt)?$/;
+const UNDESCRIBED = /^\/(?:\*|v1\/agent\/\*|ui\b.*|robots\.txt)?$/;
 
 test('the pages that the gateway describes are those that it serves', () => {
-  const served = gateway.app.routes.map(({ path }) => path).filter((path) => !path.endsWith('/*'));
+  const served = gateway.app.routes.map(({ path }) => path).filter((path) => !UNDESCRIBED.test(path));
   const described = [...Object.values(GATEWAY_OPERATIONS).map(({ path }) => path), '/openapi.json'];
   expect(new Set(served)).toEqual(new Set(described));
 });
