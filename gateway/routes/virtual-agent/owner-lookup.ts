@@ -47,7 +47,8 @@ export function findOwnerViaServers(pool: NodePool, dispatch: Dispatch, nowMs: (
     const names = holders.Nodes.map(String);
     const carrier = typeof holders.Carrier === 'string' ? holders.Carrier : undefined;
     // An empty name stands for a hidden service, or for a node's check, which never floats.
-    const mayBeNodeCheck = kind === 'check' && names.some((name) => name !== carrier);
+    const mayBeNodeCheck =
+      kind === 'check' && !id.startsWith('service:') && names.some((name) => name !== carrier);
     const isReadable = mayBeNodeCheck || (Array.isArray(holders.Services) && holders.Services.some(Boolean));
     const usable = (name: string) => {
       const node = pool.byName(name);

@@ -144,7 +144,7 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
       const { carrier } = found;
       if (found.isForbidden) return FORBIDDEN;
       // Agents enforce this too, but not those of 0.2.0, and not for entries of dead nodes.
-      if (isNomadId(id) && found.knowsPlacements && carrier === undefined)
+      if (isNomadId(serviceOfCheck(kind, id) || id) && found.knowsPlacements && carrier === undefined)
         return textResponse(404, unknownNomadId(kind, id).message);
       if (kind === 'check' && carrier === 'away') throw reassignmentPending(kind, id);
       const other = found.agents.length === 0 ? chosen(id) : undefined;
