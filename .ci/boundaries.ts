@@ -1,13 +1,12 @@
-// Holds the design's import rules, lets no files import each other in a circle, and keeps clocks, timers and randomness
-// behind `Env`, and tests from waiting by guesses.
-// Exits 1 with one line per violation.
+// Enforces the import rules, forbids import cycles, keeps clocks, timers and randomness behind `Env`, and
+// forbids fixed delays in tests. Exits 1 with one line per violation.
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize, relative } from 'node:path';
 
 const ROOT = join(import.meta.dirname, '..');
 
-/** What each module may import, besides itself. A module is the longest key that is a prefix of the path. */
+/** Allowed dependencies of each module. A file belongs to the longest key that is a prefix of its path. */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   shared: [],
   gateway: ['shared'],
@@ -46,10 +45,10 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'node/cli': ['shared', 'node/config', 'node/agent', 'node/tls'],
   'node/main.ts': ['node/cli', 'shared'],
 };
-/** Free to import anything: they span modules. */
+/** Folders that may import from any module. */
 const SPANNING = ['test', 'bench', 'launch', 'packaging', '.ci'];
 
-/** Everything that these import may use only Web APIs. So may `shared`, except for `shared/node`. */
+/** Transitive imports of these files may use only Web APIs, as may `shared` outside `shared/node`. */
 const RUNTIME_NEUTRAL_ROOTS = ['gateway/index.ts', 'gateway/adapters/workers/worker.ts'];
 
 /** The gateway's layers from the outside in. A layer imports none before it; other files are open to all. */
@@ -63,17 +62,17 @@ const GATEWAY_LAYERS = [
 
 const FORBIDDEN =
   /\b(?:Date\.now|Math\.random|performance\.now)\b|(?<![.\w])(?:setTimeout|setInterval)\(|new Date\(\)/;
-/** Guesses at how long something takes: on a busy machine each is wrong one day. */
+/** Fixed delays, which make tests flaky on a busy machine. */
 const WAITING =
   /(?<![.\w])set(?:Timeout|Interval)\(|\bwaitFor\(|\bsleep\(realEnv|\btimers\/promises\b|AbortSignal\.timeout/;
-/** The one place where tests wait, and programs that tests run. */
+/** Exempt from the delay rule: the polling helpers and programs that tests spawn. */
 const MAY_WAIT = ['shared/testing/', 'test/chaos/', 'test/fuzz/', 'test/e2e/lock-contender.ts'];
-/** The real environment itself, and processes that only measure or drive others. */
+/** Files that may use the real clock. */
 const MAY_TELL_TIME = ['shared/env.ts', 'tsup.config.ts'];
 
 const problems: string[] = [];
 const files = new Map([...sources(ROOT)].map((file) => [file, readFileSync(join(ROOT, file), 'utf8')]));
-/** What each file imports of the project's own; type imports count. */
+/** Relative imports of each file, including type imports. */
 const neighbours = new Map([...files].map(([file, text]) => [file, neighboursOf(file, text)]));
 const neutral = reachable(RUNTIME_NEUTRAL_ROOTS);
 for (const [file, text] of files) {
@@ -127,7 +126,7 @@ function checkCircle(file: string): void {
       problems.push(`${file} and ${neighbour} import each other in a circle`);
 }
 
-/** Files that are imported, directly or not, from the given ones, these included. */
+/** Returns the roots and their transitive imports. */
 function reachable(roots: readonly string[]): Set<string> {
   const seen = new Set<string>();
   const pending = [...roots];

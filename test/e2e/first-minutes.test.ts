@@ -1,4 +1,4 @@
-/** What somebody sees who follows the README: `npm start`, its example, the same once more, and `npm run cluster`. */
+/** Follows the README's quick start: `npm start`, the example, a second start and `npm run cluster`. */
 
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
@@ -12,7 +12,7 @@ import { canCutNetworks } from './tools.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 
-describe.skipIf(!canCutNetworks())('on a machine of its own', () => {
+describe.skipIf(!canCutNetworks())('in a private network namespace', () => {
   const folder = temporaryFolder();
   let network: Network;
   beforeAll(() => {
@@ -31,7 +31,7 @@ describe.skipIf(!canCutNetworks())('on a machine of its own', () => {
     return execFileSync(program, args, { cwd: folder.path, encoding: 'utf8', stdio: 'pipe' });
   };
 
-  test('the example of the README has a check that passes, and a second start says that there is a first', async () => {
+  test('the README example passes its health check, and a second start reports the port conflict', async () => {
     const first = launch('start');
     await eventually(() => first.output().includes('Proconsul is running'), 'the start');
     const [, example = ''] =
@@ -67,7 +67,7 @@ describe.skipIf(!canCutNetworks())('on a machine of its own', () => {
     const dataRoot = () => /data in (\S+)/.exec(cluster.output())?.[1];
     const path = await eventually(dataRoot, 'the folder');
     await eventually(() => existsSync(join(path, 'server1/raft')), 'data');
-    // Twice, as from a terminal and by npm.
+    // Both the terminal and npm send the signal.
     cluster.kill('SIGINT');
     cluster.kill('SIGINT');
     expect(await cluster.exited).toMatchObject({ code: 0 });

@@ -1,4 +1,4 @@
-/** Floating services in real processes: they outlive their agents, are seen once at every moment, and stay gone once deregistered. */
+/** Floating services survive their agents, always appear exactly once, and stay deregistered. */
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
@@ -86,7 +86,7 @@ async function passing(name: string): Promise<void> {
   await eventually(async () => (await instances(name, '?passing')).length === 1, `${name} passes`);
 }
 
-/** Follows the passing instances as a client does; every answer is kept, `node` or `node+node` or ''. */
+/** Watches the passing instances and records each response as `node`, `node+node` or ''. */
 function watch(name: string) {
   const seen: string[] = [];
   const controller = new AbortController();
@@ -124,14 +124,14 @@ const kill = async (agent: LocalAgentProcess) => {
   await agent.process.exited;
 };
 
-test('a service is in the catalog and at its agent when its registration is answered', async () => {
+test('a service is in the catalog and on its agent when registration returns', async () => {
   expect(await register('api')).toBe(200);
   expect(await homesOf('api')).toHaveLength(1);
   expect(Object.keys((await fetchJson<object>(`${gateway}/v1/agent/services`)) ?? {})).toEqual(['api']);
   await passing('api');
 });
 
-test('it outlives its agent, is seen once at every moment, and goes on being checked', async () => {
+test('a service survives its agent, always appears exactly once and is still checked', async () => {
   const dead = await agentOf('api');
   const watcher = watch('api');
   await eventually(async () => watcher.seen.length > 0, 'the watcher to begin');
@@ -153,7 +153,7 @@ test('it outlives its agent, is seen once at every moment, and goes on being che
   await passing('api');
 });
 
-test('the agent that comes back takes nothing with it', async () => {
+test('a restarted agent does not reclaim the service', async () => {
   const [home = ''] = await homesOf('api');
   const back = pool.agents.find(({ role, name }) => role === 'client' && name !== home);
   if (back === undefined) throw new Error('a second client is expected');
@@ -167,7 +167,7 @@ test('the agent that comes back takes nothing with it', async () => {
   expect(Object.keys((await fetchJson<object>(`${back.url}/v1/agent/services`)) ?? {})).toEqual([]);
 });
 
-test('deregistered while its agent is dead, it stays gone when the agent returns', async () => {
+test('a service deregistered while its agent is down does not reappear when the agent restarts', async () => {
   const dead = await agentOf('api');
   await kill(dead);
   expect(await put('/v1/agent/service/deregister/api')).toBe(200);
@@ -183,7 +183,7 @@ test('deregistered while its agent is dead, it stays gone when the agent returns
   expect(Object.keys((await fetchJson<object>(`${gateway}/v1/agent/services`)) ?? {})).toEqual(['other']);
 });
 
-test('an agent that leaves hands over what it carries', async () => {
+test('a leaving agent hands over its services', async () => {
   await passing('other');
   const leaving = await agentOf('other');
   const watcher = watch('other');
@@ -196,7 +196,7 @@ test('an agent that leaves hands over what it carries', async () => {
   expect(watcher.seen).toEqual([leaving.name, next]);
 });
 
-test('a lock that is held through the gateway outlives the agent that was asked for its session', async () => {
+test('a lock held through the gateway survives the agent that created its session', async () => {
   const holder = async () =>
     (await fetchJson<{ Session?: string }[]>(`${gateway}/v1/kv/locks/job/.lock`))?.[0]?.Session;
   const args = [AGENT_PROGRAM, 'lock', `-http-addr=${gateway}`, 'locks/job', 'sleep 600'];

@@ -1,15 +1,15 @@
-/** No input ends, blocks or fills a process: `npm run fuzz` looks for longer. */
+/** No input crashes, stalls or exhausts a process. `npm run fuzz` runs for longer. */
 
 import { expect, test } from 'vitest';
 import { fetchJson } from '../../launch/pool.ts';
 import { fuzz, WAYS } from '../fuzz/fuzz.ts';
 import { startTarget } from '../fuzz/target.ts';
 
-test('a server, a client agent and a gateway bear what nobody sends', async () => {
+test('a server, a client agent and a gateway survive fuzzed input', async () => {
   const target = await startTarget();
   try {
     expect(await fuzz(target, { seed: 1, batches: { first: 0, count: 60 }, ways: WAYS })).toEqual([]);
-    // Not all was refused: some of it went through the log.
+    // Some inputs must have been accepted and committed.
     const self = await fetchJson<{ Stats: { raft: { applied_index: string } } }>(
       `http://127.0.0.1:${target.http[0]}/v1/agent/self?token=${target.token}`,
     );

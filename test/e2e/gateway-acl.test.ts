@@ -1,4 +1,4 @@
-/** A gateway in front of an agent that denies by default: it shows nothing to whom the agent would not. */
+/** With default-deny ACLs, the gateway never serves data that the agent would deny. */
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -50,7 +50,7 @@ afterAll(async () => {
   folder.remove();
 });
 
-test('its own token shows it the pool, and its pages are for operators', async () => {
+test('the gateway discovers the pool with its own token and restricts built-in endpoints to operators', async () => {
   expect(gateway.process.output()).not.toMatch(/do not show their pool/);
   const metrics = async (token: string) => (await ask(gateway.url, token, '/metrics')).status;
   expect([await metrics(ROOT), await metrics(OWN), await metrics('')]).toEqual([200, 200, 403]);
@@ -58,7 +58,7 @@ test('its own token shows it the pool, and its pages are for operators', async (
   expect((await ask(gateway.url, '', '/v1/agent/members')).text).toBe('[]');
 });
 
-test('a policy that says less counts a second later, for what is remembered too', async () => {
+test('a narrowed policy also applies to cached responses', async () => {
   await createToken(CHANGING, 'key_prefix "" { policy = "read" }');
   const read = async () => (await ask(gateway.url, CHANGING, '/v1/kv/a?stale')).status;
   for (let i = 0; i < 50; i++) expect(await read()).toBe(200);
@@ -69,7 +69,7 @@ test('a policy that says less counts a second later, for what is remembered too'
   await eventually(async () => (await read()) === 403, 'the key to be hidden');
 });
 
-test('a revoked token gets nothing that is remembered, nor does anybody while the agents are gone', async () => {
+test('cached responses are denied to revoked tokens, and to all tokens while the agents are down', async () => {
   const accessor = await createToken(READER, 'key_prefix "" { policy = "read" }');
   const read = async () => (await ask(gateway.url, READER, '/v1/kv/a?stale')).status;
   await eventually(async () => {

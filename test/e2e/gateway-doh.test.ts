@@ -1,4 +1,4 @@
-/** DNS over HTTPS with the clients that people use: dig over h2c and TLS, curl resolving names through the gateway. */
+/** DNS over HTTPS with real clients: dig over h2c and TLS, and curl resolving names through the gateway. */
 
 import { execFile, execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -42,14 +42,14 @@ afterAll(async () => {
   rmSync(dir, { recursive: true, force: true });
 });
 
-describe('in clear text', () => {
+describe('over plaintext HTTP', () => {
   let gateway: TestGateway;
   beforeAll(async () => {
     gateway = await startTestGateway(agent.url);
   });
   afterAll(() => gateway?.process.stop());
 
-  test.runIf(hasTool('dig'))('dig +http-plain posts and gets', () => {
+  test.runIf(hasTool('dig'))('dig +http-plain works with POST and GET', () => {
     const at = ['@127.0.0.1', '-p', String(gateway.port)];
     expect(dig(...at, '+http-plain=/dns-query', '+short', NAME, 'SRV')).toBe(
       `1 1 ${webPort} 7f000001.addr.dc1.consul.`,
@@ -60,7 +60,7 @@ describe('in clear text', () => {
     expect(whole).toMatch(/^consul\.\s+0\s+IN\s+SOA\s/m);
   });
 
-  test.runIf(hasTool('dig'))('a reply too long for UDP comes whole', async () => {
+  test.runIf(hasTool('dig'))('a reply too large for UDP is not truncated', async () => {
     const names = Array.from({ length: 60 }, (_, i) => `instance-with-a-long-identifier-${i}`);
     for (const ID of names) {
       const body = JSON.stringify({ Name: 'many', ID, Address: `10.9.8.${names.indexOf(ID)}`, Port: 1 });
@@ -70,7 +70,7 @@ describe('in clear text', () => {
     expect(dig(...at, 'many.service.consul', 'SRV').split('\n')).toHaveLength(60);
   });
 
-  test('HTTP/1.1 is served on the same port over one kept connection', async () => {
+  test('HTTP/1.1 is served on the same port with keep-alive', async () => {
     const keepAlive = new http.Agent({ keepAlive: true, maxSockets: 1 });
     const ports: unknown[] = [];
     for (const path of [`/resolve?name=${NAME}&type=A`, '/v1/catalog/services', '/health']) {
@@ -106,7 +106,7 @@ describe.runIf(hasTool('openssl'))('over TLS', () => {
   });
   afterAll(() => gateway?.process.stop());
 
-  test.runIf(hasTool('dig'))('dig +https posts and gets, and verifies the certificate', () => {
+  test.runIf(hasTool('dig'))('dig +https works with POST and GET, and verifies the certificate', () => {
     const at = ['@127.0.0.1', '-p', String(gateway.port)];
     expect(dig(...at, '+https', '+short', NAME, 'A')).toBe('127.0.0.1');
     expect(dig(...at, '+https-get', '+short', NAME, 'SRV')).toBe(`1 1 ${webPort} 7f000001.addr.dc1.consul.`);
@@ -115,9 +115,9 @@ describe.runIf(hasTool('openssl'))('over TLS', () => {
     );
   });
 
-  test.runIf(hasTool('curl'))('curl finds a service by its name', async () => {
+  test.runIf(hasTool('curl'))('curl resolves a service name', async () => {
     const doh = ['--doh-url', `${gateway.url}/dns-query`, '--doh-insecure'];
-    // The service answers in this process, which must not stand still meanwhile.
+    // The service runs in this process, so the call must not block the event loop.
     const { stdout } = await run('curl', ['-sS', '--max-time', '10', ...doh, `http://${NAME}:${webPort}/`]);
     expect(stdout).toBe('hello from web\n');
   });

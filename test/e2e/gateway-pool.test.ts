@@ -1,4 +1,7 @@
-/** All agents as one virtual agent, in real processes: services spread over clients, found again, and moved after a kill -9. */
+/**
+ * The virtual agent distributes services across client agents, routes to their owners and moves them after
+ * kill -9.
+ */
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -66,7 +69,7 @@ async function homeOf(id: string): Promise<LocalAgentProcess> {
   throw new Error(`no agent has ${id}`);
 }
 
-test('services go to client agents, spread over all of them, and are listed as one agent’s', async () => {
+test('services are distributed across all client agents and listed together', async () => {
   expect(new Set(await Promise.all(IDS.map((id) => register(id))))).toEqual(new Set([200]));
   const shares = await Promise.all(clients().map(({ url }) => listed(url)));
   expect(shares.flat().toSorted()).toEqual(IDS.toSorted());
@@ -75,7 +78,7 @@ test('services go to client agents, spread over all of them, and are listed as o
   await eventually(async () => (await catalog()).length === 20, 'all in the catalog');
 });
 
-test('registering again changes a service where it is', async () => {
+test('re-registering updates a service on its current agent', async () => {
   const home = await homeOf('api-0');
   expect(await register('api-0', 81)).toBe(200);
   await eventually(async () => {
@@ -105,18 +108,18 @@ test('a deregistered service is gone everywhere', async () => {
   expect(await listed(gateway)).not.toContain('api-19');
 });
 
-test('a client that dies stalls nothing, and what it had moves to the next', async () => {
+test('a crashed client blocks no requests, and its services move to another agent', async () => {
   const [dead, survivor] = clients();
   if (dead === undefined || survivor === undefined) throw new Error('two clients are expected');
   const lost = await listed(dead.url);
   const [moved = '', removed = ''] = lost;
   dead.process.kill('SIGKILL');
   await dead.process.exited;
-  // Whether gossip has noticed or not: its connections are refused, and that is enough.
+  // Refused connections are enough; gossip need not have detected the failure.
   await eventuallyHolds(async () => {
     const response = await fetch(`${gateway}/v1/agent/services`);
     expect(response.headers.get('x-proconsul-missing-agents') ?? dead.name).toBe(dead.name);
-    // Its services may be on their way to the survivor.
+    // Its services may still be moving to the survivor.
     expect(Object.keys((await response.json()) as object).toSorted()).toEqual(
       (await listed(survivor.url)).toSorted(),
     );
@@ -134,7 +137,7 @@ test('a client that dies stalls nothing, and what it had moves to the next', asy
   expect(await homesOf(removed)).toEqual([]);
 });
 
-test('an agent that comes back is one of the virtual agent again', async () => {
+test('a restarted agent rejoins the virtual agent', async () => {
   const back = clients()[0];
   if (back === undefined) throw new Error('two clients are expected');
   back.restart();
@@ -145,7 +148,7 @@ test('an agent that comes back is one of the virtual agent again', async () => {
   }, 'it is alive again');
   expect(await listed(back.url)).toEqual([]);
   const before = (await catalog()).length;
-  // The gateway hears of it in its own time.
+  // The gateway discovers it on a later pool refresh.
   let added = 0;
   await eventually(async () => {
     if ((await register(`late-${added++}`)) !== 200) throw new Hopeless('a registration was refused');

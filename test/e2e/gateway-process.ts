@@ -1,4 +1,4 @@
-/** A gateway as a process, for tests that need no pool. */
+/** Starts a standalone gateway process. */
 
 import { GATEWAY_PROGRAM } from '../../launch/pool.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
@@ -26,7 +26,7 @@ export async function startTestGateway(
     return /url=(https?:\/\/127\.0\.0\.1:\d+)/.exec(process.output())?.[1];
   }, 'the gateway to listen');
   const port = Number(new URL(url).port);
-  // What follows can't verify a certificate of the test's own; the readiness of an HTTPS gateway is its caller's to see.
+  // `fetch` does not trust test certificates, so callers check the readiness of HTTPS gateways themselves.
   if (url.startsWith('http:'))
     await eventually(async () => (await fetch(`${url}/ready`)).ok, 'the gateway to be ready');
   return { url, port, process };

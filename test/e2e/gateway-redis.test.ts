@@ -1,4 +1,4 @@
-/** Two gateways that share a real Redis: limits and last-known-good answers together, and what is left when it is gone. */
+/** Two gateways share rate limits and stale responses through Redis, and degrade when it is down. */
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -58,7 +58,7 @@ describe.skipIf(!hasTool('redis-server'))('with Redis', () => {
     return statuses;
   };
 
-  test('a token has one limit over all gateways; without Redis each keeps its own', async () => {
+  test("a token's rate limit is shared by all gateways, and per gateway without Redis", async () => {
     expect((await spend('one')).filter((status) => status === 200)).toHaveLength(6);
     const refused = await ask(gateways[0], '/v1/status/leader', 'one');
     expect([refused.status, await refused.text()]).toEqual([
@@ -70,7 +70,7 @@ describe.skipIf(!hasTool('redis-server'))('with Redis', () => {
       expect((await ask(gateways[0], path, 'one')).status).toBe(200);
   });
 
-  test('an answer that one gateway got is known to the other when the agents are gone', async () => {
+  test('a response cached by one gateway is served by the other when the agents are down', async () => {
     await fetch(`${gateways[0]?.url}/v1/kv/kept`, { method: 'PUT', body: 'v' });
     expect(await (await ask(gateways[0], '/v1/kv/kept?raw&stale')).text()).toBe('v');
     await agent.process.stop('SIGKILL', 1000);
@@ -80,7 +80,7 @@ describe.skipIf(!hasTool('redis-server'))('with Redis', () => {
     expect(recalled.headers.get('age')).toMatch(/^\d+$/);
   });
 
-  test('Redis dies and comes back: said once each, and nothing fails', async () => {
+  test('a Redis outage and recovery are each logged once and fail no requests', async () => {
     await stopRedis();
     await Promise.all(gateways.map((gateway) => redisIs(gateway, 'degraded')));
     const own = await ask(gateways[0], '/v1/kv/kept?raw&stale');
@@ -89,7 +89,7 @@ describe.skipIf(!hasTool('redis-server'))('with Redis', () => {
     for (const gateway of gateways) {
       const asked = Array.from({ length: 8 }, () => ask(gateway, '/v1/status/leader', 'two'));
       const statuses = (await Promise.all(asked)).map(({ status }) => status);
-      // No agent is left that could answer: what is not refused by the limit is 503.
+      // All agents are down, so requests within the rate limit get 503.
       expect(statuses.filter((status) => status === 429)).toHaveLength(2);
     }
     startRedis();

@@ -1,4 +1,7 @@
-/** SIGTERM under load: every request that was sent is answered, waits included, and every connection is told to end. */
+/**
+ * On SIGTERM under load, the gateway completes every request, including blocking queries, and closes every
+ * connection cleanly.
+ */
 
 import http from 'node:http';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -55,7 +58,7 @@ function ask(connection: http.Agent, method: string, path: string, body = ''): P
   });
 }
 
-test('nothing is dropped', async () => {
+test('graceful shutdown drops no requests', async () => {
   const errors: string[] = [];
   const answered = { count: 0, last: 0 };
   const client = async (i: number) => {

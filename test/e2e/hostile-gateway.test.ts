@@ -1,4 +1,4 @@
-/** Hostile clients of a gateway: smuggled requests, odd paths, too much of everything, too slow for anything. */
+/** The gateway rejects request smuggling, ambiguous paths, oversized requests and slow clients. */
 
 import net from 'node:net';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
@@ -25,7 +25,7 @@ afterAll(async () => {
   await agent?.process.stop('SIGKILL', 1000);
 });
 
-/** What comes back for these bytes until the other side closes, as it does after what it refuses and when asked to. */
+/** Sends raw bytes and returns everything received until the gateway closes the connection. */
 function raw(bytes: string | Uint8Array, { port } = gateway): Promise<string> {
   return new Promise((resolve) => {
     const chunks: Buffer[] = [];
@@ -45,9 +45,9 @@ const keys = async (prefix: string) =>
   (await fetch(`${agent.url}/v1/kv/${prefix}?keys`)).json().catch(() => []) as Promise<string[]>;
 
 const HOST = 'Host: g\r\n';
-/** Behind other requests: the connection ends when all have their answers. */
+/** The final pipelined request, which closes the connection. */
 const LAST = `GET /v1/kv/outer?raw HTTP/1.1\r\n${HOST}Connection: close\r\n\r\n`;
-/** A request inside another: it must be read as a body or not at all. */
+/** An embedded request, which must never be parsed as a request. */
 const INNER = `PUT /v1/kv/smuggled/inner HTTP/1.1\r\n${HOST}Content-Length: 1\r\n\r\nx`;
 const CHUNKED = `0\r\n\r\n${INNER}`;
 const put = (headers: string, body: string) =>
@@ -81,13 +81,13 @@ describe('smuggling', () => {
     ['no host', 'GET /v1/kv/outer HTTP/1.1\r\n\r\n'],
     ['another version', `GET /v1/kv/outer HTTP/9.9\r\n${HOST}\r\n`],
     ['no method that there is', `SMUGGLE /v1/kv/outer HTTP/1.1\r\n${HOST}\r\n`],
-  ])('%s is refused, and what follows is not read', async (_, bytes) => {
+  ])('%s is rejected and the remaining bytes are ignored', async (_, bytes) => {
     const answer = await raw(bytes);
     expect(statuses(answer)).toEqual([400]);
     expect(await keys('smuggled')).toEqual([]);
   });
 
-  test('a folded header is one value, or refused', async () => {
+  test('a folded header is treated as one value or rejected', async () => {
     const answer = await raw(
       put(`X-A: a\r\n Transfer-Encoding: chunked\r\nContent-Length: ${INNER.length}`, INNER) + LAST,
     );
@@ -95,7 +95,7 @@ describe('smuggling', () => {
     expect(await keys('smuggled')).toEqual([]);
   });
 
-  test('well-framed requests behind each other are each answered, in order', async () => {
+  test('pipelined requests get responses in order', async () => {
     const first = put('Content-Length: 5', 'first');
     const second = put('Transfer-Encoding: chunked', '6;x=y\r\nsecond\r\n0\r\nTrailer: x\r\n\r\n');
     const answer = await raw(first + second + LAST);
@@ -103,7 +103,7 @@ describe('smuggling', () => {
     expect(answer.endsWith('second')).toBe(true);
   });
 
-  /** A wait and a hundred reads behind it on one connection. */
+  /** Pipelines 100 reads behind a blocking query. */
   async function manyBehindAWait(fields: string): Promise<number[]> {
     const index = (await fetch(`${agent.url}/v1/kv/outer`)).headers.get('x-consul-index');
     const wait = `GET /v1/kv/outer?index=${index}&wait=300ms HTTP/1.1\r\n${HOST}${fields}\r\n`;
@@ -112,27 +112,30 @@ describe('smuggling', () => {
     return statuses(await raw(wait + read.repeat(99) + last));
   }
 
-  test.each(['', 'TE: trailers\r\n'])('requests behind a wait are answered after it (%j)', async (fields) => {
-    expect(await manyBehindAWait(fields)).toEqual(Array.from({ length: 101 }, () => 200));
-  });
+  test.each(['', 'TE: trailers\r\n'])(
+    'requests pipelined behind a blocking query complete after it (%j)',
+    async (fields) => {
+      expect(await manyBehindAWait(fields)).toEqual(Array.from({ length: 101 }, () => 200));
+    },
+  );
 
-  test('what an agent answers can’t be confused with another’s answer either', async () => {
+  test('a value that looks like an HTTP response cannot split the response', async () => {
     const value = `HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nbad`;
     await fetch(`${gateway.url}/v1/kv/split`, { method: 'PUT', body: value });
     expect(await (await fetch(`${gateway.url}/v1/kv/split?raw`)).text()).toBe(value);
   });
 });
 
-describe('too much', () => {
+describe('resource limits', () => {
   test.each([
     ['a header', `GET / HTTP/1.1\r\n${HOST}X-A: ${'a'.repeat(20_000)}\r\n\r\n`],
     ['many headers', `GET / HTTP/1.1\r\n${HOST}${'X-A: b\r\n'.repeat(4000)}\r\n`],
     ['a target', `GET /v1/kv/${'a'.repeat(20_000)} HTTP/1.1\r\n${HOST}\r\n`],
-  ])('%s is 431', async (_, bytes) => {
+  ])('%s over the limit gets 431', async (_, bytes) => {
     expect(statuses(await raw(bytes))).toEqual([431]);
   });
 
-  test('watches beyond the limit are 503, and the rest goes on', async () => {
+  test('watches over the limit get 503 while other requests succeed', async () => {
     const stop = new AbortController();
     const refused = { count: 0 };
     const watches = Array.from({ length: 4 * MAX_IN_FLIGHT }, async (_, i) => {
@@ -156,16 +159,16 @@ describe('too much', () => {
   });
 });
 
-describe('too slow', () => {
-  test('a head that never ends, and a body that never ends, are 408', async () => {
+describe('slow clients', () => {
+  test('incomplete headers and bodies time out with 408', async () => {
     const hasty = await startTestGateway(agent.url, { GATEWAY_REQUEST_TIMEOUT: '500ms' });
     onTestFinished(() => hasty.process.stop('SIGKILL'));
-    // It says nothing to a client that itself needed so long for the first byte.
+    // Retry, because the gateway closes silently if even the first byte misses the timeout.
     for (const unfinished of [`GET / HTTP/1.1\r\n${HOST}X-A: `, put('Content-Length: 100', 'x')])
       await eventuallyHolds(async () => expect(statuses(await raw(unfinished, hasty))).toEqual([408]));
   });
 
-  test('readers that take nothing cost the gateway a bounded part of each answer', async () => {
+  test('response buffering is bounded for clients that stop reading', async () => {
     await fetch(`${agent.url}/v1/kv/large`, { method: 'PUT', body: 'x'.repeat(500_000) });
     const ops = Array.from({ length: 30 }, (_, i) => ({
       KV: { Verb: 'set', Key: `big/${i}`, Value: btoa('x'.repeat(10_000)) },
@@ -190,7 +193,7 @@ describe('too slow', () => {
       async () => (await fetch(`${gateway.url}/v1/kv/outer?raw`)).status === 200,
       'still answering',
     );
-    // Two thousand answers of 670 KB were asked for: more than a gigabyte, if they were all kept.
+    // Buffering all 2,000 responses of 670 KB would take over a gigabyte.
     expect((await rss()) - before).toBeLessThan(600);
     for (const socket of sockets) socket.destroy();
   });
@@ -228,14 +231,14 @@ describe('paths', () => {
   });
 
   test.each(['/health/', '/metrics%00', '//metrics', '/%6detrics/../health', '/dns-query/../metrics'])(
-    'GET %s is no page of the gateway’s own',
+    'GET %s does not reach a built-in endpoint',
     async (path) => {
       const answer = await raw(`GET ${path} HTTP/1.1\r\n${HOST}Connection: close\r\n\r\n`);
       expect(answer).not.toContain('proconsul_gateway_requests_total');
     },
   );
 
-  test('a key is what the agent says it is, whatever its escapes', async () => {
+  test('percent-encoded keys are decoded as the agent decodes them', async () => {
     await fetch(`${gateway.url}/v1/kv/paths%2Fa%2eb`, { method: 'PUT', body: 'v' });
     expect(await keys('paths')).toEqual(['paths/a.b']);
     expect(await (await fetch(`${gateway.url}/v1/kv/paths/a.b?raw&stale`)).text()).toBe('v');
@@ -250,7 +253,7 @@ describe('DNS over HTTPS', () => {
       headers: { 'Content-Type': type },
     });
 
-  test('garbage is refused in HTTP or in DNS, never a failure', async () => {
+  test('malformed queries get an HTTP or DNS error, never a 5xx', async () => {
     const random = new SeededRandom(8);
     const valid = Buffer.from(
       '0001010000010000000000000377656207736572766963650663 6f6e73756c0000210001'.replace(' ', ''),
@@ -286,7 +289,7 @@ describe('DNS over HTTPS', () => {
   });
 });
 
-test('after all that the gateway is the one that was started', async () => {
+test('the gateway is still running and has logged no errors', async () => {
   expect(gateway.process.isRunning()).toBe(true);
   expect(gateway.process.output()).not.toMatch(/request failed|ERR\]|Error:/);
 });

@@ -1,4 +1,4 @@
-/** What a real Consul has comes over with `proconsul import`, once and while it goes on. */
+/** Runs `proconsul import` against a real Consul, once and with `-follow`. */
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,7 +20,7 @@ interface Cluster {
   send(method: string, path: string, body?: unknown, token?: string): Promise<string>;
 }
 
-describe.runIf(consul !== undefined)('a real Consul server and one of ours, both with ACLs', () => {
+describe.runIf(consul !== undefined)('a Consul server and a Proconsul server, both with ACLs', () => {
   const folder = temporaryFolder();
   let old: Cluster;
   let present: Cluster;
@@ -87,7 +87,7 @@ describe.runIf(consul !== undefined)('a real Consul server and one of ours, both
       NEW_TOKEN,
     );
     for (let i = 0; i < 300; i++) await old.send('PUT', `/v1/kv/many/${i}?flags=${i}`, `value ${i}`);
-    // Too long for a transaction in base64.
+    // Exceeds the transaction size limit when base64-encoded.
     await old.send('PUT', '/v1/kv/long', 'x'.repeat(500_000));
     await old.send('PUT', '/v1/acl/policy', {
       Name: 'read-keys',
@@ -117,7 +117,7 @@ describe.runIf(consul !== undefined)('a real Consul server and one of ours, both
     folder.remove();
   });
 
-  test('first it says what it would do, then it does it, and then nothing is left to do', async () => {
+  test('a dry run prints the plan, -apply executes it, and a rerun changes nothing', async () => {
     expect(await imported()).toMatch(/^keys +301 +0 +301 +0$[\s\S]*Nothing was written/m);
     expect(await present.send('GET', '/v1/kv/?keys')).toBe('[]');
     expect(await imported('-apply')).toMatch(/Wrote (\d+) of \1 differences/);
@@ -137,7 +137,7 @@ describe.runIf(consul !== undefined)('a real Consul server and one of ours, both
     expect(intentions).toMatchObject([{ SourceName: 'web', DestinationName: 'db', Action: 'allow' }]);
   });
 
-  test('a token that sees only a part is refused, as the rest would seem to be gone', async () => {
+  test('rejects a token with partial access, because hidden data would appear deleted', async () => {
     const env = { CONSUL_HTTP_ADDR: present.url, CONSUL_HTTP_TOKEN: NEW_TOKEN };
     const args = [AGENT_PROGRAM, 'import', '-only=catalog', `-old-token=${APP_TOKEN}`, old.url];
     const process = startProcess({ name: 'import', args, env });
@@ -147,7 +147,7 @@ describe.runIf(consul !== undefined)('a real Consul server and one of ours, both
     );
   });
 
-  test('both tell their clients the same, until one of them is told something else', async () => {
+  test('diff reports no differences until one cluster changes', async () => {
     const same = run('diff');
     expect(await same.exited, same.output()).toMatchObject({ code: 0 });
     expect(same.output()).toBe('');
@@ -161,14 +161,14 @@ describe.runIf(consul !== undefined)('a real Consul server and one of ours, both
     expect(other.output().trim().split('\n')).toEqual(lines);
   });
 
-  test('a key that is here with another value is only changed when that is asked for', async () => {
+  test('a conflicting key is replaced only with -overwrite', async () => {
     expect(await imported('-apply', '-only=kv')).toContain('left unchanged (see -overwrite): 1\n');
     expect(JSON.parse(await present.send('GET', '/v1/kv/many/0'))).toMatchObject([{ Flags: 1 }]);
     expect(await imported('-apply', '-only=kv', '-overwrite')).toContain('Wrote 1 of 1 differences');
     expect(JSON.parse(await present.send('GET', '/v1/kv/many/0'))).toMatchObject([{ Flags: 0 }]);
   });
 
-  test('what changes in the old cluster follows, and what clients write to the new one stays', async () => {
+  test('-follow replicates changes and preserves writes to the new cluster', async () => {
     const following = importing('-apply', '-follow');
     await eventually(() => following.output().includes('Following'), 'the first comparison');
     await present.send('PUT', '/v1/kv/many/1', 'by a client of the new cluster');

@@ -1,4 +1,4 @@
-/** The usual first steps with the KV store, typed as guides have them, through the gateway and at an agent. */
+/** Runs a typical KV tutorial against the gateway and an agent. */
 
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
@@ -14,7 +14,7 @@ beforeAll(async () => {
 });
 afterAll(() => pool.stop());
 
-/** One command line as a person types it, with `localhost:8500` standing for the address under test. */
+/** Runs a shell command, replacing `localhost:8500` with the address under test. */
 async function shell(line: string, authority: string): Promise<string> {
   const { stdout } = await run('/bin/sh', ['-c', line.replace('localhost:8500', authority)]);
   return stdout;
@@ -29,7 +29,7 @@ interface Entry {
 }
 
 test.skipIf(!hasTool('curl')).each(['the gateway', 'a client agent'])(
-  'flags, cas, recursion and waiting at %s',
+  'flags, cas, recursion and blocking queries at %s',
   async (where) => {
     const url = where === 'the gateway' ? pool.gateway : pool.agents[1]?.url;
     if (url === undefined) throw new Error('no such agent');
@@ -65,7 +65,7 @@ test.skipIf(!hasTool('curl')).each(['the gateway', 'a client agent'])(
     expect(woken).toMatchObject({ Key: 'web/key2', Flags: 42, Value: btoa('changed') });
     expect(woken?.ModifyIndex).toBeGreaterThan(before);
 
-    // Without a change the wait ends by itself, with what is there.
+    // Without a change, the blocking query times out and returns the current value.
     const unchanged: Entry[] = JSON.parse(
       await type(`curl -s "http://localhost:8500/v1/kv/web/key2?index=${woken?.ModifyIndex}&wait=1s"`),
     );

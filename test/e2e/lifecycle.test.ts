@@ -1,4 +1,4 @@
-/** How agents start, stop, come back and leave, by the commands and signals that people use. */
+/** Agent startup, shutdown, restart and leave, driven by CLI commands and signals. */
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -38,7 +38,7 @@ afterEach(async () => {
 afterAll(() => folder.remove());
 
 describe('one server with a config directory', () => {
-  test('serves the definitions of its files by DNS and HTTP, and reads them again on SIGHUP', async () => {
+  test('serves configured services over DNS and HTTP, and reloads them on SIGHUP', async () => {
     const configDir = join(folder.path, 'consul.d');
     mkdirSync(configDir);
     writeFileSync(join(configDir, 'web.json'), '{"service": {"name": "web", "tags": ["rails"], "port": 80}}');
@@ -77,7 +77,7 @@ describe('one server with a config directory', () => {
     expect(await raw(server, 'GET', '/v1/catalog/service/web')).toContain('8080');
   });
 
-  test('prints the banner and log lines in the known form', async () => {
+  test("prints the banner and log lines in Consul's format", async () => {
     const server = await start('banner', '-server', '-bootstrap');
     await untilLed(server);
     await eventually(
@@ -114,7 +114,7 @@ describe('one server with a config directory', () => {
     expect(output).toMatch(/\[INFO\] {2}agent\.server: cluster leadership acquired/);
   });
 
-  test('writes its log to log_file, keeps data over SIGTERM, and exits 1 as a server does', async () => {
+  test('logs to log_file, persists data across SIGTERM and exits 1 like a Consul server', async () => {
     const logs = join(folder.path, 'logs');
     mkdirSync(logs);
     const file = join(folder.path, 'server.json');
@@ -143,7 +143,7 @@ describe('one server with a config directory', () => {
   });
 });
 
-test('leave answers when the next agent can have the ports and the data, so that it can be started at once', async () => {
+test('leave returns only after releasing the ports and data directory, allowing an immediate restart', async () => {
   const server = await start('again', '-server', '-bootstrap');
   await untilLed(server);
   const client = await start('again-too', `-retry-join=127.0.0.1:${server.ports.serfLan}`);
@@ -160,8 +160,8 @@ test('leave answers when the next agent can have the ports and the data, so that
   expect(await nodeId(client)).toEqual(before);
 });
 
-describe('growing a cluster by hand', () => {
-  test('a bootstrap server takes in others that join, goes on without -bootstrap, and elects anew when one dies', async () => {
+describe('manual bootstrapping', () => {
+  test('a bootstrap server adds joining servers and restarts without -bootstrap, and the cluster survives a leader crash', async () => {
     const first = await start('web', '-server', '-bootstrap');
     await untilLed(first);
     const others = [await start('web1', '-server'), await start('web2', '-server')];
@@ -188,7 +188,7 @@ describe('growing a cluster by hand', () => {
     await eventuallyHolds(async () =>
       expect(await members(first)).toEqual({ web: 'alive', web1: 'alive', web2: 'alive' }),
     );
-    // Away for long, it has lost its vote.
+    // A server that was down for long enough has been demoted.
     await eventually(async () => (await voters(first)) === 3, 'three voters again');
 
     const leader = await raw(first, 'GET', '/v1/status/leader');
@@ -205,7 +205,7 @@ describe('growing a cluster by hand', () => {
     expect(await raw(survivor, 'PUT', '/v1/kv/still', 'here')).toBe('true');
   });
 
-  test('a client that is stopped leaves; all servers may restart at once; peers.json names who is left', async () => {
+  test('a stopped client leaves, all servers can restart together, and peers.json recovers the survivors', async () => {
     const servers = [
       await start('s1', '-server', '-bootstrap-expect=3'),
       await start('s2', '-server', '-bootstrap-expect=3'),

@@ -1,6 +1,6 @@
 /**
- * A process of lock clients, each with a session and connections of its own: they take turns in a section that the lock
- * guards, and write to a shared log when they enter and leave it.
+ * Runs lock clients, each with its own session and connections. They append to a shared log on entering and
+ * leaving the critical section.
  *
  * Usage: lock-contender.ts BASE_URL LOG_FILE NAME CLIENTS SECTIONS
  */
@@ -12,24 +12,24 @@ import { operatorHeaders } from '../../launch/pool.ts';
 export const LOCK_KEY = 'contended/lock';
 export const SESSION_TTL_SECONDS = 10;
 
-/** One line of the log. Lines are appended whole, so their order in the file is the order in which things happened. */
+/** Lines are appended atomically, so file order is event order. */
 export type LogLine =
   /** Written after the lock was granted. */
   | { readonly what: 'enter'; readonly client: string; readonly session: string }
-  /** What the key said while the client was inside. */
+  /** The key's fencing indexes, read inside the critical section. */
   | {
       readonly what: 'fence';
       readonly session: string;
       readonly lockIndex: number;
       readonly modifyIndex: number;
     }
-  /** Written before the lock is given back. */
+  /** Written before the lock is released. */
   | { readonly what: 'leave'; readonly client: string; readonly session: string }
-  /** Written when a session turns out to have ended by itself, its client having been too slow to renew it. */
+  /** Written when a client finds that its session expired before it was renewed. */
   | { readonly what: 'expired'; readonly session: string }
-  /** Written before a session is destroyed under its client. */
+  /** Written before the test destroys a client's session. */
   | { readonly what: 'destroy'; readonly session: string }
-  /** Written after the process of these clients was killed. */
+  /** Written after the test kills a contender process. */
   | { readonly what: 'kill'; readonly name: string };
 
 interface Entry {
@@ -44,7 +44,7 @@ interface Reply {
   readonly text: string;
 }
 
-/** How often a session is renewed. */
+/** Session renewal interval. */
 export const RENEWAL_MS = 3000;
 const INSIDE_MS = 15;
 
@@ -65,7 +65,7 @@ class Contender {
     this.#client = client;
   }
 
-  /** Goes through the section `sections` times; a turn that ends with a lost session doesn't count. */
+  /** Completes the critical section `sections` times. Attempts that lose the session do not count. */
   async run(sections: number): Promise<void> {
     await this.#openSession();
     const renewal = setInterval(
@@ -85,7 +85,7 @@ class Contender {
     this.#session = (JSON.parse(text) as { ID: string }).ID;
   }
 
-  /** @returns whether it went through the section as its only holder from beginning to end */
+  /** @returns whether the client held the lock for the entire critical section */
   async #turn(): Promise<boolean> {
     await this.#untilFree();
     const session = this.#session;

@@ -1,4 +1,7 @@
-/** Twenty clients want one lock through the gateway; some lose their sessions, some are killed; one at a time is inside. */
+/**
+ * Mutual exclusion holds for 20 gateway clients contending for a lock while sessions are destroyed and
+ * processes killed.
+ */
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -38,7 +41,7 @@ function readLog(): LogLine[] {
   return lines.filter((line) => line !== '').map((line) => JSON.parse(line) as LogLine);
 }
 
-/** Session and client that hold the lock now. */
+/** Returns the current lock holder. */
 async function holder(): Promise<{ session: string; client: string } | undefined> {
   const response = await fetch(`${pool.gateway}/v1/kv/${LOCK_KEY}`);
   if (response.status !== 200) return undefined;
@@ -48,9 +51,10 @@ async function holder(): Promise<{ session: string; client: string } | undefined
 }
 
 /**
- * Kills a process while one of its clients holds the lock: stopped first, so that the client can't leave in between.
+ * Kills a process while one of its clients holds the lock. The process is paused first so that the client
+ * cannot release it.
  *
- * @returns its name
+ * @returns the process name
  */
 async function killHoldingProcess(): Promise<string> {
   const victim = await eventually(async () => {
@@ -71,7 +75,7 @@ function nameOfProcess(found: { readonly client: string } | undefined): string |
   return found?.client.split('.')[0];
 }
 
-test('the lock has one holder at a time, by the clock and by its fencing numbers, and everyone alive gets through', async () => {
+test('the log and fencing indexes show one holder at a time, and every surviving client finishes', async () => {
   processes = Array.from({ length: PROCESSES }, (_, i) =>
     startProcess({
       name: `p${i}`,
@@ -106,10 +110,10 @@ test('the lock has one holder at a time, by the clock and by its fencing numbers
   );
   for (const turns of turnsOf(lines, killed)) expect(turns).toBeGreaterThanOrEqual(SECTIONS);
   const fences = fencesOf(lines);
-  // Sorted by when the lock was taken, the lock's own count must rise with each holder and never repeat.
+  // LockIndex must increase strictly in acquisition order.
   const counts = fences.toSorted((a, b) => a.modifyIndex - b.modifyIndex).map(({ lockIndex }) => lockIndex);
   expect(counts).toEqual([...new Set(counts)].sort((a, b) => a - b));
-  // In the order of the log, too, except for those who may not have known yet that they had lost the lock.
+  // It must also increase in log order, except for clients that may have lost the lock unknowingly.
   const expired = expiredOf(lines);
   const isKept = ({ session }: { readonly session: string }) =>
     !destroyed.has(session) && !expired.has(session);
@@ -117,7 +121,7 @@ test('the lock has one holder at a time, by the clock and by its fencing numbers
   expect(kept).toEqual(kept.toSorted((a, b) => a - b));
 });
 
-/** Every `enter` at which someone else was still inside. */
+/** Returns each `enter` that occurred while another client was in the critical section. */
 function overlaps(lines: readonly LogLine[]): string[] {
   const lost = expiredOf(lines);
   const found: string[] = [];
@@ -135,14 +139,14 @@ function overlaps(lines: readonly LogLine[]): string[] {
   return found;
 }
 
-/** Sessions that ended by themselves. Their clients may have gone on for a while, as nobody told them. */
+/** Returns the expired sessions. Their clients are not notified and may have continued briefly. */
 function expiredOf(lines: readonly LogLine[]): Set<string> {
   const ended = (how: LogLine['what']) =>
     new Set(lines.flatMap((line) => (line.what === how && 'session' in line ? [line.session] : [])));
   return ended('expired').difference(ended('destroy'));
 }
 
-/** How often each client outside the killed process left the section. */
+/** Counts the completed critical sections of each surviving client. */
 function turnsOf(lines: readonly LogLine[], killed: string): number[] {
   const left = lines.flatMap((line) => (line.what === 'leave' ? [line.client] : []));
   const counts = Map.groupBy(left, (client) => client);

@@ -1,4 +1,4 @@
-/** The main job in real processes: register, discover, lose the leader, deregister, all through the gateway. */
+/** The core workflow through the gateway: registration, discovery, leader failover and deregistration. */
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import http from 'node:http';
@@ -22,7 +22,7 @@ let dataRoot: string;
 let exporter: http.Server;
 let exporterPort: number;
 
-/** The documents' registration, with an address where something answers. */
+/** A typical node-exporter registration that points at a live address. */
 function registration(): unknown {
   return {
     ID: 'node-exporter',
@@ -48,7 +48,7 @@ beforeAll(async () => {
   exporterPort = (exporter.address() as AddressInfo).port;
   dataRoot = mkdtempSync(join(tmpdir(), 'proconsul-e2e-'));
   const portsOf = await freePorts(6);
-  // On a busy machine an election may take longer than the gateway waits for one by default.
+  // On a busy machine an election may exceed the default retry deadline.
   const gatewayEnv = { GATEWAY_RETRY_DEADLINE: '2m' };
   pool = startPool({ servers: 3, clients: 2, dataRoot, portsOf, gatewayPort: portsOf(5).http, gatewayEnv });
   gateway = pool.gateway?.url ?? '';
@@ -62,7 +62,7 @@ afterAll(async () => {
 });
 
 describe('a registration through the gateway', () => {
-  test('is accepted and read back with every field, laid out as with ?pretty', async () => {
+  test('is accepted and read back with every field in ?pretty format', async () => {
     const put = await send('PUT', '/v1/agent/service/register', JSON.stringify(registration()));
     expect(put).toEqual({ status: 200, text: '' });
     const { text } = await send('GET', `/v1/catalog/service/${SERVICE}?pretty`);
@@ -108,31 +108,28 @@ describe('a registration through the gateway', () => {
     );
   });
 
-  test.runIf(hasTool('dig'))(
-    'is found by dig at every agent and over HTTPS-style DNS at the gateway',
-    async () => {
-      const name = `${SERVICE}.service.consul`;
-      for (const agent of pool.agents) {
-        const answer = dig('@127.0.0.1', '-p', String(agent.ports.dns), '+short', name, 'SRV');
-        expect(answer).toBe(`1 10 ${exporterPort} 7f000001.addr.dc1.consul.`);
-      }
-      const port = String(pool.gateway?.port);
-      const overHttp = () => dig('@127.0.0.1', '-p', port, '+http-plain=/dns-query', '+short', name, 'SRV');
-      expect(overHttp()).toBe('');
-      await allowAnonymousDiscovery(`${pool.gateway?.url}`);
-      for (const { url } of pool.agents)
-        await eventually(async () => {
-          const response = await fetch(`${url}/v1/catalog/services?stale`, {
-            headers: { 'X-Consul-Token': '' },
-          });
-          return (await response.text()).includes(SERVICE);
-        }, 'every server to apply the policy');
-      expect(overHttp()).toBe(`1 10 ${exporterPort} 7f000001.addr.dc1.consul.`);
-      expect(dig('@127.0.0.1', '-p', port, '+http-plain-get=/dns-query', '+short', name, 'A')).toBe(
-        '127.0.0.1',
-      );
-    },
-  );
+  test.runIf(hasTool('dig'))('resolves with dig on every agent and with DoH on the gateway', async () => {
+    const name = `${SERVICE}.service.consul`;
+    for (const agent of pool.agents) {
+      const answer = dig('@127.0.0.1', '-p', String(agent.ports.dns), '+short', name, 'SRV');
+      expect(answer).toBe(`1 10 ${exporterPort} 7f000001.addr.dc1.consul.`);
+    }
+    const port = String(pool.gateway?.port);
+    const overHttp = () => dig('@127.0.0.1', '-p', port, '+http-plain=/dns-query', '+short', name, 'SRV');
+    expect(overHttp()).toBe('');
+    await allowAnonymousDiscovery(`${pool.gateway?.url}`);
+    for (const { url } of pool.agents)
+      await eventually(async () => {
+        const response = await fetch(`${url}/v1/catalog/services?stale`, {
+          headers: { 'X-Consul-Token': '' },
+        });
+        return (await response.text()).includes(SERVICE);
+      }, 'every server to apply the policy');
+    expect(overHttp()).toBe(`1 10 ${exporterPort} 7f000001.addr.dc1.consul.`);
+    expect(dig('@127.0.0.1', '-p', port, '+http-plain-get=/dns-query', '+short', name, 'A')).toBe(
+      '127.0.0.1',
+    );
+  });
 });
 
 const prometheusProgram = findPrometheus();
@@ -146,7 +143,7 @@ describe.runIf(prometheusProgram !== undefined)('Prometheus with the gateway as 
   });
   afterAll(() => prometheus?.stop());
 
-  test('scrapes the service, metadata as labels, and drops it when it is deregistered', async () => {
+  test('scrapes the service with metadata as labels, and drops it after deregistration', async () => {
     const target = await eventually(
       async () => (await prometheus.targets())?.find((candidate) => candidate.health === 'up'),
       'a healthy target',
@@ -170,8 +167,8 @@ describe.runIf(prometheusProgram !== undefined)('Prometheus with the gateway as 
   });
 });
 
-describe('losing the leader', () => {
-  test('no write that was acknowledged through the gateway is lost, and writing goes on', async () => {
+describe('leader failure', () => {
+  test('no acknowledged write is lost, and writes continue', async () => {
     const acknowledged: number[] = [];
     let failed = 0;
     let isDone = false;
@@ -197,7 +194,7 @@ describe('losing the leader', () => {
     const entries = await fetchJson<{ Key: string; Value: string }[]>(`${gateway}/v1/kv/e2e/?recurse`);
     const stored = new Map(entries?.map(({ Key, Value }) => [Key, Buffer.from(Value, 'base64').toString()]));
     for (const n of acknowledged) expect(stored.get(`e2e/${n}`)).toBe(`value ${n}`);
-    // At most the write that was under way when the leader died may have an unknown outcome.
+    // Only the write in flight at the crash may have an unknown outcome.
     expect(failed).toBeLessThanOrEqual(1);
 
     leader.restart();

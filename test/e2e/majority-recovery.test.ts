@@ -1,4 +1,4 @@
-/** A majority is lost for ever: the survivors are made a cluster of their own, and new servers join them. */
+/** Recovery from permanent quorum loss: the survivors form a new cluster, which new servers join. */
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ import {
 
 const peersFile = (server: GroupServer) => join(server.dataDir, 'raft', 'peers.json');
 
-describe('two of three servers are lost for ever', () => {
+describe('two of three servers are permanently lost', () => {
   const ledger = new Ledger();
   let group: ServerGroup;
   let survivor: GroupServer;
@@ -32,7 +32,7 @@ describe('two of three servers are lost for ever', () => {
   });
   afterAll(() => group?.close());
 
-  test('the survivor alone has no leader, refuses writes, and still tells by stale reads what it knows', async () => {
+  test('the survivor has no leader and rejects writes, but serves stale reads', async () => {
     await eventually(async () => {
       const response = await fetch(`${survivor.url}/v1/kv/x`, { method: 'PUT', body: 'x' });
       return response.status === 500;
@@ -52,7 +52,7 @@ describe('two of three servers are lost for ever', () => {
     expect(existsSync(peersFile(survivor))).toBe(false);
   });
 
-  test('a dry run says what would be, and changes nothing', async () => {
+  test('a dry run prints the plan and changes nothing', async () => {
     await survivor.die();
     const check = await survivor.cli('operator', 'storage', 'check', `-data-dir=${survivor.dataDir}`);
     expect(check.code).toBeLessThanOrEqual(1);
@@ -69,7 +69,7 @@ describe('two of three servers are lost for ever', () => {
     expect(existsSync(peersFile(survivor))).toBe(false);
   });
 
-  test('recovered, it leads alone with everything that was acknowledged', async () => {
+  test('after recovery the survivor leads and has every acknowledged write', async () => {
     const done = await survivor.cli('operator', 'raft', 'recover', `-data-dir=${survivor.dataDir}`);
     expect(done).toMatchObject({ code: 0, stderr: '' });
     const id = readFileSync(join(survivor.dataDir, 'node-id'), 'utf8');
@@ -84,7 +84,7 @@ describe('two of three servers are lost for ever', () => {
     await ledger.write(survivor, 5);
   });
 
-  test('new servers join it and get everything', async () => {
+  test('new servers join and replicate all data', async () => {
     const four = await group.place({ name: 's4', address: '127.0.0.31', disk: 'disk4' });
     const five = await group.place({ name: 's5', address: '127.0.0.32', disk: 'disk5' });
     for (const server of [four, five]) server.start(joinFlags([survivor], server));
@@ -96,7 +96,7 @@ describe('two of three servers are lost for ever', () => {
     others = [four, five];
   });
 
-  test('two survivors of three recover together by one peers.json', async () => {
+  test('two of three servers recover with the same peers.json', async () => {
     const [four, lost] = others as [GroupServer, GroupServer];
     await Promise.all([survivor, four, lost].map((server) => server.die()));
     const rows = [survivor, four].map((server) => ({
@@ -112,7 +112,7 @@ describe('two of three servers are lost for ever', () => {
   });
 });
 
-/** A survivor can only know what reached it: acknowledged writes need two of three. */
+/** Waits for replication to `server`, because an acknowledged write may be on only two of three servers. */
 async function untilAllHold(ledger: Ledger, server: GroupServer): Promise<void> {
   await eventually(
     async () => (await ledger.missing(server, 'stale')).length === 0,

@@ -1,4 +1,7 @@
-/** A real Consul and its machines move by what docs/moving-from-consul.md says, while clients write keys and look up a service. */
+/**
+ * Migrates a real Consul cluster by following docs/moving-from-consul.md, while clients write keys and look
+ * up a service.
+ */
 
 import { execFile } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
@@ -35,16 +38,16 @@ const [
 
 const MACHINES = ['machine1', 'machine2'];
 
-describe.runIf(consul !== undefined)('a Consul with two machines', () => {
+describe.runIf(consul !== undefined)('a Consul cluster with two machines', () => {
   const folder = temporaryFolder();
   const programs = join(folder.path, 'bin');
   const running: LocalProcess[] = [];
   const portsAt = new Map<string, AgentPorts>();
   const urlOf = (name: string) => `http://127.0.0.1:${portsAt.get(name)?.http}`;
-  /** What clients use now. */
+  /** The gateway URL that clients currently use. */
   let gateway = '';
 
-  /** Commands as they stand on the page, with addresses and folders of this test. */
+  /** Substitutes the test's addresses and directories into the guide's commands. */
   function inTest(commands: string, replaced: Readonly<Record<string, string>>): string {
     return Object.entries(replaced).reduce((text, [from, to]) => {
       expect(text).toContain(from);
@@ -119,7 +122,7 @@ describe.runIf(consul !== undefined)('a Consul with two machines', () => {
         const body = JSON.stringify(service);
         return (await fetch(`${urlOf(name)}/v1/agent/service/register`, { method: 'PUT', body })).ok;
       }, `${name} to take a service`);
-      // A restarted agent believes heartbeats, not what a check was registered with.
+      // A restarted agent restores a TTL check's last heartbeat, not its initial status.
       await fetch(`${urlOf(name)}/v1/agent/check/pass/service:web-${name}`, { method: 'PUT' });
     }
     await eventually(async () => (await instances(urlOf('old'))).length === 2, 'both services');
@@ -140,7 +143,7 @@ describe.runIf(consul !== undefined)('a Consul with two machines', () => {
   const instances = async (url: string) =>
     (await fetchJson<HealthEntry[]>(`${url}/v1/health/service/web?passing`)) ?? [];
 
-  /** One who counts in a key and one who looks for instances, each as fast as they are answered. */
+  /** Starts two closed-loop clients: one increments a key and one looks up instances. */
   function useOnAndOn() {
     const failures: string[] = [];
     let count = 0;
@@ -179,7 +182,7 @@ describe.runIf(consul !== undefined)('a Consul with two machines', () => {
     };
   }
 
-  test('moves, and its clients see nothing of it', async () => {
+  test('migrates without client errors', async () => {
     const nodes = 'http://10.0.0.1:8500,http://10.0.0.2:8500,http://10.0.0.3:8500';
     gateway = await startGateway(gatewayForOld, { [nodes]: urlOf('old') });
     const use = useOnAndOn();
@@ -211,7 +214,7 @@ describe.runIf(consul !== undefined)('a Consul with two machines', () => {
         );
       }, `${name} in the new cluster`);
     }
-    // The last agent still tidies up after its stand-in.
+    // The last agent is still cleaning up its imported placeholder entries.
     await eventually(async () => (await shell(compareWithKept)).code === 0, 'everything to be there');
     const { count, failures } = await use.stop();
     expect(failures).toEqual([]);

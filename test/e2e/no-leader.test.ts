@@ -1,4 +1,4 @@
-/** A pool that has lost its majority: what is refused, in which words, and what still answers. */
+/** Error messages and the endpoints that remain available after quorum loss. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freePorts, type LocalPool, startPool } from '../../launch/pool.ts';
@@ -57,7 +57,7 @@ test.each(['server1', 'client1'])('at %s', async (name) => {
   const stale = await ask(url, 'GET', '/v1/kv/kept?raw&stale');
   expect(stale).toMatchObject({ status: 200, text: 'value' });
   expect(stale.headers.get('x-consul-knownleader')).toBe('false');
-  // What an agent has by itself goes on working.
+  // Agent-local endpoints keep working.
   expect(await ask(url, 'PUT', '/v1/agent/service/register', '{"Name": "local"}')).toMatchObject({
     status: 200,
   });

@@ -1,4 +1,4 @@
-/** The `consul` client from npm, unchanged, against the gateway: what its users call, in the order they call it. */
+/** Runs the unmodified `consul` npm client against the gateway. */
 
 import Consul from 'consul';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -9,7 +9,7 @@ import { type SmallPool, startSmallPool } from './small-pool.ts';
 
 useSecuredCluster({ httpThreads: true });
 
-/** What the client makes of a `false` from any server: it hands on true, and undefined for false. */
+/** The client returns undefined for a `false` response from any server. */
 const NO = undefined;
 const UUID = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/;
 
@@ -30,7 +30,7 @@ afterAll(async () => {
   await pool?.stop();
 });
 
-/** What a watch saw, and its end. */
+/** Starts a watch and records its results. */
 function follow<T>(method: unknown, options: Record<string, string>) {
   if (typeof method !== 'function') throw new TypeError('a watch follows a method');
   const seen: T[] = [];
@@ -41,7 +41,7 @@ function follow<T>(method: unknown, options: Record<string, string>) {
   return { seen, errors, end: () => watch.end() };
 }
 
-/** Message and status of a refusal. */
+/** Returns the message and status of a rejected call. */
 async function refusal(call: Promise<unknown>): Promise<unknown> {
   const error: unknown = await call.then(
     () => new Error('it was accepted'),
@@ -127,7 +127,7 @@ describe('agent, catalog and health', () => {
     });
   });
 
-  test('registers and removes a check of the node', async () => {
+  test('registers and removes a node check', async () => {
     await consul.agent.check.register({ name: 'disk', ttl: '600s', timeout: '1s', notes: 'free space' });
     await consul.agent.check.pass('disk');
     const check = await eventually(
@@ -161,7 +161,7 @@ describe('agent, catalog and health', () => {
     expect(Object.keys(await consul.agent.checks())).not.toContain('_node_maintenance');
   });
 
-  test('knows the members, itself, the leader and the peers', async () => {
+  test('reads members, self, leader and peers', async () => {
     const members = await consul.agent.members();
     expect(members.map(({ Name, Status }) => [Name, Status]).sort()).toEqual([
       ['client1', 1],
@@ -174,7 +174,7 @@ describe('agent, catalog and health', () => {
     expect(await consul.status.peers()).toEqual([leader]);
   });
 
-  test('registers an external node in the catalog and takes it out', async () => {
+  test('registers and deregisters an external node', async () => {
     await consul.catalog.register({
       node: 'printer',
       address: '10.9.9.9',
@@ -236,7 +236,7 @@ describe('keys and values', () => {
     expect(await refusal(consul.kv.keys('app/'))).toMatchObject({ status: 404 });
   });
 
-  test('checks and sets, checks and deletes', async () => {
+  test('sets and deletes with check-and-set', async () => {
     expect(await consul.kv.set({ key: 'cas', value: '1', cas: 0 })).toBe(true);
     expect(await consul.kv.set({ key: 'cas', value: 'again', cas: 0 })).toBe(NO);
     const index = (await consul.kv.get('cas'))?.ModifyIndex ?? 0;
@@ -251,7 +251,7 @@ describe('keys and values', () => {
     );
   });
 
-  test('watches a key: from absent over two values to deleted', async () => {
+  test('watches a key through creation, update and deletion', async () => {
     const watch = follow<{ Value: string } | undefined>(consul.kv.get, { key: 'watched', wait: '20s' });
     const until = (value: string | undefined, count: number) =>
       eventually(
@@ -269,7 +269,7 @@ describe('keys and values', () => {
     expect(watch.errors).toEqual([]);
   });
 
-  test('applies a transaction whole or not at all', async () => {
+  test('applies a transaction atomically', async () => {
     const value = Buffer.from('in a transaction').toString('base64');
     const done = await consul.transaction.create([
       { KV: { Verb: 'set', Key: 'txn/a', Value: value } },
@@ -312,7 +312,7 @@ describe('sessions and locks', () => {
     expect(await refusal(consul.session.renew(ID))).toMatchObject({ status: 404 });
   });
 
-  test('a lock is held by one session, counts its holders and falls free with its holder', async () => {
+  test('a lock has one holder, counts acquisitions and is released with its session', async () => {
     const sessions = await Promise.all(
       Array.from({ length: 2 }, () => consul.session.create({ lockdelay: '0s', ttl: '60s' })),
     );

@@ -1,4 +1,7 @@
-/** What `npm run package` makes, on machines with nothing but Debian, operated by the words of docs/operations.md. */
+/**
+ * Installs the output of `npm run package` on minimal Debian systems and operates it as docs/operations.md
+ * describes.
+ */
 
 import { execFile, spawn } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -24,11 +27,11 @@ afterAll(() => folder.remove());
 const run = (program: string, ...args: readonly string[]) =>
   promisify(execFile)(program, args, { cwd: ROOT });
 
-/** Machines after the three servers of docs/operations.md. */
+/** Machine numbers that follow the guide's three servers. */
 const CLIENT = 4;
 const GATEWAY = 5;
 const address = (machine: number) => serverAddress(machine - 1);
-/** With addresses of this test. */
+/** Substitutes the test's addresses. */
 const here = (text: string) =>
   text
     .replaceAll(/\b10\.0\.0\.(\d)/g, (_, n: string) => address(Number(n)))
@@ -46,7 +49,7 @@ const forGateway = (text: string) =>
     .replace('agent.json', 'gateway.env')
     .replace('--now proconsul', '--now proconsul-gateway');
 
-/** What an administrator does; each line of output is a fact that the test expects. */
+/** The operator's steps. The test asserts every line of output. */
 const STEPS = `
 exec 3>&1 >/share/log 2>&1
 set -ex
@@ -107,7 +110,10 @@ ExecStart=/bin/sh /share/steps
 StandardOutput=file:/share/said
 `;
 
-/** The release after this one: the same but for its number. @returns the folder with its packages */
+/**
+ * Builds the same code with a higher version number.
+ * @returns the directory with its packages
+ */
 async function makeNextRelease(): Promise<string> {
   const next = join(folder.path, 'next');
   const isSource = (path: string) => !/\/(\.git|\.cache|dist|node_modules)$/.test(path);
@@ -118,7 +124,7 @@ async function makeNextRelease(): Promise<string> {
   return join(next, 'dist/packages');
 }
 
-/** Everybody on the machines knows the key of who operates them. */
+/** Builds a root filesystem in which every account accepts the operator's SSH key. */
 async function makeRoot(root: string, debian: string): Promise<void> {
   await run(
     'mmdebstrap',
@@ -148,7 +154,7 @@ const canInstall =
   canCutNetworks();
 
 test.skipIf(!canInstall)(
-  'a cluster of clean Debians is installed, saved, restored and upgraded',
+  'a cluster on clean Debian systems is installed, backed up, restored and upgraded',
   { timeout: 600_000 },
   async () => {
     const root = join(folder.path, 'root');
@@ -164,7 +170,7 @@ test.skipIf(!canInstall)(
     writeFileSync(join(share, 'steps'), STEPS);
 
     using network = Network.create(GATEWAY);
-    /** Starts a machine; what it writes is in its memory, but for /share. */
+    /** Boots a machine. Writes outside /share stay in memory. */
     const boot = (namespace: string, unit: string) =>
       run(
         'systemd-nspawn',
@@ -206,7 +212,7 @@ test.skipIf(!canInstall)(
 
 const canEmulate = process.platform === 'linux' && hasTool('mmdebstrap') && hasTool('qemu-aarch64');
 
-test.skipIf(!canEmulate)('the executable for Arm serves, too', async () => {
+test.skipIf(!canEmulate)('the arm64 executable serves requests', async () => {
   const libraries = join(folder.path, 'arm64');
   await run(process.execPath, 'packaging/main.ts', 'arm64');
   const include = '--include=libstdc++6,libatomic1';

@@ -1,4 +1,7 @@
-/** Prometheus with the gateway as its source, by both mechanisms: the same targets, and one watch a service at the pool. */
+/**
+ * Consul and HTTP service discovery give Prometheus the same targets, with one upstream blocking query per
+ * service.
+ */
 
 import http from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -14,12 +17,12 @@ import { findPrometheus, findPrometheusWithHttp } from './tools.ts';
 const withConsul = findPrometheus();
 const withHttp = findPrometheusWithHttp();
 
-/** In front of the agent: counts the waits under way for each path, and hides that the agent isn't a plain Consul. */
+/** A proxy that counts in-flight blocking queries per path and makes the agent look like Consul. */
 interface CountingProxy {
   readonly url: string;
-  /** Waits under way now, by path. */
+  /** In-flight blocking queries, by path. */
   waits(): ReadonlyMap<string, number>;
-  /** Waits that were under way for one path at the same time, at most. */
+  /** Peak number of concurrent blocking queries for any one path. */
   mostAtOnce(): number;
   requests(): number;
   close(): void;
@@ -94,7 +97,7 @@ afterAll(async () => {
   await agent?.process.stop('SIGKILL');
 });
 
-/** Every label at least once: metadata with odd names, tags, tagged addresses, checks in all states. */
+/** Covers every label: metadata with unusual keys, tags, tagged addresses and checks in all states. */
 async function registerService(i: number): Promise<void> {
   const status = ['passing', 'warning', 'critical'][i % 3];
   const body = {
@@ -106,7 +109,7 @@ async function registerService(i: number): Promise<void> {
     Service: {
       ID: `${name(i)}-id`,
       Service: name(i),
-      // Prometheus takes targets with the same address and port for one.
+      // Prometheus deduplicates targets with the same address and port.
       Port: i === 5 ? 0 : 1000 + i,
       Address: i % 3 === 0 ? '' : `10.1.${i % 250}.1`,
       Tags: ['all', ...(i % 4 === 0 ? ['fourth'] : [])],
@@ -158,12 +161,12 @@ async function run<T>(
   }
 }
 
-/** Labels by service ID, without what names the job and the mechanism. */
+/** Labels by service ID, excluding those that identify the job or discovery mechanism. */
 function labelsByService(targets: Awaited<ReturnType<Prometheus['targets']>>): Record<string, unknown> {
   return Object.fromEntries(
     (targets ?? []).map(({ discoveredLabels }) => {
       const { job: _job, __meta_url: _url, ...labels } = discoveredLabels;
-      // Newer versions tell these two of every target, older ones don't.
+      // Only newer Prometheus versions report these two labels.
       const { __scrape_interval__: _interval, __scrape_timeout__: _timeout, ...compared } = labels;
       return [labels.__meta_consul_service_id ?? '', compared];
     }),
@@ -181,7 +184,7 @@ async function untilTargets(prometheus: Prometheus, count: number) {
 }
 
 describe.runIf(withConsul !== undefined)('consul_sd_configs', () => {
-  test('a thousand services, watched twice over, hold one wait each at the agents', async () => {
+  test('two jobs watching 1,000 services use one upstream blocking query per service', async () => {
     await run(withConsul ?? '', consulJob('one') + consulJob('two'), async (prometheus) => {
       await untilTargets(prometheus, 2 * (SERVICES + 1));
       const waits = await eventually(async () => {
@@ -190,7 +193,7 @@ describe.runIf(withConsul !== undefined)('consul_sd_configs', () => {
       }, 'a wait for every service');
       expect(waits.get('/v1/catalog/services')).toBe(1);
       expect([...waits.values()].every((count) => count === 1)).toBe(true);
-      // A wait and the next one of late comers may meet for a moment, never more.
+      // A blocking query may briefly overlap with its successor.
       expect(proxy.mostAtOnce()).toBeLessThanOrEqual(2);
     });
     await eventually(async () => proxy.waits().size === 0, 'no wait left behind');
@@ -198,7 +201,7 @@ describe.runIf(withConsul !== undefined)('consul_sd_configs', () => {
 });
 
 describe.runIf(withHttp !== undefined)('http_sd_configs', () => {
-  test('gives the targets and labels that consul_sd_configs gives', async () => {
+  test('yields the same targets and labels as consul_sd_configs', async () => {
     const all = (prometheus: Prometheus) => untilTargets(prometheus, SERVICES + 1);
     const [native, consul] = await Promise.all([
       run(withHttp ?? '', httpJob('http'), all),
@@ -208,7 +211,7 @@ describe.runIf(withHttp !== undefined)('http_sd_configs', () => {
     expect(labelsByService(native)).toEqual(labelsByService(consul));
   });
 
-  test('costs the agents nothing while nothing changes, and follows what does', async () => {
+  test('serves unchanged data without upstream requests, and picks up changes', async () => {
     const scrape = async (query = '') => {
       const response = await fetch(`${gateway.url}/v1/prometheus/sd${query}`, {
         headers: { Authorization: `Bearer ${TOKENS.discovery}` },
@@ -220,7 +223,7 @@ describe.runIf(withHttp !== undefined)('http_sd_configs', () => {
     await eventually(async () => proxy.waits().size === SERVICES + 2, 'views of all');
     const before = proxy.requests();
     for (let i = 0; i < 5; i++) await scrape();
-    // Agents confirm views about once a minute; beyond that scrapes ask nothing.
+    // Views are refreshed about once a minute; scrapes add no upstream requests.
     expect(proxy.requests() - before).toBeLessThan(1.5 * SERVICES);
     expect((await scrape('?tag=fourth')).length).toBe(SERVICES / 4);
     expect((await scrape(`?service=${name(3)}`)).map(({ labels }) => labels.__meta_consul_service)).toEqual([

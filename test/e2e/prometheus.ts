@@ -1,4 +1,4 @@
-/** A real Prometheus whose only way to find targets is the gateway. */
+/** Runs a real Prometheus that discovers targets only through the gateway. */
 
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -8,21 +8,24 @@ import { fetchJson } from '../../launch/pool.ts';
 
 export interface Target {
   readonly labels: Readonly<Record<string, string>>;
-  /** Before rules were applied. */
+  /** Labels before relabeling. */
   readonly discoveredLabels: Readonly<Record<string, string>>;
   readonly scrapeUrl: string;
   readonly health: string;
 }
 
 export interface Prometheus {
-  /** Active targets now; undefined while it does not answer. */
+  /** Returns the active targets, or undefined while Prometheus is unreachable. */
   targets(): Promise<readonly Target[] | undefined>;
-  /** How many targets all jobs have found, which is much cheaper to ask than what they are; 0 while it doesn't answer. */
+  /**
+   * Counts discovered targets, which is much cheaper than listing them. Returns 0 while Prometheus is
+   * unreachable.
+   */
   discovered(): Promise<number>;
   stop(): Promise<void>;
 }
 
-/** `consul_sd_configs` at the gateway, keeping services tagged `node-exporter`, metadata as labels. */
+/** Uses `consul_sd_configs`, keeps services tagged `node-exporter` and maps metadata to labels. */
 export function startPrometheus(program: string, gatewayAddress: string, port: number): Prometheus {
   return startPrometheusWith(program, configFor(gatewayAddress), port);
 }
@@ -64,7 +67,7 @@ async function fetchText(url: string): Promise<string> {
   try {
     return await (await fetch(url)).text();
   } catch {
-    // Not up yet is an answer here.
+    // Prometheus is not listening yet.
     return '';
   }
 }

@@ -1,4 +1,7 @@
-/** Debian's python3-consul, unchanged, against the gateway: a script of asserted steps, each of which prints its name. */
+/**
+ * Runs Debian's unmodified python3-consul against the gateway. The script prints the name of each step that
+ * passes.
+ */
 
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -36,7 +39,7 @@ describe.skipIf(python === undefined)('python3-consul', () => {
   });
   afterAll(() => pool?.stop());
 
-  test('takes every step', async () => {
+  test('passes every step', async () => {
     const { steps, errors } = await run(python ?? '', [
       SCRIPT,
       '127.0.0.1',
@@ -48,7 +51,7 @@ describe.skipIf(python === undefined)('python3-consul', () => {
 });
 
 function run(program: string, args: string[]): Promise<{ steps: string[]; errors: string }> {
-  // The client reads these variables before its arguments.
+  // These variables would override the client's arguments.
   const kept = Object.entries(process.env).filter(([name]) => !/^CONSUL_|_proxy$/i.test(name));
   const options = { env: Object.fromEntries(kept), timeout: 80_000 };
   return new Promise((resolve) => {

@@ -1,4 +1,4 @@
-/** A server becomes a read replica and a voter again by its configuration alone. */
+/** A configuration change turns a voter into a read replica and back. */
 
 import { afterAll, expect, test } from 'vitest';
 import { eventually } from '../../shared/testing/eventually.ts';
@@ -14,7 +14,7 @@ import {
 const group = createServerGroup();
 afterAll(() => group.close());
 
-test('the leader restarts as a read replica, answers from there, and gets its vote back', async () => {
+test('the leader restarts as a read replica, serves reads and becomes a voter again', async () => {
   const servers = await startThree(group);
   const ledger = new Ledger();
   const server = await leaderOf(servers);

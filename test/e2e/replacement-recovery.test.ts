@@ -1,4 +1,4 @@
-/** Servers that are lost for good: what autopilot clears away, and new machines under the old name and under a new one. */
+/** Autopilot removes permanently lost servers, and replacements join under the old name or a new one. */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { eventually } from '../../shared/testing/eventually.ts';
@@ -12,7 +12,7 @@ import {
   untilVoters,
 } from './server-group.ts';
 
-describe('one of three servers is lost for ever', () => {
+describe('one of three servers is permanently lost', () => {
   const ledger = new Ledger();
   let group: ServerGroup;
   let one: GroupServer;
@@ -27,21 +27,21 @@ describe('one of three servers is lost for ever', () => {
     const set = await one.cli('operator', 'autopilot', 'set-config', '-min-quorum=3');
     expect(set).toMatchObject({ code: 0, stdout: 'Configuration updated!\n' });
     await lost.die();
-    // A new machine with the old name comes at once: it has to wait until the name is free.
+    // A replacement with the same name starts immediately and must wait for the name to be released.
     successor = await group.place({ name: lost.name, address: '127.0.0.21', disk: 'disk3-new' });
     successor.start(joinFlags([one, two], successor));
   });
   afterAll(() => group?.close());
 
-  test('autopilot keeps it as long as too few would be left', async () => {
+  test('autopilot keeps the dead server while removal would violate min-quorum', async () => {
     const refusal = 'removing 1/3 servers would leave less then minimal allowed quorum of 3 servers';
-    // By whoever leads: that may change.
+    // Either server may be the leader.
     const isRefused = () => [one, two].some(({ process }) => process.output().includes(refusal));
     await eventually(isRefused, 'the refusal');
     expect((await one.peers())?.map((peer) => peer.Voter)).toEqual([true, true, true]);
   });
 
-  test('autopilot takes it out once it may', async () => {
+  test('autopilot removes it once min-quorum allows', async () => {
     await one.cli('operator', 'autopilot', 'set-config', '-min-quorum=0');
     await eventually(async () => {
       const addresses = (await one.peers())?.map((peer) => peer.Address);
@@ -56,7 +56,7 @@ describe('one of three servers is lost for ever', () => {
     await ledger.write(successor, 5);
   });
 
-  test('a new machine under another name and address takes the place of the next one', async () => {
+  test('a server with a new name and address replaces a second lost server', async () => {
     await two.die();
     const other = await group.place({ name: 's4', address: '127.0.0.22', disk: 'disk4' });
     other.start(joinFlags([one, successor], other));

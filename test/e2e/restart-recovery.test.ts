@@ -1,4 +1,4 @@
-/** Outages after which every server comes back: all at once, all at new addresses, all after a graceful leave. */
+/** Full-cluster restarts: after a crash, at new addresses and after a graceful leave. */
 
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,7 +15,7 @@ import {
   untilVoters,
 } from './server-group.ts';
 
-describe('three servers that all come back', () => {
+describe('restarting all three servers', () => {
   const ledger = new Ledger();
   let group: ServerGroup;
   let servers: [GroupServer, GroupServer, GroupServer];
@@ -27,7 +27,7 @@ describe('three servers that all come back', () => {
   });
   afterAll(() => group?.close());
 
-  test('list-peers shows how far each is', async () => {
+  test('list-peers shows replication progress', async () => {
     const row = (name: string, more: string) =>
       new RegExp(`^${name} +[0-9a-f-]{36} .* true +3 +\\d+ +${more}$`, 'm');
     await eventually(async () => {
@@ -40,7 +40,7 @@ describe('three servers that all come back', () => {
     }, 'the followers to have everything');
   });
 
-  test('after the power went for all at once, in the middle of writing, no acknowledged write is gone', async () => {
+  test('no acknowledged write is lost when all servers crash during writes', async () => {
     const stop = ledger.keepWriting(await leaderOf(servers));
     const before = ledger.size;
     await eventually(async () => ledger.size > before + 20, 'some writes');
@@ -53,7 +53,7 @@ describe('three servers that all come back', () => {
     await ledger.write(servers[1], 5);
   });
 
-  test('all at new addresses keep their identity and their data', async () => {
+  test('servers keep their identity and data at new addresses', async () => {
     await Promise.all(servers.map((server) => server.die()));
     for (const [i, server] of servers.entries()) await server.moveTo(`127.0.0.${11 + i}`);
 
@@ -63,7 +63,7 @@ describe('three servers that all come back', () => {
     await ledger.write(servers[2], 5);
   });
 
-  test("all at each other's addresses do as well", async () => {
+  test('servers keep their identity and data after swapping addresses', async () => {
     await Promise.all(servers.map((server) => server.die()));
     const places = servers.map(({ address, ports }) => ({ address, ports }));
     for (const [i, server] of servers.entries()) Object.assign(server, places[(i + 1) % 3]);
@@ -74,7 +74,7 @@ describe('three servers that all come back', () => {
     await ledger.write(servers[0], 5);
   });
 
-  test('a server whose log is damaged says where, and joins as a new one under its old name and address', async () => {
+  test('a server reports the location of log corruption, and rejoins empty under its old name and address', async () => {
     const victim = servers[2];
     await victim.die();
     const log = join(victim.dataDir, 'raft', 'log-0000000000000001.wal');
@@ -95,10 +95,10 @@ describe('three servers that all come back', () => {
     await ledger.write(victim, 5);
   });
 
-  test('after all have left gracefully, as when the machines are shut down, they form the same cluster again', async () => {
+  test('the cluster re-forms after all servers leave gracefully', async () => {
     const left = await Promise.all(servers.map((server) => server.cli('leave')));
     expect(left.map(({ code }) => code)).toEqual([0, 0, 0]);
-    // Some leave cleanly, others wait in vain for somebody to take them out: both must be harmless.
+    // Some leave cleanly and others time out waiting for a leader to remove them. Both must be safe.
     await Promise.all(servers.map((server) => server.process.exited));
 
     startAll(servers);

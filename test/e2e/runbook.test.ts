@@ -25,7 +25,7 @@ const ROOT = join(import.meta.dirname, '../..');
 const SERVERS = ['server1', 'server2', 'server3'];
 const prometheus = findPrometheus();
 
-// The second one is for machines with systemd: see packages.test.ts.
+// The second block needs systemd and is covered by packages.test.ts.
 const [init = '', , firstLook = ''] = documentedCommands('operations.md', 'Day one');
 const [monitoring = ''] = documentedCommands('monitoring.md', 'Alerts and dashboard');
 
@@ -35,7 +35,7 @@ describe.runIf(canCutNetworks() && prometheus !== undefined)('the runbook', () =
   const processes: LocalProcess[] = [];
   let network: Network;
 
-  /** With addresses and folders of this test. */
+  /** Substitutes the test's addresses and directories. */
   const here = (text: string) =>
     text
       .replaceAll(/\b10\.0\.0\.(\d)/g, (_, n: string) => serverAddress(Number(n) - 1))
@@ -43,7 +43,7 @@ describe.runIf(canCutNetworks() && prometheus !== undefined)('the runbook', () =
       .replaceAll('/var/backups', folder.path);
   const env = () => ({ ...process.env, PATH: `${folder.path}/bin:${process.env.PATH}` });
 
-  /** @returns what the commands print, on the machine from which the cluster is operated */
+  /** Runs commands on the operator's machine. */
   function shell(commands: string): Promise<{ readonly code: number; readonly output: string }> {
     const { promise, resolve } = Promise.withResolvers<{ code: number; output: string }>();
     const args = ['netns', 'exec', network.hub, 'sh', '-ec', here(commands)];
@@ -63,7 +63,7 @@ describe.runIf(canCutNetworks() && prometheus !== undefined)('the runbook', () =
     processes.push(started);
     return started;
   }
-  /** What `doctor` finds, but for the state of the machine that runs this test. */
+  /** Returns `doctor` findings, excluding those about the test host. */
   async function findings(token = 'management'): Promise<string[]> {
     const { output } = await shell(
       `. /etc/proconsul/env; proconsul doctor -format=json -token-file=/etc/proconsul/${token}.token`,
@@ -79,7 +79,7 @@ describe.runIf(canCutNetworks() && prometheus !== undefined)('the runbook', () =
     const program = (name: string, command: string) =>
       writeFileSync(join(folder.path, 'bin', name), `#!/bin/sh\nexec ${command} "$@"\n`, { mode: 0o755 });
     program('proconsul', `${process.execPath} ${AGENT_PROGRAM}`);
-    // Debian's build has a folder for its data that others use, too.
+    // Debian's build defaults to a system-wide data directory.
     program('prometheus', `${prometheus} --storage.tsdb.path=${join(folder.path, 'metrics')}`);
     await done(init);
     symlinkSync('/dev/full', join(folder.path, 'audit.json'));
@@ -89,7 +89,7 @@ describe.runIf(canCutNetworks() && prometheus !== undefined)('the runbook', () =
         'agent',
         `-config-dir=${join(out, name)}`,
         `-data-dir=${join(folder.path, name)}`,
-        // They have failures to count.
+        // These features register failure counters.
         '-hcl=snapshot_agent { local_storage { path = "/dev/null/backups" } }',
         `-hcl=audit { enabled = true, sink "full" { path = "${join(folder.path, 'audit.json')}" } }`,
       ]);
@@ -106,7 +106,7 @@ describe.runIf(canCutNetworks() && prometheus !== undefined)('the runbook', () =
     folder.remove();
   });
 
-  test('day one: three servers, and nothing to do', async () => {
+  test('initial setup yields three servers and no doctor findings', async () => {
     const looked = await eventually(async () => {
       const { output } = await shell(firstLook);
       return (output.match(/ (?:leader|follower) +true /g)?.length === 3 && output) || undefined;
@@ -115,7 +115,7 @@ describe.runIf(canCutNetworks() && prometheus !== undefined)('the runbook', () =
     await eventually(async () => (await findings()).length === 0, 'nothing to do');
   });
 
-  test('Prometheus finds every metric that alerts and the dashboard name', async () => {
+  test('Prometheus scrapes every metric used by the alerts and the dashboard', async () => {
     mkdirSync(join(folder.path, 'monitoring'));
     copyFileSync(join(ROOT, 'monitoring/alerts.yml'), join(folder.path, 'monitoring/alerts.yml'));
     const config = readFileSync(join(ROOT, 'monitoring/prometheus.yml'), 'utf8');
@@ -128,7 +128,7 @@ describe.runIf(canCutNetworks() && prometheus !== undefined)('the runbook', () =
         env: { PATH: env().PATH },
       }),
     );
-    // The shell makes the file before there is a token in it.
+    // The shell creates the file before the token is written.
     const token = join(out, 'monitoring.token');
     await eventually(() => existsSync(token) && statSync(token).size > 0, 'the token');
     const ask = async <T>(path: string, ...args: string[]): Promise<T | undefined> => {
@@ -143,14 +143,14 @@ describe.runIf(canCutNetworks() && prometheus !== undefined)('the runbook', () =
     const named = new Set((rules + dashboard).match(/\b(?:consul|proconsul_gateway)_\w+/g));
     expect(named.size).toBeGreaterThan(25);
 
-    // Some are only there when something has happened: an agent that fails, and a call among servers that is refused.
+    // Some metrics appear only after an agent failure or a rejected RPC.
     await processes[2]?.stop('SIGKILL');
     await eventually(async () => {
       for (const i of [0, 1])
         await shell(`curl -sk -X PUT -d no https://${serverAddress(i)}:8501/v1/kv/forbidden`);
       const known = [
         ...((await ask<string[]>('label/__name__/values')) ?? []),
-        // Families of which nothing has been counted yet.
+        // Metric families without samples.
         ...Object.keys((await ask<object>('metadata')) ?? {}),
       ];
       const missing = [...named].filter((name) => !known.includes(name));
@@ -168,7 +168,7 @@ describe.runIf(canCutNetworks() && prometheus !== undefined)('the runbook', () =
       });
   });
 
-  test('doctor says what the loss of a server means', async () => {
+  test('doctor reports the lost failure tolerance after a server fails', async () => {
     await eventually(
       async () => (await findings('monitoring')).includes('no-spare-server'),
       'the loss to be found',

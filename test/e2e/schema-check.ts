@@ -1,17 +1,17 @@
-/** Holds answers against the schemas of the API description, more strictly than JSON Schema: unknown keys are faults. */
+/** Validates responses against the OpenAPI schemas. Unlike in JSON Schema, unknown keys are errors. */
 
 import type { JsonSchema, JsonType } from '../../shared/model/api/json-schema.ts';
 
 export interface SchemaCheck {
-  /** Where and how a value differs. */
+  /** The path and description of each mismatch. */
   readonly faults: string[];
-  /** Names of the schemas that some value was held against. */
+  /** Names of the schemas exercised so far. */
   readonly met: Set<string>;
 }
 
 const PREFIX = '#/components/schemas/';
 
-/** Adds to `found` what is wrong with the value. Objects without `properties` may hold anything. */
+/** Appends validation errors to `found`. Objects without `properties` accept any keys. */
 export function checkSchema(
   value: unknown,
   schema: JsonSchema,

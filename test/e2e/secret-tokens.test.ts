@@ -1,4 +1,4 @@
-/** ACL tokens in requests, wherever they stand, never show in logs, traces, metrics or shared cache keys. */
+/** ACL tokens in any part of a request never appear in logs, traces, metrics or shared cache keys. */
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { Redis } from 'ioredis';
@@ -59,7 +59,7 @@ const PATHS = [
   '/dns-query?dns=!!!',
 ];
 
-/** What stands around the token, where it stands. */
+/** Returns the context of each occurrence of the token. */
 function leaks(text: string): string[] {
   return text
     .split(CANARY)
@@ -67,7 +67,7 @@ function leaks(text: string): string[] {
     .map((after, i) => `${text.split(CANARY)[i]?.slice(-200)}TOKEN${after.slice(0, 50)}`);
 }
 
-/** The token in each place, and under an escaped key. */
+/** Sends the token in every supported location, including a percent-encoded query key. */
 async function askEverywhere(path: string): Promise<void> {
   const join = path.includes('?') ? '&' : '?';
   const bearer = { Authorization: `Bearer ${CANARY}` };
@@ -80,7 +80,7 @@ async function askEverywhere(path: string): Promise<void> {
     await (await fetch(`${gateway.url}${target}`, { headers })).arrayBuffer();
 }
 
-test('a token is nowhere to be found', async () => {
+test('tokens never leak', async () => {
   await fetch(`${gateway.url}/v1/kv/a?token=${CANARY}`, { method: 'PUT', body: 'v' });
   await fetch(`${gateway.url}/v1/acl/info/${CANARY}`);
   await fetch(`${gateway.url}/v1/acl/destroy/${CANARY}`, { method: 'PUT' });

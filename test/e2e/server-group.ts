@@ -1,4 +1,4 @@
-/** A few servers as processes that tests kill, move, replace and recover: each with its own loopback address and data directory. */
+/** Server processes for recovery tests, each with its own loopback address and data directory. */
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,7 +8,7 @@ import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { eventually, Hopeless } from '../../shared/testing/eventually.ts';
 import { type CliResult, cli } from './agent-process.ts';
 
-/** Failures are noticed within a second or two, so that a rehearsal need not take minutes. */
+/** Settings that detect failures within a second or two, to keep tests short. */
 export const QUICK = [
   '-hcl=performance { raft_multiplier = 1, leave_drain_time = "500ms" }',
   '-hcl=autopilot { server_stabilization_time = "500ms" }',
@@ -20,7 +20,7 @@ export interface ServerPlace {
   readonly name: string;
   /** Loopback address to bind and to advertise: 127.0.0.N. */
   readonly address: string;
-  /** Folder below the group's; a new one stands for a new machine. */
+  /** Data directory, relative to the group's root. A new one simulates a new machine. */
   readonly disk: string;
 }
 
@@ -32,7 +32,7 @@ export interface RaftPeerRow {
   readonly Voter: boolean;
 }
 
-/** One server: a place in the world and the process that runs there. */
+/** A server's address, data directory and current process. */
 export class GroupServer {
   readonly name: string;
   readonly dataDir: string;
@@ -65,9 +65,9 @@ export class GroupServer {
     return this.#process;
   }
 
-  /** @param flags besides name, place, ports and the quick settings */
+  /** @param flags appended to the name, address, port and timing flags */
   start(flags: readonly string[]): void {
-    // A test that ran out of time goes on behind the back of those who clean up.
+    // A timed-out test keeps running after cleanup.
     if (this.#isRetired) throw new Error(`${this.name} is gone for good`);
     this.#process = startProcess({
       name: this.name,
@@ -91,19 +91,19 @@ export class GroupServer {
     });
   }
 
-  /** As when the power goes. */
+  /** Simulates a crash. */
   async die(): Promise<void> {
     this.process.kill('SIGKILL');
     await this.process.exited;
   }
 
-  /** Ends it and lets nobody start it again. */
+  /** Kills the server and prevents restarts. */
   async retire(): Promise<void> {
     this.#isRetired = true;
     if (this.#process?.isRunning()) await this.die();
   }
 
-  /** The same machine and disk at another address, while it is stopped. */
+  /** Assigns a new address and ports to a stopped server. */
   async moveTo(address: string): Promise<void> {
     this.address = address;
     this.ports = (await freePorts(1))(0);
@@ -113,7 +113,7 @@ export class GroupServer {
     return cli(this, ...args);
   }
 
-  /** The Raft configuration by this server's view, undefined while there is no leader. */
+  /** Returns the Raft configuration through this server, or undefined while there is no leader. */
   async peers(query = ''): Promise<readonly RaftPeerRow[] | undefined> {
     const answer = await fetchJson<{ Servers: RaftPeerRow[] }>(
       `${this.url}/v1/operator/raft/configuration${query}`,
@@ -125,7 +125,7 @@ export class GroupServer {
 export interface ServerGroup {
   readonly root: string;
   place(place: ServerPlace): Promise<GroupServer>;
-  /** Kills what still runs and removes the data. */
+  /** Kills the remaining processes and removes their data. */
   close(): Promise<void>;
 }
 
@@ -146,7 +146,7 @@ export function createServerGroup(): ServerGroup {
   };
 }
 
-/** Three servers that have found each other and lead. */
+/** Starts three servers and waits for them to elect a leader. */
 export async function startThree(
   group: ServerGroup,
   flags: readonly string[] = [],
@@ -160,7 +160,7 @@ export async function startThree(
   return servers;
 }
 
-/** Starts all, or only some, each told where the others are. */
+/** Starts the servers in `only`, each with `-retry-join` flags for the others. */
 export function startAll(
   servers: readonly GroupServer[],
   flags: readonly string[] = [],
@@ -173,7 +173,7 @@ export function joinFlags(servers: readonly GroupServer[], self: GroupServer): s
   return servers.filter((server) => server !== self).map((server) => `-retry-join=${server.gossipAddress}`);
 }
 
-/** Waits until every one of `views` says that exactly `voters` vote, at their addresses, and one of them leads. */
+/** Waits until every server in `views` reports a leader and exactly `voters`, at their current addresses. */
 export async function untilVoters(
   views: readonly GroupServer[],
   voters: readonly GroupServer[],
@@ -198,7 +198,7 @@ export async function untilVoters(
   }
 }
 
-/** Which of the servers leads, by its own word. */
+/** Waits until one of the servers is reported as the leader. */
 export async function leaderOf(servers: readonly GroupServer[]): Promise<GroupServer> {
   return eventually(async () => {
     for (const server of servers) {
@@ -210,7 +210,7 @@ export async function leaderOf(servers: readonly GroupServer[]): Promise<GroupSe
   }, 'a leader');
 }
 
-/** Writes keys and remembers which of them were acknowledged, to ask for them after whatever happens. */
+/** Writes keys and records the acknowledged ones, to verify them after a fault. */
 export class Ledger {
   readonly #acknowledged = new Map<string, string>();
   #next = 0;
@@ -219,7 +219,7 @@ export class Ledger {
     return this.#acknowledged.size;
   }
 
-  /** Writes that were tried and not acknowledged. */
+  /** Number of unacknowledged writes. */
   get refused(): number {
     return this.#next - this.#acknowledged.size;
   }
@@ -229,7 +229,10 @@ export class Ledger {
     for (let i = 0; i < count; i++) await eventually(() => this.#put(server), 'a write to be acknowledged');
   }
 
-  /** Writes until told to stop, refused or not. @returns what ends it, when the last write has its answer */
+  /**
+   * Writes continuously, ignoring errors.
+   * @returns a stop function that waits for the last write
+   */
   keepWriting(server: GroupServer): () => Promise<void> {
     let isDone = false;
     const run = (async () => {
@@ -241,7 +244,7 @@ export class Ledger {
     };
   }
 
-  /** The acknowledged keys that `server` does not hold with their value, by a consistent read. */
+  /** Returns the acknowledged keys that are missing or wrong on `server`. Reads are consistent by default. */
   async missing(server: GroupServer, query = 'consistent'): Promise<readonly string[]> {
     const entries = await eventually(
       () => fetchJson<{ Key: string; Value: string }[]>(`${server.url}/v1/kv/ledger/?recurse&${query}`),
@@ -261,7 +264,7 @@ export class Ledger {
       if (isDone) this.#acknowledged.set(key, value);
       return isDone;
     } catch {
-      // No answer means no acknowledgement: the write may be there or not.
+      // The outcome is unknown, so the write counts as unacknowledged.
       return false;
     }
   }

@@ -1,4 +1,4 @@
-/** A service manager that waits for `Type=notify`, played by a real datagram socket that knows who sent what. */
+/** Tests systemd `Type=notify` support against a datagram socket that receives sender credentials. */
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -13,7 +13,7 @@ import { hasTool } from './tools.ts';
 const folder = temporaryFolder();
 afterAll(() => folder.remove());
 
-/** Prints a line for each datagram: the sender's process number and what it said, quoted. */
+/** Prints the sender's PID and the quoted payload of each datagram. */
 const LISTENER = `
 import json, socket, struct, sys
 name = sys.argv[1]
@@ -29,7 +29,7 @@ while True:
 const addresses = [join(folder.path, 'notify'), `@proconsul-test-${process.pid}`];
 
 test.skipIf(!hasTool('python3') || process.platform !== 'linux').each(addresses)(
-  'hears at %s when the agent serves, reloads, lives and stops',
+  'sends ready, reloading, watchdog and stopping notifications to %s',
   async (address) => {
     const listener = spawn('python3', ['-c', LISTENER, address], { stdio: ['ignore', 'pipe', 'inherit'] });
     let heard = '';

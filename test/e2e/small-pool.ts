@@ -1,4 +1,4 @@
-/** One server, one client agent and a gateway as processes: enough for what needs a gateway but no failover. */
+/** One server, one client agent and a gateway, for tests that need no failover. */
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -15,7 +15,10 @@ export interface SmallPool {
   stop(): Promise<void>;
 }
 
-/** Ready when it resolves. @throws Error with a process's output when it doesn't get ready */
+/**
+ * Resolves when the cluster is ready.
+ * @throws Error with a process's output if startup fails
+ */
 export async function startSmallPool(): Promise<SmallPool> {
   const dataRoot = mkdtempSync(join(tmpdir(), 'proconsul-e2e-'));
   const portsOf = await freePorts(3);
