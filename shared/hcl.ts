@@ -178,7 +178,12 @@ class Reader {
     if (quoted === '') this.#fail('literal not terminated');
     return quoted
       .slice(1, -1)
-      .replace(/\\(u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8}|.)/g, (_, code: string) => unescaped(code));
+      .replace(/\\(u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8}|.)/g, (_, code: string, offset: number) => {
+        const character = unescaped(code);
+        if (character !== undefined) return character;
+        this.#at += offset + 1 - quoted.length;
+        return this.#fail('illegal char escape; write a backslash as \\\\');
+      });
   }
 
   #heredoc(): string {
@@ -230,7 +235,11 @@ function unindented(content: string, indent: string): string {
   return isIndented ? lines.map((line) => line.slice(indent.length)).join('\n') : content;
 }
 
-function unescaped(code: string): string {
-  if (/^[uU]/.test(code)) return String.fromCodePoint(Number.parseInt(code.slice(1), 16));
+/** Returns undefined for an invalid Unicode escape. */
+function unescaped(code: string): string | undefined {
+  if (/^[uU]/.test(code)) {
+    const codePoint = Number.parseInt(code.slice(1), 16);
+    return codePoint <= 0x10ffff ? String.fromCodePoint(codePoint) : undefined;
+  }
   return { n: '\n', t: '\t', r: '\r', a: '\x07', b: '\b', f: '\f', v: '\v' }[code] ?? code;
 }

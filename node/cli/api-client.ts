@@ -2,7 +2,7 @@
  * The CLI's HTTP client. It is configured by flags and `CONSUL_*` variables and uses Consul's error messages.
  */
 
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import type http from 'node:http';
 import type https from 'node:https';
 import { join } from 'node:path';
@@ -14,9 +14,11 @@ import { parametersOf, type Query, RequestError, type RequestInput } from '../..
 import { realEnv } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { dialError, isDialError, systemText, transportError } from '../../shared/go-errors.ts';
+import { readPemFile } from '../../shared/node/text-file.ts';
 import { parseBool } from '../../shared/parse-bool.ts';
 import type { FlagValue } from '../config/flags.ts';
 import { bool, type CliIo, text } from './command.ts';
+import { readNamedFile } from './data-argument.ts';
 import { stderrLog } from './stderr-log.ts';
 
 /** Flags of every command that talks to an agent. */
@@ -208,12 +210,13 @@ function resolveTarget(setting: Setting, io: CliIo): Target {
 function tlsOptions(setting: Setting, io: CliIo): https.RequestOptions {
   const paths = [setting('client-cert', 'CONSUL_CLIENT_CERT'), setting('client-key', 'CONSUL_CLIENT_KEY')];
   if (paths.filter(Boolean).length === 1) throw new Error('both client cert and client key must be provided');
-  const [cert, key] = paths.map((path) => (path === '' ? undefined : readSetupFile(path, '')));
+  const [cert, key] = paths.map((path) => (path === '' ? undefined : readNamedFile(path, '', readPemFile)));
   requireFit(cert, key);
   const ca = authorities(setting('ca-file', 'CONSUL_CACERT'), setting('ca-path', 'CONSUL_CAPATH'));
   const name = setting('tls-server-name', 'CONSUL_TLS_SERVER_NAME');
   return {
     ca: ca.length === 0 ? undefined : ca,
+    allowPartialTrustChain: true,
     cert,
     key,
     ...(name === '' ? {} : { servername: name }),
@@ -222,7 +225,7 @@ function tlsOptions(setting: Setting, io: CliIo): https.RequestOptions {
 }
 
 /** @throws Error if the key does not match the certificate */
-function requireFit(cert: Buffer | undefined, key: Buffer | undefined): void {
+function requireFit(cert: string | undefined, key: string | undefined): void {
   try {
     if (cert !== undefined && key !== undefined)
       process.getBuiltinModule('node:tls').createSecureContext({ cert, key });
@@ -233,9 +236,9 @@ function requireFit(cert: Buffer | undefined, key: Buffer | undefined): void {
 }
 
 /** Reads the CA file or, if none is given, every file in the CA directory. */
-function authorities(file: string, folder: string): Buffer[] {
+function authorities(file: string, folder: string): string[] {
   if (file !== '') {
-    const pem = readSetupFile(file, 'Error loading CA File: ');
+    const pem = readNamedFile(file, 'Error loading CA File: ', readPemFile);
     if (pem.includes('-----BEGIN CERTIFICATE-----')) return [pem];
     throw new Error(`Error loading CA File: Couldn't parse PEM in: ${file}`);
   }
@@ -246,24 +249,15 @@ function authorities(file: string, folder: string): Buffer[] {
   } catch (error) {
     throw new Error(`lstat ${folder}: ${systemText(error)}`);
   }
-  return names.map((name) => readSetupFile(join(folder, name), 'Error loading CA Path: '));
+  return names.map((name) => readNamedFile(join(folder, name), 'Error loading CA Path: ', readPemFile));
 }
 
 /** Flags override environment variables. At the same level, a token file overrides a token. */
 function tokenOf(setting: Setting): string {
   const isTokenFlag = setting('token', '') !== '';
   const file = setting('token-file', isTokenFlag ? '' : 'CONSUL_HTTP_TOKEN_FILE');
-  if (file !== '') return readSetupFile(file, `Error loading token file ${file} : `).toString().trim();
+  if (file !== '') return readNamedFile(file, `Error loading token file ${file} : `).trim();
   return setting('token', 'CONSUL_HTTP_TOKEN');
-}
-
-/** @param what prefix for the system error message */
-function readSetupFile(path: string, what: string): Buffer {
-  try {
-    return readFileSync(path);
-  } catch (error) {
-    throw new Error(`${what}open ${path}: ${systemText(error)}`);
-  }
 }
 
 /** An unparsable value yields false, regardless of `fallback`. */

@@ -3,6 +3,9 @@
 import { readFile } from 'node:fs/promises';
 import { badBase64At } from '../../shared/base64.ts';
 import { systemText } from '../../shared/go-errors.ts';
+import { parseJsonFile } from '../../shared/json-file.ts';
+import { decodeText, readTextFile } from '../../shared/node/text-file.ts';
+import { EncodingError } from '../../shared/text-encoding.ts';
 import { type CliIo, failingAs } from './command.ts';
 
 /** @throws Error `Failed to read file: open x: no such file or directory`, `Failed to read stdin: …` */
@@ -15,9 +18,32 @@ export async function readData(argument: string, io: CliIo): Promise<Uint8Array>
   });
 }
 
-/** Like `readData`, decoded as UTF-8. */
+/** Like `readData`, decoded as text. @throws EncodingError */
 export async function readText(argument: string, io: CliIo): Promise<string> {
-  return Buffer.from(await readData(argument, io)).toString();
+  const name = fileNameOf(argument);
+  return name === undefined ? argument : decodeText(await readData(argument, io), name);
+}
+
+/** Parses the text of an argument. A single piped line gets Consul's exact error, without a position. */
+export function parseJsonArgument(text: string, argument: string): unknown {
+  return parseJsonFile(text, argument === '-' && !text.includes('\n') ? undefined : fileNameOf(argument));
+}
+
+/** The name of the argument's source in error messages, or undefined for literal text. */
+function fileNameOf(argument: string): string | undefined {
+  if (argument === '-') return 'stdin';
+  return argument.startsWith('@') ? argument.slice(1) : undefined;
+}
+
+/** Reads a file that a flag names. @throws Error `PREFIXopen x: no such file or directory` */
+export function readNamedFile(path: string, prefix = '', read = readTextFile): string {
+  try {
+    return read(path);
+  } catch (error) {
+    throw new Error(
+      prefix + (error instanceof EncodingError ? error.message : `open ${path}: ${systemText(error)}`),
+    );
+  }
 }
 
 /** @throws Error with Go's message, such as `illegal base64 data at input byte 3` */

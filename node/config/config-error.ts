@@ -46,7 +46,9 @@ export function locating<T>(sources: readonly ConfigSource[], prefix: string, re
     return read();
   } catch (error) {
     const [only] = sources;
-    if ((error instanceof HclError || error instanceof GoJsonError) && only !== undefined) {
+    // The message of a JSON syntax error already ends with its position.
+    if (error instanceof GoJsonError) throw new ConfigError(prefix + error.message);
+    if (error instanceof HclError && only !== undefined) {
       const place = { file: only.name, key: '', ...lineColumn(only.content, error.offset) };
       throw new ConfigError(prefix + error.message, [place]);
     }

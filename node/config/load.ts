@@ -1,10 +1,10 @@
 /** Reads flags and files into one merged tree, in Consul's order of precedence. */
 
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { listErrors } from '../../shared/errors.ts';
-import { parseJsonText } from '../../shared/go-json-parse.ts';
 import { parseHcl } from '../../shared/hcl.ts';
+import { parseJsonFile, withoutComments } from '../../shared/json-file.ts';
 import {
   leavesOf,
   mergeTrees,
@@ -14,6 +14,8 @@ import {
   type Tree,
 } from '../../shared/model/read-tree.ts';
 import { isList, isMap, type Shape } from '../../shared/model/shape.ts';
+import { readTextFile } from '../../shared/node/text-file.ts';
+import { EncodingError } from '../../shared/text-encoding.ts';
 import { ConfigError, type ConfigSource, locating } from './config-error.ts';
 import type { FlagSpec, FlagValue, ParsedFlags } from './flags.ts';
 import type { SettingNotes } from './setting-kinds.ts';
@@ -124,8 +126,8 @@ export function readConfigPath(
   return files.flatMap((file) => {
     const actual = format ?? (file.endsWith('.json') ? 'json' : file.endsWith('.hcl') ? 'hcl' : undefined);
     if (actual !== undefined) {
-      const content = opened(file, () => readFileSync(file, 'utf8'));
-      return content.trim() === '' ? [] : [parseSource(content, actual, file)];
+      const content = opened(file, () => readTextFile(file));
+      return withoutComments(content).trim() === '' ? [] : [parseSource(content, actual, file)];
     }
     if (!isFolder)
       throw new ConfigError(
@@ -137,10 +139,10 @@ export function readConfigPath(
 }
 
 function parseSource(content: string, format: ConfigSource['format'], name: string): ParsedSource {
-  const source = { name, format, content };
+  const source = { name, format, content: format === 'json' ? withoutComments(content) : content };
   return locating([source], `failed to parse ${name}: `, () => {
     const isHcl = format === 'hcl';
-    const parsed = isHcl ? parseHcl(content) : parseJsonText(content);
+    const parsed = isHcl ? parseHcl(content) : parseJsonFile(content, name);
     if (typeof parsed !== 'object' || Array.isArray(parsed))
       throw new ShapeError(
         `json: cannot unmarshal ${Array.isArray(parsed) ? 'array' : typeof parsed} into Go value of type map[string]interface {}`,
@@ -157,6 +159,7 @@ function opened<T>(path: string, read: () => T): T {
   try {
     return read();
   } catch (error) {
+    if (error instanceof EncodingError) throw new ConfigError(`failed to parse ${error.message}`);
     const code = error instanceof Error && 'code' in error ? error.code : undefined;
     const reason =
       code === 'ENOENT'

@@ -1,7 +1,7 @@
 /** Reads the body of a configuration entry: keys in any case or in snake case, checked against the entry's kind. */
 
 import { badRequest, listErrors } from '../../shared/errors.ts';
-import { GoJsonError, readJson } from '../../shared/go-json.ts';
+import { GoJsonError } from '../../shared/go-json.ts';
 import {
   type ConfigEntryDefinition,
   type ConfigEntryKind,
@@ -11,13 +11,14 @@ import {
 import { byPrecedence } from '../../shared/model/intention.ts';
 import { fromTree, isTree, readTree, ShapeError } from '../../shared/model/read-tree.ts';
 import { anything } from '../../shared/model/shape.ts';
+import { readJsonBody } from './json-body.ts';
 
 const Body = anything();
 
 /** @throws ConsulError 400 `Request decoding failed: …` */
 export function decodeConfigEntry(body: Uint8Array): ConfigEntryDefinition {
   try {
-    return entryOf(readJson(body, Body));
+    return entryOf(readJsonBody(body, Body));
   } catch (error) {
     if (!(error instanceof GoJsonError || error instanceof ShapeError)) throw error;
     throw badRequest(`Request decoding failed: ${error.message}`);

@@ -3,6 +3,7 @@
  */
 
 import { messageOf } from '../../shared/errors.ts';
+import { decodeText } from '../../shared/node/text-file.ts';
 import type { Configuration } from './core/configuration.ts';
 import { type Defect, type FileReport, soundnessOf } from './inspect-report.ts';
 import { parsePeersFile } from './recovery.ts';
@@ -164,7 +165,7 @@ async function inspectPeersFile(
   if (bytes === undefined) return undefined;
   const report = { path: `${directory}/peers.json`, kind: 'raft recovery file', bytes: bytes.length };
   try {
-    const peers = parsePeersFile(new TextDecoder().decode(bytes), outline.configuration.peers);
+    const peers = parsePeersFile(decodeText(bytes, report.path), outline.configuration.peers);
     return { ...report, detail: `${peers.length} servers, applied at the next start`, defects: [] };
   } catch (error) {
     return {

@@ -3,7 +3,9 @@
  */
 
 import { messageOf } from '../../shared/errors.ts';
+import { parseJsonFile } from '../../shared/json-file.ts';
 import type { Logger } from '../../shared/log.ts';
+import { decodeText } from '../../shared/node/text-file.ts';
 import { asNodeId } from './core/entry.ts';
 import type { RaftPeer } from './types.ts';
 import { type Disk, writeFile } from './wal/disk.ts';
@@ -57,7 +59,7 @@ export async function findPeersFile(disk: Disk, directory: string, log: Logger):
   if ((await disk.read(`${directory}/peers.info`)) !== undefined) {
     if (bytes === undefined) return undefined;
     log.info('found peers.json file, recovering Raft configuration...');
-    return new TextDecoder().decode(bytes);
+    return decodeText(bytes, `${directory}/peers.json`);
   }
   if (bytes !== undefined) {
     await disk.remove(`${directory}/peers.json`);
@@ -83,7 +85,7 @@ export async function deletePeersFile(disk: Disk, directory: string, log: Logger
 export function parsePeersFile(text: string, known: readonly RaftPeer[]): readonly RaftPeer[] {
   let value: unknown;
   try {
-    value = JSON.parse(text);
+    value = parseJsonFile(text, 'peers.json');
   } catch (error) {
     throw new PeersFileError(messageOf(error));
   }

@@ -8,6 +8,7 @@ import { type Env, randomUuid } from '../../shared/env.ts';
 import { ConsulError, permissionDenied, refused } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
 import { type AclToken, MANAGEMENT_POLICY } from '../../shared/model/acl.ts';
+import { decodeText } from '../../shared/node/text-file.ts';
 import { newToken } from '../acl/new-token.ts';
 import { aclAuthMethodSet, aclBootstrap, aclLogin } from '../rpc/endpoints.ts';
 import { bootstrapIndex, tokenByAccessor, tokenBySecret } from '../state/acl.ts';
@@ -69,7 +70,7 @@ async function bootstrap(options: AclOperationsOptions, givenSecret: string): Pr
 async function indexInFile(dataDir: string | undefined): Promise<number> {
   if (dataDir === undefined) return 0;
   try {
-    const index = Number((await readFile(join(dataDir, RESET_FILE), 'utf8')).trim());
+    const index = Number(decodeText(await readFile(join(dataDir, RESET_FILE)), RESET_FILE).trim());
     return Number.isSafeInteger(index) && index > 0 ? index : 0;
   } catch {
     return 0;

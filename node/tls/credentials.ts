@@ -1,11 +1,12 @@
 /** Loads the certificate, key and CAs configured for one protocol. */
 
 import { X509Certificate } from 'node:crypto';
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import { messageOf } from '../../shared/errors.ts';
 import { systemText } from '../../shared/go-errors.ts';
+import { readPemFile } from '../../shared/node/text-file.ts';
 import type { ListenerTls } from '../config/tls-settings.ts';
 
 /** A PEM key pair. Intermediate certificates may follow the leaf. */
@@ -98,7 +99,7 @@ function filesBelow(folder: string): string[] {
 
 function readText(path: string, failed: (reason: string) => Error): string {
   try {
-    return readFileSync(path, 'utf8');
+    return readPemFile(path);
   } catch (error) {
     throw failed(systemText(error));
   }

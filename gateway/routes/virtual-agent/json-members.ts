@@ -1,5 +1,7 @@
 /** Cuts a JSON object or array into its top-level members as raw text, so that answers can be merged byte for byte. */
 
+import { withoutComments } from '../../../shared/json-file.ts';
+import { decodeText } from '../../../shared/text-encoding.ts';
 import { parseJson } from '../../http/message.ts';
 
 export interface Member {
@@ -116,4 +118,16 @@ function stringEnd(text: string, open: number): number {
     else if (text[at] === '"') return at;
   }
   return text.length;
+}
+
+/** Parses a request body as agents do, allowing a BOM, UTF-16 and comments. Undefined if it is invalid. */
+export function bodyValue(bytes: Uint8Array): unknown {
+  try {
+    return (
+      firstValue(new TextDecoder().decode(bytes)) ?? firstValue(withoutComments(decodeText(bytes, 'body')))
+    );
+  } catch {
+    // The agent that receives the request reports the encoding.
+    return undefined;
+  }
 }

@@ -1,12 +1,12 @@
 /** `config`: manages centralized config entries. */
 
-import { parseJsonText } from '../../../shared/go-json-parse.ts';
 import { parseHcl } from '../../../shared/hcl.ts';
 import { renderJson } from '../../../shared/json.ts';
+import { isJsonObject } from '../../../shared/json-file.ts';
 import { isTree, type Tree } from '../../../shared/model/read-tree.ts';
 import { clientCommand } from '../client-command.ts';
 import { bool, type CliIo, type CommandGroup, failingAs, text, uint } from '../command.ts';
-import { readText } from '../data-argument.ts';
+import { parseJsonArgument, readText } from '../data-argument.ts';
 
 /** The grammatical error matches Consul's message. */
 const setupFailure = 'Error connect to Consul agent';
@@ -130,13 +130,14 @@ interface EntryOfFile {
 
 /** @param file `-` for standard input */
 async function entryOfFile(file: string, io: CliIo): Promise<EntryOfFile> {
-  const content = await failingAs('Failed to load data', readText(file === '-' ? file : `@${file}`, io));
-  return failingAs('Failed to decode config entry input', parseEntry(content));
+  const argument = file === '-' ? file : `@${file}`;
+  const content = await failingAs('Failed to load data', readText(argument, io));
+  return failingAs('Failed to decode config entry input', parseEntry(content, argument));
 }
 
 /** Extracts the kind and name. The servers validate the other fields. @throws Error */
-async function parseEntry(text: string): Promise<EntryOfFile> {
-  const tree = text.trimStart().startsWith('{') ? parseJsonText(text) : parseHcl(text);
+async function parseEntry(text: string, argument: string): Promise<EntryOfFile> {
+  const tree = isJsonObject(text) ? parseJsonArgument(text, argument) : parseHcl(text);
   if (!isTree(tree)) throw new Error('the entry must be an object');
   const kind = tree.Kind ?? tree.kind;
   const name = tree.Name ?? tree.name;

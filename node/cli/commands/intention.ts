@@ -1,13 +1,12 @@
 /** `intention`: manages service-to-service permissions, which are stored for external enforcement. */
 
-import { readFile } from 'node:fs/promises';
 import { RequestError } from '../../../shared/client/transport.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { systemText } from '../../../shared/go-errors.ts';
-import { parseJsonText } from '../../../shared/go-json-parse.ts';
+import { parseJsonFile } from '../../../shared/json-file.ts';
 import type { ApiClient } from '../api-client.ts';
 import { clientCommand } from '../client-command.ts';
 import { bool, type CommandGroup, failingAs, pairs } from '../command.ts';
+import { readNamedFile } from '../data-argument.ts';
 import { table } from '../table.ts';
 
 interface Intention {
@@ -214,10 +213,7 @@ function checkedNames(args: readonly string[]): readonly string[] {
 }
 
 async function intentionOfFile(path: string): Promise<Intention> {
-  const text = await readFile(path, 'utf8').catch((error: unknown) => {
-    throw new Error(`open ${path}: ${systemText(error)}`);
-  });
-  return parseJsonText(text) as unknown as Intention;
+  return parseJsonFile(readNamedFile(path), path) as Intention;
 }
 
 /** `Thursday, 17-Dec-26 21:00:12 UTC` */

@@ -1,9 +1,9 @@
 /** `login`: exchanges a credential of another system for a token. */
 
-import { chmod, readFile, rename, writeFile } from 'node:fs/promises';
-import { systemText } from '../../../shared/go-errors.ts';
+import { chmod, rename, writeFile } from 'node:fs/promises';
 import { clientCommand } from '../client-command.ts';
 import { failingAs, pairs, text } from '../command.ts';
+import { readNamedFile } from '../data-argument.ts';
 
 export const command = clientCommand({
   synopsis: 'Login to Consul using an auth method',
@@ -31,9 +31,7 @@ export const command = clientCommand({
     );
     if (missing !== undefined) throw new Error(`Missing required '-${missing}' flag`);
     const { 'bearer-token-file': file, 'token-sink-file': sink, meta, method } = flags;
-    const bearer = await readFile(file, 'utf8').catch((error: unknown) => {
-      throw new Error(`open ${file}: ${systemText(error)}`);
-    });
+    const bearer = readNamedFile(file);
     if (bearer.trim() === '') throw new Error(`No bearer token found in ${file}`);
     const body = { AuthMethod: method, BearerToken: bearer.trim(), Meta: meta };
     const token = client.write<{ SecretID: string }>('POST', '/v1/acl/login', {}, body);

@@ -1,7 +1,8 @@
 /** `tls`: creates a CA and agent certificates in the current directory. */
 
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { systemText } from '../../../shared/go-errors.ts';
+import { readPemFile } from '../../../shared/node/text-file.ts';
 import type { CertifiedKey } from '../../tls/credentials.ts';
 import {
   bool,
@@ -13,6 +14,7 @@ import {
   list,
   text,
 } from '../command.ts';
+import { readNamedFile } from '../data-argument.ts';
 
 const DOMAIN = { domain: text('Domain of the cluster. Default consul.', 'consul') };
 
@@ -174,9 +176,5 @@ function save(prefix: string, { cert, key }: CertifiedKey, io: CliIo): void {
 }
 
 function readCaFile(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch (error) {
-    throw new Error(`Error reading CA: open ${path}: ${systemText(error)}`);
-  }
+  return readNamedFile(path, 'Error reading CA: ', readPemFile);
 }

@@ -1,13 +1,14 @@
 /** Request parsing shared by the routes: path parameters, JSON bodies and flags. */
 
 import { badRequest, ConsulError, refused } from '../../../shared/errors.ts';
-import { asUint64, GoJsonError, readJson } from '../../../shared/go-json.ts';
+import { asUint64, GoJsonError } from '../../../shared/go-json.ts';
 import type { Shape, Uint64 } from '../../../shared/model/shape.ts';
 import { parseBool } from '../../../shared/parse-bool.ts';
 import { REQUEST_ID_HEADER } from '../../../shared/request-id.ts';
 import type { CallOptions } from '../../rpc/backend.ts';
 import type { WriteEndpoint } from '../../rpc/endpoint.ts';
 import type { AgentApi } from '../agent-api.ts';
+import { readJsonBody } from '../json-body.ts';
 import { type ReadStyle, readOptions } from '../read-options.ts';
 import { EMPTY_OK, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
@@ -99,7 +100,7 @@ export async function decodeBody<T>(request: HttpRequest, shape: Shape<T>): Prom
 /** @throws ConsulError 400 with `failure` followed by Go's error message */
 export function decodeBytes<T>(body: Uint8Array, shape: Shape<T>, failure = 'Request decode failed: '): T {
   try {
-    return readJson(body, shape);
+    return readJsonBody(body, shape);
   } catch (error) {
     throw error instanceof GoJsonError ? badRequest(failure + error.message) : error;
   }

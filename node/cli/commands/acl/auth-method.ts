@@ -3,7 +3,7 @@
 import { messageOf } from '../../../../shared/errors.ts';
 import { type ClientCall, clientCommand } from '../../client-command.ts';
 import { bool, type CommandGroup, durationText, failingAs, text, UsageError } from '../../command.ts';
-import { readText } from '../../data-argument.ts';
+import { parseJsonArgument, readText } from '../../data-argument.ts';
 import {
   type AclKind,
   deleteCommand,
@@ -142,13 +142,16 @@ async function settingsOf({ flags, io }: Pick<ClientCall<typeof SETTING_FLAGS>, 
     MaxTokenTTL: flags['max-token-ttl'],
     TokenLocality: flags['token-locality'],
   };
-  return { ...given(settings), Config: { ...parsedConfig(config), ...given(kubernetes) } };
+  return {
+    ...given(settings),
+    Config: { ...parsedConfig(config, flags.config), ...given(kubernetes) },
+  };
 }
 
-function parsedConfig(text: string): Record<string, unknown> {
+function parsedConfig(text: string, argument: string): Record<string, unknown> {
   if (text === '') return {};
   try {
-    const config: unknown = JSON.parse(text);
+    const config = parseJsonArgument(text, argument);
     if (typeof config === 'object' && config !== null && !Array.isArray(config)) return { ...config };
   } catch (error) {
     throw new Error(`Error parsing JSON for '-config' flag: ${messageOf(error)}`);

@@ -2,10 +2,11 @@
 
 import { messageOf } from '../../../../shared/errors.ts';
 import { readJson } from '../../../../shared/go-json.ts';
-import { parseJsonText } from '../../../../shared/go-json-parse.ts';
+import { withoutComments } from '../../../../shared/json-file.ts';
 import { listOf, type Static, struct, text, uint64 } from '../../../../shared/model/shape.ts';
 import { clientCommand } from '../../client-command.ts';
 import { failingAs, text as textFlag } from '../../command.ts';
+import { parseJsonArgument, readText } from '../../data-argument.ts';
 import { decoded, readArgument, writeKey } from './put.ts';
 
 export const command = clientCommand({
@@ -16,7 +17,7 @@ export const command = clientCommand({
   async run({ args: [data, ...more], client, flags: { prefix }, io }) {
     if (data === undefined) throw new Error('Error! Missing DATA argument');
     if (more.length > 0) throw new Error(`Error! Too many arguments (expected 1, got ${more.length + 1})`);
-    const entries = parseEntries(await readArgument(data, io));
+    const entries = parseEntries(await readArgument(readText(data, io)), data);
     for (const { flags, key: given, value } of await failingAs('Cannot unmarshal data', entries)) {
       const key = prefix + given;
       const bytes = decoded(value, `Error base 64 decoding value for key ${key}`);
@@ -37,10 +38,10 @@ const GO_NAMES = [
 const Entries = listOf(struct('', { key: text(), flags: uint64(), value: text('Base64.') }));
 
 /** @throws Error with the message of Go's JSON decoder */
-async function parseEntries(json: Uint8Array): Promise<Static<typeof Entries>> {
-  parseJsonText(Buffer.from(json).toString());
+async function parseEntries(json: string, argument: string): Promise<Static<typeof Entries>> {
+  parseJsonArgument(json, argument);
   try {
-    return readJson(json, Entries, { isLenient: true });
+    return readJson(Buffer.from(withoutComments(json)), Entries, { isLenient: true });
   } catch (error) {
     throw new Error(GO_NAMES.reduce((told, [from, to]) => told.replace(from, to), messageOf(error)));
   }

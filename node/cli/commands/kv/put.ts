@@ -4,8 +4,8 @@ import type { PutOptions } from '../../../../shared/client/kv.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { clientCommand } from '../../client-command.ts';
-import { bool, type CliIo, text, uint } from '../../command.ts';
-import { decodeBase64, readData } from '../../data-argument.ts';
+import { bool, text, uint } from '../../command.ts';
+import { decodeBase64, readData, readText } from '../../data-argument.ts';
 
 export const command = clientCommand({
   synopsis: 'Sets or updates data in the KV store',
@@ -27,10 +27,9 @@ export const command = clientCommand({
     if (args.length > 2) throw new Error(`Error! Too many arguments (expected 1 or 2, got ${args.length})`);
     if ((acquire || release) && session === '')
       throw new Error('Error! Missing -session (required with -acquire and -release)');
-    const given = await readArgument(data, io);
     const value = base64
-      ? decoded(Buffer.from(given).toString(), 'Error! Cannot base 64 decode data')
-      : given;
+      ? decoded(await readArgument(readText(data, io)), 'Error! Cannot base 64 decode data')
+      : await readArgument(readData(data, io));
     const mode = cas ? 'cas' : acquire ? 'acquire' : release ? 'release' : 'plain';
     const [done, lost] = OUTCOMES[mode];
     const options = {
@@ -60,8 +59,8 @@ export function decoded(text: string, failure: string): Uint8Array {
 }
 
 /** @throws Error with the complete user-facing message */
-export function readArgument(argument: string, io: CliIo): Promise<Uint8Array> {
-  return readData(argument, io).catch((error: unknown) => {
+export function readArgument<T>(reading: Promise<T>): Promise<T> {
+  return reading.catch((error: unknown) => {
     throw new Error(`Error! ${messageOf(error)}`);
   });
 }

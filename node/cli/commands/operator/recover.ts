@@ -1,7 +1,7 @@
 /** `operator raft recover`: replaces a stopped server's Raft membership after a permanent loss of quorum. */
 
-import { readFile } from 'node:fs/promises';
 import { messageOf } from '../../../../shared/errors.ts';
+import { readTextFile } from '../../../../shared/node/text-file.ts';
 import type { RecoveryOutcome, WantedPeers } from '../../../agent/offline/raft-recovery.ts';
 import { bool, command as defineCommand, text } from '../../command.ts';
 import { table } from '../../table.ts';
@@ -42,7 +42,7 @@ export const command = defineCommand({
       const wanted: WantedPeers =
         peers === ''
           ? { kind: 'alone', id: id || undefined, address: address || undefined }
-          : { kind: 'file', text: await readFile(peers, 'utf8') };
+          : { kind: 'file', text: readTextFile(peers) };
       return describe(dataDir, await recoverRaft({ dataDir, wanted, isDryRun }), isDryRun);
     } catch (error) {
       const damage = error instanceof DamagedDataError ? `\n${damageText(error.files)}` : '';

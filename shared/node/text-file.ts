@@ -1,0 +1,25 @@
+/** The reader for every text file that users write or edit. */
+
+import { readFileSync } from 'node:fs';
+import { decodeText } from '../text-encoding.ts';
+
+export { decodeText };
+
+/**
+ * @returns the text without a BOM and with LF line endings
+ * @throws the file system's error, or EncodingError unless the file is UTF-8 or UTF-16
+ */
+export function readTextFile(path: string): string {
+  return decodeText(readFileSync(path), path);
+}
+
+/** Like `readTextFile`, but allows any bytes around the ASCII blocks, where exporters write subject names. */
+export function readPemFile(path: string): string {
+  const bytes = readFileSync(path);
+  try {
+    return decodeText(bytes, path);
+  } catch {
+    // The caller reports a file without PEM blocks.
+    return bytes.toString('latin1');
+  }
+}
