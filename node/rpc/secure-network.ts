@@ -15,6 +15,7 @@ import { joinHostPort } from '../../shared/go-errors.ts';
 import { acceptSecurely } from '../tls/accept.ts';
 import type { RpcTlsManner } from '../tls/agent-tls.ts';
 import { gossipIdentity, isHolder } from '../tls/gossip-identity.ts';
+import { clientTrustAnchors } from '../tls/trust-anchors.ts';
 import { KEEP_ALIVE_MS, type PeerProof, type RpcNetwork, tcpNetwork } from './network.ts';
 
 export interface RpcSecurity {
@@ -73,6 +74,7 @@ function dial(security: RpcSecurity, host: string, port: number) {
       ...limits,
       ...(own ?? byKey),
       ca: [...serverAuthorities],
+      allowPartialTrustChain: true,
       servername: serverNameIn(datacenter, domain),
       ...(verifyServerHostname ? {} : { checkServerIdentity: () => undefined }),
     });
@@ -114,7 +116,7 @@ function serverOptions({ gossipKeys, manner }: RpcSecurity): () => TlsOptions | 
       ...now.manner.limits,
       cert: own.cert,
       key: own.key,
-      ca: [...now.manner.authorities],
+      ca: clientTrustAnchors(now.manner.authorities),
       // The peer's certificate is checked after its hello, which names the requested service.
       requestCert: true,
       rejectUnauthorized: false,

@@ -8,6 +8,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Config } from '../config/config.ts';
 import { CIPHER_SUITES, type ListenerTls, TLS_VERSIONS } from '../config/tls-settings.ts';
 import { type CertifiedKey, type Credentials, certificatesIn, loadCredentials } from './credentials.ts';
+import { clientTrustAnchors } from './trust-anchors.ts';
 
 /** Credentials obtained from the servers, in addition to the configured files. CA certificates are PEM. */
 export interface AutomaticCredentials {
@@ -155,7 +156,7 @@ export class AgentTls {
     return {
       ...own,
       ...limitsOf(config.tls.https),
-      ca: [...https.authorities, ...authorities, ...clientAuthorities],
+      ca: clientTrustAnchors([...https.authorities, ...authorities, ...clientAuthorities]),
       requestCert: verifyIncoming,
       rejectUnauthorized: verifyIncoming,
       ALPNProtocols: ['h2', 'http/1.1'],

@@ -1,7 +1,7 @@
 /** Reads the certificates and keys by which the gateway is known to clients and to agents. */
 
-import { readFileSync } from 'node:fs';
 import { checkServerIdentity, createSecureContext } from 'node:tls';
+import { readPemFile } from '../../../shared/node/text-file.ts';
 import { type GatewaySettings, SettingsError } from '../../settings.ts';
 
 /** PEM texts that fit each other. */
@@ -13,6 +13,7 @@ export interface TlsIdentity {
 /** What agents are shown, and believed by; what is missing is the default of Node. */
 export type AgentsTls = Partial<TlsIdentity> & {
   readonly ca?: string;
+  readonly allowPartialTrustChain?: boolean;
   readonly servername?: string;
   readonly checkServerIdentity?: typeof checkServerIdentity;
 };
@@ -38,7 +39,7 @@ export function readAgentsTls(settings: GatewaySettings): AgentsTls {
   const [name] = names;
   return {
     ...readIdentity('nodes', nodesCertPath, nodesKeyPath),
-    ...(ca === undefined ? {} : { ca }),
+    ...(ca === undefined ? {} : { ca, allowPartialTrustChain: true }),
     ...(name === undefined
       ? {}
       : {
@@ -73,7 +74,7 @@ const sourceOf = (name: string, what: string) =>
 function readPem(path: string, source: string, label: string): string {
   let text: string;
   try {
-    text = readFileSync(path, 'latin1');
+    text = readPemFile(path);
   } catch (error) {
     throw new SettingsError(`${source} names a file that can't be read: ${messageOf(error)}.`);
   }

@@ -39,6 +39,7 @@ export function dial({ host, port, denied, tls, protocols = [] }: DialTarget): S
   const name = serverName || host;
   return connectTls({
     ...material,
+    allowPartialTrustChain: tls.ca !== undefined,
     socket,
     host,
     ALPNProtocols: [...protocols],
