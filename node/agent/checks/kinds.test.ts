@@ -66,12 +66,23 @@ describe('checks that run a host program', () => {
   });
 
   it('runs a command in a Docker container, through a shell if one is set', async () => {
-    program('docker', '[ "$1 $2 $3" = "exec -- c1" ] || exit 9\nshift 3; "$@"');
+    // Like Docker's CLI, this exits with 1 for its own errors.
+    program(
+      'docker',
+      `case "$*" in
+      "exec -- c1 "*) shift 3; "$@";;
+      "exec -- restarted "*) echo "Error response from daemon: container is not running" >&2; exit 1;;
+      inspect*" c1" | inspect*" restarted") echo running;;
+      inspect*" stopped") echo exited;;
+      *) exit 1;;
+    esac`,
+    );
     const check = { DockerContainerID: 'c1', ScriptArgs: ['sh', '-c', 'echo "two  words"; exit 1'] };
     const warning = { status: 'warning', output: 'two  words\n' };
     expect(await run(check)).toEqual(warning);
     expect(await run({ ...check, Shell: '/bin/sh' })).toEqual(warning);
-    expect(await run({ ...check, DockerContainerID: 'gone' })).toMatchObject({ status: 'critical' });
+    for (const DockerContainerID of ['gone', 'stopped', 'restarted'])
+      expect(await run({ ...check, DockerContainerID })).toMatchObject({ status: 'critical' });
   });
 });
 

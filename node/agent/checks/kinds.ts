@@ -6,6 +6,7 @@ import type { Clock } from '../../../shared/env.ts';
 import { badRequest } from '../../../shared/errors.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import type { TlsSettings } from './dial.ts';
+import { dockerCheck } from './docker-check.ts';
 import { grpcCheck } from './grpc-check.ts';
 import { h2pingCheck } from './h2ping-check.ts';
 import { httpCheck } from './http-check.ts';
@@ -64,7 +65,7 @@ const KINDS = {
     asked: (definition) => isScript(definition) && definition.DockerContainerID,
     probe: ({ DockerContainerID: container = '', ScriptArgs = [], Shell }, settings) => {
       const shell = Shell ? [Shell, '-c', '"$0" "$@"'] : [];
-      return scriptCheck({ ...settings, args: ['docker', 'exec', '--', container, ...shell, ...ScriptArgs] });
+      return dockerCheck(container, { ...settings, args: [...shell, ...ScriptArgs] });
     },
   },
   script: {
