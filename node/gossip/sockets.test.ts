@@ -1,7 +1,8 @@
 /** Pools on real sockets, on loopback. */
 
 import { createServer } from 'node:net';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, test } from 'vitest';
+import { realEnv } from '../../shared/env.ts';
 import { eventuallyHolds } from '../../shared/testing/eventually.ts';
 import { unhurriedEnv } from '../../shared/testing/unhurried-env.ts';
 import { type TestPool, testConfig, testPool } from './testing/pool-fixture.ts';
@@ -132,4 +133,16 @@ describe('errors', () => {
     });
     await new Promise((resolve) => holder.close(resolve));
   });
+});
+
+test('a wildcard transport sends packets to IPv4 peers, which keep their plain address', async () => {
+  const transport = createSocketTransport(realEnv.clock);
+  const sender = Promise.withResolvers<string>();
+  const port = await transport.bind('0.0.0.0', 0, {
+    onPacket: (_, from) => sender.resolve(from.host),
+    onStream: () => undefined,
+    onError: sender.reject,
+  });
+  transport.sendPacket(Uint8Array.of(1), { host: '127.0.0.1', port });
+  expect(await sender.promise.finally(() => transport.close())).toBe('127.0.0.1');
 });

@@ -6,6 +6,7 @@ import { connect, createServer, isIPv6, type Server, type Socket } from 'node:ne
 import type { Clock } from '../../shared/env.ts';
 import { dialError, dialTimeout, joinHostPort, listenError } from '../../shared/go-errors.ts';
 import { plainAddress } from '../../shared/ip.ts';
+import { listenAddress } from '../../shared/node/dual-stack.ts';
 
 export interface Endpoint {
   /** An IP address. */
@@ -143,7 +144,7 @@ class SocketTransport implements GossipTransport {
       });
       server.maxConnections = MAX_CONNECTIONS;
       server.once('error', (error) => reject(bindError('tcp', host, port, error)));
-      server.listen({ host, port, exclusive: true }, () => {
+      server.listen({ host: listenAddress(host), port, exclusive: true }, () => {
         server.removeAllListeners('error');
         server.on('error', (error) => listener.onError(error));
         resolve(server);
@@ -153,18 +154,22 @@ class SocketTransport implements GossipTransport {
 
   #listenUdp(host: string, port: number, listener: TransportListener): Promise<UdpSocket> {
     return new Promise((resolve, reject) => {
-      const type = isIPv6(host) ? 'udp6' : 'udp4';
+      const bound = listenAddress(host);
+      const type = isIPv6(bound) ? 'udp6' : 'udp4';
       const socket = createSocket({
         type,
         recvBufferSize: RECEIVE_BUFFER_BYTES,
         // Addresses are always IPs here: no lookup, no extra turn of the event loop.
-        lookup: (address, _options, done) => done(null, address, type === 'udp6' ? 6 : 4),
+        lookup: (address, _options, done) =>
+          type === 'udp4'
+            ? done(null, address, 4)
+            : done(null, address.includes(':') ? address : `::ffff:${address}`, 6),
       });
       socket.once('error', (error) => {
         socket.close();
         reject(bindError('udp', host, port, error));
       });
-      socket.bind({ address: host, port, exclusive: true }, () => {
+      socket.bind({ address: bound, port, exclusive: true }, () => {
         socket.removeAllListeners('error');
         socket.on('error', (error) => listener.onError(error));
         socket.on('message', (packet, from) =>

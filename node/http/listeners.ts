@@ -14,6 +14,7 @@ import type { Clock, Timer } from '../../shared/env.ts';
 import { joinHostPort, listenError } from '../../shared/go-errors.ts';
 import { inOrder } from '../../shared/http-order.ts';
 import { plainAddress } from '../../shared/ip.ts';
+import { listenAddress } from '../../shared/node/dual-stack.ts';
 import { UPGRADE_PATH } from '../../shared/wire/http.ts';
 import { ConnectionLimit, type CountConnections } from '../rpc/listener.ts';
 import { asksForWire } from './gateways.ts';
@@ -144,10 +145,10 @@ function bind(server: Server, wanted: ListenAddress, reusePort: boolean): Promis
     server.once('error', (error) => reject(bindError(wanted, error)));
     server.once('listening', () => {
       server.removeAllListeners('error');
-      resolve(boundAddress(server.address(), wanted.isSecure));
+      resolve(boundAddress(server.address(), wanted));
     });
     if ('path' in wanted) listenAtPath(server, wanted.path, wanted.rights);
-    else server.listen({ ...wanted, reusePort });
+    else server.listen({ ...wanted, host: listenAddress(wanted.host), reusePort });
   });
 }
 
@@ -156,13 +157,14 @@ function bindError(wanted: ListenAddress, cause: Error): Error {
   return new Error(listenError(where, cause), { cause });
 }
 
-function boundAddress(address: AddressInfo | string | null, isSecure = false): BoundAddress {
+function boundAddress(address: AddressInfo | string | null, wanted: ListenAddress): BoundAddress {
   if (typeof address === 'string') return { host: address, port: 0, url: `unix://${address}` };
   if (address === null) throw new Error('the listener has no address');
+  const host = 'host' in wanted && wanted.host === '0.0.0.0' ? wanted.host : address.address;
   return {
-    host: address.address,
+    host,
     port: address.port,
-    url: `${isSecure ? 'https' : 'http'}://${joinHostPort(address.address, address.port)}`,
+    url: `${wanted.isSecure ? 'https' : 'http'}://${joinHostPort(host, address.port)}`,
   };
 }
 

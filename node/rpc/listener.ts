@@ -1,6 +1,7 @@
 /** A server's RPC listener and its per-address connection limit. */
 
 import type { Clock, Env } from '../../shared/env.ts';
+import { plainAddress } from '../../shared/ip.ts';
 import type { Logger } from '../../shared/log.ts';
 import { Connection, type Hello, type Service } from '../../shared/wire/connection.ts';
 import {
@@ -79,7 +80,7 @@ export async function listenForRpc(options: RpcListenerOptions): Promise<RpcList
       socket.destroy();
       return;
     }
-    const from = socket.remoteAddress;
+    const from = socket.remoteAddress && plainAddress(socket.remoteAddress);
     const connection: Connection = new Connection({
       clock: env.clock,
       hello: { service: 'rpc' },
@@ -99,7 +100,7 @@ export async function listenForRpc(options: RpcListenerOptions): Promise<RpcList
   }
 
   const { close, port } = await network.listen(bindAddress, options.port, accept, (socket) =>
-    limit.admit(socket, socket.remoteAddress ?? ''),
+    limit.admit(socket, plainAddress(socket.remoteAddress ?? '')),
   );
   return {
     port,

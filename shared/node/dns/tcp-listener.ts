@@ -3,7 +3,9 @@
 import net from 'node:net';
 import type { DnsResolver } from '../../dns/resolver.ts';
 import type { Env, Timer } from '../../env.ts';
+import { plainAddress } from '../../ip.ts';
 import type { Logger } from '../../log.ts';
+import { listenAddress } from '../dual-stack.ts';
 import { FrameReader, framePrefix } from './tcp-frames.ts';
 
 export interface TcpLimits {
@@ -38,7 +40,7 @@ export async function listenTcp(
   server.maxConnections = limits.maxConnections;
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject);
-    server.listen({ host: address, port }, () => {
+    server.listen({ host: listenAddress(address), port }, () => {
       server.off('error', reject);
       resolve();
     });
@@ -63,7 +65,7 @@ function serveConnection(
   env: Env,
   log: Logger,
 ): void {
-  const client = socket.remoteAddress ?? '';
+  const client = plainAddress(socket.remoteAddress ?? '');
   const clientPort = socket.remotePort;
   const frames = new FrameReader();
   let pending = 0;

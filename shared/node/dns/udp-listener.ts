@@ -3,7 +3,9 @@
 import dgram from 'node:dgram';
 import { isIPv6 } from 'node:net';
 import type { DnsResolver } from '../../dns/resolver.ts';
+import { plainAddress } from '../../ip.ts';
 import type { Logger } from '../../log.ts';
+import { listenAddress } from '../dual-stack.ts';
 
 export interface UdpLimits {
   /** Maximum queries awaiting a lookup. Further queries are dropped, and their clients retry. */
@@ -32,7 +34,8 @@ export async function listenUdp(
   log: Logger,
   reusePort = false,
 ): Promise<UdpListener> {
-  const family = isIPv6(address) ? 6 : 4;
+  const bound = listenAddress(address);
+  const family = isIPv6(bound) ? 6 : 4;
   const socket = dgram.createSocket({
     type: family === 6 ? 'udp6' : 'udp4',
     recvBufferSize: RECEIVE_BUFFER_BYTES,
@@ -42,7 +45,7 @@ export async function listenUdp(
   });
   await new Promise<void>((resolve, reject) => {
     socket.once('error', reject);
-    socket.bind({ address, port }, () => {
+    socket.bind({ address: bound, port }, () => {
       socket.off('error', reject);
       resolve();
     });
@@ -82,7 +85,7 @@ function serveDatagrams(
   socket.on('message', (query, from) => {
     // Port 0 cannot be answered; it only comes from forged packets.
     if (pending >= limits.maxPending || from.port === 0) return;
-    const reply = resolver.answer(query, 'udp', from.address, from.port);
+    const reply = resolver.answer(query, 'udp', plainAddress(from.address), from.port);
     if (reply instanceof Promise) void sendLater(reply, from.port, from.address);
     else send(reply, from.port, from.address);
   });
