@@ -10,6 +10,7 @@ export interface JwtClaims {
 }
 
 export interface ClaimRules {
+  readonly OIDCDiscoveryURL: string;
   readonly BoundIssuer: string;
   readonly BoundAudiences: readonly string[];
   readonly ExpirationLeeway: number;
@@ -37,6 +38,8 @@ export function claimsProblem(claims: JwtClaims, rules: ClaimRules, nowMs: numbe
   if (now + skew < begin) return failed('validation failed, token not valid yet (nbf)');
   if (now - skew > end) return failed('validation failed, token is expired (exp)');
   if (now + skew < issued) return failed('validation field, token issued in the future (iat)');
+  // OIDC tokens always have an audience, so Consul checks it only if one is bound.
+  if (rules.OIDCDiscoveryURL !== '' && rules.BoundAudiences.length === 0) return undefined;
   return audienceProblem(claims.aud, rules.BoundAudiences, failed);
 }
 

@@ -1,19 +1,14 @@
 /** The `jwt` auth method, with static keys, a JWKS URL or OIDC discovery. */
 
 import { createPublicKey, type KeyObject } from 'node:crypto';
-import {
-  type CompactVerifyGetKey,
-  compactVerify,
-  createRemoteJWKSet,
-  customFetch,
-  errors as joseErrors,
-} from 'jose';
+import { compactVerify, errors as joseErrors } from 'jose';
 import type { Clock } from '../../../shared/env.ts';
 import { messageOf, refused } from '../../../shared/errors.ts';
 import { durationMs, listOf, mapOf, type Static, struct, text } from '../../../shared/model/shape.ts';
+import { fetchJson } from '../../../shared/node/http-client.ts';
 import { claimsProblem, type JwtClaims, mappedClaims } from './claims.ts';
+import { fetchKeys, RemoteKeySet } from './jwks.ts';
 import { readConfig, type Validator } from './validator.ts';
-import { fetchText } from './web-request.ts';
 
 export const JwtConfig = struct('Exactly one of the first three fields must be set.', {
   JWTValidationPubKeys: listOf(text('PEM.')),
@@ -45,7 +40,7 @@ export function jwtValidator(given: Readonly<Record<string, unknown>>, clock: Cl
   const config = readConfig(JwtConfig, given);
   const problem = configProblem(config);
   if (problem !== undefined) throw refused(`Invalid Auth Method: ${problem}`);
-  const keys = keySource(config);
+  const keys = keySource(config, clock);
   return {
     selectable: SELECTABLE,
     variables: Object.values(config.ClaimMappings).map((name) => `value.${name}`),
@@ -58,7 +53,10 @@ export function jwtValidator(given: Readonly<Record<string, unknown>>, clock: Cl
       const invalid = claimsProblem(claims, config, clock.nowMs());
       if (invalid !== undefined) throw new Error(invalid);
       const { lists, values } = mappedClaims(claims, config);
-      const variables = Object.entries(values).map(([name, value]) => [`value.${name}`, value]);
+      const variables = Object.values(config.ClaimMappings).map((name) => [
+        `value.${name}`,
+        Object.hasOwn(values, name) ? values[name] : '',
+      ]);
       return { selectable: { value: values, list: lists }, variables: Object.fromEntries(variables) };
     },
   };
@@ -92,7 +90,7 @@ interface KeySource {
   verified(token: string): Promise<JwtClaims>;
 }
 
-function keySource(config: JwtConfig): KeySource {
+function keySource(config: JwtConfig, clock: Clock): KeySource {
   const {
     JWKSCACert,
     JWKSURL,
@@ -103,18 +101,19 @@ function keySource(config: JwtConfig): KeySource {
   } = config;
   const algorithms = JWTSupportedAlgs.length > 0 ? JWTSupportedAlgs : [...ALGORITHMS, 'EdDSA'];
   if (JWKSURL !== '') {
-    const published = publishedKeys(JWKSURL, JWKSCACert || undefined);
+    const ca = JWKSCACert || undefined;
+    const published = new RemoteKeySet(JWKSURL, ca, clock);
     return {
-      probe: () => asking('JWKSURL', published.probe),
-      verified: (token) => signedClaims(token, published.keyFor, algorithms),
+      probe: () => asking('JWKSURL', () => fetchKeys(JWKSURL, ca)),
+      verified: (token) => signedClaims(token, published, algorithms),
     };
   }
   if (OIDCDiscoveryURL !== '') {
     const ca = OIDCDiscoveryCACert || undefined;
     // Discovery is cached, and retried after a failure.
-    let discovered: Promise<ReturnType<typeof publishedKeys>> | undefined;
+    let discovered: Promise<RemoteKeySet> | undefined;
     const keys = () => {
-      discovered ??= discoveredUrl(OIDCDiscoveryURL, ca).then((url) => publishedKeys(url, ca));
+      discovered ??= discoveredUrl(OIDCDiscoveryURL, ca).then((url) => new RemoteKeySet(url, ca, clock));
       discovered.catch(() => {
         discovered = undefined;
       });
@@ -124,7 +123,7 @@ function keySource(config: JwtConfig): KeySource {
     return {
       probe: () => asking('OIDCDiscoveryURL', keys),
       async verified(token) {
-        const claims = await signedClaims(token, (await keys()).keyFor, allowed);
+        const claims = await signedClaims(token, await keys(), allowed);
         if (claims.iss === OIDCDiscoveryURL) return claims;
         throw new Error('error validating signature: oidc: id token issued by a different provider');
       },
@@ -152,11 +151,11 @@ async function claimsByAny(
 
 async function signedClaims(
   token: string,
-  keyFor: CompactVerifyGetKey,
+  keys: RemoteKeySet,
   algorithms: readonly string[],
 ): Promise<JwtClaims> {
   try {
-    return claimsIn((await compactVerify(token, keyFor, { algorithms: [...algorithms] })).payload);
+    return claimsIn(await keys.verify(token, [...algorithms]));
   } catch (error) {
     throw new Error(`error verifying token: ${messageOf(error)}`);
   }
@@ -168,22 +167,9 @@ function claimsIn(payload: Uint8Array): JwtClaims {
   throw new Error('failed to unmarshal claims: not an object');
 }
 
-/** A JWKS that is fetched lazily, cached, and refreshed when a token has an unknown key ID. */
-function publishedKeys(url: string, ca: string | undefined) {
-  const fetched = async (from: string) => new Response(await fetchText(from, { ca }));
-  return {
-    keyFor: createRemoteJWKSet(new URL(url), { [customFetch]: fetched }),
-    probe: async () => {
-      const found: unknown = JSON.parse(await fetchText(url, { ca }));
-      if (!Array.isArray((found as { keys?: unknown } | null)?.keys))
-        throw new Error('the response is not a JSON Web Key Set');
-    },
-  };
-}
-
 async function discoveredUrl(issuer: string, ca: string | undefined): Promise<string> {
   const url = `${issuer.replace(/\/$/, '')}/.well-known/openid-configuration`;
-  const found = JSON.parse(await fetchText(url, { ca })) as { issuer?: unknown; jwks_uri?: unknown } | null;
+  const found = (await fetchJson(url, { tls: { ca } })) as { issuer?: unknown; jwks_uri?: unknown } | null;
   if (found?.issuer !== issuer)
     throw new Error(
       `oidc: issuer did not match the issuer returned by provider, expected ${JSON.stringify(issuer)} got ${JSON.stringify(found?.issuer)}`,

@@ -3,8 +3,8 @@
 import { X509Certificate } from 'node:crypto';
 import { messageOf, refused } from '../../../shared/errors.ts';
 import { struct, text } from '../../../shared/model/shape.ts';
+import { fetchJson } from '../../../shared/node/http-client.ts';
 import { readConfig, type Validator } from './validator.ts';
-import { fetchText } from './web-request.ts';
 
 const KubernetesConfig = struct('The connection to the Kubernetes API server.', {
   Host: text('`host`, `host:port` or a URL.'),
@@ -38,8 +38,13 @@ export function kubernetesValidator(given: Readonly<Record<string, unknown>>): V
   const problem = configProblem(host, ca, bearer);
   if (problem !== undefined) throw refused(`Invalid Auth Method: ${problem}`);
   const base = (/^https?:\/\//.test(host) ? host : `https://${host}`).replace(/\/$/, '');
-  const ask = async (path: string, body?: unknown): Promise<unknown> =>
-    JSON.parse(await fetchText(base + path, { ca, bearer, ...(body !== undefined && { body }) }));
+  const headers = { authorization: `Bearer ${bearer}`, 'content-type': 'application/json' };
+  const ask = (path: string, body?: object): Promise<unknown> =>
+    fetchJson(base + path, {
+      tls: { ca },
+      headers,
+      ...(body && { method: 'POST', body: JSON.stringify(body) }),
+    });
   return {
     selectable: SELECTABLE,
     variables: ['namespace', 'name', 'uid'].map((name) => `serviceaccount.${name}`),
