@@ -1,7 +1,8 @@
-/** Sends spans and metrics to an OpenTelemetry collector. Loads the SDK when it is called, which is only when `OTEL_EXPORTER_OTLP_ENDPOINT` is set. */
+/** Sends spans and metrics to an OpenTelemetry collector. Loads the SDK on demand. */
 
 import { context, propagation, trace } from '@opentelemetry/api';
 import { realEnv, sleep } from './env.ts';
+import type { Signal } from './otlp-endpoint.ts';
 
 /** The maximum time for which an unresponsive collector can delay shutdown. */
 const FLUSH_LIMIT_MS = 3000;
@@ -15,7 +16,7 @@ type Sdk = typeof import('@opentelemetry/sdk-trace');
 
 /**
  * Registers the process-wide tracer. Endpoint and headers come from the standard `OTEL_EXPORTER_OTLP_*` variables, which
- * the exporter reads; `OTEL_BSP_SCHEDULE_DELAY`, `OTEL_TRACES_SAMPLER` and `OTEL_TRACES_SAMPLER_ARG` are read here.
+ * the exporter reads; `OTEL_BSP_*`, `OTEL_TRACES_SAMPLER` and `OTEL_TRACES_SAMPLER_ARG` are read here.
  *
  * @param serviceName `proconsul` or `proconsul-gateway`
  * @param instance    node name or listen address
@@ -26,20 +27,24 @@ export async function registerTraceExport(
   instance: string,
 ): Promise<() => Promise<void>> {
   // Bundlers hoist static imports of packages to the top of the bundle, where they would cost every start.
-  const [hooks, core, exporter, resources, sdk] = await Promise.all([
+  const [hooks, core, exporter, resource, sdk] = await Promise.all([
     import('@opentelemetry/context-async-hooks'),
     import('@opentelemetry/core'),
-    import('@opentelemetry/exporter-trace-otlp-http'),
-    import('@opentelemetry/resources'),
+    protocolOf('TRACES') === 'http/protobuf'
+      ? import('@opentelemetry/exporter-trace-otlp-proto')
+      : import('@opentelemetry/exporter-trace-otlp-http'),
+    resourceOf(serviceName, instance),
     import('@opentelemetry/sdk-trace'),
   ]);
-  const attributes = { 'service.name': serviceName, 'service.instance.id': instance };
   const batching = {
     exporter: new exporter.OTLPTraceExporter(),
     scheduledDelayMillis: numberOr(process.env.OTEL_BSP_SCHEDULE_DELAY, DEFAULT_DELAY_MS),
+    exportTimeoutMillis: numberOr(process.env.OTEL_BSP_EXPORT_TIMEOUT, 0) || 30_000,
+    maxQueueSize: numberOr(process.env.OTEL_BSP_MAX_QUEUE_SIZE, 0) || 2048,
+    maxExportBatchSize: numberOr(process.env.OTEL_BSP_MAX_EXPORT_BATCH_SIZE, 0) || 512,
   };
   const provider = new sdk.TracerProvider({
-    resource: resources.resourceFromAttributes(attributes),
+    resource,
     sampler: samplerOf(sdk, process.env.OTEL_TRACES_SAMPLER, process.env.OTEL_TRACES_SAMPLER_ARG),
     spanProcessors: [new sdk.BatchSpanProcessor(batching)],
   });
@@ -77,9 +82,11 @@ export async function registerMetricsExport(
   collect: () => readonly MetricFamily[],
   onFailure: (reason: string) => void,
 ): Promise<() => Promise<void>> {
-  const [{ OTLPMetricExporter }, { resourceFromAttributes }, sdk] = await Promise.all([
-    import('@opentelemetry/exporter-metrics-otlp-http'),
-    import('@opentelemetry/resources'),
+  const [{ OTLPMetricExporter }, resource, sdk] = await Promise.all([
+    protocolOf('METRICS') === 'http/protobuf'
+      ? import('@opentelemetry/exporter-metrics-otlp-proto')
+      : import('@opentelemetry/exporter-metrics-otlp-http'),
+    resourceOf(serviceName, instance),
     import('@opentelemetry/sdk-metrics'),
   ]);
   const intervalMs = numberOr(process.env.OTEL_METRIC_EXPORT_INTERVAL, DEFAULT_INTERVAL_MS);
@@ -97,8 +104,7 @@ export async function registerMetricsExport(
     exportIntervalMillis,
     exportTimeoutMillis: exportIntervalMillis,
   });
-  const attributes = { 'service.name': serviceName, 'service.instance.id': instance };
-  const provider = new sdk.MeterProvider({ resource: resourceFromAttributes(attributes), readers: [reader] });
+  const provider = new sdk.MeterProvider({ resource, readers: [reader] });
   const meter = provider.getMeter(serviceName);
   for (const { help: description, kind, label, name, unit: words } of collect()) {
     // Braces mark a UCUM annotation. Without them, collectors would expect a standard unit.
@@ -114,6 +120,27 @@ export async function registerMetricsExport(
     });
   }
   return () => flushed(provider);
+}
+
+export function protocolOf(signal: Signal): string {
+  const { env } = process;
+  return (
+    env[`OTEL_EXPORTER_OTLP_${signal}_PROTOCOL`] ||
+    env.OTEL_EXPORTER_OTLP_PROTOCOL ||
+    'http/json'
+  ).trim();
+}
+
+/** `OTEL_SERVICE_NAME` and `OTEL_RESOURCE_ATTRIBUTES` override the defaults. */
+async function resourceOf(serviceName: string, instance: string) {
+  const { detectResources, envDetector, resourceFromAttributes } = await import('@opentelemetry/resources');
+  // The PID keeps the streams of a gateway's processes apart if the instance ID is overridden.
+  const defaults = {
+    'service.name': serviceName,
+    'service.instance.id': instance,
+    'process.pid': process.pid,
+  };
+  return resourceFromAttributes(defaults).merge(detectResources({ detectors: [envDetector] }));
 }
 
 /** Flushes on a best-effort basis: an export failure must not fail the shutdown. */

@@ -5,6 +5,7 @@ import { type Env, until } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
 import { type Metrics, metricsDump } from '../../shared/metrics.ts';
+import { otlpEndpoint } from '../../shared/otlp-endpoint.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
 import type { Config } from '../config/config.ts';
 import { type HttpServer, startHttpServer } from '../http/http-server.ts';
@@ -368,7 +369,7 @@ function isEachSeen({ audit, requestLimits }: Config): boolean {
 }
 
 function isTracing(): boolean {
-  return (process.env.OTEL_EXPORTER_OTLP_ENDPOINT ?? '') !== '';
+  return otlpEndpoint(process.env, 'TRACES') !== '';
 }
 
 /** Enough for about 250,000 queries per second. */

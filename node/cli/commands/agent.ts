@@ -4,6 +4,7 @@ import { readFileSync, unlinkSync, writeFileSync } from 'node:fs';
 import { realEnv } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { createLogger, type Logger } from '../../../shared/log.ts';
+import { startTelemetry } from '../../../shared/node/start-telemetry.ts';
 import { type Agent, createAgent } from '../../agent/agent.ts';
 import { startBanner } from '../../agent/banner.ts';
 import { watchFiles } from '../../agent/file-watch.ts';
@@ -35,7 +36,7 @@ export async function runAgent(flags: ParsedFlags, io: CliIo): Promise<number> {
   boundHeap();
   const { log, consoleSink, monitor, applyLogLevel } = orRefuse(() => openLogging(config));
   const exit = Promise.withResolvers<number>();
-  const flushTraces = await startTraceExport(config, io);
+  const flushTraces = await startTelemetry('proconsul', config.nodeName, log);
   const stopping = createStopper(log, exit.resolve);
   let watches: RunningWatches | undefined;
   let stopFileWatch = () => {};
@@ -206,13 +207,6 @@ function createStopper(log: Logger, exit: (code: number) => void) {
       });
     },
   };
-}
-
-/** Loads the exporter only if a collector is configured. @returns a function that flushes pending spans */
-async function startTraceExport(config: Config, io: CliIo): Promise<() => Promise<void>> {
-  if ((io.env.OTEL_EXPORTER_OTLP_ENDPOINT ?? '') === '') return async () => undefined;
-  const { registerTraceExport } = await import('../../../shared/telemetry-export.ts');
-  return registerTraceExport('proconsul', config.nodeName);
 }
 
 function writePidFile(config: Config, log: Logger): void {
