@@ -1,5 +1,6 @@
 /** Outbound connections on Node: to the agents and to Redis. */
 
+import { isIP } from 'node:net';
 import { Redis } from 'ioredis';
 import { buildConnector } from 'undici';
 import type { Clock } from '../../../shared/env.ts';
@@ -48,10 +49,16 @@ export function openRedis(
   clock: Clock,
   logger: Logger,
 ): Pick<Runtime, 'sharedState' | 'sharedBuckets' | 'redis'> {
+  const host = URL.parse(url)?.hostname.replace(/^\[|\]$/g, '') ?? '';
   const client = new Redis(url, {
     enableOfflineQueue: false,
     maxRetriesPerRequest: 1,
     commandTimeout: REDIS_TIMEOUT_MS,
+    // Drops the connection to a frozen server, so that commands fail at once until it responds again.
+    socketTimeout: REDIS_TIMEOUT_MS,
+    // After a failover, the host name leads to the new primary.
+    reconnectOnError: ({ message }) => message.includes('READONLY'),
+    ...(url.startsWith('rediss:') && isIP(host) === 0 && { tls: { servername: host } }),
   });
   const redis = createRedisLink(client, logger.named('redis'));
   const local = createMemoryState(STORE_BYTES, () => clock.monotonicMs());
