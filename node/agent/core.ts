@@ -22,7 +22,7 @@ import { createServer } from '../server/server.ts';
 import { startThread } from '../threads.ts';
 import type { Pools } from './pools.ts';
 import type { Stats } from './self.ts';
-import { snapshotStoreOf } from './snapshots/snapshot-store.ts';
+import { snapshotStoresOf } from './snapshots/snapshot-store.ts';
 
 /** The interface that hides the difference between server and client agents. */
 export interface Core {
@@ -70,7 +70,7 @@ export function createServerCore(
     newAuthority,
     agentTokens,
     standing,
-    openSnapshotStore: snapshotStoreOf(config, env.clock),
+    snapshotStores: snapshotStoresOf(config, env.clock),
   });
   return {
     backend: server,

@@ -34,7 +34,7 @@ export function createJoiner(
         if (discovery === undefined) return [each];
         try {
           const { findAgents } = await import('./cloud-join/cloud-join.ts');
-          const servers = await findAgents(discovery, { env: process.env, clock, fetch });
+          const servers = await findAgents(discovery, { env: process.env, clock });
           log.info('Discovered servers', { cluster: name, servers: servers.join(' ') });
           return servers;
         } catch (error) {

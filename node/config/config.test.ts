@@ -405,3 +405,10 @@ test("reads the CA's cluster ID and leaf TTL in either key style", () => {
   expect(() => build({ ...valid, connect: key })).toThrow('connect.ca_config.private_key is not supported');
   expect(() => build({ ...valid, connect: { ca_provider: 'vault' } })).toThrow('only the built-in CA');
 });
+
+test('tls.defaults.verify_server_hostname is the default for internal_rpc', () => {
+  const rpc = (internal_rpc: Tree) =>
+    build({ ...valid, tls: { defaults: { verify_server_hostname: true }, internal_rpc } }).tls.internalRpc;
+  expect(rpc({})).toMatchObject({ verifyServerHostname: true, verifyOutgoing: true });
+  expect(rpc({ verify_server_hostname: false }).verifyServerHostname).toBe(false);
+});

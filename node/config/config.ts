@@ -24,7 +24,7 @@ import { weightsProblem } from '../../shared/weights.ts';
 import { defaultInterface, detectAdvertiseAddress } from './addresses.ts';
 import { locating } from './config-error.ts';
 import type { LoadedConfig } from './load.ts';
-import type { HostFacts, SettingNotes } from './setting-kinds.ts';
+import { type HostFacts, isIgnoredCaSetting, type SettingNotes } from './setting-kinds.ts';
 import { SETTINGS } from './settings.ts';
 import { impliedTls, oldVersionWarning } from './tls-settings.ts';
 
@@ -286,13 +286,16 @@ function warningsFor(config: Config, tree: Tree): string[] {
     const isIdle = withoutEffect !== undefined && promises === undefined && isMeant(tree, key, shape);
     return isIdle ? [`${key} has no effect: ${withoutEffect}`] : [];
   });
+  for (const [name] of Object.entries(valueIn(tree, 'connect.ca_config') ?? {}).filter(isIgnoredCaSetting))
+    warnings.push(`connect.ca_config.${name} has no effect: the built-in CA does not use it`);
   warnings.push(...oldVersionWarning(tree));
   if (config.ports.https > 0 && config.tls.https.certFile === '' && !config.autoEncrypt.tls)
     warnings.push(
       'ports.https cannot accept connections without a certificate. Set tls.https.cert_file and tls.https.key_file, or cert_file and key_file in tls.defaults',
     );
-  const { awsStorage, localStorage } = config.snapshotAgent;
-  if (!config.isServer && (awsStorage.s3Bucket !== '' || localStorage.path !== ''))
+  const { awsStorage, backupDestinations, localStorage } = config.snapshotAgent;
+  const hasDestinations = Object.values(backupDestinations).flat().length > 0;
+  if (!config.isServer && (hasDestinations || awsStorage.s3Bucket !== '' || localStorage.path !== ''))
     warnings.push('snapshot_agent has no effect: only servers save snapshots');
   const expect = config.bootstrapExpect;
   if (config.bootstrap && !config.isDev) {

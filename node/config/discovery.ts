@@ -19,7 +19,7 @@ const PROVIDERS = {
       ...['resource_group', 'vm_scale_set'],
     ],
   ],
-  gce: [['tag_value'], ['project_name', 'zone_pattern', 'credentials_file']],
+  gce: [[], ['tag_value', 'label_key', 'label_value', 'project_name', 'zone_pattern', 'credentials_file']],
   k8s: [[], ['kubeconfig', 'namespace', 'label_selector', 'field_selector', 'host_network']],
   mdns: [['service'], ['domain', 'timeout', 'v6', 'v4']],
 } as const;
@@ -55,11 +55,16 @@ export function readDiscovery(text: string): Discovery | undefined {
       `provider "${provider}" is not supported, only ${Object.keys(PROVIDERS).join(', ')}: name servers by address, or by a DNS name that lists them`,
     );
   const [needed, others]: readonly (readonly string[])[] = PROVIDERS[provider];
-  const missing = needed?.find((key) => !given.get(key));
+  const missing = (provider === 'gce' ? gceSelectors(given) : needed)?.find((key) => !given.get(key));
   if (missing !== undefined) throw new Error(`provider=${provider} needs ${missing}`);
   const unknown = [...given.keys()].find((key) => !needed?.includes(key) && !others?.includes(key));
   if (unknown !== undefined) throw new Error(`provider=${provider} has no key ${unknown}`);
   return { provider, of: (key) => given.get(key) ?? '' };
+}
+
+/** GCE instances are selected by a tag, a label or both. */
+function gceSelectors(given: ReadonlyMap<string, string>): string[] {
+  return given.has('label_key') || given.has('label_value') ? ['label_key', 'label_value'] : ['tag_value'];
 }
 
 function isProvider(name: string): name is Provider {

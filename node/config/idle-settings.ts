@@ -1,6 +1,6 @@
 /** Consul keys that are deprecated aliases, ignored, or rejected as unsupported security features. */
 
-import { anything, unused } from '../../shared/model/shape.ts';
+import { anything, mapOf, unused } from '../../shared/model/shape.ts';
 import { bool, durationMs, float, int, promised, text, textMap, texts } from './setting-kinds.ts';
 import { OLD_TLS_SETTINGS } from './tls-settings.ts';
 
@@ -29,7 +29,7 @@ export const IDLE_SETTINGS = {
     caProvider: text('', { file: 'connect.ca_provider', default: 'consul' }),
   }),
   ...promised('use auto_encrypt instead of auto_config to distribute agent certificates', {
-    autoConfig: anything(''),
+    autoConfig: mapOf(anything(), ''),
   }),
   ...OLD_TLS_SETTINGS,
   ...unused('', {
@@ -45,6 +45,8 @@ export const IDLE_SETTINGS = {
     grpcTlsAddresses: text('', { file: 'addresses.grpc_tls' }),
     grpcKeepaliveInterval: text('', { file: 'performance.grpc_keepalive_interval' }),
     grpcKeepaliveTimeout: text('', { file: 'performance.grpc_keepalive_timeout' }),
+    xdsLoadBalancing: bool('', { file: 'performance.enable_xds_load_balancing', default: true }),
+    federationStateAntiEntropySyncInterval: durationMs(''),
     xds: anything(''),
     primaryGateways: texts('Address of a mesh gateway in the primary datacenter.', {
       flag: 'primary-gateway',
@@ -60,6 +62,18 @@ export const IDLE_SETTINGS = {
     reporting: anything(''),
     segment: text('Ignored: network segments are a Consul Enterprise feature.', { flag: 'segment' }),
     segments: anything(''),
+  }),
+  ...unused('', {
+    disableKvKeyValidation: bool('', {
+      warning:
+        'disable_kv_key_validation has no effect: key names are not restricted, as in Consul before 1.22',
+    }),
+  }),
+  ...unused('the HTTP server uses built-in timeouts', {
+    httpReadTimeout: durationMs('', { file: 'http_config.read_timeout' }),
+    httpReadHeaderTimeout: durationMs('', { file: 'http_config.read_header_timeout' }),
+    httpWriteTimeout: durationMs('', { file: 'http_config.write_timeout' }),
+    httpIdleTimeout: durationMs('', { file: 'http_config.idle_timeout' }),
   }),
   ...unused('there is no peering', {
     peeringEnabled: bool('', { file: 'peering.enabled', default: true }),

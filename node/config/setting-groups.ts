@@ -1,16 +1,19 @@
 /** Nested setting blocks, and settings shared by the LAN and WAN pools. See `settings.ts`. */
 
 import { parseLogLevel } from '../../shared/log.ts';
-import { made, mapOf, struct, unused } from '../../shared/model/shape.ts';
+import { anything, made, mapOf, struct, unused } from '../../shared/model/shape.ts';
 import {
   bool,
   checked,
   collector,
+  collectorOrSocket,
   durationMs,
   inBlock,
   int,
   joinAddresses,
+  listOf,
   port,
+  rejected,
   text,
   texts,
   word,
@@ -140,6 +143,38 @@ export const LOGGING = struct(
   { file: '' },
 );
 
+const LOCAL_STORAGE = struct('', {
+  path: text('Snapshot directory. Each snapshot is stored on the server that was the leader at the time.'),
+});
+
+const AWS_STORAGE = struct('', {
+  s3Bucket: text('Bucket in Amazon S3 or an S3-compatible store.'),
+  s3Endpoint: text('Endpoint of an S3-compatible store. Use `http://` to connect without TLS.'),
+  s3Region: text('Region of the bucket. Defaults to the region of the host.'),
+  s3KeyPrefix: text('Key prefix for snapshots in the bucket.', { default: 'consul-snapshot' }),
+  s3ForcePathStyle: bool('Uses path-style instead of virtual-hosted-style bucket URLs.'),
+  s3ServerSideEncryption: bool('Requests server-side encryption of snapshots.'),
+  accessKeyId: text(
+    'AWS access key ID. Defaults to the credential chain that `retry_join` uses for `provider=aws`.',
+  ),
+  secretAccessKey: text('AWS secret access key for `access_key_id`.'),
+  sessionToken: text('AWS session token for a temporary `access_key_id`.'),
+  s3EnableKms: bool('Requests server-side encryption with AWS KMS.'),
+  s3KmsKey: text('KMS key to use instead of the default key. Implies `s3_enable_kms`.'),
+  ...rejected('configure roles in an AWS profile or with the AWS_* environment variables', {
+    iamEndpoint: text(''),
+    roleArn: text(''),
+    roleSessionName: text(''),
+    stsEndpoint: text(''),
+    webIdentityTokenFile: text(''),
+  }),
+});
+
+const OTHER_STORAGE = rejected('snapshots can be saved only to a directory or an S3-compatible bucket', {
+  azureBlobStorage: anything(''),
+  googleStorage: anything(''),
+});
+
 export const SNAPSHOT_AGENT = struct(
   'Scheduled snapshots, which the leader saves to a directory or an S3 bucket.',
   {
@@ -158,26 +193,25 @@ export const SNAPSHOT_AGENT = struct(
         stale: bool(''),
       }),
     }),
-    localStorage: struct('', {
-      path: text(
-        'Snapshot directory. Each snapshot is stored on the server that was the leader at the time.',
-      ),
-    }),
-    awsStorage: struct('', {
-      s3Bucket: text('Bucket in Amazon S3 or an S3-compatible store.'),
-      s3Endpoint: text('Endpoint of an S3-compatible store. Use `http://` to connect without TLS.'),
-      s3Region: text('Region of the bucket. Defaults to the region of the host.'),
-      s3KeyPrefix: text('Key prefix for snapshots in the bucket.', { default: 'consul-snapshot' }),
-      s3ForcePathStyle: bool('Uses path-style instead of virtual-hosted-style bucket URLs.'),
-      s3ServerSideEncryption: bool('Requests server-side encryption of snapshots.'),
-      accessKeyId: text(
-        'AWS access key ID. Defaults to the credential chain that `retry_join` uses for `provider=aws`.',
-      ),
-      secretAccessKey: text('AWS secret access key for `access_key_id`.'),
+    localStorage: LOCAL_STORAGE,
+    awsStorage: AWS_STORAGE,
+    ...OTHER_STORAGE,
+    backupDestinations: struct('', {
+      localStorage: listOf(LOCAL_STORAGE, 'Further directories, each with the keys of `local_storage`.'),
+      awsStorage: listOf(AWS_STORAGE, 'Further buckets, each with the keys of `aws_storage`.'),
+      ...OTHER_STORAGE,
     }),
     ...unused('the leader takes scheduled snapshots; there is no separate snapshot agent', {
       datacenter: text(''),
       httpAddr: text(''),
+      caFile: text(''),
+      caPath: text(''),
+      certFile: text(''),
+      keyFile: text(''),
+      tlsServerName: text(''),
+      licensePath: text(''),
+      log: anything(''),
+      login: anything(''),
       token: text(''),
     }),
   },
@@ -239,7 +273,7 @@ export const TELEMETRY = struct('Metrics sinks and filters.', {
     file: 'statsite_address',
     self: 'Telemetry.StatsiteAddr',
   }),
-  dogstatsd: collector('Address of a DogStatsD server (UDP).', {
+  dogstatsd: collectorOrSocket('Address of a DogStatsD server (UDP), or `unix://path` on Linux.', {
     file: 'dogstatsd_addr',
     self: 'Telemetry.DogstatsdAddr',
   }),

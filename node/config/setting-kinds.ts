@@ -13,6 +13,7 @@ import {
   type StructShape,
   unused,
 } from '../../shared/model/shape.ts';
+import { listenAddress } from '../../shared/node/dual-stack.ts';
 import { expandTemplates, type HostNetwork } from './address-templates.ts';
 import { inNetworks } from './addresses.ts';
 import { readDiscovery } from './discovery.ts';
@@ -32,6 +33,8 @@ export interface SettingNotes extends Notes {
    * Marks an unsupported security feature and gives the reason. The agent refuses to start if it is enabled.
    */
   readonly promises?: string;
+  /** Marks a key that stops the start unless it is blank. `withoutEffect` gives the reason. */
+  readonly isRejected?: true;
 }
 
 /** Host properties that settings depend on. */
@@ -105,11 +108,15 @@ export const orDefault = (field: Shape<number>) =>
 /** Space-separated addresses or address templates. */
 export const addresses: Kind<string[]> = (doc, notes) =>
   made(text(doc, notes), (given, host: HostFacts, key) => {
-    const found = expandTemplates(given, host).split(/\s+/).filter(Boolean);
-    const odd = found.find((each) => !each.startsWith('unix://') && isIP(each.replace(/^\[|\]$/g, '')) === 0);
+    const found = expandTemplates(given, host).split(/\s+/).filter(Boolean).map(withoutBrackets);
+    const odd = found.find((each) => !each.startsWith('unix://') && isIP(each) === 0);
     if (odd !== undefined) throw new Error(`${key}: invalid ip address: ${odd}`);
-    return found;
+    // 0.0.0.0 also listens on IPv6, so binding an IPv6 address beside it would fail.
+    const coversIpv6 = found.includes('0.0.0.0') && listenAddress('0.0.0.0') === '::';
+    return coversIpv6 ? found.filter((each) => isIP(each) !== 6) : found;
   });
+
+const withoutBrackets = (given: string) => given.replace(/^\[([^\]]*:[^\]]*)\]$/, '$1');
 
 export const noSockets = (field: Shape<string[]>, name: string) =>
   checked(
@@ -118,7 +125,7 @@ export const noSockets = (field: Shape<string[]>, name: string) =>
   );
 
 export const address: Kind<string> = (doc, notes) =>
-  made(text(doc, notes), (given, host: HostFacts) => expandTemplates(given, host));
+  made(text(doc, notes), (given, host: HostFacts) => withoutBrackets(expandTemplates(given, host)));
 
 /** Join addresses. One template may expand to several addresses. */
 export const joinAddresses: Kind<string[]> = (doc, notes) =>
@@ -154,13 +161,19 @@ export const networks: Kind<string[]> = (doc, notes) =>
 
 /** A metrics collector address: `host:port`, `[v6]:port`, or `:port` for localhost. Undefined if unset. */
 export const collector = (doc: string, notes: SettingNotes) =>
-  made(text(doc, notes), (given, _, key) => {
-    if (given === '') return undefined;
-    const [, v6, host = v6, port] = /^(?:\[([^\]]+)\]|([^:]*)):(\d{1,5})$/.exec(given) ?? [];
-    if (host === undefined || !(Number(port) > 0 && Number(port) <= 65_535))
-      throw new Error(`${key}: invalid address: ${JSON.stringify(given)}, want host:port`);
-    return { host: host === '' ? 'localhost' : host, port: Number(port) };
-  });
+  made(text(doc, notes), (given, _, key) => parseCollector(given, key));
+
+/** Like `collector`, but a `unix://path` is accepted and kept as a string. */
+export const collectorOrSocket = (doc: string, notes: SettingNotes) =>
+  made(text(doc, notes), (given, _, key) => (/^unix:\/\/./.test(given) ? given : parseCollector(given, key)));
+
+function parseCollector(given: string, key: string): { host: string; port: number } | undefined {
+  if (given === '') return undefined;
+  const [, v6, host = v6, port] = /^(?:\[([^\]]+)\]|([^:]*)):(\d{1,5})$/.exec(given) ?? [];
+  if (host === undefined || !(Number(port) > 0 && Number(port) <= 65_535))
+    throw new Error(`${key}: invalid address: ${JSON.stringify(given)}, want host:port`);
+  return { host: host === '' ? 'localhost' : host, port: Number(port) };
+}
 
 /** Validates `bind_addr`. */
 export function bindProblem(given: string): string | undefined {
@@ -174,11 +187,21 @@ export function bindProblem(given: string): string | undefined {
 /** Key names as in `CaConfiguration.Config`. */
 const CA_KEYS = ['ClusterID', 'IntermediateCertTTL', 'LeafCertTTL', 'RootCertTTL'];
 
+const plain = (name: string) => name.replaceAll('_', '').toLowerCase();
+
+/** Whether a `ca_config` entry is only a tuning hint, or restates the built-in CA's key type. */
+export function isIgnoredCaSetting([name, value]: readonly [string, unknown]): boolean {
+  return (
+    ['rotationperiod', 'csrmaxpersecond', 'csrmaxconcurrent'].includes(plain(name)) ||
+    ['privatekeytype=ec', 'privatekeybits=256'].includes(`${plain(name)}=${value}`)
+  );
+}
+
 /** The initial CA configuration, with keys normalized to the API's names. */
 export const caConfig = (doc: string) =>
   made(shape.mapOf(shape.anything(), doc), (given, _, key) => {
-    const plain = (name: string) => name.replaceAll('_', '').toLowerCase();
-    const entries = Object.entries(given).map(([name, value]) => {
+    const used = Object.entries(given).filter((entry) => !isIgnoredCaSetting(entry));
+    const entries = used.map(([name, value]) => {
       const known = CA_KEYS.find((each) => plain(each) === plain(name));
       if (known === undefined)
         throw new Error(
@@ -210,6 +233,17 @@ export function inBlock<F extends Fields>(block: string, fields: F): F {
 /** Marks keys as unsupported security features. Remove the wrapper when implementing one. */
 export function promised(promises: string, fields: Fields): object {
   return changed(unused('', fields), () => ({ promises }));
+}
+
+/** Marks keys that cannot be ignored safely. Blank values, as in a sample file, are accepted. */
+export function rejected(reason: string, fields: Fields): object {
+  const isBlank = (value: unknown): boolean =>
+    !value || (typeof value === 'object' && Object.values(value).every(isBlank));
+  const make = (given: unknown, _: unknown, key: string) => {
+    if (!isBlank(given)) throw new Error(`${key} is not supported: ${reason}`);
+  };
+  const marked = changed(unused(reason, fields), () => ({ isRejected: true }));
+  return Object.fromEntries(Object.entries(marked).map(([name, field]) => [name, { ...field, make }]));
 }
 
 /** Adds defaults to an API schema so that it can serve as a config file block. */

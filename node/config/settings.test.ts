@@ -62,7 +62,7 @@ These keys **still take effect**. Migrate them to their replacements: deleting o
 ${rows(aliases, (leaf) => [`\`${leaf.key}\``, flagOf(leaf), `\`${replacementOf(leaf)}\``])}
 ## Rejected settings
 
-The agent refuses to start with these keys. Each enables an unsupported security feature or belongs in another block.
+The agent refuses to start with these keys. Each enables an unsupported security or backup feature or belongs in another block.
 An \`auto_config\` block with \`enabled = false\` is accepted.
 
 | Key | Reason |
@@ -82,8 +82,8 @@ ${rows(ignored, (leaf) => [`\`${leaf.key}\``, defaultsOf(leaf), flagOf(leaf), wh
 const replacementOf = (leaf: Leaf) => /Use the '(.+)' field instead/.exec(notesOf(leaf).warning ?? '')?.[1];
 
 /** Covers unsupported security settings and TLS keys in the wrong stanza. */
-const whyRejected = ({ promises, withoutEffect }: SettingNotes) =>
-  promises ?? (withoutEffect?.endsWith(' stanza') ? withoutEffect : undefined);
+const whyRejected = ({ isRejected, promises, withoutEffect }: SettingNotes) =>
+  promises ?? (isRejected || withoutEffect?.includes(' stanza') ? withoutEffect : undefined);
 
 const whyIgnored = ({ withoutEffect, warning }: SettingNotes) => withoutEffect || (warning ?? '');
 

@@ -95,9 +95,12 @@ function misplaced(problem: string, fields: Fields): object {
   return Object.fromEntries(refused);
 }
 
-const hostnameElsewhere = misplaced('verify_server_hostname is only valid in the tls.internal_rpc stanza', {
-  verifyServerHostname: bool(''),
-});
+const hostnameElsewhere = misplaced(
+  'verify_server_hostname is only valid in the tls.defaults and tls.internal_rpc stanzas',
+  {
+    verifyServerHostname: bool(''),
+  },
+);
 const autoCertElsewhere = misplaced('use_auto_cert is only valid in the tls.grpc stanza', {
   useAutoCert: bool(''),
 });
@@ -106,7 +109,7 @@ export const TLS_SETTINGS = struct('TLS encryption and certificate verification.
   defaults: struct('Defaults for all listeners.', {
     ...shared(),
     verifyOutgoing: verifyOutgoing(),
-    ...hostnameElsewhere,
+    verifyServerHostname: bool('Default for `tls.internal_rpc.verify_server_hostname`.'),
     ...autoCertElsewhere,
   }),
   https: struct('The HTTPS API.', {
@@ -178,7 +181,9 @@ export function impliedTls(tree: Tree): Tree {
   }
   const said = mergeTrees(old, { tls: tree.tls ?? {} });
   const defaults = valueIn(said, 'tls.defaults');
-  const inherited = isTree(defaults) ? { https: defaults, internal_rpc: defaults } : {};
+  const inherited = isTree(defaults)
+    ? { https: { ...defaults, verify_server_hostname: null }, internal_rpc: defaults }
+    : {};
   return mergeTrees({ tls: inherited }, said);
 }
 

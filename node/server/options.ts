@@ -47,7 +47,7 @@ export interface ServerOptions extends Config {
   /** Generates the built-in CA for a new cluster. Without it, no CA is created. */
   readonly newAuthority?: (spec: AuthoritySpec) => Promise<Authority>;
   /** The destination of scheduled snapshots. Without it, they are disabled. */
-  readonly openSnapshotStore?: (() => Promise<SnapshotStore>) | undefined;
+  readonly snapshotStores?: readonly (() => Promise<SnapshotStore>)[];
   /** Defaults to the real network and disk. */
   readonly platform?: ServerPlatform;
 }

@@ -103,7 +103,7 @@ test.each<[unknown, string]>([
   [{ meta: ['a'] }, "'meta' expected a map, got 'slice'"],
   [{ meta: { a: 1 } }, "'meta[a]' expected type 'string', got unconvertible type 'float64'"],
   [{ locks: { id: 'x' } }, "'locks': source data must be an array or slice, got map"],
-  [{ lock: [{ id: 'x' }] }, "'lock' expected a map, got 'slice'"],
+  [{ lock: [{ id: 'x' }, { id: 'y' }] }, "'lock' expected a map, got 'slice'"],
   [
     { locks: [{ max_wait: 5 }] },
     "'locks[0].max_wait' expected type 'string', got unconvertible type 'float64'",

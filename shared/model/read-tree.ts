@@ -236,7 +236,8 @@ class Reader {
   }
 
   #block(given: unknown, path: string): Tree | null {
-    const lone: unknown = this.#isHcl && Array.isArray(given) && given.length === 1 ? given[0] : given;
+    const lone: unknown =
+      (this.#isHcl || !this.#isBody) && Array.isArray(given) && given.length === 1 ? given[0] : given;
     if (isTree(lone)) return lone;
     return this.#mismatch(path, `'${path}' expected a map, got '${goKind(given)}'`);
   }

@@ -1,18 +1,17 @@
 /** Requests to cloud APIs, pagination and response parsing. */
 
 import type { Clock } from '../../../shared/env.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import { type OutboundRequest, sendRequest, successText } from '../../../shared/node/http-client.ts';
 
 /** The dependencies of the providers. */
 export interface Cloud {
   readonly env: NodeJS.ProcessEnv;
   readonly clock: Clock;
-  readonly fetch: (request: Request) => Promise<Answer>;
+  /** Replaces the HTTP client in tests. */
+  readonly send?: typeof sendRequest;
   /** Overrides the standard mDNS multicast group. */
   readonly multicastDns?: { readonly address: string; readonly port: number };
-}
-
-export interface Answer extends Pick<Response, 'ok' | 'status' | 'statusText'> {
-  readonly body: AsyncIterable<Uint8Array> | null;
 }
 
 /**
@@ -21,37 +20,31 @@ export interface Answer extends Pick<Response, 'ok' | 'status' | 'statusText'> {
  */
 export type FindAgents = (of: (key: string) => string, cloud: Cloud) => Promise<string[]>;
 
-const LIMIT_MS = 10_000;
 const MOST_BYTES = 64 * 1024 * 1024;
 const MOST_PAGES = 1000;
 
 /** @throws Error `GET https://…: 403 Forbidden: …` */
-export async function ask(cloud: Cloud, request: Request, limitMs = LIMIT_MS): Promise<string> {
-  const limit = new AbortController();
-  const timer = cloud.clock.setTimer(limitMs, () => limit.abort(new Error('request timed out')));
-  const { origin, pathname } = new URL(request.url);
+export async function ask(cloud: Cloud, url: string, request: OutboundRequest = {}): Promise<string> {
+  const { clock, send = sendRequest } = cloud;
+  const { origin, pathname } = new URL(url);
   try {
-    const response = await cloud.fetch(new Request(request, { signal: limit.signal }));
-    const text = await textOf(response);
-    if (response.ok) return text;
-    const told = ['Code', 'Message'].flatMap((name) => xmlTexts(text, name)).join(': ') || text;
-    throw new Error(`${response.status} ${response.statusText}: ${told.slice(0, 500)}`);
-  } catch (error) {
-    const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
-    const reason = cause instanceof Error ? cause.message : String(cause);
-    throw new Error(`${request.method} ${origin}${pathname}: ${reason}`, { cause: error });
-  } finally {
-    timer.cancel();
+    return successText(
+      await send(url, { maxBytes: MOST_BYTES, clock, ...request }),
+      (body) => ['Code', 'Message'].flatMap((name) => xmlTexts(body, name)).join(': ') || body,
+    );
+  } catch (cause) {
+    throw new Error(`${request.method ?? 'GET'} ${origin}${pathname}: ${messageOf(cause)}`, { cause });
   }
 }
 
-export async function askJson(cloud: Cloud, url: string, init?: RequestInit): Promise<unknown> {
-  return JSON.parse(await ask(cloud, new Request(url, init)));
+export async function askJson(cloud: Cloud, url: string, request?: OutboundRequest): Promise<unknown> {
+  return JSON.parse(await ask(cloud, url, request));
 }
 
 /** A URL-encoded POST for OAuth token endpoints. */
-export function form(fields: Readonly<Record<string, string>>): RequestInit {
-  return { method: 'POST', body: new URLSearchParams(fields) };
+export function form(fields: Readonly<Record<string, string>>): OutboundRequest {
+  const headers = { 'content-type': 'application/x-www-form-urlencoded' };
+  return { method: 'POST', headers, body: String(new URLSearchParams(fields)) };
 }
 
 /** Returns the value at a key path, or undefined. */
@@ -102,15 +95,4 @@ export async function everyPage<T>(
     if (token === '') return pages;
   }
   throw new Error(`more than ${MOST_PAGES} pages`);
-}
-
-async function textOf({ body }: Answer): Promise<string> {
-  const chunks: Uint8Array[] = [];
-  let bytes = 0;
-  for await (const chunk of body ?? []) {
-    bytes += chunk.length;
-    if (bytes > MOST_BYTES) throw new Error(`response exceeds ${MOST_BYTES} bytes`);
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks).toString();
 }

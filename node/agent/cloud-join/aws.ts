@@ -1,11 +1,7 @@
 /** AWS provider: discovers EC2 instances or ECS tasks by tag. */
 
-import { readFileSync } from 'node:fs';
-import { homedir } from 'node:os';
-import { join } from 'node:path';
-import { parseEnv } from 'node:util';
-import { AwsClient } from 'aws4fetch';
-import { ask, askJson, at, type Cloud, everyPage, type FindAgents, listAt, textAt, xmlTexts } from './ask.ts';
+import { at, everyPage, type FindAgents, listAt, textAt, xmlTexts } from './ask.ts';
+import { awsClient, ownRegion } from './aws-client.ts';
 
 export const findOnAws: FindAgents = async (of, cloud) => {
   const service = of('service') || 'ec2';
@@ -15,10 +11,15 @@ export const findOnAws: FindAgents = async (of, cloud) => {
   const region = of('region') || cloud.env.AWS_REGION || (await ownRegion(cloud));
   const url =
     of('endpoint') || `https://${service}.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}/`;
-  const client = new AwsClient({ ...(await credentials(of, cloud)), service, region });
+  const keys = {
+    accessKeyId: of('access_key_id'),
+    secretAccessKey: of('secret_access_key'),
+    sessionToken: of('session_token'),
+  };
+  const client = await awsClient(service, region, keys, cloud);
   const send: Send = async (body, headers = {}) => {
     const headersOfAll = { 'content-type': 'application/x-www-form-urlencoded', ...headers };
-    return ask(cloud, await client.sign(url, { method: 'POST', headers: headersOfAll, body }));
+    return client(url, { method: 'POST', headers: headersOfAll, body });
   };
   return find(of, kind, send);
 };
@@ -102,80 +103,3 @@ const addressOfTask = (task: unknown) =>
     .filter((detail) => at(detail, 'name') === 'privateIPv4Address')
     .map((detail) => textAt(detail, 'value'))
     .slice(0, 1);
-
-interface Credentials {
-  readonly accessKeyId: string;
-  readonly secretAccessKey: string;
-  readonly sessionToken?: string;
-}
-
-/** Uses the AWS SDK's order: explicit settings, environment, shared credentials file, IAM role. */
-export async function credentials(of: (key: string) => string, cloud: Cloud): Promise<Credentials> {
-  const { env } = cloud;
-  const given = keysFrom(of('access_key_id'), of('secret_access_key'), of('session_token'));
-  return (
-    given ??
-    keysFrom(env.AWS_ACCESS_KEY_ID, env.AWS_SECRET_ACCESS_KEY, env.AWS_SESSION_TOKEN) ??
-    keysOfFile(env) ??
-    keysOfRole(cloud)
-  );
-}
-
-function keysFrom(accessKeyId = '', secretAccessKey = '', sessionToken = ''): Credentials | undefined {
-  if (accessKeyId === '' || secretAccessKey === '') return undefined;
-  return { accessKeyId, secretAccessKey, ...(sessionToken === '' ? {} : { sessionToken }) };
-}
-
-function keysOfFile(env: NodeJS.ProcessEnv): Credentials | undefined {
-  const path = env.AWS_SHARED_CREDENTIALS_FILE || join(env.HOME ?? homedir(), '.aws', 'credentials');
-  let text: string;
-  try {
-    text = readFileSync(path, 'utf8');
-  } catch {
-    // The file is optional.
-    return undefined;
-  }
-  const profile = `\n${text}`
-    .split(/\n\s*\[/)
-    .find((part) => part.startsWith(`${env.AWS_PROFILE || 'default'}]`));
-  const keys = parseEnv(profile?.slice(profile.indexOf(']') + 1) ?? '');
-  return keysFrom(keys.aws_access_key_id, keys.aws_secret_access_key, keys.aws_session_token);
-}
-
-/** Credentials of the container's role, or else of the instance's role. */
-async function keysOfRole(cloud: Cloud): Promise<Credentials> {
-  const { env } = cloud;
-  const relative = env.AWS_CONTAINER_CREDENTIALS_RELATIVE_URI;
-  const url =
-    relative === undefined ? env.AWS_CONTAINER_CREDENTIALS_FULL_URI : `http://169.254.170.2${relative}`;
-  let answer: unknown;
-  if (url === undefined) {
-    const roles = 'meta-data/iam/security-credentials/';
-    answer = JSON.parse(await ofMachine(cloud, `${roles}${(await ofMachine(cloud, roles)).split('\n')[0]}`));
-  } else {
-    const file = env.AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE;
-    const token =
-      file === undefined ? env.AWS_CONTAINER_AUTHORIZATION_TOKEN : readFileSync(file, 'utf8').trim();
-    answer = await askJson(cloud, url, { headers: token === undefined ? {} : { authorization: token } });
-  }
-  const keys = keysFrom(
-    textAt(answer, 'AccessKeyId'),
-    textAt(answer, 'SecretAccessKey'),
-    textAt(answer, 'Token'),
-  );
-  if (keys === undefined) throw new Error('the IAM role returned no credentials');
-  return keys;
-}
-
-export const ownRegion = (cloud: Cloud) => ofMachine(cloud, 'meta-data/placement/region');
-
-/** Reads from the instance metadata service (IMDSv2). */
-async function ofMachine(cloud: Cloud, path: string): Promise<string> {
-  const base = cloud.env.AWS_EC2_METADATA_SERVICE_ENDPOINT || 'http://169.254.169.254';
-  const headers = { 'x-aws-ec2-metadata-token-ttl-seconds': '60' };
-  const token = await ask(cloud, new Request(new URL('/latest/api/token', base), { method: 'PUT', headers }));
-  return ask(
-    cloud,
-    new Request(new URL(`/latest/${path}`, base), { headers: { 'x-aws-ec2-metadata-token': token } }),
-  );
-}

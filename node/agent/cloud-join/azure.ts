@@ -1,8 +1,11 @@
 /** Azure provider: discovers network interfaces by tag or by VM scale set. */
 
+import { readTextFile } from '../../../shared/node/text-file.ts';
 import { askJson, type Cloud, everyPage, type FindAgents, form, listAt, textAt } from './ask.ts';
 
 const MANAGEMENT = 'https://management.azure.com';
+const AUTHORITY = 'https://login.microsoftonline.com';
+const JWT_ASSERTION = 'urn:ietf:params:oauth:client-assertion-type:jwt-bearer';
 const INTERFACES_VERSION = '2023-09-01';
 /** The latest API version that lists the interfaces of a scale set. */
 const SCALE_SET_VERSION = '2018-10-01';
@@ -35,15 +38,19 @@ export const findOnAzure: FindAgents = async (of, cloud) => {
     .filter(Boolean);
 };
 
-/** Gets an access token with the client credentials, or else with the VM's managed identity. */
+/** Gets an access token with a client secret, a workload identity or the VM's managed identity. */
 async function tokenFor(of: (key: string) => string, cloud: Cloud): Promise<string> {
   const { env } = cloud;
   const tenant = of('tenant_id') || env.ARM_TENANT_ID || env.AZURE_TENANT_ID;
   const client = of('client_id') || env.ARM_CLIENT_ID || env.AZURE_CLIENT_ID;
   const secret = of('secret_access_key') || env.ARM_CLIENT_SECRET || env.AZURE_CLIENT_SECRET;
-  if (tenant && client && secret) {
-    const fields = { grant_type: 'client_credentials', client_id: client, client_secret: secret };
-    const url = `https://login.microsoftonline.com/${tenant}/oauth2/v2.0/token`;
+  const tokenFile = env.AZURE_FEDERATED_TOKEN_FILE ?? '';
+  if (tenant && client && (secret || tokenFile)) {
+    const proof = secret
+      ? { client_secret: secret }
+      : { client_assertion_type: JWT_ASSERTION, client_assertion: readTextFile(tokenFile).trim() };
+    const fields = { grant_type: 'client_credentials', client_id: client, ...proof };
+    const url = new URL(`/${tenant}/oauth2/v2.0/token`, env.AZURE_AUTHORITY_HOST || AUTHORITY).href;
     return textAt(
       await askJson(cloud, url, form({ ...fields, scope: `${MANAGEMENT}/.default` })),
       'access_token',
@@ -57,4 +64,7 @@ const ownSubscription = async (cloud: Cloud) =>
   textAt(await ofMachine(cloud, 'instance/compute?api-version=2021-02-01'), 'subscriptionId');
 
 const ofMachine = (cloud: Cloud, path: string) =>
-  askJson(cloud, `http://169.254.169.254/metadata/${path}`, { headers: { metadata: 'true' } });
+  askJson(cloud, `http://169.254.169.254/metadata/${path}`, {
+    headers: { metadata: 'true' },
+    isDirect: true,
+  });

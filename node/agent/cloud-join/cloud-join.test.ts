@@ -10,9 +10,10 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, afterEach, expect, test, vi } from 'vitest';
 import { nameFromText } from '../../../shared/dns/name.ts';
 import { realEnv } from '../../../shared/env.ts';
+import { sendRequest } from '../../../shared/node/http-client.ts';
 import { readDiscovery } from '../../config/discovery.ts';
 import { testAuthority } from '../../tls/testing/certificates.ts';
 import type { Cloud } from './ask.ts';
@@ -22,9 +23,11 @@ const folder = mkdtempSync(join(tmpdir(), 'proconsul-cloud-'));
 const closing: (() => unknown)[] = [() => rmSync(folder, { recursive: true })];
 afterAll(() => Promise.all(closing.map((close) => close())));
 
-function fileOf(name: string, content: object): string {
+afterEach(() => vi.unstubAllEnvs());
+
+function fileOf(name: string, content: object | string): string {
   const path = join(folder, name);
-  writeFileSync(path, JSON.stringify(content));
+  writeFileSync(path, typeof content === 'string' ? content : JSON.stringify(content));
   return path;
 }
 
@@ -39,7 +42,7 @@ interface Asked {
 async function cloud(
   answers: Readonly<Record<string, string | object | ((asked: Asked) => string | object)>>,
   env: NodeJS.ProcessEnv = {},
-): Promise<Cloud & { readonly asked: Asked[] }> {
+): Promise<Cloud & { readonly asked: Asked[]; readonly send: typeof sendRequest }> {
   const asked: Asked[] = [];
   const server = createServer(async (request, response) => {
     const body = await text(request);
@@ -53,11 +56,16 @@ async function cloud(
   await once(server, 'listening');
   closing.push(() => server.close());
   const base = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  // AWS's provider reads the process environment and contacts the metadata service itself.
+  const variables = { HOME: folder, AWS_EC2_METADATA_SERVICE_ENDPOINT: base, ...env };
+  for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) vi.stubEnv(name, undefined);
+  for (const [name, value] of Object.entries(variables)) vi.stubEnv(name, value);
   return {
     asked,
-    env: { HOME: folder, ...env },
+    env: variables,
     clock: realEnv.clock,
-    fetch: (request) => fetch(new Request(request.url.replace(/^https?:\//, base), request)),
+    send: (url, request) =>
+      sendRequest(new URL(url).hostname === '127.0.0.1' ? url : url.replace(/^https?:\//, base), request),
   };
 }
 
@@ -97,15 +105,19 @@ test('aws: pages through running tagged instances with signed requests', async (
   await expect(find(`${config} addr_type=x`, ec2)).rejects.toThrow('aws: addr_type=x: want private_v4,');
 });
 
-test("aws: falls back to the instance's region and role credentials", async () => {
-  const metadata = '169.254.169.254/latest';
+test.each([
+  ['IMDSv2', 'session'],
+  ['IMDSv1', undefined],
+])("aws: falls back to the instance's region and role with %s", async (_, token) => {
+  const metadata = 'latest';
   const machine = await cloud({
-    [`PUT ${metadata}/api/token`]: 'session',
+    ...(token && { [`PUT ${metadata}/api/token`]: token }),
     [`GET ${metadata}/meta-data/placement/region`]: 'us-east-2',
     [`GET ${metadata}/meta-data/iam/security-credentials/web`]: {
       AccessKeyId: 'ROLE',
       SecretAccessKey: 'S',
       Token: 'T',
+      Expiration: '2999-01-01T00:00:00Z',
     },
     [`GET ${metadata}/meta-data/iam/security-credentials/`]: 'web',
     'POST ec2.us-east-2.amazonaws.com/': twoPages,
@@ -115,7 +127,62 @@ test("aws: falls back to the instance's region and role credentials", async () =
     authorization: expect.stringContaining('Credential=ROLE/'),
     'x-amz-security-token': 'T',
   });
-  expect(machine.asked[1]?.headers).toMatchObject({ 'x-aws-ec2-metadata-token': 'session' });
+  expect(machine.asked[1]?.headers['x-aws-ec2-metadata-token']).toBe(token);
+});
+
+function assumedRole({ body }: Asked): string {
+  const action = new URLSearchParams(body).get('Action');
+  return `<${action}Response><${action}Result><Credentials><AccessKeyId>${action}</AccessKeyId>
+    <SecretAccessKey>S</SecretAccessKey><SessionToken>T</SessionToken><Expiration>2999-01-01T00:00:00Z</Expiration>
+    </Credentials></${action}Result></${action}Response>`;
+}
+const ROLE = 'arn:aws:iam::123456789012:role/consul';
+const KEYS = 'aws_access_key_id = FILE\naws_secret_access_key = S\n';
+
+test.each([
+  ['a credentials file', 'FILE', { AWS_SHARED_CREDENTIALS_FILE: fileOf('keys', `[default]\n${KEYS}`) }],
+  [
+    'a web identity (IRSA)',
+    'AssumeRoleWithWebIdentity',
+    { AWS_ROLE_ARN: ROLE, AWS_WEB_IDENTITY_TOKEN_FILE: fileOf('jwt', 'a.b.c') },
+  ],
+  [
+    'an assumed role',
+    'AssumeRole',
+    {
+      AWS_CONFIG_FILE: fileOf(
+        'role',
+        `[default]\nrole_arn = ${ROLE}\nsource_profile = a\n[profile a]\n${KEYS}`,
+      ),
+    },
+  ],
+  [
+    'credential_process',
+    'PROCESS',
+    {
+      AWS_CONFIG_FILE: fileOf(
+        'process',
+        `[default]\ncredential_process = cat "${fileOf('output', { Version: 1, AccessKeyId: 'PROCESS', SecretAccessKey: 'S' })}"\n`,
+      ),
+    },
+  ],
+])('aws: takes credentials from %s and the region from the ECS task', async (_, keyId, env) => {
+  const aws = await cloud(
+    {
+      'GET ecs.invalid/v4/task': { TaskARN: 'arn:aws:ecs:eu-west-1:123456789012:task/c/1' },
+      'POST sts.invalid/': assumedRole,
+      'POST ec2.eu-west-1.amazonaws.com/': twoPages,
+    },
+    { ...env, ECS_CONTAINER_METADATA_URI_V4: 'http://ecs.invalid/v4' },
+  );
+  // Only requests that use our client get the host prefix that the mock expects.
+  const sts = `${aws.env.AWS_EC2_METADATA_SERVICE_ENDPOINT}/direct/`;
+  vi.stubEnv('AWS_ENDPOINT_URL', sts);
+  const send: Cloud['send'] = (url, request) => aws.send(url.replace(sts, 'https://sts.invalid/'), request);
+  expect(await find('provider=aws tag_key=a tag_value=b', { ...aws, send })).toHaveLength(2);
+  expect(aws.asked.at(-1)?.headers.authorization).toContain(`Credential=${keyId}/`);
+  const signatures = aws.asked.flatMap(({ headers }) => headers.authorization ?? []);
+  for (const signature of signatures) expect(signature).toContain('/eu-west-1/');
 });
 
 test('aws: tasks of ECS', async () => {
@@ -153,6 +220,7 @@ test('aws: tasks of ECS', async () => {
 const { publicKey, privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
 const google = (ip: string, ...items: string[]) => ({
   tags: { items },
+  labels: { role: items.at(-1) },
   networkInterfaces: [{ networkIP: ip }],
 });
 const INSTANCES = {
@@ -197,6 +265,9 @@ test("gce: falls back to the instance's project and service account", async () =
     'GET compute.googleapis.com/compute/v1/projects/p2/': INSTANCES,
   });
   expect(await find('provider=gce tag_value=web', machine)).toEqual(['10.0.0.2']);
+  expect(await find('provider=gce label_key=role label_value=x', machine)).toEqual(['10.0.0.1']);
+  expect(await find('provider=gce tag_value=web label_key=role label_value=x', machine)).toEqual([]);
+  expect(() => readDiscovery('provider=gce label_key=role')).toThrow('needs label_value');
   expect(machine.asked[0]?.headers['metadata-flavor']).toBe('Google');
 });
 
@@ -232,58 +303,84 @@ test('azure: finds tagged interfaces with a client secret or a managed identity'
   );
 });
 
-test('k8s: finds ready pods and their annotated ports over TLS', async () => {
-  const pod = (podIP: string, port?: string, ready = 'True') => ({
-    metadata: { annotations: port === undefined ? {} : { 'hashicorp/consul-auto-join-port': port } },
-    spec: { containers: [{ ports: [{ name: 'serf', containerPort: 8301, hostPort: 9301 }] }] },
-    status: {
-      phase: 'Running',
-      podIP,
-      hostIP: '192.168.0.1',
-      conditions: [{ type: 'Ready', status: ready }],
+test('azure: exchanges a workload identity token', async () => {
+  const azure = await cloud(
+    {
+      'POST login.invalid/T/oauth2/v2.0/token': ({ body }) => ({
+        access_token: `for ${new URLSearchParams(body).get('client_assertion')}`,
+      }),
+      'GET management.azure.com/subscriptions/S/': { value: [nic('10.0.0.1', 'yes')] },
     },
-  });
-  const authority = testAuthority();
-  const asked: string[] = [];
-  const server = createTlsServer(await authority.issue('localhost'), ({ url = '', headers }, response) => {
-    asked.push(`${headers.authorization} ${url}`);
-    const items = [
-      pod('10.0.0.1'),
-      pod('10.0.0.2', 'serf'),
-      pod('10.0.0.3', '77'),
-      pod('10.0.0.4', '1', 'False'),
-    ];
-    response.end(JSON.stringify({ items }));
-  }).listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  closing.push(() => server.close());
-  const kubeconfig = fileOf('kubeconfig', {
-    'current-context': 'here',
-    contexts: [{ name: 'here', context: { cluster: 'c', user: 'u' } }],
-    clusters: [
-      {
-        name: 'c',
-        cluster: {
-          server: `https://127.0.0.1:${(server.address() as AddressInfo).port}`,
-          'certificate-authority-data': Buffer.from(authority.cert).toString('base64'),
-        },
-      },
-    ],
-    users: [{ name: 'u', user: { token: 'secret' } }],
-  });
-  const kubernetes = await cloud({});
-  const config = `provider=k8s kubeconfig=${kubeconfig} namespace=infra label_selector="app=consul"`;
-  expect(await find(config, kubernetes)).toEqual(['10.0.0.1', '10.0.0.2:8301', '10.0.0.3:77']);
-  expect(await find(`${config} host_network=true`, kubernetes)).toEqual([
-    '192.168.0.1',
-    '192.168.0.1:9301',
-    '192.168.0.1:77',
-  ]);
-  expect(asked[0]).toMatch(/^Bearer secret \/api\/v1\/namespaces\/infra\/pods\?labelSelector=app%3Dconsul&/);
-  await expect(find('provider=k8s', kubernetes)).rejects.toThrow(
-    '/.kube/config not found, and the agent is not running in a pod',
+    {
+      AZURE_TENANT_ID: 'T',
+      AZURE_CLIENT_ID: 'C',
+      AZURE_AUTHORITY_HOST: 'https://login.invalid/',
+      AZURE_FEDERATED_TOKEN_FILE: fileOf('federated', 'a.b.c'),
+    },
   );
+  expect(await find('provider=azure subscription_id=S tag_name=consul tag_value=yes', azure)).toEqual([
+    '10.0.0.1',
+  ]);
+  expect(azure.asked.at(-1)?.headers.authorization).toBe('Bearer for a.b.c');
 });
+
+test.each(['consul.hashicorp.com/auto-join-port', 'hashicorp/consul-auto-join-port'])(
+  'k8s: finds ready pods over TLS, with the ports in %s',
+  async (annotation) => {
+    const pod = (podIP: string, port?: string, ready = 'True') => ({
+      metadata: { annotations: port === undefined ? {} : { [annotation]: port } },
+      spec: { containers: [{ ports: [{ name: 'serf', containerPort: 8301, hostPort: 9301 }] }] },
+      status: {
+        phase: 'Running',
+        podIP,
+        hostIP: '192.168.0.1',
+        conditions: [{ type: 'Ready', status: ready }],
+      },
+    });
+    const authority = testAuthority();
+    const asked: string[] = [];
+    const server = createTlsServer(await authority.issue('localhost'), ({ url = '', headers }, response) => {
+      asked.push(`${headers.authorization} ${url}`);
+      const items = [
+        pod('10.0.0.1'),
+        pod('10.0.0.2', 'serf'),
+        pod('10.0.0.3', '77'),
+        pod('10.0.0.4', '1', 'False'),
+      ];
+      response.end(JSON.stringify({ items }));
+    }).listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    closing.push(() => server.close());
+    const kubeconfig = fileOf('kubeconfig', {
+      'current-context': 'here',
+      contexts: [{ name: 'here', context: { cluster: 'c', user: 'u' } }],
+      clusters: [
+        {
+          name: 'c',
+          cluster: {
+            server: `https://127.0.0.1:${(server.address() as AddressInfo).port}`,
+            'certificate-authority-data': Buffer.from(authority.cert).toString('base64'),
+          },
+        },
+      ],
+      users: [{ name: 'u', user: { token: 'secret' } }],
+    });
+    const kubernetes = await cloud({});
+    const config = `provider=k8s kubeconfig=${kubeconfig} namespace=infra label_selector="app=consul"`;
+    expect(await find(config, kubernetes)).toEqual(['10.0.0.1', '10.0.0.2:8301', '10.0.0.3:77']);
+    expect(await find(`${config} host_network=true`, kubernetes)).toEqual([
+      '192.168.0.1',
+      '192.168.0.1:9301',
+      '192.168.0.1:77',
+    ]);
+    expect(asked[0]).toMatch(
+      /^Bearer secret \/api\/v1\/namespaces\/infra\/pods\?labelSelector=app%3Dconsul&/,
+    );
+    await expect(find('provider=k8s', kubernetes)).rejects.toThrow(
+      '/.kube/config not found, and the agent is not running in a pod',
+    );
+  },
+);
 
 test('mdns: finds the responders for a service', async () => {
   const responder = createSocket('udp4', (query, { port, address }) => {

@@ -1,9 +1,11 @@
-/** GCE provider: discovers a project's instances by network tag. */
+/** GCE provider: discovers a project's instances by network tag or label. */
 
 import { createSign } from 'node:crypto';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
+import { parseJsonFile } from '../../../shared/json-file.ts';
+import { readTextFile } from '../../../shared/node/text-file.ts';
 import { ask, askJson, at, type Cloud, everyPage, type FindAgents, form, listAt, textAt } from './ask.ts';
 
 const SCOPE = 'https://www.googleapis.com/auth/compute.readonly';
@@ -24,7 +26,8 @@ export const findOnGoogle: FindAgents = async (of, cloud) => {
     .flatMap((page) => Object.entries(at(page, 'items') ?? {}))
     .filter(([zone]) => isMeant.test(zone.replace('zones/', '')))
     .flatMap(([, inZone]) => listAt(inZone, 'instances'))
-    .filter((instance) => listAt(instance, 'tags', 'items').includes(of('tag_value')))
+    .filter((instance) => !of('tag_value') || listAt(instance, 'tags', 'items').includes(of('tag_value')))
+    .filter((instance) => !of('label_key') || at(instance, 'labels', of('label_key')) === of('label_value'))
     .map((instance) => textAt(listAt(instance, 'networkInterfaces')[0], 'networkIP'))
     .filter(Boolean);
 };
@@ -37,7 +40,7 @@ function credentialsFrom(file: string, env: NodeJS.ProcessEnv): unknown {
   const named = file || env.GOOGLE_APPLICATION_CREDENTIALS;
   const usual = join(env.HOME ?? homedir(), '.config', 'gcloud', 'application_default_credentials.json');
   if (!named && !existsSync(usual)) return undefined;
-  return JSON.parse(readFileSync(named || usual, 'utf8'));
+  return parseJsonFile(readTextFile(named || usual), named || usual);
 }
 
 async function tokenFor(credentials: unknown, cloud: Cloud): Promise<string> {
@@ -84,5 +87,5 @@ function assertionOf(of: (key: string) => string, audience: string, nowSeconds: 
 function ofMachine(cloud: Cloud, path: string): Promise<string> {
   const host = cloud.env.GCE_METADATA_HOST || 'metadata.google.internal';
   const headers = { 'metadata-flavor': 'Google' };
-  return ask(cloud, new Request(`http://${host}/computeMetadata/v1/${path}`, { headers }));
+  return ask(cloud, `http://${host}/computeMetadata/v1/${path}`, { headers, isDirect: true });
 }

@@ -1,35 +1,31 @@
 /** Kubernetes provider: discovers ready pods by label and field selectors. */
 
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import { Agent, fetch } from 'undici';
 import { parse } from 'yaml';
 import { joinHostPort } from '../../../shared/go-errors.ts';
-import { askJson, at, type Cloud, everyPage, type FindAgents, listAt, textAt } from './ask.ts';
+import { readTextFile } from '../../../shared/node/text-file.ts';
+import { askJson, at, everyPage, type FindAgents, listAt, textAt } from './ask.ts';
 
 const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount';
-const PORT_ANNOTATION = 'hashicorp/consul-auto-join-port';
+/** Consul's annotation, then the alias that earlier releases read. */
+const PORT_ANNOTATIONS = ['consul.hashicorp.com/auto-join-port', 'hashicorp/consul-auto-join-port'];
 
 export const findInKubernetes: FindAgents = async (of, cloud) => {
-  const { url, token, ...identity } = clusterFrom(of('kubeconfig'), cloud.env);
-  const dispatcher = new Agent({ connect: identity });
+  const { url, token, ...tls } = clusterFrom(of('kubeconfig'), cloud.env);
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
   const search = { labelSelector: of('label_selector'), fieldSelector: of('field_selector'), limit: '500' };
   const pods = `${url.replace(/\/$/, '')}/api/v1/namespaces/${of('namespace') || 'default'}/pods`;
-  const inside: Cloud = { ...cloud, fetch: ({ url, signal }) => fetch(url, { headers, signal, dispatcher }) };
-  try {
-    const pages = await everyPage(
-      (next) => askJson(inside, `${pods}?${new URLSearchParams({ ...search, continue: next })}`),
-      (page) => textAt(page, 'metadata', 'continue'),
-    );
-    return pages
-      .flatMap((page) => listAt(page, 'items'))
-      .filter(isReady)
-      .flatMap((pod) => addressOf(pod, /^(?:1|t|true)$/i.test(of('host_network'))));
-  } finally {
-    await dispatcher.close();
-  }
+  const pages = await everyPage(
+    (next) =>
+      askJson(cloud, `${pods}?${new URLSearchParams({ ...search, continue: next })}`, { headers, tls }),
+    (page) => textAt(page, 'metadata', 'continue'),
+  );
+  return pages
+    .flatMap((page) => listAt(page, 'items'))
+    .filter(isReady)
+    .flatMap((pod) => addressOf(pod, /^(?:1|t|true)$/i.test(of('host_network'))));
 };
 
 interface Cluster {
@@ -47,7 +43,7 @@ function clusterFrom(file: string, env: NodeJS.ProcessEnv): Cluster {
   if (file !== '' || existsSync(path)) return clusterOfFile(path);
   const { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port } = env;
   if (!host || !port) throw new Error(`${path} not found, and the agent is not running in a pod`);
-  const [token = '', ca = ''] = ['token', 'ca.crt'].map((name) => readFileSync(join(ACCOUNT, name), 'utf8'));
+  const [token = '', ca = ''] = ['token', 'ca.crt'].map((name) => readTextFile(join(ACCOUNT, name)));
   return {
     url: `https://${joinHostPort(host, Number(port))}`,
     token: token.trim(),
@@ -57,7 +53,7 @@ function clusterFrom(file: string, env: NodeJS.ProcessEnv): Cluster {
 }
 
 function clusterOfFile(path: string): Cluster {
-  const config: unknown = parse(readFileSync(path, 'utf8'));
+  const config: unknown = parse(readTextFile(path));
   const named = (list: string, name: string, key: string) =>
     at(
       listAt(config, list).find((each) => at(each, 'name') === name),
@@ -75,7 +71,7 @@ function clusterOfFile(path: string): Cluster {
     const inline = textAt(of, `${key}-data`);
     if (inline !== '') return Buffer.from(inline, 'base64').toString();
     const file = textAt(of, key);
-    return file === '' ? undefined : readFileSync(resolve(dirname(path), file), 'utf8');
+    return file === '' ? undefined : readTextFile(resolve(dirname(path), file));
   };
   return {
     url,
@@ -96,7 +92,8 @@ function isReady(pod: unknown): boolean {
 /** An annotation may specify the join port, by number or by container port name. */
 function addressOf(pod: unknown, isHost: boolean): string[] {
   const ip = textAt(pod, 'status', isHost ? 'hostIP' : 'podIP');
-  const wanted = textAt(pod, 'metadata', 'annotations', PORT_ANNOTATION);
+  const wanted =
+    PORT_ANNOTATIONS.map((name) => textAt(pod, 'metadata', 'annotations', name)).find(Boolean) ?? '';
   if (ip === '' || wanted === '') return ip === '' ? [] : [ip];
   const named = listAt(pod, 'spec', 'containers')
     .flatMap((container) => listAt(container, 'ports'))

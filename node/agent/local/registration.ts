@@ -106,7 +106,8 @@ function toCheck(definition: CheckDefinition, nodeName: string, service: Service
     Node: nodeName,
     CheckID: definition.CheckID ?? '',
     Name: definition.Name ?? '',
-    Status: definition.Status ?? 'critical',
+    Status:
+      definition.Status === 'passing' || definition.Status === 'warning' ? definition.Status : 'critical',
     Notes: definition.Notes ?? '',
     ServiceID: service?.ID ?? '',
     ServiceName: service?.Service ?? '',

@@ -26,7 +26,7 @@ export function validateApiService(definition: ServiceDefinition): void {
   if (weights !== undefined) throw badRequest(`Invalid Weights: ${weights}`);
   const meta = metadataProblem(definition.Meta ?? {});
   if (meta !== undefined) throw badRequest(`Invalid Service Meta: ${meta}`);
-  validateParts(definition);
+  validateParts(definition, requireSoundChecks);
 }
 
 /** Validates a service from a config file. @throws ConsulError, which the caller prefixes */
@@ -39,14 +39,17 @@ export function validateFileService(definition: ServiceDefinition): void {
   if (weights !== undefined) throw refused(`Invalid weight definition for service ${Name}: ${weights}`);
   const meta = metadataProblem(Meta);
   if (meta !== undefined) throw refused(`invalid meta for service ${Name}: ${meta}`);
-  validateParts(definition);
+  // Like Consul, files may give any initial status.
+  validateParts(definition, (checks) => checks.forEach(requireSoundCheck));
 }
 
-function validateParts(definition: ServiceDefinition): void {
+type ChecksValidator = (checks: readonly CheckDefinition[]) => void;
+
+function validateParts(definition: ServiceDefinition, validateChecks: ChecksValidator): void {
   requireSoundProxy(definition);
-  requireSoundChecks(checksOf(definition));
+  validateChecks(checksOf(definition));
   const sidecar = definition.Connect?.SidecarService;
-  if (sidecar !== undefined) requireSoundSidecarChecks(checksOf(sidecar));
+  if (sidecar !== undefined) requireSoundSidecarChecks(checksOf(sidecar), validateChecks);
 }
 
 /** The last validation step for both sources. @throws ConsulError 500 `Service tagged address …` */
@@ -85,9 +88,12 @@ function hasKnownStatus({ Status }: CheckDefinition): boolean {
   return Status === undefined || STATUSES.has(Status);
 }
 
-function requireSoundSidecarChecks(checks: readonly CheckDefinition[]): void {
+function requireSoundSidecarChecks(
+  checks: readonly CheckDefinition[],
+  validateChecks: ChecksValidator,
+): void {
   try {
-    requireSoundChecks(checks);
+    validateChecks(checks);
   } catch (error) {
     if (!(error instanceof ConsulError)) throw error;
     const text = error.message.replace(/^Invalid check:/, 'Invalid check in sidecar_service:');

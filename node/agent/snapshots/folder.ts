@@ -1,6 +1,5 @@
 /** A snapshot store in a local directory. */
 
-import { createHash } from 'node:crypto';
 import { open, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncDirectory } from '../../raft/wal/node-disk.ts';
@@ -27,13 +26,13 @@ export function folderStore(path: string): SnapshotStore {
 
 /**
  * Writes and verifies a temporary archive, passes it to `use`, and deletes it unless `use` moved it.
- * @param use receives the file's path and SHA-256 digest
+ * @param use receives the file's path
  */
 export async function withWholeFile(
   folder: string,
   name: string,
   archive: () => Promise<AsyncIterable<Uint8Array>>,
-  use: (path: string, sha256: string) => Promise<void>,
+  use: (path: string) => Promise<void>,
 ): Promise<void> {
   makeFolder(folder, 0o700);
   // Delete partial files left by a killed server. Each can be as large as the state.
@@ -41,27 +40,16 @@ export async function withWholeFile(
   for (const each of left) await rm(join(folder, each), { force: true });
   const path = join(folder, `${name}${PARTIAL}`);
   try {
-    const hash = createHash('sha256');
     const file = await open(path, 'wx', 0o600);
     try {
-      await file.writeFile(hashed(await archive(), hash));
+      await file.writeFile(await archive());
       await file.sync();
     } finally {
       await file.close();
     }
     await verifySnapshot(path);
-    await use(path, hash.digest('hex'));
+    await use(path);
   } finally {
     await rm(path, { force: true });
-  }
-}
-
-async function* hashed(
-  content: AsyncIterable<Uint8Array>,
-  hash: ReturnType<typeof createHash>,
-): AsyncGenerator<Uint8Array> {
-  for await (const chunk of content) {
-    hash.update(chunk);
-    yield chunk;
   }
 }

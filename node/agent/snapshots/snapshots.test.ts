@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { realEnv } from '../../../shared/env.ts';
+import type { OutboundRequest } from '../../../shared/node/http-client.ts';
 import { DEFAULT_CONFIG } from '../../config/testing.ts';
 import { writeArchive } from '../../server/snapshot/archive-writer.ts';
 import type { SnapshotStore } from '../../server/snapshot/snapshot-store.ts';
@@ -52,7 +53,7 @@ function s3(keys: Partial<Record<'accessKeyId' | 'secretAccessKey', string>> = {
     accessKeyId: 'K',
     secretAccessKey: 'S',
   };
-  return s3Store({ ...settings, ...keys }, scratch, { env: {}, clock: realEnv.clock, fetch });
+  return s3Store({ ...settings, ...keys }, scratch, { env: {}, clock: realEnv.clock });
 }
 
 test.each<[string, () => SnapshotStore, () => string[]]>([
@@ -91,4 +92,33 @@ test('reports an S3 error and removes the staging file', async () => {
     `PUT ${bucket.url}/backups/consul-snapshot/consul-1.snap: 403 Forbidden: SignatureDoesNotMatch`,
   );
   expect(readdirSync(scratch)).toEqual([]);
+});
+
+test.each([
+  [{ s3Bucket: 'ab' }, 'https://ab.s3.r.amazonaws.com/', {}],
+  [{ s3Bucket: 'a.b' }, 'https://s3.r.amazonaws.com/a.b/', {}],
+  [
+    { s3Bucket: 'A_b', s3KmsKey: 'k', sessionToken: 'T' },
+    'https://s3.r.amazonaws.com/A_b/',
+    {
+      'x-amz-server-side-encryption': 'aws:kms',
+      'x-amz-server-side-encryption-aws-kms-key-id': 'k',
+      'x-amz-security-token': 'T',
+    },
+  ],
+])('uploads with %j to %s', async (given, base, headers) => {
+  const sent: unknown[] = [];
+  const send = async (url: string, request?: OutboundRequest) => {
+    sent.push(url, request?.headers);
+    return { status: 200, headers: {}, text: '' };
+  };
+  const settings = {
+    ...DEFAULT_CONFIG.snapshotAgent.awsStorage,
+    s3Region: 'r',
+    accessKeyId: 'K',
+    secretAccessKey: 'S',
+    ...given,
+  };
+  await s3Store(settings, scratch, { env: {}, clock: realEnv.clock, send }).save('consul-1.snap', archive);
+  expect(sent).toMatchObject([`${base}consul-snapshot/consul-1.snap`, headers]);
 });

@@ -1,9 +1,11 @@
-/** Sends metric packets to statsd over UDP or statsite over TCP. Packets that cannot be sent are dropped. */
+/** Sends metric packets to statsd or statsite. Packets that cannot be sent are dropped. */
 
 import { createSocket, type Socket as UdpSocket } from 'node:dgram';
 import { connect, isIPv6, type Socket } from 'node:net';
 import type { Clock } from '../../../shared/env.ts';
+import { messageOf } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
+import { openDatagrams } from '../unix-datagrams.ts';
 
 export interface Collector {
   readonly host: string;
@@ -40,12 +42,15 @@ export function udpSender({ host, port }: Collector, clock: Clock, log: Logger):
     socket.on('error', (error) => {
       if (!state.isReady) failed(socket, error);
     });
-    socket.connect(port, host, () => {
-      if (state.socket === socket) state.isReady = true;
+    socket.connect(port, host, (error?: Error) => {
+      // With a callback, a failed lookup is reported here instead of as an 'error' event.
+      if (error) failed(socket, error);
+      else if (state.socket === socket) state.isReady = true;
     });
   }
 
   function failed(socket: UdpSocket, error: Error): void {
+    if (state.socket !== socket) return;
     log.warn('Error connecting to statsd', { address: `${host}:${port}`, error: error.message });
     state.socket = undefined;
     state.retryAtMs = clock.monotonicMs() + RETRY_MS;
@@ -100,6 +105,30 @@ export function tcpSender({ host, port }: Collector, clock: Clock, log: Logger):
       state.socket?.destroy();
       state.socket = undefined;
       state.isReady = false;
+    },
+  };
+}
+
+/** DogStatsD over a Unix datagram socket. Logs once per outage. */
+export function unixSender(path: string, log: Logger): PacketSender {
+  const opened = openDatagrams(path);
+  let isFailing = false;
+  let isClosed = false;
+  const failed = (error: unknown) => {
+    if (!isFailing) log.warn('Error sending to DogStatsD', { address: path, error: messageOf(error) });
+    isFailing = true;
+  };
+  opened.catch(failed);
+  async function deliver(packet: string): Promise<void> {
+    (await opened)(packet);
+    isFailing = false;
+  }
+  return {
+    send(packet) {
+      if (!isClosed) deliver(packet).catch(failed);
+    },
+    close() {
+      isClosed = true;
     },
   };
 }

@@ -4,7 +4,7 @@ import type { Clock, Timer } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
 import type { Metrics } from '../../../shared/metrics.ts';
 import type { Config } from '../../config/config.ts';
-import { type PacketSender, tcpSender, udpSender } from './senders.ts';
+import { type Collector, type PacketSender, tcpSender, udpSender, unixSender } from './senders.ts';
 import { type StatsdDialect, StatsdLines } from './statsd-lines.ts';
 
 /** Delay between the first value of a batch and its flush. */
@@ -25,12 +25,12 @@ export function startTelemetrySinks(
 ): () => void {
   const { statsd, statsite, dogstatsd, dogstatsdTags } = settings;
   const { udp, tcp } = transports;
+  const datagrams = (to: Collector | string) =>
+    typeof to === 'string' ? unixSender(to.slice('unix://'.length), log) : udp(to, clock, log);
   const batches = [
     ...(statsd === undefined ? [] : [new Batches({}, udp(statsd, clock, log), clock)]),
     ...(statsite === undefined ? [] : [new Batches({}, tcp(statsite, clock, log), clock)]),
-    ...(dogstatsd === undefined
-      ? []
-      : [new Batches({ tags: dogstatsdTags }, udp(dogstatsd, clock, log), clock)]),
+    ...(dogstatsd === undefined ? [] : [new Batches({ tags: dogstatsdTags }, datagrams(dogstatsd), clock)]),
   ];
   if (batches.length === 0) return () => undefined;
   metrics.setSink((metric, value) => {

@@ -1,12 +1,13 @@
 import { createSocket } from 'node:dgram';
+import dns from 'node:dns';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { realEnv } from '../../../shared/env.ts';
 import { silentLogger } from '../../../shared/log.ts';
 import { Metrics } from '../../../shared/metrics.ts';
 import { simulatedEnv } from '../../../shared/simulated-env.ts';
-import { eventually } from '../../../shared/testing/eventually.ts';
+import { eventually, turns } from '../../../shared/testing/eventually.ts';
 import { counter, gauge, sample } from '../../../shared/testing/metric-definitions.ts';
 import type { Config } from '../../config/config.ts';
 import { type Collector, tcpSender, udpSender } from './senders.ts';
@@ -151,4 +152,36 @@ test('sends over TCP and reconnects after a collector outage', async () => {
   for (const text of arrived) expect(text).toContain('a:1|c\n');
   sender.close();
   server.close();
+});
+
+test('a statsd name that does not resolve is logged and retried', async () => {
+  const { clock } = simulatedEnv(1);
+  let isKnown = false;
+  const lookup = vi.spyOn(dns, 'lookup').mockImplementation((host, _family, done) => {
+    const error = host === 'statsd.invalid' && !isKnown ? new Error('ENOTFOUND') : null;
+    process.nextTick(done, error, '127.0.0.1', 4);
+  });
+  const received: string[] = [];
+  const collector = createSocket('udp4', (packet) => received.push(String(packet)));
+  await once(collector.bind(0, '127.0.0.1'), 'listening');
+  const warn = vi.fn();
+  const sender = udpSender({ host: 'statsd.invalid', port: collector.address().port }, clock, {
+    ...silentLogger,
+    warn,
+  });
+  onTestFinished(() => {
+    lookup.mockRestore();
+    sender.close();
+    collector.close();
+  });
+  sender.send('lost');
+  await turns(2);
+  sender.send('lost');
+  expect(warn).toHaveBeenCalledOnce();
+  isKnown = true;
+  clock.advance(5000);
+  await eventually(() => {
+    sender.send('a:1|c');
+    return received.includes('a:1|c');
+  });
 });

@@ -33,6 +33,9 @@ export async function startObjectStore(secret: string): Promise<ObjectStore> {
       if (request.headers['content-length'] === undefined) return [411, '<Code>MissingContentLength</Code>'];
       if (request.headers['x-amz-content-sha256'] !== sha256(body))
         return [400, '<Code>XAmzContentSHA256Mismatch</Code>'];
+      // Required by buckets with Object Lock.
+      if (request.headers['content-md5'] !== createHash('md5').update(body).digest('base64'))
+        return [400, '<Code>InvalidRequest</Code>'];
       objects.set(key, body);
       return [200, ''];
     }

@@ -22,11 +22,46 @@ test.each([
   [{ check: { name: 'x', ttl: '9s', service_id: 'z' } }, 'ServiceID "z" does not exist'],
   [{ check: { name: 'x', args: ['true'], interval: '9s' } }, 'Scripts are disabled on this agent'],
   [{ watches: [{ type: 'key' }] }, 'Failed to parse watch'],
-  [{ tls: { defaults: { ca_file: '/none.pem' } } }, '/none.pem'],
+  [{ tls: { defaults: { ca_file: import.meta.filename } } }, 'it holds no certificate'],
 ])('validate rejects a configuration that the agent would reject: %j', async (tree, problem) => {
   const path = join(folder, 'bad.json');
   writeFileSync(path, JSON.stringify({ bind_addr: '127.0.0.1', data_dir: join(folder, 'd'), ...tree }));
   const { code, err } = await runCli(['validate', path]);
   expect(err).toContain(problem);
   expect(code).toBe(1);
+});
+
+test.each([
+  [
+    {
+      connect: [{ enabled: true, ca_config: [{ leaf_cert_ttl: '72h' }] }],
+      auto_config: [{ enabled: false }],
+    },
+    0,
+    /^$/,
+  ],
+  [{ bind_addr: '[::]', advertise_addr: '[fd00::1]' }, 0, /^$/],
+  [{ service: [{ name: 'db', check: [{ ttl: '3s', status: 'failing' }] }] }, 0, /^$/],
+  [{ telemetry: { dogstatsd_addr: 'unix:///run/dsd.socket' } }, 0, /^$/],
+  [{ tls: { defaults: { ca_file: '/none.pem' } } }, 0, /not checked: .none.pem/],
+  [{ connect: { ca_config: { rotation_period: '2160h' } } }, 0, /rotation_period has no effect/],
+  [{ performance: { enable_xds_load_balancing: false } }, 0, /balancing has no effect/],
+  [{ disable_kv_key_validation: false }, 0, /validation has no effect/],
+  [{ http_config: { read_timeout: '15m' } }, 0, /read_timeout has no effect/],
+  [
+    { server: true, snapshot_agent: { backup_destinations: { google_storage: [{ bucket: '' }] } } },
+    0,
+    /google_storage has no effect/,
+  ],
+  [
+    { snapshot_agent: { backup_destinations: { google_storage: [{ bucket: 'b' }] } } },
+    1,
+    /google_storage is not supported/,
+  ],
+  [{ connect: [{ ca_provider: 'vault' }] }, 1, /unsupported security feature/],
+  [{ auto_config: [{ enabled: true }] }, 1, /unsupported security feature/],
+])('validate of %j exits with %i', async (tree, code, err) => {
+  const path = join(folder, 'consul.json');
+  writeFileSync(path, JSON.stringify({ bind_addr: '127.0.0.1', data_dir: folder, ...tree }));
+  expect(await runCli(['validate', path])).toMatchObject({ code, err: expect.stringMatching(err) });
 });

@@ -1,5 +1,6 @@
 /** `validate`: checks configuration files without starting anything. */
 
+import { existsSync } from 'node:fs';
 import { messageOf } from '../../../shared/errors.ts';
 import { mergeTrees } from '../../../shared/model/read-tree.ts';
 import { buildConfig, type Config, realHostFacts } from '../../config/config.ts';
@@ -28,9 +29,12 @@ export const command = defineCommand({
       const sources = args.flatMap((path) => readConfigPath(path, format, warnings));
       const tree = sources.map((source) => source.tree).reduce(mergeTrees, {});
       const config = buildConfig({ tree, isDev: false, sources, warnings }, realHostFacts());
-      await tryParts(config);
+      const missing = missingTlsFiles(config);
+      await tryParts(config, missing.length === 0);
       if (flags.quiet) return 0;
       for (const warning of config.warnings) io.err(`${warning}\n`);
+      for (const path of missing)
+        io.err(`TLS files were not checked: ${path} does not exist on this machine\n`);
       return 'Configuration is valid!\n';
     } catch (error) {
       io.err(`Config validation failed: ${messageOf(error)}\n`);
@@ -41,14 +45,24 @@ export const command = defineCommand({
   },
 });
 
+/** Configurations are often validated in CI, where the certificates are absent. */
+function missingTlsFiles({ tls }: Config): string[] {
+  const paths = [tls.https, tls.internalRpc].flatMap((each) => [
+    each.caFile || each.caPath,
+    each.certFile,
+    each.keyFile,
+  ]);
+  return [...new Set(paths)].filter((path) => path !== '' && !existsSync(path));
+}
+
 /** Runs the agent's startup validation of certificates, services, checks and watches. @throws Error */
-async function tryParts(config: Config): Promise<void> {
+async function tryParts(config: Config, hasTlsFiles: boolean): Promise<void> {
   const [{ AgentTls }, { checkFileDefinitions }, { checkWatches }] = await Promise.all([
     import('../../tls/agent-tls.ts'),
     import('../../agent/local/file-definitions.ts'),
     import('./watch/configured.ts'),
   ]);
-  new AgentTls(config);
+  if (hasTlsFiles) new AgentTls(config);
   checkFileDefinitions(config);
   checkWatches(config);
 }

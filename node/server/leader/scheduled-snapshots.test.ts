@@ -23,17 +23,19 @@ function duty(retain = 2): ScheduledSnapshots {
     leaderParts({
       env,
       snapshotAgent: { ...agent, snapshot: { ...snapshot, retain } },
-      openSnapshotStore: async () => ({
-        names: async () => kept,
-        async save(name) {
-          attempts++;
-          if (failures-- > 0) throw new Error('no room');
-          kept = [name, ...kept];
-        },
-        async remove(name) {
-          kept = kept.filter((each) => each !== name);
-        },
-      }),
+      snapshotStores: [
+        async () => ({
+          names: async () => kept,
+          async save(name) {
+            attempts++;
+            if (failures-- > 0) throw new Error('no room');
+            kept = [name, ...kept];
+          },
+          async remove(name) {
+            kept = kept.filter((each) => each !== name);
+          },
+        }),
+      ],
     }),
   );
   started.start();

@@ -19,37 +19,42 @@ const FAILED = defineMetric(
 const FIRST_RETRY_MS = 10_000;
 const MOST_RETRY_MS = 3_600_000;
 
+interface Destination {
+  readonly open: () => Promise<SnapshotStore>;
+  /** Consecutive failed attempts. */
+  failures: number;
+}
+
 /** The schedule is derived from the stored snapshots, so leader changes do not affect it. */
 export class ScheduledSnapshots {
   readonly #o: LeaderParts;
   readonly #stopped = new AbortController();
-  #failures = 0;
 
   constructor(parts: LeaderParts) {
     this.#o = { ...parts, log: parts.log.named('snapshot') };
   }
 
   start(): void {
-    const { openSnapshotStore } = this.#o;
-    if (openSnapshotStore !== undefined) void this.#run(openSnapshotStore);
+    // Each destination has its own schedule, so that a failing one does not delay the others.
+    for (const open of this.#o.snapshotStores ?? []) void this.#run({ open, failures: 0 });
   }
 
   stop(): void {
     this.#stopped.abort();
   }
 
-  async #run(open: () => Promise<SnapshotStore>): Promise<void> {
+  async #run(destination: Destination): Promise<void> {
     const { signal } = this.#stopped;
     while (!signal.aborted)
-      await sleep(this.#o.env.clock, await this.#step(open), signal).catch(() => undefined);
+      await sleep(this.#o.env.clock, await this.#step(destination), signal).catch(() => undefined);
   }
 
   /** @returns milliseconds until the next check */
-  async #step(open: () => Promise<SnapshotStore>): Promise<number> {
+  async #step(destination: Destination): Promise<number> {
     const { env, log, metrics, snapshotAgent } = this.#o;
     const { intervalMs } = snapshotAgent.snapshot;
     try {
-      const store = await open();
+      const store = await destination.open();
       const newestMs = (await this.#kept(store)).at(-1)?.savedMs;
       const leftMs = newestMs === undefined ? 0 : newestMs + intervalMs - env.clock.nowMs();
       // Cap the delay, in case a wrong clock produced a timestamp far in the future.
@@ -57,7 +62,7 @@ export class ScheduledSnapshots {
       const startMs = env.clock.monotonicMs();
       const name = nameOf(env.clock.nowMs());
       await store.save(name, async () => (await this.#o.saveSnapshot()).archive);
-      this.#failures = 0;
+      destination.failures = 0;
       metrics.sample(SAVED).add(env.clock.monotonicMs() - startMs);
       log.info('saved snapshot', { name });
       await this.#dropOldest(store);
@@ -65,7 +70,7 @@ export class ScheduledSnapshots {
     } catch (error) {
       if (this.#stopped.signal.aborted) return 0;
       metrics.counter(FAILED).add();
-      const retryMs = Math.min(intervalMs, MOST_RETRY_MS, FIRST_RETRY_MS * 2 ** this.#failures++);
+      const retryMs = Math.min(intervalMs, MOST_RETRY_MS, FIRST_RETRY_MS * 2 ** destination.failures++);
       log.error('failed to save snapshot', { error: messageOf(error), retry_in: `${retryMs / 1000}s` });
       return retryMs;
     }
