@@ -10,7 +10,7 @@ const shared = {
   splitting: false,
   dts: false,
   clean: false,
-  // Some modules have no name without it.
+  // Some built-in modules can be imported only with the `node:` prefix.
   removeNodeProtocol: false,
 } as const;
 
@@ -51,7 +51,7 @@ export default defineConfig([
     entry: { server: 'gateway/adapters/node/server.ts' },
     outDir: 'dist/gateway',
     platform: 'node',
-    // The process that only starts the others loads little.
+    // Keeps the primary process small, as it only supervises the workers.
     splitting: true,
     clean: ['!worker.js*'],
     banner: { js: '#!/usr/bin/env node' },
@@ -78,7 +78,7 @@ export default defineConfig([
   },
   {
     ...shared,
-    // The client for programs; its declarations come from tsconfig.client.json.
+    // `proconsul/client`; its declarations come from tsconfig.client.json.
     entry: { index: 'shared/client/client.ts' },
     outDir: 'dist/client',
     platform: 'neutral',

@@ -1,6 +1,6 @@
 import { defineConfig } from 'vitest/config';
 
-/** Start programs as processes and wait for them. */
+/** Tests that spawn processes. */
 const E2E = [
   'test/{e2e,chaos}/**/*.test.ts',
   'gateway/adapters/node/server.test.ts',
@@ -8,7 +8,7 @@ const E2E = [
   'node/gossip/serf-interop.test.ts',
 ];
 
-/** What the docs promise of whole installations, done as they say: `npm run test:rehearsals`. */
+/** Acceptance tests, which run documented procedures on whole installations: `npm run test:rehearsals`. */
 const REHEARSALS = [
   'test/acceptance/**/*.test.ts',
   'test/e2e/{closing,consul-elections,docker,import,majority-recovery,moving,packages,replacement-recovery,runbook,upgrade}.test.ts',
@@ -18,11 +18,11 @@ const globalSetup = 'test/e2e/global-setup.ts';
 
 export default defineConfig({
   test: {
-    // For hangs alone, beyond the patience of `eventually`: no test fails for being slow.
+    // Longer than the `eventually` timeout. These limits catch hangs; slowness never fails a test.
     testTimeout: 300_000,
     hookTimeout: 300_000,
     expect: { poll: { timeout: 120_000 } },
-    // More than there are cores, as tests with processes mostly wait.
+    // May exceed the core count, because e2e tests mostly wait.
     maxWorkers: 4,
     tags: [
       {
@@ -48,7 +48,7 @@ export default defineConfig({
           name: 'unit',
           include: ['{gateway,node,shared,bench,test}/**/*.test.{ts,tsx}'],
           exclude: [...E2E, ...REHEARSALS],
-          // Most files cost less to run than to start a process for.
+          // Starting a process takes longer than running most test files.
           isolate: false,
         },
       },

@@ -13,7 +13,7 @@ export const TOKENS = {
   discovery: 'e2e00000-0000-4000-8000-000000000004',
 } as const;
 
-/** Agents enable HTTP threads by themselves only on machines with more cores than most test machines have. */
+/** Forces HTTP threads on, because most test machines have too few cores to enable them by default. */
 export const HTTP_THREADS = { performance: { http_threads: 1 } };
 
 /**

@@ -1,4 +1,4 @@
-/** Snapshots that servers save by themselves: the next leader goes on with it, and what is there can be restored. */
+/** Scheduled snapshots continue after a leader change and can be restored. */
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ afterAll(async () => {
   bucket.close();
 });
 
-test('the leader saves to a bucket, and after it the next one', async () => {
+test('the leader and its successor save snapshots to a bucket', async () => {
   const storage = `s3_bucket = "b", s3_endpoint = "${bucket.url}", access_key_id = "K", secret_access_key = "S"`;
   const servers = await startThree(group, [
     `-hcl=snapshot_agent { snapshot { interval = "1s", retain = 3 }, aws_storage { ${storage} } }`,
@@ -39,6 +39,6 @@ test('the leader saves to a bucket, and after it the next one', async () => {
   writeFileSync(file, bucket.objects.get(newest()) ?? '');
   const { code, stdout } = await (others[0] ?? leader).cli('snapshot', 'verify', file);
   const keys = Number(/^Keys +(\d+)$/m.exec(stdout)?.[1]);
-  // A write that the dying leader took on may be there without having been acknowledged.
+  // A write in flight at the crash may have been committed without being acknowledged.
   expect([code, keys >= ledger.size, keys <= ledger.size + ledger.refused]).toEqual([0, true, true]);
 });

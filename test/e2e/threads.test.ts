@@ -1,4 +1,4 @@
-/** An agent whose HTTP and DNS are answered by threads of their own. */
+/** An agent that serves HTTP and DNS from worker threads. */
 
 import { Resolver } from 'node:dns/promises';
 import { afterAll, test } from 'vitest';
@@ -7,7 +7,7 @@ import { startAgent, temporaryFolder, untilLed } from './agent-process.ts';
 const folder = temporaryFolder();
 afterAll(() => folder.remove());
 
-test('whoever begins to read the log sees each request from then on', async () => {
+test('a log monitor sees every request made after it starts', async () => {
   const flags = ['-server', '-bootstrap', '-hcl=performance { http_threads = 1 }'];
   const agent = await startAgent(folder.path, 'threaded', flags);
   const reader = new AbortController();

@@ -1,6 +1,6 @@
 /**
- * An open cluster of processes moves over to TLS step by step, while somebody writes all the time. In the end strangers
- * are refused everywhere.
+ * Enables TLS on a running cluster in stages, under write load. Afterwards all unauthenticated peers are
+ * rejected.
  */
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -64,7 +64,7 @@ const VERIFY = {
   strict: 'verify_incoming = true  verify_server_hostname = true',
 };
 
-/** What the agent is told from its next start or reload on. Its API is served over TLS from the beginning. */
+/** Writes the configuration for the agent's next start or reload. HTTPS is enabled at every stage. */
 function configure(name: string, step: keyof typeof VERIFY | 'automatic'): void {
   const own = paths[isServer(name) ? 'server' : 'client'];
   const files = `cert_file = "${own.cert}"  key_file = "${own.key}"`;
@@ -92,7 +92,7 @@ beforeAll(async () => {
   await waitUntilReady(pool);
 });
 
-test('a running open cluster is closed without a failed write', async () => {
+test('TLS is enabled on a running cluster without a failed write', async () => {
   const writes = writeOnAndOn(pool.gateway?.url ?? '');
   for (const step of ['able', 'outgoing', 'strict'] as const) {
     for (const agent of pool.agents) {
@@ -106,7 +106,7 @@ test('a running open cluster is closed without a failed write', async () => {
   expect(written).toBeGreaterThan(0);
 });
 
-test('who comes anew is heard by TLS only: a server, and a client with a certificate from the servers', async () => {
+test('a server and an auto-encrypt client join over TLS only', async () => {
   const [server, client] = [pool.agents[2], pool.agents[4]] as [LocalAgentProcess, LocalAgentProcess];
   configure(client.name, 'automatic');
   for (const agent of [server, client]) {
@@ -117,7 +117,7 @@ test('who comes anew is heard by TLS only: a server, and a client with a certifi
   expect(client.process.output()).toContain('automatically upgraded to TLS');
 });
 
-test('strangers are refused, and a client speaks no Raft', async () => {
+test('unauthenticated peers are rejected, and client certificates cannot send Raft messages', async () => {
   const [server] = pool.agents as [LocalAgentProcess];
   const address = `127.0.0.1:${server.ports.server}`;
   expect(await call(address, undefined)).toContain('EOF');
@@ -131,7 +131,7 @@ test('strangers are refused, and a client speaks no Raft', async () => {
   );
 });
 
-test('a gateway with a certificate finds all agents through one, by HTTPS', async () => {
+test('a gateway with a certificate discovers all agents from one seed over HTTPS', async () => {
   const [port = 0] = await takePorts(1);
   const gateway = startProcess({
     name: 'tls-gateway',
@@ -196,7 +196,9 @@ function networkOf(own: CertifiedKey | undefined) {
   });
 }
 
-/** @returns `heard`, also when what was asked makes no sense, or why not */
+/**
+ * @returns `heard` if the server accepted the connection, even if the call was invalid; otherwise the error
+ */
 async function call(address: string, own: CertifiedKey | undefined): Promise<string> {
   const pool = new ConnectionPool(realEnv, networkOf(own));
   cleanups.push(() => pool.close());
@@ -208,7 +210,7 @@ async function call(address: string, own: CertifiedKey | undefined): Promise<str
   }
 }
 
-/** Whether the port takes Raft's messages from who says that it is the server itself. */
+/** Whether the port accepts Raft messages from a peer that claims the server's own ID. */
 async function speaksRaft(address: string, own: CertifiedKey, id: string): Promise<boolean> {
   let isClosed = false;
   const connection = new Connection({

@@ -1,4 +1,4 @@
-/** Programs that a user may lack: tests skip without them, except in the gate, where they are installed. */
+/** Locates optional test dependencies. Tests skip when one is missing, except in CI, where they fail. */
 
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -9,7 +9,7 @@ import { canMakeNamespaces } from '../chaos/network.ts';
 /** The last arguments of mmdebstrap: the mirror that `.ci/run` found in apt's sources, if any. */
 export const DEBIAN_MIRRORS: readonly string[] = process.env.PROCONSUL_DEBIAN_MIRROR?.split(' ') ?? [];
 
-/** Whether the program is there. In the gate its absence is an error. */
+/** Whether the program is installed. Throws in CI if it is not. */
 export function hasTool(name: string): boolean {
   const isThere = spawnSync('sh', ['-c', `command -v ${name}`]).status === 0;
   if (!isThere && process.env.PROCONSUL_REQUIRE_TOOLS === '1')
@@ -19,8 +19,8 @@ export function hasTool(name: string): boolean {
 }
 
 /**
- * A Prometheus that knows `consul_sd_configs`: the one named by PROCONSUL_PROMETHEUS, else the one on the path. Some
- * distributions build it without. undefined when there is none.
+ * Returns PROCONSUL_PROMETHEUS or the Prometheus on PATH, provided that it supports `consul_sd_configs`,
+ * which some distributions omit.
  */
 export function findPrometheus(): string | undefined {
   const program = process.env.PROCONSUL_PROMETHEUS ?? 'prometheus';
@@ -28,7 +28,7 @@ export function findPrometheus(): string | undefined {
   return missing('a Prometheus with consul_sd_configs (PROCONSUL_PROMETHEUS)');
 }
 
-/** A Prometheus that knows `http_sd_configs` (2.28 and later), looked for in the same places and in the system's own. */
+/** Finds a Prometheus that supports `http_sd_configs` (2.28 and later), also trying the system's. */
 export function findPrometheusWithHttp(): string | undefined {
   const programs = [process.env.PROCONSUL_PROMETHEUS ?? 'prometheus', 'prometheus', '/usr/bin/prometheus'];
   const found = programs.find((each) =>
@@ -49,7 +49,7 @@ function takesDiscovery(program: string, config: string): boolean {
   }
 }
 
-/** A real Consul: named by PROCONSUL_CONSUL, else on the path. undefined when there is none of that release. */
+/** Returns PROCONSUL_CONSUL or the Consul on PATH, provided that it has the given release. */
 export function findConsul(release = '1.8'): string | undefined {
   const program = process.env.PROCONSUL_CONSUL ?? 'consul';
   const version = spawnSync(program, ['version'], { encoding: 'utf8' });
@@ -58,15 +58,15 @@ export function findConsul(release = '1.8'): string | undefined {
 }
 
 /**
- * A Python that can `import consul` (Debian: python3-consul): the first one on the path, else the system's own, which
- * is where packages of the system go. undefined when there is none.
+ * Finds a Python that can `import consul`: the one on PATH, or the system's, for which Debian installs
+ * python3-consul.
  */
 export function findPythonConsul(): string | undefined {
   const canImport = (program: string) => spawnSync(program, ['-c', 'import consul.base']).status === 0;
   return ['python3', '/usr/bin/python3'].find(canImport) ?? missing('python3-consul');
 }
 
-/** Whether this process may make network namespaces and join them by links (iproute2, as root). */
+/** Whether this process can create and link network namespaces (requires iproute2 and root). */
 export function canCutNetworks(): boolean {
   const isPermitted = canMakeNamespaces();
   if (!isPermitted) missing('the right to make network namespaces (iproute2, root)');
@@ -79,7 +79,7 @@ function missing(what: string): undefined {
   return undefined;
 }
 
-/** Runs `dig` and returns its standard output, blanks at the ends removed. */
+/** Runs `dig` and returns its trimmed output. */
 export function dig(...args: string[]): string {
   return execFileSync('dig', ['+time=5', '+tries=2', ...args], { encoding: 'utf8' }).trim();
 }

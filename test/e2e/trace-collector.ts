@@ -1,4 +1,4 @@
-/** A collector for OTLP over HTTP in its JSON form, as far as tests look at it: span names, services, parents. */
+/** A minimal OTLP/HTTP JSON collector that records span names, services and parents. */
 
 import http from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -8,7 +8,7 @@ export interface CollectedSpan {
   readonly name: string;
   readonly traceId: string;
   readonly spanId: string;
-  /** '' for the first span of a trace. */
+  /** Empty for a root span. */
   readonly parentSpanId: string;
   /** As in OTLP: 1 internal, 2 server, 3 client. */
   readonly kind: number;
@@ -18,7 +18,7 @@ export interface TraceCollector {
   /** For OTEL_EXPORTER_OTLP_ENDPOINT. */
   readonly url: string;
   readonly spans: readonly CollectedSpan[];
-  /** Every body that came, as text. */
+  /** All request bodies received. */
   readonly bodies: readonly string[];
   stop(): void;
 }

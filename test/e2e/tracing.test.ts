@@ -1,4 +1,4 @@
-/** One request is one trace: from the gateway through the agents to the commit, in real processes. */
+/** A request produces one trace, from the gateway through the agents to the Raft commit. */
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -26,7 +26,7 @@ describe('with a collector', () => {
   });
   afterEach(() => collector.stop());
 
-  test('a write through the gateway is one trace down to the log, each span under the one that caused it', async () => {
+  test('a gateway write produces one trace with correctly nested spans down to the commit', async () => {
     const env = { OTEL_EXPORTER_OTLP_ENDPOINT: collector.url, OTEL_BSP_SCHEDULE_DELAY: '50' };
     agent = await startDevAgent(env);
     gateway = await startTestGateway(agent.url, env);
@@ -50,7 +50,7 @@ describe('with a collector', () => {
     ]);
   });
 
-  test('it goes on from agent to agent', async () => {
+  test('trace context propagates between agents', async () => {
     const env = { OTEL_EXPORTER_OTLP_ENDPOINT: collector.url, OTEL_BSP_SCHEDULE_DELAY: '50' };
     const dataRoot = mkdtempSync(join(tmpdir(), 'proconsul-trace-'));
     const portsOf = await freePorts(3);
@@ -64,7 +64,7 @@ describe('with a collector', () => {
       }, 'the gateway to know the client agent');
       const traceId = 'c0'.repeat(16);
       const headers = { traceparent: `00-${traceId}-b7ad6b7169203331-01` };
-      // A session belongs to the agent that makes it, so the gateway chooses a client agent for it.
+      // The gateway routes session creation to a client agent, which forwards it to a server.
       const created = await fetch(`${pool.gateway?.url}/v1/session/create`, { method: 'PUT', headers });
       expect(created.status).toBe(200);
       const spans = await eventually(async () => {
@@ -85,7 +85,7 @@ describe('with a collector', () => {
     }
   });
 
-  test('a trace that the client does not sample is not taken up below', async () => {
+  test('an unsampled trace produces no downstream spans', async () => {
     const env = { OTEL_EXPORTER_OTLP_ENDPOINT: collector.url, OTEL_BSP_SCHEDULE_DELAY: '50' };
     agent = await startDevAgent(env);
     gateway = await startTestGateway(agent.url, env);
@@ -101,7 +101,7 @@ describe('with a collector', () => {
     expect(collector.spans.filter(({ name }) => name === 'PUT /v1/kv/')).toHaveLength(1);
   });
 
-  test('what is pending is sent when the processes stop', async () => {
+  test('pending spans are flushed on shutdown', async () => {
     const env = { OTEL_EXPORTER_OTLP_ENDPOINT: collector.url, OTEL_BSP_SCHEDULE_DELAY: '600000' };
     agent = await startDevAgent(env);
     gateway = await startTestGateway(agent.url, env);
@@ -114,7 +114,7 @@ describe('with a collector', () => {
     expect([...services].sort()).toEqual(['proconsul', 'proconsul-gateway']);
   });
 
-  test('a collector that is not there holds up nothing', async () => {
+  test('an unreachable collector blocks nothing', async () => {
     collector.stop();
     const env = { OTEL_EXPORTER_OTLP_ENDPOINT: collector.url };
     agent = await startDevAgent();
@@ -126,7 +126,7 @@ describe('with a collector', () => {
 });
 
 describe('without a collector', () => {
-  test('no package of the SDK is loaded', async () => {
+  test('no SDK package is loaded', async () => {
     const dir = mkdtempSync(join(tmpdir(), 'proconsul-trace-'));
     const watch = join(dir, 'watch.mjs');
     writeFileSync(watch, LOADS);
@@ -142,7 +142,7 @@ describe('without a collector', () => {
   });
 });
 
-/** Tells of every package of OpenTelemetry that the process resolves. */
+/** A module hook that prints every OpenTelemetry package that the process resolves. */
 const LOADS = `
 import { registerHooks } from 'node:module';
 import { writeSync } from 'node:fs';
@@ -154,7 +154,7 @@ registerHooks({
 });
 `;
 
-/** Follows a trace from its root: `service: name` of the only child, and its only child, and so on. */
+/** Returns the spans of a linear trace as `service: name`, from the root down. */
 function chainOf(spans: readonly CollectedSpan[], rootParent: string): string[] {
   const chain: string[] = [];
   for (let parent = rootParent; chain.length <= spans.length; ) {

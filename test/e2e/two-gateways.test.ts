@@ -1,4 +1,4 @@
-/** Two gateways with nothing shared but the pool: reads that see what was written through the other, and changes told once. */
+/** Two independent gateways provide read-your-writes consistency and deliver each change once. */
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -36,7 +36,7 @@ afterAll(async () => {
 
 const urlOf = (turn: number) => gateways[turn % gateways.length]?.url ?? '';
 
-test('a client that alternates between them reads what it wrote', async () => {
+test('a client alternating between gateways reads its own writes', async () => {
   for (let turn = 0; turn < 60; turn++) {
     const key = `/v1/kv/alternating/${turn % 3}`;
     const put = await fetch(urlOf(turn) + key, { method: 'PUT', body: String(turn) });
@@ -55,29 +55,34 @@ test('a client that alternates between them reads what it wrote', async () => {
   }
 });
 
-test.each(['stale', 'cached'])('reads with ?%s never fall behind an index that was seen', async (mode) => {
-  const path = '/v1/catalog/service/seen';
-  let lastCount = 0;
-  for (let turn = 0; turn < 40; turn++) {
-    const body = JSON.stringify({ ID: `${mode}-${turn}`, Name: 'seen', Port: turn });
-    await fetch(`${urlOf(turn)}/v1/agent/service/register`, { method: 'PUT', body });
-    const seen = await fetch(urlOf(turn) + path);
-    lastCount = ((await seen.json()) as unknown[]).length;
-    const index = seen.headers.get('x-consul-index') ?? '';
-    // Often enough that the other gateway keeps a view, so that the header is what decides.
-    for (let again = 0; again < 3; again++) {
-      const read = await fetch(`${urlOf(turn + 1)}${path}?${mode}`, {
-        headers: { 'X-Consul-Index': index },
-      });
-      expect(((await read.json()) as unknown[]).length).toBeGreaterThanOrEqual(lastCount);
-      expect(Number(read.headers.get('x-consul-index'))).toBeGreaterThanOrEqual(Number(index));
+test.each(['stale', 'cached'])(
+  '?%s reads never return an index below the requested minimum',
+  async (mode) => {
+    const path = '/v1/catalog/service/seen';
+    let lastCount = 0;
+    for (let turn = 0; turn < 40; turn++) {
+      const body = JSON.stringify({ ID: `${mode}-${turn}`, Name: 'seen', Port: turn });
+      await fetch(`${urlOf(turn)}/v1/agent/service/register`, { method: 'PUT', body });
+      const seen = await fetch(urlOf(turn) + path);
+      lastCount = ((await seen.json()) as unknown[]).length;
+      const index = seen.headers.get('x-consul-index') ?? '';
+      // Repeat until the other gateway creates a view, so that freshness depends on the header.
+      for (let again = 0; again < 3; again++) {
+        const read = await fetch(`${urlOf(turn + 1)}${path}?${mode}`, {
+          headers: { 'X-Consul-Index': index },
+        });
+        expect(((await read.json()) as unknown[]).length).toBeGreaterThanOrEqual(lastCount);
+        expect(Number(read.headers.get('x-consul-index'))).toBeGreaterThanOrEqual(Number(index));
+      }
     }
-  }
-  const metrics = await Promise.all(gateways.map(async ({ url }) => (await fetch(`${url}/metrics`)).text()));
-  expect(metrics.join('\n')).toMatch(/proconsul_gateway_views\{state="views"\} [1-9]/);
-});
+    const metrics = await Promise.all(
+      gateways.map(async ({ url }) => (await fetch(`${url}/metrics`)).text()),
+    );
+    expect(metrics.join('\n')).toMatch(/proconsul_gateway_views\{state="views"\} [1-9]/);
+  },
+);
 
-/** Collects what a client is told, through whichever gateway it is sent to. */
+/** Collects watch events from the currently selected gateway. */
 function follow() {
   const told: Change[] = [];
   const caller = new AbortController();
@@ -95,7 +100,7 @@ function follow() {
   return {
     told,
     retries,
-    /** From now on connections are made to the other gateway. */
+    /** Directs new connections to the other gateway. */
     move: () => {
       at++;
     },
@@ -116,7 +121,7 @@ async function leader() {
   return found;
 }
 
-test('changes are told in order and once, while the leader dies and a gateway is replaced', async () => {
+test('changes arrive once and in order across a leader crash and a gateway replacement', async () => {
   const following = follow();
   await eventually(async () => following.told.length === 3, 'the snapshots');
   const acknowledged: string[] = [];
@@ -168,7 +173,7 @@ test('changes are told in order and once, while the leader dies and a gateway is
   await waitUntilReady(pool);
 });
 
-test('a service is told when it comes, when its health changes and when it goes', async () => {
+test('service registration, health changes and deregistration produce events', async () => {
   const following = follow();
   await eventually(async () => following.told.length === 3, 'the snapshots');
   const put = (path: string, body?: object) =>
@@ -186,7 +191,7 @@ test('a service is told when it comes, when its health changes and when it goes'
   await last('passing');
   await put('/v1/agent/service/deregister/told-1');
   await last('delete');
-  // Topics wait for nobody but themselves.
+  // Events are ordered only within a topic.
   const told = await eventually(() => {
     const changes = following.of('service:told');
     return changes.length > 1 && changes;

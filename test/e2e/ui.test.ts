@@ -38,14 +38,14 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
   const put = (path: string, body: string) => fetch(`${agent.url}/v1/${path}`, { method: 'PUT', body });
   const button = (label: string) =>
     `[...document.querySelectorAll('button')].find((b) => b.innerText === '${label}')`;
-  /** Presses a button by its label, once it can be pressed. */
+  /** Waits until the button with this label is enabled, and clicks it. */
   const press = async (label: string) => {
     await page.until(`a button ${label}`, `${button(label)} && !${button(label)}.disabled`);
     await page.evaluate(`(() => { const found = ${button(label)}; found.focus(); found.click(); })()`);
   };
   const path = () => page.evaluate<string>('location.pathname');
 
-  test('an agent’s root leads to its services, which appear and change as they happen', async () => {
+  test('the root URL redirects to a live service list', async () => {
     const check = '"Check":{"CheckID":"web-ttl","TTL":"1h","Status":"passing"}';
     await put(
       'agent/service/register',
@@ -78,7 +78,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     await page.click('a[href="/ui/dc1/"]');
     await shows('0 of 1 healthy');
     await shows('<i>down</i>');
-    // Asks the same as the page before it, for something else.
+    // This page sends the same request as the previous one, but uses the result differently.
     await page.click('a[href="/ui/dc1/cluster"]');
     await shows('dev1 is the leader in term');
   });
@@ -88,7 +88,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
       `document.activeElement.dispatchEvent(new KeyboardEvent('keydown', ${JSON.stringify({ key: name, bubbles: true, ...init })}))`,
     );
 
-  test('is used with the keyboard alone', async () => {
+  test('supports keyboard-only navigation', async () => {
     await put('kv/config/limits.json', '{}');
     await page.open(`${agent.url}/ui/dc1/services`);
     await shows('redis');
@@ -109,7 +109,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     expect(await page.evaluate('document.activeElement.innerText')).toBe('limits.json');
   });
 
-  test('a long list is drawn where it is looked at, and Back returns to the same place', async () => {
+  test('long lists are virtualized, and Back restores the scroll position', async () => {
     await put('catalog/register', '{"Node":"far","Address":"10.0.0.9"}');
     const services = Array.from({ length: 400 }, (_, i) => {
       const name = `many-${i}`;
@@ -128,7 +128,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     await put('catalog/deregister', '{"Node":"far"}');
   });
 
-  test('names and outputs may be anything', async () => {
+  test('renders arbitrary names and check output as text', async () => {
     const odd = ['<img src=x onerror=alert(1)>', `long-${'x'.repeat(10_000)}`, '\u202Eturned', '__proto__'];
     for (const [i, name] of odd.entries()) {
       const checks = ['a', 'b'].map((id) => ({
@@ -152,7 +152,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     await put('catalog/deregister', '{"Node":"odd"}');
   });
 
-  test('light or dark is a choice that stays', async () => {
+  test('the theme choice persists', async () => {
     const ground = () => page.evaluate('getComputedStyle(document.documentElement).backgroundColor');
     const before = await ground();
     await page.click('button[title="Toggle theme"]');
@@ -166,7 +166,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     expect(await ground()).toBe(before);
   });
 
-  test('nodes and members of the pool, through the gateway', async () => {
+  test('lists nodes and members through the gateway', async () => {
     await page.open(`${gateway.url}/ui/dc1/nodes`);
     await page.until(
       'the leader to be marked',
@@ -208,7 +208,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     expect(await path()).toBe('/ui/dc1/kv/app/');
   });
 
-  test('two people change a key: nothing is overwritten unseen, and both changes can stay', async () => {
+  test('concurrent edits of a key are detected and can be merged', async () => {
     const config = (port: number, pool: number) =>
       `port: ${port}\nhost: a\nuser: b\ntls: true\npool: ${pool}\n`;
     await put('kv/shared', config(1, 1));
@@ -240,7 +240,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     expect(await (await fetch(`${agent.url}/v1/kv/locked`)).json()).not.toMatchObject([{ Session: ID }]);
   });
 
-  test('the token stays in the tab and goes along with requests', async () => {
+  test('the token is stored per tab and sent with requests', async () => {
     await page.open(`${agent.url}/ui/dc1/services`);
     await press('Token');
     await page.type('#token', 'no-such-token');
@@ -265,7 +265,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     'sessions',
     'timeline',
     'cluster',
-  ])('everybody can use ui/dc1/%s', async (address) => {
+  ])('ui/dc1/%s has no accessibility violations', async (address) => {
     await page.open(`${agent.url}/ui/dc1/${address}`);
     await page.until(
       'the page to be loaded',
@@ -274,7 +274,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     expect(await violations(page)).toEqual([]);
   });
 
-  test('all of it is below 80 kB compressed', async () => {
+  test('all assets total less than 80 kB compressed', async () => {
     const sizes = await page.evaluate<number[]>(`Promise.all(
       ['', 'app.js', 'app.css', 'favicon.svg'].map(async (name) => {
         const packed = (await fetch('/ui/' + name)).body.pipeThrough(new CompressionStream('gzip'));
@@ -284,12 +284,12 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(80_000);
   });
 
-  test('nothing that the browser had to refuse or report', () => {
-    // A key that isn't there is an answer to the UI and an error to the browser's log.
+  test('the browser logged no errors or policy violations', () => {
+    // The browser logs the expected 404 of a missing key as an error.
     expect(page.complaints.filter((text) => !text.includes('status of 404'))).toEqual([]);
   });
 
-  test('a silent agent is told, and how old the page is', async () => {
+  test('reports an unresponsive agent and the age of the data', async () => {
     const other = await startDevAgent();
     try {
       await page.open(`${other.url}/ui/dc1/services`);
@@ -307,7 +307,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     }
   });
 
-  test('a node dies: the first page names it, and what had changed just before', async () => {
+  test('the overview shows a failed node and the changes that preceded the failure', async () => {
     const dataRoot = temporaryFolder();
     const extraAgentArgs = ['-ui', ...QUICK];
     const portsOf = await freePorts(2);
@@ -339,7 +339,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     }
   });
 
-  test('a refusal says which rule is missing', async () => {
+  test('a permission error names the missing rule', async () => {
     const secret = randomUUID();
     const closed = await startDevAgent({}, [
       `-hcl=acl { enabled = true, tokens { initial_management = "${secret}" } }`,
@@ -392,9 +392,9 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
   });
 });
 
-/** What axe finds wrong for people who see, hear or move in another way, each with the first element. */
+/** Returns axe's accessibility violations, each with its first element. */
 async function violations(page: BrowserPage): Promise<string[]> {
-  // Beside the page's policy, as an extension would do it.
+  // Injection through DevTools is not subject to the Content Security Policy.
   await page.evaluate(axe.source);
   return page.evaluate(`axe.run().then(({ violations }) =>
     violations.map(({ help, nodes }) => help + ': ' + nodes[0].html))`);

@@ -1,4 +1,4 @@
-/** An agent whose API is served at a unix socket, as `addresses.http` and `unix_sockets` say. */
+/** Serves the API on a Unix socket configured by `addresses.http` and `unix_sockets`. */
 
 import { lstatSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ import { cli, startAgent, temporaryFolder } from './agent-process.ts';
 const folder = temporaryFolder();
 afterAll(() => folder.remove());
 
-test('the command line finds it there, and it belongs to whom it should', async () => {
+test('the CLI connects to the socket, which has the configured ownership', async () => {
   const path = join(folder.path, 'http.sock');
   const isRoot = process.getuid?.() === 0;
   const owner = isRoot ? 'user = "nobody" group = "4711"' : '';

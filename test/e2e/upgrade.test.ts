@@ -1,4 +1,4 @@
-/** The upgrade that docs/operations.md describes: three servers are replaced one by one while somebody writes. */
+/** A rolling restart of three servers under write load, as in an upgrade. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { eventually } from '../../shared/testing/eventually.ts';
@@ -12,7 +12,7 @@ import {
   startThree,
 } from './server-group.ts';
 
-/** A leader that only seems dead, on a busy machine, would fail writes for reasons of its own. */
+/** Long timeouts prevent spurious elections, which would fail writes on a busy machine. */
 const PATIENT = ['-hcl=performance { raft_multiplier = 5, rpc_hold_timeout = "1m" }'];
 
 let group: ServerGroup;
@@ -23,7 +23,7 @@ beforeAll(async () => {
 });
 afterAll(() => group?.close());
 
-test('each is stopped when the check says so, and no write fails', async () => {
+test('no write fails when each server is stopped after the safety check passes', async () => {
   const ledger = new Ledger();
   const leader = await leaderOf(servers);
   const inOrder = [...servers.filter((server) => server !== leader), leader];

@@ -1,4 +1,6 @@
-/** Under `default_policy = "deny"`, who brings no token is told nothing and changes nothing, whatever there is to ask. */
+/**
+ * With `default_policy = "deny"`, anonymous requests can neither read nor change data through any endpoint.
+ */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { GATEWAY_OPERATIONS } from '../../gateway/routes/openapi.ts';
@@ -15,13 +17,13 @@ import { ENDPOINTS, networkOf } from '../fuzz/rpc-inputs.ts';
 import { startTarget, type Target } from '../fuzz/target.ts';
 import { randomValue } from '../fuzz/values.ts';
 
-/** Stands in all that is to be kept, and in no request. */
+/** A marker that appears in all protected data and in no request. */
 const SECRET = 'keep-this-quiet';
-/** How often each is asked, with other arguments. */
+/** Requests per endpoint, each with different arguments. */
 const TIMES = 8;
 const HANG_MS = 60_000;
 
-/** Answers that say something, by operation and endpoint, and why anybody may have them. */
+/** Operations and RPCs that return data to anonymous callers, with the reason for each. */
 const PUBLIC: Readonly<Record<string, string>> = {
   agentVersion: 'clients ask it before they have a token',
   'catalogDatacenters Catalog.ListDatacenters': 'where else to ask',
@@ -62,7 +64,7 @@ beforeAll(async () => {
     [`/v1/event/fire/${SECRET}`]: {},
   }))
     expect(await manage(path, 'PUT', body), path).toMatchObject({ status: 200 });
-  // What the pool writes by itself is written before anything is compared.
+  // Let the cluster's background writes finish before comparing state.
   await manage('/v1/kv/a', 'PUT', {}, target.http.at(-1));
   const isThere = async (path: string, text: string, times = 1) =>
     (await manage(path)).text.split(text).length > times;
@@ -84,11 +86,11 @@ test.each([
   '/v1/session/list',
   '/v1/config/service-defaults',
   '/v1/event/list',
-])('there is something to be told at %s', async (path) => {
+])('the management token sees the marker at %s', async (path) => {
   expect((await manage(path)).text).toContain(SECRET);
 });
 
-/** Index of the last entry of the log, and what the agent has of its own. */
+/** Returns the last log index and the agent's local state. */
 async function state(): Promise<readonly unknown[]> {
   const { Stats } = JSON.parse((await manage('/v1/agent/self')).text);
   const own = await Promise.all(['services', 'checks', 'members'].map((name) => manage(`/v1/agent/${name}`)));
@@ -104,7 +106,7 @@ test('over HTTP', async () => {
     const isEndless = name === 'watch';
     const answers = await Promise.all(
       Array.from({ length: TIMES }, () => randomRequest(dice, operation)).flatMap((request) => {
-        // The first one counts: nothing is waited for.
+        // The first `wait` parameter wins, so no request blocks.
         const target = request.target.replace('?', '?wait=1ms&');
         return ports.map((port) => ask(port, { ...request, target }, {}, isEndless ? undefined : HANG_MS));
       }),
@@ -122,7 +124,7 @@ test('over HTTP', async () => {
   expect(await state()).toEqual(before);
 });
 
-test('as a member of the pool by RPC', async () => {
+test('over RPC from a cluster member', async () => {
   const dice = new Dice(1);
   const before = await state();
   const pool = new ConnectionPool(realEnv, networkOf(target.gossipKey));
@@ -149,7 +151,7 @@ test('as a member of the pool by RPC', async () => {
   expect(await state()).toEqual(before);
 });
 
-/** Whether there is nothing in it but empty lists and the like. */
+/** Whether a response contains only empty values. */
 function isSilent(text: string): boolean {
   const isNothing = (value: unknown): boolean =>
     typeof value === 'object' && value !== null ? Object.values(value).every(isNothing) : !value;

@@ -36,7 +36,7 @@ afterAll(async () => {
   folder.remove();
 });
 
-/** Waits are cut into legs of 300 ms here, so that a short wait crosses several. */
+/** The maximum upstream wait is 300 ms, so that a short blocking query spans several upstream requests. */
 function workerdConfig(nodes: string): string {
   return `using Workerd = import "/workerd/workerd.capnp";
 const config :Workerd.Config = (
@@ -56,7 +56,7 @@ const gateway :Workerd.Worker = (
 `;
 }
 
-/** workerd tells its ports as lines of JSON on the control descriptor. */
+/** workerd reports its ports as JSON lines on the control descriptor. */
 async function listeningPort(control: Readable): Promise<number> {
   for await (const chunk of control) {
     const port = /"port":(\d+)/.exec(String(chunk))?.[1];
@@ -65,7 +65,7 @@ async function listeningPort(control: Readable): Promise<number> {
   throw new Error('workerd ended before it listened');
 }
 
-test('a registration, a catalog query and a lookup by DNS over HTTPS', async () => {
+test('serves a registration, a catalog query and a DoH lookup', async () => {
   const body = JSON.stringify({ Name: 'web', Port: 80, Address: '10.1.2.3' });
   expect((await fetch(`${url}/v1/agent/service/register`, { method: 'PUT', body })).status).toBe(200);
   const answer = await fetch(`${url}/v1/catalog/service/web`);
@@ -77,7 +77,7 @@ test('a registration, a catalog query and a lookup by DNS over HTTPS', async () 
   expect(await resolved.json()).toMatchObject({ Status: 0, Answer: [{ type: 1, data: '10.1.2.3' }] });
 });
 
-test('a blocking query over several legs answers when the key changes, and when its time is up', async () => {
+test('a blocking query spanning several upstream requests returns on a change and on timeout', async () => {
   const put = (value: string) => fetch(`${url}/v1/kv/watched`, { method: 'PUT', body: value });
   await put('one');
   const index = (await fetch(`${url}/v1/kv/watched`)).headers.get('x-consul-index') ?? '';
@@ -90,7 +90,7 @@ test('a blocking query over several legs answers when the key changes, and when 
   expect(await waiting).toBe('two');
 });
 
-test('changes and targets for Prometheus, each request by itself', async () => {
+test('serves watch streams and Prometheus targets without shared state', async () => {
   const controller = new AbortController();
   const stream = await fetch(`${url}/v1/watch?kv=streamed/`, { signal: controller.signal });
   const reader = (stream.body ?? new ReadableStream<Uint8Array>()).getReader();

@@ -1,6 +1,6 @@
 /**
- * Runs the tests that Consul's Go client brings along against this program: `node test/go-client/run.ts [PATTERN]`, after a
- * build. `exceptions.txt` names those that need what isn't built, each with its reason; one that passes has to leave it.
+ * Runs the test suite of Consul's Go client against the built agent: `node test/go-client/run.ts [PATTERN]`.
+ * `exceptions.txt` lists the expected failures with their reasons; a listed test that passes fails the run.
  */
 
 import { execFileSync, spawnSync } from 'node:child_process';
@@ -19,10 +19,10 @@ import { join } from 'node:path';
 
 const CLIENT = 'github.com/hashicorp/consul/api';
 const SDK = 'github.com/hashicorp/consul/sdk';
-/** Agents at a time: they wait more than they work. */
+/** Concurrent agents. They are mostly idle. */
 const PARALLEL = 6;
 
-/** What `go test -json` prints. */
+/** One line of `go test -json` output. */
 interface TestEvent {
   readonly Action: 'run' | 'output' | 'pass' | 'fail' | 'skip' | string;
   readonly Test?: string;
@@ -58,7 +58,9 @@ function unpack(): void {
   cpSync(join(folder, 'esm_test.go'), join(work, 'api/esm_test.go'));
 }
 
-/** The client's test server gives an agent two seconds, all of which it waits: ours as long as it takes, and no longer. */
+/**
+ * Replaces the test server's fixed two-second startup wait with polling that ends when the agent is ready.
+ */
 function waitUntilReady(source: string): void {
   let text = readFileSync(source, 'utf8');
   for (const [from, to] of [
@@ -111,7 +113,7 @@ function runTests(): TestEvent[] {
     ],
     {
       cwd: join(work, 'api'),
-      // Two hundred agents start, each with the same code to compile.
+      // The suite starts about 200 agents, which share a compile cache.
       env: {
         ...process.env,
         PATH: `${work}:${process.env.PATH}`,
@@ -125,7 +127,7 @@ function runTests(): TestEvent[] {
   return stdout.split('\n').flatMap((line) => (line.startsWith('{') ? [JSON.parse(line) as TestEvent] : []));
 }
 
-/** Tells what was not expected, and in its last line how many tests passed. One that did not end has failed. */
+/** Prints unexpected results and a summary line. A test that did not finish counts as failed. */
 function judge(events: readonly TestEvent[]): boolean {
   const excepted: readonly string[] =
     readFileSync(join(folder, 'exceptions.txt'), 'utf8').match(/^Test\S+/gm) ?? [];
@@ -134,7 +136,7 @@ function judge(events: readonly TestEvent[]): boolean {
     if (Test !== undefined && Action !== 'output') verdicts.set(Test, Action);
   }
   const hasFailed = (name: string) => !['pass', 'skip'].includes(verdicts.get(name) ?? '');
-  // A test also fails, or ends early, for those within it.
+  // A failing subtest also fails or aborts its parent.
   const within = (name: string) => [...verdicts.keys()].filter((other) => other.startsWith(`${name}/`));
   const failed = [...verdicts.keys()].filter((name) => hasFailed(name) && !within(name).some(hasFailed));
   const unexpected = failed.filter((name) => !excepted.includes(name));

@@ -1,4 +1,4 @@
-/** Where the access log goes on Node: lines are written together, and dropped and counted when nothing takes them. */
+/** The access log sink on Node. Lines are batched, and dropped and counted under backpressure. */
 
 import { createWriteStream } from 'node:fs';
 import type { Clock } from '../../../shared/env.ts';
@@ -8,7 +8,7 @@ import type { LineSink } from '../../middleware/access-log.ts';
 
 export interface AccessFile {
   readonly write: LineSink;
-  /** Writes what is pending. A log that can't be written holds nothing up. */
+  /** Flushes pending lines. An unwritable log does not block shutdown. */
   close(): Promise<void>;
 }
 

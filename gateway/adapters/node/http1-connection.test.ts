@@ -12,7 +12,7 @@ let server: Server;
 let fastPath: FastPath;
 let port: number;
 let env: ReturnType<typeof simulatedEnv>;
-/** What the lane and node:http were asked, in order. */
+/** Requests received by the fast path and by node:http, in order. */
 let plain: Http1Exchange[];
 let odd: string[];
 /** The server's side of the last connection. */
@@ -90,7 +90,7 @@ afterEach(async () => {
 const get = (path: string) => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`;
 
 describe('a connection', () => {
-  test('serves request after request, those sent ahead in their order', async () => {
+  test('serves sequential and pipelined requests in order', async () => {
     const client = new Client().say(get('/v1/a') + get('/v1/b') + get('/v1/c'));
     await client.sees('plain /v1/c');
     expect(client.seen.match(/plain \/v1\/\w/g)).toEqual(['plain /v1/a', 'plain /v1/b', 'plain /v1/c']);
@@ -99,7 +99,7 @@ describe('a connection', () => {
     expect(odd).toEqual([]);
   });
 
-  test('takes a request in whatever pieces it comes', async () => {
+  test('parses a request split at any byte', async () => {
     const client = new Client();
     for (const character of 'PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nabc') {
       client.say(character);
@@ -109,14 +109,14 @@ describe('a connection', () => {
     expect(plain[0]?.openBody()).toEqual(Buffer.from('abc'));
   });
 
-  test('is handed over with what is unread as soon as something is odd', async () => {
+  test('is handed to node:http with its unread bytes at the first unsupported request', async () => {
     const client = new Client().say(get('/v1/a') + get('/metrics') + get('/v1/b'));
     await client.sees('odd /v1/b');
     expect(plain).toHaveLength(1);
     expect(odd).toEqual(['GET /metrics', 'GET /v1/b']);
   });
 
-  test('a chunked body and a long one go to node:http whole', async () => {
+  test('hands chunked and large bodies to node:http intact', async () => {
     const chunked =
       'PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n';
     await new Client().say(chunked).sees('odd /v1/kv/a');
@@ -124,7 +124,7 @@ describe('a connection', () => {
     await new Client().say(long).sees('odd /v1/kv/b');
   });
 
-  test('that smuggles a second request behind a framing nobody agrees on never reaches an agent', async () => {
+  test('never forwards a request smuggled behind ambiguous framing', async () => {
     const client = new Client().say(
       'PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\nGET /v1/kv/b HTTP/1.1\r\nHost: x\r\n\r\n',
     );
@@ -132,7 +132,7 @@ describe('a connection', () => {
     expect(plain).toEqual([]);
   });
 
-  test('tells the request that its client is gone, once, and not after the answer', async () => {
+  test('signals a client disconnect once, and not after the response', async () => {
     let gone = 0;
     answer = (exchange) => {
       exchange.gone.add(() => gone++);
@@ -153,7 +153,7 @@ describe('a connection', () => {
     expect(gone).toBe(1);
   });
 
-  test('that sends more and more ahead is not read any further', async () => {
+  test('stops reading when too many bytes are pipelined', async () => {
     answer = () => new Promise(() => undefined);
     const client = new Client().say(get('/v1/a'));
     await eventually(() => plain.length === 1, 'the request');
@@ -163,12 +163,12 @@ describe('a connection', () => {
   });
 });
 
-describe('an answer', () => {
+describe('a response', () => {
   const answers = (given: BufferedResponse) => {
     answer = async (exchange) => exchange.send(given);
   };
 
-  test('has its length, a date and the headers of the agent', async () => {
+  test("has Content-Length, Date and the agent's headers", async () => {
     const body = Buffer.from('body');
     answers({ status: 404, headers: ['X-Consul-Index', '7', 'Content-Length', '99'], body });
     const client = new Client().say(get('/v1/a'));
@@ -181,14 +181,14 @@ describe('an answer', () => {
     );
   });
 
-  test('304 and 204 have no body and no length of their own', async () => {
+  test('has no body or computed length with status 204 or 304', async () => {
     answers({ status: 204, headers: [], body: Buffer.from('lost') });
     const client = new Client().say(get('/v1/a'));
     await client.sees('\r\n\r\n');
     expect(client.seen).not.toMatch(/lost|Content-Length/);
   });
 
-  test('can’t smuggle a header or another answer', async () => {
+  test('cannot inject a header or a second response', async () => {
     answers({
       status: 200,
       headers: ['X-Reason', 'a\r\nSet-Cookie: b', 'X-Good', 'c'],
@@ -200,7 +200,7 @@ describe('an answer', () => {
     expect(client.seen).not.toContain('Set-Cookie');
   });
 
-  test('that says close, or that comes while the listener closes, ends the connection', async () => {
+  test('closes the connection on Connection: close or during shutdown', async () => {
     answers({ status: 200, headers: ['Connection', 'close'], body: Buffer.from('bye') });
     const client = new Client().say(get('/v1/a') + get('/v1/b'));
     await eventually(() => client.isClosed, 'the end');
@@ -225,7 +225,7 @@ describe('an answer', () => {
     expect(waiting.seen).toContain('late');
   });
 
-  test('the same for many is one buffer, and right again when something else follows', async () => {
+  test('is serialized once when shared, and again when it differs', async () => {
     const shared = { status: 200, headers: ['A', '1'], body: Buffer.from('shared') };
     answers(shared);
     const many = Array.from({ length: 5 }, () => new Client().say(get('/v1/a')));
@@ -237,7 +237,7 @@ describe('an answer', () => {
     await other.say(get('/v1/a')).sees('HTTP/1.1 500');
   });
 
-  test('a stream is chunked, and cut where the agent broke off', async () => {
+  test('is chunked when streamed, and aborted when the upstream fails', async () => {
     let sink: ReadableStreamDefaultController<Uint8Array> | undefined;
     answer = async (exchange) =>
       exchange.send({
@@ -261,8 +261,8 @@ describe('an answer', () => {
   });
 });
 
-describe('time', () => {
-  test('an idle connection ends after two minutes, one that never asked or does not finish asking after one', async () => {
+describe('timeouts', () => {
+  test('idle connections close after two minutes, unused ones and incomplete requests after one', async () => {
     const mute = new Client();
     const slow = new Client().say('GET /v1/a HTTP/1.1\r\n');
     const idle = new Client().say(get('/v1/a'));
@@ -278,10 +278,10 @@ describe('time', () => {
     await eventually(() => idle.isClosed, 'the idle one');
   });
 
-  test('a request that came while the process stood still is answered', async () => {
+  test('a request that arrived during an event loop stall is served', async () => {
     const { clock } = env;
     const setTimer = clock.setTimer.bind(clock);
-    // As real timers do: what is set while others fire has its turn after sockets were read.
+    // As with real timers, a timer set inside another fires after the next socket poll.
     clock.setTimer = (delayMs, fire) => {
       if (delayMs > 0) return setTimer(delayMs, fire);
       const turn = setImmediate(fire);
@@ -295,7 +295,7 @@ describe('time', () => {
     await client.sees('plain /v1/a');
   });
 
-  test('a request in progress has all the time it needs', async () => {
+  test('an in-flight request does not time out', async () => {
     answer = () => new Promise(() => undefined);
     const client = new Client().say(get('/v1/a'));
     await eventually(() => plain.length === 1, 'the request');
@@ -304,7 +304,7 @@ describe('time', () => {
     expect(client.isClosed).toBe(false);
   });
 
-  test('a client that takes nothing of its answer for a minute is cut off', async () => {
+  test('a client that reads nothing for a minute is disconnected', async () => {
     const body = new Uint8Array(32 * 1024 * 1024);
     answer = async (exchange) => exchange.send({ status: 200, headers: [], body });
     const client = new Client();
@@ -318,7 +318,7 @@ describe('time', () => {
   });
 });
 
-test('node:http’s own client is served plainly', async () => {
+test('the node:http client uses the fast path', async () => {
   const outgoing = httpRequest({
     host: '127.0.0.1',
     port,

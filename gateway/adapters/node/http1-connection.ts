@@ -1,6 +1,7 @@
 /**
- * A client's connection read and written without node:http, as long as it carries nothing but plain requests: one at a
- * time, a small record while it waits. What is odd goes to node:http, connection and unread bytes together.
+ * The HTTP/1.1 fast path: serves simple requests one at a time without node:http, with little memory per
+ * waiting request. At the first unsupported request, the connection and its unread bytes are handed to
+ * node:http.
  */
 
 import type { Socket } from 'node:net';
@@ -10,31 +11,31 @@ import { Http1Parser, type Http1Request } from './http1-parser.ts';
 
 export interface FastPathOptions {
   readonly maxHeaderBytes: number;
-  /** How long a request may take to arrive, at most a minute; then 408. */
+  /** Time allowed to receive a request before responding with 408. Capped at one minute. */
   readonly requestTimeoutMs: number;
   readonly clock: Clock;
-  /** Answers through the exchange; resolves when that is done. Never rejects. */
+  /** Resolves when the response has been sent. Never rejects. */
   readonly onExchange: (exchange: Http1Exchange) => Promise<unknown>;
-  /** Takes a connection over: paused, its bytes unread. `head` is a look at them; at least the first bytes of a connection. */
+  /** Takes over a paused socket. `head` is a view of its unread bytes, for protocol detection. */
   readonly handOver: (socket: Socket, head: Uint8Array) => void;
 }
 
 export interface FastPath {
-  /** Takes over a connection of which nothing was read. */
+  /** Takes over a new connection. */
   accept(socket: Socket): void;
-  /** Ends connections without a request; the others end with their answer. */
+  /** Closes idle connections now, and the others after their current response. */
   close(): void;
   destroyAll(): void;
 }
 
-/** Longer than clients keep connections (Go: 90 s), so that the gateway isn't the one to close under a request. */
+/** Exceeds clients' idle timeouts (Go: 90 s), so that closing a connection cannot race with a new request. */
 const IDLE_MS = 120_000;
-/** How long a request may take to arrive, and the first one to begin: as node:http allows for headers. */
+/** Time allowed to receive a request, or to start the first one. Matches node:http's header timeout. */
 const ARRIVAL_MS = 60_000;
 const SWEEP_MS = 5000;
-/** A client that takes nothing of its answer for so long is cut off: it holds memory and a connection. */
+/** A client that reads nothing for this long is disconnected to free its buffers. */
 const STALL_MS = 60_000;
-/** Requests that a client sends ahead are kept up to this; beyond it the client has to wait. */
+/** The socket is paused when pipelined requests exceed this size. */
 const MAX_AHEAD_BYTES = 64 * 1024;
 
 export function createFastPath(options: FastPathOptions): FastPath {
@@ -47,7 +48,8 @@ export function createFastPath(options: FastPathOptions): FastPath {
   };
   const sweepMs = Math.min(SWEEP_MS, shared.arrivalMs);
   let sweeping: Timer | undefined;
-  // A process that stood still finds its timers due before it has read what arrived meanwhile: judged after a look.
+  // After an event loop stall, timers fire before pending data is read. Defer the check until sockets were
+  // polled.
   const sweep = () => {
     const nowMs = options.clock.monotonicMs();
     sweeping = options.clock.setTimer(0, () => {
@@ -88,7 +90,9 @@ interface Http1Socket extends Socket {
   [CONNECTION]?: Http1Connection | undefined;
 }
 
-/** Invariant: `#exchange` is the request in progress; `#unread` are bytes behind it, or the beginning of one that isn't complete. */
+/**
+ * Invariant: `#exchange` is the in-flight request; `#unread` holds pipelined bytes or an incomplete request.
+ */
 class Http1Connection {
   readonly #socket: Http1Socket;
   readonly #shared: Shared;
@@ -96,9 +100,9 @@ class Http1Connection {
   #exchange: Http1Exchange | undefined;
   #unread: Buffer | undefined;
   #hasServed = false;
-  /** Since when nothing is in progress, or the request in arrival has been arriving. */
+  /** When the connection became idle, or the incomplete request began. */
   #sinceMs: number;
-  /** How much of its answers the client has taken, and since when no more. */
+  /** Response bytes flushed so far, and the time of the last progress. */
   #takenBytes = 0;
   #takenAtMs = 0;
 
@@ -108,7 +112,7 @@ class Http1Connection {
     this.#clientAddress = socket.remoteAddress?.replace(/^::ffff:/, '') ?? '';
     this.#sinceMs = shared.clock.monotonicMs();
     socket[CONNECTION] = this;
-    // Functions that all connections share: tens of thousands of them wait at once.
+    // Shared listeners avoid allocating closures for each of tens of thousands of connections.
     socket.on('data', onData).on('end', onEnd).on('error', onError).on('close', onClose);
     socket.resume();
   }
@@ -122,7 +126,7 @@ class Http1Connection {
     else if (bytes.length > MAX_AHEAD_BYTES) this.#socket.pause();
   }
 
-  /** The client has nothing more to say: nobody waits for an answer, as with node:http. */
+  /** As in node:http, a half-close by the client aborts the in-flight request. */
   end(): void {
     if (this.#exchange === undefined) this.#socket.end();
     else this.#socket.destroy();
@@ -202,7 +206,7 @@ class Http1Connection {
   #answered(exchange: Http1Exchange): void {
     if (this.#exchange !== exchange) return;
     const socket = this.#socket;
-    // A client that sends ahead but doesn't read has to read first.
+    // Apply backpressure to a client that pipelines requests without reading responses.
     if (socket.writableNeedDrain && this.#unread !== undefined && !exchange.closesAfter) {
       socket.once('drain', () => this.#answered(exchange));
       return;

@@ -20,16 +20,15 @@ export interface Http1Parts {
   readonly method: string;
   readonly target: string;
   readonly headers: HeaderList;
-  /** undefined: none. */
   readonly body: Uint8Array | undefined;
   readonly clientAddress: string;
 }
 
-/** As node:http announces it; the connection itself is kept as long. */
+/** The same headers as node:http sends. The timeout matches the connection's idle timeout. */
 const KEEP = 'Connection: keep-alive\r\nKeep-Alive: timeout=120\r\n';
 const CLOSE = 'Connection: close\r\n';
 
-/** Bodies from this size on are written as they are, behind their head; shorter ones are copied into one buffer with it. */
+/** Bodies of at least this size are written without copying. Smaller ones share a buffer with the headers. */
 const OWN_PIECE_FROM_BYTES = 16 * 1024;
 
 export class Http1Exchange implements Exchange {
@@ -43,7 +42,7 @@ export class Http1Exchange implements Exchange {
   responseBytes: number | undefined;
   streamEnd: Cancellation | undefined;
   readonly gone = new Cancellation();
-  /** The connection ends with this answer. */
+  /** Whether to close the connection after this response. */
   closesAfter = false;
   readonly #socket: Socket;
   readonly #clock: Clock;
@@ -124,7 +123,10 @@ export class Http1Exchange implements Exchange {
     return `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n${fields.text}${date}${keep}`;
   }
 
-  /** With back-pressure, chunked unless its length is announced. An upstream that breaks off cuts the connection, so that the client sees it. */
+  /**
+   * Streams with backpressure, chunked unless the length is known. An upstream failure destroys the
+   * connection so that the client detects truncation.
+   */
   async #stream(status: number, headers: HeaderList, body: ReadableStream<Uint8Array>): Promise<void> {
     const socket = this.#socket;
     const fields = fieldsOf(headers);
@@ -154,25 +156,25 @@ interface Rendered {
   readonly status: number;
   readonly headers: HeaderList;
   readonly body: Uint8Array;
-  /** Of the Date header. */
+  /** Unix time of the Date header. */
   readonly second: number;
   readonly bytes: Buffer;
 }
 
-/** The answer that was written last: callers who share one are answered one after the other. */
+/** Caches the last serialized response, because coalesced requests are completed consecutively. */
 const RENDERED: { last: Rendered | undefined } = { last: undefined };
 const NO_RENDERED = { last: undefined } as const;
 
-/** Headers as text, with what they say about the message. */
+/** Serialized headers and the framing information derived from them. */
 interface Fields {
   readonly text: string;
   readonly hasDate: boolean;
-  /** The length that the agent announced; no part of the text. */
+  /** The upstream Content-Length, which `text` omits. */
   readonly length: string | undefined;
   readonly closes: boolean;
 }
 
-/** By the identity of the list, which repeats with the answers of an agent that had nothing new to say. */
+/** Keyed by list identity, because the transport reuses the list while an agent's headers are unchanged. */
 const known = new WeakMap<HeaderList, Fields>();
 
 function fieldsOf(headers: HeaderList): Fields {
@@ -190,7 +192,7 @@ function fieldsOf(headers: HeaderList): Fields {
       closes = value.toLowerCase() === 'close';
       continue;
     }
-    // What could end the line early would let an agent's answer pass as two.
+    // Control characters would allow response splitting.
     if (!FIELD_TEXT.test(name) || !FIELD_TEXT.test(value)) continue;
     if (lower === 'content-length') {
       length = /^\d{1,15}$/.test(value) ? value : undefined;

@@ -9,8 +9,8 @@ const GET = 'GET /v1/kv/a HTTP/1.1\r\n';
 const PUT = 'PUT /v1/kv/a HTTP/1.1\r\n';
 const HOST = 'Host: x\r\n';
 
-describe('plain', () => {
-  test('a read with headers as they came', () => {
+describe('supported requests', () => {
+  test('parses a GET and preserves its headers', () => {
     const text = `GET /v1/kv/a%2F..?raw&x=1 HTTP/1.1\r\nhost: x\r\nX-Consul-Token:  s e \tt \r\nEmpty:\r\nUmlaut: \u00fc\r\n\r\n`;
     expect(read(text)).toEqual({
       method: 'GET',
@@ -21,7 +21,7 @@ describe('plain', () => {
     });
   });
 
-  test('a write with its body, and where the next request begins', () => {
+  test('parses a PUT with its body and the offset of the next request', () => {
     const text = `${PUT}${HOST}Content-Length: 3\r\n\r\n`;
     expect(read(`${text}abcGET /`)).toMatchObject({
       method: 'PUT',
@@ -30,7 +30,7 @@ describe('plain', () => {
     });
   });
 
-  test('the same block gives the same list, whatever the target', () => {
+  test('returns the same list for identical header blocks', () => {
     const headersOf = (text: string) => {
       const outcome = read(text);
       return typeof outcome === 'string' ? undefined : outcome.headers;
@@ -43,12 +43,12 @@ describe('plain', () => {
   });
 
   test.each(['', 'G', GET, `${GET}${HOST}`, `${GET}${HOST}\r`, `${PUT}${HOST}Content-Length: 3\r\n\r\nab`])(
-    '%j is not complete',
+    '%j is incomplete',
     (text) => expect(read(text)).toBe('incomplete'),
   );
 });
 
-describe('odd, and so left to node:http', () => {
+describe('unsupported requests, left to node:http', () => {
   test.each([
     ['no Host', GET.concat('\r\n')],
     ['two Hosts', `${GET}${HOST}${HOST}\r\n`],
@@ -90,12 +90,12 @@ describe('odd, and so left to node:http', () => {
     ['a long head', `${GET}${HOST}A: ${'x'.repeat(20_000)}\r\n\r\n`],
   ])('%s', (_what, text) => expect(read(text)).toBe('unsupported'));
 
-  test('a head beyond the limit of the gateway', () => {
+  test('headers over the configured limit', () => {
     const small = new Http1Parser(1024);
     expect(small.read(Buffer.from(`${GET}${HOST}A: ${'x'.repeat(2000)}\r\n\r\n`))).toBe('unsupported');
   });
 
-  test('whatever noise comes, nothing is thrown and nothing passes that the grammar does not know', () => {
+  test('never throws on random input or accepts a request outside the grammar', () => {
     const { random } = simulatedEnv(3);
     const good = `${PUT}${HOST}Content-Length: 3\r\nAccept: */*\r\n\r\nabc`;
     for (let round = 0; round < 5000; round++) {

@@ -1,6 +1,6 @@
 /**
- * Reads the plainest HTTP/1.1 requests, so strictly that whoever else reads the same bytes sees the same request.
- * Everything else is called odd and left to node:http, which has the answers for it.
+ * Parses a strict subset of HTTP/1.1 that every parser interprets identically. All other requests are
+ * reported as unsupported and left to node:http.
  */
 
 import type { HeaderList } from '../../http/message.ts';
@@ -8,35 +8,35 @@ import type { HeaderList } from '../../http/message.ts';
 export interface Http1Request {
   readonly method: string;
   readonly target: string;
-  /** The same list for the same header block. Nobody may change it. */
+  /** Shared between requests with identical header blocks. Must not be mutated. */
   readonly headers: HeaderList;
-  /** Where the body begins in the bytes, and where the next request does. */
+  /** Offsets of the body and of the next request. */
   readonly bodyStart: number;
   readonly end: number;
 }
 
 /**
- * - `incomplete`: the beginning of what may become a plain request.
- * - `odd`: not for this reader, whatever may follow.
+ * - `incomplete`: more bytes may complete a supported request.
+ * - `unsupported`: the request needs node:http, regardless of further bytes.
  */
 export type ReadOutcome = Http1Request | 'incomplete' | 'unsupported';
 
-/** Heads up to this are read here. Longer ones are rare, and node:http has the right answer to those that are too long. */
+/** Larger request heads are rare and go to node:http, which rejects oversized ones. */
 const MAX_HEAD_BYTES = 16 * 1024;
-/** Bodies up to this are read here; longer ones want back-pressure. */
+/** Larger bodies need backpressure and go to node:http. */
 const MAX_BODY_BYTES = 64 * 1024;
 
 const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
 const HEAD_END = Buffer.from('\r\n\r\n', 'latin1');
 
-/** Only what is an agent's, and only characters that no reader of URLs rewrites or refuses. */
+/** Matches only `/v1/` targets whose characters no URL parser rewrites or rejects. */
 const REQUEST_LINE = /^(GET|PUT|POST|DELETE) (\/v1\/[\x21\x22\x24-\x5b\x5d-\x7e]*) HTTP\/1\.1$/;
 
 const FIELD =
   /^([!#$%&'*+\-.^_`|~0-9A-Za-z]+):[ \t]*((?:[\x21-\x7e\x80-\xff](?:[\t\x20-\x7e\x80-\xff]*[\x21-\x7e\x80-\xff])?)?)[ \t]*$/;
 
-/** Headers that change how a message is framed or what becomes of its connection. */
+/** Headers that affect message framing or connection handling. */
 const UNSUPPORTED_FIELDS: ReadonlySet<string> = new Set([
   'transfer-encoding',
   'upgrade',
@@ -48,7 +48,7 @@ const UNSUPPORTED_FIELDS: ReadonlySet<string> = new Set([
   'keep-alive',
 ]);
 
-/** A header block that was found plain. */
+/** A validated header block. */
 interface HeaderBlock {
   readonly headers: HeaderList;
   readonly contentLength: number;
@@ -57,19 +57,19 @@ interface HeaderBlock {
 const MAX_KNOWN_BLOCKS = 1024;
 const MAX_KNOWN_TEXT = 2048;
 
-/** Remembers header blocks: a client sends the same one again and again. */
+/** Caches parsed header blocks, because clients repeat them. */
 export class Http1Parser {
-  /** Two generations: what no client sent while the young one filled up is forgotten. */
+  /** A two-generation cache: blocks not used while the young generation fills are evicted. */
   #young = new Map<string, HeaderBlock | 'unsupported'>();
   #old = this.#young;
   readonly #maxHeadBytes: number;
 
-  /** @param maxHeaderBytes longest header block that is served at all */
+  /** @param maxHeaderBytes the gateway's header size limit */
   constructor(maxHeaderBytes: number) {
     this.#maxHeadBytes = Math.min(MAX_HEAD_BYTES, maxHeaderBytes);
   }
 
-  /** Looks for one request at the beginning of the bytes. */
+  /** Parses one request at the start of `bytes`. */
   read(bytes: Buffer): ReadOutcome {
     const headEnd = bytes.indexOf(HEAD_END);
     if (headEnd === -1)
@@ -103,7 +103,7 @@ export class Http1Parser {
   }
 }
 
-/** What uses it as the end of a line would be waited for in vain. */
+/** A request with bare LF line endings would never appear complete. */
 function hasBareLineFeed(bytes: Buffer): boolean {
   for (let at = bytes.indexOf(LINE_FEED); at !== -1; at = bytes.indexOf(LINE_FEED, at + 1)) {
     if (at === 0 || bytes[at - 1] !== CARRIAGE_RETURN) return true;
@@ -111,7 +111,7 @@ function hasBareLineFeed(bytes: Buffer): boolean {
   return false;
 }
 
-/** @param text the lines between the request line and the empty one, without the last line's end */
+/** @param text the header lines, without the final CRLF */
 function parseBlock(text: string): HeaderBlock | 'unsupported' {
   const headers: string[] = [];
   let hosts = 0;

@@ -57,7 +57,7 @@ function send(path: string, body: string | Buffer, headers: OutgoingHttpHeaders 
   return replyOf(stream);
 }
 
-/** Sends parts that are read one by one and returns what comes back until the gateway closes, or `isEnough`. */
+/** Sends each part separately and collects the response until the connection closes or `isEnough` is true. */
 async function raw(parts: readonly string[], isEnough = (_: Buffer) => false): Promise<Buffer> {
   const socket = connect({ port: Number(new URL(gateway.url).port), host: '127.0.0.1', noDelay: true });
   const chunks: Buffer[] = [];
@@ -90,7 +90,7 @@ describe('one port', () => {
     agent.destroy();
   });
 
-  test('waits for the bytes that tell the protocols apart', async () => {
+  test('waits for enough bytes to detect the protocol', async () => {
     const http1 = await raw([
       'P',
       'UT /v1/kv/a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n',
@@ -102,18 +102,18 @@ describe('one port', () => {
     const settingsFrame = '\0\0\0\u0004\0\0\0\0\0';
     const preface = ['PRI * HT', 'TP/2.0\r\n', '\r\nSM\r\n\r\n', settingsFrame];
     const answer = await raw(preface, (bytes) => bytes.length > 3);
-    // A SETTINGS frame of the gateway comes first: its type is the fourth byte.
+    // The gateway starts with a SETTINGS frame; the fourth byte is the frame type.
     expect(answer[3]).toBe(4);
   });
 
-  test('ends a connection whose preface goes on as garbage, and lives on', async () => {
+  test('closes a connection with a corrupt preface and keeps serving', async () => {
     const answer = await raw(['PRI * HTTP/2.0\r\n\r\nXX\r\n\r\n']);
     expect(answer.toString('latin1')).not.toContain('HTTP/1.1');
     expect((await raw(['\u0016\u0003\u0001 no http at all\r\n\r\n'])).toString()).toMatch(/^HTTP\/1.1 400 /);
     expect((await dispatch('/health')).text).toBe('ok\n');
   });
 
-  test('a client that leaves before it said anything leaves nothing behind', async () => {
+  test('cleans up after a client that disconnects without sending', async () => {
     const socket = connect(Number(new URL(gateway.url).port), '127.0.0.1');
     await once(socket, 'connect');
     socket.end('PR');
@@ -123,7 +123,7 @@ describe('one port', () => {
 });
 
 describe('over HTTP/2', () => {
-  test('odd targets reach the agent byte for byte', async () => {
+  test('unusual targets reach the agent byte for byte', async () => {
     const targets = [
       '/v1/kv/a/../b?x',
       '/v1/kv//a/./b',
@@ -139,7 +139,7 @@ describe('over HTTP/2', () => {
     for (const target of targets) expect(pool.node('s1').requests).toContain(`GET ${target}`);
   });
 
-  test('headers travel without pseudo headers, with the client’s address', async () => {
+  test('forwards headers without pseudo-headers and adds the client address', async () => {
     await dispatch('/v1/kv/none', { 'x-consul-token': 'secret', cookie: ['a=1', 'b=2'], te: 'trailers' });
     const { lastHeaders } = pool.node('s1');
     expect(Object.keys(lastHeaders).filter((name) => name.startsWith(':'))).toEqual([]);
@@ -151,7 +151,7 @@ describe('over HTTP/2', () => {
     expect(lastHeaders.te).toBeUndefined();
   });
 
-  test('what an agent says about its connection is left out, repeated headers stay', async () => {
+  test("strips the agent's hop-by-hop headers and preserves repeated ones", async () => {
     pool.override = (_node, _request, response) => {
       response.writeHead(200, ['Connection', 'close', 'Vary', 'a', 'Vary', 'b', 'X-Consul-Index', '7']);
       response.end('{}');
@@ -164,14 +164,14 @@ describe('over HTTP/2', () => {
     expect(headers['content-length']).toBe('2');
   });
 
-  test('HEAD, a missing page and an answer of the gateway itself', async () => {
+  test('serves HEAD, unknown paths and built-in endpoints', async () => {
     const head = await replyOf(session.request({ ':method': 'HEAD', ':path': '/v1/catalog/nodes' }));
     expect([head.status, head.text]).toEqual([200, '']);
     expect((await dispatch('/v1/nothing')).status).toBe(404);
     expect((await send('/v1/agent/leave', '')).status).toBe(403);
   });
 
-  test('bodies: with a length, without, without any, over the limit', async () => {
+  test('handles bodies with and without a length, empty and oversized', async () => {
     await reopen({ bodyLimitBytes: 1000 });
     expect((await send('/v1/kv/a', 'abc', { 'content-length': 3 })).text).toBe('true');
     expect(pool.node('s1').lastHeaders['content-length']).toBe('3');
@@ -184,7 +184,7 @@ describe('over HTTP/2', () => {
     expect(values).toEqual(['abc', 'abc', '', 'x'.repeat(300_000)]);
   });
 
-  test('a large answer to a slow client arrives whole', async () => {
+  test('a large response reaches a slow client intact', async () => {
     const text = 'y'.repeat(3_000_000);
     pool.override = (_node, _request, response) => {
       response.end(text);
@@ -201,7 +201,7 @@ describe('over HTTP/2', () => {
     expect((await send('/v1/query', 'body that the agent does not read')).text.length).toBe(text.length);
   });
 
-  test('a stream arrives as it is written, ends upstream with its client, and shows when it is cut', async () => {
+  test('streams incrementally, cancels upstream on disconnect and signals truncation', async () => {
     let closed = 0;
     let cut: (() => void) | undefined;
     pool.override = (_node, request, response) => {
@@ -222,7 +222,7 @@ describe('over HTTP/2', () => {
     expect(String((await failed)[0])).toContain('NGHTTP2_INTERNAL_ERROR');
   });
 
-  test('a wait ends upstream when its client cancels it or disappears', async () => {
+  test('a blocking query is cancelled upstream when its client cancels or disconnects', async () => {
     pool.cluster.put('k', 'old');
     let closed = 0;
     pool.override = (_node, _request, response) => {
@@ -242,7 +242,7 @@ describe('over HTTP/2', () => {
 });
 
 describe('limits over HTTP/2', () => {
-  test('a session may have 250 requests in progress; the next ones wait their turn', async () => {
+  test('a session allows 250 concurrent streams and queues the rest', async () => {
     pool.cluster.put('k', 'old');
     const [settings] = (await once(session, 'remoteSettings')) as [http2.Settings];
     expect(settings.maxConcurrentStreams).toBe(250);
@@ -255,7 +255,7 @@ describe('limits over HTTP/2', () => {
     expect(new Set((await Promise.all(waiting)).map(({ status }) => status))).toEqual(new Set([200]));
   });
 
-  test('a header block over the limit is refused, its session goes on', async () => {
+  test('oversized headers are rejected without closing the session', async () => {
     await reopen({ maxHeaderBytes: 4096 });
     const [settings] = (await once(session, 'remoteSettings')) as [http2.Settings];
     expect(settings.maxHeaderListSize).toBe(4096);
@@ -266,7 +266,7 @@ describe('limits over HTTP/2', () => {
   });
 });
 
-test('a stop tells sessions to go, and lets their requests finish', async () => {
+test('shutdown sends GOAWAY and lets requests finish', async () => {
   await reopen({ drainMs: 3000 });
   pool.cluster.put('k', 'old');
   const waiting = dispatch(`/v1/kv/k?index=${pool.cluster.index}&wait=30s`);

@@ -1,4 +1,4 @@
-/** One port for HTTP/1.1 and HTTP/2: told apart by the first bytes in clear text, by ALPN under TLS. */
+/** Serves HTTP/1.1 and HTTP/2 on one port, selected by the connection preface or, with TLS, by ALPN. */
 
 import http from 'node:http';
 import http2, { type ServerHttp2Session } from 'node:http2';
@@ -14,13 +14,15 @@ import type { TlsIdentity } from './tls-identity.ts';
 
 export interface ListenerOptions {
   readonly host: string;
-  /** 0 takes a free one. */
+  /** 0 selects a free port. */
   readonly port: number;
-  /** undefined: clear text. */
+  /** Undefined disables TLS. */
   readonly tls: TlsIdentity | undefined;
-  /** Longest header block of a request, bytes. HTTP/1.1 gets 431 beyond it, an HTTP/2 stream ENHANCE_YOUR_CALM. */
+  /** Larger request headers get 431 over HTTP/1.1 and ENHANCE_YOUR_CALM over HTTP/2. */
   readonly maxHeaderBytes: number;
-  /** How long a request may take to arrive; its head at most a minute. HTTP/1.1 gets 408 beyond it. */
+  /**
+   * Time allowed to receive a request, and at most a minute for its headers. HTTP/1.1 then responds with 408.
+   */
   readonly requestTimeoutMs: number;
   readonly fetch: Fetch;
   readonly isDraining: () => boolean;
@@ -32,18 +34,17 @@ export interface Listener {
   readonly url: string;
   /** Replaces the certificate for new connections. */
   setTls(identity: TlsIdentity): void;
-  /** No new connections and no new requests on those that are idle. Resolves when the last connection has ended. */
+  /** Stops accepting connections and closes idle ones. Resolves when the last connection has closed. */
   close(): Promise<void>;
-  /** Cuts every connection. */
   destroyConnections(): void;
 }
 
-/** Longer than clients keep connections (Go: 90 s), so that the gateway isn't the one to close under a request. */
+/** Exceeds clients' idle timeouts (Go: 90 s), so that closing a connection cannot race with a new request. */
 const KEEP_ALIVE_MS = 120_000;
 const HANDSHAKE_MS = 10_000;
-/** How long the head of a request may take to arrive. */
+/** Time allowed to receive the request headers. */
 const HEAD_MS = 60_000;
-/** As many as Go's server allows. Further requests wait at the client. */
+/** Matches Go's server. Clients queue further requests. */
 const MAX_STREAMS_PER_SESSION = 250;
 
 /** @throws the system's error when the address can't be bound */
@@ -58,14 +59,14 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
   const http2Server = openHttp2Server(options, onRequest, sessions);
   const isTls = options.tls !== undefined;
   const event = isTls ? 'secureConnection' : 'connection';
-  // The server's own listener takes a connection for HTTP/1.1; from now on it is called only for what is.
+  // The built-in listener assumes HTTP/1.1, so detach it and call it only after protocol detection.
   const listeners = server.listeners(event);
   const acceptHttp1 = (socket: Socket) => {
     for (const listener of listeners) listener.call(server, socket);
     socket.resume();
   };
   const acceptHttp2 = (socket: Socket) => {
-    // node:http keeps the other half open by itself; a session expects that the end of one half ends both.
+    // node:http allows half-open sockets, but an HTTP/2 session expects both directions to close together.
     socket.allowHalfOpen = false;
     http2Server.emit('connection', socket);
   };
@@ -117,7 +118,7 @@ function openHttp1Server(
   return https.createServer({ ...options, ...secure }, onOrdered);
 }
 
-/** A server that never listens: it is given connections. */
+/** This server never listens; connections are passed to it. */
 function openHttp2Server(
   { maxHeaderBytes }: ListenerOptions,
   onRequest: RequestListener,
@@ -155,10 +156,16 @@ function urlOf(server: http.Server | https.Server, isTls: boolean): string {
   return `${isTls ? 'https' : 'http'}://${family === 'IPv6' ? `[${address}]` : address}:${port}`;
 }
 
-/** No HTTP/1 request begins like this: `PRI` is reserved for it. What must follow is the HTTP/2 session's to check. */
+/**
+ * `PRI` is reserved, so no HTTP/1 request starts this way. The HTTP/2 session validates the rest of the
+ * preface.
+ */
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n', 'latin1');
 
-/** Tells the protocol by the first bytes of a connection (RFC 9113 §3.4). @returns undefined while the bytes could still become either */
+/**
+ * Detects the protocol from the first bytes of a connection (RFC 9113 §3.4).
+ * @returns undefined if more bytes are needed
+ */
 export function protocolOf(head: Uint8Array): 'http1' | 'http2' | undefined {
   const length = Math.min(head.length, PREFACE.length);
   for (let i = 0; i < length; i++) if (head[i] !== PREFACE[i]) return 'http1';

@@ -98,7 +98,7 @@ function send(outgoing: AnyResponse, response: UpstreamResponse): Promise<void> 
 }
 
 function writeHead(outgoing: AnyResponse, status: number, headers: readonly string[]): void {
-  // Both take a flat list of names and values and keep repeated names; the types of node:http2 don't know it yet.
+  // Both accept a flat name/value list with repeated names, but the node:http2 types do not declare it.
   if (isHttp2(outgoing))
     outgoing.writeHead(status, sendableHeaders(headers) as unknown as OutgoingHttpHeaders);
   else outgoing.writeHead(status, headers as string[]);
@@ -108,7 +108,7 @@ function isHttp2(outgoing: AnyResponse): outgoing is Http2ServerResponse {
   return 'stream' in outgoing;
 }
 
-/** An HTTP/2 response has no say of its own about that; its stream has. */
+/** In HTTP/2, only the stream reports whether it has closed. */
 function isGone(outgoing: AnyResponse): boolean {
   return isHttp2(outgoing) ? outgoing.stream.destroyed || outgoing.stream.closed : outgoing.destroyed;
 }
@@ -121,17 +121,17 @@ function withLength(headers: readonly string[], length: number): string[] {
   return list;
 }
 
-/** What is given a body piece by piece: a response or a socket. */
+/** A response or a socket. */
 interface Sink {
   on(event: 'close' | 'drain', listener: () => void): unknown;
   off(event: 'close' | 'drain', listener: () => void): unknown;
 }
 
 /**
- * Copies with back-pressure, until the client is gone.
+ * Copies a body with backpressure until it ends or the client disconnects.
  *
- * @param write returns false when the client should be waited for
- * @throws what the upstream broke off with
+ * @param write returns false to wait for `drain`
+ * @throws the upstream stream's error
  */
 export async function copyBody(
   body: ReadableStream<Uint8Array>,
@@ -145,7 +145,7 @@ export async function copyBody(
   const leave = () => {
     isGone = true;
     resume();
-    // The reader is done for either way; its own complaint tells nobody anything.
+    // The stream is being discarded, so its errors are irrelevant.
     reader.cancel().catch(() => undefined);
   };
   sink.on('close', leave);
@@ -162,7 +162,7 @@ export async function copyBody(
   }
 }
 
-/** An upstream that breaks off destroys the response, so that the client sees it cut. */
+/** An upstream failure destroys the response so that the client detects truncation. */
 async function pump(body: ReadableStream<Uint8Array>, outgoing: AnyResponse): Promise<void> {
   outgoing.on('drain', () => outgoing.setTimeout(0));
   try {
@@ -173,21 +173,21 @@ async function pump(body: ReadableStream<Uint8Array>, outgoing: AnyResponse): Pr
     });
     if (!isGone(outgoing)) outgoing.end();
   } catch {
-    // An HTTP/2 stream needs an error code, or a client could take the cut for the end.
+    // Without an error code, an HTTP/2 client could mistake truncation for a normal end.
     if (isHttp2(outgoing)) outgoing.stream.close(constants.NGHTTP2_INTERNAL_ERROR);
     else outgoing.destroy();
   }
 }
 
-/** A cancelled HTTP/2 stream counts as finished, whatever was written, but also as aborted. */
+/** A cancelled HTTP/2 stream reports `writableFinished`, so `aborted` must be checked too. */
 function isResponseComplete(outgoing: AnyResponse): boolean {
   return outgoing.writableFinished && !(isHttp2(outgoing) && outgoing.stream.aborted);
 }
 
-/** A client that takes nothing of its answer for so long is cut off: it holds memory and a connection. */
+/** A client that reads nothing for this long is disconnected to free its buffers. */
 const STALL_MS = 60_000;
 
-/** While something waits to be taken. Every byte that is taken starts the time anew. */
+/** Arms the stall timeout while output is buffered. Any progress resets it. */
 function guardAgainstStall(outgoing: AnyResponse): void {
   if (outgoing.listenerCount('timeout') === 0) outgoing.on('timeout', () => outgoing.destroy());
   outgoing.setTimeout(STALL_MS);
@@ -200,9 +200,9 @@ function hasBody(incoming: AnyRequest): boolean {
   return length !== undefined || incoming.headers['transfer-encoding'] !== undefined;
 }
 
-// Header lists as HTTP/2 has them, to and from those of HTTP/1.1, which agents speak (RFC 9113 §8).
+// Header conversion between HTTP/2 and the HTTP/1.1 that agents use (RFC 9113 §8).
 
-/** What HTTP/2 forbids in a message; it frames and closes by itself. */
+/** Connection-specific headers, which HTTP/2 forbids. */
 const CONNECTION_BOUND: ReadonlySet<string> = new Set([
   'connection',
   'http2-settings',
@@ -212,7 +212,7 @@ const CONNECTION_BOUND: ReadonlySet<string> = new Set([
   'upgrade',
 ]);
 
-/** A request's headers without pseudo headers; crumbs of a cookie are one header again (§8.2.3). */
+/** Removes pseudo-headers from a request and joins split cookie fields (§8.2.3). */
 export function endToEndHeaders(headers: readonly string[]): string[] {
   const kept: string[] = [];
   let cookieAt = -1;
@@ -231,7 +231,7 @@ export function endToEndHeaders(headers: readonly string[]): string[] {
   return kept;
 }
 
-/** An answer's headers as HTTP/2 may carry them: names in lower case, nothing about the connection. */
+/** Converts response headers for HTTP/2: lowercase names and no connection-specific headers. */
 export function sendableHeaders(headers: readonly string[]): string[] {
   const kept: string[] = [];
   for (let i = 0; i < headers.length; i += 2) {

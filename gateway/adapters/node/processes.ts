@@ -1,6 +1,6 @@
 /**
- * A gateway of several processes behind one port. Each is a whole gateway; the first process, which answers nobody,
- * keeps rate limits for all of them and adds up what they count.
+ * Runs several gateway worker processes on one port. The primary serves no requests; it holds the shared rate
+ * limits and aggregates metrics.
  */
 
 import cluster, { type Worker } from 'node:cluster';
@@ -14,9 +14,9 @@ import { type RateLimit, TokenBucket } from '../../token-bucket.ts';
 
 type IpcRequest =
   | { readonly type: 'take'; readonly key: string; readonly limit: RateLimit; readonly wanted: number }
-  /** What all others count. */
+  /** Requests the metrics of all other workers. */
   | { readonly type: 'others' }
-  /** What this process counts. */
+  /** Requests the receiving worker's metrics. */
   | { readonly type: 'counts' };
 
 type Message =
@@ -29,21 +29,21 @@ export const STARTED = 'started';
 const IPC_TIMEOUT_MS = 1000;
 const MAX_KEYS = 100_000;
 const RESTART_MS = 1000;
-/** Questions under way; beyond it nobody is asked. */
+/** Calls beyond this many pending ones resolve to undefined immediately. */
 const MAX_PENDING = 10_000;
 
-/** Questions both ways. An answer that doesn't come in time is undefined. */
+/** Bidirectional IPC calls. A call that times out resolves to undefined. */
 class IpcChannel {
   readonly #peer: Worker;
   readonly #clock: Clock;
   readonly #pending = new Map<number, (reply: unknown) => void>();
   #lastId = 0;
 
-  /** @param peer the process at one end of the line: this one or the other */
+  /** @param peer the worker's handle, in either the primary or the worker itself */
   constructor(peer: Worker, clock: Clock, reply: (request: IpcRequest) => unknown) {
     this.#peer = peer;
     this.#clock = clock;
-    // What a process was to be told is lost with it, and nobody waits for long.
+    // Messages to an exited process are lost, and their calls time out.
     peer.on('error', () => undefined);
     peer.on('message', async (message: Message | typeof STARTED) => {
       if (message === STARTED) return;
@@ -68,14 +68,14 @@ class IpcChannel {
   }
 }
 
-/** What a gateway has of its siblings. */
+/** State that a worker shares with the other workers. */
 export interface Siblings {
   readonly buckets: SharedBuckets;
-  /** Adds what they count. */
+  /** Adds the other workers' metrics to `own`. */
   total(own: readonly MetricFamily[]): Promise<readonly MetricFamily[]>;
 }
 
-/** @param own what this process counts now */
+/** @param own returns this process's current metrics */
 export function connectToPrimary(self: Worker, own: () => readonly MetricFamily[], clock: Clock): Siblings {
   const channel = new IpcChannel(self, clock, own);
   return {
@@ -103,14 +103,17 @@ export function settingsPerProcess(settings: GatewaySettings, processes: number)
   };
 }
 
-/** Ends with 0 when all were told to stop, or with the status of one that could not even begin. */
+/**
+ * Supervises the workers. Resolves to 0 after a requested shutdown, or to the exit status of a worker that
+ * failed to start.
+ */
 export async function runProcesses(count: number, clock: Clock, logger: Logger): Promise<number> {
   const channels = new Map<Worker, IpcChannel>();
   const buckets = new LruCache<string, TokenBucket>(MAX_KEYS);
   const ended = Promise.withResolvers<number>();
   let isStopping = false;
   let hasBegun = false;
-  /** Of the first that could not begin. */
+  /** Exit status of the first worker that failed to start. */
   let failure = 0;
   const reply = async (request: IpcRequest, from: Worker): Promise<unknown> => {
     if (request.type === 'take') {
@@ -145,7 +148,7 @@ export async function runProcesses(count: number, clock: Clock, logger: Logger):
   };
   const stop = () => {
     isStopping = true;
-    // Of a key that stops the program, a terminal tells all of them: the same signal again would end them at once.
+    // Ctrl-C already sent SIGINT to every worker, and a second SIGINT would skip draining.
     for (const worker of channels.keys()) worker.process.kill('SIGTERM');
     if (channels.size === 0) ended.resolve(failure);
   };

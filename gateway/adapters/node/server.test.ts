@@ -24,7 +24,7 @@ function childrenOf({ pid }: ChildProcess): number[] {
   return readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim().split(' ').map(Number);
 }
 
-test('says where it listens, serves, and ends with 0 on a signal', async () => {
+test('logs its address, serves requests and exits 0 on a signal', async () => {
   const pool = await FakePool.start(['s1']);
   const { child, output, closed } = run([`-nodes=${pool.node('s1').url}`, '-listen=127.0.0.1:0']);
   while (!output.stdout.includes('gateway is listening')) await once(child.stdout, 'data');
@@ -36,13 +36,13 @@ test('says where it listens, serves, and ends with 0 on a signal', async () => {
   await pool.stop();
 });
 
-test('a missing setting is said on stderr, with what to do', async () => {
+test('reports a missing setting and its remedy on stderr', async () => {
   const { output, closed } = run([]);
   expect(await closed).toEqual([2, null]);
   expect(output.stderr).toContain('-nodes=http://127.0.0.1:8501');
 });
 
-test('a certificate that can not be read is said on stderr', async () => {
+test('reports an unreadable certificate on stderr', async () => {
   const { output, closed } = run(['-nodes=127.0.0.1:1', '-tls-cert=/none.pem', '-tls-key=/none.pem']);
   expect(await closed).toEqual([2, null]);
   expect(output.stderr).toContain('-tls-cert or GATEWAY_TLS_CERT names a file that can');
@@ -54,19 +54,16 @@ test('-help lists the settings', async () => {
   expect(output.stdout).toContain('-retry-deadline, GATEWAY_RETRY_DEADLINE');
 });
 
-test.each([1, 2])(
-  'an address that is taken ends the program with 1, also %i processes',
-  async (processes) => {
-    const pool = await FakePool.start(['s1']);
-    const { host } = new URL(pool.node('s1').url);
-    const { output, closed } = run([`-nodes=http://${host}`, `-listen=${host}`, `-processes=${processes}`]);
-    expect(await closed).toEqual([1, null]);
-    expect(output.stderr).toContain('EADDRINUSE');
-    await pool.stop();
-  },
-);
+test.each([1, 2])('exits 1 when the address is in use, with %i processes', async (processes) => {
+  const pool = await FakePool.start(['s1']);
+  const { host } = new URL(pool.node('s1').url);
+  const { output, closed } = run([`-nodes=http://${host}`, `-listen=${host}`, `-processes=${processes}`]);
+  expect(await closed).toEqual([1, null]);
+  expect(output.stderr).toContain('EADDRINUSE');
+  await pool.stop();
+});
 
-test('several processes serve one port, keep one rate limit and count together', async () => {
+test('worker processes share the port, rate limits and metrics', async () => {
   const pool = await FakePool.start(['s1']);
   const limit = '-rate-limit-address=0.001/20';
   const { child, output, closed } = run([
@@ -92,7 +89,7 @@ test('several processes serve one port, keep one rate limit and count together',
   await pool.stop();
 });
 
-test('several processes that are all told to stop, as by systemd, finish what they do', async () => {
+test('workers finish in-flight requests when all receive SIGTERM, as under systemd', async () => {
   const pool = await FakePool.start(['s1']);
   const { child, output, closed } = run([
     `-nodes=${pool.node('s1').url}`,
@@ -108,7 +105,7 @@ test('several processes that are all told to stop, as by systemd, finish what th
   await pool.stop();
 });
 
-test('a process that dies while the others count for it takes nobody along', async () => {
+test('a worker crash during metrics aggregation does not affect other processes', async () => {
   const pool = await FakePool.start(['s1']);
   const { child, output, closed } = run([
     `-nodes=${pool.node('s1').url}`,
@@ -123,9 +120,9 @@ test('a process that dies while the others count for it takes nobody along', asy
   const [silent = 0, asking = 0] = childrenOf(child);
   process.kill(silent, 'SIGSTOP');
   const dispatch = () => fetch(`${url}/metrics`, { headers: { Connection: 'close' } });
-  // One of two gets to the process that still answers, after as long as it waits for the other.
+  // One of the two requests reaches the responsive worker and completes after its IPC timeout.
   await Promise.any([dispatch(), dispatch()]);
-  // These may be lost with it.
+  // These requests may fail with the killed worker.
   void Promise.allSettled([dispatch(), dispatch()]);
   process.kill(asking, 'SIGKILL');
   process.kill(silent, 'SIGCONT');

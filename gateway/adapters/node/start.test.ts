@@ -29,7 +29,7 @@ async function restart(changes: Partial<GatewaySettings>): Promise<void> {
 const get = (path: string, init: RequestInit = {}) => fetch(gateway.url + path, init);
 const put = (path: string, body: string) => fetch(gateway.url + path, { method: 'PUT', body });
 
-/** Sends bytes as they are and returns everything that comes back until the gateway closes. */
+/** Sends raw bytes and returns everything received until the gateway closes the connection. */
 async function raw(text: string): Promise<string> {
   const socket = connect(Number(new URL(gateway.url).port), '127.0.0.1');
   const chunks: Uint8Array[] = [];
@@ -40,7 +40,7 @@ async function raw(text: string): Promise<string> {
 }
 
 describe('on the wire', () => {
-  test('odd targets reach the agent byte for byte', async () => {
+  test('unusual targets reach the agent byte for byte', async () => {
     const targets = [
       '/v1/kv/a/../b?x',
       '/v1/kv//a/./b',
@@ -58,7 +58,7 @@ describe('on the wire', () => {
     for (const target of targets) expect(seen).toContain(`GET ${target}`);
   });
 
-  test('a client without Host, an odd method and a HEAD are the agent’s to answer', async () => {
+  test('forwards requests without Host, with unusual methods and with HEAD', async () => {
     expect(await raw('GET /v1/kv/none HTTP/1.0\r\n\r\n')).toMatch(/^HTTP\/1.1 404 /);
     expect(await raw('PATCH /v1/agent/self HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n')).toMatch(
       /^HTTP\/1.1 200 /,
@@ -81,7 +81,7 @@ describe('on the wire', () => {
     expect((await get('/v1/kv/a', { headers: { 'X-Long': 'x'.repeat(5000) } })).status).toBe(431);
   });
 
-  test('a chunked body goes on chunked, one with a length with its length', async () => {
+  test('preserves chunked and Content-Length framing', async () => {
     await raw(
       'PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n',
     );
@@ -91,7 +91,7 @@ describe('on the wire', () => {
     expect([pool.cluster.keys.get('a')?.value, pool.cluster.keys.get('b')?.value]).toEqual(['abc', 'abc']);
   });
 
-  test('a stream arrives as it is written and ends with its client', async () => {
+  test('streams incrementally and cancels upstream on disconnect', async () => {
     let closed = false;
     pool.override = (_node, request, response) => {
       if (!request.url?.startsWith('/v1/agent/monitor')) return false;
@@ -111,7 +111,7 @@ describe('on the wire', () => {
 });
 
 describe('blocking queries', () => {
-  test('wait through the gateway and end with the change', async () => {
+  test('return when the data changes', async () => {
     pool.cluster.put('k', 'old');
     const waiting = get(`/v1/kv/k?index=${pool.cluster.index}&wait=30s`);
     await eventually(
@@ -123,7 +123,7 @@ describe('blocking queries', () => {
     expect(atob(entry?.Value ?? '')).toBe('new');
   });
 
-  test('go on elsewhere for the rest of the wait when their agent dies', async () => {
+  test('resume on another agent with the remaining wait when their agent crashes', async () => {
     pool.cluster.put('k', 'old');
     const waiting = get(`/v1/kv/k?index=${pool.cluster.index}&wait=20s`);
     await eventually(() => pool.node('s1').requests.length > 0, 'the wait is at the leader');
@@ -138,7 +138,7 @@ describe('blocking queries', () => {
     expect((await waiting).status).toBe(200);
   });
 
-  test('leave an agent that hangs once the others report it dead', async () => {
+  test('move off an unresponsive agent once it is reported as failed', async () => {
     pool.cluster.put('k', 'old');
     const waiting = get(`/v1/kv/k?index=${pool.cluster.index}&wait=20s`);
     await eventually(() => pool.node('s1').requests.length > 0, 'the wait is at the leader');
@@ -150,7 +150,7 @@ describe('blocking queries', () => {
     expect((await waiting).status).toBe(200);
   });
 
-  test('end upstream when their client goes away', async () => {
+  test('are cancelled upstream when the client disconnects', async () => {
     pool.cluster.put('k', 'old');
     let closed = false;
     pool.override = (_node, _request, response) => {
@@ -167,7 +167,7 @@ describe('blocking queries', () => {
     await eventually(() => closed, 'the wait upstream ends');
   });
 
-  test('many watchers of one thing are two requests upstream', async () => {
+  test('are coalesced into two upstream requests when identical', async () => {
     pool.cluster.put('k', 'old');
     const target = `/v1/kv/k?index=${pool.cluster.index}&wait=30s`;
     const waiting = Array.from({ length: 40 }, () => get(target));
@@ -182,7 +182,7 @@ describe('blocking queries', () => {
     expect(pool.node('s1').requests.length).toBe(2);
   });
 
-  test('a wait that is cut into legs looks like one', async () => {
+  test('are split transparently at the maximum upstream wait', async () => {
     await restart({ maxUpstreamWaitMs: 60, coalesce: false });
     pool.cluster.put('k', 'old');
     const { index } = pool.cluster;
@@ -223,7 +223,7 @@ describe('failures', () => {
     await next;
   });
 
-  test('a write whose answer was lost is not sent again', async () => {
+  test('a write whose response was lost is not retried', async () => {
     pool.override = (_node, request) => {
       if (request.method !== 'PUT') return false;
       request.on('data', () => request.socket.destroy());
@@ -235,7 +235,7 @@ describe('failures', () => {
     expect(pool.nodes.flatMap(({ requests }) => requests).length).toBe(1);
   });
 
-  test('a read whose agent breaks off is answered by another', async () => {
+  test('a read is retried on another agent after a connection reset', async () => {
     pool.override = (node, request) => {
       if (node.name === 's1') request.socket.destroy();
       return node.name === 's1';
@@ -243,7 +243,7 @@ describe('failures', () => {
     expect((await get('/v1/catalog/nodes')).status).toBe(200);
   });
 
-  test('the registration of a service survives its owner’s death', async () => {
+  test('a service registration survives a crash of its owner', async () => {
     const body = JSON.stringify({ Name: 'web', ID: 'web1' });
     await put('/v1/agent/service/register', body);
     const home = pool.nodes.find(({ services }) => services.has('web1'))?.name ?? '';
@@ -256,7 +256,7 @@ describe('failures', () => {
     expect(Object.keys((await lists.json()) as object)).toEqual(['web1']);
   });
 
-  test('with nobody left: 503 says what to do, stale reads get the last known answer', async () => {
+  test('with all agents down, 503 includes a remedy and stale reads are served from cache', async () => {
     await restart({ retryDeadlineMs: 100 });
     await (await get('/v1/catalog/nodes?stale')).text();
     for (const { name } of pool.nodes) await pool.kill(name);
@@ -273,7 +273,7 @@ describe('failures', () => {
     expect((await get('/ready')).status).toBe(503);
   });
 
-  test('agents that join are used, agents that leave are forgotten', async () => {
+  test('joining agents are added and leaving agents removed', async () => {
     const joined = await pool.add('c3', 'client');
     const usable = async () => /state="usable"} (\d+)/.exec(await (await get('/metrics')).text())?.[1];
     await eventually(async () => (await usable()) === '6');
@@ -281,7 +281,7 @@ describe('failures', () => {
     await eventually(async () => (await usable()) === '5');
   });
 
-  test('a plain Consul without the pool route is served too', async () => {
+  test('works with Consul, which lacks the pool endpoint', async () => {
     pool.hasPoolRoute = false;
     await restart({});
     expect((await put('/v1/kv/k', 'v')).status).toBe(200);
@@ -289,7 +289,7 @@ describe('failures', () => {
   });
 });
 
-test('a stop waits for what is in progress', async () => {
+test('shutdown waits for in-flight requests', async () => {
   await restart({ drainMs: 3000 });
   pool.cluster.put('k', 'old');
   const waiting = get(`/v1/kv/k?index=${pool.cluster.index}&wait=30s`);
