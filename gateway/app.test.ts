@@ -25,7 +25,7 @@ const requestsWith = (part: string) =>
   pool.nodes.flatMap(({ name, requests }) => requests.filter((line) => line.includes(part)).map(() => name));
 
 describe('operations', () => {
-  test('/health says that the gateway runs, /ready that a leader is known', async () => {
+  test('/health reports liveness and /ready a known leader', async () => {
     expect((await gateway.app.request('/health')).status).toBe(200);
     expect((await gateway.app.request('/ready')).status).toBe(200);
     gateway.drain();
@@ -40,8 +40,8 @@ describe('operations', () => {
   });
 });
 
-describe('passing through', () => {
-  test('status, body and headers are the agent’s', async () => {
+describe('proxying', () => {
+  test("returns the agent's status, body and headers", async () => {
     const response = await gateway.app.request('/v1/catalog/nodes?pretty');
     expect(response.status).toBe(200);
     expect(await response.text()).toBe(`${JSON.stringify(pool.cluster.catalogNodes, null, 4)}\n`);
@@ -50,7 +50,7 @@ describe('passing through', () => {
     expect(response.headers.get('connection')).toBeNull();
   });
 
-  test('compressed answers stay compressed', async () => {
+  test('compressed responses stay compressed', async () => {
     const response = await gateway.app.request('/v1/catalog/nodes', {
       headers: { 'Accept-Encoding': 'gzip' },
     });
@@ -63,19 +63,19 @@ describe('passing through', () => {
     await put('/v1/kv/a', 'x');
     await gateway.app.request('/v1/kv/a');
     expect(requestsWith('/v1/kv/a')).toEqual(['s1', 's1']);
-    // Different keys: a read that repeats is answered from memory.
+    // Use different keys, because repeated reads are cached.
     for (let i = 0; i < 30; i++) await gateway.app.request(`/v1/kv/${i}?stale`);
     expect(new Set(requestsWith('?stale')).size).toBeGreaterThan(1);
   });
 
-  test('the path and query reach the agent as they were', async () => {
+  test('the path and query reach the agent unchanged', async () => {
     await gateway.app.request('/v1/kv/a%2Fb//c%20d?separator=%2F&keys');
     expect(pool.node('s1').requests.concat(...pool.nodes.map(({ requests }) => requests))).toContain(
       'GET /v1/kv/a%2Fb//c%20d?separator=%2F&keys',
     );
   });
 
-  test('hop-by-hop headers stay, end-to-end headers travel, the host is the agent’s own', async () => {
+  test('strips hop-by-hop headers, forwards end-to-end headers and rewrites Host', async () => {
     await gateway.app.request('/v1/catalog/nodes', {
       headers: { 'X-Consul-Token': 'secret', 'Proxy-Authorization': 'x', 'X-Forwarded-For': '192.0.2.1' },
     });
@@ -86,7 +86,7 @@ describe('passing through', () => {
     expect(`http://${headers.host}`).toBe(pool.node('s1').url);
   });
 
-  test('a body longer than what is kept is streamed through', async () => {
+  test('streams a request body over the buffer limit', async () => {
     await gateway.stop();
     gateway = await openTestApp(pool, { bodyLimitBytes: 1000 });
     const body = 'x'.repeat(300_000);
@@ -94,7 +94,7 @@ describe('passing through', () => {
     expect(pool.cluster.keys.get('big')?.value).toBe(body);
   });
 
-  test('an answer longer than what is collected is streamed through', async () => {
+  test('streams a response over the buffer limit', async () => {
     await gateway.stop();
     gateway = await openTestApp(pool, { responseLimitBytes: 1000 });
     pool.cluster.put('big', 'y'.repeat(200_000));
@@ -125,7 +125,7 @@ describe('DNS over HTTPS', () => {
     };
   });
 
-  test('answers the wire form by GET and POST', async () => {
+  test('serves the wire format with GET and POST', async () => {
     const query = 'AAABAAABAAAAAAAAA3dlYgdzZXJ2aWNlBmNvbnN1bAAAAQAB';
     const get = await gateway.app.request(`/dns-query?dns=${query}`, {
       headers: { 'X-Consul-Token': 'secret' },
@@ -142,7 +142,7 @@ describe('DNS over HTTPS', () => {
     expect(Buffer.from(await post.arrayBuffer())).toEqual(message);
   });
 
-  test('answers the JSON form', async () => {
+  test('serves the JSON format', async () => {
     const response = await gateway.app.request('/resolve?name=web.service.consul&type=A');
     expect(await response.json()).toMatchObject({
       Status: 0,
@@ -166,7 +166,7 @@ describe.each([
 
   const owner = (id: string) => pool.nodes.filter(({ services }) => services.has(id)).map(({ name }) => name);
 
-  test('a service lives on one client, and every later call finds it there', async () => {
+  test('a service is placed on one client, and later calls are routed there', async () => {
     await put('/v1/agent/service/register', { Name: 'web', ID: 'web1', Check: { TTL: '10s' } });
     const [home] = owner('web1');
     expect(home).toMatch(/^c[12]$/);
@@ -181,7 +181,7 @@ describe.each([
     expect(owner('web1')).toEqual([]);
   });
 
-  test('an ID is read as Go reads it: any case of the key, the name when there is none', async () => {
+  test('the ID field is case-insensitive as in Go, and defaults to the name', async () => {
     pool.override = (_node, request, response) => {
       if (request.method === 'PUT') response.end();
       return request.method === 'PUT';
@@ -192,7 +192,7 @@ describe.each([
     expect(requestsWith('service/register')).toEqual([registrations[0], registrations[0]]);
   });
 
-  test('a service that lives elsewhere is registered again where it is', async () => {
+  test('an existing service is re-registered on its current agent', async () => {
     for (const name of ['s2', 's3', 'c1', 'c2'])
       pool.node(name).services.set(`on-${name}`, { ID: `on-${name}`, Service: 'x', Port: 1 });
     for (const name of ['s2', 's3', 'c1', 'c2']) {
@@ -208,7 +208,7 @@ describe.each([
     expect(owner('twin')).toEqual([]);
   });
 
-  test('a memory that went stale is corrected', async () => {
+  test('a stale owner cache entry is corrected', async () => {
     await put('/v1/agent/service/register', { Name: 'web', ID: 'w', Check: { TTL: '10s' } });
     const [home = ''] = owner('w');
     const other = home === 'c1' ? 'c2' : 'c1';
@@ -223,7 +223,7 @@ describe.each([
     expect((await gateway.app.request('/v1/agent/service/w')).status).toBe(200);
   });
 
-  test('a check goes where its service is, or where its ID belongs', async () => {
+  test("a check is routed to its service's agent, or by its own ID", async () => {
     pool.node('s3').services.set('db', { ID: 'db', Service: 'db', Port: 1 });
     expect((await put('/v1/agent/check/register', { Name: 'c', ServiceID: 'db', TTL: '5s' })).status).toBe(
       200,
@@ -235,7 +235,7 @@ describe.each([
     expect(pool.nodes.some(({ checks }) => checks.has('own'))).toBe(false);
   });
 
-  test('an agent that cannot filter its checks is understood', async () => {
+  test('supports agents that cannot filter checks', async () => {
     pool
       .node('s2')
       .checks.set('k', { Node: 's2', CheckID: 'k', ServiceID: '', Status: 'critical', Output: '' });
@@ -258,7 +258,7 @@ describe.each([
     expect([missing.status, await missing.text()]).toEqual([404, 'unknown service ID: nope']);
   });
 
-  test('lists merge, keys in order, layout kept', async () => {
+  test('merges lists with sorted keys and the original formatting', async () => {
     pool.node('c2').services.set('b', { ID: 'b', Service: 'b', Port: 2 });
     pool.node('s1').services.set('a<', { ID: 'a<', Service: 'a', Port: 1 });
     const compact = await (await gateway.app.request('/v1/agent/services')).text();
@@ -271,7 +271,7 @@ describe.each([
     );
   });
 
-  test('health by name is the worst of all agents', async () => {
+  test('health by name is the worst status across agents', async () => {
     for (const [name, status] of [
       ['c1', 'passing'],
       ['c2', 'warning'],
@@ -294,7 +294,7 @@ describe.each([
     expect((await gateway.app.request('/v1/agent/health/service/name/none')).status).toBe(404);
   });
 
-  test('maintenance concerns every agent, leaving is refused unless one is named', async () => {
+  test('maintenance applies to every agent, and leave requires naming one', async () => {
     await put('/v1/agent/maintenance?enable=true', '');
     expect(pool.nodes.map(({ isInMaintenance }) => isInMaintenance)).toEqual([true, true, true, true, true]);
     expect((await put('/v1/agent/leave', '')).status).toBe(403);
@@ -302,7 +302,7 @@ describe.each([
     expect(await named.json()).toMatchObject({ Config: { NodeName: 'c2' } });
   });
 
-  test('the same agent answers for itself each time', async () => {
+  test('/v1/agent/self always goes to the same agent', async () => {
     const names = new Set<unknown>();
     for (let i = 0; i < 10; i++)
       names.add(

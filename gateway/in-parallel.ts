@@ -1,4 +1,4 @@
-/** Results in the order of the items, with at most `limit` under way; the first failure is that of the whole. */
+/** Maps items with at most `limit` concurrent calls, preserving order. Rejects on the first failure. */
 export async function inParallel<T, R>(
   items: readonly T[],
   limit: number,

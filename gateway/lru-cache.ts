@@ -1,6 +1,6 @@
 /**
- * A map of what was used lately, at most `max` entries. It keeps two generations instead of an order, so that finding
- * something writes nothing: when the young one is half of all, the old one is forgotten.
+ * An approximate LRU cache of at most `max` entries. Two generations replace a recency list, so most hits
+ * need no write. The old generation is evicted when the young one reaches half the capacity.
  */
 export class LruCache<K, V> {
   #young = new Map<K, V>();

@@ -1,4 +1,4 @@
-/** Which reads are the same question, and which of them a kept-fresh view can answer. Pure. */
+/** Pure functions that compute cache keys and decide which reads a view can serve. */
 
 import { type HeaderList, headerOf } from '../http/message.ts';
 import { hashed } from '../http/secrets.ts';
@@ -6,7 +6,9 @@ import { queryValue, splitTarget, withoutQuery } from '../http/target.ts';
 import { LruCache } from '../lru-cache.ts';
 import type { PoolRequest } from '../upstream/request.ts';
 
-/** Headers that change what an agent answers. The client's address does too, but only for answers that aren't shared. */
+/**
+ * Headers that affect an agent's response. The client address affects only responses that are never shared.
+ */
 const VARY_HEADERS: ReadonlySet<string> = new Set([
   'accept',
   'accept-encoding',
@@ -16,10 +18,10 @@ const VARY_HEADERS: ReadonlySet<string> = new Set([
   'x-consul-token',
 ]);
 
-/** By the identity of the list, which repeats with the header block that it was made of. */
+/** Memoized by list identity, because the parser reuses the list for identical header blocks. */
 const varyingParts = new WeakMap<HeaderList, string>();
 
-/** Equal for requests that get the same answer. Holds tokens: not to leave the process. */
+/** Equal for requests that get the same response. Contains tokens, so it must not leave the process. */
 export function coalescingKey(target: string, headers: HeaderList): string {
   let part = varyingParts.get(headers);
   if (part === undefined) {
@@ -34,38 +36,40 @@ export function coalescingKey(target: string, headers: HeaderList): string {
 }
 
 export interface ViewQuery {
-  /** Equal for reads that get the same answer. Credentials stand in it as a hash. */
+  /** Equal for reads that get the same response. Credentials are hashed. */
   readonly key: string;
-  /** What is asked of agents, with the caller's credentials, without `max_stale`. */
+  /** The upstream target, with the caller's credentials and without `max_stale`. */
   readonly target: string;
   readonly headers: HeaderList;
-  /** Answered from the agents' cache, as `?cached` asks; otherwise any server's state does. */
+  /** True for a `?cached` read from an agent's cache; false for a stale read from any server. */
   readonly isCached: boolean;
 }
 
-/** What blocks at an agent and depends on nothing but the catalog, health or keys (reference §2.3). */
+/** Endpoints that support blocking queries and depend only on catalog, health or KV data. */
 const BLOCKABLE =
   /^\/v1\/(?:catalog\/(?:nodes|services|service\/.+|connect\/.+|node\/.+|node-services\/.+)|health\/(?:node|checks|state|service|connect|ingress)\/.+|kv\/.*)$/;
 
-/** What agents keep in their own cache; elsewhere they ignore `?cached` (reference §2.5). */
+/** Endpoints that agents cache. All others ignore `?cached`. */
 const CACHEABLE =
   /^\/v1\/(?:catalog\/(?:services|service\/.+|connect\/.+)|health\/(?:service|connect|ingress)\/.+)$/;
 
-/** What an agent might refuse, or what depends on the agent that answers. */
+/** Parameters that an agent might reject, or whose result depends on the agent. */
 const UNVIEWABLE = ['near', 'index', 'wait', 'consistent', 'leader'];
 
-/** Keys are kept for what is only counted, too; a longer question is asked of agents. Characters. */
+/**
+ * Maximum key length in characters; longer reads bypass views. Keys are also retained for access counting.
+ */
 const MAX_KEY = 4096;
 
-/** By the identity of the headers, which repeat, and the target. */
+/** Memoized by header list identity and target. */
 const queries = new WeakMap<HeaderList, LruCache<string, { readonly query: ViewQuery | undefined }>>();
 const MAX_TARGETS = 1000;
 
-/** @returns undefined when the read has to go to an agent each time */
+/** @returns undefined if no view can serve the read */
 export function viewQuery(request: PoolRequest): ViewQuery | undefined {
   const { headers, kind, target } = request;
   if (!kind.isShareable || kind.blocking !== undefined) return undefined;
-  // `?cached` prefers one agent for each question.
+  // `?cached` reads have the `stable` routing preference.
   if (kind.maxStaleMs === undefined && kind.prefer.kind !== 'stable') return undefined;
   const known = queries.get(headers) ?? new LruCache(MAX_TARGETS);
   let found = known.get(target);
@@ -82,7 +86,7 @@ function viewQueryOf({ kind, target, headers }: PoolRequest): ViewQuery | undefi
   const isCached = queryValue(query, 'cached') !== undefined && CACHEABLE.test(path);
   if (!BLOCKABLE.test(path) || (!isCached && kind.maxStaleMs === undefined)) return undefined;
   if (UNVIEWABLE.some((name) => queryValue(query, name) !== undefined)) return undefined;
-  // Other encodings than gzip are never sent by agents, and a weighted gzip may mean its refusal.
+  // Agents use only gzip, and a q-value may disable it.
   if (/gzip\s*;/i.test(headerOf(headers, 'accept-encoding') ?? '')) return undefined;
 
   const pairs = query.split('&').filter((pair) => pair !== '' && !isNamed(pair, 'max_stale'));
@@ -100,7 +104,7 @@ function viewQueryOf({ kind, target, headers }: PoolRequest): ViewQuery | undefi
   return { key, target: [rawPath, pairs.join('&')].filter(Boolean).join('?'), headers: sent, isCached };
 }
 
-/** Who asks, so that only equals share; '' for nobody. Credentials can't be read from it. */
+/** Hashes the caller's credentials to partition caches by token. Returns '' for anonymous requests. */
 export function credentialHash(pairs: readonly string[], headers: HeaderList): string {
   const inQuery = pairs.filter((pair) => isNamed(pair, 'token'));
   const secrets = [...inQuery, headerOf(headers, 'x-consul-token'), headerOf(headers, 'authorization')];
@@ -111,7 +115,10 @@ function isNamed(pair: string, name: string): boolean {
   return pair.startsWith(name) && (pair.length === name.length || pair[name.length] === '=');
 }
 
-/** Only what changes the answer; `Accept-Encoding` in one spelling, so that all who take gzip share a view. */
+/**
+ * Keeps only headers that affect the response, and normalizes `Accept-Encoding` so that gzip clients share a
+ * view.
+ */
 function sentHeaders(headers: HeaderList): string[] {
   const sent: string[] = [];
   for (let i = 0; i < headers.length; i += 2) {
@@ -125,8 +132,8 @@ function sentHeaders(headers: HeaderList): string[] {
 }
 
 /**
- * What `Cache-Control` lets a view answer: undefined when only an agent may, otherwise the largest age in milliseconds.
- * Agents refuse malformed numbers, so these are left to them.
+ * Returns the maximum age that `Cache-Control` allows, or undefined if the request must go to an agent.
+ * Malformed values are forwarded so that the agent rejects them.
  */
 export function allowedAgeMs(headers: HeaderList): number | undefined {
   let allowed = Number.POSITIVE_INFINITY;
@@ -141,12 +148,12 @@ export function allowedAgeMs(headers: HeaderList): number | undefined {
   return allowed;
 }
 
-/** The same read answered by the leader. */
+/** Rewrites a target as a non-blocking read from the leader. */
 export function leaderTarget(target: string): string {
   return withoutQuery(target, 'stale', 'max_stale', 'cached', 'index', 'wait');
 }
 
-/** Whether another server than the leader may answer, which may be behind. */
+/** Whether the target allows a possibly stale response from a follower or cache. */
 export function mayBeStale(target: string): boolean {
   return /[?&](?:stale|max_stale|cached)(?:=|&|$)/.test(target);
 }

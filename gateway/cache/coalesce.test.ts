@@ -33,7 +33,7 @@ describe('reads', () => {
   const textOf = async (answer: Promise<UpstreamResponse>) =>
     new Response((await answer).body as BodyInit).text();
 
-  /** An upstream whose requests end when the test says so. */
+  /** An upstream whose requests the test completes manually. */
   function setUp() {
     const open: { finish(answer: UpstreamResponse): void; fail(error: Error): void; cancel: Cancellation }[] =
       [];
@@ -47,7 +47,7 @@ describe('reads', () => {
     return { read: readKey, open, shared };
   }
 
-  test('a caller never shares a request that started before it came', async () => {
+  test('a caller never shares a request that started before it arrived', async () => {
     const { read, open, shared } = setUp();
     const first = read();
     const late = [read(), read(), read()];
@@ -76,7 +76,7 @@ describe('reads', () => {
     expect(open.length).toBe(3);
   });
 
-  test('an error reaches all who share it, and the next request is not hindered', async () => {
+  test('an error reaches every coalesced caller and does not affect the next request', async () => {
     const { read, open } = setUp();
     const first = read();
     const late = [read(), read()];
@@ -91,7 +91,7 @@ describe('reads', () => {
     expect(await textOf(next)).toBe('fine');
   });
 
-  test('a shared request ends when the last of its callers has left, not before', async () => {
+  test('a shared request is cancelled only when its last caller disconnects', async () => {
     const { read, open } = setUp();
     void read();
     const [a, b] = [new Cancellation(), new Cancellation()];
@@ -106,7 +106,7 @@ describe('reads', () => {
     expect(open[1]?.cancel.isCancelled).toBe(true);
   });
 
-  test('who waits for the next request gets it when those of the one under way have left', async () => {
+  test('queued callers are served after the in-flight request is cancelled', async () => {
     const { read, open } = setUp();
     const cancel = new Cancellation();
     const left = read('k', cancel);
@@ -118,7 +118,7 @@ describe('reads', () => {
     expect(await textOf(late)).toBe('fine');
   });
 
-  test('a stream goes to one caller, the others ask for themselves', async () => {
+  test('a stream goes to one caller and the others send their own requests', async () => {
     const { read, open } = setUp();
     void read();
     const late = [read(), read()];
@@ -145,11 +145,11 @@ const at = (index: string, status = 200): UpstreamResponse => ({
 });
 
 describe('watchers', () => {
-  /** An agent that answers each wait when it is over, or at once when the index has moved. */
+  /** A fake agent that completes blocking queries on timeout or when the index changes. */
   function setUp() {
     const waits: number[] = [];
     const wakers = new Set<() => void>();
-    /** Upstream waits under way. */
+    /** In-flight upstream blocking queries. */
     const waiting = new Set<() => void>();
     let index = SEEN;
     const dispatch: Dispatch = ({ kind, cancel }) => {
@@ -185,7 +185,7 @@ describe('watchers', () => {
     return { clock, waits, watch, change, shared, waiting: () => waiting.size };
   }
 
-  test('a change costs two upstream requests, however many watch', async () => {
+  test('a change costs two upstream requests for any number of watchers', async () => {
     const { clock, waits, watch, change, shared } = setUp();
     const all = Array.from({ length: 500 }, () => watch(60_000));
     await clock.advanceAsync(1000);
@@ -194,11 +194,11 @@ describe('watchers', () => {
     await clock.advanceAsync(1);
     expect(new Set((await Promise.all(all)).map(({ index }) => index))).toEqual(new Set(['6']));
     expect(waits.length).toBe(2);
-    // All but one of each request.
+    // Every caller but one per upstream request counts as coalesced.
     expect(shared()).toBe(498);
   });
 
-  test('who came while the answer was on its way gets a later one', async () => {
+  test('a watcher that arrives while a response is in flight gets a later response', async () => {
     const { clock, watch, change } = setUp();
     const early = watch(60_000);
     await clock.advanceAsync(10);
@@ -209,7 +209,7 @@ describe('watchers', () => {
     expect((await late).index).toBe('7');
   });
 
-  test('everyone is answered within the wait asked for, plus the sixteenth an agent may add', async () => {
+  test('every watcher returns within its wait plus the 1/16 jitter', async () => {
     const { clock, waits, watch } = setUp();
     const answers: Promise<{ tookMs: number }>[] = [];
     for (let i = 0; i < 200; i++) {
@@ -224,7 +224,7 @@ describe('watchers', () => {
     expect(waits.length).toBeLessThan(40);
   });
 
-  test('a shorter wait takes the place of a longer one, and both end when they should', async () => {
+  test('a shorter wait replaces a longer one upstream, and both time out correctly', async () => {
     const { clock, waits, watch, waiting } = setUp();
     const long = watch(60_000);
     const short = Array.from({ length: 100 }, () => watch(1000));
@@ -239,7 +239,7 @@ describe('watchers', () => {
     expect(tookMs).toBeLessThanOrEqual(63_750);
   });
 
-  test('callers of many different waits hold one upstream wait at a time and miss no change', async () => {
+  test('watchers with different waits share one upstream query and miss no change', async () => {
     const { clock, watch, change, waiting } = setUp();
     const answers: Promise<{ index: string | undefined; tookMs: number }>[] = [];
     for (let i = 0; i < 300; i++) {
@@ -252,7 +252,7 @@ describe('watchers', () => {
     expect(new Set((await Promise.all(answers)).map(({ index }) => index))).toEqual(new Set(['6']));
   });
 
-  test('20,000 callers are woken in slices, with turns of others between them', async () => {
+  test('20,000 callers are woken in batches that yield to the event loop', async () => {
     const { clock, waits, watch, change } = setUp();
     let woken = 0;
     const all = Array.from({ length: 20_000 }, () => watch(60_000).then(() => woken++));
@@ -271,7 +271,7 @@ describe('watchers', () => {
     expect(Math.max(...steps)).toBeLessThanOrEqual(2 * SLICE);
   });
 
-  test('the upstream wait ends with its last watcher', async () => {
+  test('the upstream query is cancelled with its last watcher', async () => {
     const { clock, waits, watch, waiting } = setUp();
     const cancels = [new Cancellation(), new Cancellation()];
     const watching = cancels.map((cancel) => watch(60_000, cancel));
@@ -287,8 +287,8 @@ describe('watchers', () => {
   });
 });
 
-describe('a wait in legs', () => {
-  /** Each leg takes its time on the simulated clock, then gives the next answer. */
+describe('the maximum upstream wait', () => {
+  /** Each upstream request advances the simulated clock and returns the next scripted response. */
   function scripted(
     maxUpstreamWaitMs: number,
     answers: readonly UpstreamResponse[],
@@ -305,19 +305,19 @@ describe('a wait in legs', () => {
     return { asked, result: read(internalRead('/v1/kv/a?index=5&wait=1s', [])) };
   }
 
-  test('that is none goes on as it came', async () => {
+  test('leaves the query unchanged when set to 0', async () => {
     const { asked, result } = scripted(0, [at(SEEN)], 10);
     await result;
     expect(asked).toEqual(['/v1/kv/a?index=5&wait=1s']);
   });
 
-  test('swallows answers without news until the wait is over', async () => {
+  test("hides unchanged responses until the client's wait elapses", async () => {
     const { asked, result } = scripted(400, []);
     await result;
     expect(asked.map((target) => /wait=(.*)/.exec(target)?.[1])).toEqual(['400ms', '400ms', '200ms']);
   });
 
-  test('ends with news, an index that fell, and errors', async () => {
+  test('returns on a higher index, a lower index or an error', async () => {
     for (const end of [at('8'), at('3'), at(SEEN, 500), at('9', 404)]) {
       const { asked, result } = scripted(100, [at(SEEN), at(SEEN, 404), end]);
       expect(await result).toBe(end);
@@ -325,14 +325,14 @@ describe('a wait in legs', () => {
     }
   });
 
-  test('does not ask an agent in circles that does not block', async () => {
+  test('does not busy-loop against an agent that does not block', async () => {
     const { asked, result } = scripted(400, [], 5);
     await result;
     expect(asked.length).toBe(1);
   });
 });
 
-test('when waits end, each is given up and asked the same without waiting', async () => {
+test('draining cancels each blocking query and resends it as a non-blocking read', async () => {
   const asked: string[] = [];
   const left: string[] = [];
   const dispatch = ({ target, kind, cancel }: PoolRequest): Promise<UpstreamResponse> => {

@@ -1,9 +1,10 @@
 /**
- * Reads that are the same share upstream requests, one at a time for each question. Whoever came before a request began
- * takes its answer; who came later the next one, because an answer that is on its way might not show what he knows.
+ * Coalesces identical reads into one upstream request at a time. Callers that arrived before a request
+ * started share its response. Later callers wait for the next one, because an in-flight response may predate
+ * their own writes.
  *
- * Blocking queries are questions like others whose answers may come late. The wait upstream is as long as the most
- * impatient caller allows, and each caller is answered within his own.
+ * Blocking queries are coalesced the same way. The earliest caller deadline bounds the upstream wait, so
+ * every caller gets a response within its own wait.
  */
 
 import type { Clock } from '../../shared/env.ts';
@@ -23,24 +24,24 @@ import {
 import { coalescingKey } from './cache-key.ts';
 
 export interface CoalescerOptions {
-  /** Otherwise each caller asks for himself. */
+  /** When false, each caller sends its own request. */
   readonly isOn: boolean;
-  /** Longest wait of one upstream request; 0: as long as callers want. Milliseconds. */
+  /** Maximum wait of one upstream blocking query; 0 means no limit. */
   readonly maxUpstreamWaitMs: number;
   readonly clock: Clock;
-  /** So many callers were served by the request of another. */
+  /** Reports how many callers were served by another caller's request. */
   readonly onShared: (by: 'read' | 'watch', callers: number) => void;
 }
 
 export interface Coalescer {
   readonly layer: Layer;
-  /** From now on blocking queries are answered at once with what is known, as if their wait were over. */
+  /** Completes all current and future blocking queries immediately, as if they had timed out. */
   completeBlockingQueries(): void;
 }
 
-/** There may be tens of thousands, so this is all that is kept of each. */
+/** Per-caller state, kept minimal because there may be tens of thousands. */
 interface Caller {
-  /** When his wait is over, and the latest time at which an agent might have answered it. Monotonic milliseconds. */
+  /** Monotonic deadline of the caller's wait, without and with the agent's maximum jitter. */
   readonly dueMs: number;
   readonly latestMs: number;
   readonly cancel: Cancellation;
@@ -48,22 +49,25 @@ interface Caller {
   readonly reject: (error: unknown) => void;
 }
 
-/** Invariant: it exists while an upstream request is under way for it. `early` came before that began, `late` after. */
+/**
+ * Invariant: a flight exists while its upstream request is in flight. `early` callers arrived before that
+ * request started, `late` ones after.
+ */
 interface Flight {
   readonly request: PoolRequest;
   early: Set<Caller>;
   late: Set<Caller>;
-  /** When the wait under way is over at the latest. */
+  /** The latest time at which the upstream blocking query returns. */
   endsMs: number;
-  /** Ends the request under way. Its answer, should one still come, is not looked at. */
+  /** Cancels the upstream request and ignores any late response. */
   giveUp: () => void;
 }
 
-/** Nobody is ever added to it: most questions have one caller, and need no sets. */
+/** A shared empty set, never mutated. Most reads have one caller and need no allocation. */
 const NO_CALLERS = new Set<Caller>();
 const NOTHING = (): void => undefined;
 
-/** Thrown at a caller that left; nobody reads it. */
+/** Rejects a disconnected caller. The message is never delivered. */
 const callerLeft = (): ConsulError => new ConsulError('shutting-down', 503, 'The client went away.');
 
 export function createCoalescer(options: CoalescerOptions): Coalescer {
@@ -100,7 +104,7 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
         const response = await dispatchOnce(dispatch, flight, waitMs);
         if (response !== 'given up') {
           const nowMs = clock.monotonicMs();
-          // An agent that answers long before the wait is over doesn't block on this: asking again would go in circles.
+          // An early, unchanged response means that the endpoint does not block. Resending would busy-loop.
           const isForAll = isEnding || hasChanged(flight.request, response) || nowMs - startMs < waitMs / 2;
           const served = takeServed(flight, isForAll ? Number.POSITIVE_INFINITY : nowMs);
           if (served.length > 1) onShared(isWatch ? 'watch' : 'read', served.length - 1);
@@ -113,7 +117,7 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
     flights.delete(key);
   };
 
-  /** Who is the first to read something asks for himself. */
+  /** The first caller of a non-blocking read dispatches its own request. */
   const lead = async (
     dispatch: Dispatch,
     key: string | symbol,
@@ -151,7 +155,7 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
   };
 }
 
-/** A function of its own, so that what stays in memory of each caller is this and nothing of how he asked. */
+/** A separate function, so that a waiting caller's closures do not retain its request. */
 function join(flight: Flight, request: PoolRequest, clock: Clock): Promise<UpstreamResponse> {
   const waitMs = request.kind.blocking?.waitMs ?? 0;
   const nowMs = waitMs === 0 ? 0 : clock.monotonicMs();
@@ -166,13 +170,13 @@ function join(flight: Flight, request: PoolRequest, clock: Clock): Promise<Upstr
       reject(callerLeft());
       if (flight.early.size === 0) flight.giveUp();
     });
-    // Whoever must be answered before the wait under way ends can't be made to wait for it: a shorter one takes its
-    // place. From then on waits are as short as the shortest asked for, and those who wait longer span several.
+    // If this caller's deadline precedes the end of the upstream wait, restart it with a shorter one. Callers
+    // with longer waits then span several upstream requests.
     if (waitMs > 0 && latestMs < flight.endsMs) flight.giveUp();
   });
 }
 
-/** Those who came while a request was under way are served by the next. */
+/** Assigns the callers that arrived during the last request to the next one. */
 function admitLate(flight: Flight): void {
   if (flight.early.size === 0) flight.early = flight.late;
   else for (const caller of flight.late) flight.early.add(caller);
@@ -180,8 +184,8 @@ function admitLate(flight: Flight): void {
 }
 
 /**
- * As long as the most impatient allows: anything between the end of his wait and what an agent might add to it is right
- * for him; the later, the more callers one answer serves.
+ * Returns the longest wait that the earliest deadline allows. Any time within a caller's jitter window is
+ * valid, and a later one lets more callers share the response.
  */
 function upstreamWaitMs({ early }: Flight, nowMs: number, maxUpstreamWaitMs: number): number {
   let dueMs = Number.POSITIVE_INFINITY;
@@ -195,13 +199,16 @@ function upstreamWaitMs({ early }: Flight, nowMs: number, maxUpstreamWaitMs: num
   return Math.max(1, maxUpstreamWaitMs === 0 ? longestMs : Math.min(maxUpstreamWaitMs, longestMs));
 }
 
-/** Whether an answer ends every wait, whatever time is left. A key that isn't there answers 404 for the whole wait. */
+/**
+ * Whether the response completes all callers regardless of their deadlines. A 404 for a missing key blocks
+ * like a 200.
+ */
 function hasChanged({ kind: { blocking } }: PoolRequest, { status, headers }: UpstreamResponse): boolean {
   if (blocking === undefined || (status !== 200 && status !== 404)) return true;
   return headerOf(headers, blocking.seenHeader) !== blocking.seen;
 }
 
-/** Takes out those whose wait is over. */
+/** Removes and returns the callers whose wait has elapsed. */
 function takeServed(flight: Flight, nowMs: number): Caller[] {
   const served: Caller[] = [];
   for (const caller of flight.early) if (caller.dueMs <= nowMs) served.push(caller);
@@ -210,7 +217,7 @@ function takeServed(flight: Flight, nowMs: number): Caller[] {
   return served;
 }
 
-/** A streamed answer has one reader; the other callers ask again, without a wait. */
+/** A streamed response has one reader, so the other callers resend with a minimal wait. */
 function distribute(
   response: UpstreamResponse,
   served: readonly Caller[],
@@ -231,14 +238,17 @@ function distribute(
 }
 
 function discard(response: UpstreamResponse): void {
-  // Nobody reads it; that its stream may have broken already tells nobody anything.
+  // The stream is being discarded, so its errors are irrelevant.
   if (!isBuffered(response)) response.body.cancel().catch(() => undefined);
 }
 
-/** What is answered in one turn of the event loop: some ten milliseconds of writing. Others get their turn between. */
+/** Responses written per event loop iteration, which takes about 10 ms. */
 export const SLICE = 256;
 
-/** Calls `each` for every item in order: the first slice at once, the others one a turn. `items` must not change meanwhile. */
+/**
+ * Calls `each` for every item in order: the first batch immediately, then one per event loop iteration.
+ * `items` must not change meanwhile.
+ */
 export function inSlices<T>(items: readonly T[], each: (item: T) => void, clock: Clock, from = 0): void {
   const end = Math.min(items.length, from + SLICE);
   for (let i = from; i < end; i++) each(items[i] as T);

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { createHttpLookups } from './dns-lookups.ts';
 
-/** Answers by target; 404 for what is not there. */
+/** Serves canned responses by target, and 404 otherwise. */
 function setUp(answers: Record<string, unknown>, token = '') {
   const asked: [target: string, headers: readonly string[]][] = [];
   const lookups = createHttpLookups({
@@ -20,7 +20,7 @@ function setUp(answers: Record<string, unknown>, token = '') {
 
 const NODE = { Node: 'n1', Address: '10.0.0.1' };
 
-test('the same object comes back while the answer is unchanged', async () => {
+test('returns the same object while the response is unchanged', async () => {
   const target = '/v1/health/service/web?stale&tag=v1&dc=dc1';
   const answers: Record<string, unknown> = { [target]: [{ Service: { Port: 1 } }] };
   const { lookups } = setUp(answers);
@@ -63,7 +63,7 @@ test('nodes, connect instances and queries', async () => {
   expect(asked[3]?.[1]).toEqual(['X-Consul-Token', 'secret', 'X-Forwarded-For', '192.0.2.1']);
 });
 
-test('addresses are looked for in the lists, with or without the list of everything', async () => {
+test('reverse lookups work with and without the internal node dump', async () => {
   const withList = setUp({
     '/v1/catalog/nodes?stale&filter=Address == "10.0.0.1"': [NODE],
     '/v1/internal/ui/nodes?stale&filter=Services.Address == "10.0.0.9"': [
@@ -85,7 +85,7 @@ test('addresses are looked for in the lists, with or without the list of everyth
   expect(await without.lookups.serviceByAddress('10.0.0.9')).toBe('b');
 });
 
-test('a datacenter that is not there is told apart from a failure', async () => {
+test('distinguishes an unknown datacenter from a failure', async () => {
   const { lookups } = setUp({
     '/v1/catalog/node/n1?stale&dc=dc9': 'No path to datacenter',
     '/v1/catalog/node/n1?stale&dc=dc1': 'No cluster leader',

@@ -1,4 +1,6 @@
-/** DNS lookups answered by HTTP reads through the pool; a result keeps its identity while the agent's answer is unchanged. */
+/**
+ * Implements DNS lookups with HTTP reads. A result keeps its object identity while the response is unchanged.
+ */
 
 import type { DnsLookups, PreparedQueryAnswer, ServiceLookup } from '../../shared/dns/lookups.ts';
 import { ConsulError, noPathToDatacenter, notFound } from '../../shared/errors.ts';
@@ -7,14 +9,17 @@ import { type BufferedResponse, isRecord, isSameBody, jsonOf } from '../http/mes
 import { LruCache } from '../lru-cache.ts';
 import { readByName } from './read-by-name.ts';
 
-/** Does one GET through the pool. @throws ConsulError when no agent answers */
+/**
+ * Sends one GET through the pool.
+ * @throws ConsulError if no agent responds
+ */
 export type ReadThrough = (target: string, headers: readonly string[]) => Promise<BufferedResponse>;
 
 export interface HttpLookupsOptions {
   readonly read: ReadThrough;
   /** ACL token of the client, '' for none. */
   readonly token: string;
-  /** Answers kept to compare with; the least recently used go first. */
+  /** Size of the LRU cache of parsed responses. */
   readonly maxCached: number;
 }
 
@@ -23,14 +28,16 @@ interface CachedLookup {
   readonly value: unknown;
 }
 
-/** Services searched for an address when the agents have no list of everything. */
+/** Bounds a reverse lookup when the agents lack `/v1/internal/ui/nodes`. */
 const MAX_SEARCHED_SERVICES = 500;
 
 export function createHttpLookups({ read, token, maxCached }: HttpLookupsOptions): DnsLookups {
   const cache = new LruCache<string, CachedLookup>(maxCached);
   const headers = token === '' ? [] : ['X-Consul-Token', token];
 
-  /** The parsed answer: the very same value as before when the body is. undefined for 404. */
+  /**
+   * Returns the parsed response, reusing the previous object if the body is unchanged, or undefined for 404.
+   */
   const get = async (target: string, extra: readonly string[] = []): Promise<unknown> => {
     const response = await read(target, [...headers, ...extra]);
     if (response.status === 404) return undefined;
@@ -104,13 +111,13 @@ function inDatacenter(datacenter: string): string {
   return datacenter === '' ? '' : `&dc=${encodeURIComponent(datacenter)}`;
 }
 
-/** The filter language has no escape for quotes; an address has none either, so what has is no address. */
+/** Strips characters that the filter language cannot escape. Valid addresses never contain them. */
 function equals(selector: string, value: string): string {
   const plain = value.replace(/["\\\n]/g, '');
   return `filter=${encodeURIComponent(`${selector} == "${plain}"`)}`;
 }
 
-// Agents are trusted to send the shapes of the reference; only what decides between answers is checked.
+// Agents are trusted to follow the API schema; only fields that determine the DNS answer are validated.
 function listOf<T>(value: unknown): readonly T[] {
   return Array.isArray(value) ? (value as readonly T[]) : [];
 }
@@ -133,7 +140,7 @@ function asQueryAnswer(value: unknown): PreparedQueryAnswer | undefined {
   };
 }
 
-/** The resolver tells apart a datacenter that isn't there and names that are none; the rest is a failure. */
+/** The resolver distinguishes unknown datacenters and invalid names from other failures. */
 function lookupError(response: BufferedResponse): ConsulError {
   const text = new TextDecoder().decode(response.body.subarray(0, 4096));
   if (text.includes('No path to datacenter')) return noPathToDatacenter();

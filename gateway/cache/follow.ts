@@ -1,4 +1,4 @@
-/** Follows one read: asks, waits with the index of the last answer, tells each answer, tries again what failed. */
+/** Watches a read with a blocking-query loop, reports each response and retries failures with backoff. */
 
 import { collect } from '../../shared/body.ts';
 import type { Clock, Random, Timer } from '../../shared/env.ts';
@@ -17,20 +17,20 @@ import { leaderTarget, mayBeStale } from './cache-key.ts';
 export interface FollowOptions {
   readonly target: string;
   readonly headers: HeaderList;
-  /** Never answers from a memory of the gateway's own. */
+  /** Must bypass the gateway's caches. */
   readonly dispatch: Dispatch;
-  /**
-   * Longest wait of the next upstream question, > 0. It bounds for how long an agent cut off from the others is
-   * believed.
-   */
+  /** The wait of the next blocking query, > 0. Bounds how long data from a partitioned agent is trusted. */
   readonly waitMs: () => number;
-  /** Largest body that is followed, bytes. */
+  /** Maximum response body size. */
   readonly limitBytes: number;
-  /** Every good answer, also those that say that nothing changed. */
+  /** Called for every successful response, including unchanged ones. */
   readonly onResponse: (response: BufferedResponse, index: number) => void;
-  /** What may pass; it is tried again. */
+  /** Called for a transient error, which is retried. */
   readonly onFailure: (error: ConsulError) => void;
-  /** An answer that would only come again: a refusal, no index, too large, or no waiting. Nothing is asked after it. */
+  /**
+   * Called when the read cannot be watched: it was rejected, has no index, is too large or does not block.
+   * The loop then stops.
+   */
   readonly onRefusal: (response: BufferedResponse) => void;
   readonly clock: Clock;
   readonly random: Random;
@@ -38,21 +38,21 @@ export interface FollowOptions {
 
 const FIRST_PAUSE_MS = 250;
 const MAX_PAUSE_MS = 10_000;
-/** A read that changes all the time is asked so often at most. */
+/** Minimum interval between requests for rapidly changing data. */
 const MIN_ROUND_MS = 20;
-/** Answers without news, long before the wait is over, after which the agent counts as not waiting on this. */
+/** After more early, unchanged responses than this, the endpoint is considered non-blocking. */
 const MAX_EARLY_RETURNS = 3;
 
-/** @returns stops following; nothing is told after it */
+/** @returns a stop function, after which no callback runs */
 export function follow(options: FollowOptions): () => void {
   const { clock, random, headers, limitBytes } = options;
   let cancel = new Cancellation();
   let timer: Timer | undefined;
   let isStopped = false;
-  /** 0: the next question doesn't wait. */
+  /** At 0 the next request does not block. */
   let index = 0;
   let needsLeader = false;
-  /** In a row. What is asked after one doesn't wait: what was known may have become old meanwhile. */
+  /** Consecutive failures. A retry does not block, because the last response may have become stale. */
   let failures = 0;
   let earlyReturns = 0;
 
@@ -66,7 +66,7 @@ export function follow(options: FollowOptions): () => void {
     options.onRefusal(response);
     return 0;
   };
-  /** @returns milliseconds until the next question */
+  /** @returns milliseconds until the next request */
   const round = async (): Promise<number> => {
     const startMs = clock.monotonicMs();
     const waitMs = options.waitMs();
@@ -86,7 +86,7 @@ export function follow(options: FollowOptions): () => void {
     earlyReturns = isBlockingQuery && found === index && tookMs <= waitMs / 2 ? earlyReturns + 1 : 0;
     if (earlyReturns > MAX_EARLY_RETURNS) return refuse(response);
     failures = 0;
-    // Another agent knows less, or the state was replaced. The leader can tell.
+    // A lower index means a lagging agent or a restore. A read from the leader settles which.
     needsLeader = found < index && !needsLeader && mayBeStale(target);
     if (needsLeader) return 0;
     index = found;
@@ -112,7 +112,7 @@ export function follow(options: FollowOptions): () => void {
   return stop;
 }
 
-/** Errors' texts are short; a compressed one is told by its status alone. */
+/** Truncates the error body, and reports only the status if it is compressed. */
 function failed({ status, headers, body }: BufferedResponse): ConsulError {
   const isText = headerOf(headers, 'content-encoding') === undefined;
   const text = isText ? new TextDecoder().decode(body.subarray(0, 4096)) : `status ${status}`;
@@ -127,7 +127,7 @@ async function whole(response: UpstreamResponse, limitBytes: number): Promise<Bu
   return textResponse(413, `The answer is larger than ${limitBytes} bytes, too large to be followed.`);
 }
 
-/** The index of an answer, undefined when it has none. */
+/** Returns the response's `X-Consul-Index`, if any. */
 export function indexOf({ headers }: UpstreamResponse): number | undefined {
   const text = headerOf(headers, 'x-consul-index');
   return text !== undefined && /^\d{1,16}$/.test(text) ? Number(text) : undefined;

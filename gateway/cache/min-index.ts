@@ -1,4 +1,4 @@
-/** Reads that must not be older than what the caller has seen, wherever it saw it. */
+/** Monotonic reads across gateways and agents. */
 
 import { badRequest } from '../../shared/errors.ts';
 import { headerOf, isBuffered, type UpstreamResponse } from '../http/message.ts';
@@ -7,10 +7,10 @@ import { leaderTarget, mayBeStale } from './cache-key.ts';
 import { indexOf } from './follow.ts';
 
 /**
- * A request says the index that its caller has seen by `X-Proconsul-Min-Index`, or by an answer's `X-Consul-Index` sent
- * back. When a server that may be behind answers with a lower one, the leader is asked.
+ * A request sets its minimum index with `X-Proconsul-Min-Index` or by echoing `X-Consul-Index`. A stale read
+ * that returns a lower index is resent to the leader.
  *
- * @throws ConsulError 400 when it is no index
+ * @throws ConsulError 400 if the header is not an index
  */
 export const enforceMinIndex: Layer = (dispatch) => (request) => {
   if (!request.kind.isRead) return dispatch(request);
@@ -22,7 +22,10 @@ export const enforceMinIndex: Layer = (dispatch) => (request) => {
   return readAtLeast(dispatch, request, Number(text));
 };
 
-/** An index is that of what was read, so a lower one may also mean that nothing of it changed: the leader knows. */
+/**
+ * Indexes are per resource, so a lower one may just mean that the resource is unchanged. The leader's
+ * response is final.
+ */
 async function readAtLeast(
   dispatch: Dispatch,
   request: PoolRequest,

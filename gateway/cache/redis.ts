@@ -1,37 +1,43 @@
-/** What gateways share through Redis, last-known-good answers and rate limits: never a reason for a request to fail. */
+/**
+ * Shares stale-if-error responses and rate limits between gateways through Redis. A Redis failure never fails
+ * a request.
+ */
 
 import type { Logger } from '../../shared/log.ts';
 import { hashed } from '../http/secrets.ts';
 import type { SharedBuckets } from '../rate-limiter.ts';
 import { createMemoryState, type SharedState } from './store.ts';
 
-/** The few commands used, as ioredis and ioredis-mock have them. */
+/** The subset of ioredis and ioredis-mock that the gateway uses. */
 export interface RedisClient {
   getBuffer(key: string): Promise<Uint8Array | null>;
   set(key: string, value: Buffer, px: 'PX', ttlMs: number): Promise<unknown>;
   del(key: string): Promise<unknown>;
   eval(script: string, keyCount: number, ...args: (string | number)[]): Promise<unknown>;
-  /** Ends the connection and the attempts to restore it. */
+  /** Closes the connection and stops reconnecting. */
   disconnect(): void;
   on(event: 'error', listener: (error: Error) => void): unknown;
   on(event: 'ready', listener: () => void): unknown;
 }
 
 export interface RedisLink {
-  /** @returns what the command says; undefined when Redis can't be asked or refuses. Never rejects */
+  /**
+   * Never rejects.
+   * @returns the command's result, or undefined if Redis is unavailable or returns an error
+   */
   attempt<T>(command: (client: RedisClient) => Promise<T>): Promise<T | undefined>;
-  /** Whether the last thing that was heard of Redis was a failure. */
+  /** Whether the most recent command or connection event was a failure. */
   isDegraded(): boolean;
   close(): void;
 }
 
-/** All keys start so, that several products can share a Redis. */
+/** Namespaces all keys, so that other applications can share the Redis instance. */
 const REDIS_PREFIX = 'proconsul:gateway:';
 
-/** Commands in progress; beyond it Redis is passed over, so that a slow one can't pile up requests. */
+/** Redis is bypassed beyond this many pending commands, so that a slow instance cannot queue requests. */
 const MAX_PENDING = 256;
 
-/** Says once that Redis is gone and once that it is back. */
+/** Logs each outage and recovery once. */
 export function createRedisLink(client: RedisClient, logger: Logger): RedisLink {
   let isDegraded = false;
   let pending = 0;
@@ -69,9 +75,9 @@ export function createRedisLink(client: RedisClient, logger: Logger): RedisLink 
 }
 
 /**
- * In Redis, behind a process-local copy. Redis down means a smaller memory, never a failed request.
+ * A Redis store with a process-local fallback.
  *
- * @param local what this process keeps by itself: asked when Redis can't be, or has nothing
+ * @param local read when Redis is unavailable or misses
  */
 export function createRedisState(link: RedisLink, local: SharedState): SharedState {
   return {
@@ -93,13 +99,13 @@ export function createRedisState(link: RedisLink, local: SharedState): SharedSta
   };
 }
 
-/** The same in a Redis of this process, which has no bound of its own: what the local copy pushes out goes there too. */
+/** A store on the in-process Redis mock. The mock is unbounded, so local evictions also delete from it. */
 export function createEmbeddedState(link: RedisLink, maxBytes: number, nowMs: () => number): SharedState {
   const forget = (key: string) => void link.attempt((client) => client.del(REDIS_PREFIX + key));
   return createRedisState(link, createMemoryState(maxBytes, nowMs, forget));
 }
 
-/** Same arithmetic as `TokenBucket`, by the clock of Redis. A bucket that would be full by now is forgotten. */
+/** The `TokenBucket` algorithm on Redis's clock. A bucket expires once it would be full. */
 const TAKE = `
 local held = redis.call('HMGET', KEYS[1], 'tokens', 'at')
 local rate, burst, wanted = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3])
@@ -114,7 +120,7 @@ redis.call('PEXPIRE', KEYS[1], math.ceil(burst * 1000 / rate) + 1000)
 return {got, math.max(0, math.ceil((1 - tokens) * 1000 / rate))}
 `;
 
-/** Token buckets that are taken from by one atomic script, so that several gateways keep one limit together. */
+/** Token buckets updated by an atomic script, so that several gateways enforce one limit. */
 export function createRedisBuckets(link: RedisLink): SharedBuckets {
   return {
     take: async (key, { perSecond, burst }, wanted) => {

@@ -26,7 +26,7 @@ const answer = (text: string, headers: string[] = []): BufferedResponse => ({
 });
 
 describe('memory', () => {
-  test('forgets by time and pushes out the least recently used', async () => {
+  test('expires entries and evicts the least recently used', async () => {
     let nowMs = 0;
     const state = createMemoryState(10, () => nowMs);
     await state.set('a', bytes('aaaa'), 100);
@@ -60,7 +60,7 @@ describe('Redis', () => {
     expect(await two.get('other')).toBeUndefined();
   });
 
-  test('down is degraded: told once, answers from this process, and told once when it is back', async () => {
+  test('falls back to local state during an outage, and logs the outage and recovery once', async () => {
     let isDown = true;
     const command = <T>(value: T) => (isDown ? Promise.reject(new Error('refused')) : Promise.resolve(value));
     const client: RedisClient = {
@@ -92,7 +92,7 @@ describe('Redis', () => {
     await state.close();
   });
 
-  test('in this process is as bounded as the memory before it', async () => {
+  test('the embedded store obeys the memory limit', async () => {
     const mock = new RedisMock();
     const state = createEmbeddedState(createRedisLink(mock, logger), 10, () => 0);
     for (const key of ['bound-a', 'bound-b', 'bound-c']) await state.set(key, bytes('xxxx'), 60_000);
@@ -123,7 +123,7 @@ describe('last known good', () => {
     return { clock, keys, known: createLastKnownGood({ state, ttlMs: 60_000, clock }) };
   }
 
-  test('is marked and aged, and its key tells no token', async () => {
+  test('has stale and Age headers, and no token in its key', async () => {
     const { clock, keys, known } = setUp();
     await known.remember(
       '/v1/x\nx-consul-token:secret',
@@ -162,7 +162,7 @@ describe('last known good', () => {
     expect(keys.length).toBe(2);
   });
 
-  test('only good whole answers are remembered', async () => {
+  test('stores only successful buffered responses', async () => {
     const { keys, known } = setUp();
     await known.remember('a', { ...answer('v'), status: 404 });
     await known.remember('b', { status: 200, headers: [], body: new ReadableStream() });
@@ -174,7 +174,7 @@ test.each([
   ['nothing', 1000],
   ['what he may see', 3_600_000],
 ])(
-  'while the pool is gone, whom an agent vouched for before gets %s when rights are kept for %i ms',
+  'during an outage, a previously validated token gets %s with an ACL cache TTL of %i ms',
   async (found, ttlMs) => {
     const { clock } = simulatedEnv(1);
     let isGone = false;

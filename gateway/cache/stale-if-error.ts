@@ -185,7 +185,7 @@ export function createLastKnownGood({
   };
 }
 
-/** Another version of the gateway may have written it: what doesn't fit counts as absent. */
+/** Treats a malformed entry as a miss, because another gateway version may have written it. */
 function headOf(json: Uint8Array): StoredHead | undefined {
   const head = parseJson(new TextDecoder().decode(json));
   if (!isRecord(head)) return undefined;

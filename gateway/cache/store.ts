@@ -1,7 +1,7 @@
-/** What gateways may share with each other: a bounded key-value store that forgets. Losing it loses no correctness. */
+/** A bounded, expiring key-value store that gateways may share. Correctness never depends on its contents. */
 
 export interface SharedState {
-  /** Never rejects: a store that can't answer has nothing. */
+  /** Never rejects; an unavailable store reports a miss. */
   get(key: string): Promise<Uint8Array | undefined>;
   /** Never rejects. `ttlMs` > 0. */
   set(key: string, value: Uint8Array, ttlMs: number): Promise<void>;
@@ -11,11 +11,11 @@ export interface SharedState {
 }
 
 /**
- * The store of one process.
+ * A process-local LRU store.
  *
- * @param maxBytes values beyond it push out the least recently used
- * @param nowMs    monotonic
- * @param onForgotten told each key that was pushed out, or was too large to be kept
+ * @param maxBytes total size of the values
+ * @param nowMs a monotonic clock
+ * @param onEvicted called with each key that is evicted or too large to store
  */
 export function createMemoryState(
   maxBytes: number,

@@ -10,7 +10,7 @@ import { createTokenValidator } from './token-validator.ts';
 
 const caller = { target: '/v1/kv/a?stale', headers: ['X-Consul-Token', 'ann'] };
 
-describe('what is known of a token', () => {
+describe('a token validation', () => {
   function setUp(ttlMs = 1000) {
     const { clock } = simulatedEnv(1);
     const asked: string[] = [];
@@ -28,7 +28,7 @@ describe('what is known of a token', () => {
     return { agents, asked, clock, tokens };
   }
 
-  test('is asked once a second, before the second is over', async () => {
+  test('is refreshed once a second, before it expires', async () => {
     const { asked, clock, tokens } = setUp();
     const [first, second] = await Promise.all([tokens.since(caller), tokens.since(caller)]);
     expect(second).toBe(first);
@@ -40,7 +40,7 @@ describe('what is known of a token', () => {
     expect(new Set(asked)).toEqual(new Set(['/v1/acl/token/self ann']));
   });
 
-  test('begins anew when its rights change, and ends with it', async () => {
+  test('starts a new epoch when permissions change, and ends when the token is revoked', async () => {
     const { agents, clock, tokens } = setUp();
     const first = await tokens.since(caller);
     agents.says = textResponse(200, 'ann: reads less');
@@ -52,7 +52,7 @@ describe('what is known of a token', () => {
     expect(await tokens.refusal(caller)).toMatchObject({ status: 403 });
   });
 
-  test('holds for no longer than it was said when nobody can be asked', async () => {
+  test('expires after its TTL while agents are unreachable', async () => {
     const [strict, kind] = [setUp(), setUp(60_000)];
     for (const { agents, clock, tokens } of [strict, kind]) {
       await tokens.since(caller);
@@ -65,7 +65,7 @@ describe('what is known of a token', () => {
     expect(await kind.tokens.since(caller)).toBeUndefined();
   });
 
-  test('matters to nobody while access control is off, also when nobody can be asked any more', async () => {
+  test('is not required with ACLs disabled, even while agents are unreachable', async () => {
     const { agents, clock, tokens } = setUp();
     agents.says = textResponse(401, 'ACL support disabled');
     expect(await tokens.since(caller)).toBe(Number.NEGATIVE_INFINITY);
@@ -76,7 +76,7 @@ describe('what is known of a token', () => {
   });
 });
 
-describe('through a gateway with access control', () => {
+describe('through a gateway with ACLs', () => {
   let pool: FakePool;
   let gateway: TestApp;
 
@@ -90,7 +90,7 @@ describe('through a gateway with access control', () => {
         response.writeHead(200).end(`[{"Allow":${name === 's1' && token === 'ann'}}]`);
         return true;
       }
-      // Agents go on believing a token for a while in what they answer themselves.
+      // Agents cache tokens, so their local endpoints accept a revoked one for a while.
       const isAgentCall = request.url?.startsWith('/v1/agent/');
       if (pool.tokens?.has(token) || isAgentCall || request.url === '/v1/status/leader') return false;
       response.writeHead(403).end('ACL not found');
@@ -116,7 +116,7 @@ describe('through a gateway with access control', () => {
       (await read('ann', '/metrics')).replaceAll('\n', ' '),
     )?.[1];
 
-  test('a revoked token gets nothing that is remembered', async () => {
+  test('a revoked token gets no cached responses', async () => {
     gateway = await openTestApp(pool, { retryDeadlineMs: 100 });
     await eventually(async () => {
       expect(await read('ann')).toMatch(/^200/);
@@ -129,13 +129,13 @@ describe('through a gateway with access control', () => {
     expect(await read('ann')).toMatch(/^50\d/);
   });
 
-  test('who brings no token has the rights of the anonymous one', async () => {
+  test("requests without a token have the anonymous token's permissions", async () => {
     pool.tokens?.set('anonymous', '{}');
     gateway = await openTestApp(pool);
     expect(await read('', '/v1/agent/services')).toBe('200 {}');
   });
 
-  test('its pages are for operators, streams for whom an agent knows', async () => {
+  test('built-in endpoints require operator:read, and streams a valid token', async () => {
     gateway = await openTestApp(pool, { token: 'own' });
     expect(await read('ann', '/metrics')).toMatch(/^200/);
     expect(await read('own', '/metrics')).toMatch(/^200/);

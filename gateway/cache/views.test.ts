@@ -19,7 +19,7 @@ function setUp(limits: { maxViews?: number; maxBytes?: number } = {}, read = fak
   });
   const get = (target = TARGET, headers: readonly string[] = []) =>
     views.lookup(internalRead(target, headers));
-  /** Asks until the view is open and has its answer. */
+  /** Repeats the read until its view is open and populated. */
   const warm = async (target = TARGET, headers: readonly string[] = []) => {
     for (let i = 0; i < 3; i++) expect(get(target, headers)).toBeUndefined();
     await read.env.clock.advanceAsync(30);
@@ -33,7 +33,7 @@ const header = (answer: BufferedResponse | undefined, name: string) => headerOf(
 const down = new ConsulError('no-servers', 503, 'nobody');
 
 describe('a view', () => {
-  test('opens at the third read and follows the read with one wait', async () => {
+  test('opens on the third read and uses one blocking query', async () => {
     const { read, get, warm, hits, views } = setUp();
     await warm();
     expect(text(get())).toBe('["a"]');
@@ -48,7 +48,7 @@ describe('a view', () => {
     expect(read.waits()).toBe(0);
   });
 
-  test('is not opened for reads that are rare', async () => {
+  test('is not opened for infrequent reads', async () => {
     const { read, get } = setUp();
     for (let i = 0; i < 10; i++) {
       get();
@@ -57,7 +57,7 @@ describe('a view', () => {
     expect(read.asked).toEqual([]);
   });
 
-  test('says how old it is, and an agent that confirms it makes it young again', async () => {
+  test('reports its age, which each upstream response resets', async () => {
     const { read, get, warm } = setUp();
     await warm();
     await read.env.clock.advanceAsync(4000);
@@ -68,7 +68,7 @@ describe('a view', () => {
     expect(Number(header(get(), 'x-consul-lastcontact'))).toBeLessThan(300);
   });
 
-  test('does not answer who asks for something younger', async () => {
+  test('is bypassed when the request needs fresher data', async () => {
     const { read, get, warm } = setUp();
     await warm();
     await read.env.clock.advanceAsync(3000);
@@ -80,7 +80,7 @@ describe('a view', () => {
       expect(get(TARGET, ['Cache-Control', refused])).toBeUndefined();
   });
 
-  test('is not used while its watch is broken, and again when it works', async () => {
+  test('is bypassed while its watch fails, and used again after recovery', async () => {
     const { read, get, warm } = setUp();
     await warm();
     read.fail(down);
@@ -91,7 +91,7 @@ describe('a view', () => {
     expect(text(get())).toBe('["a"]');
   });
 
-  test('is not used when the agent is silent for longer than it may be', async () => {
+  test("is bypassed when the agent's response is overdue", async () => {
     const hanging = fakeRead();
     const { read, get, warm } = setUp(
       {},
@@ -108,7 +108,7 @@ describe('a view', () => {
     expect(get()).toBeUndefined();
   });
 
-  test('ends its watch when nobody reads it any more', async () => {
+  test('closes when idle', async () => {
     const { read, get, warm, views } = setUp();
     await warm();
     expect(get()).toBeDefined();
@@ -117,7 +117,7 @@ describe('a view', () => {
     expect(read.waits()).toBe(0);
   });
 
-  test('asks the leader when an agent knows less than another did', async () => {
+  test('reads from the leader when the index goes backwards', async () => {
     const { read, get, warm } = setUp();
     await warm();
     read.change(3, '["old"]');
@@ -126,7 +126,7 @@ describe('a view', () => {
     expect(text(get())).toBe('["old"]');
   });
 
-  test('is not opened again for what cannot be watched', async () => {
+  test('is not reopened for a read that cannot be watched', async () => {
     const { read, get } = setUp();
     read.answerWith(403);
     for (let i = 0; i < 20; i++) {
@@ -137,9 +137,9 @@ describe('a view', () => {
   });
 });
 
-describe('a view that is held', () => {
+describe('a held view', () => {
   const HOUR_MS = 3_600_000;
-  test('opens at once, is confirmed seldom, and sooner once others read it often', async () => {
+  test('opens immediately and refreshes slowly until it is read frequently', async () => {
     const { read, views, get } = setUp();
     const hold = () => views.hold(internalRead(TARGET, []), HOUR_MS);
     const first = hold();
@@ -157,7 +157,7 @@ describe('a view that is held', () => {
     ]);
   });
 
-  test('does not push out others that are held', async () => {
+  test('does not evict other held views', async () => {
     const { read, views } = setUp({ maxViews: 2 });
     const holdAll = async () => {
       const held = ['a', 'b', 'c'].map((name) =>
@@ -170,7 +170,7 @@ describe('a view that is held', () => {
     expect(read.asked.filter((target) => !target.includes('index=')).length).toBe(2);
   });
 
-  test('gives nothing while no agent answers', async () => {
+  test('returns nothing while no agent responds', async () => {
     const { read, views } = setUp();
     read.fail(down);
     const held = views.hold(internalRead(TARGET, []), HOUR_MS);
@@ -179,24 +179,24 @@ describe('a view that is held', () => {
   });
 });
 
-describe('the cache that ?cached asks for', () => {
+describe('a ?cached view', () => {
   const CACHED = '/v1/health/service/web?cached';
 
-  test('is told as a hit with its age', async () => {
+  test('reports X-Cache: HIT and Age', async () => {
     const { get, warm, read } = setUp({}, fakeRead({ headers: ['X-Cache', 'MISS'] }));
     await warm(CACHED);
     await read.env.clock.advanceAsync(3000);
     expect([header(get(CACHED), 'x-cache'), header(get(CACHED), 'age')]).toEqual(['HIT', '0']);
   });
 
-  test('grows old while the agent has lost its servers', async () => {
+  test('ages while the agent is disconnected from the servers', async () => {
     const { get, warm, read } = setUp({}, fakeRead({ headers: ['X-Cache', 'HIT', 'Age', '20'] }));
     await warm(CACHED);
     await read.env.clock.advanceAsync(3500);
     expect(header(get(CACHED), 'age')).toBe('23');
   });
 
-  test('is left alone when agents do not keep one', async () => {
+  test('is not used when agent caching is disabled', async () => {
     const { get, warm, views } = setUp();
     await warm(CACHED);
     expect(get(CACHED)).toBeUndefined();
@@ -205,7 +205,7 @@ describe('the cache that ?cached asks for', () => {
 });
 
 describe('bounds', () => {
-  test('the least recently used view goes, but not while it is in use itself', async () => {
+  test('evicts the least recently used view unless it is hot', async () => {
     const { read, warm, get, views } = setUp({ maxViews: 2 });
     for (const name of ['a', 'b', 'c']) await warm(`/v1/kv/${name}?stale`);
     expect(views.size().count).toBe(2);
@@ -218,7 +218,7 @@ describe('bounds', () => {
     expect(get('/v1/kv/d?stale')).toBeDefined();
   });
 
-  test('bytes are counted, and too many make room', async () => {
+  test('evicts views over the byte limit', async () => {
     const { warm, get, views } = setUp({ maxBytes: 20_000 }, fakeRead({ body: 'x'.repeat(4000) }));
     for (let i = 0; i < 6; i++) await warm(`/v1/kv/${i}?stale`);
     expect(views.size().bytes).toBeLessThanOrEqual(20_000);
@@ -226,18 +226,18 @@ describe('bounds', () => {
     expect(get('/v1/kv/5?stale')).toBeDefined();
   });
 
-  test('an answer that would fill a quarter of it is not kept', async () => {
+  test('does not cache a response over a quarter of the byte limit', async () => {
     const { warm, views } = setUp({ maxBytes: 20_000 }, fakeRead({ body: 'x'.repeat(6000) }));
     await warm('/v1/kv/a?stale');
     expect(views.size()).toEqual({ count: 0, bytes: 0 });
   });
 });
 
-describe('which reads', () => {
+describe('eligibility', () => {
   const key = (target: string, headers: readonly string[] = []) =>
     viewQuery(internalRead(target, headers))?.key;
 
-  test('only those that may be old and that agents can watch', () => {
+  test('requires a stale-tolerant read that supports blocking', () => {
     for (const target of [
       '/v1/kv/a',
       '/v1/kv/a?consistent',
@@ -258,7 +258,7 @@ describe('which reads', () => {
     expect(key('/v1/health/service/web?stale', ['Accept-Encoding', 'gzip;q=0'])).toBeUndefined();
   });
 
-  test('`max_stale` and `stale` share one, compression and tokens do not', () => {
+  test('max_stale and stale share a view, while encodings and tokens do not', () => {
     expect(key('/v1/kv/a?max_stale=5s')).toBe(key('/v1/kv/a?stale'));
     expect(key('/v1/kv/a?stale', ['Accept-Encoding', 'gzip, br'])).toBe(
       key('/v1/kv/a?stale', ['Accept-Encoding', 'gzip']),

@@ -1,4 +1,7 @@
-/** Kept-fresh views: reads that may be a little old are answered from memory, which one blocking query per view keeps fresh. */
+/**
+ * Materialized views: serves stale-tolerant reads from memory, with one blocking query keeping each view
+ * current.
+ */
 
 import type { Clock, Random, Timer } from '../../shared/env.ts';
 import { type BufferedResponse, headerOf, isSameBody, withoutHeaders } from '../http/message.ts';
@@ -7,61 +10,60 @@ import type { Dispatch, PoolRequest } from '../upstream/request.ts';
 import { allowedAgeMs, type ViewQuery, viewQuery } from './cache-key.ts';
 import { follow } from './follow.ts';
 
-/** An answer from memory. */
 export interface ViewResponse extends BufferedResponse {
-  /** When an agent last said so, monotonic milliseconds. */
+  /** Monotonic time at which an agent last confirmed the response. */
   readonly confirmedMs: number;
 }
 
 export interface Views {
   /**
-   * An answer from memory, or undefined when an agent has to be asked: the read isn't of the kind, isn't asked often
-   * enough, its view isn't there yet or is too old for it.
+   * Returns a cached response, or undefined if the read is ineligible or infrequent, or its view is
+   * unpopulated or too old.
    */
   lookup(request: PoolRequest): ViewResponse | undefined;
   /**
-   * For readers that come back: opens the view at the first read and keeps it for `idleMs` after the last.
+   * For periodic readers: opens the view on the first read and retains it for `idleMs` after the last.
    *
-   * @returns the answer once the view has one; undefined when it can't be kept
+   * @returns the response once the view is populated, or undefined if it cannot be cached
    */
   hold(request: PoolRequest, idleMs: number): Promise<ViewResponse | undefined>;
-  /** Views open now, and bytes of the answers that they keep. */
+  /** The number of open views and their total size. */
   size(): { readonly count: number; readonly bytes: number };
-  /** Closes all and opens no more. */
+  /** Closes all views and prevents new ones. */
   stop(): void;
 }
 
 export interface ViewsOptions {
   readonly dispatch: Dispatch;
-  /** Views at most, asked anew each time: each holds one wait at an agent. */
+  /** Returns the current view limit. Each view occupies one upstream blocking query. */
   readonly maxViews: () => number;
-  /** Answers kept together at most, bytes. One answer may take a quarter of it. */
+  /** Total size limit. A single response may use a quarter of it. */
   readonly maxBytes: number;
   readonly onHit: () => void;
   readonly clock: Clock;
   readonly random: Random;
 }
 
-/** Reads within `OFTEN_MS` after which a view is worth its wait. */
+/** A view opens after this many reads within `OFTEN_MS`. */
 const OFTEN = 3;
 const OFTEN_MS = 10_000;
 const IDLE_MS = 60_000;
-/** So often an agent confirms a view that doesn't change. Shorter: less age reported, more requests. */
+/** Refresh interval of an unchanged view. A shorter one lowers the reported age but adds requests. */
 const WAIT_MS = 10_000;
-/** The same for views held for readers that come seldom. */
+/** Refresh interval of a held view. */
 const HELD_WAIT_MS = 55_000;
 const SWEEP_MS = 5000;
-/** A view read this lately isn't given up for another one: more hot reads than views must not make them change places. */
+/** A view read this recently is not evicted for a new one, which prevents thrashing. */
 const HOT_MS = 5000;
-/** What can't be viewed is tried again after this long. */
+/** Delay before retrying a read that could not be watched. */
 const REFUSED_MS = 60_000;
 const MAX_COUNTED = 10_000;
-/** An agent that is late by more than this, after the sixteenth that it may add, isn't believed to be watching. */
+/** Grace period after the wait and its 1/16 jitter, beyond which a view is no longer trusted. */
 const LATE_MS = 2000;
-/** Key, headers and bookkeeping of a view. */
+/** Estimated size of a view's key, headers and bookkeeping. */
 const OVERHEAD_BYTES = 1500;
 
-/** How often a read came lately, or until when it isn't to be viewed. */
+/** A read's recent access count, or the time until which it gets no view. */
 interface Tally {
   count: number;
   readonly sinceMs: number;
@@ -70,27 +72,27 @@ interface Tally {
 
 interface View {
   readonly isCached: boolean;
-  /** Monotonic milliseconds of the last use, and how long it is kept after it. */
+  /** Monotonic time of the last use. The view closes `idleMs` later. */
   usedMs: number;
   idleMs: number;
-  /** How often an agent is to confirm it, from its next question on. */
+  /** The wait of the next blocking query. */
   waitMs: number;
   bytes: number;
-  /** The last answer; not to be trusted while `isBroken`. */
+  /** The last response. Not served while `isBroken`. */
   state: State | undefined;
   isBroken: boolean;
-  /** Settles with the first answer or failure. */
+  /** Resolves on the first response or failure. */
   readonly ready: PromiseWithResolvers<void>;
   stop: () => void;
 }
 
 interface State extends BufferedResponse {
   readonly confirmedMs: number;
-  /** Since the agent, or the server behind it, had heard of the leader. */
+  /** The upstream `X-Consul-LastContact`. */
   readonly contactMs: number;
-  /** What the agent's own cache said, milliseconds; 0 while that is connected. */
+  /** The `Age` reported by the agent's cache; 0 while it is connected to a server. */
   readonly cacheAgeMs: number;
-  /** What was answered last, and in which millisecond: whoever comes within it gets the same, rendered once. */
+  /** The last rendered response, reused within the same millisecond. */
   rendered: { readonly response: ViewResponse; readonly contactMs: number } | undefined;
 }
 
@@ -155,7 +157,7 @@ export function createViews(options: ViewsOptions): Views {
       waitMs: () => view.waitMs,
       limitBytes: maxBytes / 4,
       onResponse: (response) => {
-        // With its cache turned off an agent answers `?cached` like any read: then there is nothing to take the place of.
+        // An agent with caching disabled treats `?cached` as a normal read, which a view must not replace.
         if (isCached && headerOf(response.headers, 'x-cache') === undefined) return refuse();
         const before = view.state?.body;
         view.state = stateOf(response, before, clock.monotonicMs());
@@ -182,7 +184,7 @@ export function createViews(options: ViewsOptions): Views {
     if (++tally.count >= OFTEN) open(query, IDLE_MS, WAIT_MS);
     if (!isCurrent) tallies.set(query.key, tally);
   };
-  /** Doesn't push others out: more held views than there is room for would push each other out at every turn. */
+  /** Never evicts, because more held views than capacity would thrash. */
   const openHeld = (query: ViewQuery, idleMs: number): View | undefined => {
     const isRefused = (tallies.get(query.key)?.refusedUntilMs ?? 0) > clock.monotonicMs();
     if (isRefused || views.size >= maxViews() || bytes >= maxBytes) return undefined;
@@ -231,15 +233,15 @@ export function createViews(options: ViewsOptions): Views {
   };
 }
 
-/** How old an answer may be that an agent confirms every `waitMs`. */
+/** Returns the maximum trusted age of a view that is refreshed every `waitMs`. */
 function trustedMs(waitMs: number): number {
   return waitMs * (17 / 16) + LATE_MS;
 }
 
-/** Told anew with each answer. */
+/** Headers that are regenerated for each response. */
 const RENEWED: ReadonlySet<string> = new Set(['age', 'date', 'x-cache', 'x-consul-lastcontact']);
 
-/** An answer like the one before keeps that one's bytes, so that what was made of them stays good. */
+/** Reuses the previous buffer if the body is unchanged, so that caches keyed by its identity stay valid. */
 function stateOf(
   { status, headers, body }: BufferedResponse,
   before: Uint8Array | undefined,
@@ -257,10 +259,10 @@ function stateOf(
 }
 
 /**
- * The answer as of now, undefined while there is none that can be trusted or it is older than either bound.
+ * Returns the view's response, or undefined if it is missing, broken or older than either bound.
  *
- * @param maxAgeMs   since an agent last confirmed it
- * @param maxStaleMs as `max_stale`: since that agent, or the server behind it, last heard of the leader
+ * @param maxAgeMs limit on the time since an agent confirmed it
+ * @param maxStaleMs limit on the time since the last leader contact, as in `max_stale`
  */
 function currentResponse(
   { state, isBroken, isCached }: View,

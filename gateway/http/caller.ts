@@ -1,10 +1,13 @@
-/** Who sends a request, as limits count it: the ACL token that agents would take, and the address behind trusted proxies. */
+/** Identifies a request's caller for rate limiting: its ACL token and its address behind trusted proxies. */
 
 import { formatIp, parseIp } from '../../shared/ip.ts';
 import { type HeaderList, headerOf } from './message.ts';
 import { queryValue, splitTarget } from './target.ts';
 
-/** Where agents look, in their order: `?token`, `X-Consul-Token`, `Authorization: Bearer`. '' without any. */
+/**
+ * Uses the agents' precedence: `?token`, `X-Consul-Token`, `Authorization: Bearer`. Returns '' without a
+ * token.
+ */
 export function tokenOf(target: string, headers: HeaderList): string {
   const given = queryValue(splitTarget(target).query, 'token') || headerOf(headers, 'x-consul-token');
   if (given) return given;
@@ -12,16 +15,16 @@ export function tokenOf(target: string, headers: HeaderList): string {
   return scheme?.toLowerCase() === 'bearer' ? (token ?? '') : '';
 }
 
-/** Blocks of IP addresses. */
+/** A set of CIDR blocks. */
 export interface AddressBlocks {
   readonly isEmpty: boolean;
-  /** False for what is no address. */
+  /** Returns false for an invalid address. */
   has(address: string): boolean;
 }
 
 export const NO_BLOCKS: AddressBlocks = { isEmpty: true, has: () => false };
 
-/** @returns undefined when one of them is no block in CIDR form; a single address is a block of itself */
+/** @returns undefined unless every entry is a CIDR block or a single address */
 export function parseBlocks(texts: readonly string[]): AddressBlocks | undefined {
   const blocks = texts.map((text) => {
     const [, address = '', bits] = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
@@ -45,12 +48,12 @@ export function parseBlocks(texts: readonly string[]): AddressBlocks | undefined
   };
 }
 
-/** Hops looked at; a longer chain is somebody's invention. */
+/** Maximum `X-Forwarded-For` entries examined. Real proxy chains are far shorter. */
 const MAX_HOPS = 32;
 
 /**
- * The connection's address, or, where that is a trusted proxy's, the last one in `X-Forwarded-For` that is not. What
- * stands further left was written by the client and proves nothing.
+ * Returns the peer address or, if the peer is a trusted proxy, the rightmost untrusted `X-Forwarded-For`
+ * entry. The client can forge entries further left.
  */
 export function addressOf(connected: string, headers: HeaderList, trusted: AddressBlocks): string {
   if (trusted.isEmpty || !trusted.has(connected)) return connected;
@@ -62,7 +65,7 @@ export function addressOf(connected: string, headers: HeaderList, trusted: Addre
   return hops.slice(-MAX_HOPS).findLast(isAClient) ?? connected;
 }
 
-/** A network of IPv6 is one client: anybody has 2^64 addresses of it. */
+/** Groups IPv6 addresses by /64, because one client usually controls the whole prefix. */
 export function addressKey(address: string): string {
   const bytes = address.includes(':') ? parseIp(address.split('%', 1)[0] ?? '') : undefined;
   return bytes?.length === 16 ? `${formatIp(bytes.fill(0, 8))}/64` : address;

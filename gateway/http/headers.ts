@@ -1,8 +1,11 @@
-/** Which headers travel on: hop-by-hop ones stay here (RFC 9110 §7.6.1), the client's address is added. */
+/** Header forwarding: strips hop-by-hop headers (RFC 9110 §7.6.1) and appends the client address. */
 
 import { type HeaderList, headerOf, withoutHeaders } from './message.ts';
 
-/** Where a write comes from: agents that take writes from some networks only look at it as well as at the gateway's. */
+/**
+ * The client address of a write. Agents that restrict writes by network check it in addition to the
+ * gateway's.
+ */
 export const CLIENT_ADDRESS_HEADER = 'X-Proconsul-Client-Address';
 
 const HOP_BY_HOP = [
@@ -17,14 +20,14 @@ const HOP_BY_HOP = [
   'upgrade',
 ];
 
-/** The transport frames bodies anew and names the agent as host; a 100-continue was already answered here. */
+/** The transport sets its own framing and Host, and the listener has already handled 100-continue. */
 const REQUEST_ONLY = [
   'host',
   'content-length',
   'expect',
   'x-forwarded-for',
   'x-proconsul-node',
-  // Which services float, and from where a write comes, is the gateway's to say.
+  // Only the gateway may set these.
   'x-proconsul-floating',
   'x-proconsul-client-address',
 ];
@@ -33,10 +36,10 @@ const REQUEST_DROPPED: ReadonlySet<string> = new Set([...HOP_BY_HOP, ...REQUEST_
 const RESPONSE_DROPPED: ReadonlySet<string> = new Set(HOP_BY_HOP);
 const DROPPED_LENGTHS: ReadonlySet<number> = new Set(HOP_BY_HOP.map(({ length }) => length));
 
-/** What was made of a list last time: the listener hands out the same list for the same header block. */
+/** Memoized by list identity, because the listener reuses the list for identical header blocks. */
 const sent = new WeakMap<HeaderList, { readonly clientAddress: string; readonly list: HeaderList }>();
 
-/** The same list for the same list and address as last time; nobody may change it. */
+/** Returns the headers to forward. The result is memoized and must not be mutated. */
 export function requestHeaders(headers: HeaderList, clientAddress: string): HeaderList {
   const known = sent.get(headers);
   if (known?.clientAddress === clientAddress) return known.list;
@@ -52,7 +55,7 @@ function endToEnd(headers: HeaderList, clientAddress: string): string[] {
   return kept;
 }
 
-/** The list itself when all of it travels on, as it nearly always does. */
+/** Returns the input list itself in the common case that nothing is stripped. */
 export function responseHeaders(headers: HeaderList): HeaderList {
   for (let i = 0; i < headers.length; i += 2) {
     const name = headers[i] ?? '';

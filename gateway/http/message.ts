@@ -2,18 +2,18 @@
 
 import { ConsulError } from '../../shared/errors.ts';
 
-/** Flat name, value, name, value … in wire order; names keep the case in which they came. */
+/** Alternating names and values, in wire order and with their original case. */
 export type HeaderList = readonly string[];
 
-/** A request body. Only `stream` can't be sent a second time. */
+/** A request body. All kinds except `stream` can be retried. */
 export type RequestBody =
   | { readonly kind: 'none' }
-  /** `isChunked`: it came without a Content-Length, and goes on without one. */
+  /** `isChunked`: the body arrived without Content-Length and is forwarded without it. */
   | { readonly kind: 'bytes'; readonly bytes: Uint8Array; readonly isChunked: boolean }
   | {
       readonly kind: 'stream';
       readonly chunks: AsyncIterable<Uint8Array>;
-      /** Announced length in bytes; undefined when chunked. */
+      /** Content-Length, or undefined when chunked. */
       readonly length: number | undefined;
     };
 
@@ -22,17 +22,16 @@ interface ResponseHead {
   readonly headers: HeaderList;
 }
 
-/** An answer that may be given to several callers, kept, and looked into. */
+/** A response that can be shared, cached and inspected. */
 export interface BufferedResponse extends ResponseHead {
   readonly body: Uint8Array;
 }
 
-/** An answer for one reader. Cancelling the stream ends the upstream request behind it. */
+/** A response with a single reader. Cancelling the stream cancels the upstream request. */
 export interface StreamedResponse extends ResponseHead {
   readonly body: ReadableStream<Uint8Array>;
 }
 
-/** What a client gets. */
 export type UpstreamResponse = BufferedResponse | StreamedResponse;
 
 export const NO_BODY: RequestBody = { kind: 'none' };
@@ -44,7 +43,7 @@ export function isBuffered(response: UpstreamResponse): response is BufferedResp
   return response.body instanceof Uint8Array;
 }
 
-/** @throws ConsulError when it is a stream, which the caller has no use for */
+/** @throws ConsulError if the response is streamed */
 export function expectBuffered(response: UpstreamResponse): BufferedResponse {
   if (isBuffered(response)) return response;
   response.body.cancel().catch(() => undefined);
@@ -72,17 +71,17 @@ export function headerOf(headers: HeaderList, lowerName: string): string | undef
   return undefined;
 }
 
-/** The list without every header of these names (lower case). */
+/** Removes the headers with the given lowercase names. */
 export function withoutHeaders(headers: HeaderList, lowerNames: ReadonlySet<string>): string[] {
   return headers.filter((_, i) => !lowerNames.has((headers[i - (i % 2)] as string).toLowerCase()));
 }
 
-/** Nothing but the headers of these names (lower case). */
+/** Keeps only the headers with the given lowercase names. */
 export function onlyHeaders(headers: HeaderList, lowerNames: ReadonlySet<string>): string[] {
   return headers.filter((_, i) => lowerNames.has((headers[i - (i % 2)] as string).toLowerCase()));
 }
 
-/** Headers by which agents tell who asks, and for what. */
+/** Headers that identify the caller and its namespace. */
 export const CREDENTIALS: ReadonlySet<string> = new Set([
   'x-consul-token',
   'authorization',
@@ -94,7 +93,7 @@ export function credentials(token: string): HeaderList {
   return token === '' ? [] : ['X-Consul-Token', token];
 }
 
-/** A plain text answer, in the form in which an agent reports errors. */
+/** A plain-text response in the agents' error format. */
 export function textResponse(status: number, text: string, headers: HeaderList = []): BufferedResponse {
   return {
     status,
@@ -114,7 +113,7 @@ export function textOf(response: UpstreamResponse): string {
   return new TextDecoder().decode(isBuffered(response) ? response.body : EMPTY);
 }
 
-/** undefined when the body is no JSON: whatever answered is no agent. */
+/** Returns undefined if the body is not JSON. */
 export function jsonOf(response: UpstreamResponse): unknown {
   return parseJson(textOf(response));
 }
@@ -131,10 +130,10 @@ export function isRecord(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** Error texts worth reading are short. */
+/** Longer error bodies are not inspected. */
 const MAX_BYTES = 4096;
 
-/** The body as text, its compression undone; '' when it is long or streamed. */
+/** Returns the decompressed body as text, or '' if it is long or streamed. */
 export async function errorText(response: UpstreamResponse): Promise<string> {
   if (!isBuffered(response) || response.body.length > MAX_BYTES) return '';
   const { body } = response;
@@ -144,7 +143,7 @@ export async function errorText(response: UpstreamResponse): Promise<string> {
     const plain = new Response(body as BodyInit).body?.pipeThrough(new DecompressionStream('gzip'));
     return plain === undefined ? '' : await new Response(plain).text();
   } catch {
-    // A body that isn't what its header says carries no text to decide on; the client gets it as it is.
+    // A corrupt gzip body cannot be inspected and is forwarded unchanged.
     return '';
   }
 }

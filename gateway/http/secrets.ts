@@ -1,4 +1,4 @@
-/** Tokens never appear: logs and traces show request targets without them, keys hold their hash. */
+/** Redacts tokens from logged and traced request targets, and hashes them for cache keys. */
 
 import { sha256 } from '@noble/hashes/sha2.js';
 import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js';
@@ -9,7 +9,7 @@ const HIDDEN = '<hidden>';
 /** Endpoints of the legacy ACL system, which have a token in the path. */
 const SECRET_IN_PATH = /^(\/v1\/acl\/(?:create|update|destroy|info|clone|list)\/)[^?]+/;
 
-/** Keys of a query that hold a secret, however they are escaped. */
+/** Query parameters that hold a secret, matched after decoding. */
 const SECRET_KEYS: ReadonlySet<string> = new Set(['token', 'secret', 'secretid']);
 
 export function maskedTarget(target: string): string {
@@ -27,11 +27,11 @@ function maskedPair(pair: string): string {
   const at = pair.indexOf('=');
   const name = at === -1 ? pair : pair.slice(0, at);
   const key = decodeField(name);
-  // A key that can't be decoded is shown to nobody: it may be meant to hide.
+  // Also redact the value of an undecodable key, which could be a token parameter.
   return key === undefined || SECRET_KEYS.has(key.trim().toLowerCase()) ? `${name}=${HIDDEN}` : pair;
 }
 
-/** SHA-256 in hexadecimal digits, at once: Web Crypto only has one that answers later, and a lookup can't wait for it. */
+/** Returns a hex SHA-256 digest. Cache lookups are synchronous, so they cannot use Web Crypto. */
 export function hashed(text: string): string {
   return bytesToHex(sha256(utf8ToBytes(text)));
 }

@@ -3,7 +3,7 @@ import { requestHeaders, responseHeaders } from './headers.ts';
 import { queryValue, splitTarget, withoutQuery, withQuery } from './target.ts';
 
 describe('targets', () => {
-  test('paths are decoded for decisions, unless the agent would redirect or refuse them', () => {
+  test('decodes paths for routing, unless the agent would redirect or reject them', () => {
     expect(splitTarget('/v1/kv/a%2Fb%20c?x')).toEqual({ path: '/v1/kv/a/b c', query: 'x' });
     expect(splitTarget('/v1/kv/..a/b.').path).toBe('/v1/kv/..a/b.');
     for (const target of ['/v1/kv//a', '/v1/kv/a%2F%2Fb', '/v1/./a', '/v1/a/..', '/v1/%2e%2e/a', '/v1/%zz'])
@@ -35,7 +35,7 @@ describe('targets', () => {
 });
 
 describe('headers', () => {
-  test('hop-by-hop headers stay behind, also those that Connection names', () => {
+  test('strips hop-by-hop headers, including those listed in Connection', () => {
     const sent = requestHeaders(
       [
         'Host',
@@ -59,7 +59,7 @@ describe('headers', () => {
     ).toEqual(['X-Consul-Index', '5']);
   });
 
-  test('the client is appended to those before it', () => {
+  test('appends the client to X-Forwarded-For', () => {
     expect(requestHeaders(['X-Forwarded-For', 'a, b'], 'c')).toEqual(['X-Forwarded-For', 'a, b, c']);
     expect(requestHeaders([], '')).toEqual([]);
   });

@@ -27,14 +27,14 @@ describe('a line', () => {
     expect(lineOf('json', { bytes: undefined })).not.toContain('bytes');
   });
 
-  test('in common form', () => {
+  test('in Common Log Format', () => {
     expect(lineOf('common')).toBe(
       '10.0.0.7 - - [03/Feb/2026:04:05:06 +0000] "PUT /v1/kv/a?token=<hidden>&cas=1 HTTP/1.1" 200 4\n',
     );
     expect(lineOf('common', { bytes: undefined, address: '' })).toMatch(/^- .* 200 -\n$/);
   });
 
-  test('holds what was sent, which can forge no other', () => {
+  test('escapes input to prevent log injection', () => {
     const target = '/v1/kv/a" 200 1\n10.0.0.8 - - \u2028\\';
     const json = lineOf('json', { target, method: 'G"ET' });
     expect(json.indexOf('\n')).toBe(json.length - 1);
@@ -42,7 +42,7 @@ describe('a line', () => {
     expect(lineOf('common', { target })).toMatch(/^[^"\n]+"(?:[^"\\\n]|\\.)*" 200 4\n$/);
   });
 
-  test('is not endless', () => {
+  test('truncates long targets', () => {
     expect(lineOf('json', { target: `/${'x'.repeat(100_000)}` }).length).toBeLessThan(2300);
   });
 });

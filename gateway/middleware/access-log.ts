@@ -1,4 +1,4 @@
-/** One line for each request, as JSON or in the common log format. Tokens never appear in it. Pure but for the sink. */
+/** Logs one line per request, as JSON or in Common Log Format, with tokens redacted. */
 
 import type { MiddlewareHandler } from 'hono';
 import { addressOf } from '../http/caller.ts';
@@ -8,28 +8,28 @@ import type { Services } from '../services.ts';
 
 export type AccessFormat = 'json' | 'common';
 
-/** Takes whole lines, line ends included. */
+/** Receives complete lines, including the newline. */
 export type LineSink = (line: string) => void;
 
 export interface AccessRecord {
   /** Wall clock at arrival, milliseconds. */
   readonly timeMs: number;
-  /** The client's, behind trusted proxies; '' when unknown. */
+  /** The client address behind trusted proxies; '' if unknown. */
   readonly address: string;
   readonly method: string;
   readonly target: string;
   /** Such as `HTTP/1.1`. */
   readonly protocol: string;
   readonly status: number;
-  /** Of the body; undefined when it was streamed. */
+  /** Response body size; undefined if streamed. */
   readonly bytes: number | undefined;
-  /** From arrival to the head of the answer, milliseconds. */
+  /** Time from arrival to the response headers. */
   readonly tookMs: number;
 }
 
 export type AccessLog = (record: AccessRecord) => void;
 
-/** Longest target shown, characters. */
+/** Longer targets are truncated, in characters. */
 const MAX_TARGET = 2048;
 
 export function accessLog(
@@ -72,7 +72,7 @@ function jsonLine(record: AccessRecord, target: string): string {
 
 const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec'];
 
-/** `host ident user [time] "request" status bytes`, as the first web server wrote it; time in UTC. */
+/** Common Log Format, in UTC: `host ident user [time] "request" status bytes`. */
 function commonLine(record: AccessRecord, target: string): string {
   const { address, method, protocol, status, bytes, timeMs } = record;
   const iso = new Date(timeMs).toISOString();
@@ -87,7 +87,7 @@ function shown(target: string): string {
   return masked.length > MAX_TARGET ? `${masked.slice(0, MAX_TARGET)}…` : masked;
 }
 
-/** Nothing that a client sends can end a line or a quoted field. */
+/** Escapes characters that could terminate a line or a quoted field. */
 function escaped(text: string): string {
   return text.replace(/["\\\p{Cc}\p{Zl}\p{Zp}]/gu, (char) =>
     char === '"' || char === '\\' ? `\\${char}` : `\\x${char.charCodeAt(0).toString(16).padStart(2, '0')}`,

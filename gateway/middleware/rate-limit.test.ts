@@ -14,7 +14,7 @@ beforeEach(() => {
 describe('a limiter', () => {
   const limit: RateLimit = { perSecond: 100, burst: 20 };
 
-  /** Buckets as Redis keeps them; `isDown` makes them unreachable. */
+  /** A fake of the Redis buckets; `isDown` makes it unreachable. */
   function sharedBuckets() {
     const buckets = new Map<string, TokenBucket>();
     const calls: number[] = [];
@@ -41,7 +41,7 @@ describe('a limiter', () => {
     return count;
   }
 
-  test('keeps each key’s limit by itself', async () => {
+  test('limits each key independently', async () => {
     const limiter = createLimiter(limit, undefined, env.clock);
     expect(await admitted([limiter], 50)).toBe(20);
     expect(limiter('other')).toBe(0);
@@ -50,7 +50,7 @@ describe('a limiter', () => {
     expect(await admitted([limiter], 50)).toBe(10);
   });
 
-  test('keeps it together with others, and asks far less than once a request', async () => {
+  test('shares a limit between gateways with far fewer store calls than requests', async () => {
     const { shared, source } = sharedBuckets();
     const limiters = [1, 2, 3].map(() => createLimiter(limit, source, env.clock));
     expect(await admitted(limiters, 200)).toBe(20);
@@ -64,7 +64,7 @@ describe('a limiter', () => {
     expect(total).toBeLessThanOrEqual(100);
   });
 
-  test('lets many at once share one question', async () => {
+  test('coalesces concurrent store calls', async () => {
     const { shared, source } = sharedBuckets();
     const limiter = createLimiter(limit, source, env.clock);
     const waits = await Promise.all(Array.from({ length: 30 }, () => limiter('k')));
@@ -72,7 +72,7 @@ describe('a limiter', () => {
     expect(shared.calls.length).toBeLessThanOrEqual(3);
   });
 
-  test('goes on alone while nobody shares', async () => {
+  test('falls back to a local limit while the store is down', async () => {
     const { shared, source } = sharedBuckets();
     const limiter = createLimiter(limit, source, env.clock);
     shared.isDown = true;
@@ -84,7 +84,7 @@ describe('a limiter', () => {
   });
 });
 
-describe('who is counted', () => {
+describe('caller identification', () => {
   const trusted = parseBlocks(['10.0.0.0/8', 'fd00::/8', '192.0.2.7']) ?? NO_BLOCKS;
 
   test.each([
@@ -123,14 +123,14 @@ describe('who is counted', () => {
   });
 
   test.each(['10.0.0.0/33', '10.0.0/8', 'x', '1.2.3.4/', '::/129', '1::2::3', '1:2:3', '1.2.3.256', '1/2/3'])(
-    '%s is no block',
+    '%s is not a valid CIDR block',
     (text) => {
       expect(parseBlocks([text])).toBeUndefined();
     },
   );
 });
 
-describe('refusals', () => {
+describe('429 responses', () => {
   const exchange = (headers: string[], clientAddress = '1.1.1.1') => ({
     method: 'GET',
     target: '/v1/kv/a',
@@ -159,7 +159,7 @@ describe('refusals', () => {
           isBuffered(answer) && new TextDecoder().decode(answer.body),
         ];
 
-  test('say who, how much and when', async () => {
+  test('state the subject, limit and retry time', async () => {
     const { limits, refused } = open({ tokenLimit: { perSecond: 0.5, burst: 1 } });
     expect(said(await limits?.(exchange(['X-Consul-Token', 's3cret'])))).toBe('fine');
     expect(said(await limits?.(exchange(['X-Consul-Token', 's3cret'])))).toEqual([
@@ -172,7 +172,7 @@ describe('refusals', () => {
     expect(refused).toEqual(['token']);
   });
 
-  test('address and token have a limit each', async () => {
+  test('addresses and tokens are limited separately', async () => {
     const { limits, refused } = open({
       tokenLimit: { perSecond: 1, burst: 2 },
       addressLimit: { perSecond: 1, burst: 3 },

@@ -1,4 +1,4 @@
-/** Rate limits for each token and each address: who has sent too much gets 429 and the time after which to come again. */
+/** Per-token and per-address rate limits. Excess requests get 429 with `Retry-After`. */
 
 import type { MiddlewareHandler } from 'hono';
 import type { Clock } from '../../shared/env.ts';
@@ -10,7 +10,10 @@ import { createLimiter, type SharedBuckets } from '../rate-limiter.ts';
 import type { Services } from '../services.ts';
 import type { RateLimit } from '../token-bucket.ts';
 
-/** Counts a request at its arrival. @returns the refusal, or undefined when it may go on */
+/**
+ * Counts a request.
+ * @returns the 429 response, or undefined if the request is allowed
+ */
 export type CheckLimits = (exchange: Exchange) => Promise<UpstreamResponse | undefined>;
 
 export type LimitedBy = 'token' | 'address';

@@ -23,11 +23,11 @@ afterAll(() => rmSync(dir, { recursive: true, force: true }));
 const read = (tlsCertPath: string, tlsKeyPath: string) =>
   readTlsIdentity(testSettings(['http://127.0.0.1:1'], { tlsCertPath, tlsKeyPath }));
 
-test('without a certificate it is clear text', () => {
+test('TLS is disabled without a certificate', () => {
   expect(read('', '')).toBeUndefined();
 });
 
-test('what is wrong with the files is said, with what to do', () => {
+test('reports unusable files with a remedy', () => {
   expect(() => read(file('none.pem'), file('key.pem'))).toThrow(/GATEWAY_TLS_CERT names a file.*ENOENT/);
   expect(() => read(file('key.pem'), file('key.pem'))).toThrow(/must name a PEM file with a CERTIFICATE/);
   expect(() => read(file('cert.pem'), file('empty.pem'))).toThrow(/GATEWAY_TLS_KEY.*PRIVATE KEY/);

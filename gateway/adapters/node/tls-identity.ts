@@ -1,16 +1,16 @@
-/** Reads the certificates and keys by which the gateway is known to clients and to agents. */
+/** Loads the gateway's server certificate and its TLS options for agent connections. */
 
 import { checkServerIdentity, createSecureContext } from 'node:tls';
 import { readPemFile } from '../../../shared/node/text-file.ts';
 import { type GatewaySettings, SettingsError } from '../../settings.ts';
 
-/** PEM texts that fit each other. */
+/** A matching certificate and key, in PEM format. */
 export interface TlsIdentity {
   readonly cert: string;
   readonly key: string;
 }
 
-/** What agents are shown, and believed by; what is missing is the default of Node. */
+/** Client certificate and trust options for agent connections. Absent fields use Node's defaults. */
 export type AgentsTls = Partial<TlsIdentity> & {
   readonly ca?: string;
   readonly allowPartialTrustChain?: boolean;
@@ -19,20 +19,16 @@ export type AgentsTls = Partial<TlsIdentity> & {
 };
 
 /**
- * With which the gateway serves HTTPS.
+ * Loads the HTTPS server certificate.
  *
  * @returns undefined when no certificate is configured
- * @throws SettingsError naming the file that can't be read, or what is wrong with the two
+ * @throws SettingsError if a file is unreadable or the key does not match
  */
 export function readTlsIdentity({ tlsCertPath, tlsKeyPath }: GatewaySettings): TlsIdentity | undefined {
   return readIdentity('tls', tlsCertPath, tlsKeyPath);
 }
 
-/**
- * How agents are believed, and what they are shown.
- *
- * @throws SettingsError as above
- */
+/** @throws SettingsError if a file is unreadable or the key does not match */
 export function readAgentsTls(settings: GatewaySettings): AgentsTls {
   const { nodesCaPath, nodesCertPath, nodesKeyPath, nodesTlsNames: names } = settings;
   const ca = nodesCaPath === '' ? undefined : readPem(nodesCaPath, sourceOf('nodes', 'ca'), 'CERTIFICATE');

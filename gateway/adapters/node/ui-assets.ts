@@ -1,4 +1,4 @@
-/** Reads the web UI's bundle from beside the gateway's own. */
+/** Loads the web UI bundle from disk or from the single executable. */
 
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
@@ -7,10 +7,10 @@ import { fileURLToPath } from 'node:url';
 import type { Logger } from '../../../shared/log.ts';
 import { assembleUi, missingUi, type UiFiles } from '../../../shared/ui-bundle.ts';
 
-/** Beside the built program, and where a build puts it when the program runs from its sources. */
+/** Bundle locations when running from a build and from source. */
 const FOLDERS = ['../ui/', '../../../dist/ui/'].map((path) => new URL(path, import.meta.url));
 
-/** Every file is read once, at the start. Without a complete bundle there is a page that says so. */
+/** Reads all files once at startup. An incomplete bundle is replaced by an error page. */
 export function loadUiFiles(logger: Logger, folders: readonly URL[] = FOLDERS): UiFiles {
   for (const folder of folders) {
     const files = assembleUi((name) => readIfExists(new URL(name, folder)), '/ui/');
@@ -24,10 +24,9 @@ export function loadUiFiles(logger: Logger, folders: readonly URL[] = FOLDERS): 
 
 function readIfExists(file: URL): Uint8Array | undefined {
   try {
-    // The single executable carries the bundle inside itself.
     return isSea() ? new Uint8Array(getAsset(basename(file.pathname))) : readFileSync(file);
   } catch {
-    // Missing or unreadable: the caller says which folders were tried.
+    // The caller logs the directories that were tried.
     return undefined;
   }
 }

@@ -65,7 +65,7 @@ const gateway :Workerd.Worker = (
 `;
 }
 
-/** workerd tells its ports as lines of JSON on the control descriptor. */
+/** workerd reports its ports as JSON lines on the control descriptor. */
 async function listeningPort(control: Readable): Promise<number> {
   for await (const chunk of control) {
     const port = /"port":(\d+)/.exec(String(chunk))?.[1];
@@ -74,12 +74,12 @@ async function listeningPort(control: Readable): Promise<number> {
   throw new Error('workerd ended before it listened');
 }
 
-test('needs nothing of Node', async () => {
+test('imports no Node modules', async () => {
   const code = await readFile(join(folder, 'main.js'), 'utf8');
   expect(code).not.toMatch(/(?:from|import|require\()\s*\(?["']node:/);
 });
 
-test('answers a catalog query through the pool', async () => {
+test('proxies a catalog query', async () => {
   const response = await fetch(`${url}/v1/catalog/nodes`);
   expect(response.status).toBe(200);
   expect(response.headers.get('x-consul-index')).toBe('10');
@@ -87,7 +87,7 @@ test('answers a catalog query through the pool', async () => {
   expect((await fetch(`${url}/ready`)).status).toBe(200);
 });
 
-test('writes, and answers concurrent requests each by itself', async () => {
+test('serves writes and concurrent requests independently', async () => {
   const statuses = await Promise.all(
     Array.from({ length: 20 }, async (_, i) => {
       const put = await fetch(`${url}/v1/kv/k${i}`, { method: 'PUT', body: `v${i}` });
@@ -98,7 +98,7 @@ test('writes, and answers concurrent requests each by itself', async () => {
   expect(pool.cluster.keys.get('k7')?.value).toBe('v7');
 });
 
-test('waits in legs that the client does not see', async () => {
+test('splits a blocking query into several upstream requests transparently', async () => {
   pool.cluster.put('k', 'old');
   const seen = pool.cluster.index;
   const waiting = fetch(`${url}/v1/kv/k?index=${seen}&wait=20s`);
