@@ -20,7 +20,7 @@ afterEach(async () => {
 const questions = (part: string) =>
   pool.nodes.flatMap(({ requests }) => requests.filter((line) => line.includes(part)));
 
-test('a stream over a socket tells changes, survives the leader, and ends when the gateway stops', async () => {
+test('a watch stream delivers changes, survives a leader crash and ends on shutdown', async () => {
   const response = await fetch(`${gateway.url}/v1/watch?kv=a`);
   expect(response.headers.get('content-type')).toBe('text/event-stream; charset=utf-8');
   expect(response.headers.get('x-accel-buffering')).toBe('no');
@@ -43,7 +43,7 @@ test('a stream over a socket tells changes, survives the leader, and ends when t
   expect(isOver).toBe(true);
 });
 
-test('a stream that nobody reads any more is not kept', async () => {
+test('a stream is released when its client disconnects', async () => {
   const controller = new AbortController();
   const response = await fetch(`${gateway.url}/v1/watch?kv=a`, { signal: controller.signal });
   expect(response.status).toBe(200);
@@ -53,7 +53,7 @@ test('a stream that nobody reads any more is not kept', async () => {
   while (!(await metrics()).includes('proconsul_gateway_streams{state="open"} 0'));
 });
 
-test('reads that may be stale come from a view after a few, and from an agent when the view falls short', async () => {
+test('repeated stale reads are served from a view, and from an agent when the view is too old', async () => {
   pool.cluster.put('a', 'one');
   const read = (headers: Record<string, string> = {}) => fetch(`${gateway.url}/v1/kv/a?stale`, { headers });
   for (let i = 0; i < 3; i++) await (await read()).text();

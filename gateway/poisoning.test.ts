@@ -1,4 +1,4 @@
-/** Answers that must not be shared: nobody gets what was answered to another token, encoding or path. */
+/** Cached and coalesced responses are never shared across tokens, encodings or paths. */
 
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { FakePool } from './testing/fake-pool.ts';
@@ -7,7 +7,7 @@ import { openTestApp, type TestApp } from './testing/harness.ts';
 let pool: FakePool;
 let gateway: TestApp;
 
-/** Agents that answer with what decides about an answer: the token that they would take, the encoding, the path. */
+/** The agents echo the effective token, encoding and path. */
 beforeEach(async () => {
   pool = await FakePool.start(['s1', 's2']);
   pool.override = (_node, request, response) => {
@@ -62,7 +62,7 @@ test.each(['', 'stale', 'index=3&wait=1s', 'cached'])('concurrent reads with ?%s
   for (const [text, answer] of await Promise.all(asked)) expect(text).toBe(answer);
 });
 
-test('last-known-good answers', async () => {
+test('stale-if-error responses', async () => {
   const stale = (path: string) => `${path}${path.includes('?') ? '&' : '?'}stale`;
   for (const [path, headers] of CALLERS) await dispatch(stale(path), headers);
   await Promise.all(['s1', 's2'].map((name) => pool.kill(name)));

@@ -1,46 +1,52 @@
 /**
- * One rate limit over many keys. With shared buckets a gateway takes tokens in small leases, so that all gateways
- * together keep the limit and most requests ask nobody.
+ * A keyed rate limiter. With shared buckets, each gateway leases tokens in small batches, so the limit is
+ * global and most requests need no round trip.
  */
 
 import type { Clock } from '../shared/env.ts';
 import { LruCache } from './lru-cache.ts';
 import { type RateLimit, TokenBucket } from './token-bucket.ts';
 
-/** Counts one request. @returns 0 when it may go on, else milliseconds after which it may be tried again */
+/**
+ * Counts one request.
+ * @returns 0 if it is allowed, otherwise the retry delay in milliseconds
+ */
 export type Limiter = (key: string) => number | Promise<number>;
 
-/** Buckets that several gateways take from. */
+/** Token buckets shared between gateways. */
 export interface SharedBuckets {
-  /** @returns undefined when they can't be reached: then each gateway keeps its own. Never rejects */
+  /**
+   * Never rejects.
+   * @returns undefined if the store is unreachable, in which case the local bucket applies
+   */
   take(key: string, limit: RateLimit, wanted: number): Promise<Lease | undefined>;
 }
 
 export interface Lease {
   readonly got: number;
-  /** Milliseconds until there is another token, when none was got. */
+  /** Time until the next token, if none was granted. */
   readonly waitMs: number;
 }
 
-/** Invariant: `allowance` was taken from a shared bucket and is this gateway's to spend until `allowanceEndsMs`. */
+/** Invariant: `allowance` is leased from a shared bucket and valid until `allowanceEndsMs`. */
 interface Entry {
   readonly bucket: TokenBucket;
   allowance: number;
   allowanceEndsMs: number;
-  /** Nobody needs to be asked before: there is nothing to be had. */
+  /** The shared bucket is known to be empty until this time. */
   emptyUntilMs: number;
   leasing: Promise<void> | undefined;
   /** Requests that wait for a lease. */
   waiting: number;
 }
 
-/** Keys remembered; the least recently used get a full bucket when they come again. */
+/** Maximum tracked keys. An evicted key restarts with a full bucket. */
 const MAX_KEYS = 100_000;
-/** A lease covers this much of the rate, and no more of the burst. */
+/** A lease covers this much time at the full rate, capped at a quarter of the burst. */
 const LEASE_MS = 100;
-/** Tokens that were leased and not used in time are lost, as if they had been. */
+/** Unused leased tokens expire after this time. */
 const LEASE_LIFE_MS = 1000;
-/** Times that a request that found the lease used up waits for another. */
+/** Maximum number of leases that one request waits for. */
 const MAX_LEASES = 3;
 
 export function createLimiter(limit: RateLimit, shared: SharedBuckets | undefined, clock: Clock): Limiter {
@@ -52,7 +58,7 @@ export function createLimiter(limit: RateLimit, shared: SharedBuckets | undefine
     const wanted = Math.max(leaseSize, entry.waiting);
     const taken = await shared?.take(key, limit, wanted);
     const nowMs = clock.monotonicMs();
-    // Where nobody shares, this gateway admits what it would alone.
+    // Fall back to the local bucket when the store is unreachable.
     entry.allowance = taken?.got ?? entry.bucket.take(nowMs, wanted);
     const waitMs = Math.max(1, taken?.waitMs ?? entry.bucket.waitMs);
     entry.emptyUntilMs = entry.allowance > 0 ? 0 : nowMs + waitMs;
@@ -87,7 +93,10 @@ function newEntry(limit: RateLimit): Entry {
   return { bucket, allowance: 0, allowanceEndsMs: 0, emptyUntilMs: 0, leasing: undefined, waiting: 0 };
 }
 
-/** @returns 0 when the allowance had one left, milliseconds when there is nothing to be had, undefined: ask */
+/**
+ * @returns 0 if a leased token was spent, the retry delay if the bucket is empty, or undefined if a new lease
+ * is needed
+ */
 function spend(entry: Entry, nowMs: number): number | undefined {
   if (entry.allowance >= 1 && nowMs < entry.allowanceEndsMs) {
     entry.allowance--;

@@ -38,7 +38,7 @@ export function parseListen(given: string): { readonly host: string; readonly po
 export function parseNodes(given: string): readonly string[] | undefined {
   const origins = partsOf(given).map((part) => {
     const url = URL.parse(part.includes('://') ? part : `http://${part}`);
-    // Nothing but scheme, host and port.
+    // Accept only scheme, host and port.
     return url !== null && /^https?:$/.test(url.protocol) && url.href === `${url.origin}/` ? url.origin : '';
   });
   return origins.length === 0 || origins.includes('') ? undefined : origins;
@@ -87,7 +87,7 @@ export function parseDnsConfig(given: string): DnsSettings | undefined {
     const { tree, unknownKeys } = readTree(DNS_SETTINGS, JSON.parse(given));
     return unknownKeys.length === 0 ? fromTree(DNS_SETTINGS, tree) : undefined;
   } catch {
-    // Whatever is wrong with it, the message shows what it should look like.
+    // The caller's error message shows the expected format.
     return undefined;
   }
 }

@@ -17,7 +17,7 @@ test('defaults', () => {
   expect(Object.isFrozen(settings)).toBe(true);
 });
 
-test('a certificate comes with its key', () => {
+test('a certificate requires a key', () => {
   const settings = parseSettings({ ...NODES, GATEWAY_TLS_CERT: 'cert.pem' }, ['-tls-key=key.pem']);
   expect([settings.tlsCertPath, settings.tlsKeyPath]).toEqual(['cert.pem', 'key.pem']);
 });
@@ -36,7 +36,7 @@ test('flags win over variables', () => {
   expect(settings.domain).toBe('example.org.');
 });
 
-test('DNS is configured as that of the agents', () => {
+test("DNS settings use the agents' format", () => {
   const given = '{"service_ttl": {"*": "5s"}, "only_passing": true}';
   const { altDomain, dns } = parseSettings(NODES, ['-alt-domain=alt', `-dns-config=${given}`]);
   expect([altDomain, dns.serviceTtlMs, dns.onlyPassing]).toEqual(['alt.', { '*': 5000 }, true]);
@@ -46,7 +46,7 @@ test('DNS is configured as that of the agents', () => {
     );
 });
 
-test('limits are a rate and a burst, proxies a list of blocks', () => {
+test('parses rate limits and trusted proxy blocks', () => {
   const { tokenLimit, addressLimit, trustedProxies } = parseSettings(NODES, [
     '-rate-limit-token=100/250',
     '-rate-limit-address=0.5',
@@ -65,7 +65,7 @@ test('limits are a rate and a burst, proxies a list of blocks', () => {
   expect([off.tokenLimit, off.addressLimit, off.trustedProxies.isEmpty]).toEqual(['none', 'none', true]);
 });
 
-describe('what is wrong is said, with what to do', () => {
+describe('invalid settings are reported with a remedy', () => {
   test.each<[Record<string, string>, string[], RegExp]>([
     [{}, [], /No agents are configured\. Set -nodes or GATEWAY_NODES/],
     [{ GATEWAY_NODES: 'ftp://x' }, [], /GATEWAY_NODES must list base URLs/],

@@ -16,16 +16,16 @@ afterEach(async () => {
   await pool.stop();
 });
 
-/** Served, but not part of the API: whatever goes to the agents, and the web UI. */
+/** Routes excluded from the comparison: the proxy and the web UI. */
 const UNDESCRIBED = /^\/(?:\*|v1\/agent\/\*|ui\b.*|robots\.txt)?$/;
 
-test('the pages that the gateway describes are those that it serves', () => {
+test('the documented built-in endpoints match the routes', () => {
   const served = gateway.app.routes.map(({ path }) => path).filter((path) => !UNDESCRIBED.test(path));
   const described = [...Object.values(GATEWAY_OPERATIONS).map(({ path }) => path), '/openapi.json'];
   expect(new Set(served)).toEqual(new Set(described));
 });
 
-test('the description is answered without asking an agent', async () => {
+test('the OpenAPI document is served without an upstream request', async () => {
   const before = pool.nodes.map(({ requests }) => requests.length);
   const response = await gateway.app.request('/openapi.json');
   expect(response.headers.get('content-type')).toBe('application/json');

@@ -1,4 +1,4 @@
-/** `/openapi.json` of the gateway: the agents' operations and its own pages. */
+/** The gateway's `/openapi.json`: the agents' operations plus its built-in endpoints. */
 
 import { renderJson } from '../../shared/json.ts';
 import { openApiDocument } from '../../shared/model/api/openapi.ts';
@@ -49,7 +49,7 @@ export const GATEWAY_OPERATIONS = {
 
 let rendered: string | undefined;
 
-/** JSON text; made when first asked for. */
+/** Renders the document on first use. */
 export function openApiText(): string {
   rendered ??= renderJson(openApiDocument({ ...OPERATIONS, ...GATEWAY_OPERATIONS }), false);
   return rendered;

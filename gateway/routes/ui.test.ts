@@ -10,7 +10,7 @@ const app = new Hono();
 if (files !== undefined) app.route('/', uiRoutes(files));
 app.all('*', (c) => c.text('agent'));
 
-test.each(['/', '/ui'])('%s leads to the UI', async (path) => {
+test.each(['/', '/ui'])('%s redirects to the UI', async (path) => {
   const answer = await app.request(path);
   expect([answer.status, answer.headers.get('Location')]).toEqual([301, '/ui/']);
 });
@@ -28,20 +28,20 @@ test.each([
   expect(answer.headers.get('X-Content-Type-Options')).toBe('nosniff');
 });
 
-test('what the browser already has is not sent again', async () => {
+test('a matching ETag gets 304', async () => {
   const etag = (await app.request('/ui/app.js')).headers.get('ETag') ?? '';
   const answer = await app.request('/ui/app.js', { headers: { 'If-None-Match': etag } });
   expect([answer.status, await answer.text()]).toEqual([304, '']);
   expect((await app.request('/ui/app.css', { headers: { 'If-None-Match': etag } })).status).toBe(200);
 });
 
-test('everything else is the agents’', async () => {
+test('other paths are proxied', async () => {
   expect(await (await app.request('/v1/kv/ui/')).text()).toBe('agent');
   expect(await (await app.request('/uix')).text()).toBe('agent');
   expect(await (await app.request('/ui/', { method: 'PUT' })).text()).toBe('agent');
 });
 
-test('without a bundle the log names the folders and the page says what to do', async () => {
+test('a missing bundle logs the searched directories and serves build instructions', async () => {
   const lines: string[] = [];
   const sink = { wants: () => true, write: ({ message }: { message: string }) => lines.push(message) };
   const none = loadUiFiles(

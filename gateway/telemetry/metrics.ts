@@ -1,4 +1,4 @@
-/** What the gateway counts, and what `/metrics` and collectors are told. */
+/** The gateway's metrics, for `/metrics` and OTLP export. */
 
 import type { MetricFamily } from '../../shared/telemetry-export.ts';
 import type { Views } from '../cache/views.ts';
@@ -6,7 +6,7 @@ import type { Gauge } from '../gauge.ts';
 import type { Changes } from '../routes/watch/changes.ts';
 import type { NodePool } from '../upstream/node-pool.ts';
 
-/** Counts by one label. Labels come from fixed sets, so that it can't grow without bound. */
+/** A counter with one label. Label values come from fixed sets, which bounds its size. */
 export class Counter extends Map<string, number> {
   add(label: string, by = 1): void {
     this.set(label, this.get(label) + by);
@@ -56,7 +56,7 @@ export interface Measured {
   readonly changes: Pick<Changes, 'size'>;
 }
 
-/** Everything as data. */
+/** Collects the current value of every metric. */
 export function metricFamilies(
   { counters, inFlight, pool, views, changes }: Measured,
   redis: { isDegraded(): boolean } | undefined,
@@ -106,7 +106,7 @@ export function metricFamilies(
   return [...families, gauge('redis', '0 or 1', 'Whether Redis answers: 1 at the state that holds.', states)];
 }
 
-/** Prometheus' text format. */
+/** Renders the Prometheus text format. */
 export function renderMetrics(families: readonly MetricFamily[]): string {
   const lines: string[] = [];
   for (const { help, kind, label, name, values } of families) {

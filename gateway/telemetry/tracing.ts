@@ -1,4 +1,4 @@
-/** Spans through `@opentelemetry/api`, one for each request and one for each attempt upstream: without a registered SDK these calls do nothing. */
+/** OpenTelemetry spans for requests and upstream attempts. They are no-ops unless an SDK is registered. */
 
 import { context, propagation, type Span, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
 import { type HeaderList, withoutHeaders } from '../http/message.ts';
@@ -46,7 +46,7 @@ export async function recordOutcome<T extends { readonly status: number }>(
   }
 }
 
-/** The query may hold a token, so only the path is told, and not where it is one. */
+/** Returns the path for span attributes, without the query and with tokens redacted. */
 export function spanPath(target: string): string {
   return maskedPath(target.split('?', 1)[0] ?? '/');
 }

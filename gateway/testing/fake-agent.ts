@@ -1,4 +1,4 @@
-/** The `/v1/agent` part of a fake agent: services and checks of its own, with the reference's texts. */
+/** A fake agent's `/v1/agent` endpoints, with local services and checks and Consul's error messages. */
 
 import type { IncomingMessage } from 'node:http';
 import type { FakeReply } from './fake-cluster.ts';
@@ -21,13 +21,13 @@ export interface FakeNode {
   readonly name: string;
   readonly role: 'server' | 'client';
   url: string;
-  /** 'frozen' takes connections and answers nothing; 'down' refuses them. */
+  /** 'frozen' accepts connections but never responds; 'down' refuses them. */
   state: 'up' | 'frozen' | 'down';
-  /** What gossip says; follows `state` unless a test wants it to lag. */
+  /** Gossip status. Follows `state` unless a test makes it lag. */
   status: 'alive' | 'failed' | 'left';
   readonly services: Map<string, FakeService>;
   readonly checks: Map<string, FakeCheck>;
-  /** `METHOD target` of everything but polls, in order of arrival. */
+  /** `METHOD target` of every request except polls, in arrival order. */
   readonly requests: string[];
   /** Headers of the last request, lower case. */
   lastHeaders: IncomingMessage['headers'];

@@ -1,4 +1,4 @@
-/** What the fake agents share: a leader, keys with indexes, blocking reads, and a small catalog. */
+/** State shared by the fake agents: the leader, indexed keys, blocking queries and a small catalog. */
 
 import { parseDurationMs } from '../../shared/durations.ts';
 import type { Clock } from '../../shared/env.ts';
@@ -15,7 +15,7 @@ interface Entry {
 }
 
 export class FakeCluster {
-  /** Name of the leading agent. Change it with `setLeader` to wake whoever waits for one. */
+  /** The leader's name. Use `setLeader` to also wake requests that are waiting for one. */
   leader: string | undefined;
   /** How long an agent waits for a leader before it gives up. */
   holdMs = 200;
@@ -91,7 +91,7 @@ export class FakeCluster {
     return this.leader !== undefined;
   }
 
-  /** Resolves when it holds, at the latest after `limitMs`. */
+  /** Resolves when the condition is true, or after `limitMs`. */
   async #until(holds: () => boolean, limitMs: number): Promise<void> {
     const deadline = this.#clock.monotonicMs() + limitMs;
     while (!holds()) {

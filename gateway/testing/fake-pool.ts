@@ -1,4 +1,4 @@
-/** A pool of agents for tests: real HTTP servers that behave as the API reference says, on top of one shared memory. */
+/** Fake agents for tests: HTTP servers that implement part of Consul's API on shared state. */
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -10,13 +10,13 @@ import { answerAgent, type FakeNode } from './fake-agent.ts';
 import { FakeCluster, type FakeReply } from './fake-cluster.ts';
 
 /**
- * Where agents of this process listen. Linux has millions of loopback addresses: on a common one, a port that a killed agent
- * had may be given to somebody else's, who then answers in its place.
+ * A per-process loopback address on Linux. On a shared address, another test process could reuse a killed
+ * agent's port and respond in its place.
  */
 const { pid, platform } = process;
 const HOST = platform === 'linux' ? `127.${1 + (pid >> 16)}.${(pid >> 8) & 255}.${pid & 255}` : '127.0.0.1';
 
-/** Takes a request before the fake does; true: it has been dealt with. */
+/** Intercepts a request. Returns true if it handled the request. */
 export type Override = (node: FakeNode, request: IncomingMessage, response: ServerResponse) => boolean;
 
 export class FakePool {
@@ -25,13 +25,13 @@ export class FakePool {
   readonly cluster = new FakeCluster(this.env.clock);
   readonly nodes: FakeNode[] = [];
   override: Override = () => false;
-  /** false: a plain Consul, which has no pool route. */
+  /** False simulates Consul, which has no pool endpoint. */
   hasPoolRoute = true;
-  /** Node by ID of a floating service. */
+  /** Maps floating service IDs to nodes. */
   readonly placements = new Map<string, string>();
-  /** false: agents that know nothing of write sessions. */
+  /** Whether the agents support write sessions. */
   hasWriteSessions = false;
-  /** What tokens stand for, by their secrets; undefined: access control is off. */
+  /** Maps secrets to token JSON. Undefined disables ACLs. */
   tokens: Map<string, string> | undefined;
   readonly #servers = new Map<FakeNode, Server>();
 
@@ -68,7 +68,10 @@ export class FakePool {
     return node;
   }
 
-  /** kill -9: connections break, new ones are refused. The leader's place becomes empty. */
+  /**
+   * Simulates kill -9: resets connections and refuses new ones. Killing the leader leaves the cluster without
+   * one.
+   */
   async kill(name: string): Promise<void> {
     const node = this.node(name);
     const server = this.#servers.get(node);
@@ -133,7 +136,7 @@ export class FakePool {
     return this.#answerCatalog(path, body) ?? this.cluster.answer(node.name, method, path, query, body);
   }
 
-  /** What the agents had is in the catalog under their nodes, dead ones included. */
+  /** The catalog mirrors the agents' state, including that of dead agents. */
   #answerCatalog(path: string, body: string): FakeReply | undefined {
     if (path !== '/v1/catalog/deregister') return undefined;
     const order = JSON.parse(body) as { Node: string; ServiceID?: string; CheckID?: string };

@@ -1,4 +1,6 @@
-/** One read of a pool on a simulated clock: it blocks, changes, fails and moves back as a test says. */
+/**
+ * A scriptable blocking read on a simulated clock. Tests can change its result, fail it or lower its index.
+ */
 
 import { ConsulError } from '../../shared/errors.ts';
 import { simulatedEnv } from '../../shared/simulated-env.ts';

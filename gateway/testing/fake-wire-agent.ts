@@ -1,4 +1,4 @@
-/** An agent that takes connections of gateways, for tests: answers, breaks and hangs as it is told. */
+/** A scriptable fake agent for the multiplexed gateway protocol. */
 
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -14,20 +14,20 @@ export interface AgentRequest {
   readonly head: readonly string[];
   body: string;
   isComplete: boolean;
-  /** How the stream ended, if it did not with the answer. */
+  /** The error that closed the stream, if any. */
   error: WireError | undefined;
 }
 
 export class FakeWireAgent {
   url = '';
-  /** 'wire' upgrades, 'http' answers the upgrade like any request, 'silent' doesn't answer it at all. */
+  /** 'wire' accepts the upgrade, 'http' treats it as a normal request, and 'silent' never responds. */
   offers: 'wire' | 'http' | 'silent' = 'wire';
   connections = 0;
   readonly requests: AgentRequest[] = [];
-  /** Targets that came by plain HTTP, upgrades included. */
+  /** Targets received over plain HTTP, including declined upgrades. */
   readonly byHttp: string[] = [];
   onRequest: (request: AgentRequest) => void = () => undefined;
-  /** The newest one. */
+  /** The most recent connection. */
   connection: Connection | undefined;
   #server: Server | undefined;
   #socket: Duplex | undefined;
@@ -58,7 +58,7 @@ export class FakeWireAgent {
     this.#server = server;
   }
 
-  /** Frames beside those of the connection. */
+  /** Writes raw frames, bypassing the connection's state. */
   say(write: (frames: FrameWriter) => void): void {
     const frames = new FrameWriter();
     write(frames);
@@ -69,12 +69,12 @@ export class FakeWireAgent {
     this.#socket?.write(bytes);
   }
 
-  /** Its process stands still, and its connections stay open. */
+  /** Simulates a paused process whose connections stay open. */
   hang(): void {
     this.#socket?.pause();
   }
 
-  /** The connection breaks, and new ones are refused. */
+  /** Resets existing connections and refuses new ones. */
   async die(): Promise<void> {
     const closed = new Promise((resolve) => this.#server?.close(resolve));
     this.breakConnections();

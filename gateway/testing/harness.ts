@@ -22,9 +22,12 @@ export function testSettings(
   return { ...base, pollMs: 50, drainMs: 200, ...changes };
 }
 
-/** The app alone, over real upstream sockets; requests come through `app.request()`. Waits for the first listing. */
+/**
+ * Creates the app without a listener, for `app.request()`. Uses real upstream sockets and waits until it is
+ * ready.
+ */
 export async function openTestApp(pool: FakePool, changes: Partial<GatewaySettings> = {}): Promise<TestApp> {
-  // Those of a plain Consul are found by nobody.
+  // Consul agents cannot be discovered, so all must be seeds.
   const seeds = pool.nodes.slice(0, pool.hasPoolRoute ? 1 : undefined).map(({ url }) => url);
   const settings = testSettings(seeds, changes);
   const services = createServices({
@@ -41,7 +44,7 @@ export async function openTestApp(pool: FakePool, changes: Partial<GatewaySettin
   return gateway;
 }
 
-/** The whole Node program but its process. */
+/** Starts the standalone gateway inside the test process. */
 export async function startTestGateway(
   pool: FakePool,
   changes: Partial<GatewaySettings> = {},

@@ -1,4 +1,4 @@
-/** One request to one agent, once: what is under way there, and what comes of it for the agent's health. */
+/** A single upstream attempt, with load accounting and health tracking for its agent. */
 
 import type { Env } from '../../shared/env.ts';
 import { isBuffered } from '../http/message.ts';
@@ -13,17 +13,17 @@ import { type Dispatch, type Layer, longestWaitMs, type PoolRequest } from './re
 import { isFailure, isLeadershipLost } from './retry-rules.ts';
 import { type Transport, UpstreamError } from './transport.ts';
 
-/** What all requests to the pool have in common. */
+/** State shared by all upstream requests. */
 export interface Upstream extends Env {
   readonly settings: GatewaySettings;
   readonly transport: Transport;
   readonly pool: NodePool;
   readonly poller: PoolPoller;
-  /** Of quick reads. */
+  /** Latencies of the reads that `isQuickRead` selects. */
   readonly latencies: RecentLatencies;
   /**
-   * One for all repeated attempts: a pool in trouble gets a bounded amount of extra load, not a storm. A request that gets
-   * no retry waits and asks again until its deadline: retries slow down and don't turn into errors.
+   * The global retry budget, which prevents retry storms. When it is exhausted, a request waits for it until
+   * its deadline, so retries slow down instead of failing.
    */
   readonly budget: TokenBucket;
   readonly counters: Counters;
@@ -38,10 +38,10 @@ export interface Attempt extends PoolRequest {
   readonly node: PoolNode;
 }
 
-/** Profiles and snapshots may take long to begin. */
+/** Profiles and snapshots can have a long time to first byte. */
 const STREAM_TIMEOUT_MS = 600_000;
 
-/** Waits and streams hold a connection for long, where connections aren't multiplexed. */
+/** Blocking queries and streams each occupy a connection unless it is multiplexed. */
 export function isBlockingQuery({ kind }: PoolRequest): boolean {
   return kind.isRead && (kind.blocking !== undefined || kind.delivery === 'stream');
 }
@@ -52,7 +52,7 @@ function limitMs({ kind, body, limitMs: givenMs }: PoolRequest, settings: Gatewa
   return kind.blocking === undefined ? usualMs : longestWaitMs(kind.blocking.waitMs) + usualMs;
 }
 
-/** The innermost: over the network, and given up when the client leaves or the agent is reported dead. */
+/** The innermost dispatcher. Aborts when the client disconnects or the agent is reported dead. */
 export function overTransport({ transport, settings, sharesWork }: Upstream): Dispatch<Attempt> {
   return async (request) => {
     const { node, kind, cancel, method, target, headers, requestId, body } = request;
@@ -104,14 +104,14 @@ export function overTransport({ transport, settings, sharesWork }: Upstream): Di
 
 const NOTHING = (): void => undefined;
 
-/** A short read that any agent may answer. */
+/** Whether the request is a non-blocking, buffered read that any agent can serve. */
 export function isQuickRead({ kind }: PoolRequest): boolean {
   return (
     kind.prefer.kind === 'any' && kind.replay === 'always' && !kind.blocking && kind.delivery === 'whole'
   );
 }
 
-/** Tells the agent's circuit breaker what became of each request. */
+/** Reports each attempt's outcome to the agent's circuit breaker. */
 export function recordUpstreamHealth({ pool, latencies, counters, clock }: Upstream): Layer<Attempt> {
   const slowAgents = new SlowAgents<PoolNode>();
   const note = (node: PoolNode, event: 'broken' | 'silent' | 'slow') => {
@@ -120,7 +120,7 @@ export function recordUpstreamHealth({ pool, latencies, counters, clock }: Upstr
   return (next) => async (request) => {
     const { node } = request;
     const startedMs = clock.monotonicMs();
-    // A wait says for minutes nothing about the agent: it is no trial.
+    // A blocking query can take minutes, so it cannot serve as a trial request.
     if (!isBlockingQuery(request)) pool.note(node, 'trial', startedMs);
     try {
       const response = await next(request);

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { Cancellation } from './cancellation.ts';
 
-test('everyone who still listens hears of it, once', () => {
+test('notifies each registered listener once', () => {
   const cancel = new Cancellation();
   const heard: string[] = [];
   const listeners = ['a', 'b', 'c', 'd'].map((name) => () => void heard.push(name));
@@ -13,7 +13,7 @@ test('everyone who still listens hears of it, once', () => {
   expect([cancel.isCancelled, heard]).toEqual([true, ['b', 'd']]);
 });
 
-test('a lone listener may come and go, and who comes late hears at once', () => {
+test('removes a single listener, and calls a late one immediately', () => {
   const cancel = new Cancellation();
   const heard: string[] = [];
   const first = () => void heard.push('first');

@@ -1,16 +1,16 @@
 /**
- * The gateway's one way to say that an answer is not wanted any more. An `AbortSignal` says the same for 15 times the
- * time and three times the memory, and tens of thousands of these wait at once.
+ * A lightweight cancellation signal. `AbortSignal` takes 15 times the time and three times the memory, which
+ * matters with tens of thousands of blocking queries.
  */
 
 type Listener = () => void;
 
-/** Nearly always one listens at a time: one listener needs no set. */
+/** Allocates a set only for a second listener, because one is the common case. */
 export class Cancellation {
   isCancelled = false;
   #listeners: Listener | Set<Listener> | undefined;
 
-  /** Listens; called at once when it is cancelled already. */
+  /** Adds a listener, or calls it immediately if already cancelled. */
   add(listener: Listener): void {
     const now = this.#listeners;
     if (this.isCancelled) listener();
@@ -25,7 +25,7 @@ export class Cancellation {
     else if (now instanceof Set) now.delete(listener);
   }
 
-  /** Tells everyone who listens, once. */
+  /** Calls each listener once. Idempotent. */
   cancel(): void {
     if (this.isCancelled) return;
     this.isCancelled = true;

@@ -1,9 +1,11 @@
-/** The circuit breaker as a transcript: at what time what happens, and what it makes of the circuit. */
+/** Circuit breaker tests as transcripts of timed events and resulting states. */
 
 import { expect, test } from 'vitest';
 import { admits, type Circuit, type CircuitEvent, CLOSED, shareOf, step } from './circuit-breaker.ts';
 
-/** Runs the lines `time event`; `look` changes nothing. The jitter is the middle: times are exact. */
+/**
+ * Runs `time event` lines; `look` only prints the state. Jitter is fixed at its midpoint, so times are exact.
+ */
 function transcript(lines: string): string {
   let circuit: Circuit = CLOSED;
   return lines
@@ -29,7 +31,7 @@ function describe(circuit: Circuit, nowMs: number): string {
   return `${circuit.state} ${detail}, admits ${admits(circuit, nowMs)}`;
 }
 
-test('an agent that dies, is tried, fails again, and comes back slowly', () => {
+test('opens on failure, reopens after a failed trial and recovers with slow start', () => {
   expect(
     transcript(`
       0 answered
@@ -63,7 +65,7 @@ test('an agent that dies, is tried, fails again, and comes back slowly', () => {
   `);
 });
 
-test('failures in a row: longer each time, up to thirty seconds; what breaks at the same time counts once', () => {
+test('backs off exponentially up to 30 s and counts simultaneous failures once', () => {
   expect(
     transcript(`
       0 broken
@@ -111,7 +113,7 @@ test('an agent that has just joined is tried at once', () => {
   `);
 });
 
-test('one slow answer is nothing, three silences in a row are', () => {
+test('opens after three consecutive timeouts, but not after one', () => {
   expect(
     transcript(`
       0 silent
@@ -135,7 +137,7 @@ test('one slow answer is nothing, three silences in a row are', () => {
   `);
 });
 
-test('an agent that is out for slowness stays out whatever it answers, then has one trial', () => {
+test('an agent ejected as slow stays ejected despite responses, then gets one trial', () => {
   expect(
     transcript(`
       0 slow
@@ -157,7 +159,7 @@ test('an agent that is out for slowness stays out whatever it answers, then has 
   `);
 });
 
-test('a trial that nobody hears of makes room for another', () => {
+test('an expired trial allows another', () => {
   expect(
     transcript(`
       0 broken

@@ -1,34 +1,34 @@
-/** The circuit breaker of one agent as a state machine: what its failures and answers make of it. Pure. */
+/** The per-agent circuit breaker, as a pure state machine. */
 
 /**
- * - `closed`: gets its share of requests, a growing one for a while after it has come back.
- * - `open`: gets none until its time is over.
- * - `half-open`: its time is over and one trial is under way; what comes of it decides.
+ * - `closed`: receives requests, with slow start after a recovery.
+ * - `open`: receives none until the backoff elapses.
+ * - `half-open`: one trial request is in flight, and its outcome decides.
  */
 export type Circuit =
   | {
       readonly state: 'closed';
-      /** Requests in a row that got no answer in time. */
+      /** Consecutive timeouts. */
       readonly timeouts: number;
       readonly recoveredAtMs: number | undefined;
     }
   | {
       readonly state: 'open';
-      /** Times in a row that it opened. */
+      /** Consecutive times that the circuit has opened. */
       readonly trips: number;
       readonly untilMs: number;
-      /** Slow answers don't show that a slow agent is well again. */
+      /** Opened for high latency, so a response alone does not close it. */
       readonly isSlow: boolean;
     }
   | { readonly state: 'half-open'; readonly trips: number; readonly trialEndsMs: number };
 
 /**
- * - `answered`: any answer at all.
- * - `broken`: a connection failed or broke.
- * - `silent`: no answer in time.
- * - `slow`: answers take much longer than the others'.
- * - `trial`: a request is sent although the circuit was open.
- * - `joined`: gossip says that it has just come. What failed before says nothing of this life.
+ * - `answered`: any response.
+ * - `broken`: a connection failed or was reset.
+ * - `silent`: a timeout.
+ * - `slow`: latency far above the other agents'.
+ * - `trial`: a request is sent while the circuit is open.
+ * - `joined`: gossip reports a new or restarted agent, so earlier failures no longer count.
  */
 export type CircuitEvent = 'answered' | 'broken' | 'silent' | 'slow' | 'trial' | 'joined';
 
@@ -37,12 +37,12 @@ export const CLOSED: Circuit = { state: 'closed', timeouts: 0, recoveredAtMs: un
 const OPEN_BASE_MS = 500;
 const OPEN_MAX_MS = 30_000;
 const SLOW_START_MS = 10_000;
-/** One slow request is no silent agent. */
+/** A single timeout does not eject an agent. */
 const MAX_TIMEOUTS = 3;
-/** A trial that was never heard of again makes room for another. */
+/** A trial without an outcome expires after this time, allowing another. */
 const TRIAL_MS = 10_000;
 
-/** @param jitter 0 ≤ x < 1, drawn anew for each step */
+/** @param jitter a fresh random number, 0 ≤ x < 1 */
 export function step(circuit: Circuit, event: CircuitEvent, nowMs: number, jitter: number): Circuit {
   switch (event) {
     case 'answered':
@@ -72,7 +72,7 @@ function answered(circuit: Circuit, nowMs: number): Circuit {
   return { state: 'closed', timeouts: 0, recoveredAtMs: nowMs };
 }
 
-/** For 0.5 s, doubling up to 30 s, ± 20 %. What breaks together with what opened it doesn't count again. */
+/** Opens for 0.5 s, doubling up to 30 s, ± 20%. Failures while already open do not extend the backoff. */
 function opened(circuit: Circuit, nowMs: number, jitter: number, isSlow: boolean): Circuit {
   if (circuit.state === 'open' && !circuit.isSlow && nowMs < circuit.untilMs) return circuit;
   const trips = circuit.state === 'closed' ? 1 : circuit.trips + 1;
@@ -92,13 +92,13 @@ export function admits(circuit: Circuit, nowMs: number): 'all' | 'trial' | 'none
   }
 }
 
-/** The part of its share that it gets: a tenth when it has just come back, all after ten seconds. */
+/** The slow-start weight, which rises from 0.1 to 1 over ten seconds after recovery. */
 export function shareOf(circuit: Circuit, nowMs: number): number {
   if (circuit.state !== 'closed' || circuit.recoveredAtMs === undefined) return 1;
   return Math.min(1, Math.max(0.1, (nowMs - circuit.recoveredAtMs) / SLOW_START_MS));
 }
 
-/** When it may be tried again; smaller is sooner. */
+/** Returns the earliest time of the next attempt. */
 export function triedAgainAtMs(circuit: Circuit): number {
   if (circuit.state === 'closed') return 0;
   return circuit.state === 'open' ? circuit.untilMs : circuit.trialEndsMs;

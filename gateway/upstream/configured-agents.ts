@@ -8,7 +8,7 @@ import { UpstreamError } from './transport.ts';
 /** Replaces the agents of a listing that came from `url` by the configured ones. */
 export type RestrictListing = (listing: PoolListing, url: string) => Promise<PoolListing>;
 
-/** A URL may come to stand for another agent. Looking on every poll would cost Workers a subrequest per URL. */
+/** The agent behind a URL may change, but checking on every poll would cost Workers a subrequest per URL. */
 const NAME_TTL_MS = 10_000;
 
 export function restrictToConfigured(seeds: readonly string[], get: Get, clock: Clock): RestrictListing {

@@ -25,7 +25,7 @@ function open(answer: (url: string, init: RequestInit) => Promise<Response>, res
   return { clock, transport };
 }
 
-test('sends the target as it is and collects the answer', async () => {
+test('sends the target unchanged and buffers the response', async () => {
   const seen: unknown[] = [];
   const { transport } = open(async (url, init) => {
     seen.push(url, new Headers(init.headers).get('x-consul-token'), init.redirect);
@@ -39,7 +39,7 @@ test('sends the target as it is and collects the answer', async () => {
   ]);
 });
 
-test('a long answer becomes a stream that loses nothing', async () => {
+test('streams a large response without loss', async () => {
   const { transport } = open(async () => new Response('x'.repeat(1000)));
   const answer = await transport.send('http://a', request());
   expect(isBuffered(answer)).toBe(false);
@@ -68,7 +68,7 @@ test('bodies are sent whole or as a stream', async () => {
   expect(bodies).toEqual(['abc', 'abcabc']);
 });
 
-test('failures tell what may have happened', async () => {
+test('errors distinguish unsent from possibly sent requests', async () => {
   const failing = (error: Error) => open(() => Promise.reject(error)).transport.send('http://a', request());
   const refused = new TypeError('fetch failed', {
     cause: Object.assign(new Error('x'), { code: 'ECONNREFUSED' }),
@@ -77,7 +77,7 @@ test('failures tell what may have happened', async () => {
   await expect(failing(new Error('Network connection lost.'))).rejects.toMatchObject({ kind: 'broken' });
 });
 
-test('no answer in time is a timeout, and nothing hangs', async () => {
+test('times out when no response arrives', async () => {
   const { clock, transport } = open(
     (_url, init) =>
       new Promise((_, reject) => init.signal?.addEventListener('abort', () => reject(init.signal?.reason))),

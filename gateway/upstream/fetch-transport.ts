@@ -6,16 +6,16 @@ import { EMPTY, type RequestBody, toHeaders, type UpstreamResponse } from '../ht
 import { allHeaders, type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
 
 export interface FetchTransportOptions {
-  /** Largest answer that is collected, bytes. */
+  /** Maximum size of a buffered response. */
   readonly responseLimitBytes: number;
   readonly clock: Clock;
-  /** The runtime's own unless a test brings another. */
+  /** Overrides the global `fetch` in tests. */
   readonly fetch?: typeof fetch;
 }
 
 /**
- * `fetch` doesn't say how far a request got, so every failure counts as sent ('broken'), except where the runtime
- * names a refused connection. Fewer writes can be retried than on Node; none is retried wrongly.
+ * `fetch` does not report whether a failed request was sent, so every failure except a refused connection is
+ * 'broken'. Fewer writes can be retried than on Node, but none is retried unsafely.
  */
 export function createFetchTransport(options: FetchTransportOptions): Transport {
   const call = options.fetch ?? ((input: string, init: RequestInit) => fetch(input, init));

@@ -22,7 +22,10 @@ interface FakeAgent {
   readonly status?: number;
 }
 
-/** A stale read with agent `a` chosen first, where recent ones took 10 ms. @returns who answered, and how */
+/**
+ * Runs a stale read that starts at agent `a`, with a recent latency of 10 ms.
+ * @returns the status and the responding agent
+ */
 async function run(
   agents: Readonly<Record<string, FakeAgent>>,
   cancel = new Cancellation(),
@@ -59,12 +62,12 @@ async function run(
 }
 
 describe('a hedged read', () => {
-  test('that is answered in time asks nobody else', async () => {
+  test('sends no second request if the first is fast', async () => {
     expect(await run({ a: { afterMs: 9 }, b: { afterMs: 1 } })).toBe('200 a');
     expect(events).toEqual(['ask a']);
   });
 
-  test('that is late asks another, and takes whoever is first', async () => {
+  test('sends a second request if the first is slow, and uses the earlier response', async () => {
     expect(await run({ a: { afterMs: 100 }, b: { afterMs: 5 } })).toBe('200 b');
     expect(events).toEqual(['ask a', 'ask b', 'cancel a', 'sent', 'won']);
     events = [];
@@ -79,12 +82,12 @@ describe('a hedged read', () => {
     expect(await run({ a: { afterMs: 5, status: 500 }, b: { afterMs: 50 } })).toBe('500 a');
   });
 
-  test('goes on alone when there is nobody else', async () => {
+  test('waits for the first request when there is no other agent', async () => {
     expect(await run({ a: { afterMs: 100 } })).toBe('200 a');
     expect(events).toEqual(['ask a']);
   });
 
-  test('ends with its caller', async () => {
+  test('is cancelled with its caller', async () => {
     const cancel = new Cancellation();
     env.clock.setTimer(20, () => cancel.cancel());
     expect(await run({ a: { afterMs: 100 }, b: { afterMs: 100 } }, cancel)).toBe('cancelled');
@@ -92,7 +95,7 @@ describe('a hedged read', () => {
   });
 });
 
-test('the high percentile follows the recent latencies, once there are enough', () => {
+test('p95 tracks recent latencies once there are enough samples', () => {
   const latencies = new RecentLatencies();
   for (let i = 0; i < 63; i++) latencies.note(1);
   expect(latencies.highMs).toBeUndefined();
@@ -114,7 +117,7 @@ describe('slow agents', () => {
     return [...found];
   };
 
-  test('are those far beyond the median, and only where there is one', () => {
+  test('are far above the median of at least three agents', () => {
     expect(judge({ a: 2, b: 3, c: 80 })).toEqual(['c']);
     expect(judge({ a: 2, b: 3, c: 40 })).toEqual([]);
     expect(judge({ a: 100, b: 120, c: 400 })).toEqual([]);

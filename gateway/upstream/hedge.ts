@@ -1,4 +1,7 @@
-/** Hedged reads: when an answer takes longer than nearly all recent ones did, a second agent is asked, and the first good answer counts. */
+/**
+ * Hedged reads: when a read exceeds the recent p95 latency, it is also sent to a second agent and the first
+ * success wins.
+ */
 
 import type { UpstreamResponse } from '../http/message.ts';
 import { type Attempt, isQuickRead, type Upstream } from './attempt.ts';
@@ -9,12 +12,12 @@ import { isFailure } from './retry-rules.ts';
 
 type Known = Pick<Upstream, 'pool' | 'latencies' | 'budget' | 'counters' | 'clock' | 'sharesWork'>;
 
-/** Two agents are not asked within less: a timer is not more exact than that. */
+/** Minimum hedging delay, because timers are no more precise. */
 const MIN_HEDGE_MS = 5;
-/** A read that is given up never tells how slow its agent is: some are left to end. */
+/** Cancelled reads yield no latency sample, so one read in this many is never hedged. */
 const UNHEDGED_EVERY = 16;
 
-/** Not where requests to agents are few and counted. */
+/** Disabled on Workers, which limit subrequests. */
 export function hedging(upstream: Known): Layer<Attempt> {
   const { pool, latencies, budget, clock, sharesWork } = upstream;
   let quickReads = 0;
@@ -31,7 +34,7 @@ export function hedging(upstream: Known): Layer<Attempt> {
   };
 }
 
-/** @returns the first good answer, the loser cancelled; when both are bad, what came last */
+/** @returns the first success, cancelling the other attempt, or the last failure */
 function hedged(
   dispatch: Dispatch<Attempt>,
   request: Attempt,

@@ -1,4 +1,4 @@
-/** Numbered writes against a scripted pool: what is sent under which ID, and what the client is told. */
+/** Idempotency keys against a scripted pool: the request IDs sent and the responses returned. */
 
 import { beforeEach, describe, expect, test } from 'vitest';
 import { ConsulError } from '../../shared/errors.ts';
@@ -32,7 +32,7 @@ const opening = (id: string) => reply(200, `{"ID":"${id}"}`);
 const NO_ROUTE = reply(404, '');
 
 let env: SimulatedEnv;
-/** What the pool says to those who open a session. */
+/** Scripted responses to session creation. */
 let sessions: (UpstreamResponse | ConsulError)[];
 let opened: number;
 let sent: string[];
@@ -61,8 +61,8 @@ function open(sharesWork = true): Dispatch {
   return idempotencyKeys(dispatch, { sharesWork, clock: env.clock, token: 'own' })(send);
 }
 
-describe('numbers', () => {
-  test('rise, and tell what is settled', async () => {
+describe('request IDs', () => {
+  test('increase and carry the settled watermark', async () => {
     const write = open();
     const finish: (() => void)[] = [];
     for (let i = 0; i < 3; i++)
@@ -81,7 +81,7 @@ describe('numbers', () => {
     expect(sent.at(-1)).toBe(`once ${FIRST}.5.3`);
   });
 
-  test('are done without for a minute where agents know no sessions, for a second where none could be opened', async () => {
+  test('are omitted for a minute if sessions are unsupported, and for a second if opening one fails', async () => {
     sessions = [NO_ROUTE, reply(500, 'No cluster leader'), opening(FIRST)];
     const write = open();
     const numberAfter = async (ms: number) => {
@@ -95,14 +95,14 @@ describe('numbers', () => {
     expect(await numberAfter(1000)).toEqual([`once ${FIRST}.1.1`, 3]);
   });
 
-  test('are drawn by each request for itself where requests share no work', async () => {
+  test('use no shared pending session request on Workers', async () => {
     const write = open(false);
     await Promise.all([write(WRITE), write(WRITE)]);
     expect(opened).toBe(2);
     expect(sent).toEqual([`once ${FIRST}.1.1`, `once ${FIRST}.2.1`]);
   });
 
-  test('are the client’s own where it has some, and not for what needs none', async () => {
+  test('are not added if the client sent one or the request needs none', async () => {
     const write = open();
     await write({ ...WRITE, headers: ['X-Proconsul-Request-Id', `${SECOND}.1.1`] });
     await write(internalRead('/v1/kv/a', []));
@@ -111,20 +111,20 @@ describe('numbers', () => {
 });
 
 describe('a write', () => {
-  test('goes under an ID and is settled by its answer', async () => {
+  test('is sent with an ID that its response settles', async () => {
     const write = open();
     expect(textOf(await write(WRITE))).toBe('true');
     await write(WRITE);
     expect(sent).toEqual([`once ${FIRST}.1.1`, `once ${FIRST}.2.2`]);
   });
 
-  test('opens another session when the agents have forgotten it', async () => {
+  test('opens a new session after the old one was evicted', async () => {
     answers = [reply(409, UNKNOWN_WRITE_SESSION)];
     expect((await open()(WRITE)).status).toBe(200);
     expect(sent).toEqual([`once ${FIRST}.1.1`, `once ${SECOND}.1.1`]);
   });
 
-  test('that no session fits goes without: another datacenter has its own', async () => {
+  test('is sent without an ID if new sessions are rejected too, as by another datacenter', async () => {
     answers = [
       reply(409, UNKNOWN_WRITE_SESSION),
       reply(409, `rpc error making call: ${UNKNOWN_WRITE_SESSION}`),
@@ -136,14 +136,14 @@ describe('a write', () => {
   test.each([
     ['forgotten', FORGOTTEN_REQUEST_ID],
     ['applied without a result', RESULT_NOT_KEPT],
-  ])('whose outcome nobody knows: %s', async (_, text) => {
+  ])('reports an unknown outcome: %s', async (_, text) => {
     answers = [reply(409, text)];
     const failure = await open()(WRITE).catch((error: unknown) => error);
     expect(failure).toMatchObject({ status: 502, code: 'outcome-unknown', applied: 'unknown' });
     expect(sent).toHaveLength(1);
   });
 
-  test('passes on any other conflict: a transaction that failed is one', async () => {
+  test('forwards other conflicts, such as a failed transaction', async () => {
     answers = [reply(409, '{"Results": null}')];
     expect(textOf(await open()(WRITE))).toBe('{"Results": null}');
   });
@@ -154,7 +154,7 @@ describe('a write', () => {
     ['an ID of another form', reply(200, '{"ID":"x"}'), 60_000],
     ['no leader', reply(500, 'No cluster leader'), 1000],
     ['nobody there', new ConsulError('no-servers', 503, 'nobody'), 1000],
-  ])('goes without a session where there is %s', async (_, answer, againMs) => {
+  ])('is sent without a session when there is %s', async (_, answer, againMs) => {
     sessions = [answer, opening(FIRST)];
     const write = open();
     await write(WRITE);

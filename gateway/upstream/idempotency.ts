@@ -1,4 +1,6 @@
-/** Sends writes under request IDs, so that one whose agent died can be sent to another without being applied twice. */
+/**
+ * Adds idempotency keys to writes, so that they can be retried on another agent without being applied twice.
+ */
 
 import { ConsulError } from '../../shared/errors.ts';
 import {
@@ -36,18 +38,19 @@ interface Session {
   next: number;
 }
 
-/** A session is opened again once: a second refusal means that another datacenter's agents were asked. */
+/** A session is reopened once. A second rejection means that the write reached another datacenter. */
 const MAX_SESSIONS_TRIED = 2;
-/** How long agents that know nothing of sessions are believed. */
+/** How long to cache the finding that agents do not support sessions. */
 const UNSUPPORTED_MS = 60_000;
 const FAILED_MS = 1000;
 /** Longer than any write can be retried. Settles the keys of requests that Workers cancelled. */
 const KEY_TTL_MS = 15 * 60_000;
 
 /**
- * Gives writes whose replay is `once` their ID; without a session they go as `if-not-applied`.
+ * Assigns request IDs to writes whose replay policy is `once`. Without a session they fall back to
+ * `if-not-applied`.
  *
- * @param ask opens sessions
+ * @param dispatch used to open sessions
  */
 export function idempotencyKeys(
   dispatch: Dispatch,
@@ -90,7 +93,7 @@ export function idempotencyKeys(
         if (meaning !== UNKNOWN_WRITE_SESSION) return response;
         if (session === current) session = undefined;
       } finally {
-        // It will not be sent again.
+        // The write will not be retried, so its key is settled.
         current.open.delete(sequence);
       }
     }
@@ -98,7 +101,7 @@ export function idempotencyKeys(
   };
 
   return (next) => (request) => {
-    // A client that numbers its writes itself has its own session.
+    // A client that sends its own request IDs has its own session.
     const needsKey =
       request.kind.replay === 'once' &&
       request.requestId === undefined &&
@@ -138,7 +141,7 @@ const RESULT_LOST =
 
 const OPEN_TIMEOUT_MS = 2000;
 
-/** Opening one too many does no harm. */
+/** Safe to retry, because an extra session is harmless. */
 const OPEN_SESSION: PoolRequest = {
   method: 'PUT',
   target: WRITE_SESSION_PATH,
@@ -151,8 +154,8 @@ const OPEN_SESSION: PoolRequest = {
 };
 
 /**
- * - `unsupported`: these agents know nothing of sessions
- * - `failed`: nobody could open one just now
+ * - `unsupported`: the agents have no write sessions
+ * - `failed`: a transient failure
  */
 async function openSession(
   dispatch: Dispatch,

@@ -1,10 +1,10 @@
-/** How long reads take: a high percentile of the recent ones, and agents that are far slower than the others. Pure. */
+/** Read latency statistics: the recent p95 and outlier detection across agents. */
 
-/** Answers looked back on. */
+/** Number of samples retained. */
 const WINDOW = 256;
-/** Below this nothing is known. */
+/** Samples required before a percentile is reported. */
 const MIN_SAMPLES = 64;
-/** The percentile is found anew after so many. */
+/** Samples between recomputations of the percentile. */
 const REFRESH = 32;
 const PERCENTILE = 0.95;
 
@@ -20,7 +20,7 @@ export class RecentLatencies {
     if (this.#count >= MIN_SAMPLES && this.#count % REFRESH === 0) this.#high = this.#percentile();
   }
 
-  /** The 95th percentile, milliseconds; undefined while too few are known. */
+  /** The p95 latency, or undefined with too few samples. */
   get highMs(): number | undefined {
     return this.#high;
   }
@@ -31,22 +31,25 @@ export class RecentLatencies {
   }
 }
 
-/** Weight of a new latency in an agent's average. */
+/** Smoothing factor of the per-agent moving average. */
 const ALPHA = 0.1;
-/** Answers of an agent before it is judged. */
+/** Samples required before an agent is evaluated. */
 const MIN_AGENT_SAMPLES = 20;
-/** All are judged after so many answers. */
+/** Samples between outlier evaluations. */
 const EVALUATE_EVERY = 64;
-/** Slower than the median by this factor and this much. */
+/** An outlier exceeds the median by both this factor and `MARGIN_MS`. */
 const FACTOR = 5;
 const MARGIN_MS = 50;
 
-/** Tells agents whose reads take far longer than those of the rest. */
+/** Detects agents whose read latency is far above the median. */
 export class SlowAgents<Agent> {
   readonly #averages = new Map<Agent, { ms: number; count: number }>();
   #noted = 0;
 
-  /** @returns the slowest agent when it is an outlier and was judged now; it starts anew afterwards */
+  /**
+   * @returns the slowest agent if this sample triggered an evaluation and it is an outlier; its average is
+   * then reset
+   */
   note(agent: Agent, tookMs: number): Agent | undefined {
     const known = this.#averages.get(agent) ?? { ms: tookMs, count: 0 };
     known.ms += (tookMs - known.ms) * ALPHA;

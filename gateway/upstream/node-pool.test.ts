@@ -32,7 +32,7 @@ const node = (name: string) => {
 const pick = (prefer: Preference, tried: readonly string[] = [], nowMs = 0) =>
   pool.pick(prefer, new Set(tried.map(node)), nowMs, INFINITE)?.name;
 
-describe('choosing', () => {
+describe('agent selection', () => {
   test('the leader, then other servers, then clients', () => {
     expect(pick({ kind: 'leader' })).toBe('s1');
     expect(pick({ kind: 'leader' }, ['s1'])).toMatch(/^s[23]$/);
@@ -46,12 +46,12 @@ describe('choosing', () => {
     expect(picks.filter((name) => name === 'c2').length).toBeGreaterThan(50);
   });
 
-  test('a client where one is wanted, a server when there is none', () => {
+  test('a client when preferred, or a server if there is none', () => {
     expect(pick({ kind: 'client' })).toMatch(/^c/);
     expect(pick({ kind: 'client' }, ['c1', 'c2'])).toMatch(/^s/);
   });
 
-  test('a stable choice survives what happens to others', () => {
+  test("a stable choice is unaffected by other agents' failures", () => {
     const chosen = pick({ kind: 'stable', key: 'k' }) ?? '';
     expect(chosen).toMatch(/^s/);
     const rest = ['s1', 's2', 's3', 'c1', 'c2'].filter((name) => name !== chosen);
@@ -59,13 +59,13 @@ describe('choosing', () => {
     expect(pick({ kind: 'stable', key: 'k' })).toBe(chosen);
   });
 
-  test('the one that is asked for or nobody', () => {
+  test('only the named agent, without fallback', () => {
     expect(pick({ kind: 'only', url: url('c2') })).toBe('c2');
     expect(pick({ kind: 'only', url: url('c2') }, ['c2'])).toBeUndefined();
     expect(pick({ kind: 'only', url: 'http://elsewhere' })).toBeUndefined();
   });
 
-  test('nobody who holds all the waits it may', () => {
+  test('skips agents at their blocking query limit', () => {
     node('s1').waits = 3;
     expect(pool.pick({ kind: 'leader' }, new Set(), 0, 3)?.name).not.toBe('s1');
     for (const each of pool.nodes()) each.waits = 3;
@@ -74,7 +74,7 @@ describe('choosing', () => {
 });
 
 describe('health', () => {
-  test('a failure ejects for longer each time, and a success ends it', () => {
+  test('ejection backs off with each failure and ends on success', () => {
     pool.note(node('s1'), 'broken', 0);
     const until = () => triedAgainAtMs(node('s1').circuit);
     expect(until()).toBeGreaterThanOrEqual(400);
@@ -87,7 +87,7 @@ describe('health', () => {
     expect(pick({ kind: 'leader' }, [], 5)).toBe('s1');
   });
 
-  test('after its time is over, one request is a trial', () => {
+  test('one trial request is allowed after the backoff', () => {
     pool.note(node('s1'), 'broken', 0);
     expect(pool.dueForTrial(300)).toEqual([]);
     expect(pool.dueForTrial(700)).toEqual([node('s1')]);
@@ -97,7 +97,7 @@ describe('health', () => {
     expect(pick({ kind: 'leader' }, [], 800)).toBe('s1');
   });
 
-  test('three silences in a row are a failure', () => {
+  test('three consecutive timeouts eject an agent', () => {
     for (const nowMs of [1, 2]) pool.note(node('s1'), 'silent', nowMs);
     pool.note(node('s1'), 'answered', 3);
     for (const nowMs of [4, 5]) pool.note(node('s1'), 'silent', nowMs);
@@ -106,7 +106,7 @@ describe('health', () => {
     expect(pick({ kind: 'leader' }, [], 6)).not.toBe('s1');
   });
 
-  test('slowness puts out at most a third of the pool', () => {
+  test('at most a third of the pool is ejected for latency', () => {
     expect(pool.note(node('s2'), 'slow', 0)).toBe(true);
     expect(pool.note(node('s3'), 'slow', 0)).toBe(false);
     pool.note(node('s2'), 'answered', 10);
@@ -116,14 +116,14 @@ describe('health', () => {
     expect(pool.usable(710).map(({ name }) => name)).toContain('s2');
   });
 
-  test('nobody who has too much to do', () => {
+  test('skips agents at their request limit', () => {
     node('s1').outstanding = MAX_REQUESTS_PER_AGENT;
     expect(pick({ kind: 'leader' })).not.toBe('s1');
     node('s1').waits = 1;
     expect(pick({ kind: 'leader' })).toBe('s1');
   });
 
-  test('load comes back slowly', () => {
+  test('a recovered agent ramps up slowly', () => {
     pool.note(node('c1'), 'broken', 0);
     pool.note(node('c1'), 'answered', 1000);
     for (const name of ['s1', 's2', 's3']) node(name).waits = 9;
@@ -136,7 +136,7 @@ describe('health', () => {
     expect(share(11_000)).toBe(100);
   });
 
-  test('when everyone seems dead, the one that may be back first is tried', () => {
+  test('when all agents are ejected, the one with the earliest retry time is used', () => {
     for (const each of pool.nodes()) pool.note(each, 'broken', 0);
     pool.note(node('s1'), 'broken', 0);
     expect(pick({ kind: 'leader' })).not.toBe('s1');
@@ -145,7 +145,7 @@ describe('health', () => {
 });
 
 describe('listings', () => {
-  test('agents come and go; configured ones stay as a last resort', () => {
+  test('agents are added and removed, but seeds remain as a fallback', () => {
     expect(list([agent('s2'), agent('s3', { isLeader: true })]).toSorted()).toEqual(
       [url('c1'), url('c2')].toSorted(),
     );
@@ -154,19 +154,19 @@ describe('listings', () => {
     expect(pool.usable(0).map(({ name }) => name)).toEqual(['s2', 's3']);
   });
 
-  test('dead is who the listing names as dead, and who lives nowhere else', () => {
+  test('an agent is dead if listed as failed and not alive at another address', () => {
     const living = ['s2', 's3', 'c1'].map((name) => agent(name));
     const moved = agent('c1', { url: 'http://c1:9500' });
     list([...living, agent('c2', { isAlive: false })]);
     expect(pool.dead().map(({ name }) => name)).toEqual(['c2']);
     list([...living.slice(0, 2), moved, agent('c1', { isAlive: false }), agent('s1', { isAlive: false })]);
     expect(pool.dead().map(({ name }) => name)).toEqual(['s1']);
-    // A configured address that no listing mentions any more may be anybody's.
+    // An unlisted seed address may now belong to any agent.
     list(living);
     expect(pool.dead()).toEqual([]);
   });
 
-  test('reads on an agent that is reported dead are given up', () => {
+  test('reads on an agent that is reported dead are aborted', () => {
     let abandoned = 0;
     node('s1').abandon.add(() => abandoned++);
     list([agent('s1', { isAlive: false }), agent('s2')]);
@@ -175,18 +175,18 @@ describe('listings', () => {
     expect(pool.leader(0)).toBeUndefined();
   });
 
-  test('an agent without an HTTP address is nobody to talk to', () => {
+  test('agents without an HTTP address are ignored', () => {
     list([agent('s1'), agent('s9', { url: '' })]);
     expect(pool.byName('s9')).toBeUndefined();
   });
 
-  test('services live on clients, on servers when there are none', () => {
+  test('services are placed on clients, or on servers if there are none', () => {
     expect(pool.owners(0).map(({ name }) => name)).toEqual(['c1', 'c2']);
     list([agent('s1'), agent('s2')]);
     expect(pool.owners(0).map(({ name }) => name)).toEqual(['s1', 's2']);
   });
 
-  test('a client keeps what belongs to it while a trial is under way', () => {
+  test('a client remains an owner during a trial request', () => {
     const owners = (nowMs: number) => pool.owners(nowMs).map(({ name }) => name);
     pool.note(node('c1'), 'broken', 0);
     expect(owners(1)).toEqual(['c2']);

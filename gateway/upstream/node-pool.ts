@@ -1,4 +1,4 @@
-/** Which agents there are, which of them seem healthy, and which one gets a request. Pure: no clock, no I/O. */
+/** Tracks the agents and their health, and selects one for each request. Uses no clock or I/O. */
 
 import type { Random } from '../../shared/env.ts';
 import { byRendezvous } from '../../shared/rendezvous.ts';
@@ -14,42 +14,44 @@ import {
 } from './circuit-breaker.ts';
 import type { ListedAgent } from './pool-listing.ts';
 
-/** One agent. Everything here may change from one poll to the next; the object stays while the URL is in the pool. */
+/** One agent. Polls update its fields, and the object keeps its identity while its URL is in the pool. */
 export interface PoolNode {
   readonly url: string;
   name: string;
   role: 'server' | 'client';
   isLeader: boolean;
-  /** Gossip says it is alive. Configured agents that no listing mentions count as not alive. */
+  /** Gossip status. False for seeds that are missing from the listing. */
   isAlive: boolean;
-  /** What its failures and answers have made of it. */
   circuit: Circuit;
-  /** Requests under way. */
+  /** In-flight requests. */
   outstanding: number;
-  /** Waits and streams under way. */
+  /** In-flight blocking queries and streams. */
   waits: number;
-  /** Waits that it takes over a multiplexed connection; 0: it has none, and each wait needs a connection. */
+  /** Blocking query capacity of the multiplexed connection; 0 without one. */
   multiplexedCapacity: number;
-  /** Abandons one repeatable request each; used when the agent is reported dead, or is silent while another leads. */
+  /**
+   * Abort callbacks of in-flight retryable requests, called when the agent is reported dead or replaced as an
+   * unresponsive leader.
+   */
   readonly abandon: Slots<() => void>;
 }
 
-/** Who should get a request; the rest of the pool is second choice, except for `only`. */
+/** A routing preference. All except `only` fall back to the rest of the pool. */
 export type Preference =
   /** The leader, then other servers, then clients. */
   | { readonly kind: 'leader' }
-  /** Whoever is least busy. */
+  /** The least loaded agent. */
   | { readonly kind: 'any' }
   /** A client agent, least busy first; a server when there is none. */
   | { readonly kind: 'client' }
-  /** Always the same agent for the same key while it lives, servers first. */
+  /** Consistent hashing by key, preferring servers. */
   | { readonly kind: 'stable'; readonly key: string }
   /** This agent and no other. */
   | { readonly kind: 'only'; readonly url: string };
 
-/** Requests under way to one agent, waits not counted; beyond it others get them. */
+/** Per-agent limit on in-flight requests, excluding blocking queries. */
 export const MAX_REQUESTS_PER_AGENT = 4096;
-/** Agents that may be out for slowness alone: one in three. */
+/** Maximum fraction of agents that may be ejected for latency. */
 const MAX_SLOW_SHARE = 1 / 3;
 
 /** Invariant: `#nodes` holds one entry per URL, and at most one node has `isLeader`. */
@@ -65,9 +67,9 @@ export class NodePool {
   }
 
   /**
-   * Takes over a listing. Agents that it doesn't mention go, except configured ones, which stay as a last resort.
+   * Applies a listing. Unlisted agents are removed, except seeds, which remain as a fallback.
    *
-   * @returns the URLs that went
+   * @returns the removed URLs
    */
   apply(listing: readonly ListedAgent[], nowMs: number): string[] {
     const listed = new Map(listing.filter(({ url }) => url !== '').map((agent) => [agent.url, agent]));
@@ -76,7 +78,7 @@ export class NodePool {
     for (const node of this.#nodes.values()) {
       if (listed.has(node.url)) continue;
       markDead(node);
-      // Whoever was there may live elsewhere by now: the address alone says nothing about the agent of that name.
+      // The agent may have moved, so this address no longer identifies it.
       node.name = '';
       if (this.#seeds.includes(node.url)) continue;
       this.#nodes.delete(node.url);
@@ -99,13 +101,13 @@ export class NodePool {
     return undefined;
   }
 
-  /** Who was last said to lead, whether or not it answers. */
+  /** The last reported leader, even if it is unresponsive. */
   lastKnownLeader(): PoolNode | undefined {
     for (const node of this.#nodes.values()) if (node.isLeader) return node;
     return undefined;
   }
 
-  /** Agents that services may live on: clients that can have them, or servers when there is no such client. */
+  /** Agents eligible to own services: clients, or servers if no client is eligible. */
   owners(nowMs: number): readonly PoolNode[] {
     return withRole(
       this.nodes().filter((node) => canOwn(node, nowMs)),
@@ -124,9 +126,10 @@ export class NodePool {
   }
 
   /**
-   * Tells the agent's circuit breaker what became of a request. That it is slow is ignored when too many are out already.
+   * Records an outcome in the agent's circuit breaker. `slow` is ignored if too many agents are already
+   * ejected.
    *
-   * @returns whether it is left alone from now on
+   * @returns whether this event ejected the agent
    */
   note(node: PoolNode, event: CircuitEvent, nowMs: number): boolean {
     const { circuit } = node;
@@ -138,17 +141,16 @@ export class NodePool {
     return circuit.state === 'closed' && node.circuit.state === 'open';
   }
 
-  /** Alive agents whose circuits are open and whose time is over: to be probed. */
+  /** Returns the live agents whose backoff has elapsed and that need a probe. */
   dueForTrial(nowMs: number): readonly PoolNode[] {
     return this.nodes().filter((node) => node.isAlive && admits(node.circuit, nowMs) === 'trial');
   }
 
   /**
-   * Chooses an agent. Healthy ones come first, then agents that are ejected or reported dead: a pool that looks dead
-   * may only look so.
+   * Selects an agent. Ejected and dead agents are the last resort, because health information may be wrong.
    *
-   * @param maxWaits waits that one agent may hold unless they are multiplexed; Infinity when the request is no wait
-   * @returns undefined when every agent of the preference was tried
+   * @param maxBlockingQueries the per-agent limit without multiplexing; Infinity for a non-blocking request
+   * @returns undefined when every eligible agent was tried
    */
   pick(
     prefer: Preference,
@@ -183,7 +185,7 @@ export class NodePool {
     }
   }
 
-  /** Two random candidates, the less loaded one: near optimal without a herd (Mitzenmacher 2001). */
+  /** Power of two choices: near-optimal balancing without herding (Mitzenmacher 2001). */
   #leastBusy(candidates: readonly PoolNode[], nowMs: number): PoolNode | undefined {
     if (candidates.length === 1) return candidates[0];
     const first = Math.floor(this.#random.next() * candidates.length);
@@ -212,8 +214,8 @@ export function isUsable(node: PoolNode, nowMs: number): boolean {
 }
 
 /**
- * Whether what belongs to this agent is sent there. A trial under way keeps other requests away, but what is registered
- * elsewhere in that moment would stay there.
+ * Whether the agent receives requests for the IDs that it owns. Half-open agents do, because a registration
+ * diverted during a trial would stay on the other agent.
  */
 export function canOwn(node: PoolNode, nowMs: number): boolean {
   return isUsable(node, nowMs) || (node.isAlive && node.circuit.state === 'half-open');
@@ -226,7 +228,7 @@ function isFull({ outstanding, waits, multiplexedCapacity }: PoolNode, maxBlocki
   );
 }
 
-/** Reads that hang on a dead agent are given up, so that they can go on elsewhere. */
+/** Also aborts in-flight reads so that they can be retried elsewhere. */
 function markDead(node: PoolNode): void {
   const wasAlive = node.isAlive;
   node.isAlive = false;
@@ -234,23 +236,23 @@ function markDead(node: PoolNode): void {
   if (wasAlive) abandonRequests(node);
 }
 
-/** What may be repeated and still waits for this agent goes on elsewhere. */
+/** Aborts the agent's retryable requests so that they fail over. */
 export function abandonRequests(node: PoolNode): void {
   for (const abandon of node.abandon.all()) abandon();
 }
 
-/** Requests under way, weighed up while an agent comes back: it starts at a tenth of its share. */
+/** In-flight requests, divided by the slow-start weight. */
 function loadOf(node: PoolNode, nowMs: number): number {
   return (node.outstanding + 1) / shareOf(node.circuit, nowMs);
 }
 
-/** Those with the role, or all when there is none. */
+/** Filters by role, or returns all nodes if none has it. */
 function withRole(nodes: readonly PoolNode[], role: 'server' | 'client'): readonly PoolNode[] {
   const fitting = nodes.filter((node) => node.role === role);
   return fitting.length > 0 ? fitting : nodes;
 }
 
-/** Until a listing says otherwise, a configured agent counts as an alive server. */
+/** A seed counts as a live server until the first listing. */
 function newNode(url: string): PoolNode {
   return {
     url,

@@ -1,4 +1,4 @@
-/** What agents say about the pool: by our own route, or by what a plain Consul offers instead. */
+/** Fetches pool membership from Proconsul's pool endpoint, or from standard endpoints on Consul. */
 
 import { type HeaderList, isRecord, jsonOf, type UpstreamResponse } from '../http/message.ts';
 import { UpstreamError } from './transport.ts';
@@ -8,7 +8,7 @@ export interface ListedAgent {
   readonly name: string;
   readonly role: 'server' | 'client';
   readonly isAlive: boolean;
-  /** Base URL without a trailing slash; '' when it announced none. */
+  /** Base URL without a trailing slash; '' if the agent advertises none. */
   readonly url: string;
   readonly isLeader: boolean;
 }
@@ -17,9 +17,9 @@ export interface PoolListing {
   readonly agents: readonly ListedAgent[];
   /** Whether the cluster has a leader, even when no agent of the list is marked as it. */
   readonly hasLeader: boolean;
-  /** A plain Consul's: put together from the configured agents. */
+  /** True for Consul, where the listing is assembled from the configured agents. */
   readonly isPlain: boolean;
-  /** The gateway's token may not see who is in the pool; then it counts as a plain Consul's. */
+  /** The gateway's token cannot read the pool, so it is treated like Consul. */
   readonly isHidden?: boolean;
   readonly supportsRegistrationKeys?: boolean;
   /** The name of the agent that sent the listing. */
@@ -28,15 +28,21 @@ export interface PoolListing {
   readonly commonHeaders?: HeaderList | undefined;
 }
 
-/** Asks an agent. @throws UpstreamError */
+/**
+ * Sends a GET to an agent.
+ * @throws UpstreamError
+ */
 export type Get = (url: string, target: string) => Promise<UpstreamResponse>;
 
 export const POOL_PATH = '/v1/internal/proconsul/pool';
 
-/** A pool larger than this is not credible and is cut. */
+/** Longer listings are truncated. */
 const MAX_AGENTS = 10_000;
 
-/** @returns undefined when it gives no list. @throws UpstreamError when it can't be asked */
+/**
+ * @returns undefined if the response is not a listing
+ * @throws UpstreamError if the agent is unreachable
+ */
 export async function listPool(
   url: string,
   seeds: readonly string[],
@@ -44,20 +50,20 @@ export async function listPool(
 ): Promise<PoolListing | undefined> {
   const response = await get(url, POOL_PATH);
   if (response.status === 404) return listPlainConsul(seeds, get);
-  // Who was told to use TLS is not talked out of it.
+  // Never downgrade from HTTPS to HTTP.
   const isSecure = seeds.some((seed) => seed.startsWith('https:'));
   const listing = response.status === 200 ? parsePool(jsonOf(response), isSecure) : undefined;
-  // Every agent knows itself at least: this one shows its pool to others only.
+  // An agent always lists itself, so an empty listing was filtered by ACLs.
   if (listing?.agents.length === 0) return { ...(await listPlainConsul(seeds, get)), isHidden: true };
   return listing && { ...listing, commonHeaders: commonHeadersOf(response) };
 }
 
 /**
- * Reads what the pool route tells: `[{"node","id","role","status","httpAddress","httpsAddress","isLeader"}]`. Entries
- * that are not of that shape are left out.
+ * Parses `[{"node","id","role","status","httpAddress","httpsAddress","isLeader"}]`, skipping malformed
+ * entries.
  *
- * @param isSecure agents are to be reached over TLS only
- * @returns undefined when it is no list at all
+ * @param isSecure use only HTTPS addresses
+ * @returns undefined if the value is not an array
  */
 export function parsePool(parsed: unknown, isSecure = false): PoolListing | undefined {
   if (!Array.isArray(parsed)) return undefined;
@@ -84,7 +90,7 @@ export function parsePool(parsed: unknown, isSecure = false): PoolListing | unde
   };
 }
 
-/** The configured agents are the pool, and the leader is told by the host of its Raft address. */
+/** Uses the configured agents as the pool, and identifies the leader by the host of its Raft address. */
 async function listPlainConsul(seeds: readonly string[], get: Get): Promise<PoolListing> {
   let commonHeaders: HeaderList | undefined;
   const described = await Promise.all(
@@ -104,7 +110,7 @@ async function listPlainConsul(seeds: readonly string[], get: Get): Promise<Pool
       }
     }),
   );
-  // Several agents on one host can't be told apart by it; any of them forwards to the leader.
+  // Servers on the same host are indistinguishable, but any of them forwards to the leader.
   const leading = described.find(
     ({ url, role, leaderHost }) => role === 'server' && new URL(url).hostname === leaderHost,
   );

@@ -57,7 +57,7 @@ function setUp(
   return { clock, pool, poller, asked };
 }
 
-test('an agent that sees no leader is not believed while another sees one', async () => {
+test('prefers a listing with a leader over one without', async () => {
   const cutOff = [entry('a'), entry('b', { status: 'failed' })];
   const majority = [entry('a', { status: 'failed' }), entry('b', { isLeader: true }), entry('c')];
   const { pool, poller } = setUp((url) => json(url === 'http://a' ? cutOff : majority));
@@ -66,7 +66,7 @@ test('an agent that sees no leader is not believed while another sees one', asyn
   expect(pool.usable(0).map(({ name }) => name)).toEqual(['b', 'c']);
 });
 
-test('the leader is asked first, and again every second or as soon as something broke', async () => {
+test('polls the leader first, every second and immediately after a failure', async () => {
   const { clock, poller, asked } = setUp(() => json([entry('a'), entry('b', { isLeader: true })]));
   poller.start();
   await clock.advanceAsync(10);
@@ -85,7 +85,7 @@ test('the leader is asked first, and again every second or as soon as something 
   expect(asked.length).toBe(atStop);
 });
 
-describe('a leader that hangs', () => {
+describe('an unresponsive leader', () => {
   const led = (leader: string) =>
     json(['a', 'b', 'c'].map((node) => entry(node, { isLeader: node === leader })));
 
@@ -95,7 +95,7 @@ describe('a leader that hangs', () => {
     return { ...parts, state };
   }
 
-  test('is found replaced soon, and what waits for it goes on elsewhere', async () => {
+  test('is soon detected as replaced, and its requests fail over', async () => {
     const { clock, pool, poller, state } = hanging();
     poller.start();
     await clock.advanceAsync(10);
@@ -114,7 +114,7 @@ describe('a leader that hangs', () => {
     poller.stop();
   });
 
-  test('is found replaced also when no question to it is open any more', async () => {
+  test('is detected as replaced even with no poll in flight', async () => {
     const { clock, pool, poller, state } = hanging();
     poller.start();
     await clock.advanceAsync(10);
@@ -129,7 +129,7 @@ describe('a leader that hangs', () => {
     poller.stop();
   });
 
-  test('is asked one question at a time, and the others not for ever so often', async () => {
+  test('gets one poll at a time, and fast polling of the others is time-limited', async () => {
     const { clock, poller, state, asked } = hanging();
     poller.start();
     await clock.advanceAsync(10);
@@ -142,7 +142,7 @@ describe('a leader that hangs', () => {
     poller.stop();
   });
 
-  test('and answers late has lost nothing, nor has one that hands over while it answers', async () => {
+  test('keeps its requests if it responds late or transfers leadership while responsive', async () => {
     const { clock, pool, poller, state } = hanging();
     poller.start();
     await clock.advanceAsync(10);
@@ -160,7 +160,7 @@ describe('a leader that hangs', () => {
   });
 });
 
-test('nobody there: no leader, and the agents are kept for another try', async () => {
+test('with all agents down, reports no leader and retains them for retries', async () => {
   const { pool, poller } = setUp(() => undefined);
   await poller.refresh();
   expect(poller.hasLeader()).toBe(false);
@@ -168,7 +168,7 @@ test('nobody there: no leader, and the agents are kept for another try', async (
   expect(pool.nodes().length).toBe(2);
 });
 
-test('a plain Consul: the configured agents, and the leader by its address', async () => {
+test('on Consul, uses the configured agents and finds the leader by address', async () => {
   const { pool, poller } = setUp(
     (url, target) => {
       if (target === POOL_PATH) return { status: 404, headers: [], body: new Uint8Array(0) };

@@ -1,6 +1,6 @@
 /**
- * Keeps the node pool up to date: asks one agent for all, the leader by preference, every second and whenever something
- * broke. A leader that does not answer soon is not waited for: the others know first that it has been replaced.
+ * Refreshes the node pool periodically and after failures, preferably from the leader. If the leader is slow,
+ * other agents are polled too, because they learn of its replacement first.
  */
 
 import type { Clock, Random, Timer } from '../../shared/env.ts';
@@ -12,17 +12,17 @@ import { type Get, listPool, type PoolListing } from './pool-listing.ts';
 import { type Transport, UpstreamError } from './transport.ts';
 
 export interface PoolPoller {
-  /** Asks now; concurrent calls share one question where requests can share work. Never rejects. */
+  /** Polls now. Concurrent calls are coalesced, except on Workers. Never rejects. */
   refresh(): Promise<void>;
-  /** Asks soon, unless that is under way. Cheap: called on every failure. */
+  /** Schedules an early poll unless one is running. Cheap enough to call on every failure. */
   nudge(): void;
   /** Refreshes if there is no listing yet, or if it has expired where nothing polls in the background. */
   refreshIfStale(): Promise<void> | undefined;
   /** The headers that agents put on every API response: their CORS configuration and default ACL policy. */
   commonHeaders(): HeaderList;
-  /** Whether the last listing knew a leader. */
+  /** Whether the last listing reported a leader. */
   hasLeader(): boolean;
-  /** Whether the agents are those of a plain Consul, which has none of our own routes. */
+  /** Whether the agents run Consul, which lacks Proconsul's internal endpoints. */
   isPlainConsul(): boolean;
   /** Whether every live agent applies a registration only once per idempotency key. */
   supportsRegistrationKeys(): boolean;
@@ -47,18 +47,18 @@ export interface PoolPollerOptions {
 }
 
 const POLL_TIMEOUT_MS = 2000;
-/** After this another agent is asked as well, where requests can share work. */
+/** Delay before also polling another agent. Not used on Workers. */
 const HEDGE_AFTER_MS = 400;
-/** How soon the others are asked again while the leader says nothing, and for how long that is worth it. */
+/** Poll interval while the leader is unresponsive, used for at most `ELECTION_MS`. */
 const SILENCE_POLL_MS = 150;
 const ELECTION_MS = 10_000;
-/** Two refreshes start no closer than this. */
+/** Minimum interval between refreshes. */
 const MIN_SPACING_MS = 20;
 
 const HIDDEN =
   'the agents do not show their pool to this gateway: set GATEWAY_TOKEN to a token with node_prefix "" read';
 
-/** Questions that no answer has come to yet, at most one an agent. */
+/** In-flight polls, at most one per agent. */
 type PendingPolls = Map<PoolNode, Promise<PoolListing | undefined>>;
 
 interface Polling extends PoolPollerOptions {
@@ -79,7 +79,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   let wasReachable = true;
   let hasLeader = false;
   const open: PendingPolls = new Map();
-  /** Who led when last anybody did, and since when it says nothing. */
+  /** The last known leader, and when it became unresponsive. */
   let leader: PoolNode | undefined;
   let silentSinceMs: number | undefined;
 
@@ -101,7 +101,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
       logger.info('agent left the pool', { url });
       transport.forget(url);
     }
-    // Whoever may be well again is asked before clients' requests are sent there.
+    // Probe recovering agents before they receive client requests.
     if (options.sharesWork)
       for (const node of pool.dueForTrial(clock.monotonicMs())) void probe(node, options);
     noteLeader(pool.lastKnownLeader());
@@ -163,11 +163,10 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
 }
 
 /**
- * Asks the leader first, then the others, until someone's listing shows a leader: an agent that is cut off from the
- * rest sees no leader, and must not talk the gateway out of the healthy majority. Who has not answered soon is passed
- * over, and waited for only when nobody else has anything to say.
+ * Polls the leader, then the other agents, until a listing shows a leader. A partitioned agent sees none and
+ * must not override the majority's view. Slow agents are awaited only if no other agent responds.
  *
- * @returns the first listing with a leader, else the first at all, else undefined
+ * @returns the first listing with a leader, otherwise the first listing, if any
  */
 async function pollAgents(options: Polling, open: PendingPolls): Promise<PoolListing | undefined> {
   const { pool, clock } = options;
@@ -197,7 +196,7 @@ function startPoll(node: PoolNode, options: Polling, open: PendingPolls): Promis
   return polled;
 }
 
-/** @returns undefined when it takes longer, too */
+/** @returns undefined on timeout */
 function within<T>(work: Promise<T>, limitMs: number, clock: Clock): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
     const limit = clock.setTimer(limitMs, () => resolve(undefined));
@@ -219,13 +218,13 @@ async function pollAgent(node: PoolNode, options: Polling): Promise<PoolListing 
     const wasHealthy = node.circuit.state === 'closed';
     pool.note(node, 'broken', clock.monotonicMs());
     node.isLeader = false;
-    // Said once: the polls that follow would only repeat it.
+    // Log only the first failure.
     if (wasHealthy) logger.warn('agent does not answer', { url: node.url, error: error.message });
     return undefined;
   }
 }
 
-/** The cheapest question there is; any answer will do. */
+/** Sends the cheapest request available. Any response counts as success. */
 async function probe(node: PoolNode, options: PoolPollerOptions): Promise<void> {
   const { pool, clock } = options;
   pool.note(node, 'trial', clock.monotonicMs());

@@ -20,12 +20,12 @@ test.each([
   expect(kind(method, target).prefer.kind).toBe(prefer);
 });
 
-test('the same cached question prefers the same agent whatever its token', () => {
+test('a cached read prefers the same agent for every token', () => {
   const dispatch = (token: string) => kind('GET', `/v1/health/service/web?cached&token=${token}`).prefer;
   expect(dispatch('a')).toEqual(dispatch('b'));
 });
 
-test('only reads that are equal for everyone are shared', () => {
+test('only caller-independent reads are shareable', () => {
   expect(kind('GET', '/v1/health/service/web').isShareable).toBe(true);
   expect(kind('GET', '/v1/query/q/execute').isShareable).toBe(false);
   expect(kind('GET', '/v1/agent/self').isShareable).toBe(false);
@@ -34,13 +34,13 @@ test('only reads that are equal for everyone are shared', () => {
   expect(kind('PUT', '/v1/kv/a').isShareable).toBe(false);
 });
 
-test('streams are handed on, the rest is collected', () => {
+test('streaming endpoints are streamed and all others buffered', () => {
   expect(kind('GET', '/v1/agent/monitor?loglevel=debug').delivery).toBe('stream');
   expect(kind('GET', '/v1/snapshot').delivery).toBe('stream');
   expect(kind('GET', '/v1/kv/a').delivery).toBe('whole');
 });
 
-test('how stale an answer may be', () => {
+test('parses the allowed staleness', () => {
   expect(kind('GET', '/v1/kv/a').maxStaleMs).toBeUndefined();
   expect(kind('GET', '/v1/kv/a?stale').maxStaleMs).toBe(Number.POSITIVE_INFINITY);
   expect(kind('GET', '/v1/kv/a?stale&max_stale=2s').maxStaleMs).toBe(2000);
@@ -78,13 +78,13 @@ describe('a blocking query', () => {
     expect(waitOf('hash=abc&wait=1s', '/v1/agent/service/web')).toBe(1000);
   });
 
-  test('that does not block, or is wrong, is left to the agent', () => {
+  test('is left to the agent if it is non-blocking or malformed', () => {
     for (const query of ['', 'index=0', 'index=', 'index=x', 'index=-1', 'index=5&wait=5', 'index=5&wait=zz'])
       expect(waitOf(query)).toBeUndefined();
     expect(waitOf('index=5', '/v1/agent/service/web')).toBeUndefined();
   });
 
-  test('gets another wait and nothing else', () => {
+  test('is rewritten with a new wait and no other change', () => {
     const targetFor = (target: string, waitMs: number) => withWait(internalRead(target, []), waitMs).target;
     expect(targetFor('/v1/kv/a%2Fb?index=5&wait=5m&x=%20', 1234.4)).toBe(
       '/v1/kv/a%2Fb?index=5&x=%20&wait=1234ms',

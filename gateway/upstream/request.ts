@@ -1,4 +1,4 @@
-/** A request on its way to the pool: what kind it is, and therefore who gets it and how often. Pure. */
+/** Classifies upstream requests for routing, retries and caching. */
 
 import { DurationSyntaxError, parseDurationMs } from '../../shared/durations.ts';
 import { takesRequestId } from '../../shared/request-id.ts';
@@ -11,31 +11,32 @@ import type { Preference } from './node-pool.ts';
 export interface PoolRequest {
   readonly method: string;
   readonly target: string;
-  /** End-to-end headers, ready to be sent on. */
+  /** End-to-end headers to forward. */
   readonly headers: HeaderList;
   readonly body: RequestBody;
   readonly kind: RequestKind;
-  /** Ends a read; a write goes on without its client. */
+  /** Cancels a read. Writes continue after the client disconnects. */
   readonly cancel: Cancellation;
-  /** Under which agents apply a write once, however often it comes. */
+  /** The idempotency key of a write. */
   readonly requestId?: string | undefined;
-  /** How long to look for an agent that can serve it; the setting when absent. 0: one attempt. Milliseconds. */
+  /** Overrides the configured retry deadline; 0 allows one attempt. */
   readonly retryForMs?: number | undefined;
-  /** How long one attempt may take to its first byte; what is usual for its kind when absent. Milliseconds. */
+  /** Overrides the first-byte timeout of each attempt. */
   readonly limitMs?: number | undefined;
 }
 
 /**
- * Answers a request. Answers of agents are passed on whatever their status.
+ * Sends a request and returns the agent's response, with any status.
  *
- * @throws ConsulError 502 outcome unknown or connection broken, 503 nobody reachable, 504 no answer in time
+ * @throws ConsulError 502 for a broken connection or unknown outcome, 503 if no agent is reachable, 504 on
+ * timeout
  */
 export type Dispatch<R = PoolRequest> = (request: R) => Promise<UpstreamResponse>;
 
-/** Wraps what answers requests, as undici's interceptors do. */
+/** Wraps a dispatcher, like an undici interceptor. */
 export type Layer<R = PoolRequest> = (next: Dispatch<R>) => Dispatch<R>;
 
-/** @param layers from the inside out */
+/** @param layers innermost first */
 export function compose<R>(innermost: Dispatch<R>, ...layers: readonly Layer<R>[]): Dispatch<R> {
   return layers.reduce((next, layer) => layer(next), innermost);
 }
@@ -44,45 +45,46 @@ export interface RequestKind {
   readonly isRead: boolean;
   readonly prefer: Preference;
   readonly replay: Replay;
-  /** 'whole' is collected up to a limit, 'stream' handed on from its first byte. */
+  /** 'whole' responses are buffered up to a limit; 'stream' responses are forwarded immediately. */
   readonly delivery: 'whole' | 'stream';
   readonly blocking: BlockingQuery | undefined;
-  /** Identical concurrent requests may share one answer. */
+  /** Whether identical concurrent requests may be coalesced. */
   readonly isShareable: boolean;
-  /** Oldest last-known-good answer that the caller accepts, milliseconds; undefined: none. */
+  /** Maximum staleness that the caller accepts; undefined if it accepts none. */
   readonly maxStaleMs: number | undefined;
-  /** Below `/v1/agent/`: about what an agent knows by itself. */
+  /** Whether the path is under `/v1/agent/`, which serves agent-local state. */
   readonly isAgentCall: boolean;
 }
 
 /**
- * - `always`: applying it twice is the same as once, whatever others do in between; also every read.
- * - `once`: sent under a request ID, with which agents apply it once however often it comes.
- * - `if-not-applied`: only an attempt that certainly changed nothing may be repeated.
- * - `never`: the body can't be sent twice.
+ * The retry policy:
+ * - `always`: reads, and writes that are idempotent even with interleaved writes.
+ * - `once`: writes that an idempotency key deduplicates.
+ * - `if-not-applied`: retried only if the attempt definitely had no effect.
+ * - `never`: the body is a stream and cannot be resent.
  */
 export type Replay = 'always' | 'once' | 'if-not-applied' | 'never';
 
 export interface BlockingQuery {
-  /** What the caller has seen: an index, or the content hash of a service. */
+  /** The caller's last index or service content hash. */
   readonly seen: string;
-  /** The header of an answer that carries the same. Lower case. */
+  /** The response header to compare with `seen`. */
   readonly seenHeader: 'x-consul-index' | 'x-consul-contenthash';
-  /** Milliseconds, > 0: the caller's wait, or the default, within the maximum. The agent adds up to a sixteenth. */
+  /** The requested or default wait, > 0 and capped at the maximum. Agents add up to 1/16 as jitter. */
   readonly waitMs: number;
 }
 
-/** A GET of the gateway's own. */
+/** Builds a gateway-originated GET. */
 export function internalRead(target: string, headers: HeaderList, cancel = new Cancellation()): PoolRequest {
   return { method: 'GET', target, headers, body: NO_BODY, kind: kindOf('GET', target), cancel };
 }
 
-/** The same request for something else. */
+/** Copies a request with a new target. */
 export function redirected(request: PoolRequest, target: string): PoolRequest {
   return { ...request, target, kind: kindOf(request.method, target) };
 }
 
-/** The same question with another wait; an agent takes 0 for its default, so at least a millisecond is asked. */
+/** Replaces a blocking query's wait. The minimum is 1 ms, because agents treat 0 as the default. */
 export function withWait(request: PoolRequest, wantedMs: number): PoolRequest {
   const { blocking } = request.kind;
   const waitMs = Math.max(1, Math.round(wantedMs));
@@ -91,29 +93,29 @@ export function withWait(request: PoolRequest, wantedMs: number): PoolRequest {
   return { ...request, target, kind: { ...request.kind, blocking: { ...blocking, waitMs } } };
 }
 
-/** The question without its wait: agents answer at once, with the index of now. */
+/** Converts a blocking query to a read that returns immediately. */
 export function withoutWait(request: PoolRequest): PoolRequest {
   return redirected(request, withoutQuery(request.target, 'index', 'wait', 'hash'));
 }
 
-/** Longest time an agent may take over a wait: it adds up to a sixteenth (reference §2.3). */
+/** Adds the maximum jitter of 1/16 that agents apply to a wait. */
 export function longestWaitMs(waitMs: number): number {
   return waitMs * (17 / 16);
 }
 
-/** Endless or large answers, handed on as they come. */
+/** Endpoints with unbounded or large responses. */
 const STREAMS = /^\/v1\/(agent\/(monitor|metrics\/stream)|snapshot)$|^\/ui\/|^\/debug\/pprof\//;
 
-/** Answers that differ for each caller, or each time. */
+/** Endpoints whose responses vary by caller or by call. */
 const PERSONAL = /^\/v1\/query\/.+\/(execute|explain)$/;
 
-/** Any agent knows the answer by itself. */
+/** Endpoints that any agent serves without the leader. */
 const LOCAL_READS = /^\/v1\/(status\/|catalog\/datacenters$|coordinate\/datacenters$)/;
 
-/** Answers depend on what the agent has seen, so the same agent should go on answering. */
+/** Endpoints that depend on agent-local state and need sticky routing. */
 const STICKY_READS = /^\/v1\/(event\/list$|agent\/)/;
 
-/** Hot reads are asked again and again, letter by letter. */
+/** Memoizes the classification, because hot reads repeat the same target. */
 const known = new LruCache<string, RequestKind>(4096);
 const MAX_KNOWN_TARGET = 256;
 
@@ -125,7 +127,7 @@ export function kindOf(method: string, target: string): RequestKind {
 function newKindOf(method: string, target: string): RequestKind {
   const { path, query } = splitTarget(target);
   const isRead = READ_METHODS.has(method);
-  // An undecodable path or one to be redirected: any agent has the right answer, and nothing is written.
+  // Any agent rejects or redirects such a path without writing.
   if (path === undefined)
     return { ...UNSHARED, isRead, prefer: { kind: 'any' }, replay: isRead ? 'always' : 'if-not-applied' };
   const delivery = STREAMS.test(path) ? 'stream' : 'whole';
@@ -134,7 +136,7 @@ function newKindOf(method: string, target: string): RequestKind {
     ...UNSHARED,
     isRead,
     prefer: isRead ? readPreference(path, query) : writePreference(path),
-    // Write sessions belong to the local datacenter: elsewhere a request ID means nothing.
+    // Write sessions are local to a datacenter, so request IDs do not apply in others.
     replay:
       replay === 'once' && (queryValue(query, 'dc') || queryValue(query, 'datacenter'))
         ? 'if-not-applied'
@@ -164,20 +166,20 @@ function readPreference(path: string, query: string): Preference {
   if (!path.startsWith('/v1/')) return { kind: 'stable', key: 'pages' };
   if (LOCAL_READS.test(path)) return { kind: 'any' };
   if (STICKY_READS.test(path)) return { kind: 'stable', key: 'agent' };
-  // An agent keeps its cache to itself: the same question must find the same agent to find its answer there.
+  // Agent caches are local, so hits require routing the same read to the same agent.
   if (queryValue(query, 'cached') !== undefined) return { kind: 'stable', key: path };
   return maxStaleMs(query) === undefined ? { kind: 'leader' } : { kind: 'any' };
 }
 
 /**
- * At a plain Consul a session without a `Node` belongs to the agent that creates it and dies with that agent. A client
- * agent outlives a leader change, the leader by definition doesn't.
+ * In Consul, a session without a `Node` is invalidated when the agent that created it fails. Creating it on a
+ * client lets it survive a leader failure.
  */
 function writePreference(path: string): Preference {
   return path === '/v1/session/create' ? { kind: 'client' } : { kind: 'leader' };
 }
 
-/** `stale` accepts any age; `max_stale` > 0 bounds it (reference §2.1). */
+/** `stale` accepts any age, unless a positive `max_stale` bounds it. */
 function maxStaleMs(query: string): number | undefined {
   const boundMs = durationMs(queryValue(query, 'max_stale') ?? '');
   if (boundMs !== undefined && boundMs > 0) return boundMs;
@@ -187,7 +189,7 @@ function maxStaleMs(query: string): number | undefined {
 const DEFAULT_WAIT_MS = 300_000;
 const MAX_WAIT_MS = 600_000;
 
-/** @returns undefined when the query doesn't block, or is malformed: then the agent answers it at once */
+/** @returns undefined for a non-blocking or malformed query, to which the agent responds immediately */
 function blockingOf(path: string, query: string): BlockingQuery | undefined {
   const isByHash = path.startsWith('/v1/agent/service/');
   const seen = queryValue(query, isByHash ? 'hash' : 'index');
@@ -212,8 +214,8 @@ function durationMs(text: string): number | undefined {
 const READ_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS']);
 
 /**
- * Writes whose second application does nothing whatever happened in between: what they name is unique for all time, or
- * (TTL updates) is sent again within seconds anyway by the only one who sends it. POSTs that only compute.
+ * Requests that are safe to retry despite interleaved writes: those on IDs that are never reused, TTL updates
+ * (which have a single, periodic sender), and read-only POSTs.
  */
 const IDEMPOTENT: Readonly<Record<string, RegExp>> = {
   PUT: /^\/v1\/(session\/(destroy|renew)|agent\/check\/(pass|warn|fail|update))\/./,
@@ -222,9 +224,9 @@ const IDEMPOTENT: Readonly<Record<string, RegExp>> = {
 };
 
 /**
- * A key written without `cas` is not repeatable by itself: between two applications another client may have written it,
- * and the second would silently undo that. The same holds for registering and deregistering by name. Under a request ID
- * such writes are applied once.
+ * A KV write without `cas` is not safe to retry, because the retry could overwrite another client's
+ * intervening write. The same applies to registration and deregistration by name. Such writes need an
+ * idempotency key.
  *
  * @param path decoded
  */

@@ -4,7 +4,7 @@ import { textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { createServiceDiscovery } from './service-discovery.ts';
 import { targetsOf } from './targets.ts';
 
-/** What the test needs of an entry; the rest of its many fields plays no part here. */
+/** Builds a health entry with only the fields that these tests use. */
 function entry(changes: {
   node?: object;
   service?: object;
@@ -28,7 +28,7 @@ const only = (changes: Parameters<typeof entry>[0], separator = ',') =>
   targetsOf('web', [entry(changes)], '', separator)[0];
 
 describe('labels', () => {
-  test('are those of consul_sd_configs', () => {
+  test('match consul_sd_configs', () => {
     const full = entry({
       node: { TaggedAddresses: { lan: '10.0.0.1', 'wan-v4': '192.0.2.1' }, Meta: { 'rack.id': 'r1' } },
       service: { Tags: ['a', 'b'], Address: '10.1.1.1', Meta: { 'team/x': 'core' } },
@@ -61,7 +61,7 @@ describe('labels', () => {
     expect(only({ service: { Address: 'fd00::1' } })?.targets).toEqual(['[fd00::1]:80']);
   });
 
-  test('tags stand between separators, also when there are none', () => {
+  test('enclose tags in separators, even when there are none', () => {
     expect(only({ service: { Tags: ['a'] } }, ';')?.labels.__meta_consul_tags).toBe(';a;');
     expect(only({})?.labels.__meta_consul_tags).toBe(',,');
   });
@@ -113,17 +113,17 @@ function setUp(services: Readonly<Record<string, readonly string[]>>) {
 const servicesIn = (groups: readonly { labels: Record<string, string> }[]) =>
   groups.map(({ labels }) => labels.__meta_consul_service);
 
-describe('which services', () => {
+describe('service selection', () => {
   const services = { web: ['a', 'b'], db: ['a'], 'über/x': [] };
 
-  test('all, or those named, in order', async () => {
+  test('returns all or the named services, sorted', async () => {
     const { get, asked } = setUp(services);
     expect(servicesIn((await get('')).groups)).toEqual(['db', 'web', 'über/x']);
     expect(asked).toContain('/v1/health/service/%C3%BCber%2Fx?stale');
     expect(servicesIn((await get('service=web&service=db&service=web')).groups)).toEqual(['db', 'web']);
   });
 
-  test('with all tags, in another datacenter, on nodes with metadata', async () => {
+  test('filters by tags, datacenter and node metadata', async () => {
     const { get, asked } = setUp(services);
     const { groups } = await get('tag=a&tag=b&dc=dc2&node_meta=rack:r1&passing');
     expect(servicesIn(groups)).toEqual(['web']);
@@ -134,14 +134,14 @@ describe('which services', () => {
     ]);
   });
 
-  test('an answer that says no is handed on, so that Prometheus keeps what it has', async () => {
+  test('forwards error responses so that Prometheus keeps its targets', async () => {
     const { get, refuse } = setUp(services);
     refuse(textResponse(403, 'Permission denied'));
     expect(await get('')).toMatchObject({ status: 403, text: 'Permission denied' });
     expect((await get('', 'PUT')).status).toBe(405);
   });
 
-  test('a thousand are put together in order', async () => {
+  test('returns 1,000 services in order', async () => {
     const many = Object.fromEntries(Array.from({ length: 1000 }, (_, i) => [`s${i}`, []]));
     const { get } = setUp(many);
     for (let i = 0; i < 2; i++) expect(servicesIn((await get('')).groups)).toEqual(Object.keys(many).sort());

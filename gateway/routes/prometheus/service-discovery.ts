@@ -1,4 +1,7 @@
-/** `GET /v1/prometheus/sd`: targets for Prometheus' `http_sd_configs`, from views that cost the pool one watch a service. */
+/**
+ * `GET /v1/prometheus/sd`: serves `http_sd_configs` targets from views, with one upstream blocking query per
+ * service.
+ */
 
 import { ConsulError } from '../../../shared/errors.ts';
 import { renderJson } from '../../../shared/json.ts';
@@ -21,7 +24,7 @@ import { inParallel } from '../../in-parallel.ts';
 import { LruCache } from '../../lru-cache.ts';
 import { targetsOf } from './targets.ts';
 
-/** Reads from a view that is kept for as long as scrapes come, or from an agent. */
+/** Reads from a view that stays open while scrapes continue, falling back to an agent. */
 export type ReadHeld = (target: string, headers: HeaderList, idleMs: number) => Promise<UpstreamResponse>;
 
 export type ServiceDiscovery = (request: {
@@ -30,27 +33,27 @@ export type ServiceDiscovery = (request: {
   readonly headers: HeaderList;
 }) => Promise<UpstreamResponse>;
 
-/** Prometheus asks once a minute unless told otherwise. */
+/** Covers several of Prometheus's default one-minute refresh intervals. */
 const IDLE_MS = 300_000;
-/** Reads under way for one scrape. */
+/** Concurrent reads per scrape. */
 const CONCURRENCY = 32;
 const MAX_LOGGED_NAMES = 1000;
 const MAX_SERVICES = 20_000;
 
 interface Selection {
-  /** undefined: all. */
+  /** Undefined selects all services. */
   readonly services: readonly string[] | undefined;
   readonly tags: readonly string[];
   readonly datacenter: string;
   readonly separator: string;
-  /** Of the read of one service's instances, without the question mark. */
+  /** Query string of the per-service health read, without the question mark. */
   readonly instanceQuery: string;
   readonly catalogQuery: string;
 }
 
 export function createServiceDiscovery(read: ReadHeld, logger: Logger = silentLogger): ServiceDiscovery {
   const logged = new LruCache<string, true>(MAX_LOGGED_NAMES);
-  /** What was made of a body, for as long as a view keeps that body. */
+  /** Rendered targets, cached for as long as a view retains the body. */
   const rendered = new WeakMap<Uint8Array, Map<string, string>>();
 
   const targetsText = async (service: string, selection: Selection, headers: HeaderList): Promise<string> => {
@@ -122,7 +125,10 @@ function pairsOf(parameters: URLSearchParams, names: readonly string[]): string[
   );
 }
 
-/** Services that have all the tags somewhere; which instances have them, their own reads tell. */
+/**
+ * Returns the services whose combined tags include all of `tags`. The per-service read then filters
+ * instances.
+ */
 function servicesOf({ body }: BufferedResponse, tags: readonly string[]): readonly string[] {
   const parsed = parseJson(new TextDecoder().decode(body));
   if (!isRecord(parsed))
@@ -142,12 +148,15 @@ function servicesOf({ body }: BufferedResponse, tags: readonly string[]): readon
 
 function renderTargets(service: string, body: Uint8Array, { datacenter, separator }: Selection): string {
   const parsed = parseJson(new TextDecoder().decode(body));
-  // Agents are trusted to send the shapes of the reference; only whether it is a list is checked.
+  // Agents are trusted to follow the API schema, so only the top-level array is checked.
   const entries = Array.isArray(parsed) ? (parsed as readonly HealthEntry[]) : [];
   return renderJson(targetsOf(service, entries, datacenter, separator), false).slice(1, -1);
 }
 
-/** An answer that isn't what was asked for: the caller gets it in place of targets, so that it keeps those it has. */
+/**
+ * An upstream error response, forwarded instead of a partial list so that Prometheus keeps its current
+ * targets.
+ */
 class UnexpectedResponse extends Error {
   readonly response: UpstreamResponse;
 

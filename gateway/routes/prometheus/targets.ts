@@ -1,8 +1,8 @@
-/** Instances of a service as Prometheus targets, with the labels that its `consul_sd_configs` gives them. Pure. */
+/** Converts service instances to Prometheus targets with the labels of `consul_sd_configs`. */
 
 import type { HealthEntry } from '../../../shared/model/catalog.ts';
 
-/** An element of what `http_sd_configs` reads. */
+/** One element of an `http_sd_configs` response. */
 export interface TargetGroup {
   readonly targets: readonly [string];
   readonly labels: Readonly<Record<string, string>>;
@@ -11,10 +11,10 @@ export interface TargetGroup {
 const PREFIX = '__meta_consul_';
 
 /**
- * One group per instance: labels differ.
+ * Returns one group per instance, because their labels differ.
  *
- * @param datacenter the one asked for, '' for the agents' own: then that of each node
- * @param separator  stands between tags and around them, so that a rule needn't care where a tag stands
+ * @param datacenter the requested datacenter; '' uses each node's
+ * @param separator joins and encloses the tags, so that relabel rules are independent of a tag's position
  */
 export function targetsOf(
   service: string,
@@ -43,7 +43,7 @@ export function targetsOf(
   });
 }
 
-/** Maintenance counts before anything else, then the worst check. */
+/** Returns `maintenance` if it applies, otherwise the worst check status. */
 function aggregatedStatus({ Checks: checks }: HealthEntry): string {
   const isMaintenance = ({ CheckID: id }: { CheckID: string }) =>
     id === '_node_maintenance' || id.startsWith('_service_maintenance:');
@@ -61,7 +61,7 @@ function addAll(
     labels[prefix + key.replace(/[^a-zA-Z0-9_]/g, '_')] = value;
 }
 
-/** IPv6 addresses stand in brackets, as everywhere before a port. */
+/** Encloses IPv6 addresses in brackets. */
 function hostPort(host: string, port: string): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }

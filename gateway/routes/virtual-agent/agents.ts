@@ -1,4 +1,4 @@
-/** Single agents behind the virtual one: which there are, and how one of them is asked. */
+/** Lists and calls the individual agents behind the virtual agent. */
 
 import { ConsulError } from '../../../shared/errors.ts';
 import { isRecord, jsonOf, type UpstreamResponse, withoutHeaders } from '../../http/message.ts';
@@ -8,10 +8,10 @@ import { type Dispatch, internalRead, kindOf, type PoolRequest } from '../../ups
 export type OwnedKind = 'service' | 'check';
 
 /**
- * Sends to one agent and no other.
+ * Sends a request to one specific agent.
  *
- * @param limitMs how long a read that doesn't block may take to its first byte; the setting when absent
- * @throws ConsulError; `applied` is 'no' when the agent was certainly not reached
+ * @param limitMs first-byte timeout of a non-blocking read; defaults to the configured read timeout
+ * @throws ConsulError; `applied` is 'no' if the request definitely did not reach the agent
  */
 export type SendToAgent = (
   node: PoolNode,
@@ -19,7 +19,7 @@ export type SendToAgent = (
   limitMs?: number,
 ) => Promise<UpstreamResponse>;
 
-/** What an agent answers from its own memory is there at once; one that takes longer is not well. */
+/** Agent-local reads come from memory, so a slower agent is unhealthy. */
 export const LOCAL_TIMEOUT_MS = 2000;
 
 export function sendingTo(dispatch: Dispatch): SendToAgent {
@@ -31,7 +31,7 @@ export function sendingTo(dispatch: Dispatch): SendToAgent {
   };
 }
 
-/** Usable agents by name, so that merges go the same way everywhere; all of them when none seems usable. */
+/** Returns the usable agents, or all if none is usable. Sorted by name so that merges are deterministic. */
 export function liveAgents(pool: NodePool, nowMs: number): readonly PoolNode[] {
   const usable = pool.usable(nowMs);
   return usable.length > 0 ? byName(usable) : allAgents(pool);
@@ -49,17 +49,17 @@ export function nameOf(node: PoolNode): string {
   return node.name === '' ? node.url : node.name;
 }
 
-/** What a request says of its body and of the answer that it wants. */
+/** Content headers of the caller's request, which do not apply to an internal request. */
 const OWN: ReadonlySet<string> = new Set(['accept', 'accept-encoding', 'content-type', 'content-encoding']);
 
-/** A request of the gateway's own: only the caller's token and address travel with it. */
+/** Builds a gateway-originated request that carries the caller's token and address. */
 export function internalRequest(
   caller: PoolRequest,
   method: 'GET' | 'PUT',
   path: string,
   body?: unknown,
 ): PoolRequest {
-  // The token as it stands in the caller's query.
+  // Copy the token parameter verbatim.
   const token = /[?&](token=[^&]*)/.exec(caller.target)?.[1];
   const target = token === undefined ? path : `${path}${path.includes('?') ? '&' : '?'}${token}`;
   const query = internalRead(target, withoutHeaders(caller.headers, OWN));
@@ -73,7 +73,7 @@ export function internalRequest(
   };
 }
 
-/** Whether the agent itself says that it has the service or check; one that can't be reached doesn't. */
+/** Whether the agent reports the service or check. False if it is unreachable. */
 export async function agentHas(
   sendTo: SendToAgent,
   node: PoolNode,
@@ -86,7 +86,7 @@ export async function agentHas(
     if (kind === 'service')
       return (await dispatch(`/v1/agent/service/${encodeURIComponent(id)}`)).status === 200;
     const filtered = await dispatch(`/v1/agent/checks${checkFilter(id)}`);
-    // An agent that can't filter says 500; its whole list tells as well.
+    // An agent without filter support returns 500, so fall back to the full list.
     const listed = filtered.status === 500 ? await dispatch('/v1/agent/checks') : filtered;
     const checks = listed.status === 200 ? jsonOf(listed) : undefined;
     return isRecord(checks) && Object.hasOwn(checks, id);
@@ -96,7 +96,7 @@ export async function agentHas(
   }
 }
 
-/** The filter language has no escape for its quotes; an ID with both kinds is looked for in the whole list. */
+/** The filter language cannot escape quotes, so an ID that fits neither quoting style gets no filter. */
 function checkFilter(id: string): string {
   if (!id.includes('`')) return `?filter=${encodeURIComponent(`CheckID == \`${id}\``)}`;
   return /["\\\n]/.test(id) ? '' : `?filter=${encodeURIComponent(`CheckID == "${id}"`)}`;

@@ -24,7 +24,7 @@ const put = (path: string, body: unknown = '') =>
   });
 const homesOf = (id: string) => pool.nodes.filter(({ services }) => services.has(id)).map(({ name }) => name);
 
-/** Kills the agent that has the service and waits until the gateway has heard of it. */
+/** Kills the service's agent and waits until the gateway notices. */
 async function killHome(id: string): Promise<string> {
   const [home = ''] = homesOf(id);
   await pool.kill(home);
@@ -54,7 +54,7 @@ test('a check of a dead agent is deregistered from the catalog', async () => {
   expect(homesOf('w')).toEqual([home]);
 });
 
-test('a refusal of the catalog is the answer', async () => {
+test("returns the catalog's error", async () => {
   await put('/v1/agent/service/register', { Name: 'web', ID: 'w' });
   await killHome('w');
   pool.override = (_node, request, response) => {
@@ -73,7 +73,7 @@ test('registering again leaves one entry, on a live agent', async () => {
   expect(homesOf('w')).toEqual([home === 'c1' ? 'c2' : 'c1']);
 });
 
-test('what dead agents don’t have changes nothing', async () => {
+test('an ID that no dead agent has leaves the catalog unchanged', async () => {
   await put('/v1/agent/service/register', { Name: 'web', ID: 'w' });
   await killHome('w');
   expect((await put('/v1/agent/service/deregister/other')).status).toBe(200);

@@ -17,7 +17,7 @@ afterEach(async () => {
   await pool.stop();
 });
 
-test('an agent that hangs is left out of a list after two seconds, and named', async () => {
+test('an unresponsive agent is omitted after two seconds and named in a header', async () => {
   pool.node('c2').state = 'frozen';
   const startedMs = pool.env.clock.monotonicMs();
   const response = await gateway.app.request('/v1/agent/services');
@@ -26,13 +26,13 @@ test('an agent that hangs is left out of a list after two seconds, and named', a
   expect(response.headers.get('x-proconsul-missing-agents')).toBe('c2');
 });
 
-test('an agent that died is left out at once', async () => {
+test('a dead agent is omitted immediately', async () => {
   await pool.kill('c2');
   const response = await gateway.app.request('/v1/agent/services');
   expect(Object.keys((await response.json()) as object)).toEqual(['on-c1']);
 });
 
-test('without any agent the answer says what to do', async () => {
+test('the error includes a remedy when all agents are down', async () => {
   for (const name of ['s1', 'c1', 'c2']) await pool.kill(name);
   const response = await gateway.app.request('/v1/agent/checks');
   expect(response.status).toBe(503);

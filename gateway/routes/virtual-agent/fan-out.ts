@@ -1,4 +1,4 @@
-/** Calls that concern all agents: lists are merged, instructions go to each. */
+/** Fans requests out to all agents: merges listings and broadcasts commands. */
 
 import type { TokenValidator } from '../../cache/token-validator.ts';
 import {
@@ -17,27 +17,27 @@ import type { PoolRequest } from '../../upstream/request.ts';
 import { allAgents, LOCAL_TIMEOUT_MS, liveAgents, nameOf, type SendToAgent } from './agents.ts';
 import { joinMembers, type Member, splitMembers } from './json-members.ts';
 
-/** Lists leave out agents that fail to answer; all name those that could not be reached in a header. */
+/** Unreachable agents are omitted from results and listed in `X-Proconsul-Missing-Agents`. */
 export interface FanOut {
-  /** One object out of those of all live agents. */
+  /** Merges the JSON objects of all live agents. */
   mergeLists(request: PoolRequest): Promise<UpstreamResponse>;
-  /** Health by a service's name: every instance, and the worst of them as status. */
+  /** Merges health by service name: all instances, with the worst status. */
   mergeHealth(request: PoolRequest): Promise<UpstreamResponse>;
-  /** The first refusal, else the first answer. */
+  /** Sends to every agent and returns the first error response, or else the first response. */
   tell(request: PoolRequest): Promise<UpstreamResponse>;
 }
 
 const PARALLEL = 64;
-/** Rights that an agent judges at once. */
+/** Maximum permissions in one authorization request. */
 const MAX_NAMED = 64;
-/** An agent says so when it has left out what the caller may not see. */
+/** Set by an agent when ACLs removed results. */
 const FILTERED = 'X-Consul-Results-Filtered-By-Acls';
 export const isFiltered = ({ headers }: UpstreamResponse): boolean =>
   headerOf(headers, FILTERED.toLowerCase()) !== undefined;
 const NOBODY =
   'No Consul agent could be reached through this gateway. Check that the agents run and that GATEWAY_NODES (-nodes) names at least one of them.';
 
-/** Merged texts are of another length, and no longer compressed. */
+/** Headers that no longer apply to a merged body. */
 const REFRAMED: ReadonlySet<string> = new Set(['content-length', 'content-encoding', 'x-consul-reason']);
 
 export function createFanOut(
@@ -46,21 +46,21 @@ export function createFanOut(
   tokens: Pick<TokenValidator, 'has'>,
   nowMs: () => number,
 ): FanOut {
-  /** Who may not see a node isn't told its name. */
+  /** Masks the names of nodes that the caller may not read. */
   const named = async (request: PoolRequest, missing: readonly string[]): Promise<string> => {
     const names = missing.slice(0, MAX_NAMED);
     const wanted = names.map((Segment) => ({ Resource: 'node', Access: 'read', Segment }));
     const mayBeNamed = await tokens.has(request, wanted);
     return names.map((name, i) => (mayBeNamed[i] ? name : '*')).join(',');
   };
-  /** @param choose makes one answer of those that came, at least one and in the order of the agents' names */
+  /** @param choose combines the responses, of which there is at least one, in agent name order */
   const sendToAll = async (
     request: PoolRequest,
     choose: (responses: readonly UpstreamResponse[]) => UpstreamResponse | undefined,
     nodes = liveAgents(pool, nowMs()),
   ) => {
     const responses = await inParallel(nodes, PARALLEL, (node) =>
-      // Being unreachable is an answer too: the caller learns it from the header.
+      // Unreachable agents are reported in a header.
       sendTo(node, request, LOCAL_TIMEOUT_MS).catch(() => undefined),
     );
     const given = responses.filter((response) => response !== undefined);
@@ -79,14 +79,14 @@ export function createFanOut(
   return {
     mergeLists: (request) =>
       sendToAll(plain(request), (responses) => {
-        // Bad filter, missing permission.
+        // Forward errors such as an invalid filter or a denied permission.
         const refusal = responses.find(({ status }) => status !== 200);
         const text = refusal === undefined ? mergeObjects(responses.map(textOf)) : undefined;
         return refusal ?? (text === undefined ? undefined : reframed(responses[0], 200, text));
       }),
     mergeHealth: (request) =>
       sendToAll(plain(request), (responses) => {
-        // The others are values here; 404: the agent has no such service.
+        // 429 and 503 encode health states, and 404 means that the agent lacks the service.
         const refusal = responses.find(({ status }) => ![200, 404, 429, 503].includes(status));
         const found = responses.filter(({ status }) => status !== 404);
         const merge = wantsWord(request) ? mergeHealthWords : mergeHealth;
@@ -95,7 +95,7 @@ export function createFanOut(
         const { status, reason, text } = health;
         return reframed(found[0], status, text, ['X-Consul-Reason', reason]);
       }),
-    // Those too that seem to be down: an instruction that one of them misses is not made up for later.
+    // Include agents that appear to be down, because a missed command is never replayed.
     tell: (request) => {
       const refusal = (responses: readonly UpstreamResponse[]) =>
         responses.find(({ status }) => status !== 200);
@@ -114,13 +114,13 @@ function reframed(
   return { status, headers, body: new TextEncoder().encode(text) };
 }
 
-/** Text mode of the health endpoints (reference §4.10). */
+/** Whether the request selects the health endpoints' plain-text format. */
 function wantsWord({ target, headers }: PoolRequest): boolean {
   if (queryValue(splitTarget(target).query, 'format') === 'text') return true;
   return (headerOf(headers, 'accept') ?? '').startsWith('text/plain');
 }
 
-/** From good to bad, each with the HTTP status that stands for it. */
+/** Health states from best to worst, with their HTTP status codes. */
 const SEVERITY: readonly (readonly [word: string, status: number])[] = [
   ['passing', 200],
   ['warning', 429],
@@ -138,10 +138,9 @@ function fieldOf(json: string, name: string): unknown {
 }
 
 /**
- * Objects by ID into one. An ID that several agents have keeps the entry with the worst `Status`, then that of the
- * first agent.
+ * Merges objects keyed by ID. For a duplicate ID the worst `Status` wins, then the first agent.
  *
- * @returns undefined when one of the texts is no JSON object
+ * @returns undefined if any text is not a JSON object
  */
 export function mergeObjects(texts: readonly string[]): string | undefined {
   const best = new Map<string, Member>();
@@ -165,7 +164,10 @@ interface Health {
   readonly text: string;
 }
 
-/** All instances in one list. @returns undefined when there is none */
+/**
+ * Concatenates the instance lists.
+ * @returns undefined if there are no instances
+ */
 export function mergeHealth(texts: readonly string[]): Health | undefined {
   const parts = texts.map(splitMembers);
   if (!parts.every((part) => part?.shape === 'array')) return undefined;
@@ -175,12 +177,12 @@ export function mergeHealth(texts: readonly string[]): Health | undefined {
   return worstOf(words, joinMembers({ shape: 'array', members, isPretty }));
 }
 
-/** The same for `format=text`: each agent sent one word. */
+/** Merges `format=text` responses, each of which is a status name. */
 export function mergeHealthWords(texts: readonly string[]): Health | undefined {
   return worstOf(texts.map((text) => text.trim()));
 }
 
-/** What can't be understood counts as critical. */
+/** An unknown status counts as critical. */
 function worstOf(words: readonly unknown[], text?: string): Health | undefined {
   if (words.length === 0) return undefined;
   const ranks = words.map((word) => (rankOf(word) === -1 ? rankOf('critical') : rankOf(word)));

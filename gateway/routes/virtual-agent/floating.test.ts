@@ -31,7 +31,7 @@ function carry(name: string): void {
   pool.placements.set('web', name);
 }
 
-/** Gossip and the gateway know it. */
+/** Kills the agent and waits until the gateway sees it as failed. */
 async function die(name: string): Promise<void> {
   await pool.kill(name);
   const isKnown = async () =>
@@ -46,7 +46,7 @@ async function die(name: string): Promise<void> {
   }, 'the death to be known');
 }
 
-test('a registration says that the service floats, and nobody else can say so', async () => {
+test('the gateway marks registrations as floating, and clients cannot set the header', async () => {
   await register();
   const [home = ''] = carriers();
   expect(pool.node(home).lastHeaders['x-proconsul-floating']).toBe('1');
@@ -56,14 +56,14 @@ test('a registration says that the service floats, and nobody else can say so', 
   expect(pool.node('c1').lastHeaders['x-proconsul-floating']).toBeUndefined();
 });
 
-test('a session says so, too, and agents learn from where a write comes', async () => {
+test('sessions are marked as floating, and writes carry the client address', async () => {
   await put('/v1/session/create', '{}', { 'X-Proconsul-Client-Address': '10.9.9.9' });
   const asked = pool.nodes.filter(({ requests }) => requests.includes('PUT /v1/session/create'));
   expect(asked.map(({ lastHeaders }) => lastHeaders['x-proconsul-floating'])).toEqual(['1']);
   expect(asked[0]?.lastHeaders['x-proconsul-client-address']).not.toBe('10.9.9.9');
 });
 
-test('who carries a service is not searched for', async () => {
+test("finds a service's agent without querying every agent", async () => {
   carry('c2');
   expect((await put('/v1/agent/check/pass/service:web')).status).toBe(200);
   expect((await gateway.app.request('/v1/agent/service/web')).status).toBe(200);
@@ -72,7 +72,7 @@ test('who carries a service is not searched for', async () => {
   expect([...asked('c1'), ...asked('c3')]).toEqual([]);
 });
 
-test('a heartbeat waits until a service has left its dead agent', async () => {
+test('a heartbeat waits until its service is reassigned from a dead agent', async () => {
   carry('c2');
   expect((await put('/v1/agent/check/pass/service:web')).status).toBe(200);
   await die('c2');
@@ -89,7 +89,7 @@ test('a heartbeat waits until a service has left its dead agent', async () => {
   expect(pool.node('c3').checks.has('more')).toBe(true);
 });
 
-test('it gives up waiting, and says what for', async () => {
+test('a heartbeat that times out reports the pending reassignment', async () => {
   carry('c2');
   await die('c2');
   const answer = await put('/v1/agent/check/pass/service:web');
@@ -99,14 +99,14 @@ test('it gives up waiting, and says what for', async () => {
   );
 });
 
-test('registering what a dead agent carries moves it at once', async () => {
+test('re-registering moves a service off a dead agent immediately', async () => {
   carry('c2');
   await die('c2');
   expect((await register()).status).toBe(200);
   expect(carriers().filter((name) => name !== 'c2')).toHaveLength(1);
 });
 
-test('deregistering concerns the placement, wherever it is', async () => {
+test('deregistering removes the placement even if its agent is dead', async () => {
   carry('c2');
   await die('c2');
   expect((await put('/v1/agent/service/deregister/web')).status).toBe(200);
@@ -114,12 +114,12 @@ test('deregistering concerns the placement, wherever it is', async () => {
   expect(told).toHaveLength(1);
 });
 
-test('a check that no agent has is an agent’s to refuse, whatever floats', async () => {
+test("an unknown check gets an agent's error regardless of placements", async () => {
   carry('c2');
   expect((await put('/v1/agent/check/pass/none')).status).toBe(500);
 });
 
-test('a new service costs one question and one registration, whatever the number of agents', async () => {
+test('a new service costs one lookup and one registration for any pool size', async () => {
   await register('{"ID":"new","Name":"web"}');
   const requests = pool.nodes.flatMap((node) => node.requests);
   expect(requests).toEqual([

@@ -1,4 +1,7 @@
-/** Cuts a JSON object or array into its top-level members as raw text, so that answers can be merged byte for byte. */
+/**
+ * Splits a JSON object or array into raw top-level members, so that responses can be merged without
+ * re-encoding.
+ */
 
 import { withoutComments } from '../../../shared/json-file.ts';
 import { decodeText } from '../../../shared/text-encoding.ts';
@@ -7,7 +10,7 @@ import { parseJson } from '../../http/message.ts';
 export interface Member {
   /** Decoded key; '' for array elements. */
   readonly key: string;
-  /** The value's text exactly as it came. */
+  /** The value's original text. */
   readonly raw: string;
 }
 
@@ -45,13 +48,13 @@ export function splitMembers(text: string): Members | undefined {
   return { shape, members, isPretty: text.endsWith('\n') };
 }
 
-/** First complete JSON value of a text: what an agent reads of a request body. */
+/** Parses the first complete JSON value and ignores the rest, as agents do with request bodies. */
 export function firstValue(text: string): unknown {
   const start = skipBlanks(text, 0);
   return parseJson(text.slice(start, valueEnd(text, start)));
 }
 
-/** The inverse: keys in byte order as Go prints a map, laid out as agents do. */
+/** The inverse of `splitMembers`. Sorts keys bytewise, as Go does, and uses the agents' formatting. */
 export function joinMembers({ shape, members, isPretty }: Members): string {
   const [open, close] = shape === 'object' ? ['{', '}'] : ['[', ']'];
   const newline = isPretty ? '\n' : '';
@@ -63,7 +66,7 @@ export function joinMembers({ shape, members, isPretty }: Members): string {
   return `${open}\n    ${parts.join(',\n    ')}\n${close}\n`;
 }
 
-/** Field by the rules of Go's decoder: names match in any case, and the last one that matches counts. */
+/** Looks up a field as Go's decoder does: case-insensitively, and the last match wins. */
 export function goField(value: unknown, name: string): unknown {
   if (typeof value !== 'object' || value === null) return undefined;
   const lower = name.toLowerCase();

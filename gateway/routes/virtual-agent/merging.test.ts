@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { mergeHealth, mergeHealthWords, mergeObjects } from './fan-out.ts';
 
-test('objects merge by key; of the same key the worst status stays, then the first agent', () => {
+test('objects merge by key; for duplicates the worst status wins, then the first agent', () => {
   const merged = mergeObjects([
     '{"k1":{"Status":"passing"},"k2":{"Status":"passing","from":"a"}}',
     '{"k1":{"Status":"critical"},"k2":{"Status":"passing","from":"b"},"k3":{}}',
@@ -12,7 +12,7 @@ test('objects merge by key; of the same key the worst status stays, then the fir
   expect(mergeObjects(['{}', 'oops'])).toBeUndefined();
 });
 
-test('health by name is as bad as its worst instance', () => {
+test('health by name is the status of the worst instance', () => {
   const entry = (status: string) => `[{"AggregatedStatus":"${status}"}]`;
   const merge = (...statuses: string[]) => mergeHealth(statuses.map(entry));
   expect(merge('passing', 'warning')).toMatchObject({ status: 429, reason: 'warning' });
@@ -23,7 +23,7 @@ test('health by name is as bad as its worst instance', () => {
   expect(mergeHealth(['oops'])).toBeUndefined();
 });
 
-test('health words', () => {
+test('merges plain-text health statuses', () => {
   expect(mergeHealthWords(['passing', 'maintenance'])).toEqual({
     status: 503,
     reason: 'maintenance',

@@ -1,4 +1,4 @@
-/** Who has a service or check of this ID: one read at a server, whatever the number of agents. */
+/** Finds the agents that own a service or check ID, with one server read for any pool size. */
 
 import { ConsulError } from '../../../shared/errors.ts';
 import { byRendezvous } from '../../../shared/rendezvous.ts';
@@ -12,22 +12,22 @@ import { isFiltered } from './fan-out.ts';
 export interface OwnerQuery {
   readonly kind: OwnedKind;
   readonly id: string;
-  /** Whose token decides what may be seen. */
+  /** The request whose token authorizes the lookup. */
   readonly caller: PoolRequest;
-  /** Who had it last; enough where it still says so. undefined: all are wanted. */
+  /** The cached owner, which suffices if it still has the ID. Undefined finds all owners. */
   readonly known?: PoolNode | undefined;
-  /** That nobody has it must be true now; otherwise it may be true of a moment ago. */
+  /** Whether a negative result must be current, rather than possibly stale. */
   readonly needsLeader: boolean;
 }
 
 export interface OwnerResult {
-  /** Usable agents that have it: the one that carries it if it floats, then by the hash of the ID. */
+  /** Usable owners: the assigned agent of a floating service first, then in rendezvous hash order. */
   readonly agents: readonly PoolNode[];
-  /** Names of dead nodes under which it stands in the catalog. */
+  /** Dead nodes that still have the ID in the catalog. */
   readonly abandoned: readonly string[];
-  /** 'away': it floats, and the agent that carries it is not usable. */
+  /** For a floating service, whether its assigned agent is usable ('here') or not ('away'). */
   readonly carrier: 'here' | 'away' | undefined;
-  /** Whether the servers were asked, so that `carrier` can be relied on. */
+  /** Whether the result came from the servers, which makes `carrier` reliable. */
   readonly knowsPlacements?: boolean;
   /** The ID is in use, but only by services that the caller may not read, let alone write. */
   readonly isForbidden?: boolean;
@@ -36,10 +36,10 @@ export interface OwnerResult {
 export type FindOwner = (query: OwnerQuery) => Promise<OwnerResult>;
 
 const NO_OWNER: OwnerResult = { agents: [], abandoned: [], carrier: undefined };
-/** Without a leader the servers' own memory has to do. */
+/** How long to wait for a leader before falling back to a stale read. */
 const RETRY_FOR_MS = 2000;
 
-/** Asks any server, and the leader where that isn't enough. */
+/** Uses a stale read where that suffices, and the leader otherwise. */
 export function findOwnerViaServers(pool: NodePool, dispatch: Dispatch, nowMs: () => number): FindOwner {
   const foundBy = ({ id, kind }: OwnerQuery, response: UpstreamResponse): OwnerResult | undefined => {
     const holders = response.status === 200 ? jsonOf(response) : undefined;
@@ -58,7 +58,7 @@ export function findOwnerViaServers(pool: NodePool, dispatch: Dispatch, nowMs: (
     const others = names.flatMap((name) => usable(name) ?? []).filter((node) => node !== carried);
     return {
       agents: [...(carried === undefined ? [] : [carried]), ...byRendezvous(id, others, nameOf)],
-      // Where it floats the leader removes it, or its next registration does.
+      // A floating service's entry is removed by the leader or by its next registration.
       abandoned: pool.dead().flatMap(({ name }) => (names.includes(name) && name !== carrier ? [name] : [])),
       carrier: carrier === undefined ? undefined : carried === undefined ? 'away' : 'here',
       knowsPlacements: true,
@@ -86,10 +86,10 @@ export function findOwnerViaServers(pool: NodePool, dispatch: Dispatch, nowMs: (
   };
 }
 
-/** Agents asked at the same time. */
+/** Maximum concurrent agent requests. */
 const PARALLEL = 64;
 
-/** A plain Consul has no such question, and its catalog may lag behind its agents: each of them is asked. */
+/** Queries every agent, because Consul has no owner endpoint and its catalog may lag behind the agents. */
 export function findOwnerViaAgents(pool: NodePool, sendTo: SendToAgent, nowMs: () => number): FindOwner {
   return async ({ kind, id, caller, known }) => {
     const has = (node: PoolNode) => agentHas(sendTo, node, kind, id, caller);

@@ -14,10 +14,12 @@ const FIRST_BACKOFF_MS = 100;
 const MAX_BACKOFF_MS = 800;
 
 /**
- * Retries if the attempt was certainly not applied, or if the request is idempotent or has an idempotency key.
+ * Retries if the attempt was definitely not applied, or if the request is idempotent or has an idempotency
+ * key.
  *
- * @param attempt is told whether an earlier attempt may have been applied
- * @returns at the deadline, the outcome of such an attempt if there was one: a later "nothing was changed" would be false
+ * @param attempt receives whether an earlier attempt may have been applied
+ * @returns at the deadline, the outcome of such an attempt if there was one, because a later "nothing was
+ * changed" would be false
  */
 export async function retryOperation(
   { clock, random, retryDeadlineMs }: OperationRetryOptions,

@@ -14,7 +14,7 @@ interface Event {
   readonly data: Record<string, unknown>;
 }
 
-/** Reads events from an answer's body, as many as asked for; comments are kept apart. */
+/** Parses server-sent events from a response, collecting comments separately. */
 function reader(answer: UpstreamResponse) {
   if (isBuffered(answer))
     throw new Error(`no stream: ${answer.status} ${new TextDecoder().decode(answer.body)}`);
@@ -76,7 +76,7 @@ const brief = ({ event, data }: Event) => [
 ];
 
 describe('a stream', () => {
-  test('begins with a snapshot and goes on with what changes, deletions included', async () => {
+  test('starts with a snapshot, followed by puts and deletes', async () => {
     const { read, stream, tick } = setUp(kv(['a', '1', 5], ['b', '1', 10]));
     const { events } = await stream('kv=');
     expect(events).toEqual([
@@ -100,11 +100,12 @@ describe('a stream', () => {
       ['put', 'c', '1'],
       ['delete', 'a', undefined],
     ]);
-    // Only the last event of what came together carries the id: who is cut off before it gets all of them again.
+    // Only a batch's last event has an ID, so a client that disconnects mid-batch receives the whole batch
+    // again.
     expect(events.slice(1).map(({ id }) => id?.split('.')[1])).toEqual([undefined, undefined, '14']);
   });
 
-  test('goes on where it was, with nothing twice and nothing missing', async () => {
+  test('resumes without duplicates or gaps', async () => {
     const { read, stream, tick } = setUp(kv(['a', '1', 10]));
     const first = await stream('kv=');
     read.change(11, kv(['a', '2', 11]));
@@ -124,7 +125,7 @@ describe('a stream', () => {
     expect(third.events).toEqual([]);
   });
 
-  test('starts anew, and says so, when what was missed is not known', async () => {
+  test('sends a new snapshot when the missed events are not in the history', async () => {
     const { stream } = setUp(kv(['a', '1', 10]));
     for (const seen of ['7', 'ffffffff.10', `${'0'.repeat(8)}.9`]) {
       const { events } = await stream(`kv=&index=${seen}`);
@@ -132,7 +133,7 @@ describe('a stream', () => {
     }
   });
 
-  test('waits for what its client has seen at another gateway', async () => {
+  test('catches up to the index that its client saw on another gateway', async () => {
     const { read, stream, changes, tick } = setUp(kv(['a', '1', 10]));
     await stream('kv=');
     const ahead = changes.open({ method: 'GET', target: '/v1/watch?kv=&index=12', headers: [] });
@@ -147,7 +148,7 @@ describe('a stream', () => {
     expect(resumed.events.map(brief)).toEqual([['delete', 'a', undefined]]);
   });
 
-  test('of several topics has one id for all of them', async () => {
+  test('uses one event ID for all of its topics', async () => {
     const { read, stream, tick } = setUp(kv(['a', '1', 10]));
     const { events, leave } = await stream('kv=x&kv=y');
     expect(events.map(({ id, data }) => [data.topic, id?.split('.').slice(1)])).toEqual([
@@ -162,7 +163,7 @@ describe('a stream', () => {
     expect(again.events.map(({ event, data }) => [event, data.topic])).toEqual([['put', 'kv:y']]);
   });
 
-  test('whose client is slow gets the newest state once too much was missed', async () => {
+  test('sends a snapshot to a slow client that falls behind the history', async () => {
     const { read, open, tick } = setUp(kv(['a', '0', 10]));
     const answer = await open('kv=');
     for (let i = 1; i <= 1200; i++) {
@@ -174,7 +175,7 @@ describe('a stream', () => {
     expect(events.map(({ event, data }) => [event, data.index])).toEqual([['snapshot', 1210]]);
   });
 
-  test('tells that it lives, and whether agents answer', async () => {
+  test('sends keepalives that report upstream availability', async () => {
     const { read, stream, tick } = setUp(kv());
     const { comments } = await stream('kv=');
     await tick(15_000);
@@ -184,7 +185,7 @@ describe('a stream', () => {
     expect(comments.at(-1)).toBe(': no agent answers');
   });
 
-  test('ends with the reason when agents begin to refuse it', async () => {
+  test('ends with the reason when agents start rejecting the read', async () => {
     const { read, stream, tick } = setUp(kv());
     const { events, isOver } = await stream('kv=');
     read.answerWith(403);
@@ -193,7 +194,7 @@ describe('a stream', () => {
     expect(isOver()).toBe(true);
   });
 
-  test('shows a state that was replaced by an older one as changes', async () => {
+  test('reports a restore to an older state as changes', async () => {
     const { read, stream, open, tick } = setUp(kv(['a', '9', 10]));
     const { events } = await stream('kv=');
     read.change(4, kv(['a', '1', 4]));
@@ -208,7 +209,7 @@ describe('a stream', () => {
 });
 
 describe('many streams', () => {
-  test('share one upstream wait, and every one hears of each change once', async () => {
+  test('share one blocking query and each receive every change once', async () => {
     const { read, open, changes, tick } = setUp(kv());
     const opened = await Promise.all(Array.from({ length: 1000 }, () => open('kv=')));
     const streams = opened.map(reader);
@@ -224,7 +225,7 @@ describe('many streams', () => {
     expect(read.waits()).toBe(0);
   });
 
-  test('of different tokens share nothing', async () => {
+  test('share nothing across tokens', async () => {
     const { changes, stream } = setUp(kv());
     await stream('kv=', ['X-Consul-Token', 'one']);
     await stream('kv=', ['X-Consul-Token', 'two']);
@@ -242,8 +243,8 @@ describe('many streams', () => {
   });
 });
 
-describe('what is refused', () => {
-  test('queries that name no topic, or no index', async () => {
+describe('rejected requests', () => {
+  test('queries without a topic or with an invalid index', async () => {
     const { open } = setUp(kv());
     for (const query of [
       '',
@@ -260,7 +261,7 @@ describe('what is refused', () => {
     await expect(open(many)).rejects.toMatchObject({ status: 400 });
   });
 
-  test('what agents refuse, with their words', async () => {
+  test("upstream rejections, with the agent's message", async () => {
     const { open, read } = setUp(kv());
     read.answerWith(403);
     const answer = await open('kv=');

@@ -1,4 +1,4 @@
-/** `GET /v1/watch`: streams of changes as server-sent events, any number of them on one upstream wait per topic. */
+/** `GET /v1/watch`: streams changes as server-sent events, with one upstream blocking query per topic. */
 
 import type { Clock, Random, Timer } from '../../../shared/env.ts';
 import { badRequest } from '../../../shared/errors.ts';
@@ -23,14 +23,14 @@ import { openStream, type Position, type Stream } from './stream.ts';
 import { parseTopics, type Topic } from './topics.ts';
 
 export interface Changes {
-  /** @throws ConsulError 400 for a query that names no topics, or an `id` that is none */
+  /** @throws ConsulError 400 if the query has no topic or the event ID is invalid */
   open(request: {
     readonly method: string;
     readonly target: string;
     readonly headers: HeaderList;
   }): Promise<UpstreamResponse>;
   size(): { readonly feeds: number; readonly streams: number; readonly bytes: number };
-  /** Ends all streams; their clients go on elsewhere with the `id` that they have. */
+  /** Ends all streams. Clients can resume on another gateway with their last event ID. */
   stop(): void;
 }
 
@@ -38,19 +38,22 @@ export interface ChangesOptions {
   readonly dispatch: Dispatch;
   /** Keeps a new stream from joining a feed that predates the caller's permission epoch. */
   readonly tokens: Pick<TokenValidator, 'since'>;
-  /** Topics followed at most; each holds one wait at an agent. */
+  /** Maximum watched topics. Each occupies one upstream blocking query. */
   readonly maxFeeds: number;
-  /** States and histories kept together at most, bytes. One may take a quarter of it. */
+  /** Total size limit for states and histories. A single topic may use a quarter of it. */
   readonly maxBytes: number;
-  /** How long a topic is followed after its last stream, so that who comes back finds what it missed. */
+  /** How long a topic is watched after its last stream closes, so that clients can resume. */
   readonly lingerMs: number;
   readonly clock: Clock;
   readonly random: Random;
 }
 
-/** Below the 30 s after which some proxies cut what is silent. */
+/** Keepalive interval, below the 30 s idle timeout of some proxies. */
 const BEAT_MS = 15_000;
-/** What a client has seen elsewhere is news here as well, and on its way; if not, indexes fell, and it starts anew. */
+/**
+ * How long a feed may take to reach the client's index. After that, indexes are assumed to have been reset
+ * and a snapshot is sent.
+ */
 const CATCH_UP_MS = 2000;
 
 export function createChanges(options: ChangesOptions): Changes {
@@ -75,7 +78,7 @@ export function createChanges(options: ChangesOptions): Changes {
     inSlices([...streams], (stream) => stream.beat(), clock);
     pulse = feeds.size === 0 ? undefined : clock.setTimer(BEAT_MS, beat);
   };
-  /** @returns undefined when there is no room */
+  /** @returns undefined when at capacity */
   const hold = (topic: Topic, headers: HeaderList, epoch: string): Feed | undefined => {
     const key = `${feedKey(topic, headers)}\n${epoch}`;
     let feed = feeds.get(key);
@@ -124,7 +127,7 @@ export function createChanges(options: ChangesOptions): Changes {
         release(held);
         return refusal ?? { status: 200, headers: HEADERS, body: EMPTY };
       }
-      // A gateway that the client came from may have been ahead.
+      // The client's previous gateway may have been ahead.
       await Promise.all(
         held.map((feed, i) => feed.until(() => feed.history.index >= (seen[i] ?? 0), CATCH_UP_MS)),
       );
@@ -164,15 +167,15 @@ function notAllowed(method: string): UpstreamResponse {
   return { ...response, headers: [...headers, 'Allow', 'GET, HEAD'] };
 }
 
-/** Goes on from an index when the topic's history still knows it, else from nothing: then a snapshot comes. */
+/** Resumes at the index if it is still in the history, and otherwise starts with a snapshot. */
 function startAt(feed: Feed, seenIndex: number): Position {
   const seq = seenIndex === 0 ? undefined : feed.history.seqOf(seenIndex);
   return { feed, seq, index: seq === undefined ? 0 : seenIndex };
 }
 
 /**
- * The index that a client has seen of each topic, from `Last-Event-ID` or `index`: an `id` of a stream with the same
- * topics, or an `X-Consul-Index`, which then stands for all of them.
+ * Parses the client's position in each topic from `Last-Event-ID` or `index`: either an event ID of a stream
+ * with the same topics, or an `X-Consul-Index` that applies to all of them.
  */
 function seenIndexes(query: string, headers: HeaderList, topics: readonly Topic[]): readonly number[] {
   const text = headerOf(headers, 'last-event-id') || new URLSearchParams(query).get('index') || '';
@@ -187,7 +190,7 @@ function seenIndexes(query: string, headers: HeaderList, topics: readonly Topic[
     throw badRequest(
       'index (or Last-Event-ID) must be the id of an event of this stream, or an X-Consul-Index.',
     );
-  // Of another stream: its indexes say nothing about these topics.
+  // Ignore an ID from a stream with different topics.
   return prefix === idPrefix(topics) ? indexes.map(Number) : [];
 }
 

@@ -1,4 +1,4 @@
-/** One topic for one caller's rights: followed upstream once, however many streams it is told to. */
+/** The upstream watch of one topic for one token, shared by all of its streams. */
 
 import type { Clock, Random } from '../../../shared/env.ts';
 import { inSlices } from '../../cache/coalesce.ts';
@@ -10,27 +10,27 @@ import { entriesOf, type Topic } from './topics.ts';
 
 export interface FeedOptions {
   readonly dispatch: Dispatch;
-  /** Largest answer that is followed, bytes. */
+  /** Maximum response body size. */
   readonly limitBytes: number;
   readonly clock: Clock;
   readonly random: Random;
 }
 
-/** Long enough to cost little, short enough that an agent cut off from the others is left within a minute. */
+/** Keeps the request rate low, while still leaving a partitioned agent within a minute. */
 const WAIT_MS = 55_000;
 const BOUNDS = { maxBatches: 1000, maxBytes: 512 * 1024 };
 
 export class Feed {
   readonly topic: Topic;
   readonly history: History;
-  /** What the last question upstream was answered with, if it was no state. */
+  /** The error response to the last upstream request, if it failed. */
   problem: BufferedResponse | undefined;
-  /** Agents refuse it: nothing comes any more. */
+  /** Agents rejected the read, and the feed has stopped. */
   isRefused = false;
-  /** Streams that use it or wait to, and since when nobody does. Monotonic milliseconds. */
+  /** Number of open or opening streams, and the monotonic time at which the last one closed. */
   users = 0;
   idleSinceMs = 0;
-  /** Called after each answer, in turns when there are many. */
+  /** Called after each upstream response, in batches. */
   readonly listeners = new Set<() => void>();
   readonly close: () => void;
   readonly #clock: Clock;
@@ -67,12 +67,12 @@ export class Feed {
     });
   }
 
-  /** Whether the last question upstream was answered. */
+  /** Whether the last upstream request succeeded. */
   get isLive(): boolean {
     return this.problem === undefined && this.history.seq > 0;
   }
 
-  /** Resolves once this holds, at the latest after `limitMs`. */
+  /** Resolves when the condition is true, or after `limitMs`. */
   until(holds: () => boolean, limitMs: number): Promise<void> {
     return new Promise((resolve) => {
       const done = () => {

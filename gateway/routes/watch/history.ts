@@ -1,32 +1,32 @@
-/** The state of one topic and what lately changed in it, so that who saw an earlier state can be told the difference. */
+/** A topic's current state and recent changes, from which clients can resume. */
 
 import { changedAt } from '../../../shared/changed-at.ts';
 import { renderJson } from '../../../shared/json.ts';
 import type { Entry } from './topics.ts';
 
-/** Changes that came with one answer. */
+/** The changes derived from one upstream response. */
 export interface Batch {
-  /** Number of the state that they lead to. */
+  /** Sequence number of the resulting state. */
   readonly seq: number;
-  /** Indexes under which that state was seen, the first and the last. */
+  /** The range of indexes at which that state was observed. */
   readonly fromIndex: number;
   toIndex: number;
-  /** Events but the last, and the last, without their `id`. */
+  /** All events except the last, and the last event, without IDs. */
   readonly head: string;
   readonly last: string;
-  /** Events with the `id` for which they were last put together: most readers have the same. */
+  /** The encoding for the most recent event ID, which most streams share. */
   rendered: { readonly id: string; readonly bytes: Uint8Array } | undefined;
 }
 
 export interface HistoryBounds {
   readonly maxBatches: number;
-  /** Text of the events that are kept. */
+  /** Total size of the retained events. */
   readonly maxBytes: number;
 }
 
 /**
- * Invariant: `#batches` have consecutive numbers and end with that of the present state. A reader that has state `n`
- * can go on from there while batch `n + 1` is kept, or `n` is the present state.
+ * Invariant: `#batches` have consecutive sequence numbers, ending with the current state's. A reader at `n`
+ * can resume if `n` is current or batch `n + 1` is retained.
  */
 export class History {
   readonly #topic: string;
@@ -42,12 +42,12 @@ export class History {
     this.#bounds = bounds;
   }
 
-  /** Number of the present state; 0 before the first answer. */
+  /** Sequence number of the current state; 0 before the first response. */
   get seq(): number {
     return this.#seq;
   }
 
-  /** Index of the present state, 0 before the first answer. */
+  /** Index of the current state; 0 before the first response. */
   get index(): number {
     return this.#batches.at(-1)?.toIndex ?? 0;
   }
@@ -56,7 +56,10 @@ export class History {
     return this.#stateBytes + this.#historyBytes;
   }
 
-  /** Takes over an answer. @returns whether there is something to tell */
+  /**
+   * Applies an upstream response.
+   * @returns whether it produced events
+   */
   apply(index: number, entries: readonly Entry[]): boolean {
     const next = new Map<string, string>();
     const puts: { at: number; text: string }[] = [];
@@ -70,7 +73,7 @@ export class History {
     for (const key of this.#state.keys())
       if (!next.has(key)) events.push(event('delete', this.#topic, index, key, undefined));
     const present = this.#batches.at(-1);
-    // Where indexes fell the state was replaced, and an index of before no longer says what its reader has.
+    // A lower index means a restore, after which earlier indexes no longer identify a state.
     const isReplaced = present !== undefined && index < present.toIndex;
     if (events.length === 0 && present !== undefined && !isReplaced) {
       present.toIndex = index;
@@ -84,12 +87,12 @@ export class History {
     return events.length > 0;
   }
 
-  /** @returns the number of the state that had this index; undefined when that can't be told any more */
+  /** @returns the sequence number of the state at this index, or undefined if it is not in the history */
   seqOf(index: number): number | undefined {
     return this.#batches.findLast(({ fromIndex, toIndex }) => fromIndex <= index && index <= toIndex)?.seq;
   }
 
-  /** What follows a state: the next batch, `present` when there is none, `lost` when it isn't kept any more. */
+  /** Returns the batch after `seq`, `present` if `seq` is current, or `lost` if the batch was evicted. */
   after(seq: number): Batch | 'present' | 'lost' {
     if (seq === this.#seq) return 'present';
     const first = this.#batches[0];
@@ -134,7 +137,10 @@ function event(
 
 const encoder = new TextEncoder();
 
-/** The batch as bytes. The `id` goes with its last event, so that who is cut off in the middle gets all of it again. */
+/**
+ * Encodes a batch. Only the last event has the ID, so a client that disconnects mid-batch receives all of it
+ * again.
+ */
 export function batchBytes(batch: Batch, id: string): Uint8Array {
   if (batch.rendered?.id !== id)
     batch.rendered = {

@@ -1,34 +1,34 @@
-/** One client's stream of changes: where it stands in each topic, and what it is told next. Nothing is queued for it. */
+/** One client's event stream. It holds a cursor per topic and queues nothing. */
 
 import type { BufferedResponse } from '../../http/message.ts';
 import type { Feed } from './feed.ts';
 import { batchBytes } from './history.ts';
 
-/** A topic as one stream has it. `seq` is the state that was told; undefined: none yet. */
+/** A stream's cursor in one topic. `seq` is the last state sent, if any. */
 export interface Position {
   readonly feed: Feed;
   seq: number | undefined;
-  /** Index for the `id`; 0 before a state was told. */
+  /** The index used in event IDs; 0 before the first event. */
   index: number;
 }
 
 export interface Stream {
   readonly body: ReadableStream<Uint8Array>;
-  /** Tells a stream that has nothing else to tell that the gateway is there. */
+  /** Sends a keepalive comment if the stream is idle. */
   beat(): void;
-  /** Ends it; the client comes back with the last `id`. */
+  /** Ends the stream. The client reconnects with its last event ID. */
   end(): void;
 }
 
 const encoder = new TextEncoder();
-/** Clients that reconnect by themselves wait so long. */
+/** Sets the reconnection delay of EventSource clients. */
 const OPENING = encoder.encode('retry: 1000\n\n');
 const BEAT = encoder.encode(': alive\n\n');
 const WAITING_BEAT = encoder.encode(': no agent answers\n\n');
 
 /**
- * @param idPrefix names the topics, so that an `id` isn't taken for that of another stream
- * @param onEnd    called once, when the client has left or the stream is over
+ * @param idPrefix identifies the topic set, so that IDs of other streams are not accepted
+ * @param onEnd called once, when the client disconnects or the stream ends
  */
 export function openStream(idPrefix: string, positions: readonly Position[], onEnd: () => void): Stream {
   let sink: ReadableStreamDefaultController<Uint8Array> | undefined;
@@ -84,7 +84,7 @@ export function openStream(idPrefix: string, positions: readonly Position[], onE
       start: (controller) => {
         sink = controller;
       },
-      // Nothing is made before the client takes it: whoever is slow finds the newest state when it comes back.
+      // Events are produced on demand, so a slow client causes no buffering.
       pull: () =>
         new Promise<void>((resolve) => {
           resume = resolve;
@@ -104,7 +104,7 @@ export function openStream(idPrefix: string, positions: readonly Position[], onE
   };
 }
 
-/** Moves a position on by one batch, or to the present state where the batches between are gone. */
+/** Advances a cursor by one batch, or to a snapshot if the next batch was evicted. */
 function nextOf(position: Position, idNow: () => string): Uint8Array | undefined {
   const { history } = position.feed;
   const following = position.seq === undefined ? 'lost' : history.after(position.seq);

@@ -1,4 +1,4 @@
-/** What a stream of changes is about: the topics that a query names, each with the read that is followed for it. */
+/** Parses a watch query into topics and their upstream reads. */
 
 import { badRequest } from '../../../shared/errors.ts';
 import { parseUint64Json } from '../../../shared/uint64-json.ts';
@@ -8,34 +8,34 @@ import { splitTarget } from '../../http/target.ts';
 export type TopicKind = 'service' | 'health' | 'kv' | 'services';
 
 export interface Topic {
-  /** As events name it: `service:web`, `health:web`, `kv:app/`, `services`. */
+  /** The name in events: `service:web`, `health:web`, `kv:app/` or `services`. */
   readonly name: string;
   readonly kind: TopicKind;
-  /** The read that is followed. */
+  /** The upstream read to watch. */
   readonly target: string;
 }
 
-/** One thing that can change. */
+/** One item of a topic. */
 export interface Entry {
   /** Unique in its topic: `node/service ID`, a key, a service's name. */
   readonly key: string;
-  /** As the API gives it. */
+  /** The value in the HTTP API's format. */
   readonly value: unknown;
 }
 
 const MAX_TOPICS = 100;
-/** Characters. Topics are kept under their names. */
+/** In characters. Bounds the topic names that feeds retain. */
 const MAX_QUERY = 16_384;
 
-/** Parameters that every topic takes, and what else lists of services and of instances take. */
+/** Parameters forwarded for every topic. Service and instance lists accept more. */
 const COMMON = ['dc', 'datacenter', 'ns', 'partition', 'stale', 'consistent', 'token'];
 const SERVICES = [...COMMON, 'filter', 'node-meta', 'peer'];
 const INSTANCES = [...SERVICES, 'tag'];
 
 /**
  * @param query raw, without the question mark
- * @returns in an order that doesn't depend on that of the parameters, each topic once
- * @throws ConsulError 400 when no topic is named, too many are, or one can't be
+ * @returns the topics, sorted and deduplicated
+ * @throws ConsulError 400 if there are no topics, too many or an invalid one
  */
 export function parseTopics(query: string): readonly Topic[] {
   if (query.length > MAX_QUERY) throw badRequest(`The query is longer than ${MAX_QUERY} characters.`);
@@ -83,12 +83,12 @@ function topicOf(
   return { name: name === undefined ? kind : `${kind}:${name}`, kind, target };
 }
 
-/** `passing` counts without a value and with one that says yes. */
+/** A boolean parameter is true when present, unless its value is false. */
 function isSet(value: string | null): boolean {
   return value !== null && !/^(?:0|f|false)$/i.test(value);
 }
 
-/** The entries of an answer, undefined when it is no JSON; what doesn't look like an entry is left out. */
+/** Parses a response into entries, skipping malformed ones. Returns undefined if it is not JSON. */
 export function entriesOf(kind: TopicKind, body: Uint8Array): Entry[] | undefined {
   if (body.length === 0) return [];
   let parsed: unknown;
