@@ -34,7 +34,7 @@ async function run(command: string, extension: string, content: Buffer | string)
 }
 
 describe.each([
-  ['services register FILE', 'hcl', 'service {\nname = "a"\nmeta { x = <<E\ncafé\nE\n}\n}\n', '"café\\n"'],
+  ['services register FILE', 'HCL', 'service {\nname = "a"\nmeta { x = <<E\ncafé\nE\n}\n}\n', '"café\\n"'],
   [
     'services register FILE',
     'json',

@@ -57,8 +57,12 @@ test('locates errors in HCL blocks, labelled blocks, repeated blocks and lists',
 });
 
 test('locates syntax errors', () => {
-  expect(places(`-config-file=${file('s.json', '{\n  "a": }\n')}`)).toBe('    at s.json:2:8\n');
-  expect(places(`-config-file=${file('e.json', '{"a": ')}`)).toBe('    at e.json:1:7\n');
+  expect(() =>
+    loadConfig(parseFlags([`-config-file=${file('s.json', '{\n  "a": }\n')}`], AGENT_FLAGS)),
+  ).toThrow('s.json:2:8');
+  expect(() => loadConfig(parseFlags([`-config-file=${file('e.json', '{"a": ')}`], AGENT_FLAGS))).toThrow(
+    'e.json:1:7',
+  );
   expect(places(`-config-file=${file('s.hcl', 'a = [1\n')}`)).toBe('    at s.hcl:2:1\n');
 });
 

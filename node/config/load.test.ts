@@ -126,7 +126,10 @@ test.each([
     { server: 'true', retry_join: 'a' },
     "2 error(s) decoding:\n\n* 'server' expected type 'bool', got unconvertible type 'string'\n* 'retry_join': source data must be an array or slice, got string",
   ],
-  [{ service: [{ name: 'a' }] }, "1 error(s) decoding:\n\n* 'service' expected a map, got 'slice'"],
+  [
+    { service: [{ name: 'a' }, { name: 'b' }] },
+    "1 error(s) decoding:\n\n* 'service' expected a map, got 'slice'",
+  ],
   [
     { services: { name: 'a' } },
     "1 error(s) decoding:\n\n* 'services': source data must be an array or slice, got map",

@@ -124,7 +124,9 @@ export function readConfigPath(
     : [path];
   const files = names.filter((file) => !isFolder || statSync(file).isFile());
   return files.flatMap((file) => {
-    const actual = format ?? (file.endsWith('.json') ? 'json' : file.endsWith('.hcl') ? 'hcl' : undefined);
+    // In a directory, only the files that Consul would load are loaded.
+    const name = isFolder ? file : file.toLowerCase();
+    const actual = format ?? (name.endsWith('.json') ? 'json' : name.endsWith('.hcl') ? 'hcl' : undefined);
     if (actual !== undefined) {
       const content = opened(file, () => readTextFile(file));
       return withoutComments(content).trim() === '' ? [] : [parseSource(content, actual, file)];

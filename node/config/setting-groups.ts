@@ -13,6 +13,7 @@ import {
   joinAddresses,
   listOf,
   port,
+  promised,
   rejected,
   text,
   texts,
@@ -240,6 +241,7 @@ const AUDIT_SINK = struct('A file of the audit log.', {
 
 export const AUDIT = struct('Audit log of API requests, their callers and their results.', {
   enabled: bool('Enables the audit log.'),
+  ...promised('only HTTP requests are audited', { rpcEnabled: bool('') }),
   sink: mapOf(
     AUDIT_SINK,
     'Named file sinks. Each accepts `path`, `mode`, `rotate_duration`, `rotate_bytes`, `rotate_max_files`.',

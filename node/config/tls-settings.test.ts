@@ -60,12 +60,12 @@ test('deprecated keys work, log a warning and yield to their replacements', () =
 test.each<[Tree, string]>([
   [{ grpc: { verify_outgoing: true } }, 'verify_outgoing is not valid in the tls.grpc stanza'],
   [
-    { defaults: { verify_server_hostname: true } },
-    'verify_server_hostname is only valid in the tls.internal_rpc stanza',
+    { grpc: { verify_server_hostname: true } },
+    'verify_server_hostname is only valid in the tls.defaults and tls.internal_rpc stanzas',
   ],
   [
     { https: { verify_server_hostname: true } },
-    'verify_server_hostname is only valid in the tls.internal_rpc stanza',
+    'verify_server_hostname is only valid in the tls.defaults and tls.internal_rpc stanzas',
   ],
   [{ internal_rpc: { use_auto_cert: true } }, 'use_auto_cert is only valid in the tls.grpc stanza'],
   [

@@ -59,6 +59,7 @@ test.each([
     /google_storage is not supported/,
   ],
   [{ connect: [{ ca_provider: 'vault' }] }, 1, /unsupported security feature/],
+  [{ audit: { rpc_enabled: true } }, 1, /unsupported security feature/],
   [{ auto_config: [{ enabled: true }] }, 1, /unsupported security feature/],
 ])('validate of %j exits with %i', async (tree, code, err) => {
   const path = join(folder, 'consul.json');
