@@ -3,6 +3,7 @@
 import { parseServerAddress } from '../shared/dns/addresses.ts';
 import type { DnsSettings } from '../shared/dns/config.ts';
 import { type LogLevel, parseLogLevel } from '../shared/log.ts';
+import { otlpEndpoint } from '../shared/otlp-endpoint.ts';
 import { type AddressBlocks, parseBlocks } from './http/caller.ts';
 import {
   duration,
@@ -58,6 +59,11 @@ function setting<T>(variable: string, definition: Definition<T>): Setting<T> {
 }
 
 const SETTINGS = {
+  configFile: setting('GATEWAY_CONFIG_FILE', {
+    help: 'File of NAME=VALUE lines, such as the gateway.env from `proconsul init`. Flags and the environment override it.',
+    type: text,
+    scope: 'server',
+  }),
   listen: setting('GATEWAY_LISTEN', {
     help: 'Address of the HTTP listener, as HOST:PORT. Port 0 selects a free port.',
     type: ['be HOST:PORT, such as 127.0.0.1:8500', parseListen],
@@ -388,7 +394,12 @@ export function parseSettings(
   const { nodesCertPath, nodesKeyPath, tlsCertPath, tlsKeyPath } = settings;
   requireBoth('HTTPS needs', 'tls', tlsCertPath, tlsKeyPath, ', or neither for clear text');
   requireBoth('Mutual TLS with agents needs', 'nodes', nodesCertPath, nodesKeyPath, ', or neither');
-  return Object.freeze(settings);
+  return Object.freeze({ ...settings, telemetryEndpoint: otlpEndpoint(variables, 'TRACES') });
+}
+
+/** Reads only `-config-file`, since the other settings may come from that file. */
+export function configFilePath(variables: Variables, args: readonly string[]): string {
+  return parseFlags(args).get('-config-file') ?? variables.GATEWAY_CONFIG_FILE ?? '';
 }
 
 function requireBoth(why: string, name: string, certPath: string, keyPath: string, otherwise: string): void {

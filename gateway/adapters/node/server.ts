@@ -5,6 +5,7 @@ import { availableParallelism } from 'node:os';
 import { realEnv } from '../../../shared/env.ts';
 import { createLogger, formatLogLine, isAtLeast, type LogLevel, type LogSink } from '../../../shared/log.ts';
 import { describeSettings, parseSettings, SettingsError } from '../../settings.ts';
+import { withEnvFile } from './env-file.ts';
 import { runProcesses, STARTED, settingsPerProcess } from './processes.ts';
 
 /** Errors go to stderr, the rest to stdout. */
@@ -24,6 +25,8 @@ async function main(args: readonly string[]): Promise<number | undefined> {
     process.stdout.write(`${describeSettings()}\n`);
     return 0;
   }
+  // Worker processes and the OpenTelemetry SDK read the environment.
+  if (cluster.isPrimary) Object.assign(process.env, withEnvFile(process.env, args));
   const settings = parseSettings(process.env, args);
   const logger = createLogger('gateway', [consoleSink(settings.logLevel)], () => realEnv.clock.nowMs());
   // Without a listener Node would open its debugger.

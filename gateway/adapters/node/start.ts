@@ -5,6 +5,7 @@ import { hostname } from 'node:os';
 import { type Env, realEnv, sleep } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
+import { startTelemetry } from '../../../shared/node/start-telemetry.ts';
 import { trustSystem } from '../../../shared/node/system-trust.ts';
 import { createApp } from '../../app.ts';
 import { untilIdle } from '../../gauge.ts';
@@ -43,8 +44,8 @@ export async function startGateway({
   env = realEnv,
 }: StartGatewayOptions): Promise<RunningGateway> {
   const { clock } = env;
-  const { nodes, redisUrl, telemetryEndpoint } = settings;
-  if ([...nodes, redisUrl, telemetryEndpoint].some((url) => /^(https|rediss):/.test(url))) trustSystem();
+  const { nodes, redisUrl } = settings;
+  if ([...nodes, redisUrl].some((url) => /^(https|rediss):/.test(url))) trustSystem();
   const tls = readTlsIdentity(settings);
   const transport = openTransport(settings, clock);
   const store =
@@ -70,7 +71,7 @@ export async function startGateway({
   const close = async () => void (await Promise.all(closers.map((each) => each?.())));
   let listener: Listener;
   try {
-    closers.push(...(await exportTelemetry(services)));
+    closers.push(await exportTelemetry(services));
     closers.push((await openDnsListener(services))?.close);
     const { fetch } = createApp(services);
     listener = await openListener({
@@ -100,18 +101,11 @@ export async function startGateway({
   };
 }
 
-/** Loads the OpenTelemetry SDK only if a collector is configured. @returns functions that flush the exporters */
-async function exportTelemetry({ settings, metrics, logger }: Services): Promise<(() => Promise<void>)[]> {
-  if (settings.telemetryEndpoint === '') return [];
-  const { registerMetricsExport, registerTraceExport } = await import('../../../shared/telemetry-export.ts');
+/** @returns a function that flushes the exporters */
+function exportTelemetry({ settings, metrics, logger }: Services): Promise<() => Promise<void>> {
   // A metric stream must have a single writer, and each process counts for itself.
   const instance = `${hostname()}:${settings.listen.port}:${process.pid}`;
-  return Promise.all([
-    registerTraceExport('proconsul-gateway', instance),
-    registerMetricsExport('proconsul-gateway', instance, metrics, (reason) =>
-      logger.warn('metrics could not be sent to the collector', { reason }),
-    ),
-  ]);
+  return startTelemetry('proconsul-gateway', instance, logger, metrics);
 }
 
 function reloadCertificates(

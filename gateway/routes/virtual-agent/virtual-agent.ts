@@ -12,7 +12,7 @@ import { canOwn, type NodePool, type PoolNode } from '../../upstream/node-pool.t
 import type { Dispatch, Layer, PoolRequest } from '../../upstream/request.ts';
 import { agentHas, internalRequest, nameOf, type OwnedKind, type SendToAgent } from './agents.ts';
 import { createFanOut } from './fan-out.ts';
-import { firstValue, goField } from './json-members.ts';
+import { bodyValue, goField } from './json-members.ts';
 import type { FindOwner } from './owner-lookup.ts';
 import { retryOperation } from './retry.ts';
 
@@ -270,7 +270,7 @@ async function isUnknownId(response: UpstreamResponse): Promise<boolean> {
 
 /** The first of these fields that the body has, as an agent reads it; '' when it has none. */
 function fieldOf({ body }: PoolRequest, ...names: readonly string[]): string {
-  const parsed = body.kind === 'bytes' ? firstValue(new TextDecoder().decode(body.bytes)) : undefined;
+  const parsed = body.kind === 'bytes' ? bodyValue(body.bytes) : undefined;
   const values = names.map((name) => goField(parsed, name));
   return values.find((value) => typeof value === 'string' && value !== '')?.toString() ?? '';
 }

@@ -154,7 +154,9 @@ async function filesOf(cluster: Cluster): Promise<ReadonlyMap<string, string>> {
     .set('gateway/ca.pem', authority.cert)
     .set(
       'gateway/gateway.env',
-      `GATEWAY_NODES=${addresses.map((each) => `https://${joinHostPort(each, HTTPS_PORT)}`).join(',')}
+      // If an editor adds a BOM, systemd and shells lose only the first line.
+      `# Settings for proconsul-gateway -config-file
+GATEWAY_NODES=${addresses.map((each) => `https://${joinHostPort(each, HTTPS_PORT)}`).join(',')}
 GATEWAY_NODES_CA="${join(out, 'gateway/ca.pem')}"
 GATEWAY_NODES_TLS_NAMES=server.${datacenter}.consul,client.${datacenter}.consul
 GATEWAY_DATACENTER=${datacenter}
@@ -192,7 +194,7 @@ Keep the other files here: they grant full access to the cluster.
 
   each server         proconsul agent -config-file ${out}/server1/agent.json     # use that server's folder
   other machines      proconsul agent -config-file ${out}/client/agent.json
-  the gateway         set -a; . ${out}/gateway/gateway.env; proconsul-gateway
+  the gateway         proconsul-gateway -config-file ${out}/gateway/gateway.env
 
 API requests need a token:
 
