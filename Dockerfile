@@ -1,13 +1,13 @@
-# Build: everything needed to compile; run: Node, production dependencies and dist, as an unprivileged user.
+# The runtime stage contains only Node, production dependencies and the package, and runs as an unprivileged user.
 ARG BASE_IMAGE=node:26.13.1-bookworm-slim@sha256:0042e17d232a87a2cd485be1da7900fca4d10a4ad11b29e9285da1d2e54798c9
 
 FROM ${BASE_IMAGE} AS build
 WORKDIR /src
 COPY package.json package-lock.json ./
-# Scripts would only bring another Node.
+# Install scripts would download a second copy of Node.
 RUN npm ci --ignore-scripts --no-audit --no-fund
 COPY . .
-# What is published, into the folder `package`.
+# Extracts the published files into `package`.
 RUN npm run build && npm prune --omit=dev --no-audit --no-fund && tar -xf "$(npm pack --silent --ignore-scripts)"
 
 FROM ${BASE_IMAGE}
@@ -28,5 +28,5 @@ VOLUME /consul/data
 EXPOSE 8300 8301 8301/udp 8302 8302/udp 8500 8600 8600/udp
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["healthy"]
 ENTRYPOINT ["entrypoint"]
-# Heard inside the container alone: who wants more says so, and should close it first.
+# Listens only on the container's loopback interface. Enable ACLs and TLS before exposing it with -client.
 CMD ["agent", "-dev"]

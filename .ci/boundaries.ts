@@ -78,7 +78,7 @@ const neutral = reachable(RUNTIME_NEUTRAL_ROOTS);
 for (const [file, text] of files) {
   const isTest = /\.test\.tsx?$|(^|\/)(?:testing|testdata)(\/|\.tsx?)/.test(file);
   if ((isTest || file.startsWith('test/')) && !MAY_WAIT.some((path) => file.startsWith(path)))
-    forbid(file, text, WAITING, 'tests wait by `eventually` (shared/testing)');
+    forbid(file, text, WAITING, 'tests must wait with `eventually` (shared/testing)');
   if (!SPANNING.some((dir) => file.startsWith(`${dir}/`))) {
     checkImports(file, text, isTest);
     if (!isTest && !MAY_TELL_TIME.includes(file))
@@ -122,8 +122,7 @@ function checkImports(file: string, text: string, isTest: boolean): void {
 
 function checkCircle(file: string): void {
   for (const neighbour of neighbours.get(file) ?? [])
-    if (reachable([neighbour]).has(file))
-      problems.push(`${file} and ${neighbour} import each other in a circle`);
+    if (reachable([neighbour]).has(file)) problems.push(`${file} and ${neighbour} form an import cycle`);
 }
 
 /** Returns the roots and their transitive imports. */

@@ -71,7 +71,7 @@ export function integer(min: number, max: number): readonly [string, Parse<numbe
 /** `RATE/BURST`, or `RATE` for a burst of one second's worth; '' and 0 for no limit. */
 export function rateLimit(): readonly [string, Parse<RateLimit | 'none'>] {
   return [
-    'be requests per second and requests at once, such as 100/200, or 0 for no limit',
+    'be requests per second and a burst size, such as 100/200, or 0 for no limit',
     (given) => {
       if (given === '' || given === '0') return 'none';
       const [, rate, most] = /^(\d{1,9}(?:\.\d{1,3})?)(?:\/(\d{1,9}))?$/.exec(given) ?? [];

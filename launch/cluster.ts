@@ -12,7 +12,7 @@ const GATEWAY_PORT = 8500;
 const [argument, ...others] = process.argv.slice(2);
 const [, given] = /^--?data-dir=(.+)$/.exec(argument ?? '') ?? [];
 if (others.length > 0 || (argument !== undefined && given === undefined)) {
-  print('Nothing can be said here but -data-dir=FOLDER.\n');
+  print('Usage: npm run cluster [-- -data-dir=DIRECTORY]\n');
   process.exit(1);
 }
 const portsOf = blockPorts(BASE_PORT);
@@ -44,7 +44,7 @@ async function stop(code: number): Promise<void> {
   print('\nStopping…\n');
   await pool.stop();
   if (given === undefined) rmSync(dataRoot, { recursive: true, force: true });
-  print('All processes have ended.\n');
+  print('All processes have exited.\n');
   process.exit(code);
 }
 

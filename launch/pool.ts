@@ -71,7 +71,7 @@ export async function requirePorts(ports: readonly number[]): Promise<void> {
       await once(server, 'listening');
     } catch {
       process.stderr.write(
-        `Port ${port} is taken. Another Proconsul, or a Consul, may be running: look at http://127.0.0.1:8500/ui/, and stop it first.\n`,
+        `Port ${port} is taken. Another Proconsul or Consul may be running (check http://127.0.0.1:8500/ui/). Stop it first.\n`,
       );
       process.exit(1);
     }
@@ -137,7 +137,7 @@ export async function waitUntilReady(pool: LocalPool): Promise<void> {
   );
   await eventually(async () => {
     const dead = processes.find((each) => !each.isRunning());
-    if (dead !== undefined) throw new Hopeless(`${dead.name} ended:\n${dead.output()}`);
+    if (dead !== undefined) throw new Hopeless(`${dead.name} exited:\n${dead.output()}`);
     if (await isReady(pool)) return true;
     throw new Error(processes[0]?.output());
   }, 'the pool to be ready');

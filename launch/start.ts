@@ -44,7 +44,7 @@ async function waitForAnswer(): Promise<void> {
     const nodes = await fetchJson<unknown[]>(`${gatewayUrl}/v1/catalog/nodes`);
     if (nodes !== undefined && nodes.length > 0) return;
     if (performance.now() > until) {
-      print(`No answer within ${START_LIMIT_MS / 1000} s.\n${agent.output()}\n${gateway.output()}\n`);
+      print(`Not ready after ${START_LIMIT_MS / 1000} s.\n${agent.output()}\n${gateway.output()}\n`);
       await stop(1);
     }
     await new Promise((resolve) => setTimeout(resolve, 100));
@@ -53,7 +53,7 @@ async function waitForAnswer(): Promise<void> {
 
 async function onEnd(child: LocalProcess): Promise<void> {
   if (isStopping) return;
-  print(`${child.name} ended unexpectedly:\n${child.output()}\n`);
+  print(`${child.name} exited unexpectedly:\n${child.output()}\n`);
   await stop(1);
 }
 
@@ -71,7 +71,7 @@ Proconsul is running.
 
   Gateway   ${gatewayUrl}          HTTP API, DNS over HTTPS at /dns-query
   Web UI    ${gatewayUrl}/ui/
-  Agent     ${agentUrl}          one server${keepsData ? '' : ', in memory: everything is gone when it stops'}
+  Agent     ${agentUrl}          one server${keepsData ? '' : ', in memory: data is lost on exit'}
   DNS       127.0.0.1:${DNS_PORT}                UDP and TCP
 
 Try in another terminal:
@@ -81,7 +81,7 @@ Try in another terminal:
   curl ${gatewayUrl}/v1/kv/greeting?raw
   dig @127.0.0.1 -p ${DNS_PORT} web.service.consul SRV
   npx proconsul members
-${keepsData ? '' : '\nTo keep data over a restart: npm start -- -data-dir=./data\n'}
+${keepsData ? '' : '\nTo persist data across restarts: npm start -- -data-dir=./data\n'}
 Ctrl-C stops both.
 `;
 }

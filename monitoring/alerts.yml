@@ -1,4 +1,4 @@
-# Alerts for Prometheus, over the jobs of prometheus.yml. Critical ones are worth being woken for.
+# Prometheus alerting rules for the jobs in prometheus.yml. Critical alerts should page.
 groups:
   - name: proconsul-agents
     rules:
@@ -7,16 +7,16 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: No server leads, nothing can be written.
-          description: Start servers until a majority is back. See docs/recovery.md if servers are permanently lost.
+          summary: The cluster has no leader and cannot accept writes.
+          description: Restart servers until quorum is restored. See docs/recovery.md if servers are permanently lost.
 
       - alert: ProconsulAgentGone
         expr: up{job="proconsul-agents"} == 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} does not answer.'
-          description: Look whether it runs, and at its log.
+          summary: '{{ $labels.instance }} is unreachable.'
+          description: Check that the process is running, and inspect its log.
 
       - alert: ProconsulServerUnhealthy
         expr: consul_autopilot_healthy == 0
@@ -24,22 +24,22 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A server is down or far behind the leader.
-          description: '`proconsul doctor` says which one.'
+          description: Run `proconsul doctor` to identify the server.
 
       - alert: ProconsulNoSpareServer
         expr: consul_autopilot_failure_tolerance == 0
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: The next server that fails takes the cluster down.
-          description: Bring back what is missing, or add servers.
+          summary: The cluster cannot tolerate another server failure.
+          description: Restore the failed servers, or add servers.
 
       - alert: ProconsulLeaderChanges
         expr: sum(increase(consul_raft_state_leader[15m])) > 2
         labels: { severity: warning }
         annotations:
-          summary: Servers keep replacing their leader.
-          description: Look for pauses of the machines and of the network between servers, and for slow disks.
+          summary: Leadership is changing frequently.
+          description: Check the servers for CPU stalls, network interruptions and slow disks.
 
       - alert: ProconsulStorageQuota
         expr: consul_state_bytes / consul_state_max_bytes >= 0.8
@@ -54,44 +54,44 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'The disk of {{ $labels.instance }} takes {{ $value | printf "%.0f" }} ms for a write.'
-          description: Every change waits for it. Give the data directory a disk of its own, local and without moving parts.
+          summary: 'Raft log writes on {{ $labels.instance }} take {{ $value | printf "%.0f" }} ms on average.'
+          description: Disk latency delays every write. Put the data directory on a dedicated local SSD.
 
       - alert: ProconsulCertificateEnds
         expr: consul_agent_tls_cert_expiry < 14 * 86400
         labels: { severity: warning }
         annotations:
-          summary: 'A certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}.'
-          description: Replace it, and `proconsul reload`; docs/security.md has the commands.
+          summary: 'A certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.'
+          description: Replace the certificate and run `proconsul reload`. See docs/security.md.
 
       - alert: ProconsulManyAgentsFail
         expr: max(increase(consul_serf_member_failed[10m])) > 3
         labels: { severity: warning }
         annotations:
           summary: Several agents failed within ten minutes.
-          description: Look at what they share, a switch or a host. `proconsul members -status=failed` lists them.
+          description: Check for a common cause, such as a switch or a host. `proconsul members -status=failed` lists them.
 
       - alert: ProconsulLateGossip
         expr: consul_memberlist_health_score >= 2
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} is late with its gossip, and may take others for dead.'
-          description: Look whether the machine is busy, and whether UDP gets through to port 8301.
+          summary: '{{ $labels.instance }} has degraded gossip health and may wrongly mark other agents as failed.'
+          description: Check the CPU load and UDP connectivity on port 8301.
 
       - alert: ProconsulNoSnapshots
         expr: increase(consul_snapshot_agent_failure[2h]) > 0
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} cannot save snapshots.'
-          description: Its log says why. Look at the place where they go, and at the keys for it.
+          description: Check the server log, the snapshot destination and its credentials.
 
       - alert: ProconsulAuditLosesLines
         expr: increase(consul_audit_dropped[10m]) > 0
         labels: { severity: critical }
         annotations:
-          summary: 'The audit log of {{ $labels.instance }} has lost lines.'
-          description: Its disk is full or slow. Make room, or give the log a disk of its own.
+          summary: 'The audit log of {{ $labels.instance }} has dropped entries.'
+          description: The disk is full or slow. Free up space, or move the log to a dedicated disk.
 
   - name: proconsul-gateways
     rules:
@@ -100,16 +100,16 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.instance }} does not answer.'
-          description: Look whether it runs, and at its log.
+          summary: '{{ $labels.instance }} is unreachable.'
+          description: Check that the process is running, and inspect its log.
 
       - alert: ProconsulGatewayWithoutAgents
         expr: proconsul_gateway_pool_nodes{state="usable"} == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.instance }} reaches no agent.'
-          description: Look at the network between them, and at the gateway's token and certificates.
+          summary: '{{ $labels.instance }} cannot reach any agent.'
+          description: Check network connectivity and the gateway's token and certificates.
 
       - alert: ProconsulGatewayErrors
         expr: |
@@ -118,5 +118,5 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} answers {{ $value | humanizePercentage }} of requests with an error.'
-          description: Its log and `proconsul_gateway_upstream_errors_total` say what failed.
+          summary: '{{ $labels.instance }} returns 5xx for {{ $value | humanizePercentage }} of requests.'
+          description: Check the gateway log and `proconsul_gateway_upstream_errors_total`.

@@ -1,4 +1,4 @@
-# Scrapes a cluster that `proconsul init` made. docs/monitoring.md says where monitoring.token comes from.
+# Scrapes a cluster created by `proconsul init`. docs/monitoring.md explains how to create monitoring.token.
 global:
   scrape_interval: 15s
 

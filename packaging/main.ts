@@ -39,7 +39,8 @@ try {
   await bundle();
   for (const arch of given.length > 0 ? given : Object.keys(DEBIAN_NAMES)) {
     const debianName = DEBIAN_NAMES[arch];
-    if (debianName === undefined) throw new Error(`${arch} is none of ${Object.keys(DEBIAN_NAMES)}`);
+    if (debianName === undefined)
+      throw new Error(`Unsupported architecture ${arch}; expected one of ${Object.keys(DEBIAN_NAMES)}`);
     makeDebianPackage(makeExecutable(arch), debianName);
   }
   writeChecksums();

@@ -68,7 +68,7 @@ const NO_CALLERS = new Set<Caller>();
 const NOTHING = (): void => undefined;
 
 /** Rejects a disconnected caller. The message is never delivered. */
-const callerLeft = (): ConsulError => new ConsulError('shutting-down', 503, 'The client went away.');
+const callerLeft = (): ConsulError => new ConsulError('shutting-down', 503, 'The client disconnected.');
 
 export function createCoalescer(options: CoalescerOptions): Coalescer {
   const { clock, isOn, maxUpstreamWaitMs, onShared } = options;

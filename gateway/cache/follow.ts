@@ -124,7 +124,7 @@ async function whole(response: UpstreamResponse, limitBytes: number): Promise<Bu
   const body = await collect(response.body, limitBytes);
   if (body instanceof Uint8Array && body.length <= limitBytes) return { ...response, body };
   if (!(body instanceof Uint8Array)) body.cancel().catch(() => undefined);
-  return textResponse(413, `The answer is larger than ${limitBytes} bytes, too large to be followed.`);
+  return textResponse(413, `The response exceeds ${limitBytes} bytes and cannot be watched.`);
 }
 
 /** Returns the response's `X-Consul-Index`, if any. */

@@ -43,13 +43,13 @@ export function createRedisLink(client: RedisClient, logger: Logger): RedisLink 
   let pending = 0;
   const degrade = (error: unknown) => {
     if (!isDegraded)
-      logger.warn('Redis does not answer; last-known-good answers and rate limits stay in this process', {
+      logger.warn('Redis is unavailable; using process-local stale responses and rate limits', {
         error: error instanceof Error ? error.message : String(error),
       });
     isDegraded = true;
   };
   const restore = () => {
-    if (isDegraded) logger.info('Redis answers again');
+    if (isDegraded) logger.info('Redis is available again');
     isDegraded = false;
   };
   client.on('error', degrade);

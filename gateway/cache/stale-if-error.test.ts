@@ -172,7 +172,7 @@ describe('last known good', () => {
 
 test.each([
   ['nothing', 1000],
-  ['what he may see', 3_600_000],
+  ['the stored response', 3_600_000],
 ])(
   'during an outage, a previously validated token gets %s with an ACL cache TTL of %i ms',
   async (found, ttlMs) => {
@@ -201,9 +201,9 @@ test.each([
         () => 'nothing',
       );
       await clock.advanceAsync(10);
-      return (await given) === 'secret' ? 'what he may see' : 'nothing';
+      return (await given) === 'secret' ? 'the stored response' : 'nothing';
     };
-    expect([await asked('ann'), await asked('bob')]).toEqual(['what he may see', 'what he may see']);
+    expect([await asked('ann'), await asked('bob')]).toEqual(['the stored response', 'the stored response']);
     isGone = true;
     await clock.advanceAsync(5000);
     expect([await asked('ann'), await asked('bob')]).toEqual([found, 'nothing']);

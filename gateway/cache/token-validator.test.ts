@@ -121,7 +121,7 @@ describe('through a gateway with ACLs', () => {
     await eventually(async () => {
       expect(await read('ann')).toMatch(/^200/);
       return Number(await viewsUsed()) > 0;
-    }, 'an answer from memory');
+    }, 'a cached response');
     pool.tokens?.delete('ann');
     await eventually(async () => (await read('ann')).startsWith('403'), 'the token to be refused');
     await pool.kill('s1');

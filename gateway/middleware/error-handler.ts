@@ -7,7 +7,7 @@ import { exchangeOf, respond } from '../http/context.ts';
 import { textResponse } from '../http/message.ts';
 import { maskedPath } from '../http/secrets.ts';
 
-const FAILED = textResponse(500, 'The gateway failed on this request; its log says why.');
+const FAILED = textResponse(500, 'Internal gateway error. See the gateway log for details.');
 
 export function errorHandler(logger: Logger): ErrorHandler {
   return (error, c) => {

@@ -165,7 +165,7 @@ describe('429 responses', () => {
     expect(said(await limits?.(exchange(['X-Consul-Token', 's3cret'])))).toEqual([
       429,
       '2',
-      'Too many requests with this ACL token: this gateway allows 0.5 per second, 1 at once. Try again in 2 s.',
+      'Too many requests with this ACL token: this gateway allows 0.5 per second with a burst of 1. Try again in 2 s.',
     ]);
     expect(said(await limits?.(exchange(['X-Consul-Token', 'other'])))).toBe('fine');
     for (let i = 0; i < 5; i++) expect(said(await limits?.(exchange([])))).toBe('fine');

@@ -66,7 +66,7 @@ export function createRateLimits(options: RateLimitsOptions): CheckLimits | unde
       if (waitMs === 0) continue;
       onRefused(by);
       const seconds = Math.max(1, Math.ceil(waitMs / 1000));
-      const text = `Too many requests ${SUBJECTS[by]}: this gateway allows ${rate.perSecond} per second, ${rate.burst} at once. Try again in ${seconds} s.`;
+      const text = `Too many requests ${SUBJECTS[by]}: this gateway allows ${rate.perSecond} per second with a burst of ${rate.burst}. Try again in ${seconds} s.`;
       return textResponse(429, text, ['Retry-After', String(seconds)]);
     }
     return undefined;

@@ -10,11 +10,17 @@ const DNS_MESSAGE = { bytes: 'application/dns-message' };
 const TARGETS = listOf(struct('', { targets: listOf(text()), labels: mapOf(text()) }));
 
 export const GATEWAY_OPERATIONS = {
-  gatewayHealth: get('/health', 'The gateway runs.', WORDS),
-  gatewayReady: get('/ready', 'The gateway knows a leader and is not stopping.', WORDS, [], {
-    otherwise: { 503: 'Not yet, or no longer.' },
-  }),
-  gatewayMetrics: get('/metrics', 'Counters of the gateway, for Prometheus.', WORDS),
+  gatewayHealth: get('/health', 'Liveness probe of the gateway.', WORDS),
+  gatewayReady: get(
+    '/ready',
+    'Readiness probe: a leader is known and the gateway is not draining.',
+    WORDS,
+    [],
+    {
+      otherwise: { 503: 'No leader is known, or the gateway is draining.' },
+    },
+  ),
+  gatewayMetrics: get('/metrics', 'Gateway metrics in the Prometheus text format.', WORDS),
   dnsQueryGet: get('/dns-query', 'DNS over HTTPS (RFC 8484).', DNS_MESSAGE, ['dns']),
   dnsQueryPost: post('/dns-query', 'DNS over HTTPS (RFC 8484).', DNS_MESSAGE, [], { body: DNS_MESSAGE }),
   watch: get(
@@ -34,7 +40,7 @@ export const GATEWAY_OPERATIONS = {
       'stale',
       'watch-index',
     ],
-    { otherwise: { 503: 'Too much is being watched.' } },
+    { otherwise: { 503: 'The watch capacity is exhausted.' } },
   ),
   prometheusTargets: get('/v1/prometheus/sd', 'Targets for `http_sd_configs`.', TARGETS, [
     'sd-service',

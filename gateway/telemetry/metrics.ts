@@ -18,7 +18,12 @@ export class Counter extends Map<string, number> {
 }
 
 const COUNTED = {
-  requests: ['proconsul_gateway_requests_total', 'code', 'requests', 'Answers to clients by status class.'],
+  requests: [
+    'proconsul_gateway_requests_total',
+    'code',
+    'requests',
+    'Responses to clients, by status class.',
+  ],
   upstreamErrors: [
     'proconsul_gateway_upstream_errors_total',
     'kind',
@@ -30,13 +35,23 @@ const COUNTED = {
     'proconsul_gateway_collapsed_total',
     'kind',
     'requests',
-    'Reads served by the request of another.',
+    'Reads coalesced into another upstream request.',
   ],
-  hedges: ['proconsul_gateway_hedges_total', 'event', 'requests', 'Reads asked of a second agent.'],
-  ejections: ['proconsul_gateway_ejections_total', 'cause', 'times', 'Agents left alone for a while.'],
+  hedges: ['proconsul_gateway_hedges_total', 'event', 'requests', 'Hedged reads sent to a second agent.'],
+  ejections: [
+    'proconsul_gateway_ejections_total',
+    'cause',
+    'times',
+    'Agent ejections by the circuit breaker.',
+  ],
   limited: ['proconsul_gateway_rate_limited_total', 'by', 'requests', 'Requests refused with 429.'],
-  stale: ['proconsul_gateway_last_known_good_total', 'event', 'answers', 'Last-known-good answers.'],
-  views: ['proconsul_gateway_views_total', 'event', 'requests', 'Reads answered from kept-fresh views.'],
+  stale: [
+    'proconsul_gateway_last_known_good_total',
+    'event',
+    'responses',
+    'Stale-if-error responses served.',
+  ],
+  views: ['proconsul_gateway_views_total', 'event', 'requests', 'Reads served from materialized views.'],
 } as const;
 type Counted = keyof typeof COUNTED;
 const NAMES = Object.keys(COUNTED) as readonly Counted[];
@@ -90,20 +105,23 @@ export function metricFamilies(
       }),
       isCommon: true,
     },
-    gauge('views', 'reads', 'Reads kept fresh, and what is followed for streams of changes.', {
+    gauge('views', 'reads', 'Open materialized views and watched topics.', {
       views: kept.count,
       topics: followed.feeds,
     }),
-    gauge('view_bytes', 'bytes', 'Memory that reads kept fresh and followed topics take.', {
+    gauge('view_bytes', 'bytes', 'Memory used by materialized views and watched topics.', {
       views: kept.bytes,
       topics: followed.bytes,
     }),
-    gauge('streams', 'streams', 'Streams of changes to clients.', { open: followed.streams }),
+    gauge('streams', 'streams', 'Open watch streams.', { open: followed.streams }),
   ];
   if (redis === undefined) return families;
   const degraded = redis.isDegraded() ? 1 : 0;
   const states = { up: 1 - degraded, degraded };
-  return [...families, gauge('redis', '0 or 1', 'Whether Redis answers: 1 at the state that holds.', states)];
+  return [
+    ...families,
+    gauge('redis', '0 or 1', 'Redis connection state: 1 for the current state, otherwise 0.', states),
+  ];
 }
 
 /** Renders the Prometheus text format. */

@@ -68,7 +68,7 @@ export function overTransport({ transport, settings, sharesWork }: Upstream): Di
     let place: number | undefined;
     const onStart = (abort: (reason: UpstreamError) => void) => {
       if (kind.isRead) {
-        clientLeft = () => abort(new UpstreamError('abandoned', 'the client went away'));
+        clientLeft = () => abort(new UpstreamError('abandoned', 'the client disconnected'));
         cancel.add(clientLeft);
       }
       if (!sharesWork || (kind.replay !== 'always' && kind.replay !== 'once')) return;

@@ -63,7 +63,7 @@ function startAttempt(request: UpstreamRequest, clock: Clock): Attempt {
   const timer =
     request.timeoutMs === 0
       ? undefined
-      : clock.setTimer(request.timeoutMs, () => abort(new UpstreamError('timeout', 'no answer in time')));
+      : clock.setTimer(request.timeoutMs, () => abort(new UpstreamError('timeout', 'response timed out')));
   return { signal: controller.signal, failure: () => failure, end: () => timer?.cancel() };
 }
 

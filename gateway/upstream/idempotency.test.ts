@@ -153,7 +153,7 @@ describe('a write', () => {
     ['something else', reply(200, '[]'), 60_000],
     ['an ID of another form', reply(200, '{"ID":"x"}'), 60_000],
     ['no leader', reply(500, 'No cluster leader'), 1000],
-    ['nobody there', new ConsulError('no-servers', 503, 'nobody'), 1000],
+    ['no reachable agent', new ConsulError('no-servers', 503, 'nobody'), 1000],
   ])('is sent without a session when there is %s', async (_, answer, againMs) => {
     sessions = [answer, opening(FIRST)];
     const write = open();

@@ -135,9 +135,9 @@ function oldestOpen({ open, next }: Session, nowMs: number): number {
 }
 
 const FORGOTTEN =
-  'The write was sent more than once while agents failed, and none of them can tell any more whether it was applied. Read it back before sending it again.';
+  'The write was retried, but its idempotency key has expired, so it is unknown whether it was applied. Read it back before sending it again.';
 const RESULT_LOST =
-  'The change was made once, but the agent that made it died before its answer came, and the answer was too long to be remembered. Read it back.';
+  'The change was made once, but the agent failed before responding and the result was too large to store for replay. Read it back.';
 
 const OPEN_TIMEOUT_MS = 2000;
 

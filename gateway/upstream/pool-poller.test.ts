@@ -39,7 +39,7 @@ function setUp(
         const result = answer(url, target);
         if (result === 'silence') {
           await sleep(clock, timeoutMs);
-          throw new UpstreamError('timeout', 'no answer in time');
+          throw new UpstreamError('timeout', 'response timed out');
         }
         if (result === undefined) throw new UpstreamError('not-sent', 'refused');
         return result;

@@ -56,7 +56,7 @@ const ELECTION_MS = 10_000;
 const MIN_SPACING_MS = 20;
 
 const HIDDEN =
-  'the agents do not show their pool to this gateway: set GATEWAY_TOKEN to a token with node_prefix "" read';
+  'the gateway lacks permission to list the pool: set GATEWAY_TOKEN to a token with node_prefix "" read';
 
 /** In-flight polls, at most one per agent. */
 type PendingPolls = Map<PoolNode, Promise<PoolListing | undefined>>;
@@ -87,7 +87,8 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     startedAtMs = clock.monotonicMs();
     const listing = await pollAgents(options, options.sharesWork ? open : new Map());
     if (listing === undefined) {
-      if (wasReachable) logger.error('no agent tells who is in the pool', { tried: pool.nodes().length });
+      if (wasReachable)
+        logger.error('failed to list the pool from any agent', { tried: pool.nodes().length });
       wasReachable = false;
       hasLeader = false;
       return;
@@ -110,7 +111,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     const nowMs = clock.monotonicMs();
     const isSilent = leader !== undefined && (open.has(leader) || !isUsable(leader, nowMs));
     if (leader !== undefined && isSilent && now !== undefined && now !== leader) {
-      logger.warn('the leader was silent and has been replaced', { old: leader.url, new: now.url });
+      logger.warn('unresponsive leader has been replaced', { old: leader.url, new: now.url });
       abandonRequests(leader);
     }
     const isStillSilent = isSilent && (now === undefined || now === leader);
@@ -219,7 +220,7 @@ async function pollAgent(node: PoolNode, options: Polling): Promise<PoolListing 
     pool.note(node, 'broken', clock.monotonicMs());
     node.isLeader = false;
     // Log only the first failure.
-    if (wasHealthy) logger.warn('agent does not answer', { url: node.url, error: error.message });
+    if (wasHealthy) logger.warn('agent is not responding', { url: node.url, error: error.message });
     return undefined;
   }
 }

@@ -203,9 +203,9 @@ describe('a write', () => {
   });
 
   test.each<[string, UpstreamResponse | UpstreamErrorKind, number]>([
-    ['nobody can be reached', 'not-sent', 502],
-    ['nobody leads', NO_LEADER, 502],
-    ['nobody answers', 'timeout', 504],
+    ['no agent is reachable', 'not-sent', 502],
+    ['there is no leader', NO_LEADER, 502],
+    ['retries time out', 'timeout', 504],
   ])('under a request ID that broke once stays unknown when then %s', async (_, after, status) => {
     const send = await setUp();
     script = () => (asked.length === 0 ? 'broken' : after);

@@ -123,8 +123,10 @@ function conclude(
   }
   const cause = last?.error;
   if (cause?.kind === 'timeout') {
-    const advice = isUnknown ? UNKNOWN_ADVICE : 'Try again; if it stays so, look at the agent.';
-    throw new ConsulError('timeout', 504, `No answer in time from ${where}. ${advice}`, { cause });
+    const advice = isUnknown ? UNKNOWN_ADVICE : 'Retry, and check the agent if the problem persists.';
+    throw new ConsulError('timeout', 504, `Timed out waiting for a response from ${where}. ${advice}`, {
+      cause,
+    });
   }
   if (isUnknown) throw outcomeUnknown(where, cause);
   const reason = cause === undefined ? '' : ` (last error: ${cause.message})`;
@@ -139,7 +141,7 @@ function conclude(
 const UNKNOWN_ADVICE = 'The change may or may not have been made: read it back before sending it again.';
 
 function outcomeUnknown(where: string, cause?: UpstreamError): ConsulError {
-  const text = `The connection to ${where} broke before its answer. ${UNKNOWN_ADVICE}`;
+  const text = `The connection to ${where} closed before a response arrived. ${UNKNOWN_ADVICE}`;
   return new ConsulError('outcome-unknown', 502, text, { cause });
 }
 

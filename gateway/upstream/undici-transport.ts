@@ -201,7 +201,7 @@ class ResponseHandler implements Dispatcher.DispatchHandler {
         pull: () => this.#controller?.resume(),
         cancel: () => {
           this.#collecting = { stage: 'done' };
-          this.#controller?.abort(new UpstreamError('abandoned', 'the client went away'));
+          this.#controller?.abort(new UpstreamError('abandoned', 'the client disconnected'));
         },
       },
       { highWaterMark: STREAM_BUFFER_BYTES, size: (chunk) => chunk?.length ?? 0 },

@@ -214,7 +214,7 @@ describe('failures', () => {
     const onStart = (given: typeof abort) => {
       abort = given;
     };
-    const reason = new UpstreamError('abandoned', 'the client went away');
+    const reason = new UpstreamError('abandoned', 'the client disconnected');
     const opening = kindOf(dispatch({ onStart }));
     abort(reason);
     expect(await opening).toBe('abandoned');

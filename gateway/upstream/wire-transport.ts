@@ -63,7 +63,7 @@ export function createWireTransport(options: WireTransportOptions): Transport {
   const tick = (): void => {
     const nowMs = clock.monotonicMs();
     for (const { abandon, atMs } of deadlines.all())
-      if (nowMs >= atMs) abandon(new UpstreamError('timeout', 'no answer in time'));
+      if (nowMs >= atMs) abandon(new UpstreamError('timeout', 'response timed out'));
     isTicking = deadlines.size > 0;
     if (isTicking) clock.setTimer(TICK_MS, tick);
   };

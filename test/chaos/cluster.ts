@@ -215,7 +215,7 @@ export class Cluster {
     });
     void process.exited.then(() => {
       if (!this.#isStopping)
-        this.crashes.push(`the gateway ended:\n${process.output().slice(-OUTPUT_SHOWN)}`);
+        this.crashes.push(`the gateway exited:\n${process.output().slice(-OUTPUT_SHOWN)}`);
     });
     return { port, url: `http://127.0.0.1:${port}`, process };
   }
@@ -233,7 +233,7 @@ export class Cluster {
     void process.exited.then(({ code, signal }) => {
       if (this.#isStopping || this.#killed.has(server)) return;
       const output = process.output().slice(-OUTPUT_SHOWN);
-      this.crashes.push(`${name} ended by itself (${signal ?? `status ${code}`}):\n${output}`);
+      this.crashes.push(`${name} exited unexpectedly (${signal ?? `status ${code}`}):\n${output}`);
     });
   }
 }

@@ -24,7 +24,7 @@ export async function readHeavily(cluster: Cluster, stop: AbortSignal): Promise<
   const before = await cluster.term();
   await pause(CALM_MS);
   const after = await cluster.term();
-  return before === after ? undefined : `an election that no fault caused: term ${before} became ${after}`;
+  return before === after ? undefined : `election without an injected fault: term ${before} became ${after}`;
 }
 
 async function fill(url: string, first: number): Promise<void> {

@@ -63,7 +63,7 @@ describe.runIf(consul !== undefined)('three Consul servers behind the gateway', 
       }
     };
     const clients = Array.from({ length: CLIENTS }, (_, number) => client(number));
-    await eventually(() => done > 10 * CLIENTS, 'clients at work');
+    await eventually(() => done > 10 * CLIENTS, 'client progress');
     const old = await eventually(leader, 'the leader');
     servers[old]?.kill('SIGKILL');
     await eventually(async () => {
@@ -71,7 +71,7 @@ describe.runIf(consul !== undefined)('three Consul servers behind the gateway', 
       return now !== undefined && now !== old;
     }, 'another leader');
     const before = done;
-    await eventually(() => done > before + 10 * CLIENTS, 'clients at work again');
+    await eventually(() => done > before + 10 * CLIENTS, 'client progress after the election');
     isOver = true;
     await Promise.all(clients);
     // An in-flight write may have been applied. Consul has no idempotency keys, so it is not retried.

@@ -71,8 +71,14 @@ describe.runIf(consul !== undefined)('a Proconsul server and a Consul client', (
   });
 
   test('both see each other alive, and the leader marks the Consul agent healthy', async () => {
-    await eventually(async () => (await statusOf(server.url, 'theirs')) === 1, 'theirs at ours');
-    await eventually(async () => (await statusOf(client.url, 'ours')) === 1, 'ours at theirs');
+    await eventually(
+      async () => (await statusOf(server.url, 'theirs')) === 1,
+      'Proconsul to list the Consul agent',
+    );
+    await eventually(
+      async () => (await statusOf(client.url, 'ours')) === 1,
+      'Consul to list the Proconsul agent',
+    );
     const check = await eventually(async () => {
       const checks = await fetchJson<HealthCheck[]>(`${server.url}/v1/health/node/theirs`);
       return checks?.find((candidate) => candidate.CheckID === 'serfHealth');
@@ -142,7 +148,10 @@ describe.runIf(consul !== undefined)('a Consul server and a Proconsul client', (
   });
 
   test('Consul reports the client as alive, and as failed after it is killed', async () => {
-    await eventually(async () => (await statusOf(server.url, 'ours')) === 1, 'ours at theirs');
+    await eventually(
+      async () => (await statusOf(server.url, 'ours')) === 1,
+      'Consul to list the Proconsul agent',
+    );
     const passing = await eventually(() => healthOf('passing'), 'serfHealth of ours');
     expect(passing).toBe(true);
     await client.stop();

@@ -29,7 +29,7 @@ const [register = ''] = documentedCommands('../README.md', 'Walk-through');
 
 /** The README's steps. The test asserts every line of output. */
 const STEPS = `
-# As of docker-compose 1.29, which doesn't wait.
+# docker-compose 1.29 has no --wait.
 up() { docker-compose up -d; until [ $(healthy) = 6 ]; do sleep 1; done; }
 docker() { case "$1 $2" in compose\\ up) up;; compose*) shift; docker-compose "$@";; *) command docker "$@";; esac; }
 healthy() { docker ps -q --filter health=healthy | wc -l; }

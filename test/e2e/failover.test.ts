@@ -69,7 +69,7 @@ const entryOf = async (key: string) => (JSON.parse(await send('GET', `/v1/kv/${k
 async function round(writer: string, turn: number, index: number): Promise<number> {
   const key = `counter-${writer}`;
   const answer = await send('PUT', `/v1/kv/${key}?cas=${index}`, String(turn));
-  if (answer !== 'true') throw new Error(`${key} was changed by somebody else at ${index}`);
+  if (answer !== 'true') throw new Error(`${key} was changed unexpectedly at ${index}`);
   const log = `log-${writer}-${turn}`;
   const ops = [{ KV: { Verb: 'set', Key: log, Value: '' } }];
   const { Results } = JSON.parse(await send('PUT', '/v1/txn', JSON.stringify(ops))) as {
@@ -87,7 +87,7 @@ async function round(writer: string, turn: number, index: number): Promise<numbe
 async function leaderOf(): Promise<LocalAgentProcess> {
   const address = await eventually(() => fetchJson<string>(`${gateway}/v1/status/leader`), 'a leader');
   const leader = pool.agents.find(({ ports }) => address === `127.0.0.1:${ports.server}`);
-  if (leader === undefined) throw new Error(`nobody listens at ${address}`);
+  if (leader === undefined) throw new Error(`no agent listens on ${address}`);
   return leader;
 }
 

@@ -56,7 +56,7 @@ describe.skipIf(!canCutNetworks())('in a private network namespace', () => {
     for (const name of ['start', 'cluster']) {
       const second = launch(name);
       expect(await second.exited).toMatchObject({ code: 1 });
-      expect(second.output()).toMatch(/^Port 8500 is taken\..*stop it first\.\n$/);
+      expect(second.output()).toMatch(/^Port 8500 is taken\..*Stop it first\.\n$/);
     }
     await first.stop('SIGINT');
     expect(await first.exited).toMatchObject({ code: 0 });

@@ -77,7 +77,7 @@ function register(name: string): Promise<number> {
 async function agentOf(name: string): Promise<LocalAgentProcess> {
   const [home] = await homesOf(name);
   const agent = pool.agents.find((candidate) => candidate.name === home);
-  if (agent === undefined) throw new Error(`nobody carries ${name}`);
+  if (agent === undefined) throw new Error(`no agent owns ${name}`);
   return agent;
 }
 
@@ -146,7 +146,10 @@ test('a service survives its agent, always appears exactly once and is still che
     return checks !== undefined && 'api-http' in checks && 'api-ttl' in checks;
   }, 'its checks run at the next agent');
   expect(await put('/v1/agent/check/fail/api-ttl')).toBe(200);
-  await eventually(async () => (await instances('api', '?passing')).length === 0, 'the failure to be told');
+  await eventually(
+    async () => (await instances('api', '?passing')).length === 0,
+    'the failure to be reported',
+  );
   await watcher.stop();
   expect(watcher.seen.filter((nodes) => nodes !== '')).toEqual([dead.name, next]);
   expect(watcher.seen.indexOf('')).toBe(watcher.seen.indexOf('') === -1 ? -1 : watcher.seen.length - 1);
@@ -210,10 +213,10 @@ test('a lock held through the gateway survives the agent that created its sessio
     await eventually(async () => {
       const checks = await fetchJson<Entry['Checks']>(`${gateway}/v1/health/node/${name}`);
       return checks?.every(({ Status }) => Status === 'critical');
-    }, `${name} to be taken for dead`);
+    }, `${name} to be marked as failed`);
   expect(await holder()).toBe(session);
   expect(await fetchJson(`${gateway}/v1/session/info/${ID}`)).toMatchObject([{ ID, Node: '' }]);
   expect(locker.isRunning()).toBe(true);
   await locker.stop('SIGINT');
-  await eventually(async () => (await holder()) === undefined, 'the lock to fall free');
+  await eventually(async () => (await holder()) === undefined, 'the lock to be released');
 });

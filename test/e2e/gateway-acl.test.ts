@@ -51,7 +51,7 @@ afterAll(async () => {
 });
 
 test('the gateway discovers the pool with its own token and restricts built-in endpoints to operators', async () => {
-  expect(gateway.process.output()).not.toMatch(/do not show their pool/);
+  expect(gateway.process.output()).not.toMatch(/lacks permission to list the pool/);
   const metrics = async (token: string) => (await ask(gateway.url, token, '/metrics')).status;
   expect([await metrics(ROOT), await metrics(OWN), await metrics('')]).toEqual([200, 200, 403]);
   expect((await ask(gateway.url, '', '/v1/kv/a')).status).toBe(403);
@@ -76,7 +76,7 @@ test('cached responses are denied to revoked tokens, and to all tokens while the
     expect(await read()).toBe(200);
     const { text } = await ask(gateway.url, ROOT, '/metrics');
     return /views_total\{event="hit"\} [1-9]/.test(text);
-  }, 'an answer from memory');
+  }, 'a cached response');
   await ask(agent.url, ROOT, `/v1/acl/token/${accessor}`, 'DELETE');
   await eventually(async () => (await read()) === 403, 'the token to be refused');
   expect((await ask(gateway.url, READER, '/v1/watch?kv=a')).status).toBe(403);

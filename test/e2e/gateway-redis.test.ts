@@ -95,8 +95,8 @@ describe.skipIf(!hasTool('redis-server'))('with Redis', () => {
     startRedis();
     await Promise.all(gateways.map((gateway) => redisIs(gateway, 'up')));
     for (const { process } of gateways) {
-      expect(process.output().match(/Redis does not answer/g)).toHaveLength(1);
-      expect(process.output().match(/Redis answers again/g)).toHaveLength(1);
+      expect(process.output().match(/Redis is unavailable/g)).toHaveLength(1);
+      expect(process.output().match(/Redis is available again/g)).toHaveLength(1);
     }
   });
 });

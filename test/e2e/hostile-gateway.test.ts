@@ -66,10 +66,10 @@ describe('smuggling', () => {
     ['a signed length', put('Content-Length: +0', INNER)],
     ['a negative length', put('Content-Length: -1', INNER)],
     ['a hexadecimal length', put('Content-Length: 0x5', INNER)],
-    ['a length beyond numbers', put('Content-Length: 99999999999999999999', INNER)],
+    ['an overflowing length', put('Content-Length: 99999999999999999999', INNER)],
     ['another coding', put('Transfer-Encoding: xchunked', CHUNKED)],
     ['chunked not last', put('Transfer-Encoding: chunked, identity', CHUNKED)],
-    ['a blank before the colon', put('Transfer-Encoding : chunked', CHUNKED)],
+    ['a space before the colon', put('Transfer-Encoding : chunked', CHUNKED)],
     ['a vertical tab in the name', put('Transfer-Encoding\x0b: chunked', CHUNKED)],
     ['a null in a value', put('X-A: a\0b', '')],
     ['a bare carriage return', put('X-A: a\rX-B: b', '')],
@@ -80,7 +80,7 @@ describe('smuggling', () => {
     ['no name', put(': x', '')],
     ['no host', 'GET /v1/kv/outer HTTP/1.1\r\n\r\n'],
     ['another version', `GET /v1/kv/outer HTTP/9.9\r\n${HOST}\r\n`],
-    ['no method that there is', `SMUGGLE /v1/kv/outer HTTP/1.1\r\n${HOST}\r\n`],
+    ['an unknown method', `SMUGGLE /v1/kv/outer HTTP/1.1\r\n${HOST}\r\n`],
   ])('%s is rejected and the remaining bytes are ignored', async (_, bytes) => {
     const answer = await raw(bytes);
     expect(statuses(answer)).toEqual([400]);
@@ -191,7 +191,7 @@ describe('slow clients', () => {
     });
     await eventually(
       async () => (await fetch(`${gateway.url}/v1/kv/outer?raw`)).status === 200,
-      'still answering',
+      'the gateway to respond',
     );
     // Buffering all 2,000 responses of 670 KB would take over a gigabyte.
     expect((await rss()) - before).toBeLessThan(600);
@@ -277,10 +277,10 @@ describe('DNS over HTTPS', () => {
     ['another type', () => post(new Uint8Array(12), 'text/plain'), 415],
     ['too long', () => post(new Uint8Array(70_000)), 413],
     ['nothing', () => post(new Uint8Array(0)), 400],
-    ['no base64url', () => fetch(`${gateway.url}/dns-query?dns=%00!!`), 400],
+    ['invalid base64url', () => fetch(`${gateway.url}/dns-query?dns=%00!!`), 400],
     ['no question', () => fetch(`${gateway.url}/dns-query`), 400],
     ['a long name', () => fetch(`${gateway.url}/resolve?name=${'a'.repeat(3000)}`), 400],
-    ['no type that there is', () => fetch(`${gateway.url}/resolve?name=a.consul&type=NO-SUCH`), 400],
+    ['an unknown record type', () => fetch(`${gateway.url}/resolve?name=a.consul&type=NO-SUCH`), 400],
     ['another method', () => fetch(`${gateway.url}/dns-query`, { method: 'PUT', body: 'x' }), 405],
   ])('%s', async (_, ask, status) => {
     const response = await ask();

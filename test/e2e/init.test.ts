@@ -88,7 +88,7 @@ describe.skipIf(!canCutNetworks())('a secured cluster', () => {
     expect(await register(management)).toBe(' 200');
     await eventually(
       async () => (await ask('/v1/health/service/web?passing', management)).includes('"Port":80'),
-      'the service to be well',
+      'the service to be healthy',
     );
     expect(await ask('/v1/catalog/service/web', tokenOf('discovery'))).toContain('"ServicePort":80');
   });

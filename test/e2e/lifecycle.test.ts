@@ -82,7 +82,7 @@ describe('one server with a config directory', () => {
     await untilLed(server);
     await eventually(
       async () => server.process.output().includes('==> Consul agent running!'),
-      'the end of the start',
+      'startup to finish',
     );
     const output = server.process.output();
     const { ports } = server;

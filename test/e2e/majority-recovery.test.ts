@@ -116,6 +116,6 @@ describe('two of three servers are permanently lost', () => {
 async function untilAllHold(ledger: Ledger, server: GroupServer): Promise<void> {
   await eventually(
     async () => (await ledger.missing(server, 'stale')).length === 0,
-    'the survivor to hold all',
+    'replication to the survivor',
   );
 }

@@ -73,11 +73,11 @@ on() {
 }
 until on ${address(GATEWAY)} kv put kept yes; do sleep 1; done
 on ${address(CLIENT)} services register -name=web -port=80
-say "web is at: $(on ${address(GATEWAY)} catalog nodes -service=web | grep -c ${address(CLIENT)}) client"
+say "web runs on: $(on ${address(GATEWAY)} catalog nodes -service=web | grep -c ${address(CLIENT)}) client"
 
 ${backup.replaceAll('\\%', '%')}
-(${rehearsal}) | tee /rehearsed
-say "rehearsed: $(grep -c kept /rehearsed)"
+(${rehearsal}) | tee /test-restore
+say "test restore: $(grep -c kept /test-restore)"
 proconsul kv delete kept
 proconsul snapshot restore /var/backups/*.snap
 say "restored: $(on ${address(GATEWAY)} kv get kept)"
@@ -89,10 +89,10 @@ ${restarts}
 ssh ${address(CLIENT)} systemctl restart proconsul
 ssh ${address(GATEWAY)} systemctl restart proconsul-gateway
 say "upgraded: $(proconsul upgrade check)"
-say "there: $(on ${address(GATEWAY)} kv get kept)"
+say "data preserved: $(on ${address(GATEWAY)} kv get kept)"
 
 ssh ${address(1)} systemctl reload proconsul && say reloaded
-say "data of $(ssh ${address(1)} stat -c %U /var/lib/proconsul/raft), configuration of $(stat -c '%U:%G %a' /etc/proconsul.d)"
+say "data owner $(ssh ${address(1)} stat -c %U /var/lib/proconsul/raft), configuration owner $(stat -c '%U:%G %a' /etc/proconsul.d)"
 ssh ${address(1)} dpkg --remove proconsul
 say "removed: $(ssh ${address(1)} systemctl is-active proconsul), left: $(ssh ${address(1)} ls -d /etc/proconsul.d/agent.json /var/lib/proconsul/raft | xargs)"
 say "from npm: $(/opt/bin/proconsul version | cut -c -13 | head -n 2 | xargs), $(/opt/bin/proconsul-gateway -h | head -n 1)"
@@ -194,15 +194,15 @@ test.skipIf(!canInstall)(
     ).toMatchInlineSnapshot(`
       "without a configuration: inactive inactive
       servers: 3
-      web is at: 1 client
-      rehearsed: 1
+      web runs on: 1 client
+      test restore: 1
       restored: yes
-      proconsul still runs as it was. Server by server: systemctl restart proconsul
-      proconsul-gateway still runs as it was. Server by server: systemctl restart proconsul-gateway
+      proconsul still runs the previous version. Restart one server at a time: systemctl restart proconsul
+      proconsul-gateway still runs the previous version. Restart one server at a time: systemctl restart proconsul-gateway
       upgraded: All servers run the next release
-      there: yes
+      data preserved: yes
       reloaded
-      data of proconsul, configuration of root:proconsul 750
+      data owner proconsul, configuration owner root:proconsul 750
       removed: inactive, left: /etc/proconsul.d/agent.json /var/lib/proconsul/raft
       from npm: Consul v1.16. Build Date 20, Usage: proconsul-gateway -nodes=http://HOST:PORT[,…] [options]
       "

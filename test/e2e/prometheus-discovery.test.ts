@@ -190,13 +190,13 @@ describe.runIf(withConsul !== undefined)('consul_sd_configs', () => {
       const waits = await eventually(async () => {
         const now = proxy.waits();
         return now.size === SERVICES + 2 ? now : undefined;
-      }, 'a wait for every service');
+      }, 'a blocking query for every service');
       expect(waits.get('/v1/catalog/services')).toBe(1);
       expect([...waits.values()].every((count) => count === 1)).toBe(true);
       // A blocking query may briefly overlap with its successor.
       expect(proxy.mostAtOnce()).toBeLessThanOrEqual(2);
     });
-    await eventually(async () => proxy.waits().size === 0, 'no wait left behind');
+    await eventually(async () => proxy.waits().size === 0, 'all blocking queries to end');
   });
 });
 

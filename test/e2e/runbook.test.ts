@@ -110,7 +110,7 @@ describe.runIf(canCutNetworks() && prometheus !== undefined)('the runbook', () =
     const looked = await eventually(async () => {
       const { output } = await shell(firstLook);
       return (output.match(/ (?:leader|follower) +true /g)?.length === 3 && output) || undefined;
-    }, 'three servers with a vote');
+    }, 'three voters');
     for (const name of SERVERS) expect(looked).toContain(name);
     await eventually(async () => (await findings()).length === 0, 'nothing to do');
   });

@@ -68,7 +68,7 @@ export class GroupServer {
   /** @param flags appended to the name, address, port and timing flags */
   start(flags: readonly string[]): void {
     // A timed-out test keeps running after cleanup.
-    if (this.#isRetired) throw new Error(`${this.name} is gone for good`);
+    if (this.#isRetired) throw new Error(`${this.name} was retired`);
     this.#process = startProcess({
       name: this.name,
       args: [

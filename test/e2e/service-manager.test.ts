@@ -54,7 +54,10 @@ test.skipIf(!hasTool('python3') || process.platform !== 'linux').each(addresses)
     try {
       await eventually(async () => said().includes('"READY=1"'), 'READY=1');
       expect(await fetchJson(`${url}/v1/agent/self`)).toHaveProperty('Config');
-      await eventually(async () => heard.split(`${agent.pid} "WATCHDOG=1"`).length > 3, 'signs of life');
+      await eventually(
+        async () => heard.split(`${agent.pid} "WATCHDOG=1"`).length > 3,
+        'watchdog notifications',
+      );
       expect(await cli({ url }, 'reload')).toMatchObject({ code: 0 });
       await agent.stop();
       await eventually(async () => said().includes('"STOPPING=1"'), 'the end');

@@ -69,13 +69,13 @@ export function findPythonConsul(): string | undefined {
 /** Whether this process can create and link network namespaces (requires iproute2 and root). */
 export function canCutNetworks(): boolean {
   const isPermitted = canMakeNamespaces();
-  if (!isPermitted) missing('the right to make network namespaces (iproute2, root)');
+  if (!isPermitted) missing('permission to create network namespaces (iproute2, root)');
   return isPermitted;
 }
 
 function missing(what: string): undefined {
-  if (process.env.PROCONSUL_REQUIRE_TOOLS === '1') throw new Error(`${what} must be here`);
-  process.stderr.write(`skipping tests that need ${what}: not here\n`);
+  if (process.env.PROCONSUL_REQUIRE_TOOLS === '1') throw new Error(`${what} is required`);
+  process.stderr.write(`skipping tests that need ${what}: not available\n`);
   return undefined;
 }
 

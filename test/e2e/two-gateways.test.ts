@@ -151,7 +151,7 @@ test('changes arrive once and in order across a leader crash and a gateway repla
   await eventually(async () => {
     const keys = new Set(following.of('kv:told/').map((change) => ('key' in change ? change.key : '')));
     return acknowledged.every((key) => keys.has(key));
-  }, 'every write to be told');
+  }, 'every write to be reported');
   const puts = following.of('kv:told/');
   expect(puts.every(({ kind }) => kind === 'put')).toBe(true);
   const keys = puts.map((change) => ('key' in change ? change.key : ''));
@@ -163,7 +163,7 @@ test('changes arrive once and in order across a leader crash and a gateway repla
   await fetch(`${urlOf(1)}/v1/kv/told/?recurse`, { method: 'DELETE' });
   await eventually(
     async () => following.of('kv:told/').length === 2 * keys.length,
-    'every key to be told as deleted',
+    'every key to be reported as deleted',
   );
   const deletes = following.of('kv:told/').slice(keys.length);
   expect(deletes.every(({ kind }) => kind === 'delete')).toBe(true);
@@ -184,7 +184,7 @@ test('service registration, health changes and deregistration produce events', a
       return entry?.Checks.find(({ ServiceID }) => ServiceID === 'told-1')?.Status ?? change.kind;
     });
   const last = (status: string) =>
-    eventually(async () => statuses().at(-1) === status, `${status} to be told`);
+    eventually(async () => statuses().at(-1) === status, `${status} to be reported`);
   await put('/v1/agent/service/register', { ID: 'told-1', Name: 'told', Port: 1, Check: { TTL: '10m' } });
   await last('critical');
   await put('/v1/agent/check/pass/service:told-1');

@@ -25,19 +25,19 @@ const HANG_MS = 60_000;
 
 /** Operations and RPCs that return data to anonymous callers, with the reason for each. */
 const PUBLIC: Readonly<Record<string, string>> = {
-  agentVersion: 'clients ask it before they have a token',
-  'catalogDatacenters Catalog.ListDatacenters': 'where else to ask',
+  agentVersion: 'clients read it before they have a token',
+  'catalogDatacenters Catalog.ListDatacenters': 'needed for routing',
   'coordinateDatacenters Coordinate.ListDatacenters': 'which datacenter is near',
-  'statusLeader statusPeers Status.Leader Status.Peers': 'where to ask',
-  'meshAgentRoots meshRoots ConnectCA.Roots': 'certificates that everybody checks others by',
+  'statusLeader statusPeers Status.Leader Status.Peers': 'needed for server discovery',
+  'meshAgentRoots meshRoots ConnectCA.Roots': 'public CA certificates',
   'aclReplication ACL.ReplicationStatus': 'whether tokens of the primary datacenter are known here',
-  'sessionDestroy Session.Destroy': '`true` of sessions that are not there, as in Consul',
+  'sessionDestroy Session.Destroy': '`true` for unknown sessions, as in Consul',
   'txn Txn.Apply Txn.Read': 'which operations are refused',
-  'queryExecute PreparedQuery.Execute PreparedQuery.ExecuteRemote': 'what was asked for, without instances',
+  'queryExecute PreparedQuery.Execute PreparedQuery.ExecuteRemote': 'echoes the query, without instances',
   openApi: 'the same for all agents',
-  'gatewayHealth gatewayReady': 'load balancers ask',
+  'gatewayHealth gatewayReady': 'load balancer probes',
   watch: 'empty lists as events',
-  'dnsResolve dnsQueryGet dnsQueryPost': 'that there is no such name',
+  'dnsResolve dnsQueryGet dnsQueryPost': 'NXDOMAIN',
 };
 const NAMES = Object.keys(PUBLIC).flatMap((names) => names.split(' '));
 

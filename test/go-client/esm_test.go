@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/consul/sdk/testutil"
 )
 
-// What consul-esm does for machines without an agent: it finds them by their metadata, and writes the results of their
-// checks and their coordinates by transactions.
+// Follows consul-esm's workflow for nodes without an agent: discover them by metadata, then write their check results
+// in transactions.
 func TestExternalServiceMonitor(t *testing.T) {
 	server, err := testutil.NewTestServerConfigT(t, nil)
 	if err != nil {
@@ -31,7 +31,7 @@ func TestExternalServiceMonitor(t *testing.T) {
 	check := &api.HealthCheck{
 		Node:      "printer",
 		CheckID:   "web-alive",
-		Name:      "web answers",
+		Name:      "web responds",
 		Status:    api.HealthCritical,
 		ServiceID: "web1",
 		Definition: api.HealthCheckDefinition{
@@ -57,7 +57,7 @@ func TestExternalServiceMonitor(t *testing.T) {
 	found, _, err := client.Health().Node("printer", nil)
 	must(err)
 	if len(found) != 1 || found[0].Definition.IntervalDuration != 30*time.Second || found[0].Definition.HTTP != check.Definition.HTTP {
-		t.Fatalf("the definition of the check was not kept: %+v", found)
+		t.Fatalf("the check definition was not stored: %+v", found)
 	}
 
 	report := func(seen api.HealthCheck, status string) bool {
@@ -73,7 +73,7 @@ func TestExternalServiceMonitor(t *testing.T) {
 		t.Fatal("the result was refused")
 	}
 	if report(*found[0], api.HealthWarning) {
-		t.Fatal("a result was taken though the check had changed meanwhile")
+		t.Fatal("a check-and-set with a stale index succeeded")
 	}
 	passing, _, err := client.Health().Service("web", "", true, nil)
 	must(err)
@@ -88,6 +88,6 @@ func TestExternalServiceMonitor(t *testing.T) {
 	left, _, err := client.Catalog().Nodes(&api.QueryOptions{NodeMeta: meta})
 	must(err)
 	if !ok || len(left) != 0 {
-		t.Fatalf("the node stays: %v", left)
+		t.Fatalf("the node was not deleted: %v", left)
 	}
 }

@@ -67,7 +67,7 @@ function waitUntilReady(source: string): void {
     ['retry.TwoSeconds()', '&retry.Timer{Timeout: time.Minute, Wait: 25 * time.Millisecond}'],
     ['resp.Body.Close()\n\n\t\tfailed = false', 'resp.Body.Close()\n\n\t\treturn nil'],
   ] as const) {
-    if (!text.includes(from)) throw new Error(`${source} has changed: ${from} is not there`);
+    if (!text.includes(from)) throw new Error(`${source} has changed: ${from} not found`);
     text = text.replace(from, to);
   }
   writeFileSync(source, text);
@@ -148,7 +148,7 @@ function judge(events: readonly TestEvent[]): boolean {
     print(own.flatMap(({ Output = '' }) => (Output.includes('[DEBUG]') ? [] : [Output])).join(''));
   }
   for (const name of [...unexpected, ...obsolete]) {
-    print(obsolete.includes(name) ? `passes now, take it out of exceptions.txt: ${name}` : `failed: ${name}`);
+    print(obsolete.includes(name) ? `now passes, remove it from exceptions.txt: ${name}` : `failed: ${name}`);
   }
   const tops = [...verdicts.keys()].filter((name) => !name.includes('/'));
   const passed = tops.filter((name) => verdicts.get(name) === 'pass').length;

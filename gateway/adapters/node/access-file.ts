@@ -20,7 +20,7 @@ export function openAccessFile(path: string, clock: Clock, logger: Logger): Acce
     return { write, close: async () => flush() };
   }
   const stream = createWriteStream(path, { flags: 'a' });
-  stream.on('error', (error) => logger.error('the access log can not be written', { error: error.message }));
+  stream.on('error', (error) => logger.error('failed to write the access log', { error: error.message }));
   const { flush, write } = collectLines(stream, clock, tell);
   return {
     write: (line) => {

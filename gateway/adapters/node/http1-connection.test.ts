@@ -141,7 +141,7 @@ describe('a connection', () => {
     const client = new Client().say(get('/v1/a'));
     await eventually(() => plain.length === 1, 'the request');
     client.socket.destroy();
-    await eventually(() => gone === 1, 'the end of the client');
+    await eventually(() => gone === 1, 'the client disconnect');
     answer = async (exchange) => {
       exchange.gone.add(() => gone++);
       return exchange.send(textResponse(200, 'done'));
@@ -149,7 +149,7 @@ describe('a connection', () => {
     const other = new Client().say(get('/v1/b'));
     await other.sees('done');
     other.socket.destroy();
-    await eventually(() => other.isClosed, 'the end of the other');
+    await eventually(() => other.isClosed, 'the second disconnect');
     expect(gone).toBe(1);
   });
 
@@ -158,7 +158,7 @@ describe('a connection', () => {
     const client = new Client().say(get('/v1/a'));
     await eventually(() => plain.length === 1, 'the request');
     for (let i = 0; i < 400; i++) client.say(get(`/v1/${'x'.repeat(50_000)}`));
-    await eventually(() => client.socket.writableLength > 0, 'the client is held up');
+    await eventually(() => client.socket.writableLength > 0, 'backpressure');
     expect(plain).toHaveLength(1);
   });
 });
@@ -257,7 +257,7 @@ describe('a response', () => {
     await client.sees('0\r\n\r\n');
     await client.say(get('/v1/agent/monitor')).sees('0\r\n\r\nHTTP/1.1 200');
     sink?.error(new Error('broken'));
-    await eventually(() => client.isClosed, 'the cut');
+    await eventually(() => client.isClosed, 'the aborted connection');
   });
 });
 
@@ -272,7 +272,7 @@ describe('timeouts', () => {
     env.clock.advance(7000);
     await eventually(() => slow.isClosed, 'the slow one');
     expect(slow.seen).toContain('408');
-    await eventually(() => mute.isClosed, 'the mute one');
+    await eventually(() => mute.isClosed, 'the unused connection');
     expect([mute.seen, idle.isClosed]).toEqual(['', false]);
     env.clock.advance(60_000);
     await eventually(() => idle.isClosed, 'the idle one');

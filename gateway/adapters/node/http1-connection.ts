@@ -84,7 +84,7 @@ interface Shared extends FastPathOptions {
   readonly arrivalMs: number;
 }
 
-const CONNECTION = Symbol('plain connection');
+const CONNECTION = Symbol('fast path connection');
 
 interface Http1Socket extends Socket {
   [CONNECTION]?: Http1Connection | undefined;

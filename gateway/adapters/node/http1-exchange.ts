@@ -141,7 +141,7 @@ export class Http1Exchange implements Exchange {
       );
       await copyBody(body, socket, (part) => {
         leftBytes -= part.length;
-        if (!isChunked && leftBytes < 0) throw new Error('longer than announced');
+        if (!isChunked && leftBytes < 0) throw new Error('body exceeds Content-Length');
         return writePart(socket, part, isChunked);
       });
       if (isChunked) socket.write('0\r\n\r\n', 'latin1');

@@ -231,13 +231,13 @@ describe('over HTTP/2', () => {
     };
     const target = `/v1/kv/k?index=${pool.cluster.index}`;
     const cancelled = session.request({ ':path': target });
-    await eventually(() => pool.node('s1').requests.length === 1, 'the wait is upstream');
+    await eventually(() => pool.node('s1').requests.length === 1, 'the upstream blocking query');
     cancelled.close(http2.constants.NGHTTP2_CANCEL);
-    await eventually(() => closed === 1, 'the wait upstream ends');
+    await eventually(() => closed === 1, 'the upstream query to end');
     session.request({ ':path': target }).on('error', () => undefined);
-    await eventually(() => pool.node('s1').requests.length === 2, 'the second wait is upstream');
+    await eventually(() => pool.node('s1').requests.length === 2, 'the second upstream query');
     session.destroy();
-    await eventually(() => closed === 2, 'the second wait upstream ends');
+    await eventually(() => closed === 2, 'the second upstream query to end');
   });
 });
 
@@ -270,7 +270,7 @@ test('shutdown sends GOAWAY and lets requests finish', async () => {
   await reopen({ drainMs: 3000 });
   pool.cluster.put('k', 'old');
   const waiting = dispatch(`/v1/kv/k?index=${pool.cluster.index}&wait=30s`);
-  await eventually(() => pool.node('s1').requests.length > 0, 'the wait is upstream');
+  await eventually(() => pool.node('s1').requests.length > 0, 'the upstream blocking query');
   const goaway = once(session, 'goaway');
   const stopped = gateway.stop();
   await goaway;

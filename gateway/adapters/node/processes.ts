@@ -135,7 +135,7 @@ export async function runProcesses(count: number, clock: Clock, logger: Logger):
     worker.on('exit', async (status) => {
       channels.delete(worker);
       if (!isStopping && hasBegun) {
-        logger.error('a process ended; another takes its place', { status });
+        logger.error('worker process exited; restarting it', { status });
         await sleep(clock, RESTART_MS);
         if (!isStopping) start();
         return;

@@ -30,7 +30,9 @@ async function main(args: readonly string[]): Promise<number | undefined> {
   const settings = parseSettings(process.env, args);
   const logger = createLogger('gateway', [consoleSink(settings.logLevel)], () => realEnv.clock.nowMs());
   // Without a listener Node would open its debugger.
-  process.on('SIGUSR1', (signal) => logger.info('signal ignored; GET /metrics has the numbers', { signal }));
+  process.on('SIGUSR1', (signal) =>
+    logger.info('signal ignored; metrics are available at GET /metrics', { signal }),
+  );
   // Windows cannot share a UDP socket between processes.
   const cannotSharePorts = process.platform === 'win32' && settings.dnsListen !== 'none';
   const processes = settings.processes || (cannotSharePorts ? 1 : availableParallelism());

@@ -116,7 +116,7 @@ describe('blocking queries', () => {
     const waiting = get(`/v1/kv/k?index=${pool.cluster.index}&wait=30s`);
     await eventually(
       () => pool.node('s1').requests.some((line) => line.includes('index=')),
-      'the wait is upstream',
+      'the upstream blocking query',
     );
     pool.cluster.put('k', 'new');
     const [entry] = (await (await waiting).json()) as { Value: string }[];
@@ -126,11 +126,11 @@ describe('blocking queries', () => {
   test('resume on another agent with the remaining wait when their agent crashes', async () => {
     pool.cluster.put('k', 'old');
     const waiting = get(`/v1/kv/k?index=${pool.cluster.index}&wait=20s`);
-    await eventually(() => pool.node('s1').requests.length > 0, 'the wait is at the leader');
+    await eventually(() => pool.node('s1').requests.length > 0, 'the query to reach the leader');
     await pool.kill('s1');
     pool.cluster.setLeader('s2');
     const others = () => pool.nodes.flatMap(({ name, requests }) => (name === 's1' ? [] : requests));
-    await eventually(() => others().length > 0, 'the wait is somewhere else');
+    await eventually(() => others().length > 0, 'the query to fail over');
     const leftMs = Number(/wait=(\d+)ms/.exec(others()[0] ?? '')?.[1]);
     expect(leftMs).toBeGreaterThan(10_000);
     expect(leftMs).toBeLessThan(20_000);
@@ -141,11 +141,11 @@ describe('blocking queries', () => {
   test('move off an unresponsive agent once it is reported as failed', async () => {
     pool.cluster.put('k', 'old');
     const waiting = get(`/v1/kv/k?index=${pool.cluster.index}&wait=20s`);
-    await eventually(() => pool.node('s1').requests.length > 0, 'the wait is at the leader');
+    await eventually(() => pool.node('s1').requests.length > 0, 'the query to reach the leader');
     pool.node('s1').state = 'frozen';
     pool.node('s1').status = 'failed';
     pool.cluster.setLeader('s2');
-    await eventually(() => pool.node('s2').requests.length > 0, 'the wait is at the new leader');
+    await eventually(() => pool.node('s2').requests.length > 0, 'the query to reach the new leader');
     pool.cluster.put('k', 'new');
     expect((await waiting).status).toBe(200);
   });
@@ -161,10 +161,10 @@ describe('blocking queries', () => {
     };
     const abort = new AbortController();
     const waiting = get(`/v1/kv/k?index=${pool.cluster.index}`, { signal: abort.signal }).catch(() => 'gone');
-    await eventually(() => pool.node('s1').requests.length > 0, 'the wait is upstream');
+    await eventually(() => pool.node('s1').requests.length > 0, 'the upstream blocking query');
     abort.abort();
     expect(await waiting).toBe('gone');
-    await eventually(() => closed, 'the wait upstream ends');
+    await eventually(() => closed, 'the upstream query to end');
   });
 
   test('are coalesced into two upstream requests when identical', async () => {
@@ -175,7 +175,7 @@ describe('blocking queries', () => {
       const metrics = await (await get('/metrics')).text();
       inFlight = Number(/^proconsul_gateway_in_flight (\d+)$/m.exec(metrics)?.[1]);
     }
-    await eventually(() => pool.node('s1').requests.length > 0, 'the wait is upstream');
+    await eventually(() => pool.node('s1').requests.length > 0, 'the upstream blocking query');
     pool.cluster.put('k', 'new');
     const answers = await Promise.all(waiting);
     expect(new Set(answers.map(({ status }) => status))).toEqual(new Set([200]));
@@ -293,7 +293,7 @@ test('shutdown waits for in-flight requests', async () => {
   await restart({ drainMs: 3000 });
   pool.cluster.put('k', 'old');
   const waiting = get(`/v1/kv/k?index=${pool.cluster.index}&wait=30s`);
-  await eventually(() => pool.node('s1').requests.length > 0, 'the wait is upstream');
+  await eventually(() => pool.node('s1').requests.length > 0, 'the upstream blocking query');
   const stopped = gateway.stop();
   await eventually(
     () =>

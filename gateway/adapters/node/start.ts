@@ -131,7 +131,7 @@ async function drain(services: Services, listener: Listener): Promise<void> {
   await sleep(clock, Math.min(MAX_LINGER_MS, settings.drainMs / 4));
   const closed = listener.close();
   await untilIdle(inFlight, clock, deadlineMs - clock.monotonicMs());
-  if (inFlight.total() > 0) logger.warn('requests cut off by the stop', { count: inFlight.total() });
+  if (inFlight.total() > 0) logger.warn('shutdown aborted in-flight requests', { count: inFlight.total() });
   listener.destroyConnections();
   await closed;
 }

@@ -58,7 +58,7 @@ function readIdentity(name: 'tls' | 'nodes', certPath: string, keyPath: string):
     createSecureContext(identity);
   } catch (error) {
     throw new SettingsError(
-      `The certificate ${certPath} can't be used with the key ${keyPath}: ${messageOf(error)}. Give the key that belongs to the certificate, without a passphrase.`,
+      `The certificate ${certPath} can't be used with the key ${keyPath}: ${messageOf(error)}. Provide the matching private key, without a passphrase.`,
     );
   }
   return identity;

@@ -104,7 +104,7 @@ test('splits a blocking query into several upstream requests transparently', asy
   const waiting = fetch(`${url}/v1/kv/k?index=${seen}&wait=20s`);
   const legs = () =>
     pool.nodes.flatMap(({ requests }) => requests.filter((line) => line.includes('wait=100ms')));
-  await eventually(() => legs().length >= 3, 'three legs have begun');
+  await eventually(() => legs().length >= 3, 'three upstream requests');
   pool.cluster.put('k', 'new');
   expect((await waiting).headers.get('x-consul-index')).toBe(String(seen + 1));
 });

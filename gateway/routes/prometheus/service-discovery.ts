@@ -132,7 +132,7 @@ function pairsOf(parameters: URLSearchParams, names: readonly string[]): string[
 function servicesOf({ body }: BufferedResponse, tags: readonly string[]): readonly string[] {
   const parsed = parseJson(new TextDecoder().decode(body));
   if (!isRecord(parsed))
-    throw new UnexpectedResponse(textResponse(502, "The agent's list of services is no JSON."));
+    throw new UnexpectedResponse(textResponse(502, "The agent's service list is not valid JSON."));
   const names = Object.keys(parsed).filter((name) => {
     const own = parsed[name];
     return tags.every((tag) => Array.isArray(own) && own.includes(tag));
@@ -141,7 +141,7 @@ function servicesOf({ body }: BufferedResponse, tags: readonly string[]): readon
     throw new ConsulError(
       'too-large',
       400,
-      `There are ${names.length} services: name those that you want (service=…).`,
+      `Too many services (${names.length}). Select some with service=NAME.`,
     );
   return names.sort();
 }

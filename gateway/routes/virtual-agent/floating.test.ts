@@ -43,7 +43,7 @@ async function die(name: string): Promise<void> {
       known = now;
     });
     return known;
-  }, 'the death to be known');
+  }, 'the failure to be detected');
 }
 
 test('the gateway marks registrations as floating, and clients cannot set the header', async () => {

@@ -151,7 +151,7 @@ export function createChanges(options: ChangesOptions): Changes {
 }
 
 const TOO_MANY =
-  'Too much is being watched through this gateway. Raise GATEWAY_VIEW_BYTES (-view-bytes) or add gateways.';
+  'The watch capacity of this gateway is exhausted. Raise GATEWAY_VIEW_BYTES (-view-bytes) or add gateways.';
 
 const HEADERS: HeaderList = [
   'Content-Type',

@@ -57,7 +57,7 @@ export class Feed {
         const entries = entriesOf(topic.kind, body);
         if (entries === undefined) {
           this.close();
-          return refuse(textResponse(502, `The agent's answer to ${topic.name} is no JSON.`));
+          return refuse(textResponse(502, `The agent's response for ${topic.name} is not valid JSON.`));
         }
         this.history.apply(index, entries);
         tell(undefined);

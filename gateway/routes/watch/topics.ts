@@ -43,7 +43,7 @@ export function parseTopics(query: string): readonly Topic[] {
   const topics = new Map<string, Topic>();
   const add = (topic: Topic) => {
     if (splitTarget(topic.target).path === undefined)
-      throw badRequest(`${topic.name} can't be watched: a path with //, . or .. means another one.`);
+      throw badRequest(`${topic.name} can't be watched: paths must not contain //, . or .. segments.`);
     topics.set(topic.name, topic);
   };
   for (const name of parameters.getAll('service'))
@@ -55,7 +55,7 @@ export function parseTopics(query: string): readonly Topic[] {
   if (parameters.has('services')) add(topicOf('services', undefined, '/v1/catalog/services', parameters));
   if (topics.size === 0)
     throw badRequest(
-      'Name what to watch: service=NAME, health=NAME, kv=PREFIX (each more than once if needed), services.',
+      'Specify at least one topic: service=NAME, health=NAME, kv=PREFIX (all repeatable) or services.',
     );
   if (topics.size > MAX_TOPICS)
     throw badRequest(`At most ${MAX_TOPICS} topics can be watched by one stream.`);

@@ -26,7 +26,7 @@ def step(name):
 
 
 def eventually(what, probe, seconds=20):
-    """Asks until the probe returns something true."""
+    """Polls until the probe returns a truthy value."""
     until = time.monotonic() + seconds
     while True:
         value = probe()
@@ -37,7 +37,7 @@ def eventually(what, probe, seconds=20):
 
 
 def agent_put(path, **params):
-    """This client sends GET to pass checks and to deregister, which Consul refuses since 1.0; so by its own transport."""
+    """Sends a raw PUT. This client uses GET for TTL updates and deregistration, which Consul rejects since 1.0."""
     return c.http.put(CB.bool(), "/v1/agent" + path, params=params)
 
 
