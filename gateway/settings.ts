@@ -1,4 +1,4 @@
-/** The gateway's settings: described once, read from flags and environment, validated up front, frozen. */
+/** Defines the gateway's settings, and parses and validates them from flags and environment variables. */
 
 import { parseServerAddress } from '../shared/dns/addresses.ts';
 import type { DnsSettings } from '../shared/dns/config.ts';
@@ -21,7 +21,7 @@ import {
   text,
 } from './setting-types.ts';
 
-/** A setting is missing or wrong. The message says what to do. */
+/** A missing or invalid setting. The message includes the remedy. */
 export class SettingsError extends Error {
   override readonly name = 'SettingsError';
 }

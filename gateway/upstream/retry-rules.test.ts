@@ -58,7 +58,7 @@ test.each([
   expect(await isLeadershipLost(told)).toBe(isLost);
 });
 
-test('only what was never sent, or refused beforehand, has certainly changed nothing', () => {
+test('only unsent requests and early rejections are known to have had no effect', () => {
   expect(mayHaveApplied({ kind: 'not-sent' })).toBe(false);
   expect(mayHaveApplied(answer('No cluster leader'))).toBe(false);
   expect(mayHaveApplied({ kind: 'broken' })).toBe(true);

@@ -1,4 +1,7 @@
-/** What to do with a failed attempt: the table of `docs/gateway-routing.md`, and the texts by which agents say what went wrong. */
+/**
+ * Classifies failed attempts by error kind and agent message, following the table in
+ * `docs/gateway-routing.md`.
+ */
 
 import { errorText, type UpstreamResponse } from '../http/message.ts';
 import type { Replay } from './request.ts';
@@ -6,19 +9,19 @@ import type { UpstreamErrorKind } from './transport.ts';
 
 export type Failure =
   | { readonly kind: UpstreamErrorKind }
-  /** An answer that may pass, with its text. */
+  /** A possibly transient error response, with its message. */
   | { readonly kind: 'answer'; readonly text: string };
 
 /**
- * - `answer`: the caller gets what there is: the agent's answer, or an error of the gateway.
- * - `elsewhere`: try another agent at once.
- * - `later`: nobody leads just now; find out who does, pause, then try again.
+ * - `answer`: return the agent's response or a gateway error to the caller.
+ * - `elsewhere`: retry on another agent immediately.
+ * - `later`: there is no leader; refresh the pool, back off and retry.
  */
 export type Verdict = 'answer' | 'elsewhere' | 'later';
 
 /**
- * Texts that an agent sends before it did anything, without what stands before them. The third is what Consul says
- * while its gossip has already given up the leader that its Raft still believes in.
+ * Errors, without prefixes, that agents return before applying anything. Consul returns the third when gossip
+ * has removed a server that Raft still considers the leader.
  */
 const NOT_APPLIED: ReadonlySet<string> = new Set([
   'No cluster leader',
@@ -28,10 +31,10 @@ const NOT_APPLIED: ReadonlySet<string> = new Set([
   'leadership transfer in progress',
 ]);
 
-/** Text that an agent begins with when it could not even reach the one that it forwards to. */
+/** The error prefix used when an agent cannot connect to the server that it forwards to. */
 const UNREACHED = 'rpc error getting client: failed to get conn: ';
 
-/** Texts that a read may meet while the leader changes; a write with them may have been applied. */
+/** Transient errors during a leader change. A write that gets one may have been applied. */
 const LEADER_CHANGES: ReadonlySet<string> = new Set([
   'Not ready to serve consistent reads',
   'leadership lost while committing log',
@@ -43,10 +46,10 @@ const LEADER_CHANGES: ReadonlySet<string> = new Set([
   'server is not running',
 ]);
 
-/** What stands before the reason when a server was asked by another one, and since Consul 1.11 when the log has refused a write. */
+/** Prefixes added by RPC forwarding and, since Consul 1.11, by a failed Raft apply. */
 const PREFIXES = /^(?:(?:rpc error making call|raft apply failed|apply failed): )+/;
 
-/** Statuses with which agents tell of trouble that may pass. */
+/** Whether the status can indicate a transient agent error. */
 export function isFailure({ status }: UpstreamResponse): boolean {
   return status === 500 || status === 503;
 }
@@ -55,7 +58,7 @@ export function verdictOf(failure: Failure, replay: Replay): Verdict {
   const isIdempotent = replay === 'always' || replay === 'once';
   switch (failure.kind) {
     case 'abandoned':
-      // Only what may be repeated is given up on a dead agent; a caller that left is not served by anyone.
+      // Only retryable requests are aborted on a dead agent. The retry loop handles disconnected callers.
       return isIdempotent ? 'elsewhere' : 'answer';
     case 'not-sent':
       return replay === 'never' ? 'answer' : 'elsewhere';
@@ -68,7 +71,7 @@ export function verdictOf(failure: Failure, replay: Replay): Verdict {
   }
 }
 
-/** Whether an answer says that the agent knows no leader or is not it. */
+/** Whether the response reports a missing or changing leader. */
 export async function isLeadershipLost(response: UpstreamResponse): Promise<boolean> {
   if (!isFailure(response)) return false;
   const text = await bareText(response);
@@ -84,7 +87,7 @@ function isNotApplied(text: string): boolean {
   return NOT_APPLIED.has(text) || text.startsWith(UNREACHED);
 }
 
-/** The reason that a short answer gives. */
+/** Returns the error message without its wrapping prefixes. */
 export async function bareText(response: UpstreamResponse): Promise<string> {
   return (await errorText(response)).trim().replace(PREFIXES, '');
 }

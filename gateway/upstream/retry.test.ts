@@ -47,7 +47,7 @@ let script: Script;
 let asked: string[];
 let sharesWork: boolean;
 
-/** Polls are answered from `leader`; everything else by the script. */
+/** Polls report `leader`; all other requests follow the script. */
 const transport: Transport = {
   send: async (url, request) => {
     const outcome = request.target === POOL_PATH ? listing() : script(url, request);
@@ -142,7 +142,7 @@ describe('a write', () => {
     expect(asked).toEqual(['s1']);
   });
 
-  test('that was refused before it was sent is tried elsewhere at once', async () => {
+  test('that was never sent is retried on another agent immediately', async () => {
     const send = await setUp();
     script = (url) => (url === 'http://s1' ? 'not-sent' : reply(200, 'true'));
     expect(textOf(await send(request()))).toBe('true');
@@ -164,7 +164,7 @@ describe('a write', () => {
     expect(asked.length).toBeLessThan(30);
   });
 
-  test('without a leader until the deadline gets the agent’s own words', async () => {
+  test("returns the agent's error if there is no leader by the deadline", async () => {
     const send = await setUp();
     script = () => NO_LEADER;
     const startMs = env.clock.monotonicMs();
@@ -176,20 +176,20 @@ describe('a write', () => {
   test.each<[UpstreamErrorKind, number]>([
     ['broken', 502],
     ['timeout', 504],
-  ])('that may have been applied (%s) is not repeated', async (kind, status) => {
+  ])('that may have been applied (%s) is not retried', async (kind, status) => {
     const send = await setUp();
     script = () => kind;
     await expect(send(request())).rejects.toMatchObject({ status, applied: 'unknown' });
     expect(asked).toEqual(['s1']);
   });
 
-  test('that is repeatable is repeated', async () => {
+  test('that is idempotent is retried', async () => {
     const send = await setUp();
     script = (url) => (url === 'http://s1' ? 'broken' : reply(200, 'true'));
     expect((await send(request({ replay: 'always' }))).status).toBe(200);
   });
 
-  test('under a request ID is repeated until an agent has done it', async () => {
+  test('with a request ID is retried until it succeeds', async () => {
     const send = await setUp();
     const outcomes: (UpstreamResponse | UpstreamErrorKind)[] = [
       'broken',
@@ -206,7 +206,7 @@ describe('a write', () => {
     ['no agent is reachable', 'not-sent', 502],
     ['there is no leader', NO_LEADER, 502],
     ['retries time out', 'timeout', 504],
-  ])('under a request ID that broke once stays unknown when then %s', async (_, after, status) => {
+  ])('with a request ID has an unknown outcome after a broken attempt if %s', async (_, after, status) => {
     const send = await setUp();
     script = () => (asked.length === 0 ? 'broken' : after);
     await expect(inTime(send(request({ replay: 'once' })))).rejects.toMatchObject({
@@ -215,7 +215,7 @@ describe('a write', () => {
     });
   });
 
-  test('under a request ID that never left was not applied', async () => {
+  test('with a request ID that was never sent is reported as not applied', async () => {
     const send = await setUp();
     script = () => 'not-sent';
     const failure = { status: 503, applied: 'no' };
@@ -224,7 +224,7 @@ describe('a write', () => {
     expect((await inTime(send(request({ replay: 'once' })))).status).toBe(500);
   });
 
-  test('under a request ID whose session went between two attempts stays unknown', async () => {
+  test('with a request ID has an unknown outcome if its session is evicted between attempts', async () => {
     const send = await setUp();
     const gone = reply(409, `rpc error making call: ${UNKNOWN_WRITE_SESSION}`);
     const once = () => inTime(send(request({ replay: 'once' }, { requestId: 'x.1.1' })));
@@ -237,7 +237,7 @@ describe('a write', () => {
     expect(textOf(await once())).toBe('{"Results": null}');
   });
 
-  test('whose validation failed is answered at once', async () => {
+  test('that fails validation is not retried', async () => {
     const send = await setUp();
     script = () => reply(500, 'Must provide node');
     expect(textOf(await send(request()))).toBe('Must provide node');
@@ -249,7 +249,7 @@ describe('a read', () => {
   const read = (kind: Partial<RequestKind> = {}, changes: Partial<PoolRequest> = {}) =>
     request({ replay: 'always', prefer: { kind: 'any' }, ...kind }, { method: 'GET', ...changes });
 
-  test('goes elsewhere when the connection breaks or no answer comes', async () => {
+  test('is retried on another agent after a connection error or timeout', async () => {
     for (const kind of ['broken', 'timeout', 'not-sent'] as const) {
       const send = await setUp();
       let first: string | undefined;
@@ -261,7 +261,7 @@ describe('a read', () => {
     }
   });
 
-  test('with nobody there: 503 that says so, after the deadline', async () => {
+  test('gets 503 at the deadline if no agent is reachable', async () => {
     const send = await setUp();
     script = () => 'not-sent';
     await expect(inTime(send(read()))).rejects.toMatchObject({ status: 503, applied: 'no' });
@@ -269,7 +269,7 @@ describe('a read', () => {
     expect(asked.length).toBeLessThan(200);
   });
 
-  test('has a number of attempts where the platform counts them', async () => {
+  test('has an attempt limit on Workers', async () => {
     sharesWork = false;
     const send = await setUp();
     script = () => 'not-sent';
@@ -277,7 +277,7 @@ describe('a read', () => {
     expect(asked).toHaveLength(20);
   });
 
-  test('to one agent only is tried once', async () => {
+  test('to a specific agent is attempted once', async () => {
     const send = await setUp();
     script = () => 'not-sent';
     const only = read({ prefer: { kind: 'only', url: 'http://s2' } }, { retryForMs: 0 });
@@ -285,7 +285,7 @@ describe('a read', () => {
     expect(asked).toEqual(['s2']);
   });
 
-  test('that is late is asked of another agent, the loser is cancelled, and a slow agent is left alone', async () => {
+  test('is hedged when slow, cancelling the loser and ejecting the slow agent', async () => {
     const send = await setUp();
     let slow = '';
     let cancelled = 0;
@@ -306,20 +306,20 @@ describe('a read', () => {
     expect(won).toBeGreaterThan(5);
     expect([counters.hedges.get('sent'), cancelled]).toEqual([won, won]);
     expect(counters.ejections.get('slow')).toBeGreaterThan(0);
-    // A third of all reads would be lost there, were it not left alone most of the time.
+    // Without ejection, a third of all reads would start at the slow agent.
     const before = counters.hedges.get('won');
     for (let i = 0; i < 300; i++) await inTime(send(read()));
     expect(counters.hedges.get('won') - before).toBeLessThan(60);
   });
 
-  test('that must be current is never asked twice', async () => {
+  test('that requires the leader is never hedged', async () => {
     const send = await setUp();
     script = () => new Promise((resolve) => env.clock.setTimer(50, () => resolve(reply(200, 'fine'))));
     for (let i = 0; i < 80; i++) await inTime(send(read({ prefer: { kind: 'leader' } })));
     expect(asked.filter((url) => url !== 's1')).toEqual([]);
   });
 
-  test('ends when its caller leaves', async () => {
+  test('is cancelled when its caller disconnects', async () => {
     const send = await setUp();
     const cancel = new Cancellation();
     script = () => {
@@ -331,7 +331,7 @@ describe('a read', () => {
   });
 });
 
-test('waits have a bound for each agent, and a text when all are full', async () => {
+test('blocking queries are limited per agent, with an error when all are full', async () => {
   const send = await setUp();
   const finishers: (() => void)[] = [];
   script = () => new Promise((resolve) => finishers.push(() => resolve(reply(200, 'done'))));
@@ -345,7 +345,7 @@ test('waits have a bound for each agent, and a text when all are full', async ()
   expect(asked.length).toBe(7);
 });
 
-test('the streams of an agent count as waits until they end', async () => {
+test('streams count toward the blocking query limit until they end', async () => {
   const send = await setUp();
   script = () => ({ status: 200, headers: [], body: new Response('line').body ?? new ReadableStream() });
   const answer = await send({ ...internalRead('/v1/snapshot', []) });
@@ -354,7 +354,7 @@ test('the streams of an agent count as waits until they end', async () => {
   expect(pool.byName('s1')?.waits).toBe(0);
 });
 
-test('who takes over a wait is asked for the rest of it', async () => {
+test('a retried blocking query uses the remaining wait', async () => {
   const send = await setUp();
   const targets: string[] = [];
   script = async (_url, { target, timeoutMs }) => {

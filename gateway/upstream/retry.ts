@@ -1,4 +1,4 @@
-/** Finds an agent for a request, and another when it fails, within a deadline; then answers or explains. */
+/** Selects an agent for a request and retries on others until the deadline. */
 
 import { sleep } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
@@ -10,20 +10,20 @@ import { type Dispatch, type PoolRequest, withWait } from './request.ts';
 import { bareText, type Failure, isFailure, mayHaveApplied, verdictOf } from './retry-rules.ts';
 import { UpstreamError } from './transport.ts';
 
-/** What an attempt came to: an answer or an error, and what was wrong with it. */
+/** An attempt's response or error, and its failure classification. */
 interface Outcome {
   readonly response?: UpstreamResponse;
   readonly error?: UpstreamError;
   readonly failure: Failure | undefined;
 }
 
-/** Workers may send 50 requests for one: each attempt may take a question about the pool with it. */
+/** Workers allow 50 subrequests, and each attempt may also poll the pool. */
 const MAX_ATTEMPTS_COUNTED = 20;
-/** Retries that each first attempt earns. */
+/** Retry budget added by each request. */
 const EARNED = 0.2;
 const PAUSE_MIN_MS = 20;
 const PAUSE_MAX_MS = 500;
-/** An attempt that was open this long was no part of a series of failures; the deadline starts anew. */
+/** A blocking query that ran this long before failing resets the retry deadline. */
 const SETTLED_MS = 1000;
 
 export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispatch {
@@ -54,7 +54,7 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
       const node = pool.pick(prefer, tried, nowMs, maxBlockingQueries);
       if (node !== undefined && (last === undefined || budget.take(nowMs) > 0)) {
         if (last !== undefined) counters.retries.add(last.failure?.kind ?? 'none');
-        // Who takes over a wait is asked for the rest of it.
+        // A retried blocking query uses the remaining wait.
         const left =
           last === undefined || blocking === undefined
             ? request
@@ -103,9 +103,9 @@ function hasUntried(pool: NodePool, tried: ReadonlySet<PoolNode>, nowMs: number)
 }
 
 /**
- * The agent's own answer when there is one, else an error that says what happened and what to do.
+ * Returns the last response if there is one, and otherwise throws an error with the cause and a remedy.
  *
- * @param isTainted an attempt failed in a way that may have changed something, if the request changes anything
+ * @param isTainted whether a failed attempt may have been applied
  */
 function conclude(
   { kind: { replay } }: PoolRequest,
@@ -116,7 +116,7 @@ function conclude(
   const isUnknown = isTainted && replay !== 'always';
   const where = [...tried].map(({ url }) => url).join(', ');
   if (last?.response !== undefined) {
-    // What the last agent says of its own attempt is not the whole story.
+    // A "not applied" error covers only the last attempt, not earlier ones.
     const isConclusive = last.failure === undefined || mayHaveApplied(last.failure);
     if (isUnknown && replay === 'once' && !isConclusive) throw outcomeUnknown(where);
     return last.response;

@@ -1,32 +1,34 @@
-/** The seam to the network: one request to one agent, once. Everything about nodes, retries and waits lies above. */
+/** The transport interface: sends one request to one agent, without routing or retries. */
 
 import { REQUEST_ID_HEADER } from '../../shared/request-id.ts';
 import type { HeaderList, RequestBody, UpstreamResponse } from '../http/message.ts';
 
 export interface UpstreamRequest {
   readonly method: string;
-  /** Path and query, sent as they are. */
+  /** Path and query, sent verbatim. */
   readonly target: string;
-  /** End-to-end headers only; Host, Content-Length and framing are the transport's. */
+  /** End-to-end headers only. The transport adds Host and framing headers. */
   readonly headers: HeaderList;
-  /** Goes along as a header of its own (see `allHeaders`): the others repeat from request to request, this one never. */
+  /**
+   * Sent as a header (see `allHeaders`). It is separate so that the other headers' encoding can be cached.
+   */
   readonly requestId?: string | undefined;
   readonly body: RequestBody;
-  /** 'whole' collects the answer up to the transport's limit; 'stream' hands on the first byte at once. */
+  /** 'whole' buffers the response up to the transport's limit; 'stream' forwards it immediately. */
   readonly delivery: 'whole' | 'stream';
-  /** Uses the connections set aside for what stays open long. */
+  /** Selects the connection pool for long-lived requests. */
   readonly isBlockingQuery: boolean;
-  /** Milliseconds to the first byte of the answer; 0: none. */
+  /** First-byte timeout; 0 disables it. */
   readonly timeoutMs: number;
-  /** Receives the way to abandon the request, before it is sent. */
+  /** Called with an abort function before the request is sent. */
   readonly onStart?: ((abort: (reason: UpstreamError) => void) => void) | undefined;
 }
 
 /**
- * - `not-sent`: no byte of the request left (refused, unknown host, connect timeout): certainly not applied.
- * - `broken`: it was sent and the connection ended without a whole answer: may have been applied.
- * - `timeout`: it was sent and no answer began in time: may have been applied.
- * - `abandoned`: the gateway gave it up, because the client left or the agent was reported dead.
+ * - `not-sent`: connecting failed, so the request was definitely not applied.
+ * - `broken`: the connection closed before a complete response; the request may have been applied.
+ * - `timeout`: the first-byte timeout elapsed; the request may have been applied.
+ * - `abandoned`: the gateway aborted it, because the client disconnected or the agent was reported dead.
  */
 export type UpstreamErrorKind = 'not-sent' | 'broken' | 'timeout' | 'abandoned';
 
@@ -40,7 +42,7 @@ export class UpstreamError extends Error {
   }
 }
 
-/** All headers of a request in one list, for transports that have no better way. */
+/** Returns the request's headers, including its request ID. */
 export function allHeaders({ headers, requestId }: UpstreamRequest): HeaderList {
   return requestId === undefined ? headers : [...headers, REQUEST_ID_HEADER, requestId];
 }
@@ -48,7 +50,7 @@ export function allHeaders({ headers, requestId }: UpstreamRequest): HeaderList 
 export interface Transport {
   /** @throws UpstreamError and nothing else */
   send(baseUrl: string, request: UpstreamRequest): Promise<UpstreamResponse>;
-  /** Waits that an agent takes at once where they need no connection of their own; undefined: each needs one. */
+  /** The blocking query capacity of an agent's multiplexed connection, if it has one. */
   maxBlockingQueries?(baseUrl: string): number | undefined;
   /** Drops the connections to an agent that left the pool, once they are idle. */
   forget(baseUrl: string): void;

@@ -9,25 +9,24 @@ import { allHeaders, type Transport, UpstreamError, type UpstreamRequest } from 
 export interface UndiciTransportOptions {
   /** Connections per agent for short requests, ≥ 1. */
   readonly maxConnections: number;
-  /** Connections per agent for waits and streams, ≥ 1. */
+  /** Connections per agent for blocking queries and streams, ≥ 1. */
   readonly maxBlockingQueries: number;
-  /** Largest answer that is collected, bytes. */
+  /** Maximum size of a buffered response. */
   readonly responseLimitBytes: number;
-  /** Largest header block of an answer, bytes. */
+  /** Maximum size of the response headers. */
   readonly maxHeaderBytes: number;
-  /** Milliseconds to open a connection. */
   readonly connectTimeoutMs: number;
   /** Opens connections, with their TLS settings. Default: undici's connector. */
   readonly connect?: buildConnector.connector;
 }
 
 interface AgentPools {
-  /** Short requests have their own connections, so that waits can never starve them. */
+  /** A separate pool, so that blocking queries cannot starve short requests. */
   readonly short: Pool;
   readonly waits: Pool;
 }
 
-/** Unread bytes that a stream may hold before the agent is told to pause. */
+/** High-water mark of a response stream. */
 const STREAM_BUFFER_BYTES = 256 * 1024;
 
 export function createUndiciTransport(options: UndiciTransportOptions): Transport {
@@ -103,8 +102,9 @@ type Collecting =
   | { readonly stage: 'done' };
 
 /**
- * Follows one request through undici's callbacks.
- * Invariant: the promise is settled exactly once, when the stage leaves 'head' or 'whole'.
+ * Handles undici's callbacks for one request.
+ *
+ * Invariant: the promise settles exactly once, when the stage becomes 'stream' or 'done'.
  */
 class ResponseHandler implements Dispatcher.DispatchHandler {
   readonly #request: UpstreamRequest;
@@ -130,7 +130,7 @@ class ResponseHandler implements Dispatcher.DispatchHandler {
     request.onStart?.((reason) => this.#abandon(reason));
   }
 
-  /** The dispatcher would not take the request at all. */
+  /** Reports a synchronous error from the dispatcher. */
   refuse(error: unknown): void {
     this.#fail(new UpstreamError('not-sent', messageOf(error), error));
   }
@@ -180,7 +180,7 @@ class ResponseHandler implements Dispatcher.DispatchHandler {
     if (this.#collecting.stage === 'done') return;
     this.#abandoned = reason;
     if (this.#controller !== undefined) this.#controller.abort(reason);
-    // Still queued: the caller is told now, and undici is stopped when the request would start.
+    // The request is still queued. Reject now, and abort it in `onRequestStart`.
     else this.#fail(reason);
   }
 
@@ -210,7 +210,7 @@ class ResponseHandler implements Dispatcher.DispatchHandler {
   }
 }
 
-/** Header names and values are bytes; latin1 keeps each as it is. */
+/** Decodes headers as latin1, which preserves every byte. */
 function decodeHeaders(raw: Dispatcher.DispatchController['rawHeaders']): string[] {
   if (!Array.isArray(raw)) return [];
   return raw.map((part) => (typeof part === 'string' ? part : part.toString('latin1')));
@@ -226,7 +226,7 @@ function classify(error: Error, wasSent: boolean): UpstreamError {
 
 function messageOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
-  // A refused connection to a name with several addresses has its text only in the parts.
+  // Connecting to a host with several addresses fails with an AggregateError that has no message of its own.
   if (error.message === '' && error instanceof AggregateError) return error.errors.map(messageOf).join(', ');
   return error.message;
 }

@@ -56,7 +56,7 @@ const arrived = (count: number) => eventually(() => agent.requests.length === co
 const echo = ({ stream, head }: AgentRequest) =>
   stream.send(200, 'X-Consul-Index\n7', Buffer.from(`wire ${head[1]}`));
 
-/** Opens the connection, so that what follows is about an open one. */
+/** Establishes the connection with a first request. */
 async function connected(): Promise<void> {
   agent.onRequest = echo;
   await dispatch();
@@ -65,7 +65,7 @@ async function connected(): Promise<void> {
 }
 
 describe('requests', () => {
-  test('share one connection, with all that HTTP would say', async () => {
+  test('share one connection and preserve HTTP semantics', async () => {
     agent.onRequest = echo;
     const answers = await Promise.all(
       ['/v1/kv/a', '/v1/kv/b?x', '/v1/kv/c'].map((target) => dispatch({ target })),
@@ -82,7 +82,7 @@ describe('requests', () => {
     ]);
   });
 
-  test('send long bodies piece by piece', async () => {
+  test('send large bodies in chunks', async () => {
     const long = 'x'.repeat(3 * WINDOW_BYTES);
     const bodies: RequestBody[] = [
       { kind: 'bytes', bytes: Buffer.from(long), isChunked: false },
@@ -98,7 +98,7 @@ describe('requests', () => {
     }
   });
 
-  test('with a part that could pass as another header are not sent', async () => {
+  test('are not sent if they would inject a header', async () => {
     await connected();
     expect(await kindOf(dispatch({ headers: ['A', 'b\nX-Consul-Token\nc'] }))).toBe('not-sent');
     expect(await kindOf(dispatch({ target: '/v1/kv/a\nA\nb' }))).toBe('not-sent');
@@ -106,8 +106,8 @@ describe('requests', () => {
   });
 });
 
-describe('answers', () => {
-  test('in pieces are put together', async () => {
+describe('responses', () => {
+  test('are reassembled from chunks', async () => {
     const answer = dispatch();
     await arrived(1);
     const stream = agent.requests[0]?.stream;
@@ -118,7 +118,7 @@ describe('answers', () => {
     expect(textOf(await answer)).toBe('abc');
   });
 
-  test('over the limit, and those asked for as streams, come as streams that ask for more only when they are read', async () => {
+  test('are streamed with backpressure on request or over the limit', async () => {
     const answer = dispatch({ delivery: 'stream' });
     await arrived(1);
     const long = Buffer.alloc(4 * WINDOW_BYTES, 's');
@@ -131,7 +131,7 @@ describe('answers', () => {
       };
     const { body } = await answer;
     if (body instanceof Uint8Array) throw new Error('no stream');
-    // Another answer comes through although nobody reads this one.
+    // An unread stream does not block other responses.
     const other = dispatch();
     await arrived(2);
     if (agent.requests[1] !== undefined) echo(agent.requests[1]);
@@ -152,7 +152,7 @@ describe('answers', () => {
 });
 
 describe('failures', () => {
-  test('nobody listens, or nobody answers the upgrade: not sent', async () => {
+  test('a refused connection or an upgrade timeout counts as not sent', async () => {
     await agent.die();
     expect(await kindOf(dispatch())).toBe('not-sent');
     await agent.listen(0);
@@ -163,7 +163,7 @@ describe('failures', () => {
     expect(await silent).toBe('not-sent');
   });
 
-  test('the connection breaks after sending: may have been applied', async () => {
+  test('a connection reset after sending may have been applied', async () => {
     await connected();
     const answer = kindOf(dispatch());
     await arrived(1);
@@ -174,7 +174,7 @@ describe('failures', () => {
     expect(agent.connections).toBe(2);
   });
 
-  test('the agent refuses, or is about to end: not sent', async () => {
+  test('a refused stream or an agent shutdown counts as not sent', async () => {
     await connected();
     const refused = kindOf(dispatch());
     await arrived(1);
@@ -192,7 +192,7 @@ describe('failures', () => {
     expect(agent.connections).toBe(2);
   });
 
-  test('the agent breaks its answer off', async () => {
+  test('the agent aborts its response', async () => {
     const answer = kindOf(dispatch());
     await arrived(1);
     agent.requests[0]?.stream.send(200, '', 'half', false);
@@ -200,7 +200,7 @@ describe('failures', () => {
     expect(await answer).toBe('broken');
   });
 
-  test('no answer in time, and the agent hears that nobody waits any more', async () => {
+  test('a timeout resets the stream on the agent', async () => {
     await connected();
     const answer = kindOf(dispatch({ timeoutMs: 1000 }));
     await arrived(1);
@@ -209,7 +209,7 @@ describe('failures', () => {
     await eventually(() => agent.requests[0]?.error !== undefined, 'the reset');
   });
 
-  test('abandoned while it waits, and while the connection is being opened', async () => {
+  test('a request can be aborted in flight or while connecting', async () => {
     let abort: (reason: UpstreamError) => void = () => undefined;
     const onStart = (given: typeof abort) => {
       abort = given;
@@ -226,7 +226,7 @@ describe('failures', () => {
     await eventually(() => agent.requests[0]?.error !== undefined, 'the reset');
   });
 
-  test('an agent that gives no sign of life counts as dead', async () => {
+  test('missed keepalives close the connection', async () => {
     await connected();
     const answer = kindOf(dispatch({ isBlockingQuery: true, timeoutMs: 0 }));
     await arrived(1);
@@ -235,7 +235,7 @@ describe('failures', () => {
     expect(await answer).toBe('broken');
   });
 
-  test('noise from an agent ends the connection', async () => {
+  test('invalid frames close the connection', async () => {
     const answer = kindOf(dispatch());
     await arrived(1);
     agent.sayBytes(Buffer.alloc(64, 0xff));
@@ -243,8 +243,8 @@ describe('failures', () => {
   });
 });
 
-describe('an agent that does not offer it', () => {
-  test('is reached by HTTP, and asked again after a minute', async () => {
+describe('an agent without multiplexing', () => {
+  test('is reached over HTTP, and the upgrade is retried after a minute', async () => {
     agent.offers = 'http';
     expect(textOf(await dispatch())).toBe('http /v1/kv/a');
     expect(textOf(await dispatch())).toBe('http /v1/kv/a');
@@ -255,14 +255,14 @@ describe('an agent that does not offer it', () => {
     expect(textOf(await dispatch())).toBe('wire /v1/kv/a');
   });
 
-  test('ends a request that is abandoned like any other', async () => {
+  test('still supports aborting a request', async () => {
     agent.offers = 'http';
     await dispatch();
     expect(transport.maxBlockingQueries?.(agent.url)).toBeUndefined();
   });
 });
 
-test('tells how many waits an agent takes, and drops the connection to one that left', async () => {
+test("reports an agent's blocking query capacity and disconnects from a removed agent", async () => {
   await connected();
   expect(transport.maxBlockingQueries?.(agent.url)).toBe(MAX_STREAMS);
   const last = dispatch();

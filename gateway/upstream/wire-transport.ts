@@ -1,4 +1,4 @@
-/** The transport to agents that take connections of gateways: one each, and plain HTTP for all others. */
+/** The multiplexed transport: one connection per agent, with plain HTTP as the fallback. */
 
 import { Agent, type buildConnector, upgrade } from 'undici';
 import { collect } from '../../shared/body.ts';
@@ -14,34 +14,34 @@ import { EMPTY, type HeaderList, type RequestBody, type UpstreamResponse } from 
 import { type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
 
 export interface WireTransportOptions {
-  /** Reaches agents that take no such connections. */
+  /** Used for agents without multiplexing. */
   readonly fallback: Transport;
   readonly clock: Clock;
-  /** Milliseconds to open a connection and have it accepted. */
+  /** Covers both connecting and the handshake. */
   readonly connectTimeoutMs: number;
   /** Opens connections, with their TLS settings. Default: undici's connector. */
   readonly connect?: buildConnector.connector;
-  /** Largest answer that is collected, bytes. */
+  /** Maximum size of a buffered response. */
   readonly responseLimitBytes: number;
 }
 
-/** An agent that refused is asked again after this time: it may have been replaced by a newer one. */
+/** Delay before retrying a declined upgrade, in case the agent was replaced by a newer version. */
 const UPGRADE_RETRY_MS = 60_000;
-/** Deadlines need no more precision than this, and no timer of their own. */
+/** Resolution of the single timer that checks all deadlines. */
 const TICK_MS = 100;
-/** Answers differ by their index at least: enough for a few thousand hot objects. */
+/** Size of the response header cache. Headers vary by index, so this covers a few thousand hot objects. */
 const MAX_KNOWN_HEADS = 4096;
 
 interface AgentLink {
   connection: Connection | undefined;
-  /** Until then the agent is known to speak HTTP only. Monotonic milliseconds. */
+  /** Monotonic time until which the agent is treated as HTTP-only. */
   httpUntilMs: number;
 }
 
-/** Why a connection could not be opened to an agent that answers by HTTP instead, whatever it says. */
+/** The close reason when an agent sends a normal HTTP response to the upgrade. */
 const HTTP_ONLY = new Error('the agent speaks HTTP only');
 
-/** By when the answer to a request must have begun. */
+/** A request's first-byte deadline. */
 interface Deadline {
   atMs: number;
   readonly abandon: (reason: UpstreamError) => void;
@@ -68,7 +68,10 @@ export function createWireTransport(options: WireTransportOptions): Transport {
     if (isTicking) clock.setTimer(TICK_MS, tick);
   };
 
-  /** Lists repeat, because the heads that they come from do. Checked for what could pass as another header. */
+  /**
+   * Encodes headers, rejecting header injection. Memoized by list identity, because clients repeat their
+   * headers.
+   */
   const headersText = (headers: HeaderList): string => {
     const known = sentHeads.get(headers);
     if (known !== undefined) return known;
@@ -168,7 +171,7 @@ export function createWireTransport(options: WireTransportOptions): Transport {
         link.connection = open(baseUrl, link);
         links.set(baseUrl, link);
       }
-      // It could not be sent a second time if the agent turned out to speak HTTP only.
+      // A streamed body could not be resent if the upgrade were declined.
       if (request.body.kind === 'stream' && !link.connection.isGreeted)
         return fallback.send(baseUrl, request);
       return call(baseUrl, link.connection, request);
@@ -191,7 +194,7 @@ export function createWireTransport(options: WireTransportOptions): Transport {
   };
 }
 
-/** How a body would be announced over HTTP, for what agents say about its length. */
+/** Adds the HTTP framing header, on which the agent's size errors depend. */
 function framing(body: RequestBody): string {
   if (body.kind === 'none') return '';
   const length = body.kind === 'stream' ? body.length : body.isChunked ? undefined : body.bytes.length;

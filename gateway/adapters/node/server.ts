@@ -1,4 +1,4 @@
-/** Process entry of `proconsul-gateway`: settings, log, signals. */
+/** Entry point of `proconsul-gateway`: parses settings and sets up logging and signals. */
 
 import cluster from 'node:cluster';
 import { availableParallelism } from 'node:os';
@@ -19,7 +19,7 @@ function consoleSink(threshold: LogLevel): LogSink {
   };
 }
 
-/** @returns the exit status when the program ended before it ran, undefined while it runs */
+/** @returns the exit status, or undefined if the gateway is now serving */
 async function main(args: readonly string[]): Promise<number | undefined> {
   if (args.some((arg) => /^--?h(elp)?$/.test(arg))) {
     process.stdout.write(`${describeSettings()}\n`);
@@ -47,7 +47,7 @@ async function main(args: readonly string[]): Promise<number | undefined> {
     process.exit(0);
   };
   process.once('SIGINT', stop);
-  // Each of several may be told by systemd and by the first of them: the second time must not end it at once.
+  // A worker may get SIGTERM from both systemd and the primary. The second must not skip draining.
   process.on('SIGTERM', stop);
   await starting;
   cluster.worker?.send(STARTED);
@@ -62,7 +62,7 @@ main(process.argv.slice(2)).then(
     const message = error instanceof Error ? error.message : String(error);
     process.stderr.write(`proconsul-gateway: ${message}\n`);
     process.exitCode = error instanceof SettingsError ? 2 : 1;
-    // One of several would stay for what the others ask.
+    // The IPC channel would keep a worker alive.
     cluster.worker?.disconnect();
   },
 );
