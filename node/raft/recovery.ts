@@ -10,12 +10,12 @@ import { asNodeId } from './core/entry.ts';
 import type { RaftPeer } from './types.ts';
 import { type Disk, writeFile } from './wal/disk.ts';
 
-const PEERS_INFO = `The file peers.json does not normally exist: the servers of this cluster keep their membership in the Raft
-log. It is for recovery only, when so many servers are lost for good that the rest have no quorum.
+const PEERS_INFO = `The file peers.json does not normally exist, because cluster membership is stored in the Raft log.
+Create it only to recover from a permanent loss of quorum.
 
-To recover, stop all servers that are left, write raft/peers.json in the data directory of each of them, the
-same contents everywhere, and start them. The file is read once at the start and then deleted; this file
-(peers.info) stays and must not be deleted, since without it peers.json is ignored and removed.
+To recover, stop all remaining servers, write an identical raft/peers.json to each data directory, and
+restart them. The file is read once at startup and then deleted. Do not delete this file (peers.info):
+without it, peers.json is ignored and removed.
 
 Raft protocol 3 (recommended): a list of objects with the server's id (file node-id in its data directory), the
 address of its server RPC port, and whether it is a non-voter (optional, false by default):
@@ -33,7 +33,7 @@ address of its server RPC port, and whether it is a non-voter (optional, false b
   }
 ]
 
-Raft protocol 2: a list of the addresses alone; each must be one that the servers knew before:
+Raft protocol 2: a list of addresses, each of which must appear in the previous Raft configuration:
 
 [
   "10.1.0.1:8300",

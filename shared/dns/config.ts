@@ -30,9 +30,9 @@ export const DNS_SETTINGS = struct(
     ),
     disableCompression: bool('Disables name compression.'),
     soa: struct('The SOA record, in seconds.', {
-      refresh: int('', { default: 3600 }),
-      retry: int('', { default: 600 }),
-      expire: int('', { default: 86_400 }),
+      refresh: int('The interval at which secondary servers refresh the zone.', { default: 3600 }),
+      retry: int('The delay before a secondary server retries a failed refresh.', { default: 600 }),
+      expire: int('How long a secondary server may serve the zone without a refresh.', { default: 86_400 }),
       minTtl: int('The negative-caching TTL, which is also the TTL of the SOA record.'),
     }),
     enableAdditionalNodeMetaTxt: bool('Adds node metadata as TXT records to A, AAAA and SRV answers.', {

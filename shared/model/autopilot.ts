@@ -30,9 +30,11 @@ const settings = <Time extends Shape>(time: (doc: string, notes?: Notes) => Time
   ServerStabilizationTime: time('How long a new server must be healthy before it becomes a voter.', {
     default: 10e9,
   }),
-  RedundancyZoneTag: text(),
-  DisableUpgradeMigration: bool(),
-  UpgradeVersionTag: text(),
+  RedundancyZoneTag: text('A Consul Enterprise setting for redundancy zones. Stored, but has no effect.'),
+  DisableUpgradeMigration: bool(
+    'A Consul Enterprise setting for automated upgrades. Stored, but has no effect.',
+  ),
+  UpgradeVersionTag: text('A Consul Enterprise setting for automated upgrades. Stored, but has no effect.'),
 });
 
 /** The stored form, with durations in nanoseconds. */
