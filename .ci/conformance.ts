@@ -1,4 +1,4 @@
-// Replays the recorded cases against an agent and through a gateway: `conformance.ts KIT [agent|gateway] [GROUP...]`.
+// Replays the recorded cases against an agent and through a gateway: `conformance.ts RUNNER [agent|gateway] [GROUP...]`.
 // A failed step fails CI unless docs/compatibility.md lists it, as `group/case #1 #2` or `gateway:group/case #1 #2`.
 
 import { spawn } from 'node:child_process';

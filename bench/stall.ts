@@ -35,16 +35,16 @@ const SERVICES = Math.max(1, Math.floor(instances / 10));
 
 /** The expensive requests by table label. The deletion must come last. */
 const LONG_REQUESTS = {
-  'nothing else': '',
+  'no other load': '',
   'all checks': '/v1/health/state/any',
-  'checks by a pattern': `/v1/health/state/any?filter=${encodeURIComponent('Output matches "postgres.*refused"')}`,
+  'checks by pattern': `/v1/health/state/any?filter=${encodeURIComponent('Output matches "postgres.*refused"')}`,
   'checks by distance': '/v1/health/state/any?near=node-1',
-  'services of the UI': '/v1/internal/ui/services',
-  'nodes of the UI': '/v1/internal/ui/nodes',
-  'services by a tag': `/v1/catalog/services?filter=${encodeURIComponent('"v9" in ServiceTags')}`,
-  'names of all keys': '/v1/kv/?keys',
+  'UI service list': '/v1/internal/ui/services',
+  'UI node list': '/v1/internal/ui/nodes',
+  'services by tag': `/v1/catalog/services?filter=${encodeURIComponent('"v9" in ServiceTags')}`,
+  'all key names': '/v1/kv/?keys',
   'all keys': '/v1/kv/?recurse',
-  'the deletion of all keys': 'DELETE /v1/kv/?recurse',
+  'delete all keys': 'DELETE /v1/kv/?recurse',
 };
 
 /** A shell spawns curl, because spawning it from this process would block the event loop. */

@@ -34,14 +34,14 @@ test('replaces an exited worker until the pool closes', async () => {
   const { clock, heard, ...kept } = keep(2);
   const serving = await kept.serving;
   serving.tell({ kind: 'hello' });
-  await eventually(() => heard.length === 2, 'both to answer');
+  await eventually(() => heard.length === 2, 'both threads to reply');
   serving.tell({ kind: 'end' });
   const isNew = (worker: Worker) => heard.indexOf(worker) >= 2;
   await eventually(() => {
     clock.advance(1000);
     serving.tell({ kind: 'hello' });
     return new Set(heard.filter(isNew)).size === 2;
-  }, 'two others to answer');
+  }, 'two replacements to reply');
   await serving.close({ kind: 'close' }, 0);
   expect(clock.fireNext()).toBe(false);
 });
@@ -55,7 +55,7 @@ test('replaces a long-running worker without delay', async () => {
     clock.advance(0);
     serving.tell({ kind: 'hello' });
     return heard.length > 0;
-  }, 'another to answer');
+  }, 'a replacement to reply');
   await serving.close({ kind: 'close' }, 0);
 });
 

@@ -49,7 +49,7 @@ test('handles pipelined requests sequentially and applies backpressure', async (
   await once(other, 'data');
   expect(begun).toEqual(['/0', '/other']);
   outgoing.end('answer /0.');
-  await eventually(() => received.includes(`answer ${urls.at(-1)}.`), 'all answers');
+  await eventually(() => received.includes(`answer ${urls.at(-1)}.`), 'all responses');
   expect([...received.matchAll(/answer (.*?)\./g)].map(([, url]) => url)).toEqual(urls);
   socket.destroy();
   other.destroy();

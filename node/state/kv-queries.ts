@@ -121,7 +121,7 @@ function nearestFolder(tables: Tables, prefix: string): string {
   return '';
 }
 
-/** The wire form of a record; its value is encoded anew each time. */
+/** The wire form of a record; its value is re-encoded on every call. */
 export function entryOf(record: KvRecord): KvEntry {
   return {
     LockIndex: record.lockIndex,

@@ -74,14 +74,14 @@ test('drops ignored fields and applies nested transforms', () => {
       made(text(), (given) => given.trim()),
       (given, prefix: string, key) => `${prefix}${given}@${key}`,
     ),
-    ...unused('nobody looks', { colour: text() }),
+    ...unused('unused setting', { colour: text() }),
   });
   const { tree, unknownKeys } = readTree(Part, { name: ' a ', colour: 'red' });
   expect(unknownKeys).toEqual([]);
   expect(fromTree(Part, tree, { context: 'x-' })).toEqual({ name: 'x-a@name' });
   expect(leavesOf(Part).map(({ key, shape }) => [key, shape.notes.withoutEffect])).toEqual([
     ['name', undefined],
-    ['colour', 'nobody looks'],
+    ['colour', 'unused setting'],
   ]);
 });
 

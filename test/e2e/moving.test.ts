@@ -170,7 +170,7 @@ describe.runIf(consul !== undefined)('a Consul cluster with two machines', () =>
     const looking = (async () => {
       while (!isOver) {
         const found = await ask(`${gateway}/v1/health/service/web?passing`);
-        if (!found.includes('"Service":"web"')) failures.push(`nobody serves: ${found}`);
+        if (!found.includes('"Service":"web"')) failures.push(`no instance found: ${found}`);
       }
     })();
     return {

@@ -202,7 +202,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     expect(await stored('app/greeting%20%26%20more')).toBe('changed');
     await page.until('the dialog to close', `!document.querySelector('dialog')`);
     await press('Delete key');
-    await page.until('the question', `document.querySelector('dialog[open]')`);
+    await page.until('the confirmation dialog', `document.querySelector('dialog[open]')`);
     await page.evaluate(`document.querySelector('dialog .danger').click()`);
     await shows('This folder is empty');
     expect(await path()).toBe('/ui/dc1/kv/app/');
@@ -232,7 +232,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     await page.click(`a[href="/ui/dc1/sessions?filter=id:${ID}"]`);
     await press('Release');
     await page.until(
-      'the question',
+      'the confirmation dialog',
       `document.querySelector('dialog[open]')?.innerText.includes('This releases it')`,
     );
     await page.evaluate(`document.querySelector('dialog .danger').click()`);

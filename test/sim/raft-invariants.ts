@@ -89,7 +89,7 @@ export class Invariants {
   readConfirmed(server: ObservedServer, index: number, acknowledgedBefore: number): void {
     if (index < acknowledgedBefore)
       throw new Violation(
-        `linearizable read: ${server.peer.id} answered at ${index}, although ${acknowledgedBefore} was acknowledged before`,
+        `linearizable read: ${server.peer.id} responded at ${index}, although ${acknowledgedBefore} was acknowledged before`,
       );
   }
 

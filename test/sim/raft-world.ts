@@ -210,7 +210,7 @@ class World {
       ({ index, result }) => {
         this.#acknowledged++;
         this.#guard(() => {
-          if (result !== `done ${command}`) throw new Violation(`${command} was answered ${String(result)}`);
+          if (result !== `done ${command}`) throw new Violation(`${command} returned ${String(result)}`);
           this.#invariants.acknowledged(index, command);
         });
       },

@@ -126,7 +126,7 @@ test('packets arrive over UDP', async () => {
   });
   expect(first).toBe('a:1|c\n');
   sender.close();
-  sender.send('nobody hears this');
+  sender.send('no listener');
   server.close();
 });
 

@@ -66,7 +66,7 @@ export async function startSerf(
   await eventually(() => {
     if (child.exitCode !== null) throw new Hopeless(`serf ended:\n${printed}`);
     return command('members');
-  }, 'serf to answer');
+  }, 'serf to respond');
   return {
     name,
     address,

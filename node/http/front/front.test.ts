@@ -131,7 +131,7 @@ describe('HTTP worker threads', () => {
     });
     const client = new AbortController();
     const waiting = send(server, 'GET', '/v1/kv/a?index=5', { signal: client.signal });
-    await eventually(async () => signal !== undefined, 'the question');
+    await eventually(async () => signal !== undefined, 'the RPC call');
     client.abort();
     await expect(waiting).rejects.toThrow();
     await eventually(async () => signal?.aborted === true, 'its end');
@@ -184,7 +184,7 @@ describe('HTTP worker threads', () => {
     });
     const client = new AbortController();
     send(server, 'GET', '/v1/kv/a?index=5', { signal: client.signal }).catch(() => undefined);
-    await eventually(async () => signal !== undefined, 'the question');
+    await eventually(async () => signal !== undefined, 'the RPC call');
     for (let i = 0; i < 4; i++) await expect(send(server, 'GET', '/v1/status/leader')).rejects.toThrow();
     expect(signal?.aborted).toBe(false);
     client.abort();

@@ -98,7 +98,7 @@ export class SimulatedNetwork {
       const [self] = host.joined ?? [];
       try {
         if (target === undefined || hear === undefined || self === undefined || !isWhole)
-          throw new Error('nobody answers');
+          throw new Error('peer is unreachable');
         const speaker = { id: self.from, address: self.address, close: () => link.close() };
         link.open(hear(speaker), [host.links, target.links]);
       } catch {

@@ -388,9 +388,9 @@ function formatMessage(message: Message): string {
 function formatNotice(notice: Notice): string {
   switch (notice.kind) {
     case 'became-follower':
-      return `follows ${notice.leader ?? 'nobody'} in term ${notice.term}`;
+      return `follows ${notice.leader ?? 'no leader'} in term ${notice.term}`;
     case 'heartbeat-timeout':
-      return `hears no leader, last was ${notice.lastLeader ?? 'none'}`;
+      return `election timeout, last leader was ${notice.lastLeader ?? 'none'}`;
     case 'became-candidate':
       return `${notice.isPreVote ? 'asks whether it could win' : 'is a candidate in'} term ${notice.term}`;
     case 'won-election':

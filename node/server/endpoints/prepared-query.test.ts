@@ -136,7 +136,7 @@ describe('a name', () => {
       expect(() => explain(long)).toThrow('prepared query templates can only be resolved up by name');
     };
     expectResolved();
-    // Templates are compiled anew from a snapshot.
+    // Templates are recompiled from a snapshot.
     await harness.machine.restore(streamOf(await harness.snapshot()));
     expectResolved();
     expect(refusal(preparedQuery('', { Template: TEMPLATE }))).toBe(

@@ -70,8 +70,8 @@ def service_with_ttl_check():
     step("service with a TTL check")
 
 
-def entries(answer):
-    return answer if answer[1] else None
+def entries(reply):
+    return reply if reply[1] else None
 
 
 def checks_by_put():
@@ -109,7 +109,7 @@ def maintenance():
 def blocking_health():
     index, before = c.health.service("py-web", passing=True)
     assert before == []
-    answers = []
+    replies = []
     other = connect()
 
     def wait():
@@ -117,15 +117,15 @@ def blocking_health():
         while True:
             at, rows = other.health.service("py-web", passing=True, index=at, wait="15s")
             if rows:
-                answers.append((int(at), rows))
+                replies.append((int(at), rows))
                 return
 
     waiting = threading.Thread(target=wait)
     waiting.start()
     assert agent_put("/check/pass/service:py-web-1")
     waiting.join(20)
-    assert answers and answers[0][0] > int(index)
-    assert answers[0][1][0]["Service"]["ID"] == "py-web-1"
+    assert replies and replies[0][0] > int(index)
+    assert replies[0][1][0]["Service"]["ID"] == "py-web-1"
     step("blocking query on health")
 
 
@@ -204,8 +204,8 @@ def catalog_by_hand():
 def events():
     fired = c.event.fire("py-deploy", "42")
     assert fired["Name"] == "py-deploy" and len(fired["ID"]) == 36
-    index, heard = eventually("the event", lambda: entries(c.event.list("py-deploy")))
-    assert heard[0]["ID"] == fired["ID"] and heard[0]["Payload"] == b"42"
+    index, received = eventually("the event", lambda: entries(c.event.list("py-deploy")))
+    assert received[0]["ID"] == fired["ID"] and received[0]["Payload"] == b"42"
     assert c.event.list("py-other")[1] == []
     step("events")
 
@@ -215,9 +215,9 @@ def prepared_queries():
     query = c.query.get(created["ID"])[0]
     assert query["Template"] == {"Type": "name_prefix_match", "Regexp": "^py-(.+)$", "RemoveEmptyTags": False}
     assert [q["ID"] for q in c.query.list()] == [created["ID"]]
-    answer = c.query.execute("py-anything", limit=1)
-    assert [n["Service"]["ID"] for n in answer["Nodes"]] == ["py-web-1"], answer
-    assert answer["DNS"]["TTL"] == "7s"
+    reply = c.query.execute("py-anything", limit=1)
+    assert [n["Service"]["ID"] for n in reply["Nodes"]] == ["py-web-1"], reply
+    assert reply["DNS"]["TTL"] == "7s"
     assert c.query.explain("py-anything")["Query"]["Service"]["Service"] == "py-web"
     assert c.query.delete(created["ID"]) is True
     assert c.query.list() == []

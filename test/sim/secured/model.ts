@@ -1,4 +1,4 @@
-/** What a secured cluster should answer and list, without agents, placements or caches. */
+/** A model of a secured cluster's expected responses, without agents, placements or caches. */
 
 import type { Team } from './teams.ts';
 
