@@ -111,5 +111,5 @@ test('graceful shutdown drops no requests', async () => {
   expect(answered.last).toBe(CONNECTIONS);
   await gateway.process.exited;
   expect(gateway.process.output()).toContain('gateway stopped');
-  expect(gateway.process.output()).not.toContain('cut off');
+  expect(gateway.process.output()).not.toContain('aborted in-flight');
 });
