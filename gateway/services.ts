@@ -19,7 +19,7 @@ import { registrationKeys } from './upstream/idempotency.ts';
 import type { Dispatch } from './upstream/request.ts';
 import { createUpstream, type UpstreamOptions } from './upstream/upstream.ts';
 
-/** What an adapter provides. */
+/** The platform dependencies that an adapter provides. */
 export interface Runtime extends UpstreamOptions {
   readonly sharedState: SharedState;
   /** Rate-limit buckets shared with other gateways or processes. */

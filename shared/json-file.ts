@@ -35,7 +35,7 @@ export function withoutComments(text: string): string {
   return result + text.slice(result.length);
 }
 
-/** Tells JSON from HCL where a file may hold either. */
+/** Distinguishes JSON from HCL where a file may hold either. */
 export function isJsonObject(text: string): boolean {
   return withoutComments(text).trimStart().startsWith('{');
 }

@@ -9,7 +9,7 @@ import { hasNoBody, isBuffered, NO_BODY, toHeaders } from './message.ts';
 import { onStreamEnd } from './streams.ts';
 import { targetOfUrl } from './target.ts';
 
-/** What servers pass as `c.env`. */
+/** The bindings that each server passes as `c.env`. */
 interface ServerBindings {
   /** @hono/node-server. */
   readonly incoming?: { readonly url?: string; readonly socket?: { readonly remoteAddress?: string } };

@@ -96,7 +96,7 @@ describe('inspectRaft', () => {
     ['a snapshot that replaced the log', [range(1, 2, 1), reset(4, 2), range(5, 6, 2)], [[4, 2]]],
     ['a snapshot that replaced the log, nothing after it', [range(1, 2, 1), reset(4, 2)], [[4, 2]]],
     ['a snapshot whose reset did not reach the disk', [range(1, 3, 1)], [[9, 2]]],
-    ['a snapshot of another term than the log has there', [range(1, 6, 1)], [[4, 2]]],
+    ['a snapshot whose term conflicts with the log', [range(1, 6, 1)], [[4, 2]]],
     [
       'two snapshots',
       [range(1, 9, 1)],

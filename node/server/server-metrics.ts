@@ -195,7 +195,7 @@ export function replicationMetrics(metrics: Metrics): ReplicationObserver {
   };
 }
 
-/** Where the gauges of a server come from. */
+/** The data sources of a server's gauges. */
 export interface ServerGaugeSources {
   readonly raft: RaftNode;
   readonly answers: Answers;

@@ -115,7 +115,7 @@ describe('malformed messages', () => {
   it.each([
     ['nothing', ''],
     ['half a header', '0000 0100 0001'],
-    ['a question that is not there', '0000 0100 0001 0000 0000 0000'],
+    ['a missing question', '0000 0100 0001 0000 0000 0000'],
     ['a label over the end', '0000 0100 0001 0000 0000 0000 3f 61'],
     ['a label of 64 bytes', `0000 0100 0001 0000 0000 0000 40 ${'61'.repeat(64)} 00 0001 0001`],
     ['a pointer to itself', '0000 8100 0001 0000 0000 0000 c00c 0001 0001'],
@@ -127,7 +127,7 @@ describe('malformed messages', () => {
       `0000 0100 0001 0000 0000 0000 ${`3f${'61'.repeat(63)}`.repeat(4)} 00 0001 0001`,
     ],
     ['an address cut off', WEB_ANSWER.slice(0, -4)],
-    ['an SRV that ends in its numbers', '0000 8500 0000 0001 0000 0000 00 0021 0001 00000000 0004 00010001'],
+    ['a truncated SRV record', '0000 8500 0000 0001 0000 0000 00 0021 0001 00000000 0004 00010001'],
     ['a CNAME with bytes behind', '0000 8500 0000 0001 0000 0000 00 0005 0001 00000000 0003 00 0102'],
     ['an option over the end', '0000 0100 0000 0000 0000 0001 00 0029 1000 00000000 0004 0008 00ff'],
     [
@@ -160,7 +160,7 @@ describe('malformed messages', () => {
     ['two in authority', '1234 0100 0001 0000 0002 0000 00 0001 0001', '1234 8101 0000 0000 0000 0000'],
     ['three additional', '1234 0100 0001 0000 0000 0003 00 0001 0001', '1234 8101 0000 0000 0000 0000'],
     [
-      'an additional that is not there',
+      'a missing additional record',
       '1234 0100 0001 0000 0000 0001 00 0001 0001',
       '1234 8101 0000 0000 0000 0000',
     ],

@@ -63,7 +63,7 @@ class SyncDriver implements AntiEntropy {
   readonly #deferred = new Map<string, Timer>();
   readonly #unsubscribe: () => void;
   #state: 'new' | 'running' | 'stopped' = 'new';
-  /** What the servers have refused since the last comparison, which retries all of it. */
+  /** Operations that the servers rejected since the last full sync, which retries all of them. */
   readonly #refusals = new Set<string>();
   #isRefusalReported = false;
   #pauses = 0;

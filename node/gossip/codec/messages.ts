@@ -53,7 +53,7 @@ const versions: Kind<Versions | undefined> = {
   },
 };
 
-/** Where a reply should go; an empty address means the datagram's source. */
+/** The reply address. An empty address means the datagram's source. */
 const source = {
   sourceAddress: ['SourceAddr', view, 'omitted'],
   sourceNode: ['SourceNode', text, 'omitted'],

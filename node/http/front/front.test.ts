@@ -165,7 +165,7 @@ describe('HTTP worker threads', () => {
       socket.write('GET /ui/a.txt HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n');
       return socket;
     });
-    await eventually(async () => asked >= sockets.length, 'all to have asked');
+    await eventually(async () => asked >= sockets.length, 'all requests to arrive');
     const ends = sockets.map(async (socket) => {
       let length = 0;
       for await (const bytes of socket) length += (bytes as Buffer).length;
