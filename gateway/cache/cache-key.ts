@@ -137,7 +137,7 @@ function sentHeaders(headers: HeaderList): string[] {
  */
 export function allowedAgeMs(headers: HeaderList): number | undefined {
   let allowed = Number.POSITIVE_INFINITY;
-  for (const part of (headerOf(headers, 'cache-control') ?? '').toLowerCase().split(',')) {
+  for (const part of headerOf(headers, 'cache-control')?.toLowerCase().split(',') ?? []) {
     const directive = part.trim();
     if (/^(?:must-revalidate|no-cache|no-store)/.test(directive)) return undefined;
     if (!/^(?:max-age|stale-if-error)/.test(directive)) continue;

@@ -38,6 +38,7 @@ export const NO_BODY: RequestBody = { kind: 'none' };
 export const EMPTY: Uint8Array = new Uint8Array(0);
 
 const encoder = new TextEncoder();
+const decoder = new TextDecoder();
 
 export function isBuffered(response: UpstreamResponse): response is BufferedResponse {
   return response.body instanceof Uint8Array;
@@ -110,7 +111,7 @@ export function isSameBody(a: Uint8Array, b: Uint8Array): boolean {
 }
 
 export function textOf(response: UpstreamResponse): string {
-  return new TextDecoder().decode(isBuffered(response) ? response.body : EMPTY);
+  return decoder.decode(isBuffered(response) ? response.body : EMPTY);
 }
 
 /** Returns undefined if the body is not JSON. */
@@ -137,7 +138,7 @@ const MAX_BYTES = 4096;
 export async function errorText(response: UpstreamResponse): Promise<string> {
   if (!isBuffered(response) || response.body.length > MAX_BYTES) return '';
   const { body } = response;
-  if (headerOf(response.headers, 'content-encoding') !== 'gzip') return new TextDecoder().decode(body);
+  if (headerOf(response.headers, 'content-encoding') !== 'gzip') return decoder.decode(body);
   try {
     // TypeScript's lib keeps ArrayBuffer and SharedArrayBuffer apart; no body here is ever shared memory.
     const plain = new Response(body as BodyInit).body?.pipeThrough(new DecompressionStream('gzip'));
