@@ -30,6 +30,7 @@ const KEPT = [
   'Local',
   'NodeIdentities',
   'SecretID',
+  'TemplatedPolicies',
 ];
 
 export function AclForm({ kind, stored = {}, onSaved, onCancel }: AclFormProps) {

@@ -98,6 +98,9 @@ export function readGrants(row: Fields): Grants {
     identities: [
       ...records(row.ServiceIdentities).map(({ ServiceName }) => `service ${text(ServiceName)}`),
       ...records(row.NodeIdentities).map(({ NodeName }) => `node ${text(NodeName)}`),
+      ...records(row.TemplatedPolicies).map(({ TemplateName, TemplateVariables }) =>
+        `${text(TemplateName)} ${text(record(TemplateVariables).name)}`.trim(),
+      ),
     ],
   };
 }

@@ -2,8 +2,12 @@
 
 import { blake2b } from '@noble/hashes/blake2.js';
 import type { AclPolicy, AclRole, AclToken } from '../../shared/model/acl.ts';
+import { TEMPLATES } from './templates.ts';
 
-type Grants = Pick<AclToken, 'NodeIdentities' | 'Policies' | 'Roles' | 'ServiceIdentities'>;
+type Grants = Pick<
+  AclToken,
+  'NodeIdentities' | 'Policies' | 'Roles' | 'ServiceIdentities' | 'TemplatedPolicies'
+>;
 
 export function tokenHash({
   Description,
@@ -26,11 +30,23 @@ export function roleHash({ Name, Description, ...grants }: Grants & Pick<AclRole
   return hashOf(Name, Description, ...grantTexts(grants));
 }
 
-function grantTexts({ Policies = [], Roles = [], ServiceIdentities = [], NodeIdentities = [] }: Grants) {
+function grantTexts({
+  Policies = [],
+  Roles = [],
+  ServiceIdentities = [],
+  NodeIdentities = [],
+  TemplatedPolicies = [],
+}: Grants) {
   return [
     ...[...Policies, ...Roles].map(({ ID }) => ID),
     ...ServiceIdentities.flatMap(({ ServiceName, Datacenters = [] }) => [ServiceName, ...Datacenters]),
     ...NodeIdentities.flatMap(({ NodeName, Datacenter }) => [NodeName, Datacenter]),
+    ...TemplatedPolicies.flatMap(({ TemplateName, TemplateVariables, Datacenters = [] }) => [
+      TEMPLATES.get(TemplateName)?.id ?? '',
+      TemplateName,
+      TemplateVariables?.name ?? '',
+      ...Datacenters,
+    ]),
   ];
 }
 

@@ -1,6 +1,7 @@
-/** Synthetic policies for service and node identities. */
+/** Synthetic policies for service identities, node identities and templated policies. */
 
-import type { NodeIdentity, ServiceIdentity } from '../../shared/model/acl.ts';
+import type { AclToken, NodeIdentity, ServiceIdentity, TemplatedPolicy } from '../../shared/model/acl.ts';
+import { nodeRules, serviceRules, TEMPLATES } from './templates.ts';
 
 /** The synthetic policy of an identity, as shown by `?expanded`. */
 export interface IdentityPolicy {
@@ -10,6 +11,29 @@ export interface IdentityPolicy {
   readonly Rules: string;
   /** Empty means all datacenters. */
   readonly Datacenters: readonly string[];
+}
+
+export type GrantHolder = Pick<AclToken, 'NodeIdentities' | 'ServiceIdentities' | 'TemplatedPolicies'>;
+
+/** @param holders a token and its roles */
+export function syntheticPolicies(holders: readonly GrantHolder[]): readonly IdentityPolicy[] {
+  return [
+    ...identityPolicies(
+      holders.flatMap((holder) => holder.ServiceIdentities ?? []),
+      holders.flatMap((holder) => holder.NodeIdentities ?? []),
+    ),
+    ...holders.flatMap((holder) => holder.TemplatedPolicies ?? []).map(renderTemplate),
+  ];
+}
+
+/** An unknown template, which a newer primary datacenter may replicate, grants nothing. */
+export function renderTemplate({
+  Datacenters = [],
+  TemplateName,
+  TemplateVariables,
+}: TemplatedPolicy): IdentityPolicy {
+  const rules = TEMPLATES.get(TemplateName)?.rules(TemplateVariables?.name ?? '') ?? '';
+  return identityPolicy(`generated from templated policy: ${TemplateName}`, rules, Datacenters);
 }
 
 /**
@@ -31,34 +55,24 @@ export function identityPolicies(
 
 /** Allows registering the service and its sidecar, and reading all services and nodes. */
 export function serviceIdentityPolicy(service: string, datacenters: readonly string[] = []): IdentityPolicy {
-  const rules =
-    rule('service', service, 'write') +
-    rule('service', `${service}-sidecar-proxy`, 'write') +
-    rule('service_prefix', '', 'read') +
-    rule('node_prefix', '', 'read');
-  return identityPolicy(`service identity "${service}"`, rules, datacenters);
+  return identityPolicy(`for service identity "${service}"`, serviceRules(service), datacenters);
 }
 
 /** Allows registering the node and reading all services. */
 export function nodeIdentityPolicy(node: string, datacenter: string): IdentityPolicy {
-  const rules = rule('node', node, 'write') + rule('service_prefix', '', 'read');
-  return identityPolicy(`node identity "${node}"`, rules, [datacenter]);
+  return identityPolicy(`for node identity "${node}"`, nodeRules(node), [datacenter]);
 }
 
 /** The 128-bit FNV-1a hash of empty input, which Consul appends to the rules to form the ID. */
 const EMPTY_SUM = '6c62272e07bb014262b821756295c58d';
 
-function identityPolicy(whose: string, Rules: string, Datacenters: readonly string[]): IdentityPolicy {
+function identityPolicy(origin: string, Rules: string, Datacenters: readonly string[]): IdentityPolicy {
   const ID = Buffer.from(Rules).toString('hex') + EMPTY_SUM;
   return {
     ID,
     Name: `synthetic-policy-${ID}`,
-    Description: `synthetic policy for ${whose}`,
+    Description: `synthetic policy ${origin}`,
     Rules,
     Datacenters,
   };
-}
-
-function rule(word: string, name: string, level: string): string {
-  return `\n${word} "${name}" {\n\tpolicy = "${level}"\n}`;
 }

@@ -7,7 +7,7 @@ import { hash } from 'node:crypto';
 import type { AclPolicy, AclRole, AclToken } from '../../shared/model/acl.ts';
 import { type Authorizer, createAuthorizer, type DefaultPolicy } from './authorizer.ts';
 import type { Caller } from './caller.ts';
-import { identityPolicies } from './identities.ts';
+import { syntheticPolicies } from './identities.ts';
 import { parseRules, type Rule } from './rules.ts';
 
 /** The policy fields that an authorizer needs. */
@@ -35,16 +35,12 @@ export function resolvedToken(token: AclToken, links: Links): ResolvedToken {
   const policies = sources
     .flatMap((source) => source.Policies ?? [])
     .flatMap(({ ID }) => links.policy(ID) ?? []);
-  const identities = identityPolicies(
-    sources.flatMap((source) => source.ServiceIdentities ?? []),
-    sources.flatMap((source) => source.NodeIdentities ?? []),
-  );
   const { AccessorID: accessor, ExpirationTime: end, Local } = token;
   return {
     accessor,
     isLocal: Local,
     endsMs: end === undefined ? undefined : Date.parse(end),
-    grants: [...new Set(policies), ...identities].map(({ Datacenters, ID, Name, Rules }) => ({
+    grants: [...new Set(policies), ...syntheticPolicies(sources)].map(({ Datacenters, ID, Name, Rules }) => ({
       ID,
       Name,
       Rules,

@@ -29,6 +29,7 @@ type Row = Permission | 'servers' | 'anybody';
 
 const AGENT_READ = { needs: (node: string) => [reading('agent', node)] };
 const AGENT_WRITE = { needs: (node: string) => [writing('agent', node)] };
+const ACL_READ = { needs: () => [reading('acl')] };
 const OPERATOR_READ = { needs: () => [reading('operator')] };
 const KEYRING_WRITE = { needs: () => [writing('keyring')] };
 
@@ -150,6 +151,9 @@ export const HTTP_PERMISSIONS = {
   snapshotRestore: 'servers',
 
   ...forAll(ACL_OPERATIONS, 'servers' as const),
+  aclTemplatedPolicies: ACL_READ,
+  aclTemplatedPolicy: ACL_READ,
+  aclTemplatedPolicyPreview: ACL_READ,
 
   ...forAll(MESH_OPERATIONS, 'servers' as const),
 

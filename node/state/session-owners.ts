@@ -24,5 +24,8 @@ function grantsOf(tables: Tables, accessor: string): string[] | null {
     ...(token.Roles ?? []).map(({ ID }) => `role:${ID}`),
     ...(token.ServiceIdentities ?? []).map(({ ServiceName }) => `service:${ServiceName}`),
     ...(token.NodeIdentities ?? []).map(({ NodeName }) => `node:${NodeName}`),
+    ...(token.TemplatedPolicies ?? []).map(
+      ({ TemplateName, TemplateVariables }) => `template:${TemplateName}:${TemplateVariables?.name ?? ''}`,
+    ),
   ];
 }

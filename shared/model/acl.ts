@@ -44,9 +44,42 @@ export const NodeIdentity = struct(
 );
 export type NodeIdentity = Static<typeof NodeIdentity>;
 
+export const TemplateVariables = struct(
+  'The variables of a policy template.',
+  { name: optional(text('The name of the service, node or API gateway.')) },
+  { name: 'TemplateVariables', level: 3 },
+);
+export type TemplateVariables = Static<typeof TemplateVariables>;
+
+export const TemplatedPolicy = struct(
+  'Grants the permissions of a built-in policy template.',
+  {
+    TemplateName: needed(text('For example, `builtin/dns`.')),
+    TemplateVariables: optional(TemplateVariables),
+    Datacenters: optional(listOf(text(), 'The datacenters in which the policy applies. Empty means all.')),
+  },
+  { name: 'TemplatedPolicy', drops: ['TemplateID'] },
+);
+export type TemplatedPolicy = Static<typeof TemplatedPolicy>;
+
+export const PolicyTemplate = struct(
+  'A built-in policy template.',
+  {
+    TemplateName: text(),
+    Schema: text('The JSON Schema of the variables. Empty if there are none.'),
+    Template: text('The rules, with `{{.Name}}` in place of the variable.'),
+    Description: text(),
+  },
+  { name: 'PolicyTemplate' },
+);
+export type PolicyTemplate = Static<typeof PolicyTemplate>;
+
+const TemplatedPolicies = optional(listOf(TemplatedPolicy, '', { level: 3 }));
+
 const identities = {
   ServiceIdentities: optional(listOf(ServiceIdentity)),
   NodeIdentities: optional(listOf(NodeIdentity)),
+  TemplatedPolicies,
 };
 
 /** The fields that grant permissions to a token. */
@@ -81,6 +114,7 @@ export const AclTokenRequest = struct(
     Roles: listOf(AclLink),
     ServiceIdentities: listOf(ServiceIdentity),
     NodeIdentities: listOf(NodeIdentity),
+    TemplatedPolicies,
     Local: tokenFields.Local,
     AuthMethod: text(),
     ExpirationTime: text('RFC 3339.', { format: 'date-time' }),
@@ -171,6 +205,7 @@ export const AclRoleRequest = struct(
     Policies: listOf(AclLink),
     ServiceIdentities: listOf(ServiceIdentity),
     NodeIdentities: listOf(NodeIdentity),
+    TemplatedPolicies,
   },
   { name: 'RoleRequest', drops },
 );
@@ -219,8 +254,9 @@ const ruleFields = {
   Description: text(),
   AuthMethod: text(),
   Selector: text("A filter expression on the identity's attributes. Empty matches every identity."),
-  BindType: text('`service`, `node` or `role`.'),
+  BindType: text('`service`, `node`, `role`, `policy` or `templated-policy`.'),
   BindName: text("The name to bind. It can interpolate the identity's attributes."),
+  BindVars: optional(TemplateVariables),
 };
 
 export const BindingRuleRequest = struct('A binding rule to create or update.', ruleFields, {
@@ -230,7 +266,7 @@ export const BindingRuleRequest = struct('A binding rule to create or update.', 
 export type BindingRuleRequest = Static<typeof BindingRuleRequest>;
 
 export const BindingRule = struct(
-  'A rule that grants a role or identity to matching logins.',
+  'A rule that grants a role, policy or identity to matching logins.',
   { ...ruleFields, ...INDEXES },
   { name: 'BindingRule' },
 );

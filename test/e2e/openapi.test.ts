@@ -106,6 +106,7 @@ async function closeDoors(): Promise<void> {
   const ids = {
     ServiceIdentities: [{ ServiceName: 'web' }],
     NodeIdentities: [{ NodeName: 'n1', Datacenter: 'dc1' }],
+    TemplatedPolicies: [{ TemplateName: 'builtin/service', TemplateVariables: { name: 'web' } }],
   };
   const policy = await create('/v1/acl/policy', {
     Name: 'web',
@@ -156,7 +157,7 @@ function schemaOf({ answer }: Operation): JsonSchema {
 }
 
 async function checkRead(operation: Operation, base: string, found: SchemaCheck): Promise<void> {
-  const { path } = operation;
+  const path = operation.path.replace(/(?<=templated-policy\/name\/).*/, 'builtin/service');
   const sampleOf = (_: string, folder: string, name: string) =>
     encodeURIComponent(samples[`${folder}/${name}`] ?? samples[name] ?? 'x');
   const target = path.replace(/(?<=([\w-]+)\}?\/)\{(\w+)\}/g, sampleOf) + (QUERIES[path] ?? '');

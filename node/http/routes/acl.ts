@@ -4,7 +4,6 @@ import { badRequest, ConsulError } from '../../../shared/errors.ts';
 import { emptyJson } from '../../../shared/go-json.ts';
 import { recovering } from '../../../shared/maybe-promise.ts';
 import {
-  type AclPolicy,
   AclPolicyRequest,
   AclRoleRequest,
   type AclToken,
@@ -14,8 +13,7 @@ import {
 import { ACL_OPERATIONS } from '../../../shared/model/api/acl-operations.ts';
 import { FINGERPRINT_HEADER } from '../../../shared/permission-epoch.ts';
 import type { Caller } from '../../acl/caller.ts';
-import { policyHash } from '../../acl/content-hash.ts';
-import { identityPolicies } from '../../acl/identities.ts';
+import { syntheticPolicies } from '../../acl/identities.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';
 import {
   aclBootstrap,
@@ -51,10 +49,14 @@ import type { Handlers } from '../router.ts';
 import { aclLoginHandlers, type LoginOperation } from './acl-logins.ts';
 import { aclDisabled, bodyOf, sameId, serveOne, whileOn } from './acl-parts.ts';
 import { aclQuestionHandlers } from './acl-questions.ts';
+import { aclTemplateHandlers, asPolicy } from './acl-templates.ts';
 import { decodeBytes, forAll, requiredPart, withoutNamespaces, write } from './parts.ts';
 
 const objectHandlers: Handlers<
-  Exclude<keyof typeof ACL_OPERATIONS, LoginOperation | keyof typeof aclQuestionHandlers>
+  Exclude<
+    keyof typeof ACL_OPERATIONS,
+    LoginOperation | keyof typeof aclQuestionHandlers | keyof typeof aclTemplateHandlers
+  >
 > = {
   aclBootstrap: bootstrap,
   aclReplication: (request) => serveRead(request, aclReplicationStatus, {}, NO_META),
@@ -145,6 +147,7 @@ export const aclHandlers = withoutNamespaces(
     ...objectHandlers,
     ...aclLoginHandlers,
     ...aclQuestionHandlers,
+    ...aclTemplateHandlers,
   }),
 );
 
@@ -208,7 +211,7 @@ function expanded(request: HttpRequest, accessor: string): Promise<Reply> {
     const { policies, roles, token } = found;
     const value = {
       ...token,
-      ExpandedPolicies: [...policies, ...synthetic([token, ...roles])],
+      ExpandedPolicies: [...policies, ...syntheticPolicies([token, ...roles]).map(asPolicy)],
       ExpandedRoles: roles.length === 0 ? null : roles,
       NamespaceDefaultPolicyIDs: null,
       NamespaceDefaultRoleIDs: null,
@@ -217,18 +220,6 @@ function expanded(request: HttpRequest, accessor: string): Promise<Reply> {
       ResolvedByAgent: nodeName,
     };
     return jsonReply(value, request.isPretty, headers);
-  });
-}
-
-/** Builds the synthetic policies of service and node identities. */
-function synthetic(holders: readonly Pick<AclToken, 'NodeIdentities' | 'ServiceIdentities'>[]): AclPolicy[] {
-  const services = holders.flatMap(({ ServiceIdentities = [] }) => ServiceIdentities);
-  const nodes = holders.flatMap(({ NodeIdentities = [] }) => NodeIdentities);
-  return identityPolicies(services, nodes).map(({ Datacenters: names, Description, ID, Name, Rules }) => {
-    const Datacenters = [...names];
-    const Hash = policyHash({ Name, Description, Rules, Datacenters });
-    const limits = Datacenters.length === 0 ? {} : { Datacenters };
-    return { ID, Name, Description, Rules, ...limits, Hash, CreateIndex: 0, ModifyIndex: 0 };
   });
 }
 

@@ -3,12 +3,12 @@
  */
 
 import { refused } from '../../../shared/errors.ts';
-import type { AclLink, NodeIdentity, ServiceIdentity } from '../../../shared/model/acl.ts';
+import type { AclLink, NodeIdentity, ServiceIdentity, TemplatedPolicy } from '../../../shared/model/acl.ts';
+import { IDENTITY_NAME, templateProblem } from '../../acl/templates.ts';
 import { type NamedKind, withId, withName } from '../../state/acl.ts';
 import type { Tables } from '../../state/tables.ts';
 
-/** Valid service and node names in identities. */
-export const IDENTITY_NAME = /^[a-z0-9]([a-z0-9_-]{0,254}[a-z0-9])?$/;
+export const POLICY_NAME = /^[A-Za-z0-9_-]+\/?[A-Za-z0-9_-]*$/;
 export const ROLE_NAME = /^[A-Za-z0-9_-]{1,256}$/;
 const ALLOWED = "Only lowercase alphanumeric characters, '-' and '_' are allowed";
 
@@ -77,6 +77,19 @@ export function storedNodes(given: readonly NodeIdentity[], of: 'token' | 'role'
   }
   const byKey = new Map(given.map((each) => [`${each.NodeName} ${each.Datacenter}`, each]));
   return [...byKey.values()].map(({ NodeName, Datacenter }) => ({ NodeName, Datacenter }));
+}
+
+/** @throws ConsulError 500 for an unknown template or invalid variables */
+export function storedTemplates(given: readonly TemplatedPolicy[], of: 'token' | 'role'): TemplatedPolicy[] {
+  for (const policy of given) {
+    if (policy.TemplateName === '')
+      throw refused(`templated policy is missing the template name field on this ${of}`);
+    const problem = templateProblem(policy);
+    if (problem !== undefined) throw refused(problem);
+  }
+  const keyOf = ({ Datacenters = [], TemplateName, TemplateVariables }: TemplatedPolicy): string =>
+    JSON.stringify([TemplateName, TemplateVariables?.name, Datacenters]);
+  return [...new Map(given.map((policy) => [keyOf(policy), policy])).values()];
 }
 
 /** Returns a copy without its empty lists. */

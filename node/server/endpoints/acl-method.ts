@@ -5,6 +5,7 @@
 import { notFound, permissionDenied, refused } from '../../../shared/errors.ts';
 import type { BindingRule, BindingRuleRequest } from '../../../shared/model/acl.ts';
 import { aclNotFound } from '../../acl/callers.ts';
+import { upgradeRequired } from '../../rpc/call-level.ts';
 import {
   aclAuthMethodDelete,
   aclAuthMethodList,
@@ -18,6 +19,7 @@ import {
 import { bindingRule, rulesOfMethod, tokenBySecret } from '../../state/acl.ts';
 import { answerFrom } from '../../state/answer.ts';
 import { nameKey } from '../../state/byte-text.ts';
+import { clusterLevel } from '../../state/cluster-level.ts';
 import type { Tables } from '../../state/tables.ts';
 import { topic } from '../../state/topics.ts';
 import type { HandlerContext } from '../handlers.ts';
@@ -91,9 +93,12 @@ function storedRule(
   const method = tables.authMethods.get(nameKey(AuthMethod));
   if (method === undefined) throw refused(`cannot find auth method with name ${JSON.stringify(AuthMethod)}`);
   checkRule(given, validatorOf(method, env));
-  const { BindName, BindType, Description, Selector } = given;
+  const { BindName, BindType, BindVars, Description, Selector } = given;
+  // A 0.2.0 leader would fail every login that matches such a rule.
+  if ((BindType === 'policy' || BindType === 'templated-policy') && clusterLevel(tables) < 3)
+    throw upgradeRequired(`the bind type ${BindType}`, 3, []);
   const isTaken = (id: string) => bindingRule(tables, id) !== undefined;
   const ID = existing?.ID ?? freeId(given.ID, 'Binding Rule: ID', isTaken, env.random);
   const rule = { ID, Description, AuthMethod: method.Name, Selector, BindType, BindName };
-  return setObjects('acl-binding-rules', rule);
+  return setObjects('acl-binding-rules', { ...rule, ...(BindVars?.name !== undefined && { BindVars }) });
 }

@@ -24,10 +24,12 @@ import { ACL_COMMANDS, deleteObjects, setObjects } from '../writes/acl-commands.
 import type { Command } from '../writes/commands.ts';
 import {
   checkedId,
+  POLICY_NAME,
   ROLE_NAME,
   storedLinks,
   storedNodes,
   storedServices,
+  storedTemplates,
   withoutEmpty,
 } from './acl-grants.ts';
 import { readFromTables, writeByCommand } from './define.ts';
@@ -92,7 +94,6 @@ function deleted<T>(tables: Tables, kind: NamedKind<T>, id: string): Command<tru
   return deleteObjects(kind.table, id);
 }
 
-const POLICY_NAME = /^[A-Za-z0-9_-]+\/?[A-Za-z0-9_-]*$/;
 const LONGEST_POLICY_NAME = 128;
 
 function storedPolicy(
@@ -139,6 +140,7 @@ function storedRole(
     Policies: storedLinks(tables, POLICIES, given.Policies),
     ServiceIdentities: storedServices(given.ServiceIdentities, 'role'),
     NodeIdentities: storedNodes(given.NodeIdentities, 'role'),
+    TemplatedPolicies: storedTemplates(given.TemplatedPolicies ?? [], 'role'),
   };
   const Hash = roleHash({ Name, Description, ...grants });
   return setObjects('acl-roles', withoutEmpty({ ID, Name, Description, ...grants, Hash }));

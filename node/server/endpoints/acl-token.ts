@@ -29,7 +29,14 @@ import { topic } from '../../state/topics.ts';
 import type { HandlerContext } from '../handlers.ts';
 import { ACL_COMMANDS, deleteObjects, setObjects } from '../writes/acl-commands.ts';
 import type { Command } from '../writes/commands.ts';
-import { checkedId, storedLinks, storedNodes, storedServices, withoutEmpty } from './acl-grants.ts';
+import {
+  checkedId,
+  storedLinks,
+  storedNodes,
+  storedServices,
+  storedTemplates,
+  withoutEmpty,
+} from './acl-grants.ts';
 import { readFromTables, writeByCommand } from './define.ts';
 import { freeId, UUID } from './free-id.ts';
 
@@ -95,8 +102,12 @@ function filterOf(filters: {
   if (wanted === undefined) return () => true;
   if (filters.authMethod !== '') return ({ AuthMethod }) => AuthMethod?.toLowerCase() === wanted;
   if (filters.serviceName !== '')
-    return ({ ServiceIdentities = [] }) =>
-      ServiceIdentities.some(({ ServiceName }) => ServiceName === wanted);
+    return ({ ServiceIdentities = [], TemplatedPolicies = [] }) =>
+      ServiceIdentities.some(({ ServiceName }) => ServiceName === wanted) ||
+      TemplatedPolicies.some(
+        ({ TemplateName, TemplateVariables }) =>
+          TemplateName === 'builtin/service' && TemplateVariables?.name === wanted,
+      );
   const field = filters.policy === '' ? 'Roles' : 'Policies';
   return (token) => (token[field] ?? []).some(({ ID }) => ID.toLowerCase() === wanted);
 }
@@ -167,7 +178,10 @@ function changed(given: AclTokenRequest, { env }: HandlerContext, tables: Tables
   });
 }
 
-type Grants = Pick<AclTokenRequest, 'NodeIdentities' | 'Policies' | 'Roles' | 'ServiceIdentities'>;
+type Grants = Pick<
+  AclTokenRequest,
+  'NodeIdentities' | 'Policies' | 'Roles' | 'ServiceIdentities' | 'TemplatedPolicies'
+>;
 type Content = Grants & Pick<AclTokenRequest, 'Description' | 'Local'>;
 
 /** @throws ConsulError 500 on a dangling link or an invalid identity */
@@ -180,9 +194,13 @@ function storedToken(
   const Policies = storedLinks(tables, POLICIES, given.Policies);
   const ServiceIdentities = storedServices(given.ServiceIdentities, 'token', Local);
   const NodeIdentities = storedNodes(given.NodeIdentities, 'token');
+  const TemplatedPolicies = storedTemplates(given.TemplatedPolicies ?? [], 'token');
   return setObjects(
     'acl-tokens',
-    tokenOf({ Description, Local, Policies, Roles, ServiceIdentities, NodeIdentities }, fixed),
+    tokenOf(
+      { Description, Local, Policies, Roles, ServiceIdentities, NodeIdentities, TemplatedPolicies },
+      fixed,
+    ),
   );
 }
 
@@ -206,6 +224,7 @@ export function tokenOf(
     Roles,
     ServiceIdentities,
     NodeIdentities,
+    TemplatedPolicies: content.TemplatedPolicies ?? [],
     Local,
     ...(AuthMethod !== undefined && { AuthMethod }),
     ...(ExpirationTime !== undefined && { ExpirationTime }),
@@ -230,9 +249,18 @@ function cloned(
     Policies = [],
     Roles = [],
     ServiceIdentities = [],
+    TemplatedPolicies = [],
   } = original;
   const Description = description || original.Description;
-  const content = { Description, Local, Policies, Roles, ServiceIdentities, NodeIdentities };
+  const content = {
+    Description,
+    Local,
+    Policies,
+    Roles,
+    ServiceIdentities,
+    NodeIdentities,
+    TemplatedPolicies,
+  };
   const token = tokenOf(content, {
     AccessorID: freeId('', 'Token: AccessorID', isTaken(tables), env.random),
     SecretID: freeId('', 'Token: SecretID', isTaken(tables), env.random),

@@ -1,23 +1,32 @@
-/** Validates binding rules and computes the roles and identities that a login grants. */
+/** Validates binding rules and computes the policies, roles and identities that a login grants. */
 
 import { messageOf, refused } from '../../../shared/errors.ts';
 import { compileFilter } from '../../../shared/filter/apply.ts';
 import { piecesOf } from '../../../shared/interpolation.ts';
-import type { AclToken, BindingRule } from '../../../shared/model/acl.ts';
-import { ROLES, rulesOfMethod, withName } from '../../state/acl.ts';
+import type { AclToken, BindingRule, TemplatedPolicy } from '../../../shared/model/acl.ts';
+import { IDENTITY_NAME, templateProblem } from '../../acl/templates.ts';
+import { POLICIES, ROLES, rulesOfMethod, withName } from '../../state/acl.ts';
 import type { Tables } from '../../state/tables.ts';
-import { IDENTITY_NAME, ROLE_NAME } from '../endpoints/acl-grants.ts';
+import { POLICY_NAME, ROLE_NAME, storedTemplates } from '../endpoints/acl-grants.ts';
 import type { Identity, Validator } from './validator.ts';
 
-const BIND_TYPES: Readonly<Record<string, RegExp>> = {
-  service: IDENTITY_NAME,
-  node: IDENTITY_NAME,
-  role: ROLE_NAME,
-};
+/** The valid bind names of each bind type. */
+const BIND_TYPES: ReadonlyMap<string, RegExp> = new Map([
+  ['service', IDENTITY_NAME],
+  ['node', IDENTITY_NAME],
+  ['role', ROLE_NAME],
+  ['policy', POLICY_NAME],
+  ['templated-policy', POLICY_NAME],
+]);
 
 /** @throws ConsulError 500 with Consul's message if the rule is invalid */
 export function checkRule(
-  { BindName, BindType, Selector }: Pick<BindingRule, 'BindName' | 'BindType' | 'Selector'>,
+  {
+    BindName,
+    BindType,
+    BindVars,
+    Selector,
+  }: Pick<BindingRule, 'BindName' | 'BindType' | 'BindVars' | 'Selector'>,
   { selectable, variables }: Validator,
 ): void {
   try {
@@ -30,18 +39,25 @@ export function checkRule(
   const invalid = (why: string) => refused(`Invalid Binding Rule: ${why}`);
   if (BindType === '') throw invalid('no BindType is set');
   if (BindName === '') throw invalid('no BindName is set');
-  const fits = BIND_TYPES[BindType];
+  const fits = BIND_TYPES.get(BindType);
   if (fits === undefined) throw invalid(`unknown BindType ${JSON.stringify(BindType)}`);
-  let example: string;
-  try {
-    example = filledIn(BindName, Object.fromEntries(variables.map((name) => [name, 'fake'])));
-  } catch (error) {
-    throw invalid(`invalid BindName: ${messageOf(error)}`);
-  }
-  if (!fits.test(example)) throw invalid('invalid BindName');
+  const example = (field: string, text: string): string => {
+    try {
+      return filledIn(text, Object.fromEntries(variables.map((name) => [name, 'fake'])));
+    } catch (error) {
+      throw invalid(`invalid ${field}: ${messageOf(error)}`);
+    }
+  };
+  if (!fits.test(example('BindName', BindName))) throw invalid('invalid BindName');
+  if (BindType === 'templated-policy') {
+    const problem = templateProblem(templated(BindName, example('BindVars', BindVars?.name ?? '')));
+    if (problem !== undefined) throw invalid(problem);
+  } else if (BindVars?.name !== undefined) throw invalid('BindVars requires the BindType templated-policy');
 }
 
-type Bindings = Required<Pick<AclToken, 'NodeIdentities' | 'Roles' | 'ServiceIdentities'>>;
+type Bindings = Required<
+  Pick<AclToken, 'NodeIdentities' | 'Policies' | 'Roles' | 'ServiceIdentities' | 'TemplatedPolicies'>
+>;
 
 /** @throws ConsulError 500 if a rule produces an invalid name */
 export function bindingsOf(
@@ -51,22 +67,37 @@ export function bindingsOf(
   identity: Identity,
   datacenter: string,
 ): Bindings {
-  const bindings: Bindings = { ServiceIdentities: [], NodeIdentities: [], Roles: [] };
-  for (const { BindName, BindType, Selector } of rulesOfMethod(tables, method)) {
+  const bindings: Bindings = {
+    ServiceIdentities: [],
+    NodeIdentities: [],
+    Roles: [],
+    Policies: [],
+    TemplatedPolicies: [],
+  };
+  for (const { BindName, BindType, BindVars, Selector } of rulesOfMethod(tables, method)) {
     if (!compileFilter(selectable, Selector)(identity.selectable)) continue;
     const name = filledIn(BindName, identity.variables);
-    if (BIND_TYPES[BindType]?.test(name) !== true)
+    if (BIND_TYPES.get(BindType)?.test(name) !== true)
       throw refused(
         `computed ${JSON.stringify(BindType)} bind name for bind target is invalid: ${JSON.stringify(name)}`,
       );
     if (BindType === 'service') bindings.ServiceIdentities.push({ ServiceName: name });
     else if (BindType === 'node') bindings.NodeIdentities.push({ NodeName: name, Datacenter: datacenter });
-    else {
+    else if (BindType === 'templated-policy')
+      bindings.TemplatedPolicies.push(templated(name, filledIn(BindVars?.name ?? '', identity.variables)));
+    else if (BindType === 'policy') {
+      const policy = withName(tables, POLICIES, name);
+      if (policy !== undefined) bindings.Policies.push({ ID: policy.ID, Name: '' });
+    } else {
       const role = withName(tables, ROLES, name);
       if (role !== undefined) bindings.Roles.push({ ID: role.ID, Name: '' });
     }
   }
-  return bindings;
+  return { ...bindings, TemplatedPolicies: storedTemplates(bindings.TemplatedPolicies, 'token') };
+}
+
+function templated(TemplateName: string, name: string): TemplatedPolicy {
+  return { TemplateName, ...(name !== '' && { TemplateVariables: { name } }) };
 }
 
 /**

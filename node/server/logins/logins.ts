@@ -132,7 +132,6 @@ export class Logins {
     const about = Object.keys(meta).length === 0 ? '' : `: ${JSON.stringify(sorted(meta))}`;
     const content = {
       Description: `token created via login${about}`,
-      Policies: [],
       ...bindings,
       Local: method.TokenLocality !== 'global',
     };

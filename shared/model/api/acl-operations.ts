@@ -20,9 +20,11 @@ import {
   BootstrapToken,
   ExpandedToken,
   LoginRequest,
+  PolicyTemplate,
   ReplicationStatus,
+  TemplateVariables,
 } from '../acl.ts';
-import { bool, listOf } from '../shape.ts';
+import { bool, listOf, mapOf } from '../shape.ts';
 import { get, post, put, READ, remove, TOKEN_NEEDED } from './operation.ts';
 
 const otherwise = { ...TOKEN_NEEDED, 403: 'The token is invalid or lacks the permission.' };
@@ -62,6 +64,28 @@ export const ACL_OPERATIONS = {
     otherwise,
   }),
   aclTokenDelete: remove('/v1/acl/token/{accessor}', 'Deletes a token.', DONE, DC, PERHAPS),
+
+  aclTemplatedPolicies: get(
+    '/v1/acl/templated-policies',
+    'All policy templates, by name.',
+    mapOf(PolicyTemplate),
+    [],
+    ALWAYS,
+  ),
+  aclTemplatedPolicy: get(
+    '/v1/acl/templated-policy/name/{name}',
+    'One policy template.',
+    PolicyTemplate,
+    [],
+    ALWAYS,
+  ),
+  aclTemplatedPolicyPreview: post(
+    '/v1/acl/templated-policy/preview/{name}',
+    'Renders a policy template.',
+    AclPolicy,
+    [],
+    { body: TemplateVariables, otherwise },
+  ),
 
   aclPolicies: get('/v1/acl/policies', 'All policies.', listOf(AclPolicyListItem), READ, ALWAYS),
   aclPolicyCreate: put('/v1/acl/policy', 'Creates a policy.', AclPolicy, [...DC, 'keep-id'], {

@@ -75,6 +75,7 @@ export const command: CommandGroup = {
     policy: () => import('./policy.ts'),
     role: () => import('./role.ts'),
     'set-agent-token': setAgentToken,
+    'templated-policy': () => import('./templated-policy.ts'),
     token: () => import('./token.ts'),
   },
 };

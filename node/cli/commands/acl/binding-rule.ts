@@ -1,12 +1,12 @@
 /** `acl binding-rule`: manages the rules that grant roles and identities to an auth method's tokens. */
 
+import type { BindingRule } from '../../../../shared/model/acl.ts';
 import { clientCommand } from '../../client-command.ts';
-import { bool, type CommandGroup, failingAs, text, UsageError } from '../../command.ts';
+import { bool, type CommandGroup, failingAs, list as listFlag, text, UsageError } from '../../command.ts';
 import {
   type AclKind,
   deleteCommand,
   findId,
-  type Indexed,
   lines,
   list,
   metaRows,
@@ -15,15 +15,7 @@ import {
   SHOW_FLAGS,
   shown,
 } from './objects.ts';
-
-interface BindingRule extends Indexed {
-  readonly ID: string;
-  readonly Description: string;
-  readonly AuthMethod: string;
-  readonly Selector: string;
-  readonly BindType: string;
-  readonly BindName: string;
-}
+import { parseVariables } from './template-flags.ts';
 
 const RULE: AclKind<BindingRule> = {
   noun: 'binding rule',
@@ -32,14 +24,26 @@ const RULE: AclKind<BindingRule> = {
   heading: ({ ID }) => ID,
   text(rule, showsMeta, isListed) {
     const { AuthMethod, BindName, BindType, Description, ID, Selector } = rule;
-    const rows = { AuthMethod, Description, BindType, BindName, Selector, ...metaRows(rule, showsMeta) };
+    const BindVars = rule.BindVars && `name=${rule.BindVars.name}`;
+    const rows = {
+      AuthMethod,
+      Description,
+      BindType,
+      BindName,
+      BindVars,
+      Selector,
+      ...metaRows(rule, showsMeta),
+    };
     return `${lines({ ID: isListed ? undefined : ID, ...rows })}${isListed ? '' : '\n'}`;
   },
 };
 const ID = { id: text('ID of the binding rule, or a unique prefix.') };
 const SETTING_FLAGS = {
   'bind-name': text('Name to bind on match, with placeholders for fields of the credential.'),
-  'bind-type': text('Type of binding: service, node or role. Default service.'),
+  'bind-type': text('Type of binding: service, node, role, policy or templated-policy. Default service.'),
+  'bind-vars': listFlag(
+    'Variable of a templated policy, in the form name=value, with placeholders as in -bind-name.',
+  ),
   description: text('Description of the binding rule.'),
   selector: text('Expression that decides which credentials this rule is for.'),
 };
@@ -58,6 +62,7 @@ const create = clientCommand({
       AuthMethod: flags.method,
       BindType: flags['bind-type'] || 'service',
       BindName: flags['bind-name'],
+      BindVars: parseVariables(flags['bind-vars'], '='),
       Selector: flags.selector,
     };
     const created = client.write<BindingRule>('PUT', RULE.path, {}, rule);
@@ -92,10 +97,13 @@ const update = clientCommand({
     const id = await findId(RULE, client, flags, unnamed);
     const current = await readObject(RULE, client, id);
     const kept = flags['no-merge'] ? undefined : current;
+    const BindType = flags['bind-type'] || kept?.BindType || 'service';
     const rule = {
       ...current,
       Description: flags.description || (kept?.Description ?? ''),
-      BindType: flags['bind-type'] || kept?.BindType || 'service',
+      BindType,
+      BindVars:
+        parseVariables(flags['bind-vars'], '=') ?? (BindType === kept?.BindType ? kept.BindVars : undefined),
       BindName: flags['bind-name'] || (kept?.BindName ?? ''),
       Selector: flags.selector || (kept?.Selector ?? ''),
     };

@@ -1,6 +1,7 @@
 /** `acl token read -expanded`: prints a token's effective rules and the agent's default policies. */
 
-import type { Grants } from './grants.ts';
+import type { TemplatedPolicy } from '../../../../shared/model/acl.ts';
+import { type Grants, templateLines } from './grants.ts';
 
 interface Policy {
   readonly ID: string;
@@ -68,7 +69,28 @@ function grantedText(grants: Grants, policies: readonly Policy[]): string {
         identity('node', NodeName, `Datacenter: ${Datacenter}`),
       ),
     ),
+    section(
+      'Templated Policies',
+      (grants.TemplatedPolicies ?? []).map(
+        (policy) =>
+          `${templateLines(policy).join('\n\t')}\n\tRules:${indented(templateRules(policy, policies))}\n\n`,
+      ),
+    ),
   ].join('');
+}
+
+/** The response does not link a template to its policy, whose first writable resource has the variable's name. */
+function templateRules(
+  { TemplateName, TemplateVariables }: TemplatedPolicy,
+  policies: readonly Policy[],
+): string {
+  const rendered = policies.filter(({ Description }) =>
+    Description.endsWith(`templated policy: ${TemplateName}`),
+  );
+  const named = rendered.find(
+    ({ Rules }) => /^(?:service|node) "(.*)"/m.exec(Rules)?.[1] === TemplateVariables?.name,
+  );
+  return (named ?? rendered[0])?.Rules ?? '';
 }
 
 const indented = (rules: string) => rules.replaceAll('\n', '\n\t\t');

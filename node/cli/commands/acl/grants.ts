@@ -1,11 +1,15 @@
 /** Flags, merging and formatting for the policies, roles and identities granted to a token or role. */
 
+import type { TemplatedPolicy } from '../../../../shared/model/acl.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { type Call, failingAs, list } from '../../command.ts';
 import { findId } from './objects.ts';
 
 const PARTS = ['Policies', 'Roles', 'ServiceIdentities', 'NodeIdentities'] as const;
-export type Grants = { readonly [P in (typeof PARTS)[number]]?: readonly Grant[] | null };
+export type GrantPart = (typeof PARTS)[number];
+export type Grants = { readonly [P in GrantPart]?: readonly Grant[] | null } & {
+  readonly TemplatedPolicies?: readonly TemplatedPolicy[] | undefined;
+};
 
 /** A link (ID or name), a service identity (optional datacenters) or a node identity (one datacenter). */
 interface Grant {
@@ -38,7 +42,7 @@ export const GRANT_FLAGS = {
 export async function grantsOf(
   client: ApiClient,
   flags: Partial<Call<typeof GRANT_FLAGS>['flags']>,
-): Promise<{ readonly [P in keyof Grants]-?: readonly Grant[] }> {
+): Promise<{ readonly [P in GrantPart]: readonly Grant[] }> {
   const links = async (noun: 'policy' | 'role', listPath: string) => {
     const kind = { noun, path: `/v1/acl/${noun}`, listPath };
     const names = (flags[`${noun}-name`] ?? []).map((Name) => ({ Name }));
@@ -90,11 +94,7 @@ function nodeIdentity(text: string): Grant {
 /** A section for each list that is not empty. */
 export function grantsText(grants: Grants): string {
   const link = ({ ID = '', Name = '' }: Grant) => `${ID} - ${Name}`;
-  const section = (
-    title: string,
-    items: readonly Grant[] | null | undefined,
-    text: (item: Grant) => string,
-  ) =>
+  const section = <T>(title: string, items: readonly T[] | null | undefined, text: (item: T) => string) =>
     (items ?? []).length === 0 ? '' : `${title}:\n${items?.map((item) => `   ${text(item)}\n`).join('')}`;
   return [
     section('Policies', grants.Policies, link),
@@ -110,5 +110,21 @@ export function grantsText(grants: Grants): string {
       grants.NodeIdentities,
       ({ Datacenter, NodeName }) => `${NodeName} (Datacenter: ${Datacenter})`,
     ),
+    section('Templated Policies', grants.TemplatedPolicies, (policy) =>
+      templateLines(policy).join('\n      '),
+    ),
   ].join('');
+}
+
+export function templateLines({
+  Datacenters = [],
+  TemplateName,
+  TemplateVariables,
+}: TemplatedPolicy): readonly string[] {
+  const name = TemplateVariables?.name;
+  return [
+    TemplateName,
+    ...(name === undefined ? [] : [`Name: ${name}`]),
+    `Datacenters: ${Datacenters.join(', ') || 'all'}`,
+  ];
 }

@@ -26,7 +26,7 @@ interface Policy extends Indexed {
   readonly Datacenters?: readonly string[] | null;
 }
 
-const POLICY: AclKind<Policy> = {
+export const POLICY: AclKind<Policy> = {
   noun: 'policy',
   path: '/v1/acl/policy',
   listPath: '/v1/acl/policies',

@@ -2,7 +2,15 @@
 
 import { clientCommand } from '../../client-command.ts';
 import { bool, type CommandGroup, failingAs, text, UsageError } from '../../command.ts';
-import { addedGrants, type Grants, grantsOf, grantsText, isEmptyGrants, ROLE_GRANT_FLAGS } from './grants.ts';
+import {
+  addedGrants,
+  type GrantPart,
+  type Grants,
+  grantsOf,
+  grantsText,
+  isEmptyGrants,
+  ROLE_GRANT_FLAGS,
+} from './grants.ts';
 import {
   type AclKind,
   deleteCommand,
@@ -17,6 +25,7 @@ import {
   SHOW_FLAGS,
   shown,
 } from './objects.ts';
+import { TEMPLATE_FLAGS, TEMPLATE_UPDATE_FLAGS, templatesOf, updatedTemplates } from './template-flags.ts';
 
 interface Role extends Grants, Indexed {
   readonly ID: string;
@@ -45,15 +54,21 @@ const create = clientCommand({
   Creates a role.
 
       $ proconsul acl role create -name "new-role" -policy-name "a-policy" -service-identity "web"`,
-  flags: { name: NAMING_FLAGS.name, description, ...ROLE_GRANT_FLAGS, ...SHOW_FLAGS },
-  async run({ client, flags }) {
+  flags: { name: NAMING_FLAGS.name, description, ...ROLE_GRANT_FLAGS, ...TEMPLATE_FLAGS, ...SHOW_FLAGS },
+  async run({ client, flags, io }) {
     if (flags.name === '') throw new UsageError("Missing require '-name' flag");
     const { Roles: _, ...grants } = await grantsOf(client, flags);
-    if (isEmptyGrants(grants))
+    const TemplatedPolicies = await templatesOf(
+      flags['templated-policy'],
+      flags['templated-policy-file'],
+      flags.var,
+      io,
+    );
+    if (isEmptyGrants(grants) && TemplatedPolicies === undefined)
       throw new Error(
         'Cannot create a role without specifying -policy-name, -policy-id, -service-identity, or -node-identity at least once',
       );
-    const role = { Name: flags.name, Description: flags.description, ...grants };
+    const role = { Name: flags.name, Description: flags.description, ...grants, TemplatedPolicies };
     const created = client.write<Role>('PUT', ROLE.path, {}, role);
     return shown(ROLE, await failingAs('Failed to create new role', created), flags);
   },
@@ -92,21 +107,23 @@ const update = clientCommand({
     ...NAMING_FLAGS,
     description,
     ...ROLE_GRANT_FLAGS,
+    ...TEMPLATE_UPDATE_FLAGS,
     'no-merge': bool('Replace the role instead of merging with its current fields.'),
     ...SHOW_FLAGS,
   },
-  async run({ client, flags }) {
+  async run({ client, flags, io }) {
     const unnamed = 'Cannot update a role without specifying the -id parameter';
     const id = await findId(ROLE, client, { id: flags.id }, unnamed);
     const current = await readObject(ROLE, client, id);
     const isMerging = !flags['no-merge'];
     const given = await grantsOf(client, flags);
-    const changed = (part: keyof Grants) => addedGrants(isMerging ? (current[part] ?? []) : [], given[part]);
+    const changed = (part: GrantPart) => addedGrants(isMerging ? (current[part] ?? []) : [], given[part]);
     const role = {
       ...current,
       Policies: changed('Policies'),
       ServiceIdentities: changed('ServiceIdentities'),
       NodeIdentities: changed('NodeIdentities'),
+      TemplatedPolicies: await updatedTemplates(isMerging ? current.TemplatedPolicies : undefined, flags, io),
       Name: flags.name || current.Name,
       Description: flags.description || (isMerging ? current.Description : ''),
     };

@@ -18,6 +18,7 @@ import {
   SHOW_FLAGS,
   shown,
 } from './objects.ts';
+import { TEMPLATE_FLAGS, TEMPLATE_UPDATE_FLAGS, templatesOf, updatedTemplates } from './template-flags.ts';
 import { changedToken, UPDATE_FLAGS } from './token-changes.ts';
 
 export interface Token extends Grants, Indexed {
@@ -77,11 +78,18 @@ const create = clientCommand({
     'expires-ttl': durationText('How long the token is valid, such as 1h.'),
     description,
     ...GRANT_FLAGS,
+    ...TEMPLATE_FLAGS,
     ...SHOW_FLAGS,
   },
-  async run({ client, flags }) {
+  async run({ client, flags, io }) {
     const grants = await grantsOf(client, flags);
-    if (isEmptyGrants(grants))
+    const TemplatedPolicies = await templatesOf(
+      flags['templated-policy'],
+      flags['templated-policy-file'],
+      flags.var,
+      io,
+    );
+    if (isEmptyGrants(grants) && TemplatedPolicies === undefined)
       throw new Error(
         'Cannot create a token without specifying -policy-name, -policy-id, -role-name, -role-id, -service-identity, or -node-identity at least once',
       );
@@ -92,6 +100,7 @@ const create = clientCommand({
       Local: flags.local,
       ExpirationTTL: flags['expires-ttl'] || undefined,
       ...grants,
+      TemplatedPolicies,
     };
     const created = client.write<Token>('PUT', TOKEN.path, {}, token);
     return shown(TOKEN, await failingAs('Failed to create new token', created), flags);
@@ -132,7 +141,7 @@ const update = clientCommand({
   given or appended are lost.
 
       $ proconsul acl token update -accessor-id abcd -description "replication" -append-policy-name "token-replication"`,
-  flags: { ...ID, description, ...UPDATE_FLAGS, ...SHOW_FLAGS },
+  flags: { ...ID, description, ...UPDATE_FLAGS, ...TEMPLATE_UPDATE_FLAGS, ...SHOW_FLAGS },
   async run({ client, flags, io }) {
     const id = await find(client, flags, io, UNNAMED_FOR_UPDATE);
     const found = client.get<Token>(pathOf(TOKEN, id));
@@ -140,6 +149,7 @@ const update = clientCommand({
     const token = {
       ...current,
       ...(await changedToken(client, current, flags, io)),
+      TemplatedPolicies: await updatedTemplates(current.TemplatedPolicies, flags, io),
       Description: flags.description || current.Description,
     };
     const updated = client.write<Token>('PUT', pathOf(TOKEN, id), {}, token);
