@@ -1,6 +1,6 @@
 /** Computes the writes that bring the target cluster in line with the source. */
 
-import { type Item, type Items, KINDS, type Kind } from './contents.ts';
+import { type Item, type Items, KINDS, type Kind, leftoverText } from './contents.ts';
 
 /**
  * Kinds for which the source always wins. A migrated agent owns its node, which is then excluded from the
@@ -64,4 +64,13 @@ export function arrivedOf(now: Items, before: Items | undefined, refused: readon
     else of.get(kind)?.set(key, last);
   }
   return { ...now, of };
+}
+
+/** One line for each unsupported item or field that `baseline` does not have too. */
+export function newlyUnsupported({ leftovers }: Items, baseline: Items): string[] {
+  const known = new Set(baseline.leftovers.map(leftoverText));
+  return leftovers
+    .filter(({ isUnsupported }) => isUnsupported)
+    .map(leftoverText)
+    .filter((line) => !known.has(line));
 }

@@ -16,7 +16,17 @@ import { CatalogRegistration } from '../../../../shared/model/catalog.ts';
 import { configEntryShape, isConfigEntryKind } from '../../../../shared/model/config-entry.ts';
 import { byPrecedence, INTENTIONS_KIND } from '../../../../shared/model/intention.ts';
 import { PreparedQueryDefinition } from '../../../../shared/model/prepared-query.ts';
-import { isPlainObject, type Shape, struct, text, uint64 } from '../../../../shared/model/shape.ts';
+import {
+  isList,
+  isMap,
+  isPlainObject,
+  isStruct,
+  type Shape,
+  struct,
+  text,
+  uint64,
+} from '../../../../shared/model/shape.ts';
+import { droppedFields } from './dropped-fields.ts';
 
 export type Fields = Readonly<Record<string, unknown>>;
 
@@ -62,11 +72,13 @@ export interface Item {
   readonly text: string;
 }
 
-/** An item that cannot be imported, with the reason. */
+/** An item, or a part of one, that cannot be imported. */
 export interface Leftover {
   readonly kind: Kind;
   readonly name: string;
   readonly reason: string;
+  /** The target cannot represent it. Other leftovers are temporary or specific to their cluster. */
+  readonly isUnsupported?: true;
 }
 
 /** Keyed by a cluster-independent identity: the secret for tokens, otherwise the name. */
@@ -83,6 +95,11 @@ const Key = struct('', { Key: text(), Flags: uint64(), Value: text() });
 export function itemsOf(contents: Contents, nowMs: number): Items {
   const of = new Map<Kind, Map<string, Item>>(KINDS.map((kind) => [kind, new Map()]));
   const leftovers: Leftover[] = [];
+  const unsupported = (kind: Kind, name: string, reason: string) =>
+    leftovers.push({ kind, name, reason, isUnsupported: true });
+  const reportFields = (kind: Kind, name: string, paths: readonly string[]) => {
+    for (const path of paths) unsupported(kind, name, `unsupported field ${path}`);
+  };
   const add = (
     kind: Kind,
     shape: Shape,
@@ -93,7 +110,8 @@ export function itemsOf(contents: Contents, nowMs: number): Items {
   ) => {
     const value = shaped(shape, given);
     const name = String(nameOf(value));
-    of.get(kind)?.set(String(keyOf(value)), { name, value, shown, text: renderJson(value, false) });
+    of.get(kind)?.set(String(keyOf(value)), { name, value, shown, text: renderJson(bare(value), false) });
+    reportFields(kind, name, droppedFields(shape, given));
   };
   const leave = (kind: Kind, name: unknown, reason: string) =>
     leftovers.push({ kind, name: String(name), reason });
@@ -126,13 +144,20 @@ export function itemsOf(contents: Contents, nowMs: number): Items {
       const { AccessorID, ...said } = value;
       const item = { name: String(AccessorID), value, shown: token, text: renderJson(said, false) };
       of.get('tokens')?.set(String(token.SecretID), item);
+      // Linked policies supersede the legacy `Type`.
+      const Type = list(token.Policies).length === 0 && token.Type;
+      reportFields('tokens', item.name, droppedFields(AclTokenRequest, { ...token, Type }));
     }
   }
   for (const entry of contents.configEntries) {
     const { Kind, Name } = entry;
     if (typeof Kind === 'string' && isConfigEntryKind(Kind))
       add('config entries', configEntryShape(Kind), entry, withoutHistory(entry), () => `${Kind}/${Name}`);
-    else leave('config entries', `${Kind}/${Name}`, 'unsupported config entry kind');
+    else unsupported('config entries', `${Kind}/${Name}`, 'unsupported config entry kind');
+    const metadata = list(entry.Sources).flatMap(({ LegacyMeta = null }, i) =>
+      isEmptyJson(LegacyMeta) ? [] : `Sources[${i}].LegacyMeta`,
+    );
+    reportFields('config entries', `${Kind}/${Name}`, metadata);
   }
   for (const query of contents.queries) {
     const { ID: _, ...given } = query;
@@ -149,11 +174,20 @@ export function itemsOf(contents: Contents, nowMs: number): Items {
   }
   for (const settings of contents.autopilot)
     add('autopilot settings', AutopilotSettings, settings, settings, () => 'autopilot');
-  for (const key of contents.keys) add('keys', Key, key, key, ({ Key: name }) => name);
+  for (const key of contents.keys) {
+    const { Session, ...given } = key;
+    add('keys', Key, key, given, ({ Key: name }) => name);
+    if (Session) leave('keys', key.Key, 'its lock (Session): the holder must acquire it again');
+  }
   for (const node of contents.nodes) {
-    const { Node, Services, Checks } = node;
+    const { Services, Checks, Meta, ...fields } = node;
+    const { Node, PeerName } = node;
+    if (PeerName) {
+      unsupported('nodes', String(Node), `it and its services belong to the peer ${PeerName}`);
+      continue;
+    }
     const checksOf = (id: unknown) => list(Checks).filter(({ ServiceID = '' }) => ServiceID === id);
-    const registration = { ...node, NodeMeta: node.Meta, Checks: checksOf('') };
+    const registration = { ...fields, NodeMeta: Meta, Checks: checksOf('') };
     add('nodes', CatalogRegistration, node, registration, () => Node);
     for (const Service of list(Services)) {
       const given = { Node, SkipNodeUpdate: true, Service, Checks: checksOf(Service.ID) };
@@ -161,6 +195,10 @@ export function itemsOf(contents: Contents, nowMs: number): Items {
     }
   }
   return { of, leftovers };
+}
+
+export function leftoverText({ kind, name, reason }: Leftover): string {
+  return `${kind}: ${name}: ${reason}\n`;
 }
 
 function isBuiltIn({ ID }: Fields): boolean {
@@ -200,18 +238,25 @@ export function list(value: unknown): readonly Fields[] {
 /** Drops empty fields and fields unknown to this API version. */
 function shaped(shape: Shape, value: Fields): Fields {
   const whole = readJson(Buffer.from(renderJson(value, false)), shape, { isLenient: true });
-  const said = bare(whole);
+  const said = bare(whole, shape);
   return isPlainObject(said) ? said : {};
 }
 
-/** Sorts keys and drops empty values, so that equal objects serialize identically. */
-function bare(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(bare);
+/**
+ * Sorts keys and drops empty values, so that equal objects serialize identically.
+ *
+ * @param schema preserves empty map entries, whose keys are data
+ */
+function bare(value: unknown, schema?: Shape): unknown {
+  const itemSchema = schema && (isList(schema) || isMap(schema)) ? schema.of : schema;
+  if (Array.isArray(value)) return value.map((item) => bare(item, itemSchema));
   if (!isPlainObject(value)) return value;
+  const fields = schema && isStruct(schema) ? schema.fields : undefined;
+  const keepsEmpty = schema !== undefined && fields === undefined;
   return Object.fromEntries(
     Object.entries(value)
-      .map(([key, inner]) => [key, bare(inner)] as const)
-      .filter(([, inner]) => inner !== '' && !isEmptyJson(inner))
+      .map(([key, inner]) => [key, bare(inner, fields?.[key] ?? itemSchema)] as const)
+      .filter(([, inner]) => keepsEmpty || (inner !== '' && !isEmptyJson(inner)))
       .sort(([a], [b]) => (a < b ? -1 : 1)),
   );
 }
@@ -220,11 +265,12 @@ function bare(value: unknown): unknown {
 export function intentionEntries(intentions: readonly Fields[]): Fields[] {
   const byDestination = Map.groupBy(intentions, ({ DestinationName }) => String(DestinationName));
   return [...byDestination].map(([Name, own]) => {
-    const sources = own.map(({ Action, Description, SourceName, SourceType }) => ({
+    const sources = own.map(({ Action, Description, Meta, SourceName, SourceType }) => ({
       Name: String(SourceName),
       Action,
       Type: SourceType,
       Description,
+      LegacyMeta: Meta,
     }));
     return { Kind: INTENTIONS_KIND, Name, Sources: byPrecedence(Name, sources) };
   });

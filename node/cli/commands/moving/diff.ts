@@ -4,6 +4,7 @@ import { renderJson } from '../../../../shared/json.ts';
 import { isPlainObject } from '../../../../shared/model/shape.ts';
 import { type ApiClient, CLIENT_FLAGS, createApiClient } from '../../api-client.ts';
 import { type CliIo, command as defineCommand, text } from '../../command.ts';
+import { newlyUnsupported } from './changes.ts';
 import { type Contents, type Fields, type Items, itemsOf, KINDS, list } from './contents.ts';
 import { dnsAnswers } from './dns-answers.ts';
 import { ALL_PARTS, contentsOf, OLD_FLAGS, oldSource, partsOf } from './sources.ts';
@@ -29,7 +30,8 @@ export const command = defineCommand({
       - keys: app/flag
       ~ services: db1/postgres: Service.Port
 
-  "-" marks items only in OLD, "+" items only in NEW, and "~" items that differ.`,
+  "-" marks items only in OLD, "+" items only in NEW, and "~" items that differ.
+  "!" marks items and fields of OLD that import cannot copy.`,
   flags: {
     only: text(
       `Comma-separated parts to compare: ${[...ALL_PARTS, 'dns'].join(', ')}. Default: all except acl.`,
@@ -49,7 +51,9 @@ export const command = defineCommand({
     const parts = ALL_PARTS.filter((part) => asked.includes(part));
     const [there, here] = [await contentsOf(old, parts, 'OLD'), await contentsOf(present, parts, 'NEW')];
     const nowMs = io.clock.nowMs();
-    const lines = differences(itemsOf(visible(there), nowMs), itemsOf(visible(here), nowMs));
+    const [oldItems, newItems] = [itemsOf(visible(there), nowMs), itemsOf(visible(here), nowMs)];
+    const unsupported = newlyUnsupported(itemsOf(there, nowMs), itemsOf(here, nowMs));
+    const lines = [...differences(oldItems, newItems), ...unsupported.map((line) => `! ${line}`)];
     if (asked.includes('dns') && typeof old !== 'string')
       lines.push(...(await dnsDifferences([old, oldAt], [present, newAt], io)));
     io.out(lines.join(''));
@@ -59,7 +63,7 @@ export const command = defineCommand({
 
 /** Keeps only the node and check fields that clients rely on. The others vary with the agent version. */
 function visible(contents: Contents): Contents {
-  const others = contents.nodes.filter((node) => !isOnlyServer(node));
+  const others = contents.nodes.filter((node) => !node.PeerName && !isOnlyServer(node));
   const nodes = others.map((node) => {
     const { Address, Meta, Node } = node;
     const Services = list(node.Services).filter(({ Service }) => Service !== 'consul');

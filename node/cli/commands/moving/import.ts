@@ -9,8 +9,8 @@ import type { ApiClient } from '../../api-client.ts';
 import { clientCommand } from '../../client-command.ts';
 import { bool, type CliIo, text } from '../../command.ts';
 import { table } from '../../table.ts';
-import { arrivedOf, type Change, changesOf } from './changes.ts';
-import { type Contents, type Items, itemsOf, KINDS } from './contents.ts';
+import { arrivedOf, type Change, changesOf, newlyUnsupported } from './changes.ts';
+import { type Contents, type Items, itemsOf, KINDS, leftoverText } from './contents.ts';
 import { ALL_PARTS, contentsOf, OLD_FLAGS, oldSource, type Part, partsOf, type Source } from './sources.ts';
 import { hasAgent, isOnlyServer, standIn } from './stand-in.ts';
 import { type Refusal, write } from './writes.ts';
@@ -112,8 +112,12 @@ async function compare(
 /** Excludes nodes whose agent has joined the target, since the agent owns its registration. */
 function movable(there: Contents, here: Contents, agents: boolean): Contents {
   const taken = new Set(here.nodes.filter(hasAgent).map(({ Node }) => Node));
-  const nodes = there.nodes.filter(({ Node }) => !taken.has(Node));
-  const external = nodes.filter((node) => !hasAgent(node));
+  const nodes = there.nodes.filter(({ Node, PeerName }) => !PeerName && !taken.has(Node));
+  // `itemsOf` reports the nodes of peers as left out.
+  const external = [
+    ...nodes.filter((node) => !hasAgent(node)),
+    ...there.nodes.filter(({ PeerName }) => PeerName),
+  ];
   if (!agents) return { ...there, nodes: external };
   const standIns = nodes.filter((node) => hasAgent(node) && !isOnlyServer(node)).map(standIn);
   return { ...there, nodes: [...external, ...standIns] };
@@ -157,6 +161,7 @@ async function follow(
     while (!signal.aborted) {
       try {
         const { changes, old: now } = await compare(run, [part], before);
+        for (const line of newlyUnsupported(now, before)) io.out(`Left out: ${line}`);
         refusals = await apply(run, changes, refusals);
         before = arrivedOf(now, before, changesIn(refusals));
         break;
@@ -214,7 +219,7 @@ function summaryOf({ changes, isWithoutAcls, keptKeys, old, present }: Compariso
     const here = present.of.get(kind)?.size ?? 0;
     return [kind, ...[there, here, added, own.length - added].map(String)];
   });
-  const left = old.leftovers.map(({ kind, name, reason }) => `Left out: ${kind}: ${name}: ${reason}\n`);
+  const left = old.leftovers.map((leftover) => `Left out: ${leftoverText(leftover)}`);
   if (keptKeys > 0)
     left.push(`Existing keys with a different value, left unchanged (see -overwrite): ${keptKeys}\n`);
   if (isWithoutAcls) left.push('Left out: ACLs: disabled in this cluster\n');

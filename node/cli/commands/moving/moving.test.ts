@@ -113,7 +113,12 @@ describe('skipped items', () => {
     const queries = [{ ID: 'q', Name: 'mine', Session: 's', Service: { Service: 'web' } }];
     const configEntries = [{ Kind: 'of-tomorrow', Name: 'x' }];
     expect(itemsOf({ ...NOTHING, queries, configEntries }, NOW_MS).leftovers).toEqual([
-      { kind: 'config entries', name: 'of-tomorrow/x', reason: 'unsupported config entry kind' },
+      {
+        kind: 'config entries',
+        name: 'of-tomorrow/x',
+        reason: 'unsupported config entry kind',
+        isUnsupported: true,
+      },
       { kind: 'prepared queries', name: 'mine', reason: 'it is bound to a session' },
     ]);
   });

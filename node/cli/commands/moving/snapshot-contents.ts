@@ -37,13 +37,15 @@ function withNames(linking: Fields[], policies: Fields[], roles: Fields[]): Fiel
 
 /** A snapshot has one record for the node, then one for each of its services and checks. */
 function nodesIn(registrations: readonly Fields[]): Fields[] {
-  return [...Map.groupBy(registrations, ({ Node }) => Node)].map(([Node, own]) => ({
-    Node,
-    ID: own[0]?.ID,
-    Address: own[0]?.Address,
-    TaggedAddresses: own[0]?.TaggedAddresses,
-    Meta: own[0]?.NodeMeta,
-    Services: own.flatMap(({ Service }) => list([Service])),
-    Checks: own.flatMap(({ Check }) => list([Check])),
-  }));
+  // A peer's node can have the name of a local one.
+  const groups = Map.groupBy(registrations, ({ Node, PeerName = '' }) => `${PeerName}/${Node}`);
+  return [...groups.values()].map((own) => {
+    const { Check: _check, Datacenter: _datacenter, Service: _service, NodeMeta, ...node } = own[0] ?? {};
+    return {
+      ...node,
+      Meta: NodeMeta,
+      Services: own.flatMap(({ Service }) => list([Service])),
+      Checks: own.flatMap(({ Check }) => list([Check])),
+    };
+  });
 }

@@ -136,12 +136,12 @@ const READERS: Readonly<Record<Part, (client: ApiClient) => Promise<Partial<Cont
   catalog: readCatalog,
 };
 
-/** The second request returns a consistent view of nodes, services and checks, but lacks the node indexes. */
+/** The second request returns a consistent view of nodes, services and checks, but lacks node indexes and localities. */
 async function readCatalog(client: ApiClient): Promise<Partial<Contents>> {
   const listed = list(await client.get('/v1/catalog/nodes'));
-  const indexOf = new Map(listed.map(({ ModifyIndex, Node }) => [Node, ModifyIndex]));
+  const extras = new Map(listed.map(({ Locality, ModifyIndex, Node }) => [Node, { Locality, ModifyIndex }]));
   const nodes = list(await client.get('/v1/internal/ui/nodes'));
-  return { nodes: nodes.map((node) => ({ ...node, ModifyIndex: indexOf.get(node.Node) })) };
+  return { nodes: nodes.map((node) => ({ ...node, ...extras.get(node.Node) })) };
 }
 
 async function readAcl(client: ApiClient): Promise<Partial<Contents>> {

@@ -94,7 +94,9 @@ async function register(client: ApiClient, { present, wanted }: Change): Promise
     const node = { ID, Node, Address, TaggedAddresses, Meta, ModifyIndex: indexOf(present?.shown) };
     await client.write('PUT', '/v1/txn', {}, [{ Node: { Verb: 'cas', Node: node } }]);
   }
-  await client.write('PUT', '/v1/catalog/register', {}, { ...value, SkipNodeUpdate: true });
+  // Transactions cannot set a node's locality.
+  const SkipNodeUpdate = value.Locality === undefined;
+  await client.write('PUT', '/v1/catalog/register', {}, { ...value, SkipNodeUpdate });
   const kept = new Set(list(value.Checks).map(({ CheckID }) => CheckID));
   for (const { CheckID } of list(present?.value.Checks))
     if (!kept.has(CheckID))
