@@ -28,7 +28,7 @@ test('a remote error carries the prefix once, whatever its text', () => {
 test('any thrown value becomes a 500 error with its message', () => {
   expect(toConsulError(new TypeError('boom'))).toMatchObject({
     status: 500,
-    message: 'boom',
+    message: 'internal error: boom',
     code: 'internal',
   });
   expect(toConsulError('text')).toMatchObject({ message: 'text' });

@@ -97,7 +97,16 @@ export function asRemoteError(error: ConsulError): ConsulError {
 /** Any thrown value as a `ConsulError`; an unexpected one becomes 500 with its message. */
 export function toConsulError(thrown: unknown): ConsulError {
   if (thrown instanceof ConsulError) return thrown;
-  return new ConsulError('internal', 500, messageOf(thrown), { cause: thrown });
+  const isDefect = [TypeError, RangeError, ReferenceError].some((type) => thrown instanceof type);
+  return new ConsulError('internal', 500, `${isDefect ? DEFECT : ''}${messageOf(thrown)}`, { cause: thrown });
+}
+
+/** Marks the text of a JavaScript exception, in a way that survives RPC forwarding. */
+const DEFECT = 'internal error: ';
+
+/** The response body for an error. The text of a JavaScript exception goes only to the log. */
+export function clientMessage({ message }: ConsulError): string {
+  return message.startsWith(DEFECT) ? `${DEFECT}see the log for details` : message;
 }
 
 /** The message of any thrown value. */

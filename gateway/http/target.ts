@@ -1,5 +1,6 @@
 /** Takes a request target apart without changing it. */
 
+import { endsInId } from '../../shared/id-paths.ts';
 export interface Target {
   /** Decoded path, as an agent matches it; undefined when it isn't decodable or would be redirected by the agent. */
   readonly path: string | undefined;
@@ -18,7 +19,7 @@ const UNCLEAN = /\/\/|\/\.{1,2}(?:\/|$)/;
 
 function decodePath(raw: string): string | undefined {
   const decoded = raw.includes('%') ? decodeOrUndefined(raw) : raw;
-  return decoded === undefined || UNCLEAN.test(decoded) ? undefined : decoded;
+  return decoded === undefined || (UNCLEAN.test(decoded) && !endsInId(decoded)) ? undefined : decoded;
 }
 
 function decodeOrUndefined(raw: string): string | undefined {

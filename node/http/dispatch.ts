@@ -1,6 +1,7 @@
 /** The request pipeline: decode, normalize the path, route, authorize, handle, respond, log. */
 
 import { badRequest, ConsulError, toConsulError } from '../../shared/errors.ts';
+import { endsInId } from '../../shared/id-paths.ts';
 import { traced } from '../../shared/telemetry.ts';
 import { createTokenEpochs } from '../acl/token-epochs.ts';
 import { type AccessRules, accessRules } from './access.ts';
@@ -82,6 +83,7 @@ export function createDispatcher(
 
   function replyBeforeRouting(incoming: Incoming, target: RequestTarget): Reply | undefined {
     if (rules.isBlockedOrigin(incoming)) return FOREIGN_ORIGIN;
+    if (target.mayBeUnclean && endsInId(target.path)) return undefined;
     if (!target.isPrintable && !config.disableHttpUnprintableCharFilter) return UNPRINTABLE;
     if (!target.path.startsWith('/')) return NOT_FOUND;
     if (!target.mayBeUnclean) return undefined;

@@ -4,7 +4,7 @@
  */
 
 import { NS_PER_MS } from '../../shared/durations.ts';
-import { ConsulError, toConsulError } from '../../shared/errors.ts';
+import { ConsulError, clientMessage, toConsulError } from '../../shared/errors.ts';
 import { renderJson } from '../../shared/json.ts';
 import { ANONYMOUS_SECRET } from '../../shared/model/acl.ts';
 import type { ReadMeta } from '../rpc/backend.ts';
@@ -97,7 +97,7 @@ export function errorReply(thrown: unknown, headers: readonly string[] = NO_HEAD
   const error = toConsulError(thrown);
   const status = statusOf(error);
   const closes = error.code === 'shutting-down' || error.code === 'too-large';
-  return { ...textReply(status, error.message, headers), error, closes };
+  return { ...textReply(status, clientMessage(error), headers), error, closes };
 }
 
 function statusOf(error: ConsulError): number {

@@ -2,6 +2,7 @@
 
 import { badRequest } from '../../../shared/errors.ts';
 import { compileFilter } from '../../../shared/filter/apply.ts';
+import { requireAddressable } from '../../../shared/id-paths.ts';
 import { type CheckStatus, HealthCheck } from '../../../shared/model/catalog.ts';
 import { CheckRegistration, CheckUpdate } from '../../../shared/model/definitions.ts';
 import { unknownNomadId } from '../../../shared/nomad.ts';
@@ -35,6 +36,7 @@ async function list(request: HttpRequest): Promise<Reply> {
 
 async function register(request: HttpRequest): Promise<Reply> {
   const { ID: CheckID, ...definition } = await decodeBody(request, CheckRegistration);
+  requireAddressable(CheckID ?? definition.Name);
   const check = { ...(CheckID !== undefined && { CheckID }), ...definition };
   const services = agentOf(request).services();
   const caller = await permitWrite(request, 'agentCheckRegister', () => [

@@ -4,6 +4,7 @@ import { hash } from 'node:crypto';
 import { until } from '../../../shared/env.ts';
 import { badRequest, notFound } from '../../../shared/errors.ts';
 import { compileFilter } from '../../../shared/filter/apply.ts';
+import { requireAddressable } from '../../../shared/id-paths.ts';
 import { renderJson } from '../../../shared/json.ts';
 import { Service } from '../../../shared/model/catalog.ts';
 import { ServiceDefinition } from '../../../shared/model/definitions.ts';
@@ -81,6 +82,8 @@ async function changedFrom(request: HttpRequest, id: string, known: string, wait
 
 async function register(request: HttpRequest): Promise<Reply> {
   const definition = await decodeBody(request, ServiceDefinition);
+  const checks = [definition.Check, ...(definition.Checks ?? [])];
+  requireAddressable(definition.ID ?? definition.Name, ...checks.map((check) => check?.CheckID));
   const replace = request.query.get('replace-existing-checks');
   const replaceExistingChecks = replace === '' || replace === 'true';
   const agent = agentOf(request);

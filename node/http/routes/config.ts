@@ -1,6 +1,7 @@
 /** `/v1/config`. */
 
 import { badRequest, notFound } from '../../../shared/errors.ts';
+import { requireAddressable } from '../../../shared/id-paths.ts';
 import { isConfigEntryKind } from '../../../shared/model/config-entry.ts';
 import { configEntryApply, configEntryGet, configEntryList } from '../../rpc/endpoints.ts';
 import { decodeConfigEntry } from '../config-entry-body.ts';
@@ -18,12 +19,21 @@ export const configHandlers = withoutNamespaces({
 
 async function apply(request: HttpRequest): Promise<Reply> {
   const entry = decodeConfigEntry(await request.jsonBody());
+  requireAddressable(entry.Name);
   const cas = request.query.get('cas');
   const args =
     cas === undefined
       ? ({ op: 'upsert', entry } as const)
       : ({ op: 'cas', entry, index: parseGoUint(cas) } as const);
-  return booleanReply(await write(request, configEntryApply, args), request.isPretty);
+  const isWritten = await write(request, configEntryApply, args);
+  const { config, dependencies } = request.context;
+  const datacenter = request.datacenter() || config.datacenter;
+  if (isWritten && datacenter !== config.primaryDatacenter)
+    dependencies.log.warn('Config entries are not replicated: this one applies only in its datacenter', {
+      entry: `${entry.Kind}/${entry.Name}`,
+      datacenter,
+    });
+  return booleanReply(isWritten, request.isPretty);
 }
 
 function get(request: HttpRequest): Promise<Reply> {

@@ -112,6 +112,8 @@ function registration(args: RegisterRequest, datacenter: string): RegisterReques
   const checks = [...(args.Checks ?? []), ...(args.Check ? [args.Check] : [])];
   if ([args, args.Service, ...checks].some((part) => part?.PeerName))
     throw refused('cannot register requests with PeerName in them');
+  if (checks.some((check) => !check.CheckID && !check.Name))
+    throw refused('Must provide a CheckID or Name for each check');
   return {
     Datacenter: args.Datacenter || datacenter,
     ID: args.ID ?? '',

@@ -1,6 +1,6 @@
 /** `Floating.*`: cluster-scoped services that are assigned to one agent at a time. */
 
-import { refused } from '../../../shared/errors.ts';
+import { badRequest, refused } from '../../../shared/errors.ts';
 import type {
   FloatingCheck,
   FloatingCheckChange,
@@ -19,6 +19,7 @@ import {
   floatingOnNode,
   floatingRegister,
 } from '../../rpc/endpoints.ts';
+import { nameKey } from '../../state/byte-text.ts';
 import {
   assignFloating,
   changeFloatingChecks,
@@ -27,6 +28,7 @@ import {
 } from '../../state/floating.ts';
 import { floatingPlaces, holders, placedOn, placedServices } from '../../state/floating-records.ts';
 import { hostBoundServices } from '../../state/host-bound.ts';
+import type { Tables } from '../../state/tables.ts';
 import { logCommand } from '../writes/commands.ts';
 import { checkNodeId, namedService } from './catalog.ts';
 import { readFromTables, writeByCommand } from './define.ts';
@@ -67,11 +69,11 @@ export const floatingHandlers = [
   {
     ownershipKeys: ({ parts }: FloatingRegistration) =>
       parts.flatMap(({ service, checks }) => keysOf(service.ID, checks)),
-    ...writeByCommand(floatingRegister, [registered], (args, { datacenter, env }) => {
+    ...writeByCommand(floatingRegister, [registered], (args, { datacenter, env }, tables) => {
       if (args.node.Node === '') throw refused('Must provide node');
       if (args.node.ID !== '') checkNodeId(args.node.ID);
       if (args.parts.length === 0) throw refused('Must provide service');
-      for (const { service } of args.parts) namedService(service);
+      for (const { service } of args.parts) requireSameCase(tables, namedService(service).ID);
       const node = { ...args.node, Datacenter: args.node.Datacenter || datacenter };
       return registered({ registration: { ...args, node }, nowMs: env.clock.nowMs() });
     }),
@@ -93,6 +95,15 @@ export const floatingHandlers = [
     ),
   },
 ];
+
+/** @throws ConsulError 400 because the catalog ignores case, so that `web` would silently replace `Web` */
+function requireSameCase(tables: Tables, id: string): void {
+  const existing = tables.floating.get(nameKey(id))?.parts[0]?.service.ID ?? id;
+  if (existing !== id)
+    throw badRequest(
+      `Service ID ${JSON.stringify(id)} differs only in case from ${JSON.stringify(existing)}: deregister that service or choose another ID`,
+    );
+}
 
 function keysOf(serviceId: string, checks: readonly FloatingCheck[]): string[] {
   return [`service ${serviceId}`, ...checks.map(({ check }) => `check ${check.CheckID}`)].map((key) =>
