@@ -38,6 +38,7 @@ class ServiceSum {
   readonly #first: Service;
   readonly #datacenter: string;
   readonly #nodes: string[] = [];
+  readonly #countedNodes = new Set<string>();
   readonly #tags = new Set<string>();
   readonly #sources = new Set<string>();
   readonly #checks = { passing: 0, warning: 0, critical: 0 };
@@ -64,12 +65,16 @@ class ServiceSum {
     this.#kind = service.Kind;
     this.#isTransparent ||= service.Proxy.Mode === 'transparent';
     this.#isNative ||= service.Connect.Native === true;
+    const isNewNode = !this.#countedNodes.has(node.Node);
+    this.#countedNodes.add(node.Node);
     let worst: 'warning' | 'critical' | undefined;
     for (const check of checks) {
       const { ServiceID: serviceId, Status: status } = check;
-      if (status === 'passing') this.#checks.passing++;
+      // A node's check counts once, however many instances the node has.
+      const count = isNewNode || serviceId !== '' ? 1 : 0;
+      if (status === 'passing') this.#checks.passing += count;
       if (status !== 'warning' && status !== 'critical') continue;
-      this.#checks[status]++;
+      this.#checks[status] += count;
       if (worst !== 'critical') worst = status;
       const told = this.#told[status];
       if (told === undefined || (told.ServiceID === '' && serviceId !== '')) this.#told[status] = check;

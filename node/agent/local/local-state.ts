@@ -58,7 +58,7 @@ export type LocalChange =
       readonly kind: 'check-reported';
       readonly id: string;
       readonly serviceId: string;
-      /** Only the output changed. */
+      /** Only the output changed, and its sync may be deferred. */
       readonly outputOnly: boolean;
     }
   | {
@@ -248,7 +248,9 @@ export class LocalState {
     }
     const changed = { ...check, Status: result.status, Output: result.output };
     this.#replaceCheck({ ...record, check: changed, criticalSinceMs });
-    const outputOnly = check.Status === result.status;
+    // Checks start out critical, so a first failure changes nothing but the output.
+    const isFirstFailure = check.Output === '' && result.status !== 'passing';
+    const outputOnly = check.Status === result.status && !isFirstFailure;
     this.#emit({ kind: 'check-reported', id: checkId, serviceId: check.ServiceID, outputOnly });
   }
 
