@@ -16,6 +16,7 @@ import {
 import { listenAddress } from '../../shared/node/dual-stack.ts';
 import { expandTemplates, type HostNetwork } from './address-templates.ts';
 import { inNetworks } from './addresses.ts';
+import { caSettings } from './ca-settings.ts';
 import { readDiscovery } from './discovery.ts';
 
 /** Annotations specific to settings. */
@@ -185,16 +186,20 @@ export function bindProblem(given: string): string | undefined {
 }
 
 /** Key names as in `CaConfiguration.Config`. */
-const CA_KEYS = ['ClusterID', 'IntermediateCertTTL', 'LeafCertTTL', 'RootCertTTL'];
+const CA_KEYS = [
+  'ClusterID',
+  'IntermediateCertTTL',
+  'LeafCertTTL',
+  'PrivateKeyBits',
+  'PrivateKeyType',
+  'RootCertTTL',
+];
 
 const plain = (name: string) => name.replaceAll('_', '').toLowerCase();
 
-/** Whether a `ca_config` entry is only a tuning hint, or restates the built-in CA's key type. */
-export function isIgnoredCaSetting([name, value]: readonly [string, unknown]): boolean {
-  return (
-    ['rotationperiod', 'csrmaxpersecond', 'csrmaxconcurrent'].includes(plain(name)) ||
-    ['privatekeytype=ec', 'privatekeybits=256'].includes(`${plain(name)}=${value}`)
-  );
+/** Whether a `ca_config` entry is only a tuning hint. */
+export function isIgnoredCaSetting([name]: readonly [string, unknown]): boolean {
+  return ['rotationperiod', 'csrmaxpersecond', 'csrmaxconcurrent'].includes(plain(name));
 }
 
 /** The initial CA configuration, with keys normalized to the API's names. */
@@ -204,12 +209,12 @@ export const caConfig = (doc: string) =>
     const entries = used.map(([name, value]) => {
       const known = CA_KEYS.find((each) => plain(each) === plain(name));
       if (known === undefined)
-        throw new Error(
-          `${key}.${name} is not supported: the built-in CA generates its own key of a fixed type`,
-        );
+        throw new Error(`${key}.${name} is not supported: the built-in CA generates its own key`);
       return [known, value];
     });
-    return Object.fromEntries(entries) as Record<string, unknown>;
+    const config: Record<string, unknown> = Object.fromEntries(entries);
+    caSettings(config);
+    return config;
   });
 
 /** @throws Error with Consul's message */

@@ -311,7 +311,9 @@ export const SETTINGS = struct('', {
       default: true,
       self: 'ConnectEnabled',
     }),
-    caConfig: caConfig('Initial CA configuration: `cluster_id` and certificate TTLs.'),
+    caConfig: caConfig(
+      'Initial CA configuration: `cluster_id`, `private_key_type`, `private_key_bits` and certificate TTLs.',
+    ),
   }),
   defaultIntentionPolicy: word(
     'Policy that applies when no intention matches: `allow` or `deny`. Defaults to the ACL default policy.',

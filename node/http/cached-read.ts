@@ -2,10 +2,10 @@
 
 import { buffer } from 'node:stream/consumers';
 import type { CacheKind } from '../rpc/agent-cache.ts';
-import type { JsonReply } from '../rpc/backend.ts';
+import type { JsonReply, ReadOptions, ReadReply } from '../rpc/backend.ts';
 import type { ReadEndpoint } from '../rpc/endpoint.ts';
 import { LongText, piecesOf } from '../rpc/long-text.ts';
-import type { ParsedReadOptions } from './read-options.ts';
+import { type ParsedReadOptions, readOptions } from './read-options.ts';
 import type { HttpRequest } from './request.ts';
 import { readWanJson, translatesWan } from './wan-addresses.ts';
 
@@ -27,6 +27,21 @@ export function readCached<Args, Result>(
   return throughCache(request, [endpoint.name, args], kind, parsed, (options) =>
     isTranslated ? readWanJson(backend, endpoint, args, options) : backend.readJson(endpoint, args, options),
   );
+}
+
+/** Caches a small JSON value, with background refresh, whether or not the request has `?cached`. */
+export async function cachedValue<T>(
+  request: HttpRequest,
+  query: readonly unknown[],
+  fetch: (options: ReadOptions) => Promise<ReadReply<T>>,
+): Promise<ReadReply<T> & Pick<CachedJson, 'headers'>> {
+  const parsed = readOptions(request, {});
+  const compact = { ...parsed, options: { ...parsed.options, pretty: false } };
+  const { headers, reply } = await throughCache(request, query, 'refresh', compact, async (options) => {
+    const { meta, value } = await fetch(options);
+    return { meta, body: Buffer.from(JSON.stringify(value)), isEmpty: false };
+  });
+  return { headers, meta: reply.meta, value: JSON.parse(String(reply.body)) };
 }
 
 export interface CachedJson {

@@ -156,6 +156,8 @@ export const HTTP_PERMISSIONS = {
   aclTemplatedPolicyPreview: ACL_READ,
 
   ...forAll(MESH_OPERATIONS, 'servers' as const),
+  meshAgentLeaf: SERVICES_WRITE,
+  meshAuthorize: SERVICES_WRITE,
 
   internalNodeInfos: 'servers',
   internalNodeInfo: 'servers',

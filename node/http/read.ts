@@ -35,8 +35,6 @@ export interface ServeStyle extends ReadStyle {
   readonly staleWithoutLeader?: boolean;
   /** The cache type for `?cached`. If undefined, the parameter is ignored. */
   readonly cache?: CacheKind;
-  /** As if `?cached` were always given. */
-  readonly isAlwaysCached?: boolean;
 }
 
 /** Catalog and health. */
@@ -61,7 +59,7 @@ export function serveRead<Args, Result>(
   const parsed = readOptions(request, style);
   if (style.isDiscovery === true && namesPeer(request)) render = nothingOf(request, endpoint);
   const failed = (error: unknown) => failedRead(request.interruption ?? error, style);
-  if (style.cache !== undefined && (style.isAlwaysCached === true || asksForCache(request)))
+  if (style.cache !== undefined && asksForCache(request))
     return readCached(request, endpoint, args, style.cache, parsed).then(
       ({ reply, headers }) => render(reply, [...successHeaders(reply.meta, parsed, style), ...headers]),
       failed,

@@ -15,7 +15,7 @@ import {
   SINCE_1_16,
 } from '../../shared/model/catalog.ts';
 import { type ConfigEntry, ConfigEntryDefinition, GatewayService } from '../../shared/model/config-entry.ts';
-import { CaConfiguration, CaConfigurationUpdate, CaRoots } from '../../shared/model/connect.ts';
+import { CaConfiguration, CaConfigurationUpdate, CaRoots, SignedLeaf } from '../../shared/model/connect.ts';
 import { Coordinate, DatacenterCoordinates, NodeCoordinate } from '../../shared/model/coordinate.ts';
 import {
   FloatingCheckChange,
@@ -28,6 +28,7 @@ import {
   PlacedService,
 } from '../../shared/model/floating.ts';
 import { HistoryEntry, HistoryQuestion } from '../../shared/model/history.ts';
+import { Intention } from '../../shared/model/intention.ts';
 import { KvEntry } from '../../shared/model/kv.ts';
 import {
   PreparedQuery,
@@ -230,8 +231,15 @@ export const configEntryList = readEndpoint(
 export const connectCaRoots = readEndpoint('ConnectCA.Roots', {}, CaRoots);
 /** Returns null until the CA exists. */
 export const connectCaConfiguration = readEndpoint('ConnectCA.ConfigurationGet', {}, orNull(CaConfiguration));
-/** Returns false if the CA does not exist yet. */
 export const connectCaConfigure = writeEndpoint('ConnectCA.ConfigurationSet', CaConfigurationUpdate, bool());
+export const connectCaSign = writeEndpoint(
+  'ConnectCA.Sign',
+  { service: text(), publicKey: bytes('SubjectPublicKeyInfo.') },
+  SignedLeaf,
+  3,
+);
+/** The intentions that apply to a destination, highest precedence first. */
+export const intentionMatch = readEndpoint('Intention.Match', { destination: text() }, listOf(Intention), 3);
 
 /** A client agent's certificate request. */
 export const SigningRequest = struct('', {

@@ -295,6 +295,9 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   connectCaRoots: { isOpen: true },
   connectCaConfiguration: OPERATOR_READ,
   connectCaConfigure: OPERATOR_WRITE,
+  connectCaSign: { needs: ({ service }) => [writing('service', service)] },
+  // Never filtered: a hidden deny intention would authorize a connection.
+  intentionMatch: { needs: ({ destination }) => [writing('service', destination)] },
   configEntryApply: {
     needs: (args) => (args.op === 'delete' ? ofEntry('write', args) : writingEntry(args.entry)),
   },

@@ -7,6 +7,7 @@ import {
   type ConnectionOptions,
   connect,
   createSecureContext,
+  type PeerCertificate,
   type TLSSocket,
   type TlsOptions,
 } from 'node:tls';
@@ -15,6 +16,7 @@ import { joinHostPort } from '../../shared/go-errors.ts';
 import { acceptSecurely } from '../tls/accept.ts';
 import type { RpcTlsManner } from '../tls/agent-tls.ts';
 import { gossipIdentity, isHolder } from '../tls/gossip-identity.ts';
+import { isServiceCertificate } from '../tls/spiffe.ts';
 import { clientTrustAnchors } from '../tls/trust-anchors.ts';
 import { KEEP_ALIVE_MS, type PeerProof, type RpcNetwork, tcpNetwork } from './network.ts';
 
@@ -76,7 +78,7 @@ function dial(security: RpcSecurity, host: string, port: number) {
       ca: [...serverAuthorities],
       allowPartialTrustChain: true,
       servername: serverNameIn(datacenter, domain),
-      ...(verifyServerHostname ? {} : { checkServerIdentity: () => undefined }),
+      ...(verifyServerHostname ? {} : { checkServerIdentity: rejectService }),
     });
   if (byKey === undefined) return tcpNetwork.connect(host, port);
   const { cert, key, serverName } = byKey;
@@ -95,6 +97,12 @@ function dial(security: RpcSecurity, host: string, port: number) {
       socket.destroy(new Error('the server does not know the gossip key'));
   });
   return socket;
+}
+
+function rejectService(_host: string, { subjectaltname }: PeerCertificate): Error | undefined {
+  return isServiceCertificate(subjectaltname)
+    ? new Error('the server presented a service certificate')
+    : undefined;
 }
 
 function secured(options: ConnectionOptions): TLSSocket {

@@ -1,6 +1,6 @@
 /** Wires together a server's state store, Raft, read and write paths and leader tasks. Opens no sockets. */
 
-import { randomUuid, sleep } from '../../shared/env.ts';
+import { repeat, type Timer } from '../../shared/env.ts';
 import { toConsulError } from '../../shared/errors.ts';
 import type { AutopilotSettings } from '../../shared/model/autopilot.ts';
 import { AgentTokens } from '../acl/agent-tokens.ts';
@@ -13,7 +13,6 @@ import type { ConnectionPool } from '../rpc/connection-pool.ts';
 import { autoEncryptSign } from '../rpc/endpoints.ts';
 import { requestOf } from '../rpc/messages.ts';
 import { tokenLookup } from '../rpc/token-lookup.ts';
-import { authorityOf } from '../state/authority.ts';
 import { autopilotConfig } from '../state/autopilot.ts';
 import { Store } from '../state/store.ts';
 import { Guard } from './access/guard.ts';
@@ -21,10 +20,10 @@ import { RIGHTS_TOPICS, StoredTokens } from './access/stored-tokens.ts';
 import { aclHomes } from './acl-home.ts';
 import { aclOperations } from './acl-operations.ts';
 import { signAgent } from './agent-certificates.ts';
+import { type ConnectCa, caOperations, maintainCa } from './connect-ca.ts';
 import { Datacenters } from './datacenters.ts';
 import { READ_HANDLERS, WRITE_HANDLERS } from './endpoints/all.ts';
 import { setAutopilot } from './endpoints/autopilot.ts';
-import { authorityMade } from './endpoints/connect.ts';
 import type { AnyReadHandler } from './handlers.ts';
 import { DepartedLeader } from './leader/departed-leader.ts';
 import { LeaderDuties } from './leader/leader-duties.ts';
@@ -43,7 +42,8 @@ import { createStateMachine } from './writes/fsm.ts';
 import { StorageQuota } from './writes/storage-quota.ts';
 import { WritePath } from './writes/write-path.ts';
 
-const AUTHORITY_DELAY_MS = 1000;
+/** Also delays the creation of the CA, which takes about 250 ms of CPU, until the agent has started. */
+const CA_MAINTENANCE_MS = 1000;
 const RECONCILE_INTERVAL_MS = 60_000;
 
 /** Invariant: `#duties` exist exactly while this server leads, one set per term. */
@@ -67,6 +67,8 @@ export class ServerCore {
   readonly #guard: Guard | undefined;
   readonly #unsubscribe: readonly (() => void)[];
   #duties: LeaderDuties | undefined;
+  readonly #ca: ConnectCa;
+  #caMaintenance: Timer | undefined;
   #dutiesTerm = -1;
   #role: RaftRole | undefined;
 
@@ -117,6 +119,11 @@ export class ServerCore {
       maxBytes: options.stateMaxBytes,
       clock: env.clock,
     });
+    this.#ca = {
+      ...options,
+      tables: () => store.tables,
+      propose: (command, by) => this.writes.propose(command, by),
+    };
     this.writes = new WritePath({
       quota,
       ...shared,
@@ -129,6 +136,7 @@ export class ServerCore {
         [
           ...localOperations(local),
           ...this.#signing(),
+          ...caOperations(this.#ca),
           ...aclOperations({
             ...options,
             tables: () => store.tables,
@@ -231,6 +239,12 @@ export class ServerCore {
     this.#dutiesTerm = event.term;
     this.#duties = new LeaderDuties(this.#leaderParts(), this.leadership, () => this.#settle());
     void this.#duties.start();
+    if (this.#ca.newAuthority !== undefined)
+      this.#caMaintenance = repeat(
+        this.#ca.env.clock,
+        CA_MAINTENANCE_MS,
+        () => this.leadership.isReady && maintainCa(this.#ca),
+      );
   }
 
   /** Certificates are signed only if RPC authentication is available. */
@@ -243,6 +257,7 @@ export class ServerCore {
   }
 
   #endDuties(): void {
+    this.#caMaintenance?.cancel();
     this.#duties?.stop();
     this.#duties = undefined;
   }
@@ -294,26 +309,6 @@ export class ServerCore {
       this.#options.log.error('failed to initialize autopilot config', {
         error: toConsulError(error).message,
       });
-    }
-    await this.#makeAuthority();
-  }
-
-  /** Creates the built-in CA, once per cluster. */
-  async #makeAuthority(): Promise<void> {
-    const { caConfig, env, log, newAuthority } = this.#options;
-    if (newAuthority === undefined || authorityOf(this.#store.tables) !== undefined) return;
-    // This takes about 250 ms of CPU, so let the agent finish starting first.
-    await sleep(env.clock, AUTHORITY_DELAY_MS);
-    if (!this.leadership.isLeader) return;
-    try {
-      const { ClusterID, ...config } = caConfig;
-      const clusterId =
-        typeof ClusterID === 'string' && ClusterID !== '' ? ClusterID : randomUuid(env.random);
-      const authority = await newAuthority({ clusterId, config, nowMs: env.clock.nowMs() });
-      await this.writes.propose(authorityMade({ authority }));
-      log.named('connect').info('initialized primary datacenter CA with provider', { provider: 'consul' });
-    } catch (error) {
-      log.named('connect').error('Failed to initialize Connect CA', { error: toConsulError(error).message });
     }
   }
 }

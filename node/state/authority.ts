@@ -16,7 +16,7 @@ export function authorityOf(tables: Tables): Authority | undefined {
   return tables.authority.get(KEY);
 }
 
-/** Stores the CA unless one exists. It is never replaced. */
+/** Stores the CA unless one exists. */
 export function keepAuthority(change: Change, authority: Authority): void {
   const { index, tables } = change;
   if (authorityOf(tables) !== undefined) return;
@@ -48,6 +48,38 @@ export function configureAuthority(
   return true;
 }
 
+export interface RootRotation extends Pick<Authority, 'privateKey' | 'root'> {
+  /** The ID of the root to retire, and the Unix time in milliseconds until which it stays trusted. */
+  readonly previousId: string;
+  readonly untilMs: number;
+}
+
+/** @returns false if `previousId` is no longer the active root */
+export function rotateRoot(change: Change, { previousId, privateKey, root, untilMs }: RootRotation): boolean {
+  const { index, tables } = change;
+  const authority = authorityOf(tables);
+  if (authority?.root.ID !== previousId) return false;
+  const previous = { ...authority.root, Active: false, ModifyIndex: index };
+  storeAuthority(tables, {
+    ...authority,
+    privateKey,
+    root: { ...root, CreateIndex: index, ModifyIndex: index },
+    retired: [{ root: previous, untilMs }, ...(authority.retired ?? [])],
+  });
+  touch(change);
+  return true;
+}
+
+export function pruneRoots(change: Change, nowMs: number): void {
+  const authority = authorityOf(change.tables);
+  if (authority?.retired === undefined) return;
+  storeAuthority(change.tables, {
+    ...authority,
+    retired: authority.retired.filter(({ untilMs }) => untilMs > nowMs),
+  });
+  touch(change);
+}
+
 export function storeAuthority(tables: Tables, authority: Authority): void {
   tables.authority.set(KEY, ownData(authority));
 }
@@ -61,7 +93,7 @@ export function caRoots(tables: Tables): Answer<CaRoots> {
       : {
           ActiveRootID: authority.root.ID,
           TrustDomain: trustDomain(authority.clusterId),
-          Roots: [authority.root],
+          Roots: [authority.root, ...(authority.retired ?? []).map(({ root }) => root)],
         };
   return answerFrom(['authority'], [topic.authority], found);
 }

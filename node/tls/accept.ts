@@ -3,6 +3,7 @@
 import type { Socket } from 'node:net';
 import { createServer, type Server, type TLSSocket, type TlsOptions } from 'node:tls';
 import type { Clock } from '../../shared/env.ts';
+import { isServiceCertificate } from './spiffe.ts';
 
 /** The handshake record type in every TLS version. No other agent protocol starts with this byte. */
 const HANDSHAKE = 22;
@@ -26,7 +27,11 @@ export function acceptSecurely(listening: SecureListening): (socket: Socket) => 
   let server: { readonly options: TlsOptions; readonly speaks: Server } | undefined;
   const serverFor = (options: TlsOptions): Server => {
     if (server?.options === options) return server.speaks;
-    const speaks = createServer({ ...options, handshakeTimeout: handshakeTimeoutMs }, onSecure);
+    const speaks = createServer({ ...options, handshakeTimeout: handshakeTimeoutMs }, (socket) => {
+      if (!isServiceCertificate(socket.getPeerCertificate()?.subjectaltname)) return onSecure(socket);
+      onFailed?.(socket, new Error('a service certificate cannot authenticate to an agent'));
+      socket.destroy();
+    });
     speaks.on('tlsClientError', (error, socket) => {
       onFailed?.(socket, error);
       socket.destroy();

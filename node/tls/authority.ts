@@ -1,16 +1,23 @@
-/** Generates the built-in CA that a datacenter's servers store in their state. */
+/** Generates the roots of the built-in CA and signs service certificates with them. */
 
 import { hash, X509Certificate } from 'node:crypto';
-import type { Authority, AuthoritySpec } from '../../shared/model/connect.ts';
-import { createAuthority } from './certificate.ts';
+import type { Authority, AuthoritySpec, SignedLeaf } from '../../shared/model/connect.ts';
+import { caSettings, DEFAULT_KEY, leafTtlOf } from '../config/ca-settings.ts';
+import { createAuthority, crossSign, signLeaf } from './certificate.ts';
+import type { CertifiedKey } from './credentials.ts';
+import { serviceUri } from './spiffe.ts';
 
-const ROOT_DAYS = 3650;
-const CONFIGURATION = { IntermediateCertTTL: '8760h', LeafCertTTL: '72h', RootCertTTL: `${ROOT_DAYS * 24}h` };
+const DAY_MS = 86_400_000;
+/** Certificates are backdated by this much. */
+const CLOCK_SKEW_MS = 60_000;
+const CONFIGURATION = { IntermediateCertTTL: '8760h', LeafCertTTL: '72h', RootCertTTL: '87600h' };
 const NO_INDEXES = { CreateIndex: 0, ModifyIndex: 0 };
 
-export function newAuthority({ clusterId, config, nowMs }: AuthoritySpec): Authority {
+export function newAuthority({ clusterId, config, nowMs, previous }: AuthoritySpec): Authority {
   const uri = `spiffe://${clusterId}.consul`;
-  const { cert, key } = createAuthority({ permittedDomains: [], uri, days: ROOT_DAYS, nowMs });
+  const { key: algorithm = DEFAULT_KEY, rootTtlMs } = caSettings(config);
+  const validity = validFor(rootTtlMs, nowMs);
+  const { cert, key } = createAuthority({ ...validity, permittedDomains: [], uri, key: algorithm });
   const { fingerprint, publicKey, serialNumber, validFromDate, validToDate } = new X509Certificate(cert);
   const keyId = hash('sha256', publicKey.export({ type: 'spki', format: 'der' }), 'hex');
   return {
@@ -20,15 +27,15 @@ export function newAuthority({ clusterId, config, nowMs }: AuthoritySpec): Autho
       ID: fingerprint.toLowerCase(),
       Name: 'Consul CA Primary Cert',
       SerialNumber: Number.parseInt(serialNumber, 16),
-      SigningKeyID: keyId.replace(/..(?=.)/g, '$&:'),
+      SigningKeyID: colonHex(keyId),
       ExternalTrustDomain: clusterId,
       NotBefore: goTime(validFromDate),
       NotAfter: goTime(validToDate),
       RootCert: cert,
-      IntermediateCerts: null,
+      IntermediateCerts: previous === undefined ? null : [crossSign(signerOf(previous), cert, validity)],
       Active: true,
-      PrivateKeyType: 'ec',
-      PrivateKeyBits: 256,
+      PrivateKeyType: algorithm.type,
+      PrivateKeyBits: algorithm.bits,
       ...NO_INDEXES,
     },
     configuration: {
@@ -39,6 +46,49 @@ export function newAuthority({ clusterId, config, nowMs }: AuthoritySpec): Autho
       ...NO_INDEXES,
     },
   };
+}
+
+export interface ServiceLeafSpec {
+  readonly service: string;
+  readonly datacenter: string;
+  /** SubjectPublicKeyInfo. */
+  readonly publicKey: Uint8Array;
+  readonly nowMs: number;
+}
+
+/** @throws Error if the public key is invalid */
+export function signService(
+  authority: Authority,
+  { datacenter, nowMs, publicKey, service }: ServiceLeafSpec,
+): SignedLeaf {
+  const { clusterId, configuration, root } = authority;
+  const uri = serviceUri(clusterId, datacenter, service);
+  // Some TLS clients match host names against the common name, so it must not derive from the service name.
+  const names = { commonName: 'Connect service', dnsNames: [], ipAddresses: [], uri };
+  const spec = { ...names, ...validFor(leafTtlOf(configuration.Config), nowMs), isForTls: true };
+  const cert = signLeaf(signerOf(authority), spec, Buffer.from(publicKey));
+  const { serialNumber, validFromDate, validToDate } = new X509Certificate(cert);
+  return {
+    SerialNumber: colonHex(serialNumber),
+    CertPEM: [cert, ...(root.IntermediateCerts ?? [])].join(''),
+    Service: service,
+    ServiceURI: uri,
+    ValidAfter: goTime(validFromDate),
+    ValidBefore: goTime(validToDate),
+    rootId: root.ID,
+  };
+}
+
+function validFor(ttlMs: number, nowMs: number): { readonly days: number; readonly nowMs: number } {
+  return { days: (ttlMs + CLOCK_SKEW_MS) / DAY_MS, nowMs: nowMs - CLOCK_SKEW_MS };
+}
+
+function signerOf({ privateKey, root }: Authority): CertifiedKey {
+  return { cert: root.RootCert, key: privateKey };
+}
+
+function colonHex(hex: string): string {
+  return hex.toLowerCase().replace(/..(?=.)/g, '$&:');
 }
 
 /** Formats whole seconds, the precision of certificates. */

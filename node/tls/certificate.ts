@@ -1,4 +1,4 @@
-/** Makes X.509 certificates (RFC 5280) with ECDSA P-256 keys. */
+/** Makes X.509 certificates (RFC 5280) with ECDSA or RSA keys. */
 
 import {
   createHash,
@@ -11,9 +11,14 @@ import {
 import { isIP } from 'node:net';
 import { AsnConvert, OctetString } from '@peculiar/asn1-schema';
 import * as x509 from '@peculiar/asn1-x509';
+import { DEFAULT_KEY, type KeyAlgorithm } from '../config/ca-settings.ts';
 import type { CertifiedKey } from './credentials.ts';
 
 const ECDSA_WITH_SHA256 = new x509.AlgorithmIdentifier({ algorithm: '1.2.840.10045.4.3.2' });
+const RSA_WITH_SHA256 = new x509.AlgorithmIdentifier({
+  algorithm: '1.2.840.113549.1.1.11',
+  parameters: null,
+});
 const ORGANIZATION = 'Proconsul';
 const DAY_MS = 86_400_000;
 
@@ -24,6 +29,8 @@ interface ValiditySpec {
 }
 
 export interface AuthoritySpec extends ValiditySpec {
+  /** Default: ECDSA P-256. */
+  readonly key?: KeyAlgorithm;
   /** Name constraints for issued certificates. Empty permits any domain. */
   readonly permittedDomains: readonly string[];
   /** Default: `Consul Agent CA` and its serial number. */
@@ -47,7 +54,7 @@ export function createAuthority(spec: AuthoritySpec): CertifiedKey {
   const serial = randomSerial(6);
   const number = BigInt(`0x${serial.toString('hex')}`);
   const name = distinguishedName(spec.commonName ?? `Consul Agent CA ${number}`);
-  const { key, publicKey } = keyPair();
+  const { key, publicKey } = keyPair(spec.key);
   const permitted = spec.permittedDomains.map(
     (domain) => new x509.GeneralSubtree({ base: new x509.GeneralName({ dNSName: domain }) }),
   );
@@ -82,7 +89,8 @@ export function signLeaf(authority: CertifiedKey, spec: LeafSpec, publicKey: Buf
   const signingKey = createPrivateKey(authority.key);
   if (!issuer.ca) throw new Error('the certificate is not a CA certificate');
   if (!issuer.checkPrivateKey(signingKey)) throw new Error('the key does not belong to the certificate');
-  if (signingKey.asymmetricKeyType !== 'ec') throw new Error('the key must be an elliptic curve key');
+  if (signingKey.asymmetricKeyType !== 'ec' && signingKey.asymmetricKeyType !== 'rsa')
+    throw new Error('the key must be an elliptic curve or RSA key');
   const wrong = spec.ipAddresses.find((ip) => isIP(ip) === 0);
   if (wrong !== undefined) throw new Error(`${JSON.stringify(wrong)} is not an IP address`);
   const names = [
@@ -91,12 +99,10 @@ export function signLeaf(authority: CertifiedKey, spec: LeafSpec, publicKey: Buf
     ...(spec.uri === undefined ? [] : [uriName(spec.uri)]),
   ];
   const parties = {
+    ...issuerOf(authority),
     serial: randomSerial(16),
     subject: distinguishedName(spec.commonName),
-    issuer: AsnConvert.parse(issuer.raw, x509.Certificate).tbsCertificate.subject,
     publicKey,
-    signingKey: authority.key,
-    issuerKey: issuer.publicKey.export({ type: 'spki', format: 'der' }),
   };
   const { digitalSignature, keyEncipherment } = x509.KeyUsageFlags;
   const purposes = new x509.ExtendedKeyUsage([x509.id_kp_serverAuth, x509.id_kp_clientAuth]);
@@ -106,6 +112,28 @@ export function signLeaf(authority: CertifiedKey, spec: LeafSpec, publicKey: Buf
     extension(x509.id_ce_basicConstraints, new x509.BasicConstraints(), true),
     alternativeNames(names),
   ]);
+}
+
+/** Reissues a root certificate as an intermediate of `authority`. @returns PEM */
+export function crossSign(authority: CertifiedKey, root: string, validity: ValiditySpec): string {
+  const certificate = new X509Certificate(root);
+  const { extensions = [], subject } = AsnConvert.parse(certificate.raw, x509.Certificate).tbsCertificate;
+  const publicKey = certificate.publicKey.export({ type: 'spki', format: 'der' });
+  const keyIds: readonly string[] = [x509.id_ce_subjectKeyIdentifier, x509.id_ce_authorityKeyIdentifier];
+  return signed(
+    validity,
+    { ...issuerOf(authority), serial: randomSerial(16), subject, publicKey },
+    [...extensions].filter(({ extnID }) => !keyIds.includes(extnID)),
+  );
+}
+
+function issuerOf({ cert, key }: CertifiedKey): Pick<Parties, 'issuer' | 'issuerKey' | 'signingKey'> {
+  const { publicKey, raw } = new X509Certificate(cert);
+  return {
+    issuer: AsnConvert.parse(raw, x509.Certificate).tbsCertificate.subject,
+    issuerKey: publicKey.export({ type: 'spki', format: 'der' }),
+    signingKey: key,
+  };
 }
 
 /** Public keys are SubjectPublicKeyInfo, the private one is PEM. */
@@ -123,10 +151,12 @@ function signed(
   { issuer, issuerKey, publicKey, serial, signingKey, subject }: Parties,
   extensions: readonly x509.Extension[],
 ): string {
+  const privateKey = createPrivateKey(signingKey);
+  const algorithm = privateKey.asymmetricKeyType === 'rsa' ? RSA_WITH_SHA256 : ECDSA_WITH_SHA256;
   const tbsCertificate = new x509.TBSCertificate({
     version: x509.Version.v3,
     serialNumber: bytes(serial),
-    signature: ECDSA_WITH_SHA256,
+    signature: algorithm,
     issuer,
     validity: new x509.Validity({ notBefore: new Date(nowMs), notAfter: new Date(nowMs + days * DAY_MS) }),
     subject,
@@ -140,23 +170,29 @@ function signed(
       ),
     ]),
   });
-  const signature = sign('sha256', Buffer.from(AsnConvert.serialize(tbsCertificate)), signingKey);
+  const signature = sign('sha256', Buffer.from(AsnConvert.serialize(tbsCertificate)), privateKey);
   const der = AsnConvert.serialize(
     new x509.Certificate({
       tbsCertificate,
-      signatureAlgorithm: ECDSA_WITH_SHA256,
+      signatureAlgorithm: algorithm,
       signatureValue: bytes(signature),
     }),
   );
   return new X509Certificate(Buffer.from(der)).toString();
 }
 
-/** The private key is in SEC 1 form, as PEM. */
-function keyPair(): { readonly publicKey: Buffer; readonly key: string } {
-  const pair = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+/** The private key is in SEC 1 or PKCS #1 form, as PEM. */
+function keyPair({ bits, type }: KeyAlgorithm = DEFAULT_KEY): {
+  readonly publicKey: Buffer;
+  readonly key: string;
+} {
+  const pair =
+    type === 'rsa'
+      ? generateKeyPairSync('rsa', { modulusLength: bits })
+      : generateKeyPairSync('ec', { namedCurve: `P-${bits}` });
   return {
     publicKey: pair.publicKey.export({ type: 'spki', format: 'der' }),
-    key: pair.privateKey.export({ type: 'sec1', format: 'pem' }).toString(),
+    key: pair.privateKey.export({ type: type === 'rsa' ? 'pkcs1' : 'sec1', format: 'pem' }).toString(),
   };
 }
 

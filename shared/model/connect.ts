@@ -47,7 +47,40 @@ export type CaConfiguration = Static<typeof CaConfiguration>;
 export const CaConfigurationUpdate = struct('', configuration, { drops: Object.keys(INDEXES) });
 export type CaConfigurationUpdate = Static<typeof CaConfigurationUpdate>;
 
+const issued = {
+  SerialNumber: text('Colon-separated hexadecimal bytes.'),
+  CertPEM: text('The certificate, followed by any intermediates.'),
+  Service: text(),
+  ServiceURI: text("The service's SPIFFE ID."),
+  ValidAfter: text('', { format: 'date-time' }),
+  ValidBefore: text('', { format: 'date-time' }),
+};
+
+export const SignedLeaf = struct('', { ...issued, rootId: text('The root that signed the certificate.') });
+export type SignedLeaf = Static<typeof SignedLeaf>;
+
+export const LeafCertificate = struct(
+  "A service's certificate and private key.",
+  { ...issued, PrivateKeyPEM: text(), ...INDEXES },
+  { name: 'LeafCertificate' },
+);
+export type LeafCertificate = Static<typeof LeafCertificate>;
+
+export const AuthorizeRequest = struct(
+  'An incoming connection whose client certificate the service has verified.',
+  {
+    Target: text('The name of the destination service.'),
+    ClientCertURI: text("The client's SPIFFE ID."),
+    ClientCertSerial: text('Ignored.'),
+  },
+  { drops: ['Namespace'] },
+);
+export const AuthorizeResponse = struct('', { Authorized: bool(), Reason: text() });
+export type AuthorizeResponse = Static<typeof AuthorizeResponse>;
+
 export interface AuthoritySpec {
+  /** The CA that cross-signs the new root. */
+  readonly previous?: Authority;
   readonly clusterId: string;
   readonly nowMs: number;
   /** Overrides of the default CA configuration. */
@@ -62,4 +95,6 @@ export interface Authority {
   /** PEM. */
   readonly privateKey: string;
   readonly configuration: CaConfiguration;
+  /** Earlier roots, each trusted until a Unix time in milliseconds. Only at protocol level 3 and above. */
+  readonly retired?: readonly { readonly root: CaRoot; readonly untilMs: number }[];
 }

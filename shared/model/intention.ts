@@ -41,6 +41,10 @@ export const IntentionDefinition = struct('', fields, {
 /** One of an entry's `Sources`. */
 export interface IntentionSource {
   readonly Name: string;
+  readonly Peer?: string;
+  readonly Partition?: string;
+  readonly Namespace?: string;
+  readonly SamenessGroup?: string;
   readonly Action?: string;
   readonly Permissions?: unknown[];
   readonly Precedence: number;
@@ -78,10 +82,13 @@ export function intentionsOf(
   return sourcesOf(entry).map((source) => ({
     ...(source.LegacyID !== undefined && { ID: source.LegacyID }),
     ...(source.Description !== undefined && { Description: source.Description }),
-    SourceNS: DEFAULT_NAMESPACE,
+    SourceNS: source.Namespace ?? DEFAULT_NAMESPACE,
     SourceName: source.Name,
     DestinationNS: DEFAULT_NAMESPACE,
     DestinationName: Name,
+    ...(source.Partition !== undefined && { SourcePartition: source.Partition }),
+    ...(source.Peer !== undefined && { SourcePeer: source.Peer }),
+    ...(source.SamenessGroup !== undefined && { SourceSamenessGroup: source.SamenessGroup }),
     SourceType: source.Type,
     ...(source.Action !== undefined && { Action: source.Action }),
     ...(source.Permissions !== undefined && { Permissions: source.Permissions }),

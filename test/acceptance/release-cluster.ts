@@ -62,13 +62,14 @@ export class ReleaseCluster {
   }
 
   /** A gateway in front of the secured agents added so far. */
-  async gateway(name: string): Promise<Machine> {
+  async gateway(name: string, settings: Readonly<Record<string, string>> = {}): Promise<Machine> {
     const [port = 0] = await freePorts(1);
     const env = {
       ...parseEnv(readFileSync(this.#initPath('gateway/gateway.env'), 'utf8')),
       GATEWAY_NODES: this.#httpsUrls.join(','),
       GATEWAY_LISTEN: `127.0.0.1:${port}`,
       GATEWAY_PROCESSES: '1',
+      ...settings,
     };
     return this.#machine(name, port, (build) => startProcess({ name, args: [build.gateway], env }));
   }

@@ -141,7 +141,7 @@ afterAll(async () => {
 });
 
 /** What needs a mesh or switches of its own, and one that never ends. */
-const NOT_HERE = /\/stream$|^\/debug|\/ca\/leaf\/|\/discovery-chain\//;
+const NOT_HERE = /\/stream$|^\/debug|\/discovery-chain\//;
 
 const READS = Object.values(OPERATIONS).filter(
   ({ method, path, answer }) =>

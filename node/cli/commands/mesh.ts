@@ -3,7 +3,7 @@
 import type { CommandGroup } from '../command.ts';
 
 export const NO_MESH =
-  'There is no service mesh here: no proxies, no certificates for services and no peerings with other clusters.';
+  'There is no service mesh here: no sidecar proxies and no peerings with other clusters.';
 
 export const connect = meshGroup('connect', 'Interact with Consul Connect');
 export const peering = meshGroup('peering', 'Create and manage peering connections between Consul clusters');

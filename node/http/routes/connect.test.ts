@@ -12,7 +12,7 @@ afterAll(() => Promise.all([server.server.close(), meshless.server.close()]));
 const OFF = 'Connect must be enabled in order to use this endpoint';
 
 test.each([
-  ['GET', '/v1/agent/connect/ca/leaf/web', 500, OFF],
+  ['GET', '/v1/agent/connect/ca/leaf/', 400, 'Missing service name'],
   ['GET', '/v1/agent/connect/ca/leaf/web?ns=a', 400, /Invalid query parameter: "ns"/],
   ['GET', '/v1/connect/ca/roots?pem=x', 400, "The 'pem' query parameter must be a boolean value"],
   ['GET', '/v1/connect/intentions/some-id', 400, 'UUID must be 36 characters'],
@@ -50,6 +50,11 @@ test.each(['/v1/connect/ca/roots', '/v1/connect/ca/configuration', '/v1/connect/
 test.each([
   ['', 'Request decode failed: EOF'],
   ['{}', 'Target service must be specified'],
+  ['{"Target":"db","ClientCertURI":"web"}', 'ClientCertURI not a valid Connect identifier'],
+  [
+    '{"Target":"db","ClientCertURI":"spiffe://a.consul/agent/client/dc/dc1/id/web"}',
+    'ClientCertURI not a valid Service identifier',
+  ],
 ])('authorizing %j is refused', async (body, text) => {
   expect(await send(server, 'POST', '/v1/agent/connect/authorize', { body })).toMatchObject({
     status: 400,
@@ -67,4 +72,12 @@ test('default_intention_policy overrides the ACL default when no intention match
   } finally {
     await refusing.server.close();
   }
+});
+
+test('the text of a JavaScript exception stays out of the response', async () => {
+  server.backend.answer('ConnectCA.Roots', () => ({}));
+  expect(await send(server, 'GET', '/v1/connect/ca/roots')).toMatchObject({
+    status: 500,
+    text: 'internal error: see the log for details',
+  });
 });

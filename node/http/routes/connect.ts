@@ -1,26 +1,34 @@
 /**
- * `/v1/connect/*` and related routes. The CA and intentions work; endpoints that need proxies report that
+ * `/v1/connect/*` and related routes. Discovery chains need proxies, and so report that
  * Connect is disabled.
  */
 
 import { badRequest, refused } from '../../../shared/errors.ts';
-import { MESH_OPERATIONS } from '../../../shared/model/api/mesh-operations.ts';
-import { CaConfigurationUpdate } from '../../../shared/model/connect.ts';
-import { struct, text } from '../../../shared/model/shape.ts';
+import { AuthorizeRequest, CaConfigurationUpdate } from '../../../shared/model/connect.ts';
 import { parseBool } from '../../../shared/parse-bool.ts';
-import { connectCaConfiguration, connectCaConfigure, connectCaRoots } from '../../rpc/endpoints.ts';
-import { NO_META, PLAIN_READ, serveRead, serveValue } from '../read.ts';
-import { EMPTY_OK, errorReply, FAILED_META_HEADERS, type Reply } from '../reply.ts';
+import { leafQuery, readRoots } from '../../rpc/connect-certificates.ts';
+import {
+  connectCaConfiguration,
+  connectCaConfigure,
+  connectCaRoots,
+  intentionMatch,
+} from '../../rpc/endpoints.ts';
+import { authorizeConnection } from '../../rpc/intentions.ts';
+import { serviceOfUri } from '../../tls/spiffe.ts';
+import { permit } from '../authorize.ts';
+import { cachedValue } from '../cached-read.ts';
+import { NO_META, serveRead } from '../read.ts';
+import { readOptions } from '../read-options.ts';
+import { EMPTY_OK, errorReply, FAILED_META_HEADERS, jsonReply, metaHeaders, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import type { Handler, Handlers } from '../router.ts';
 import { intentionHandlers } from './intentions.ts';
-import { decodeBody, forAll, withoutNamespaces, write } from './parts.ts';
+import { callOptions, decodeBody, requiredPart, withoutNamespaces, write } from './parts.ts';
 
 export const meshHandlers = {
-  ...forAll(MESH_OPERATIONS, isOff),
   ...withoutNamespaces({
     meshAuthorize: authorize,
-    meshAgentLeaf: isOff,
+    meshAgentLeaf: leaf,
     meshChain: chain,
     meshCompileChain: chain,
   }),
@@ -53,16 +61,41 @@ function isOffWithMeta(): Reply {
   return errorReply(refused(OFF), FAILED_META_HEADERS);
 }
 
-const AuthorizeRequest = struct(
-  '',
-  { Target: text(), ClientCertURI: text(), ClientCertSerial: text() },
-  { drops: ['Namespace'] },
-);
-
 async function authorize(request: HttpRequest): Promise<Reply> {
-  const { Target: target } = await decodeBody(request, AuthorizeRequest);
-  if (target === '') throw badRequest('Target service must be specified');
-  return isOff();
+  const { config, dependencies } = request.context;
+  const { ClientCertURI: uri, Target: destination } = await decodeBody(request, AuthorizeRequest);
+  if (destination === '') throw badRequest('Target service must be specified');
+  if (!config.connectEnabled) return isOff();
+  const source = serviceOfUri(uri);
+  if (source === undefined)
+    throw badRequest(
+      `ClientCertURI not a valid ${uri.startsWith('spiffe://') ? 'Service' : 'Connect'} identifier`,
+    );
+  await permit(request, 'meshAuthorize', [destination]);
+  const { headers, value } = await cachedValue(request, [intentionMatch.name, destination], (options) =>
+    dependencies.backend.read(intentionMatch, { destination }, options),
+  );
+  return jsonReply(authorizeConnection(value, source, config), request.isPretty, headers);
+}
+
+async function leaf(request: HttpRequest): Promise<Reply> {
+  if (!request.context.config.connectEnabled) return isOff();
+  const { backend, env } = request.context.dependencies;
+  const service = requiredPart(request, 'Missing service name');
+  await permit(request, 'meshAgentLeaf', [service]);
+  const { headers, meta, value } = await cachedValue(
+    request,
+    ['leaf', service],
+    leafQuery(backend, env, service),
+  );
+  if (Date.parse(value.ValidBefore) <= env.clock.nowMs())
+    throw refused('the leaf certificate has expired, and no server has renewed it');
+  return jsonReply(value, request.isPretty, [
+    ...metaHeaders(meta, undefined),
+    ...headers,
+    'Cache-Control',
+    'no-store',
+  ]);
 }
 
 /** Disables a handler when `connect.enabled = false`. */
@@ -70,23 +103,30 @@ function ifOn(handler: Handler): Handler {
   return (request) => (request.context.config.connectEnabled ? handler(request) : isOffWithMeta());
 }
 
-function roots(request: HttpRequest): Promise<Reply> {
+async function roots(request: HttpRequest): Promise<Reply> {
   const pem = request.query.text('pem');
   const isPem = pem !== '' && parseBool(pem);
   if (isPem === undefined) throw badRequest("The 'pem' query parameter must be a boolean value");
-  if (!isPem) return serveRead(request, connectCaRoots, {}, PLAIN_READ);
-  return serveValue(request, connectCaRoots, {}, NO_META, ({ Roots }) => ({
+  const { options } = readOptions(request, { neverBlocks: isPem });
+  const { meta, value } = await readRoots(request.context.dependencies.backend, options);
+  if (!isPem) return jsonReply(value, request.isPretty, metaHeaders(meta, undefined));
+  return {
     status: 200,
     headers: ['Content-Type', 'application/pem-certificate-chain'],
-    body: Roots.flatMap(({ RootCert, IntermediateCerts }) => [RootCert, ...(IntermediateCerts ?? [])]).join(
-      '',
-    ),
-  }));
+    body: value.Roots.flatMap(({ RootCert, IntermediateCerts }) => [
+      RootCert,
+      ...(IntermediateCerts ?? []),
+    ]).join(''),
+  };
 }
 
 /** Always uses the agent cache, even without `?cached`. */
-function agentRoots(request: HttpRequest): Promise<Reply> {
-  return serveRead(request, connectCaRoots, {}, { ...PLAIN_READ, cache: 'refresh', isAlwaysCached: true });
+async function agentRoots(request: HttpRequest): Promise<Reply> {
+  const { backend } = request.context.dependencies;
+  const { headers, meta, value } = await cachedValue(request, [connectCaRoots.name], (options) =>
+    readRoots(backend, options),
+  );
+  return jsonReply(value, request.isPretty, [...metaHeaders(meta, undefined), ...headers]);
 }
 
 function configuration(request: HttpRequest): Promise<Reply> {
@@ -94,6 +134,9 @@ function configuration(request: HttpRequest): Promise<Reply> {
 }
 
 async function configure(request: HttpRequest): Promise<Reply> {
-  await write(request, connectCaConfigure, await decodeBody(request, CaConfigurationUpdate));
+  const update = await decodeBody(request, CaConfigurationUpdate);
+  // Waits for a new cluster's CA.
+  await readRoots(request.context.dependencies.backend, { ...callOptions(request), consistency: 'default' });
+  await write(request, connectCaConfigure, update);
   return EMPTY_OK;
 }

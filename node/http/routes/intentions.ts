@@ -3,24 +3,26 @@
 import { randomUuid } from '../../../shared/env.ts';
 import { badRequest, notFound, refused } from '../../../shared/errors.ts';
 import { applyFilter } from '../../../shared/filter/apply.ts';
-import type { ConfigEntryDefinition } from '../../../shared/model/config-entry.ts';
 import {
-  byPrecedence,
   INTENTIONS_KIND,
   Intention,
   IntentionDefinition,
   type IntentionSource,
-  intentionsOf,
-  sourcesOf,
 } from '../../../shared/model/intention.ts';
-import { configEntryApply, configEntryGet, configEntryList } from '../../rpc/endpoints.ts';
+import { configEntryList } from '../../rpc/endpoints.ts';
+import {
+  authorizeConnection,
+  destinationOf,
+  matching,
+  type SourcesUpdate,
+  sortedIntentions,
+  updateSources,
+} from '../../rpc/intentions.ts';
 import { PLAIN_READ, serveValue } from '../read.ts';
 import { booleanReply, EMPTY_OK, errorReply, jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
-import { callOptions, decodeBytes, write } from './parts.ts';
+import { callOptions, decodeBytes } from './parts.ts';
 
-/** Limit on CAS attempts under concurrent updates. */
-const MAX_ATTEMPTS = 10;
 const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 
 export const intentionHandlers = {
@@ -79,29 +81,21 @@ function match(request: HttpRequest): Promise<Reply> {
     throw refused("'by' parameter must be one of 'source' or 'destination'");
   const names = query.all('name');
   if (names.length === 0) throw refused("required query parameter 'name' not set");
-  const end = by === 'source' ? 'SourceName' : 'DestinationName';
   return serveAll(request, (all, headers) => {
-    const fitting = names.map((name) => [
-      name,
-      all.filter((each) => each[end] === '*' || each[end] === plainName(name)),
-    ]);
+    const fitting = names.map((name) => [name, matching(all, by, plainName(name))]);
     return jsonReply(Object.fromEntries(fitting), request.isPretty, headers);
   });
 }
 
 function check(request: HttpRequest): Promise<Reply> {
   const { destination, source } = ends(request);
-  const { acl, defaultIntentionPolicy } = request.context.config;
   return serveAll(request, (all) => {
-    const found = all.find(
-      ({ DestinationName, SourceName }) =>
-        ['*', destination].includes(DestinationName) && ['*', source].includes(SourceName),
+    const { Authorized } = authorizeConnection(
+      matching(all, 'destination', destination),
+      source,
+      request.context.config,
     );
-    const byDefault = (defaultIntentionPolicy || (acl.enabled ? acl.defaultPolicy : 'allow')) === 'allow';
-    return jsonReply(
-      { Allowed: found === undefined ? byDefault : found.Action === 'allow' },
-      request.isPretty,
-    );
+    return jsonReply({ Allowed: Authorized }, request.isPretty);
   });
 }
 
@@ -125,7 +119,7 @@ async function create(request: HttpRequest): Promise<Reply> {
 async function update(request: HttpRequest): Promise<Reply> {
   const id = requireId(request.rest);
   const given = await definition(request);
-  const before = await destinationOf(request, id);
+  const before = await destinationOf(request.context.dependencies.backend, callOptions(request), id);
   if (before === undefined) throw refused(`Cannot modify non-existent intention: '${id}'`);
   if (given.DestinationName !== before)
     throw refused('Cannot modify DestinationNS or DestinationName for an intention once it exists.');
@@ -142,7 +136,7 @@ async function update(request: HttpRequest): Promise<Reply> {
 
 async function remove(request: HttpRequest): Promise<Reply> {
   const id = requireId(request.rest);
-  const destination = await destinationOf(request, id);
+  const destination = await destinationOf(request.context.dependencies.backend, callOptions(request), id);
   if (destination === undefined) throw refused(`Cannot delete non-existent intention: '${id}'`);
   await change(request, destination, (sources) => sources.filter(({ LegacyID }) => LegacyID !== id));
   return booleanReply(true, request.isPretty);
@@ -167,52 +161,13 @@ function serveAll(
   render: (all: Intention[], headers: readonly string[]) => Reply,
 ): Promise<Reply> {
   const args = { kind: INTENTIONS_KIND, filter: '' };
-  return serveValue(request, configEntryList, args, PLAIN_READ, (entries, headers) => {
-    const all = entries.flatMap(intentionsOf);
-    return render(
-      all.sort((a, b) => b.Precedence - a.Precedence),
-      headers,
-    );
-  });
+  return serveValue(request, configEntryList, args, PLAIN_READ, (entries, headers) =>
+    render(sortedIntentions(entries), headers),
+  );
 }
 
-/** Updates the sources of one destination in a CAS loop. */
-async function change(
-  request: HttpRequest,
-  destination: string,
-  next: (sources: readonly IntentionSource[]) => readonly IntentionSource[],
-): Promise<void> {
-  const { backend } = request.context.dependencies;
-  const options = { ...callOptions(request), consistency: 'default' } as const;
-  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-    const named = { kind: INTENTIONS_KIND, name: destination };
-    const { value: entry } = await backend.read(configEntryGet, named, options);
-    const before = entry === null ? [] : sourcesOf(entry);
-    const Sources = byPrecedence(destination, next(before));
-    const index = entry?.ModifyIndex ?? 0;
-    const changed: ConfigEntryDefinition = { Kind: INTENTIONS_KIND, Name: destination, Sources };
-    if (Sources.length === 0 && entry === null) return;
-    const isDone = await write(
-      request,
-      configEntryApply,
-      Sources.length === 0
-        ? { op: 'delete', ...named, index }
-        : { op: 'cas', entry: { ...entryFields(entry), ...changed }, index },
-    );
-    if (isDone) return;
-  }
-  throw refused('too many concurrent updates to the intentions of this service');
-}
-
-function entryFields(entry: ConfigEntryDefinition | null): object {
-  return entry?.Meta === undefined ? {} : { Meta: entry.Meta };
-}
-
-async function destinationOf(request: HttpRequest, id: string): Promise<string | undefined> {
-  const { backend } = request.context.dependencies;
-  const options = { ...callOptions(request), consistency: 'default' } as const;
-  const { value } = await backend.read(configEntryList, { kind: INTENTIONS_KIND, filter: '' }, options);
-  return value.find((entry) => sourcesOf(entry).some(({ LegacyID }) => LegacyID === id))?.Name;
+function change(request: HttpRequest, destination: string, next: SourcesUpdate): Promise<void> {
+  return updateSources(request.context.dependencies.backend, callOptions(request), destination, next);
 }
 
 async function definition(request: HttpRequest) {

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { isEndpoint } from '../../rpc/endpoint.ts';
 import * as declared from '../../rpc/endpoints.ts';
 import { aclOperations } from '../acl-operations.ts';
+import { caOperations } from '../connect-ca.ts';
 import { localOperations, localReads } from '../local-endpoints.ts';
 import { READ_HANDLERS, WRITE_HANDLERS } from './all.ts';
 
@@ -12,5 +13,6 @@ test('every endpoint has exactly one handler', () => {
   const local = [...localReads({} as never), ...operations].map(({ name }) => name);
   // The signing handler is registered only on servers with RPC security.
   local.push(declared.autoEncryptSign.name);
+  local.push(...caOperations({}).map(({ name }) => name));
   expect([...stored, ...local].toSorted()).toEqual(names.toSorted());
 });

@@ -8,6 +8,7 @@ import { Refusal, Undone } from '../../state/change.ts';
 import { UnsupportedLevel } from '../../state/cluster-level.ts';
 import type { Store } from '../../state/store.ts';
 import { WRITE_HANDLERS } from '../endpoints/all.ts';
+import { CA_COMMANDS } from '../endpoints/connect.ts';
 import { leaderRecorded } from '../endpoints/history.ts';
 import { tombstonesReaped } from '../leader/tombstone-reaper.ts';
 import { levelRaised } from '../level-gate.ts';
@@ -21,6 +22,7 @@ export const COMMANDS: ReadonlyMap<string, AnyLogCommand> = new Map<string, AnyL
     ...WRITE_HANDLERS.flatMap(({ logs }) => logs),
     ...RESTORE_COMMANDS,
     leaderRecorded,
+    ...CA_COMMANDS,
     levelRaised,
     tombstonesReaped,
   ].map((each) => [each.type, each]),

@@ -1,9 +1,16 @@
 /**
- * The service mesh operations: `/v1/connect/*` and related endpoints. Data is stored, but operations that
- * need proxies respond with 500.
+ * The service mesh operations: `/v1/connect/*` and related endpoints. Discovery chains, which
+ * need proxies, respond with 500.
  */
 
-import { CaConfiguration, CaConfigurationUpdate, CaRoots } from '../connect.ts';
+import {
+  AuthorizeRequest,
+  AuthorizeResponse,
+  CaConfiguration,
+  CaConfigurationUpdate,
+  CaRoots,
+  LeafCertificate,
+} from '../connect.ts';
 import { Intention, IntentionDefinition } from '../intention.ts';
 import { anything, bool, listOf, mapOf, struct, text } from '../shape.ts';
 import { CONSISTENCY, get, MISSING, post, put, READ, remove } from './operation.ts';
@@ -26,16 +33,16 @@ export const MESH_OPERATIONS = {
   meshAgentLeaf: get(
     '/v1/agent/connect/ca/leaf/{service}',
     'A leaf certificate for a service.',
-    ANY,
-    [],
+    LeafCertificate,
+    READ,
     MESH,
   ),
   meshAuthorize: post(
     '/v1/agent/connect/authorize',
     'Checks whether a connection is authorized.',
-    ANY,
+    AuthorizeResponse,
     [],
-    MESH_WITH_BODY,
+    { ...MESH, body: AuthorizeRequest },
   ),
   meshRoots: get('/v1/connect/ca/roots', 'The trusted CA roots.', CaRoots, [...READ, 'pem'], MESH),
   meshCaConfiguration: get(

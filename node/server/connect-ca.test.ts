@@ -1,0 +1,135 @@
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { beforeEach, expect, test } from 'vitest';
+import { silentLogger } from '../../shared/log.ts';
+import { leafQuery, readRoots } from '../rpc/connect-certificates.ts';
+import { connectCaConfiguration, connectCaRoots } from '../rpc/endpoints.ts';
+import { newAuthority } from '../tls/authority.ts';
+import { certificatesIn } from '../tls/credentials.ts';
+import { isServiceCertificate, serviceOfUri } from '../tls/spiffe.ts';
+import { configureCa, maintainCa, signServiceLeaf } from './connect-ca.ts';
+import { authorityMade } from './endpoints/connect.ts';
+import { Harness, streamOf } from './endpoints/harness.ts';
+
+const HOUR_MS = 3_600_000;
+let harness: Harness;
+let nowMs: number;
+const env = { clock: { nowMs: () => nowMs }, random: { next: () => 0.5 } };
+const ca = {
+  env,
+  caConfig: { ClusterID: 'one', LeafCertTTL: '2h' },
+  datacenter: 'dc1',
+  log: silentLogger,
+  newAuthority: async (spec) => newAuthority(spec),
+  tables: () => harness.store.tables,
+  propose: async (command) => harness.apply(command),
+};
+/** Blocking reads time out at once. */
+const backend = {
+  async read(endpoint, args, { waitMs = 0 }) {
+    nowMs += waitMs;
+    return { meta: { index: harness.index }, value: harness.value(endpoint, args) };
+  },
+  write: (_, { publicKey, service }) => signServiceLeaf(ca, service, publicKey),
+};
+const roots = () => harness.value(connectCaRoots, {});
+const configure = (Config, rest = {}) =>
+  configureCa(ca, { Provider: 'consul', Config, State: null, ForceWithoutCrossSigning: false, ...rest });
+const leafOf = async (service) => (await leafQuery(backend, env, service)({})).value;
+const restore = async () => harness.machine.restore(streamOf(await harness.snapshot()));
+
+beforeEach(async () => {
+  harness = new Harness().raiseLevel();
+  nowMs = Date.UTC(2026, 0, 1);
+  await maintainCa(ca);
+});
+
+test('a cluster keeps its first CA', async () => {
+  harness.apply(authorityMade({ authority: newAuthority({ clusterId: 'two', nowMs, config: {} }) }));
+  await restore();
+  const { ActiveRootID, Roots, TrustDomain } = roots();
+  const root = new X509Certificate(Roots[0].RootCert);
+  expect(TrustDomain).toBe('one.consul');
+  expect(root.fingerprint.toLowerCase()).toBe(ActiveRootID);
+  expect(root.subjectAltName).toBe('URI:spiffe://one.consul');
+  expect(Roots).toMatchObject([{ Active: true, NotAfter: '2035-12-30T00:00:00Z', CreateIndex: 12 }]);
+});
+
+test('reading the roots fails if no CA appears', async () => {
+  harness = new Harness();
+  await expect(readRoots(backend, {})).rejects.toThrow('CA has not finished initializing');
+});
+
+test.each([
+  [{}, { Provider: 'vault' }, 'unknown CA provider "vault"'],
+  [{}, { State: { a: 'b' } }, 'Provider State is read-only'],
+  [{ private_key: 'mine' }, {}, 'PrivateKey cannot be replaced'],
+  [{ LeafCertTTL: '5m' }, {}, 'must be greater or equal than 1h0m0s'],
+  [{ RootCertTTL: '1h' }, {}, 'must not be shorter'],
+  [{ PrivateKeyType: 'dsa' }, {}, "either 'ec' or 'rsa'"],
+  [{ PrivateKeyType: 'rsa', PrivateKeyBits: 256 }, {}, '2048 or 4096'],
+])('the configuration %j %j is rejected', async (config, rest, message) => {
+  await expect(configure(config, rest)).rejects.toThrow(message);
+  expect(harness.value(connectCaConfiguration, {}).Config).toMatchObject({ LeafCertTTL: '2h' });
+});
+
+test('a configuration with the same key algorithm keeps the root and the provider state', async () => {
+  const [before, State] = [roots(), { foo: 'bar' }];
+  await configure({ test_state: State });
+  await configure({ LeafCertTTL: 3600e9, PrivateKeyType: 'ec' }, { State });
+  expect(roots()).toEqual(before);
+  expect(harness.value(connectCaConfiguration, {})).toMatchObject({ State });
+  expect((await leafOf('web')).ValidBefore).toBe('2026-01-01T01:00:00Z');
+});
+
+test.each(['web', 'server.dc1.consul', "it's a/b, é"])(
+  'the leaf of %s identifies only that service',
+  async (name) => {
+    const leaf = await leafOf(name);
+    const certificate = new X509Certificate(leaf.CertPEM);
+    expect(certificate.verify(new X509Certificate(roots().Roots[0].RootCert).publicKey)).toBe(true);
+    expect(certificate.checkPrivateKey(createPrivateKey(leaf.PrivateKeyPEM))).toBe(true);
+    expect(certificate.checkHost('server.dc1.consul')).toBeUndefined();
+    expect(isServiceCertificate(certificate.subjectAltName)).toBe(true);
+    expect(serviceOfUri(leaf.ServiceURI)).toBe(name);
+  },
+);
+
+test('a watched leaf is renewed before it expires', async () => {
+  const query = leafQuery(backend, env, 'web');
+  const first = await query({});
+  const blocking = { minIndex: first.meta.index, waitMs: HOUR_MS };
+  expect(await query(blocking)).toEqual(first);
+  const renewed = await query(blocking);
+  expect(renewed.meta.index).toBeGreaterThan(first.meta.index);
+  expect(renewed.value.PrivateKeyPEM).not.toBe(first.value.PrivateKeyPEM);
+  expect(Date.parse(first.value.ValidBefore) - nowMs).toBeGreaterThan(HOUR_MS / 2);
+});
+
+test('a new key algorithm adds a cross-signed root, and the old one is removed after three days', async () => {
+  await configure({ PrivateKeyType: 'rsa' });
+  await restore();
+  nowMs += 71 * HOUR_MS;
+  await maintainCa(ca);
+  expect(roots().Roots).toMatchObject([
+    { Active: true, PrivateKeyType: 'rsa', PrivateKeyBits: 2048 },
+    { Active: false },
+  ]);
+  const [active, retired] = roots().Roots.map(({ RootCert }) => new X509Certificate(RootCert).publicKey);
+  const [leaf, intermediate] = certificatesIn((await leafOf('web')).CertPEM);
+  expect([leaf.verify(active), leaf.checkIssued(intermediate), intermediate.verify(retired)]).toEqual([
+    true,
+    true,
+    true,
+  ]);
+  nowMs += HOUR_MS;
+  await maintainCa(ca);
+  expect(roots().Roots).toMatchObject([{ Active: true }]);
+});
+
+test('of two concurrent rotations, one fails', async () => {
+  const results = await Promise.allSettled(
+    [384, 521].map((PrivateKeyBits) => configure({ PrivateKeyBits }, { ForceWithoutCrossSigning: true })),
+  );
+  expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'rejected']);
+  expect(roots().Roots).toMatchObject([{ PrivateKeyBits: 384, IntermediateCerts: null }, {}]);
+});

@@ -1,0 +1,26 @@
+/** The SPIFFE IDs in service certificates. */
+
+const SERVICE_ID = /^spiffe:\/\/[^/]+(?:\/ap\/default)?\/ns\/default\/dc\/[^/]+\/svc\/([^/?#]+)$/;
+
+export function serviceUri(clusterId: string, datacenter: string, service: string): string {
+  return `spiffe://${clusterId}.consul/ns/default/dc/${datacenter}/svc/${encodeURIComponent(service)}`;
+}
+
+/** @returns undefined unless the URI identifies a service */
+export function serviceOfUri(uri: string): string | undefined {
+  const escaped = SERVICE_ID.exec(uri)?.[1];
+  try {
+    return escaped && decodeURIComponent(escaped);
+  } catch {
+    // A malformed escape identifies nothing.
+    return undefined;
+  }
+}
+
+/**
+ * Whether a certificate belongs to a service. The built-in CA also signs agents' certificates, so a valid chain
+ * does not prove that a peer is an agent.
+ */
+export function isServiceCertificate(subjectAltName: string | undefined): boolean {
+  return /\.consul\/ns\/default\/dc\/[^/]+\/svc\//.test(subjectAltName ?? '');
+}
