@@ -1,0 +1,28 @@
+/** Runs the configurations in docs/integrations.md with the real programs, which `.ci/run` installs. */
+
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { expect, test } from 'vitest';
+
+/** The programs get only a loopback interface, neither the host's /run nor its cgroups, and none outlives the test. */
+const UNSHARE = ['--net', '--pid', '--fork', '--kill-child', '--mount-proc'];
+const SETUP =
+  'ip link set lo up && mount -t tmpfs tmpfs /run && mount -t tmpfs tmpfs /sys/fs/cgroup && exec "$@"';
+
+test.for([
+  ['vault', 'keeps its data across a leader kill and fails over to its standby'],
+  ['opentofu', 'locks and stores a 2 MB state through the gateway'],
+  ['traefik', 'honours maintenance mode and reaches a Connect-native service across a root rotation'],
+  ['nomad', 'registers a service and reads a key with workload identities'],
+  ['kubernetes', 'service accounts log in until they are deleted'],
+])('%s %s', async ([name], { signal }) => {
+  const scenario = join(import.meta.dirname, 'programs', `${name}.ts`);
+  const args = [...UNSHARE, 'sh', '-c', SETUP, 'sh', process.execPath, scenario];
+  const { stdout } = await promisify(execFile)('unshare', args, {
+    env: { PATH: process.env.PATH },
+    signal,
+    killSignal: 'SIGKILL',
+  });
+  expect(stdout).toBe('passed\n');
+});

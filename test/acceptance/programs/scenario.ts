@@ -1,0 +1,116 @@
+/** A secured cluster and a third-party program, set up as a section of docs/integrations.md describes. */
+
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { networkInterfaces } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { type LocalProcess, startProcess } from '../../../launch/process.ts';
+import { eventually, Hopeless } from '../../../shared/testing/eventually.ts';
+import { CURRENT, type Machine, ReleaseCluster } from '../release-cluster.ts';
+
+const ROOT = join(import.meta.dirname, '../../..');
+
+export interface Scenario {
+  readonly cluster: ReleaseCluster;
+  readonly servers: readonly Machine[];
+  readonly gateway: Machine;
+  /** The section's shell blocks. Its other blocks are in the working directory, named by their first line. */
+  readonly commands: readonly string[];
+  /** Runs with the management token. @returns standard output */
+  sh(script: string | undefined): Promise<string>;
+  /** Runs a command in the background, without the management token. */
+  start(command: string | undefined): LocalProcess;
+  /** Calls the API through the gateway: GET, or PUT with a body. */
+  api<T>(path: string, body?: unknown): Promise<T>;
+  /** Like `eventually`, but fails as soon as a started program exits by itself. */
+  until: typeof eventually;
+}
+
+/** Runs `steps` and exits. On failure, prints the end of every log. */
+export async function runScenario(
+  section: string,
+  serverCount: number,
+  steps: (scenario: Scenario) => Promise<void>,
+): Promise<never> {
+  assert.deepEqual(Object.keys(networkInterfaces()), ['lo'], 'run this through programs.test.ts');
+  const cluster = new ReleaseCluster();
+  process.chdir(cluster.folder);
+  const PATH = `${join(ROOT, '.cache/conda/programs/bin')}:${process.env.PATH}`;
+  Object.assign(process.env, {
+    PATH,
+    HOME: cluster.folder,
+    CHECKPOINT_DISABLE: '1',
+    AWS_EC2_METADATA_DISABLED: 'true',
+    DBUS_SESSION_BUS_ADDRESS: 'disabled:',
+  });
+  await cluster.init(CURRENT, serverCount);
+  const servers: Machine[] = [];
+  for (let n = 1; n <= serverCount; n++) servers.push(await cluster.agent(`server${n}`));
+  const [agent, gateway] = [await cluster.agent('client'), await cluster.gateway('gateway')];
+  const machines = [...servers, agent, gateway];
+  const programs: LocalProcess[] = [];
+  let exitedProgram: string | undefined;
+  const scenario: Scenario = {
+    cluster,
+    servers,
+    gateway,
+    commands: extractSection(section, agent, gateway),
+    async sh(script = 'false') {
+      const env = { ...process.env, CONSUL_HTTP_ADDR: gateway.url, CONSUL_HTTP_TOKEN: cluster.token };
+      const prelude = `proconsul() { "${process.execPath}" "${CURRENT.agent}" "$@"; }`;
+      return (
+        await promisify(execFile)('bash', ['-eo', 'pipefail', '-c', `${prelude}\n${script}`], {
+          env,
+          maxBuffer: 2 ** 25,
+        })
+      ).stdout;
+    },
+    start(name = 'false') {
+      const program = startProcess({ name, program: 'bash', args: ['-c', `exec env ${name}`] });
+      void program.exited.then(({ code }) => {
+        if (code) exitedProgram = name;
+      });
+      programs.push(program);
+      return program;
+    },
+    api: async <T>(path: string, body?: unknown) => (await cluster.call(gateway, path, body)) as T,
+    until: (probe) =>
+      eventually(() => {
+        if (exitedProgram !== undefined) throw new Hopeless(`exited: ${exitedProgram}`);
+        return probe();
+      }, String(probe)),
+  };
+  try {
+    for (const machine of machines) await machine.run(CURRENT);
+    // A leaf shows that the ACLs, the protocol level and the CA are initialized.
+    for (const machine of machines)
+      await eventually(() => cluster.call(machine, 'agent/connect/ca/leaf/probe'));
+    await steps(scenario);
+    console.log('passed');
+  } catch (error) {
+    for (const each of [...machines.flatMap((machine) => machine.process ?? []), ...programs])
+      console.error(`== ${each.name}\n${each.output().slice(-3000)}`);
+    console.error(error);
+    process.exitCode = 1;
+  }
+  await Promise.all(programs.map((program) => program.stop('SIGKILL')));
+  await cluster[Symbol.asyncDispose]();
+  process.exit();
+}
+
+/** Writes the section's files. @returns its shell blocks */
+function extractSection(title: string, agent: Machine, gateway: Machine): string[] {
+  const page = readFileSync(join(ROOT, 'docs/integrations.md'), 'utf8')
+    .replaceAll('127.0.0.1:8500', new URL(agent.url).host)
+    .replaceAll('gateway.example:8500', new URL(gateway.url).host)
+    .replaceAll(/\w+\.example:/g, '127.0.0.1:');
+  const section = page.split(/^## /m).find((each) => each.startsWith(`${title}\n`)) ?? '';
+  const commands: string[] = [];
+  for (const [, language, text = ''] of section.matchAll(/^```(\w+)\n(.*?)^```/gms)) {
+    if (language === 'sh') commands.push(text);
+    else writeFileSync(text.slice('# '.length, text.indexOf('\n')), text);
+  }
+  return commands;
+}
