@@ -66,6 +66,7 @@ beforeAll(async () => {
     expect(await manage(path, 'PUT', body), path).toMatchObject({ status: 200 });
   // Let the cluster's background writes finish before comparing state.
   await manage('/v1/kv/a', 'PUT', {}, target.http.at(-1));
+  await manage('/v1/agent/service/deregister/none', 'PUT', {}, target.http.at(-1));
   const isThere = async (path: string, text: string, times = 1) =>
     (await manage(path)).text.split(text).length > times;
   await eventually(() => isThere('/v1/catalog/nodes', '"consul-version"', 2));
