@@ -52,6 +52,7 @@ describe.each([
   ],
   ['config write FILE', 'json', '// a\n{"Kind": "service-defaults", "Name": "café"}\n', '"café"'],
   ['acl policy create -format json -name p -rules @FILE', 'hcl', '# é\nacl = "read"\n', '"# é\\nacl'],
+  ['acl policy create -format json -name p -rules @FILE', 'json', '# a\n{"acl": "read"}', '"   \\n{'],
 ])('%s (%s)', (command, extension, text, expected) => {
   test.each(SAVED_FORMS)('reads %s', async (_, save) => {
     expect(await run(command, extension, save(text))).toMatchObject({
@@ -72,6 +73,7 @@ test.each([
   'services register FILE',
   'kv import @FILE',
   'config write FILE',
+  'acl policy create -name p -rules @FILE',
   'intention create -file FILE',
 ])('%s gives the position of a JSON syntax error', async (command) => {
   expect((await run(command, 'json', '{ # a\n  "b" 1}')).err).toContain('input.json:2:7');

@@ -1,8 +1,9 @@
 /** `acl policy`: named sets of rules. */
 
+import { isJsonObject, withoutComments } from '../../../../shared/json-file.ts';
 import { clientCommand } from '../../client-command.ts';
-import { bool, type CommandGroup, failingAs, list, text, UsageError } from '../../command.ts';
-import { readText } from '../../data-argument.ts';
+import { bool, type CliIo, type CommandGroup, failingAs, list, text, UsageError } from '../../command.ts';
+import { parseJsonArgument, readText } from '../../data-argument.ts';
 import {
   type AclKind,
   deleteCommand,
@@ -75,7 +76,7 @@ const create = clientCommand({
       Name: name,
       Description: description,
       Datacenters: flags['valid-datacenter'],
-      Rules: await failingAs('Error loading rules', readText(rules, io)),
+      Rules: await failingAs('Error loading rules', readRules(rules, io)),
     };
     const created = client.write<Policy>('PUT', POLICY.path, {}, policy);
     return shown(POLICY, await failingAs('Failed to create new policy', created), flags);
@@ -126,7 +127,7 @@ const update = clientCommand({
     const given = {
       ...(flags.name !== '' && { Name: flags.name }),
       ...(flags.description !== '' && { Description: flags.description }),
-      ...(isGiven('rules') && { Rules: await failingAs('Error loading rules', readText(flags.rules, io)) }),
+      ...(isGiven('rules') && { Rules: await failingAs('Error loading rules', readRules(flags.rules, io)) }),
       ...(isGiven('valid-datacenter') && { Datacenters: flags['valid-datacenter'] }),
     };
     const current = flags['no-merge']
@@ -156,3 +157,11 @@ export const command: CommandGroup = {
     update,
   },
 };
+
+/** Removes comments from JSON rules, because agents of every release must be able to parse stored rules. */
+async function readRules(argument: string, io: CliIo): Promise<string> {
+  const rules = await readText(argument, io);
+  if (!isJsonObject(rules)) return rules;
+  parseJsonArgument(rules, argument);
+  return withoutComments(rules);
+}
