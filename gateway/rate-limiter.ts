@@ -4,8 +4,8 @@
  */
 
 import type { Clock } from '../shared/env.ts';
-import { LruCache } from './lru-cache.ts';
-import { type RateLimit, TokenBucket } from './token-bucket.ts';
+import { LruCache } from '../shared/lru-cache.ts';
+import { type RateLimit, TokenBucket } from '../shared/token-bucket.ts';
 
 /**
  * Counts one request.
@@ -82,7 +82,7 @@ export function createLimiter(limit: RateLimit, shared: SharedBuckets | undefine
   };
   return (key) => {
     const nowMs = clock.monotonicMs();
-    const entry = entries.get(key) ?? entries.set(key, newEntry(limit));
+    const entry = entries.get(key) ?? entries.put(key, newEntry(limit));
     if (shared !== undefined) return spend(entry, nowMs) ?? admitLeased(key, entry);
     return entry.bucket.take(nowMs) > 0 ? 0 : Math.max(1, entry.bucket.waitMs);
   };

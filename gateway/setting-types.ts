@@ -3,7 +3,7 @@
 import { DNS_SETTINGS, type DnsSettings } from '../shared/dns/config.ts';
 import { DurationSyntaxError, parseDurationMs } from '../shared/durations.ts';
 import { fromTree, readTree } from '../shared/model/read-tree.ts';
-import type { RateLimit } from './token-bucket.ts';
+import type { RateLimit } from '../shared/token-bucket.ts';
 
 /** @returns undefined if the text is invalid */
 export type Parse<T> = (text: string) => T | undefined;

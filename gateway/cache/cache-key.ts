@@ -1,9 +1,9 @@
 /** Pure functions that compute cache keys and decide which reads a view can serve. */
 
+import { LruCache } from '../../shared/lru-cache.ts';
 import { type HeaderList, headerOf } from '../http/message.ts';
 import { hashed } from '../http/secrets.ts';
 import { queryValue, splitTarget, withoutQuery } from '../http/target.ts';
-import { LruCache } from '../lru-cache.ts';
 import type { PoolRequest } from '../upstream/request.ts';
 
 /**

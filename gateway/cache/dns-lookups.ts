@@ -4,9 +4,9 @@
 
 import type { DnsLookups, PreparedQueryAnswer, ServiceLookup } from '../../shared/dns/lookups.ts';
 import { ConsulError, noPathToDatacenter, notFound } from '../../shared/errors.ts';
+import { LruCache } from '../../shared/lru-cache.ts';
 import type { HealthEntry, Node, ServiceNode } from '../../shared/model/catalog.ts';
 import { type BufferedResponse, isRecord, isSameBody, jsonOf } from '../http/message.ts';
-import { LruCache } from '../lru-cache.ts';
 import { readByName } from './read-by-name.ts';
 
 /**

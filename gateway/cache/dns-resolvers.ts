@@ -5,8 +5,8 @@ import type { Recursor } from '../../shared/dns/recursion.ts';
 import { createResolver, type DnsResolver } from '../../shared/dns/resolver.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
+import { LruCache } from '../../shared/lru-cache.ts';
 import { credentials, expectBuffered, jsonOf } from '../http/message.ts';
-import { LruCache } from '../lru-cache.ts';
 import type { Upstream } from '../upstream/attempt.ts';
 import { type Dispatch, internalRead } from '../upstream/request.ts';
 import { createHttpLookups, type ReadThrough } from './dns-lookups.ts';
@@ -37,7 +37,7 @@ export function createDnsResolvers(dispatch: Dispatch, upstream: Upstream, log: 
     // A resolver may hold pending lookups, which another request cannot await on Workers.
     if (!upstream.sharesWork) return create(readPool, token, recursor);
     const key = `${recursor === undefined} ${token}`;
-    return resolvers.get(key) ?? resolvers.set(key, create(readPool, token, recursor));
+    return resolvers.get(key) ?? resolvers.put(key, create(readPool, token, recursor));
   };
   return {
     forToken: (token, recursor) => {

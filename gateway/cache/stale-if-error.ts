@@ -3,6 +3,7 @@
 import { joined } from '../../shared/body.ts';
 import type { Clock } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
+import { LruCache } from '../../shared/lru-cache.ts';
 import {
   type BufferedResponse,
   isBuffered,
@@ -13,7 +14,6 @@ import {
 } from '../http/message.ts';
 import { hashed } from '../http/secrets.ts';
 import { splitTarget, withoutQuery } from '../http/target.ts';
-import { LruCache } from '../lru-cache.ts';
 import type { Dispatch, Layer, PoolRequest } from '../upstream/request.ts';
 import { isLeadershipLost } from '../upstream/retry-rules.ts';
 import { coalescingKey } from './cache-key.ts';

@@ -1,5 +1,6 @@
 /** A bounded, expiring key-value store that gateways may share. Correctness never depends on its contents. */
 
+import { LruCache } from '../../shared/lru-cache.ts';
 export interface SharedState {
   /** Never rejects; an unavailable store reports a miss. */
   get(key: string): Promise<Uint8Array | undefined>;
@@ -22,40 +23,28 @@ export function createMemoryState(
   nowMs: () => number,
   onForgotten: (key: string) => void = () => undefined,
 ): SharedState {
-  /** From least to most recently used; `size` is the sum of their lengths. */
-  const entries = new Map<string, { readonly value: Uint8Array; readonly expiresMs: number }>();
-  let size = 0;
-  const take = (key: string) => {
-    const entry = entries.get(key);
-    entries.delete(key);
-    size -= entry?.value.length ?? 0;
-    return entry;
-  };
-  const put = (key: string, value: Uint8Array, expiresMs: number) => {
-    entries.set(key, { value, expiresMs });
-    size += value.length;
-  };
+  const entries = new LruCache<string, { readonly value: Uint8Array; readonly expiresMs: number }>(
+    Number.POSITIVE_INFINITY,
+    {
+      maxBytes,
+      bytesOf: ({ value }) => value.length,
+      dispose(_entry, key, reason) {
+        if (reason === 'evict') onForgotten(key);
+      },
+    },
+  );
   return {
     get: async (key) => {
-      const entry = take(key);
-      if (entry === undefined || entry.expiresMs <= nowMs()) return undefined;
-      put(key, entry.value, entry.expiresMs);
-      return entry.value;
+      const entry = entries.get(key);
+      if (entry === undefined || entry.expiresMs > nowMs()) return entry?.value;
+      entries.delete(key);
+      return undefined;
     },
     set: async (key, value, ttlMs) => {
-      take(key);
-      if (value.length > maxBytes) return onForgotten(key);
-      put(key, value, nowMs() + ttlMs);
-      for (const oldest of entries.keys()) {
-        if (size <= maxBytes) break;
-        take(oldest);
-        onForgotten(oldest);
-      }
+      entries.set(key, { value, expiresMs: nowMs() + ttlMs });
+      if (!entries.has(key)) onForgotten(key);
     },
-    delete: async (key) => void take(key),
-    close: async () => {
-      entries.clear();
-      size = 0;
-    },
+    delete: async (key) => void entries.delete(key),
+    close: async () => entries.clear(),
   };
 }

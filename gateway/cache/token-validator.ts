@@ -2,6 +2,7 @@
 
 import type { Clock } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
+import { LruCache } from '../../shared/lru-cache.ts';
 import type { MaybePromise } from '../../shared/maybe-promise.ts';
 import {
   FINGERPRINT_HEADER,
@@ -22,7 +23,6 @@ import {
   type UpstreamResponse,
 } from '../http/message.ts';
 import { hashed } from '../http/secrets.ts';
-import { LruCache } from '../lru-cache.ts';
 import { type Dispatch, internalRead, kindOf } from '../upstream/request.ts';
 
 export interface Caller {

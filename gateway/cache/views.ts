@@ -4,8 +4,8 @@
  */
 
 import type { Clock, Random, Timer } from '../../shared/env.ts';
+import { LruCache } from '../../shared/lru-cache.ts';
 import { type BufferedResponse, headerOf, isSameBody, withoutHeaders } from '../http/message.ts';
-import { LruCache } from '../lru-cache.ts';
 import type { Dispatch, PoolRequest } from '../upstream/request.ts';
 import { allowedAgeMs, type ViewQuery, viewQuery } from './cache-key.ts';
 import { follow } from './follow.ts';

@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/simulated-env.ts';
+import { type RateLimit, TokenBucket } from '../../shared/token-bucket.ts';
 import { addressKey, addressOf, NO_BLOCKS, parseBlocks, tokenOf } from '../http/caller.ts';
 import { headerOf, isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { createLimiter, type Lease, type SharedBuckets } from '../rate-limiter.ts';
-import { type RateLimit, TokenBucket } from '../token-bucket.ts';
 import { createRateLimits, type RateLimitsOptions } from './rate-limit.ts';
 
 let env: SimulatedEnv;

@@ -2,13 +2,13 @@
 
 import type { MiddlewareHandler } from 'hono';
 import type { Clock } from '../../shared/env.ts';
+import type { RateLimit } from '../../shared/token-bucket.ts';
 import { type AddressBlocks, addressKey, addressOf, tokenOf } from '../http/caller.ts';
 import { exchangeOf, respond } from '../http/context.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { textResponse, type UpstreamResponse } from '../http/message.ts';
 import { createLimiter, type SharedBuckets } from '../rate-limiter.ts';
 import type { Services } from '../services.ts';
-import type { RateLimit } from '../token-bucket.ts';
 
 /**
  * Counts a request.

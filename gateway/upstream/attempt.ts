@@ -1,11 +1,11 @@
 /** A single upstream attempt, with load accounting and health tracking for its agent. */
 
 import type { Env } from '../../shared/env.ts';
+import type { TokenBucket } from '../../shared/token-bucket.ts';
 import { isBuffered } from '../http/message.ts';
 import { onStreamEnd } from '../http/streams.ts';
 import type { GatewaySettings } from '../settings.ts';
 import type { Counters } from '../telemetry/metrics.ts';
-import type { TokenBucket } from '../token-bucket.ts';
 import { type RecentLatencies, SlowAgents } from './latencies.ts';
 import type { NodePool, PoolNode } from './node-pool.ts';
 import type { PoolPoller } from './pool-poller.ts';

@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/simulated-env.ts';
+import { TokenBucket } from '../../shared/token-bucket.ts';
 import { EMPTY, type UpstreamResponse } from '../http/message.ts';
 import { createCounters } from '../telemetry/metrics.ts';
-import { TokenBucket } from '../token-bucket.ts';
 import type { Attempt } from './attempt.ts';
 import { Cancellation } from './cancellation.ts';
 import { hedging } from './hedge.ts';

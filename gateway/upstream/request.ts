@@ -1,10 +1,10 @@
 /** Classifies upstream requests for routing, retries and caching. */
 
 import { DurationSyntaxError, parseDurationMs } from '../../shared/durations.ts';
+import { LruCache } from '../../shared/lru-cache.ts';
 import { takesRequestId } from '../../shared/request-id.ts';
 import { type HeaderList, NO_BODY, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 import { queryValue, splitTarget, withoutQuery, withQuery } from '../http/target.ts';
-import { LruCache } from '../lru-cache.ts';
 import { Cancellation } from './cancellation.ts';
 import type { Preference } from './node-pool.ts';
 
@@ -121,7 +121,7 @@ const MAX_KNOWN_TARGET = 256;
 
 export function kindOf(method: string, target: string): RequestKind {
   if (method !== 'GET' || target.length > MAX_KNOWN_TARGET) return newKindOf(method, target);
-  return known.get(target) ?? known.set(target, newKindOf(method, target));
+  return known.get(target) ?? known.put(target, newKindOf(method, target));
 }
 
 function newKindOf(method: string, target: string): RequestKind {

@@ -2,9 +2,9 @@
 
 import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
+import { TokenBucket } from '../../shared/token-bucket.ts';
 import { createCounters } from '../telemetry/metrics.ts';
 import { tracingAttempts } from '../telemetry/tracing.ts';
-import { TokenBucket } from '../token-bucket.ts';
 import { overTransport, recordUpstreamHealth, type Upstream } from './attempt.ts';
 import { hedging } from './hedge.ts';
 import { idempotencyKeys } from './idempotency.ts';

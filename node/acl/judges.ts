@@ -4,6 +4,7 @@
  */
 
 import { hash } from 'node:crypto';
+import { LruCache } from '../../shared/lru-cache.ts';
 import type { AclPolicy, AclRole, AclToken } from '../../shared/model/acl.ts';
 import { type Authorizer, createAuthorizer, type DefaultPolicy } from './authorizer.ts';
 import type { Caller } from './caller.ts';
@@ -58,8 +59,8 @@ const MAX_KEPT = 4096;
 export class Judges {
   readonly #datacenter: string;
   readonly #defaultPolicy: DefaultPolicy;
-  readonly #rules = new Map<string, readonly Rule[]>();
-  readonly #authorizers = new Map<string, Authorizer>();
+  readonly #rules = new LruCache<string, readonly Rule[]>(MAX_KEPT);
+  readonly #authorizers = new LruCache<string, Authorizer>(MAX_KEPT);
 
   constructor(datacenter: string, defaultPolicy: DefaultPolicy) {
     this.#datacenter = datacenter;
@@ -88,13 +89,6 @@ export class Judges {
 }
 
 /** Returns the cached value or creates it, evicting the least recently used entry. */
-function kept<T>(map: Map<string, T>, key: string, make: () => T): T {
-  const found = map.get(key) ?? make();
-  map.delete(key);
-  map.set(key, found);
-  for (const oldest of map.keys()) {
-    if (map.size <= MAX_KEPT) break;
-    map.delete(oldest);
-  }
-  return found;
+function kept<T extends object>(cache: LruCache<string, T>, key: string, make: () => T): T {
+  return cache.get(key) ?? cache.put(key, make());
 }

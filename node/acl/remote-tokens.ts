@@ -3,6 +3,7 @@
 import type { Clock } from '../../shared/env.ts';
 import { type ConsulError, toConsulError } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
+import { LruCache } from '../../shared/lru-cache.ts';
 import { PREFETCH_MS, REVALIDATE_MS } from '../../shared/permission-epoch.ts';
 import { createAuthorizer, type DefaultPolicy } from './authorizer.ts';
 import { type Caller, TRUSTED } from './caller.ts';
@@ -49,7 +50,7 @@ interface Lookup {
 export function createRemoteTokens(options: RemoteTokensOptions): Callers {
   const { clock, defaultPolicy, downPolicy, judges, log, policyTtlMs, roleTtlMs, tokenTtlMs } = options;
   const ttlMs = Math.min(tokenTtlMs, policyTtlMs, roleTtlMs || tokenTtlMs);
-  const known = new Map<string, Known>();
+  const known = new LruCache<string, Known>(MAX_KEPT);
   const asking = new Map<string, Lookup>();
   const denied: Caller = { accessor: DOWN, authorizer: createAuthorizer([], 'deny') };
   const undecided: Caller = { accessor: DOWN, authorizer: createAuthorizer([], defaultPolicy) };
@@ -71,10 +72,6 @@ export function createRemoteTokens(options: RemoteTokensOptions): Callers {
 
   function keep(secret: string, answer: Known): Caller {
     known.set(secret, answer);
-    for (const oldest of known.keys()) {
-      if (known.size <= MAX_KEPT) break;
-      known.delete(oldest);
-    }
     return answer.caller;
   }
 

@@ -1,6 +1,7 @@
 /** Tracks the permission epoch of each token that reads from an agent's response cache. */
 
 import type { Clock } from '../../shared/env.ts';
+import { LruCache } from '../../shared/lru-cache.ts';
 import { chain, type MaybePromise, recovering } from '../../shared/maybe-promise.ts';
 import { nextEpoch, type PermissionEpoch } from '../../shared/permission-epoch.ts';
 import { TRUSTED } from './caller.ts';
@@ -12,12 +13,11 @@ export type TokenEpochs = (secret: string) => MaybePromise<number>;
 const MAX_TOKENS = 16_384;
 
 export function createTokenEpochs(callers: Callers, clock: Clock): TokenEpochs {
-  const epochs = new Map<string, PermissionEpoch>();
+  const epochs = new LruCache<string, PermissionEpoch>(MAX_TOKENS);
   const startOf = (secret: string, fingerprint: string): number => {
     const previous = epochs.get(secret);
     const epoch = nextEpoch(previous, fingerprint, clock.monotonicMs());
-    // Forgetting is safe: a new epoch only causes cache misses.
-    if (previous === undefined && epochs.size >= MAX_TOKENS) epochs.clear();
+    // Eviction is safe: a new epoch only causes cache misses.
     if (epoch !== previous) epochs.set(secret, epoch);
     return epoch.startMs;
   };

@@ -2,6 +2,7 @@
 
 import { type Env, until } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
+import { LruCache } from '../../shared/lru-cache.ts';
 import type { MaybePromise } from '../../shared/maybe-promise.ts';
 import type { ReadMeta } from './backend.ts';
 import { type Blocking, follow } from './follow.ts';
@@ -57,19 +58,18 @@ interface Entry<Reply> {
   readonly waiters: Set<() => void>;
 }
 
-/** Invariant: `#entries` is ordered by last use, oldest first, and never longer than its bound. */
+/** Invariant: an entry is refreshed only while it is in `#entries`. */
 export class AgentCache<Reply extends Answer> {
   readonly #env: Env;
-  readonly #maxEntries: number;
   readonly #idleMs: number;
-  readonly #entries = new Map<string, Entry<Reply>>();
+  readonly #entries: LruCache<string, Entry<Reply>>;
   readonly #pending = new Map<string, Promise<Entry<Reply>>>();
   #isClosed = false;
 
   /** @param idleMs entries unused for this long are evicted */
   constructor(env: Env, maxEntries = MAX_ENTRIES, idleMs = IDLE_MS) {
     this.#env = env;
-    this.#maxEntries = maxEntries;
+    this.#entries = new LruCache(maxEntries, { dispose: (entry) => entry.stop.abort() });
     this.#idleMs = idleMs;
   }
 
@@ -108,7 +108,7 @@ export class AgentCache<Reply extends Answer> {
   /** Stops all background queries. Later reads are not cached. */
   close(): void {
     this.#isClosed = true;
-    for (const key of this.#entries.keys()) this.#drop(key);
+    this.#entries.clear();
   }
 
   /** Returns the entry if it may be served; otherwise evicts it. */
@@ -119,7 +119,7 @@ export class AgentCache<Reply extends Answer> {
 
   #revoke(key: string, entry: Entry<Reply>): void {
     entry.isRevoked = true;
-    if (this.#entries.get(key) === entry) this.#drop(key);
+    if (this.#entries.get(key) === entry) this.#entries.delete(key);
     for (const wake of [...entry.waiters]) wake();
   }
 
@@ -177,12 +177,7 @@ export class AgentCache<Reply extends Answer> {
       waiters: new Set(),
     };
     if (this.#isClosed) return entry;
-    this.#drop(key);
     this.#entries.set(key, entry);
-    for (const oldest of this.#entries.keys()) {
-      if (this.#entries.size <= this.#maxEntries) break;
-      this.#drop(oldest);
-    }
     if (kind === 'refresh') void this.#follow(key, entry, fetch);
     return entry;
   }
@@ -191,7 +186,7 @@ export class AgentCache<Reply extends Answer> {
   #follow(key: string, entry: Entry<Reply>, fetch: CacheLookup<Reply>['fetch']): Promise<void> {
     const { clock } = this.#env;
     const dropIdle = () => {
-      if (clock.monotonicMs() - entry.lastUsedMs > this.#idleMs) this.#drop(key);
+      if (clock.monotonicMs() - entry.lastUsedMs > this.#idleMs) this.#entries.delete(key);
     };
     return follow(this.#env, entry.stop.signal, {
       waitMs: Math.min(REFRESH_WAIT_MS, this.#idleMs),
@@ -217,14 +212,8 @@ export class AgentCache<Reply extends Answer> {
 
   #used(key: string, entry: Entry<Reply>): void {
     entry.lastUsedMs = this.#env.clock.monotonicMs();
-    if (this.#entries.get(key) !== entry) return;
-    this.#entries.delete(key);
-    this.#entries.set(key, entry);
-  }
-
-  #drop(key: string): void {
-    this.#entries.get(key)?.stop.abort();
-    this.#entries.delete(key);
+    // Marks the entry as recently used.
+    this.#entries.get(key);
   }
 }
 

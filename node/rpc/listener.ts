@@ -3,6 +3,7 @@
 import type { Clock, Env } from '../../shared/env.ts';
 import { plainAddress } from '../../shared/ip.ts';
 import type { Logger } from '../../shared/log.ts';
+import { LruCache } from '../../shared/lru-cache.ts';
 import { Connection, type Hello, type Service } from '../../shared/wire/connection.ts';
 import {
   type AcceptedSocket,
@@ -50,7 +51,7 @@ const MAX_REFUSALS_KNOWN = 1024;
  */
 class Refusals {
   readonly #clock: Clock;
-  readonly #toldMs = new Map<string, number>();
+  readonly #toldMs = new LruCache<string, number>(MAX_REFUSALS_KNOWN);
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -60,7 +61,6 @@ class Refusals {
     const nowMs = this.#clock.monotonicMs();
     const toldMs = this.#toldMs.get(refusal);
     if (toldMs !== undefined && nowMs - toldMs < REFUSAL_REPEAT_MS) return false;
-    if (this.#toldMs.size >= MAX_REFUSALS_KNOWN) this.#toldMs.clear();
     this.#toldMs.set(refusal, nowMs);
     return true;
   }

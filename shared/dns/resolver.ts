@@ -3,6 +3,7 @@
 import type { Env } from '../env.ts';
 import { formatIp } from '../ip.ts';
 import type { Logger } from '../log.ts';
+import { LruCache } from '../lru-cache.ts';
 import { chain, isPromise, type MaybePromise } from '../maybe-promise.ts';
 import { type Answering, MAX_CNAME_DEPTH, RenderedCache, type ZoneQuestion } from './answering.ts';
 import type { DnsConfig } from './config.ts';
@@ -84,8 +85,8 @@ interface Active {
   readonly answering: Answering;
   readonly writer: MessageWriter;
   /** Parsed names, keyed case-sensitively. SRV has a separate cache because its name grammar differs. */
-  readonly names: Map<string, AskedName>;
-  readonly srvNames: Map<string, AskedName>;
+  readonly names: LruCache<string, AskedName>;
+  readonly srvNames: LruCache<string, AskedName>;
 }
 
 function activate(
@@ -110,7 +111,12 @@ function activate(
     rendered: new RenderedCache(),
     resolveHost: (host, type, depth) => resolveHost(active, host, type, depth),
   };
-  const active: Active = { answering, writer, names: new Map(), srvNames: new Map() };
+  const active: Active = {
+    answering,
+    writer,
+    names: new LruCache(MAX_KEPT_NAMES),
+    srvNames: new LruCache(MAX_KEPT_NAMES),
+  };
   return active;
 }
 
@@ -182,7 +188,6 @@ function askedName(active: Active, request: DnsRequest): AskedName {
   if (kept !== undefined) return kept;
   const wire = request.question.slice(0, -4);
   const read = readAskedName(wire, request.type, active.answering.zones);
-  if (names.size >= MAX_KEPT_NAMES) names.clear();
   names.set(request.nameKey, read);
   return read;
 }

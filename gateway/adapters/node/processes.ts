@@ -6,11 +6,11 @@
 import cluster, { type Worker } from 'node:cluster';
 import { type Clock, sleep } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
+import { LruCache } from '../../../shared/lru-cache.ts';
 import type { MetricFamily } from '../../../shared/telemetry-export.ts';
-import { LruCache } from '../../lru-cache.ts';
+import { type RateLimit, TokenBucket } from '../../../shared/token-bucket.ts';
 import type { Lease, SharedBuckets } from '../../rate-limiter.ts';
 import type { GatewaySettings } from '../../settings.ts';
-import { type RateLimit, TokenBucket } from '../../token-bucket.ts';
 
 type IpcRequest =
   | { readonly type: 'take'; readonly key: string; readonly limit: RateLimit; readonly wanted: number }
@@ -118,7 +118,7 @@ export async function runProcesses(count: number, clock: Clock, logger: Logger):
   const reply = async (request: IpcRequest, from: Worker): Promise<unknown> => {
     if (request.type === 'take') {
       const { key, limit, wanted } = request;
-      const bucket = buckets.get(key) ?? buckets.set(key, new TokenBucket(limit));
+      const bucket = buckets.get(key) ?? buckets.put(key, new TokenBucket(limit));
       return { got: bucket.take(clock.monotonicMs(), wanted), waitMs: bucket.waitMs };
     }
     const others = [...channels].filter(([worker]) => worker !== from);

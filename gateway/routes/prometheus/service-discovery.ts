@@ -6,6 +6,7 @@
 import { ConsulError } from '../../../shared/errors.ts';
 import { renderJson } from '../../../shared/json.ts';
 import { type Logger, silentLogger } from '../../../shared/log.ts';
+import { LruCache } from '../../../shared/lru-cache.ts';
 import type { HealthEntry } from '../../../shared/model/catalog.ts';
 import { readByName } from '../../cache/read-by-name.ts';
 import {
@@ -21,7 +22,6 @@ import {
 } from '../../http/message.ts';
 import { splitTarget } from '../../http/target.ts';
 import { inParallel } from '../../in-parallel.ts';
-import { LruCache } from '../../lru-cache.ts';
 import { targetsOf } from './targets.ts';
 
 /** Reads from a view that stays open while scrapes continue, falling back to an agent. */

@@ -3,9 +3,9 @@
 import { PassedOn } from '../../../shared/dns/lookups.ts';
 import type { Clock } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
+import { LruCache } from '../../../shared/lru-cache.ts';
 import type { Backend, ReadMeta, ReadOptions, ReadReply } from '../../rpc/backend.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';
-import { Newest } from '../../rpc/newest.ts';
 import type { StandingView, Stands } from '../../rpc/standing.ts';
 import type { Failure, Found, Question, TooLong } from './messages.ts';
 
@@ -31,9 +31,15 @@ export class KeptReads implements Pick<Backend, 'read' | 'readLocal'> {
   readonly #standing: StandingView;
   readonly #clock: Clock;
   readonly #ask: Ask;
-  readonly #values = new Newest<Kept>(MAX_VALUES, MAX_BYTES);
+  readonly #values = new LruCache<string, Kept>(MAX_VALUES, {
+    maxBytes: MAX_BYTES,
+    bytesOf: ({ bytes }, key) => key.length + bytes,
+  });
   /** Oversized reads, with the time until which each is delegated. */
-  readonly #tooLong = new Newest<{ readonly bytes: number; readonly untilMs: number }>(MAX_VALUES, MAX_BYTES);
+  readonly #tooLong = new LruCache<string, { readonly bytes: number; readonly untilMs: number }>(MAX_VALUES, {
+    maxBytes: MAX_BYTES,
+    bytesOf: ({ bytes }, key) => key.length + bytes,
+  });
   readonly #underWay = new Map<string, Promise<Kept>>();
 
   /** @param ask reads from the main thread; `version` is that of the cached value, or 0 */

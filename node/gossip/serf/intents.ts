@@ -1,5 +1,6 @@
 /** Join and leave intents, ordered by Lamport time. */
 
+import { LruCache } from '../../../shared/lru-cache.ts';
 import { encodeSerfMessage, type JoinIntent, type LeaveIntent } from '../codec/serf-messages.ts';
 import { erase, log, report, type SerfContext, spread } from './context.ts';
 import { LamportClock } from './lamport-clock.ts';
@@ -116,30 +117,25 @@ interface Intent {
 /**
  * Buffers intents that arrive before their member is known.
  *
- * Invariant: holds only the latest intent per name, for at most `MAX_NAMES` names, oldest first.
+ * Invariant: holds only the latest intent per name, for at most `MAX_NAMES` names.
  */
 class RecentIntents {
-  readonly #byName = new Map<string, Intent>();
+  readonly #byName = new LruCache<string, Intent>(MAX_NAMES);
 
   /** @returns whether the intent is newer than the one buffered for this name */
   remember(name: string, type: 'join' | 'leave', lTime: bigint, nowMs: number): boolean {
-    const known = this.#byName.get(name);
+    const known = this.#byName.peek(name);
     if (known !== undefined && lTime <= known.lTime) return false;
-    this.#byName.delete(name);
     this.#byName.set(name, { type, lTime, heardAtMs: nowMs });
-    if (this.#byName.size > MAX_NAMES) {
-      const oldest = this.#byName.keys().next();
-      if (!oldest.done) this.#byName.delete(oldest.value);
-    }
     return true;
   }
 
   get(name: string): Intent | undefined {
-    return this.#byName.get(name);
+    return this.#byName.peek(name);
   }
 
   expire(nowMs: number): void {
-    for (const [name, intent] of this.#byName) {
+    for (const [name, intent] of [...this.#byName]) {
       if (nowMs - intent.heardAtMs > EXPIRY_MS) this.#byName.delete(name);
     }
   }

@@ -1,7 +1,7 @@
 /** A worker thread's response cache, which avoids a round trip to the main thread while an entry is valid. */
 
 import type { Clock } from '../../../shared/env.ts';
-import { Newest } from '../../rpc/newest.ts';
+import { LruCache } from '../../../shared/lru-cache.ts';
 import type { StandingView, Stands } from '../../rpc/standing.ts';
 import type { Served } from './messages.ts';
 
@@ -26,7 +26,10 @@ interface Entry extends KeptAnswer {
 export class KeptAnswers {
   readonly #standing: StandingView;
   readonly #clock: Clock;
-  readonly #entries = new Newest<Entry>(MAX_ANSWERS, MAX_BYTES);
+  readonly #entries = new LruCache<string, Entry>(MAX_ANSWERS, {
+    maxBytes: MAX_BYTES,
+    bytesOf: ({ bytes }, key) => key.length + bytes,
+  });
   #served = new Map<string, Served>();
 
   constructor(standing: StandingView, clock: Clock) {

@@ -5,6 +5,7 @@
 
 import type { Clock } from '../../../shared/env.ts';
 import { ConsulError, noClusterLeader } from '../../../shared/errors.ts';
+import { LruCache } from '../../../shared/lru-cache.ts';
 import { ANONYMOUS_SECRET } from '../../../shared/model/acl.ts';
 import type { Caller } from '../../acl/caller.ts';
 import { aclNotFound, NO_RIGHTS } from '../../acl/callers.ts';
@@ -34,7 +35,7 @@ export class StoredTokens {
   readonly #store: Store;
   readonly #judges: Judges;
   readonly #clock: Clock;
-  readonly #known = new Map<string, Known>();
+  readonly #known = new LruCache<string, Known>(MAX_KEPT);
   readonly #lapses = new Map<string, { readonly caller: Caller; readonly controller: AbortController }>();
   readonly #stopWatching: () => void;
   #isChanged = false;
@@ -78,7 +79,6 @@ export class StoredTokens {
     if (found === undefined) return undefined;
     const { endsMs } = found;
     const known = { caller: { ...this.#judges.callerOf(found), isLasting: endsMs === undefined }, endsMs };
-    if (this.#known.size >= MAX_KEPT) this.#known.clear();
     this.#known.set(secret, known);
     return known;
   }

@@ -3,6 +3,7 @@
 import { formatDurationNs, parseDurationNs } from '../../../shared/durations.ts';
 import { type Env, randomUuid } from '../../../shared/env.ts';
 import { ConsulError, messageOf, permissionDenied, refused } from '../../../shared/errors.ts';
+import { LruCache } from '../../../shared/lru-cache.ts';
 import { type AclToken, AuthMethod, type AuthMethodRequest } from '../../../shared/model/acl.ts';
 import { inShape } from '../../../shared/model/shape.ts';
 import { nameKey } from '../../state/byte-text.ts';
@@ -91,7 +92,9 @@ export function storedMethod(
 export class Logins {
   readonly #o: LoginsOptions;
   /** Validators by method name, with the method's ModifyIndex. They cache fetched keys. */
-  readonly #validators = new Map<string, { readonly index: number; readonly validator: Validator }>();
+  readonly #validators = new LruCache<string, { readonly index: number; readonly validator: Validator }>(
+    MOST_KEPT,
+  );
 
   constructor(options: LoginsOptions) {
     this.#o = options;
@@ -152,7 +155,6 @@ export class Logins {
     const key = nameKey(method.Name);
     const kept = this.#validators.get(key);
     if (kept?.index === method.ModifyIndex) return kept.validator;
-    if (this.#validators.size >= MOST_KEPT) this.#validators.clear();
     const validator = validatorOf(method, this.#o.env);
     this.#validators.set(key, { index: method.ModifyIndex, validator });
     return validator;

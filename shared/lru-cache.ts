@@ -1,0 +1,31 @@
+/** The bounded cache of agents and gateways. It has no TTLs, because time comes from `Env`. */
+
+import { LRUCache } from 'lru-cache';
+
+type Present = NonNullable<unknown>;
+
+export interface LruCacheOptions<K, V> {
+  /** A second bound, on the sum of `bytesOf`. A larger value is not stored. */
+  readonly maxBytes?: number;
+  readonly bytesOf?: (value: V, key: K) => number;
+  /** Called for each value that is evicted, replaced or deleted. */
+  readonly dispose?: LRUCache.Disposer<K, V>;
+}
+
+/** Both bounds are expressed as sizes, because the library's `max` allocates all slots up front. */
+export class LruCache<K extends Present, V extends Present> extends LRUCache<K, V> {
+  constructor(maxEntries: number, { bytesOf, dispose, maxBytes = maxEntries }: LruCacheOptions<K, V> = {}) {
+    const minBytes = Math.max(1, Math.ceil(maxBytes / maxEntries));
+    super({
+      maxSize: Math.max(1, maxBytes),
+      sizeCalculation: (value, key) => Math.max(minBytes, bytesOf?.(value, key) ?? 0),
+      ...(dispose !== undefined && { dispose }),
+    });
+  }
+
+  /** Like `set`. @returns the value */
+  put(key: K, value: V): V {
+    this.set(key, value);
+    return value;
+  }
+}
