@@ -33,8 +33,8 @@ export interface Authorizer {
   ruleFor(resource: Resource, name?: string): MergedRule | undefined;
   /** The rule that decides `allowsTree`. */
   ruleForTree(prefix: string): MergedRule | undefined;
-  /** Summarizes read access to a resource as `all`, `none` or a digest. Equal access yields equal keys. */
-  sight(resource: Resource): string;
+  /** Summarizes access (default: read) to a resource as `all`, `none` or a digest. Equal access yields equal keys. */
+  sight(resource: Resource, access?: Access): string;
 }
 
 /** Precedence among rules for the same name: deny > write > list > read. */
@@ -62,7 +62,7 @@ function grants(level: Level, access: Access): boolean {
 class RuledAuthorizer implements Authorizer {
   readonly #byResource: ReadonlyMap<Resource, RuleSet>;
   readonly #allowsByDefault: boolean;
-  readonly #sights = new Map<Resource, string>();
+  readonly #sights = new Map<string, string>();
 
   constructor(policies: readonly Policy[], allowsByDefault: boolean) {
     const merged = withIntentions(mergedRules(policies));
@@ -107,11 +107,12 @@ class RuledAuthorizer implements Authorizer {
     return rule;
   }
 
-  sight(resource: Resource): string {
-    const known = this.#sights.get(resource);
+  sight(resource: Resource, access: Access = 'read'): string {
+    const key = access === 'read' ? resource : `${resource} ${access}`;
+    const known = this.#sights.get(key);
     if (known !== undefined) return known;
-    const sight = sightOf(this.#byResource.get(resource), this.#isAllowedByDefault(resource));
-    this.#sights.set(resource, sight);
+    const sight = sightOf(this.#byResource.get(resource), access, this.#isAllowedByDefault(resource));
+    this.#sights.set(key, sight);
     return sight;
   }
 
@@ -207,8 +208,9 @@ function keyOf({ isPrefix, name, resource }: Rule): string {
 }
 
 /** Omits rules that a more general rule makes redundant. */
-function sightOf(rules: RuleSet | undefined, isAllowedByDefault: boolean): string {
-  const sees = (rule: Rule | undefined) => (rule === undefined ? isAllowedByDefault : rule.level !== 'deny');
+function sightOf(rules: RuleSet | undefined, access: Access, isAllowedByDefault: boolean): string {
+  const sees = (rule: Rule | undefined) =>
+    rule === undefined ? isAllowedByDefault : grants(rule.level, access);
   const isOpen = sees(rules?.longestPrefix(''));
   const exceptions = (rules?.all ?? [])
     .filter((rule) => !rule.isPrefix || rule.name !== '')

@@ -82,6 +82,10 @@ export class Sieve {
     return this.#authorizer.allows(resource, 'read', name);
   }
 
+  writes(resource: Resource, name: string): boolean {
+    return this.#authorizer.allows(resource, 'write', name);
+  }
+
   /** Whether secrets embedded in objects are shown unredacted. */
   get seesSecrets(): boolean {
     return this.#authorizer.allows('acl', 'write');

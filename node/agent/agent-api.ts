@@ -96,17 +96,17 @@ export function createAgentApi(parts: AgentApiParts): AgentApi {
     services: () => local.services(),
     checks: () => local.checks(),
     isFloating: (serviceId) => local.isFloating(serviceId),
+    ownDefinition: (serviceId) => local.ownDefinition(serviceId),
     onServiceChange: (serviceId, changed) => local.onServiceChange(serviceId, changed),
-    registerService: (caller, definition, { replaceExistingChecks, isFloating }) =>
-      local.registerService(caller, definition, { source: 'api', replaceExistingChecks, isFloating }),
-    deregisterService: (caller, serviceId, { isFloating }) =>
-      local.deregisterService(caller, serviceId, { isFloating }),
+    registerService: (caller, definition, options) =>
+      local.registerService(caller, definition, { source: 'api', ...options }),
+    deregisterService: (caller, serviceId, options) => local.deregisterService(caller, serviceId, options),
     registerCheck: (caller, definition) => local.registerCheck(caller, definition, { source: 'api' }),
     deregisterCheck: (caller, checkId) => local.deregisterCheck(caller, checkId),
     updateTtl: (caller, checkId, status, output) => local.updateTtl(caller, checkId, status, output),
     setNodeMaintenance: (caller, enable, reason) => local.setNodeMaintenance(caller, enable, reason),
-    setServiceMaintenance: (caller, serviceId, enable, reason) =>
-      local.setServiceMaintenance(caller, serviceId, enable, reason),
+    setServiceMaintenance: (caller, serviceId, enable, reason, isFloating) =>
+      local.setServiceMaintenance(caller, serviceId, enable, reason, isFloating),
 
     fireEvent: (event, options) => fireUserEvent(core.backend, env.random, event, options),
     events: () => parts.events.list(),

@@ -4,6 +4,7 @@ import type { LogLevel, LogRecord } from '../../shared/log.ts';
 import type { AgentSelf, Member } from '../../shared/model/agent.ts';
 import type { CheckStatus, HealthCheck, Service } from '../../shared/model/catalog.ts';
 import type { CheckDefinition, ServiceDefinition } from '../../shared/model/definitions.ts';
+import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import type { NewUserEvent, UserEvent } from '../../shared/model/user-event.ts';
 import type { Caller } from '../acl/caller.ts';
 import type { CallOptions } from '../rpc/backend.ts';
@@ -55,6 +56,8 @@ export interface AgentApi {
   checks(): ReadonlyMap<string, HealthCheck>;
   /** Whether this is a floating service assigned to the agent. */
   isFloating(serviceId: string): boolean;
+  /** Undefined for an unknown or floating service, and for a sidecar. */
+  ownDefinition(serviceId: string): InstanceDefinition | undefined;
   /** Calls back once when this local service changes or is removed. @returns a cancel function */
   onServiceChange(serviceId: string, changed: () => void): () => void;
 
@@ -66,24 +69,30 @@ export interface AgentApi {
   registerService(
     caller: AgentCaller,
     definition: ServiceDefinition,
-    options: { readonly replaceExistingChecks: boolean; readonly isFloating: boolean },
+    options: {
+      readonly replaceExistingChecks: boolean;
+      readonly isFloating: boolean;
+      readonly cas?: number | undefined;
+    },
   ): Promise<void>;
   /** With `isFloating`, also deregisters a floating service placed on another agent. */
   deregisterService(
     caller: AgentCaller,
     serviceId: string,
-    options: { readonly isFloating: boolean },
+    options: { readonly isFloating: boolean; readonly cas?: number | undefined },
   ): Promise<void>;
   registerCheck(caller: AgentCaller, definition: CheckDefinition): Promise<void>;
   deregisterCheck(caller: AgentCaller, checkId: string): Promise<void>;
   /** @throws 500 `CheckID "x" does not have associated TTL` */
   updateTtl(caller: AgentCaller, checkId: string, status: CheckStatus, output: string): Promise<void>;
   setNodeMaintenance(caller: AgentCaller, enable: boolean, reason: string): Promise<void>;
+  /** With `isFloating`, also applies to a floating service placed on another agent. */
   setServiceMaintenance(
     caller: AgentCaller,
     serviceId: string,
     enable: boolean,
     reason: string,
+    isFloating?: boolean,
   ): Promise<void>;
 
   /**

@@ -8,6 +8,7 @@ import { ACL_OPERATIONS } from '../../shared/model/api/acl-operations.ts';
 import { MESH_OPERATIONS } from '../../shared/model/api/mesh-operations.ts';
 import type { OPERATIONS } from '../../shared/model/api/operations.ts';
 import type { HealthCheck, Service } from '../../shared/model/catalog.ts';
+import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import type { UserEvent } from '../../shared/model/user-event.ts';
 import { type Need, type Right, reading, type Sieve, writing } from '../acl/caller.ts';
 import type { PoolAgent } from './agent-api.ts';
@@ -57,6 +58,10 @@ export const HTTP_PERMISSIONS = {
   agentToken: AGENT_WRITE,
   agentForceLeave: { needs: () => [writing('operator')] },
   agentServices: { shows: (sieve: Sieve, { Service: name }: Service) => sieve.sees('service', name) },
+  agentDefinitions: {
+    shows: (sieve: Sieve, { Definition }: InstanceDefinition, node: string) =>
+      sieve.sees('service', Definition.Name) && sieve.sees('node', node),
+  },
   agentService: SERVICE_READ,
   agentServiceRegister: SERVICES_WRITE,
   agentServiceDeregister: SERVICES_WRITE,
@@ -166,6 +171,7 @@ export const HTTP_PERMISSIONS = {
   internalUiLocks: 'servers',
   internalFloatingService: 'servers',
   internalFloatingCheck: 'servers',
+  internalDefinitions: 'servers',
   internalServiceHolders: 'servers',
   internalCheckHolders: 'servers',
   internalHostBound: 'servers',

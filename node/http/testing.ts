@@ -186,6 +186,10 @@ export class FakeAgent implements AgentApi {
     for (const changed of watchers) changed();
   }
 
+  ownDefinition(): undefined {
+    return undefined;
+  }
+
   isFloating(): boolean {
     return false;
   }

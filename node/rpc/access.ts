@@ -62,9 +62,10 @@ export interface View {
 export function viewOf(name: string, { authorizer }: Caller): View | undefined {
   const { filter } = permission(name);
   if (filter === undefined) return undefined;
-  const parts = filter.by.map((each) =>
-    each === 'secrets' ? (authorizer.allows('acl', 'write') ? 'all' : 'none') : authorizer.sight(each),
-  );
+  const parts = filter.by.map((each) => {
+    if (each === 'secrets') return authorizer.allows('acl', 'write') ? 'all' : 'none';
+    return each === 'service-write' ? authorizer.sight('service', 'write') : authorizer.sight(each);
+  });
   return parts.every((part) => part === 'all') ? undefined : { key: parts.join(' '), authorizer };
 }
 

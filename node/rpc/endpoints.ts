@@ -28,6 +28,7 @@ import {
   PlacedService,
 } from '../../shared/model/floating.ts';
 import { HistoryEntry, HistoryQuestion } from '../../shared/model/history.ts';
+import { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import { Intention } from '../../shared/model/intention.ts';
 import { KvEntry } from '../../shared/model/kv.ts';
 import {
@@ -318,6 +319,13 @@ export const catalogHolders = readEndpoint(
   Holders,
 );
 export const floatingHostBound = readEndpoint('Floating.HostBound', {}, listOf(HostBoundService), 3);
+/** Instances with their definitions. An empty `id` or `name` matches all. */
+export const catalogDefinitions = readEndpoint(
+  'Catalog.Definitions',
+  { id: text(), name: text() },
+  listOf(InstanceDefinition),
+  3,
+);
 export const floatingList = readEndpoint('Floating.List', {}, listOf(FloatingPlace));
 /** Returns the service with its current placement. */
 export const floatingRegister = writeEndpoint('Floating.Register', FloatingRegistration, PlacedService);

@@ -27,6 +27,7 @@ import {
   isNamed,
   seesInstance,
   visibleChecks,
+  visibleDefinitions,
   visibleEntries,
   visibleHistory,
   visibleMatches,
@@ -38,8 +39,8 @@ import {
   withoutToken,
 } from './visible.ts';
 
-/** `secrets` is the permission to see token secrets embedded in objects. */
-type Dependence = Resource | 'secrets';
+/** `secrets` is the permission to see token secrets embedded in objects; `service-write` reveals check secrets. */
+type Dependence = Resource | 'secrets' | 'service-write';
 
 export interface ReadPermission<Args, Result> {
   /** The endpoint needs no authorization and ignores unknown tokens. */
@@ -338,6 +339,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   internalNodeDump: { filter: { by: ['node', 'service'], keep: visibleNodes } },
   internalNodeInfo: { filter: { by: ['node', 'service'], keep: visibleNodes } },
 
+  catalogDefinitions: { filter: { by: ['node', 'service', 'service-write'], keep: visibleDefinitions } },
   floatingOnNode: { needs: ({ node }) => [reading('node', node)] },
   // The definitions hold tokens.
   floatingGet: { needs: ({ node }) => [writing('node', node)] },

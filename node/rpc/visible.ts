@@ -4,10 +4,12 @@ import { permissionDenied } from '../../shared/errors.ts';
 import type { AclToken } from '../../shared/model/acl.ts';
 import type { HealthCheck, HealthEntry } from '../../shared/model/catalog.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
+import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import type { PreparedQuery, QueryMatches } from '../../shared/model/prepared-query.ts';
 import type { Session } from '../../shared/model/session.ts';
 import type { TxnOutcome, TxnResult } from '../../shared/model/txn.ts';
 import type { NodeInfo } from '../../shared/model/ui.ts';
+import { redacted } from '../../shared/targets/stored.ts';
 import type { Sieve } from '../acl/caller.ts';
 import { ofEntry } from './needs.ts';
 
@@ -115,4 +117,30 @@ function seesSetting(key: string, sieve: Sieve): boolean {
   if (name === undefined) return sieve.sees('operator', '');
   if (kind === 'prepared-query') return sieve.sees('query', name);
   return ofEntry('read', { kind, name }).every((need) => sieve.sees(need.resource, need.name));
+}
+
+/** A floating service does not belong to its node, so it is visible without `node:read`. */
+export function visibleDefinitions(
+  instances: readonly InstanceDefinition[],
+  sieve: Sieve,
+): InstanceDefinition[] {
+  return sieve
+    .list(
+      instances,
+      ({ Definition, Node, Source }) =>
+        sieve.sees('service', Definition.Name) && (Source === 'floating' || sieve.sees('node', Node)),
+    )
+    .map((instance) => (sieve.sees('node', instance.Node) ? instance : { ...instance, Node: '' }))
+    .map((instance) => visibleDefinition(instance, sieve));
+}
+
+/** Check secrets need `service:write`, on the sidecar too if there is one. */
+export function visibleDefinition(instance: InstanceDefinition, sieve: Sieve): InstanceDefinition {
+  const { Connect, ...service } = instance.Definition;
+  const sidecar = Connect?.SidecarService && (Connect.SidecarService.Name ?? `${service.Name}-sidecar-proxy`);
+  if (sidecar !== undefined && !sieve.sees('service', sidecar))
+    return { ...redacted({ ...instance, Definition: service }), IsRedacted: true };
+  return [service.Name, sidecar ?? service.Name].every((name) => sieve.writes('service', name))
+    ? instance
+    : redacted(instance);
 }

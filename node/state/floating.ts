@@ -11,6 +11,7 @@ import {
   NOT_PLACED,
   type PlacedService,
 } from '../../shared/model/floating.ts';
+import { SERVICE_MODIFIED } from '../../shared/model/instance-definition.ts';
 import { atOnce } from '../../shared/steps.ts';
 import { compoundKey, nameKey } from './byte-text.ts';
 import { ensureService, quoted, registerNode, removeEntry, SERF_HEALTH } from './catalog-writes.ts';
@@ -40,6 +41,8 @@ export function registerFloating(change: Change, registration: FloatingRegistrat
   const id = parts[0]?.service.ID;
   if (id === undefined || id === '') throw new Refusal('a floating service needs an ID');
   const before = tables.floating.get(nameKey(id));
+  if (registration.cas && registration.cas.generation !== (before?.generation ?? 0))
+    throw new Refusal(SERVICE_MODIFIED);
   atOnce(registerNode(change, registration.node));
   for (const part of parts) requireUnclaimed(tables, registration.node.Node, part, before);
   const node = nodeName(tables, registration.node.Node);
@@ -50,7 +53,7 @@ export function registerFloating(change: Change, registration: FloatingRegistrat
     node,
     generation: index,
     since: isSameNode ? before.since : index,
-    parts: before === undefined ? parts : mergedParts(tables, before, parts, registration.replaceChecks),
+    parts: before === undefined ? parts : mergedParts(tables, before, parts, registration),
   };
   place(change, record, before);
   return placedService(tables, record);
@@ -146,20 +149,23 @@ function storePart(change: Change, node: string, { service, checks }: FloatingPa
 
 /**
  * Merges new parts with the old: checks with the same ID keep their status, and other old checks remain
- * unless `replace` is set.
+ * unless `replaceChecks` is set. A conditional registration never ends maintenance mode.
  */
 function mergedParts(
   tables: Tables,
   before: FloatingRecord,
   parts: readonly FloatingPart[],
-  replace: boolean,
+  { replaceChecks, cas }: FloatingRegistration,
 ): FloatingPart[] {
   const known = currentParts(tables, before);
   return parts.map((part) => {
     const old = known.find(({ service }) => nameKey(service.ID) === nameKey(part.service.ID))?.checks ?? [];
     const named = new Set(part.checks.map(({ check }) => nameKey(check.CheckID)));
-    const kept =
-      replace || part.isSidecar ? [] : old.filter(({ check }) => !named.has(nameKey(check.CheckID)));
+    const isReplacing = replaceChecks || part.isSidecar;
+    const kept = old.filter(
+      ({ check, definition }) =>
+        !named.has(nameKey(check.CheckID)) && (!isReplacing || (cas !== undefined && definition === null)),
+    );
     const checks = part.checks.map((wanted) => {
       const same = old.find(({ check }) => nameKey(check.CheckID) === nameKey(wanted.check.CheckID))?.check;
       return same === undefined ? wanted : { ...wanted, check: withStatus(wanted.check, same) };

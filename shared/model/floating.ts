@@ -8,6 +8,7 @@ import {
   int,
   listOf,
   mapOf,
+  optional,
   orNull,
   type Shape,
   type Static,
@@ -73,6 +74,13 @@ export const FloatingRegistration = struct('', {
   node: { ...RegisterRequest, doc: "The assigned node's registration, without services and checks." },
   parts: listOf(FloatingPart),
   replaceChecks: bool('Removes existing checks that the registration omits.'),
+  cas: optional(
+    struct(
+      'Makes the registration conditional and keeps maintenance mode.',
+      { generation: int('The expected generation, or 0 if the service must not exist.') },
+      { level: 3 },
+    ),
+  ),
 });
 export type FloatingRegistration = Static<typeof FloatingRegistration>;
 

@@ -78,7 +78,10 @@ export function createFanOut(
   };
   return {
     mergeLists: (request) =>
-      sendToAll(plain(request), (responses) => {
+      sendToAll(plain(request), (all) => {
+        // Agents of an older release respond with 404 to a list that they lack.
+        const responses = all.filter(({ status }) => status !== 404);
+        if (responses.length === 0) return undefined;
         // Forward errors such as an invalid filter or a denied permission.
         const refusal = responses.find(({ status }) => status !== 200);
         const text = refusal === undefined ? mergeObjects(responses.map(textOf)) : undefined;

@@ -210,6 +210,7 @@ const CALLS = {
   'PUT check/update/': 'ask check',
   'GET services': 'merge services',
   'GET checks': 'merge services',
+  'GET definitions': 'merge services',
   'GET health/service/name/': 'merge health',
   'PUT maintenance': 'every',
   'PUT reload': 'every',

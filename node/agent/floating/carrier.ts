@@ -10,9 +10,11 @@ import {
   type FloatingPlace,
   type PlacedService,
 } from '../../../shared/model/floating.ts';
+import { SERVICE_MODIFIED, serviceModified } from '../../../shared/model/instance-definition.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
 import type { Backend, CallOptions, ReadOptions } from '../../rpc/backend.ts';
 import {
+  catalogHolders,
   floatingChecks,
   floatingDeregister,
   floatingGet,
@@ -28,6 +30,7 @@ import {
   withAnyToken,
 } from '../anti-entropy/messages.ts';
 import type { LocalState, ServiceRecord } from '../local/local-state.ts';
+import { maintenanceCheck } from '../local/maintenance.ts';
 import { type CarryOptions, carry, drop } from './carry.ts';
 import { Knowledge } from './knowledge.ts';
 
@@ -89,17 +92,27 @@ export class Carrier {
   }
 
   /** Resolves once the placement is committed and applied locally. Rejects with a ConsulError. */
-  async register(parts: readonly FloatingPart[], replaceChecks: boolean, caller: Credentials): Promise<void> {
+  async register(
+    parts: readonly FloatingPart[],
+    replaceChecks: boolean,
+    caller: Credentials,
+    generation?: number,
+  ): Promise<void> {
     const { backend, env } = this.#o;
     const node = registerRequest(this.#o.node(), undefined, [], true);
     let options = this.#callFor(caller);
     const endMs = env.clock.monotonicMs() + REVIVAL_MS;
     for (;;) {
       try {
-        const placed = await backend.write(floatingRegister, { node, parts, replaceChecks }, options);
+        const placed = await backend.write(
+          floatingRegister,
+          { node, parts, replaceChecks, ...(generation !== undefined && { cas: { generation } }) },
+          options,
+        );
         this.#placed(placed);
         return;
       } catch (error) {
+        if (toConsulError(error).message.endsWith(SERVICE_MODIFIED)) throw serviceModified();
         const isReviving = toConsulError(error).message.includes(CARRIER_FAILED) || isNameReserved(error);
         if (!isReviving || env.clock.monotonicMs() >= endMs) throw error;
         // The servers would only replay the refusal for this key.
@@ -117,6 +130,29 @@ export class Carrier {
   ): Promise<void> {
     const wanted = { id, node: this.#o.node().nodeName, set: [], remove: [], ...change };
     this.#placed(await this.#o.backend.write(floatingChecks, wanted, this.#callFor(caller)));
+  }
+
+  /** Sets the maintenance mode of a service placed on another agent. @returns whether there is one */
+  async setMaintenanceElsewhere(
+    id: string,
+    enable: boolean,
+    reason: string,
+    caller: Credentials,
+  ): Promise<boolean> {
+    const { backend } = this.#o;
+    const options: ReadOptions = { ...this.#call(caller.token), consistency: 'default' };
+    const { Carrier: node } = (await backend.read(catalogHolders, { kind: 'service', id }, options)).value;
+    if (node === null) return false;
+    // The servers fill in the service's name and tags.
+    const check = maintenanceCheck(node, { ID: id, Service: '', Tags: [] }, reason);
+    const set = enable ? [{ check, definition: null }] : [];
+    await backend.write(floatingChecks, { id, node, set, remove: [check.CheckID] }, this.#callFor(caller));
+    return true;
+  }
+
+  /** Rejects with ConsulError 409 unless the placement has this generation. */
+  async deregisterGeneration(id: string, generation: number, caller: Credentials): Promise<void> {
+    if (generation === 0 || !(await this.#deregister(id, generation, false, caller))) throw serviceModified();
   }
 
   /** Removes a floating service wherever it is placed. @returns whether there was one */

@@ -1,13 +1,12 @@
 /** Applies a placement to the agent's local state and running checks. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { NS_PER_MS } from '../../../shared/durations.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { isEmptyJson } from '../../../shared/json.ts';
 import type { Logger } from '../../../shared/log.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
-import { CheckDefinition } from '../../../shared/model/definitions.ts';
+import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import type { FloatingCheck, FloatingPart, PlacedService } from '../../../shared/model/floating.ts';
+import { upgradedCheck } from '../../../shared/targets/stored.ts';
 import type { Carriage, CheckRecord } from '../local/local-state.ts';
 import { requirePermitted } from '../local/prepare.ts';
 import type { Registry } from '../local/registry.ts';
@@ -67,7 +66,7 @@ function carryCheck(
   const { registry, nodeName } = options;
   const here = registry.state.check(check.CheckID);
   const before = isContinued && here?.check.ServiceID === service.ID ? here : undefined;
-  const current = definition === null ? undefined : renamed(definition);
+  const current = definition === null ? undefined : upgradedCheck(definition);
   const problem = current && whyNotRunnable(options, current, check.CheckID);
   const runs = problem === undefined ? current : undefined;
   const wanted: HealthCheck = {
@@ -107,20 +106,4 @@ function whyNotRunnable(
     options.log.warn('cannot run check of a floating service', { check, error: messageOf(error) });
     return `Check cannot run on node ${options.nodeName}: ${messageOf(error)}`;
   }
-}
-
-/**
- * Converts definitions from 0.1.0 logs and snapshots, which use camel case, milliseconds and explicit zero
- * values.
- */
-function renamed(definition: CheckDefinition): CheckDefinition {
-  if (!('ttlMs' in definition)) return definition;
-  const names = new Map(Object.keys(CheckDefinition.fields).map((name) => [name.toLowerCase(), name]));
-  const fields = Object.entries(definition).flatMap(([key, value]): [string, unknown][] => {
-    const isZero = value === '' || value === 0 || value === false || isEmptyJson(value);
-    if (isZero && key !== 'h2pingUseTls') return [];
-    const name = key === 'id' ? 'CheckID' : names.get(key.replace(/Ms$/, '').toLowerCase());
-    return name === undefined ? [] : [[name, key.endsWith('Ms') ? Number(value) * NS_PER_MS : value]];
-  });
-  return Object.fromEntries(fields);
 }

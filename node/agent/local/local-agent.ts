@@ -11,6 +11,7 @@ import type {
   ServiceDefinition,
 } from '../../../shared/model/definitions.ts';
 import type { FloatingPart } from '../../../shared/model/floating.ts';
+import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { refusalOf, writing } from '../../acl/caller.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
 import { startCoordinateSender } from '../anti-entropy/coordinates.ts';
@@ -23,6 +24,7 @@ import { cutTtlOutput } from '../checks/output-buffer.ts';
 import { deregisterAfterMs, REAP_INTERVAL_MS, servicesToReap } from '../checks/reaper.ts';
 import { Carrier } from '../floating/carrier.ts';
 import { maintenanceCheck, NODE_MAINTENANCE_ID, serviceMaintenanceId } from './maintenance.ts';
+import { ownDefinition, requireVersion } from './own-definition.ts';
 import { type PreparedService, prepareCheck, prepareService } from './prepare.ts';
 import { serviceIdOf } from './registration.ts';
 import { Registry } from './registry.ts';
@@ -120,6 +122,10 @@ class LocalServices implements LocalAgent {
     return this.#registry.state.service(serviceId)?.floating !== undefined;
   }
 
+  ownDefinition(serviceId: string): InstanceDefinition | undefined {
+    return ownDefinition(this.#registry.state, this.#options.nodeName, serviceId);
+  }
+
   onServiceChange(serviceId: string, changed: () => void): () => void {
     return this.#registry.state.onServiceChange(serviceId, changed);
   }
@@ -137,16 +143,19 @@ class LocalServices implements LocalAgent {
       prepared.flatMap(({ checks }) => checks.map(({ check }) => check)),
     );
     const mainId = serviceIdOf(definition);
+    const { cas } = options;
     const carriage = registry.state.service(mainId)?.floating;
     if (
-      options.isFloating === true &&
+      (options.isFloating === true || cas !== undefined) &&
       (carriage !== undefined || registry.state.service(mainId) === undefined)
     )
-      return this.#carrier.register(floatingParts(prepared), options.replaceExistingChecks, caller);
+      return this.#carrier.register(floatingParts(prepared), options.replaceExistingChecks, caller, cas);
+    if (cas !== undefined) requireVersion(this.ownDefinition(mainId), cas);
     // A direct registration converts a floating service to a local one.
     if (carriage !== undefined) await this.#carrier.release(carriage.id, caller.token);
     const isNew = registry.state.service(mainId) === undefined;
     const unwanted = new Set(options.replaceExistingChecks ? registry.state.checkIdsOf(mainId) : []);
+    if (cas !== undefined) unwanted.delete(serviceMaintenanceId(mainId));
     const serviceIds: string[] = [];
     const checkIds: string[] = [];
     const saves: Promise<void>[] = [];
@@ -167,6 +176,10 @@ class LocalServices implements LocalAgent {
           registry.forgetService(service.ID);
     });
     await pushed;
+    // A conditional registration replaces the whole definition, which includes the sidecar.
+    const sidecarId = sidecarIdOf(mainId);
+    if (cas !== undefined && prepared.length === 1 && registry.state.service(sidecarId)?.isSidecar)
+      await this.#removeService(sidecarId);
   }
 
   async deregisterService(
@@ -177,7 +190,10 @@ class LocalServices implements LocalAgent {
     const { state } = this.#registry;
     const isCarried = this.isFloating(serviceId);
     const isOwn = !isCarried && state.service(serviceId) !== undefined;
-    if (isCarried || options?.isFloating === true) {
+    if (options?.cas !== undefined) {
+      if (!isOwn) return this.#carrier.deregisterGeneration(serviceId, options.cas, caller);
+      requireVersion(this.ownDefinition(serviceId), options.cas);
+    } else if (isCarried || options?.isFloating === true) {
       try {
         const wasFloating = await this.#carrier.deregister(serviceId, caller);
         if (isCarried || (wasFloating && !isOwn)) return;
@@ -264,8 +280,15 @@ class LocalServices implements LocalAgent {
     serviceId: string,
     enable: boolean,
     reason: string,
+    isFloating = false,
   ): Promise<void> {
     const service = this.#registry.state.services().get(serviceId);
+    if (
+      service === undefined &&
+      isFloating &&
+      (await this.#carrier.setMaintenanceElsewhere(serviceId, enable, reason, caller))
+    )
+      return;
     if (service === undefined) throw unknownId('service', serviceId);
     const checkId = serviceMaintenanceId(serviceId);
     const isOn = this.#registry.state.check(checkId) !== undefined;

@@ -11,7 +11,7 @@ export function serviceMaintenanceId(serviceId: string): string {
 /** @param service undefined for the node @param reason '' gives Consul's default text */
 export function maintenanceCheck(
   nodeName: string,
-  service: Service | undefined,
+  service: Pick<Service, 'ID' | 'Service' | 'Tags'> | undefined,
   reason: string,
 ): HealthCheck {
   const subject = service === undefined ? 'node' : 'service';

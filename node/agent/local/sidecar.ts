@@ -2,7 +2,8 @@
 
 import { badRequest } from '../../../shared/errors.ts';
 import { EMPTY_PROXY, type Service, type ServiceProxy } from '../../../shared/model/catalog.ts';
-import { type CheckDefinition, checksOf, type ServiceDefinition } from '../../../shared/model/definitions.ts';
+import { checksOf, type ServiceDefinition } from '../../../shared/model/definitions.ts';
+import { defaultSidecarChecks } from '../../../shared/targets/definition.ts';
 import { serviceIdOf } from './registration.ts';
 
 export interface SidecarPorts {
@@ -10,8 +11,6 @@ export interface SidecarPorts {
   /** A value below 1 disables automatic port assignment. */
   readonly max: number;
 }
-
-const LISTENING_INTERVAL_NS = 10e9;
 
 export function sidecarIdOf(serviceId: string): string {
   return `${serviceId}-sidecar-proxy`;
@@ -44,7 +43,7 @@ export function sidecarDefinition(
     Port,
     ...(Connect?.Native === true && { Connect: { Native: true } }),
     Proxy: sidecarProxy(wanted.Proxy ?? EMPTY_PROXY, parent, parentId),
-    ...(checksOf(wanted).length === 0 && { Checks: defaultChecks(parentId, Port) }),
+    ...(checksOf(wanted).length === 0 && { Checks: defaultSidecarChecks(parentId, Port) }),
   };
 }
 
@@ -56,13 +55,6 @@ function sidecarProxy(given: ServiceProxy, parent: ServiceDefinition, parentId: 
     ...(parent.Port !== undefined && { LocalServicePort: parent.Port }),
     ...given,
   };
-}
-
-function defaultChecks(parentId: string, port: number): CheckDefinition[] {
-  return [
-    { Name: 'Connect Sidecar Listening', TCP: `127.0.0.1:${port}`, Interval: LISTENING_INTERVAL_NS },
-    { Name: `Connect Sidecar Aliasing ${parentId}`, AliasService: parentId },
-  ];
 }
 
 function freePort(sidecarId: string, services: ReadonlyMap<string, Service>, ports: SidecarPorts): number {

@@ -9,6 +9,7 @@ import type {
   DefinitionSource,
   ServiceDefinition,
 } from '../../../shared/model/definitions.ts';
+import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import type { Config } from '../../config/config.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
 import type { Backend } from '../../rpc/backend.ts';
@@ -52,11 +53,15 @@ export interface RegisterServiceOptions {
   readonly replaceExistingChecks: boolean;
   /** Register as a cluster-owned service placed on this agent. An existing local service stays local. */
   readonly isFloating?: boolean | undefined;
+  /** The expected version, or 0 if the service must not exist. Implies `isFloating` and keeps maintenance mode. */
+  readonly cas?: number | undefined;
 }
 
 export interface DeregisterServiceOptions {
   /** Also deregister a floating service placed on another agent. */
   readonly isFloating: boolean;
+  /** Removes only the service with this version, wherever it is placed. */
+  readonly cas?: number | undefined;
 }
 
 /** The section `agent` of `proconsul info`. */
@@ -82,6 +87,8 @@ export interface LocalAgent {
   checks(): ReadonlyMap<string, HealthCheck>;
   /** Whether this is a floating service assigned to the agent. */
   isFloating(serviceId: string): boolean;
+  /** Undefined for an unknown or floating service, and for a sidecar. */
+  ownDefinition(serviceId: string): InstanceDefinition | undefined;
   /** Calls back once when this service changes or is removed. */
   onServiceChange(serviceId: string, changed: () => void): () => void;
 
@@ -108,11 +115,13 @@ export interface LocalAgent {
   /** Truncates the output to the limit. Resolves immediately and syncs in the background. */
   updateTtl(caller: AgentCaller, checkId: string, status: CheckStatus, output: string): Promise<void>;
   setNodeMaintenance(caller: AgentCaller, enable: boolean, reason: string): Promise<void>;
+  /** With `isFloating`, also applies to a floating service placed on another agent. */
   setServiceMaintenance(
     caller: AgentCaller,
     serviceId: string,
     enable: boolean,
     reason: string,
+    isFloating?: boolean,
   ): Promise<void>;
 
   /**

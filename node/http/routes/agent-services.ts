@@ -9,8 +9,10 @@ import { renderJson } from '../../../shared/json.ts';
 import { Service } from '../../../shared/model/catalog.ts';
 import { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { isNomadId, unknownNomadId } from '../../../shared/nomad.ts';
+import { Sieve } from '../../acl/caller.ts';
+import { visibleDefinition } from '../../rpc/visible.ts';
 import { agentService, sortedByKey } from '../agent-json.ts';
-import { permit, permitWrite, visible } from '../authorize.ts';
+import { agentCaller, permit, permitWrite, visible } from '../authorize.ts';
 import { boundedWaitMs, durationOr } from '../read-options.ts';
 import { jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
@@ -19,6 +21,7 @@ import { agentOf, asksToFloat, decodeBody, done, maintenanceFlag, withoutNamespa
 export const agentServiceHandlers = withoutNamespaces({
   agentServices: list,
   agentService: one,
+  agentDefinitions: definitions,
   agentServiceRegister: register,
   agentServiceDeregister: deregister,
   agentServiceMaintenance: maintenance,
@@ -33,6 +36,21 @@ async function list(request: HttpRequest): Promise<Reply> {
   const { datacenter } = request.context.config;
   const shown = items.map((service): [string, unknown] => [service.ID, agentService(service, datacenter)]);
   return jsonReply(sortedByKey(Object.fromEntries(shown)), request.isPretty, headers);
+}
+
+async function definitions(request: HttpRequest): Promise<Reply> {
+  const agent = agentOf(request);
+  const wanted = request.query.text('service-id').toLowerCase();
+  const ids = [...agent.services().keys()].filter((id) => wanted === '' || id.toLowerCase() === wanted);
+  const { headers, items } = await visible(
+    request,
+    'agentDefinitions',
+    ids.flatMap((id) => agent.ownDefinition(id) ?? []),
+  );
+  const sieve = new Sieve((await agentCaller(request)).authorizer);
+  // The node is part of the key, so that a gateway can merge the responses of all agents.
+  const entries = items.map((item) => [`${item.Node}/${item.Definition.ID}`, visibleDefinition(item, sieve)]);
+  return jsonReply(Object.fromEntries(entries), request.isPretty, headers);
 }
 
 /** Blocks while the service's content hash equals `?hash`. */
@@ -90,8 +108,20 @@ async function register(request: HttpRequest): Promise<Reply> {
   const caller = await permitWrite(request, 'agentServiceRegister', () => [definition.Name ?? '']);
   const isFloating = asksToFloat(request);
   return done(
-    agent.registerService(caller, withToken(definition, request), { replaceExistingChecks, isFloating }),
+    agent.registerService(caller, withToken(definition, request), {
+      replaceExistingChecks,
+      isFloating,
+      cas: casOf(request),
+    }),
   );
+}
+
+/** @throws ConsulError 400 */
+function casOf(request: HttpRequest): number | undefined {
+  const cas = request.query.get('cas');
+  if (cas === undefined) return undefined;
+  if (!/^\d{1,15}$/.test(cas)) throw badRequest(`Invalid value for cas: ${JSON.stringify(cas)}`);
+  return Number(cas);
 }
 
 /** Anti-entropy uses the token in the body, or else the request's token. */
@@ -105,7 +135,9 @@ async function deregister(request: HttpRequest): Promise<Reply> {
   const id = request.rest;
   const caller = await permitWrite(request, 'agentServiceDeregister', () => namesOf(request, id));
   if (isHiddenFromGateway(request, id)) throw unknownNomadId('service', id);
-  return done(agentOf(request).deregisterService(caller, id, { isFloating: asksToFloat(request) }));
+  return done(
+    agentOf(request).deregisterService(caller, id, { isFloating: asksToFloat(request), cas: casOf(request) }),
+  );
 }
 
 async function maintenance(request: HttpRequest): Promise<Reply> {
@@ -113,7 +145,13 @@ async function maintenance(request: HttpRequest): Promise<Reply> {
   const enable = maintenanceFlag(request);
   const caller = await permitWrite(request, 'agentServiceMaintenance', () => namesOf(request, request.rest));
   return done(
-    agentOf(request).setServiceMaintenance(caller, request.rest, enable, request.query.text('reason')),
+    agentOf(request).setServiceMaintenance(
+      caller,
+      request.rest,
+      enable,
+      request.query.text('reason'),
+      asksToFloat(request),
+    ),
   );
 }
 

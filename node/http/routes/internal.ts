@@ -5,6 +5,7 @@ import { openApiDocument } from '../../../shared/model/api/openapi.ts';
 import { type INTERNAL_OPERATIONS, OPERATIONS } from '../../../shared/model/api/operations.ts';
 import { UPGRADE_PROTOCOL } from '../../../shared/wire/http.ts';
 import {
+  catalogDefinitions,
   catalogHolders,
   floatingHostBound,
   internalGatewayServiceSummary,
@@ -51,6 +52,10 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
   internalFloatingService: (request) => floatingPlacement(request, 'service'),
   internalFloatingCheck: (request) => floatingPlacement(request, 'check'),
   internalHostBound: (request) => serveRead(request, floatingHostBound, {}, PLAIN_READ),
+  internalDefinitions: (request) => {
+    const args = { id: request.query.text('service-id'), name: request.query.text('service-name') };
+    return serveRead(request, catalogDefinitions, args, PLAIN_READ);
+  },
   internalServiceHolders: (request) => holders(request, 'service'),
   internalCheckHolders: (request) => holders(request, 'check'),
   // A valid upgrade request is handled before routing.

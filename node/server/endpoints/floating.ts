@@ -9,6 +9,7 @@ import type {
   FloatingRegistration,
 } from '../../../shared/model/floating.ts';
 import {
+  catalogDefinitions,
   catalogHolders,
   floatingAssign,
   floatingChecks,
@@ -28,6 +29,7 @@ import {
 } from '../../state/floating.ts';
 import { floatingPlaces, holders, placedOn, placedServices } from '../../state/floating-records.ts';
 import { hostBoundServices } from '../../state/host-bound.ts';
+import { instanceDefinitions } from '../../state/instance-definitions.ts';
 import type { Tables } from '../../state/tables.ts';
 import { logCommand } from '../writes/commands.ts';
 import { checkNodeId, namedService } from './catalog.ts';
@@ -65,6 +67,7 @@ export const floatingHandlers = [
   readFromTables(floatingGet, (tables, { node, ids }) => placedServices(tables, node, ids)),
   readFromTables(catalogHolders, (tables, { kind, id }) => holders(tables, kind, id)),
   readFromTables(floatingHostBound, hostBoundServices),
+  readFromTables(catalogDefinitions, instanceDefinitions),
   readFromTables(floatingList, floatingPlaces),
   {
     ownershipKeys: ({ parts }: FloatingRegistration) =>

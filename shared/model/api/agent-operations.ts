@@ -11,10 +11,13 @@ import {
 } from '../agent.ts';
 import { HealthCheck } from '../catalog.ts';
 import { CheckRegistration, CheckUpdate, ServiceDefinition } from '../definitions.ts';
+import { InstanceDefinition } from '../instance-definition.ts';
 import { anything, listOf, mapOf, orNull } from '../shape.ts';
 import { get, MISSING, put, TOKEN_NEEDED, WORDS } from './operation.ts';
 
 const HEALTH = { otherwise: { 429: 'Warning.', 503: 'Critical, or in maintenance.', ...MISSING } };
+
+const MODIFIED = { 409: "`cas` is not the `Version` of the service's definition." };
 
 export const AGENT_OPERATIONS = {
   agentSelf: get('/v1/agent/self', "The agent's configuration and state.", AgentSelf),
@@ -50,6 +53,12 @@ export const AGENT_OPERATIONS = {
     otherwise: TOKEN_NEEDED,
   }),
   agentServices: get('/v1/agent/services', 'Services of the agent by ID.', mapOf(AgentService), ['filter']),
+  agentDefinitions: get(
+    '/v1/agent/definitions',
+    "Definitions of the agent's own services, keyed by `node/ID`.",
+    mapOf(InstanceDefinition),
+    ['service-id'],
+  ),
   agentService: get(
     '/v1/agent/service/{serviceId}',
     'One service of the agent.',
@@ -61,12 +70,15 @@ export const AGENT_OPERATIONS = {
     '/v1/agent/service/register',
     'Registers a service.',
     undefined,
-    ['replace-existing-checks'],
-    { body: ServiceDefinition },
+    ['replace-existing-checks', 'cas'],
+    { body: ServiceDefinition, otherwise: MODIFIED },
   ),
   agentServiceDeregister: put(
     '/v1/agent/service/deregister/{serviceId}',
     'Deregisters a service and its checks.',
+    undefined,
+    ['cas'],
+    { otherwise: MODIFIED },
   ),
   agentServiceMaintenance: put(
     '/v1/agent/service/maintenance/{serviceId}',

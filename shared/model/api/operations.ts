@@ -2,6 +2,7 @@
 
 import { UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../wire/http.ts';
 import { Holders, HostBoundService } from '../floating.ts';
+import { InstanceDefinition } from '../instance-definition.ts';
 import { anything, bool, int, listOf, mapOf, optional, struct, text } from '../shape.ts';
 import { Lock, NodeInfo, ServiceSummary } from '../ui.ts';
 import { ACL_OPERATIONS } from './acl-operations.ts';
@@ -80,6 +81,12 @@ export const INTERNAL_OPERATIONS = {
     'Lists floating services that have no address or a localhost check.',
     listOf(HostBoundService),
     READ,
+  ),
+  internalDefinitions: get(
+    '/v1/internal/proconsul/definitions',
+    'All instances, with the complete definitions of floating services.',
+    listOf(InstanceDefinition),
+    [...READ, 'service-id', 'service-name'],
   ),
   internalServiceHolders: get(
     '/v1/internal/proconsul/holders/service/{serviceId}',

@@ -89,6 +89,8 @@ export const QUERY_PARAMETERS = {
   segment: text('Filters by network segment.'),
   separator: text('With `keys`, truncates each key after the first separator that follows the prefix.'),
   service: text('Targets only agents with a service whose name matches this regular expression.'),
+  'service-id': text('Returns only instances with this ID.'),
+  'service-name': text('Returns only instances of this service.'),
   servicename: text('Filters by service identity.'),
   source: text('A service name.'),
   stale: presence('Allows any server to respond, possibly with stale data.'),

@@ -1,0 +1,54 @@
+/** Lists catalog instances with their definitions, which servers know in full only for floating services. */
+
+import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
+import { inPieces, type Steps } from '../../shared/steps.ts';
+import { healthSummary, storedDefinition } from '../../shared/targets/stored.ts';
+import { type Answer, answerFrom } from './answer.ts';
+import { nameKey } from './byte-text.ts';
+import { SERF_HEALTH } from './catalog-writes.ts';
+import { currentParts, placedHere } from './floating-records.ts';
+import type { InstanceRecord } from './records.ts';
+import type { Tables } from './tables.ts';
+import { topic } from './topics.ts';
+
+/** Omits sidecars and the servers' `consul` service. An empty `id` or `name` matches every instance. */
+export function* instanceDefinitions(
+  tables: Tables,
+  { id, name }: { readonly id: string; readonly name: string },
+): Steps<Answer<InstanceDefinition[]>> {
+  const matches = (wanted: string, actual: string): boolean =>
+    wanted === '' || nameKey(wanted) === nameKey(actual);
+  const value = yield* inPieces(tables.instances.values(), (records) =>
+    records
+      .filter(({ service }) => matches(id, service.ID) && matches(name, service.Service))
+      .flatMap((record) => describe(tables, record) ?? []),
+  );
+  return answerFrom(
+    ['nodes', 'services', 'checks', 'floating'],
+    [topic.nodes, topic.services, topic.checksInState('any'), topic.floating],
+    value,
+    600 * value.length,
+  );
+}
+
+function describe(
+  tables: Tables,
+  { nodeKey, service, checks }: InstanceRecord,
+): InstanceDefinition | undefined {
+  const node = tables.nodes.get(nodeKey);
+  const placement = placedHere(tables, nodeKey, service.ID);
+  const isSidecar = placement
+    ? nameKey(placement.id) !== nameKey(service.ID)
+    : service.ID === `${service.Proxy.DestinationServiceID}-sidecar-proxy`;
+  if (node === undefined || isSidecar || service.ID === 'consul') return undefined;
+  const [main = { service, checks: [] }, sidecar] = placement ? currentParts(tables, placement) : [];
+  const hasAgent = node.checks.some(({ CheckID }) => nameKey(CheckID) === SERF_HEALTH);
+  return {
+    Node: node.node.Node,
+    Source: placement ? 'floating' : hasAgent ? 'agent' : 'catalog',
+    Version: placement?.generation ?? 0,
+    ...healthSummary([...checks, ...node.checks]),
+    IsRedacted: false,
+    Definition: storedDefinition(main, sidecar),
+  };
+}

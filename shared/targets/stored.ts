@@ -1,0 +1,71 @@
+/** Recovers an instance's definition from what servers and agents store, and redacts it for read-only tokens. */
+
+import { NS_PER_MS } from '../durations.ts';
+import { isEmptyJson } from '../json.ts';
+import type { HealthCheck, Service } from '../model/catalog.ts';
+import { CheckDefinition, type ServiceDefinition } from '../model/definitions.ts';
+import type { InstanceDefinition } from '../model/instance-definition.ts';
+import { canonical } from './definition.ts';
+
+export interface StoredService {
+  readonly service: Service;
+  readonly checks: readonly { readonly definition: CheckDefinition | null | undefined }[];
+}
+
+/** The canonical definition, which never contains tokens. */
+export function storedDefinition(main: StoredService, sidecar?: StoredService): ServiceDefinition {
+  const Connect = { ...main.service.Connect, ...(sidecar && { SidecarService: definitionOf(sidecar) }) };
+  return canonical({ ...definitionOf(main), Connect });
+}
+
+function definitionOf({ service, checks }: StoredService): ServiceDefinition {
+  const Checks = checks.flatMap(({ definition }) => (definition ? upgradedCheck(definition) : []));
+  return { ...service, Name: service.Service, Tags: service.Tags ?? [], Meta: service.Meta ?? {}, Checks };
+}
+
+export function healthSummary(
+  checks: readonly HealthCheck[],
+): Pick<InstanceDefinition, 'Status' | 'Maintenance'> {
+  const has = (status: string): boolean => checks.some(({ Status }) => Status === status);
+  return {
+    Status: ['critical', 'warning', 'passing'].find(has) ?? '',
+    Maintenance: checks.find(({ CheckID }) => CheckID.startsWith('_service_maintenance:'))?.Notes ?? '',
+  };
+}
+
+/** Removes check headers, bodies, script arguments, and the credentials and query of check URLs. */
+export function redacted(instance: InstanceDefinition): InstanceDefinition {
+  const { Connect } = instance.Definition;
+  const Definition = {
+    ...withoutSecrets(instance.Definition),
+    ...(Connect?.SidecarService && {
+      Connect: { ...Connect, SidecarService: withoutSecrets(Connect.SidecarService) },
+    }),
+  };
+  const IsRedacted = JSON.stringify(Definition) !== JSON.stringify(instance.Definition);
+  return { ...instance, Version: 0, IsRedacted, Definition };
+}
+
+function withoutSecrets<T extends Pick<ServiceDefinition, 'Checks'>>(service: T): T {
+  const Checks = service.Checks?.map(({ Header: _header, Body: _body, ScriptArgs: _args, ...check }) => ({
+    ...check,
+    ...(check.HTTP && { HTTP: check.HTTP.replace(/\/\/[^/]*@/, '//').replace(/\?.*/s, '') }),
+  }));
+  return Checks === undefined ? service : { ...service, Checks };
+}
+
+/**
+ * Converts definitions from 0.1.0 logs and snapshots, which use camel case, milliseconds and explicit zero
+ * values.
+ */
+export function upgradedCheck(definition: CheckDefinition): CheckDefinition {
+  if (!('ttlMs' in definition)) return definition;
+  const names = new Map(Object.keys(CheckDefinition.fields).map((name) => [name.toLowerCase(), name]));
+  const fields = Object.entries(definition).flatMap(([key, value]): [string, unknown][] => {
+    const isZero = value === '' || value === 0 || value === false || isEmptyJson(value);
+    if (isZero && key !== 'h2pingUseTls') return [];
+    const name = key === 'id' ? 'CheckID' : names.get(key.replace(/Ms$/, '').toLowerCase());
+    return name === undefined ? [] : [[name, key.endsWith('Ms') ? Number(value) * NS_PER_MS : value]];
+  });
+  return Object.fromEntries(fields);
+}
