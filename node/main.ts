@@ -26,6 +26,11 @@ const io: CliIo = {
     for await (const chunk of process.stdin) chunks.push(chunk as Uint8Array);
     return Buffer.concat(chunks);
   },
+  async readLine() {
+    const { createInterface } = await import('node:readline');
+    for await (const line of createInterface({ input: process.stdin })) return line;
+    return '';
+  },
   isErrTerminal: process.stderr.isTTY === true,
   env: process.env,
   clock: realEnv.clock,

@@ -60,7 +60,10 @@ export interface ApiClient extends Calls {
   open(input: OpenInput): Promise<http.IncomingMessage>;
 }
 
-type OpenInput = Omit<RequestInput, 'body'> & { readonly body?: RequestInput['body'] | Readable };
+type OpenInput = Omit<RequestInput, 'body'> & {
+  readonly body?: RequestInput['body'] | Readable;
+  readonly headers?: http.OutgoingHttpHeaders;
+};
 
 /**
  * @param flags values of the flags above; others are ignored
@@ -94,6 +97,7 @@ export async function createApiClient(flags: ReadonlyMap<string, FlagValue>, io:
       path,
       headers: {
         ...target.headers,
+        ...input.headers,
         ...(token === '' ? {} : { 'X-Consul-Token': token }),
         ...(length === undefined ? {} : { 'Content-Length': length }),
       },

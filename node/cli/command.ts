@@ -16,6 +16,8 @@ export interface CliIo {
   readonly isErrTerminal?: boolean;
   /** Reads standard input to the end. */
   readonly readStdin: () => Promise<Uint8Array>;
+  /** Reads one line of standard input, or '' at its end. */
+  readonly readLine?: () => Promise<string>;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly clock: Clock;
   /**

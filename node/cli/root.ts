@@ -11,6 +11,7 @@ export const rootCommand: CommandGroup = {
   commands: {
     acl: () => import('./commands/acl/acl.ts'),
     agent: () => import('./commands/agent-command.ts'),
+    apply: () => import('./commands/apply/apply.ts'),
     catalog: () => import('./commands/catalog.ts'),
     connect: async () => ({ command: (await import('./commands/mesh.ts')).connect }),
     completion: () => import('./completion.ts'),
@@ -20,6 +21,7 @@ export const rootCommand: CommandGroup = {
     doctor: () => import('./commands/doctor/doctor.ts'),
     event: () => import('./commands/event.ts'),
     exec: () => import('./commands/exec.ts'),
+    export: () => import('./commands/apply/export.ts'),
     'force-leave': () => import('./commands/force-leave.ts'),
     history: () => import('./commands/history.ts'),
     init: () => import('./commands/init.ts'),

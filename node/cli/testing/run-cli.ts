@@ -37,6 +37,7 @@ export async function runCli(args: readonly string[], options: RunOptions = {}):
       err += text;
     },
     readStdin: async () => Buffer.from(options.stdin ?? ''),
+    readLine: async () => options.stdin ?? '',
     env: {
       PATH: process.env.PATH,
       CONSUL_HTTP_ADDR: options.address ?? '127.0.0.1:1',

@@ -1,0 +1,167 @@
+/** `apply`: makes the registry match files that declare services and keys. */
+
+import { messageOf } from '../../../../shared/errors.ts';
+import { requireAddressable } from '../../../../shared/id-paths.ts';
+import { checksOf, type ServiceDefinition } from '../../../../shared/model/definitions.ts';
+import { type BulkFailure, writeAll } from '../../../../shared/targets/bulk.ts';
+import {
+  type Action,
+  type Plan,
+  planServices,
+  planSummary,
+  type ServiceStep,
+  type Step,
+} from '../../../../shared/targets/plan.ts';
+import { readInstances } from '../../../../shared/targets/registry.ts';
+import { validateApiService, validateTaggedAddresses } from '../../../agent/local/service-validation.ts';
+import type { ApiClient } from '../../api-client.ts';
+import { clientCommand } from '../../client-command.ts';
+import { bool, type CliIo, list, text } from '../../command.ts';
+import { readInput } from './files.ts';
+import { type KeyStep, planKeys, writeKeys } from './keys.ts';
+import { senderFor } from './send.ts';
+
+const EXIT_DRIFT = 2;
+const CONCURRENCY = 32;
+const PROGRESS_INTERVAL_MS = 1000;
+const MAX_LISTED_PROBLEMS = 200;
+const SIGNS: Readonly<Record<Action, string>> = { add: '+', change: '~', remove: '-', adopt: '=' };
+
+export const command = clientCommand({
+  synopsis: 'Makes services and keys match a file or directory',
+  usage: `Usage: proconsul apply -f PATH -owner NAME [options]
+
+  Reads services and keys from YAML, JSON or HCL, and services from CSV or
+  Prometheus file_sd files. Validates all input, prints a plan and asks for
+  confirmation. Only differences are written, so the command is safe to repeat.
+  The input is limited to 16 MiB and 50,000 entries.
+
+  CSV columns: name, id, address, port, tags, meta.KEY, check.http, check.tcp
+  and check.interval.
+
+      $ proconsul apply -f targets.csv -owner monitoring
+      $ proconsul apply -f registry/ -owner monitoring -prune -yes
+      $ proconsul apply -f registry/ -owner monitoring -prune -check`,
+  flags: {
+    f: list('File or directory to read. Can be specified multiple times.'),
+    owner: text('Name to record as the owner of these entries. Required.'),
+    yes: bool('Apply the plan without asking.'),
+    check: bool('Change nothing, and exit with 2 if the registry differs from the input.'),
+    prune: bool('Remove entries of this owner that are not in the input.'),
+    'allow-empty': bool('Let -prune remove all entries of the owner if the input is empty.'),
+    'take-over': bool('Transfer entries that belong to another owner.'),
+    encoding: text(
+      'Encoding of files without a byte order mark, such as gbk or windows-1252. Default: UTF-8.',
+    ),
+  },
+  mostArgs: 0,
+  isLocal: true,
+  async run({ client, flags, io }) {
+    const { owner, prune } = flags;
+    if (flags.f.length === 0) throw new Error('Specify a file or directory with -f.');
+    if (!/^\w[\w.-]{0,63}$/.test(owner))
+      throw new Error('Specify -owner: a name of up to 64 letters, digits, dots, dashes and underscores.');
+    const input = await readInput(flags.f, flags.encoding, (file) =>
+      io.err(`Skipped ${file}: unsupported file type\n`),
+    );
+    if (input.services.length + input.keys.length === 0) {
+      requireValid(input.problems);
+      if (prune && !flags.check && !flags['allow-empty'])
+        throw new Error(`The input is empty. To remove all entries of owner "${owner}", add -allow-empty.`);
+    }
+    const options = { owner, prune, takeOver: flags['take-over'], validate };
+    const instances = input.services.length > 0 || prune ? await readInstances(senderFor(client)) : [];
+    const services = planServices(input.services, instances, options);
+    const keys = await planKeys(client, input.keys, options);
+    const plan: Plan = {
+      steps: [...services.steps, ...keys.steps],
+      unchanged: services.unchanged + keys.unchanged,
+      problems: [...input.problems, ...services.problems, ...keys.problems],
+    };
+    requireValid(plan.problems);
+    io.out(`${stepLines('service', services)}${stepLines('key', keys)}Plan: ${planSummary(plan)}.\n`);
+    if (flags.check) return plan.steps.some(({ action }) => action !== 'adopt') ? EXIT_DRIFT : 0;
+    if (plan.steps.length === 0) return 0;
+    if (!flags.yes) await confirm(io);
+    return execute(client, io, owner, services.steps, keys.steps);
+  },
+});
+
+function validate(definition: ServiceDefinition): string | undefined {
+  try {
+    requireAddressable(
+      definition.ID ?? definition.Name,
+      ...checksOf(definition).map(({ CheckID }) => CheckID),
+    );
+    validateApiService(definition);
+    validateTaggedAddresses(definition);
+    return undefined;
+  } catch (error) {
+    return messageOf(error).replace(/\s+/g, ' ');
+  }
+}
+
+function requireValid(problems: readonly string[]): void {
+  if (problems.length > 0) throw new Error(`${problemLines(problems)}Nothing was changed.`);
+}
+
+async function confirm(io: CliIo): Promise<void> {
+  io.err('Apply this plan? [y/N] ');
+  const reply = (await io.readLine?.()) ?? '';
+  if (!/^y(es)?$/i.test(reply.trim()))
+    throw new Error('Nothing was changed. Use -yes to apply without asking.');
+}
+
+async function execute(
+  client: ApiClient,
+  io: CliIo,
+  owner: string,
+  services: readonly ServiceStep[],
+  keys: readonly KeyStep[],
+): Promise<string> {
+  const { clock, interrupted: signal } = io;
+  const send = senderFor(client);
+  const total = services.length + keys.length;
+  let written = 0;
+  let reportedMs = clock.monotonicMs();
+  const onWritten = (): void => {
+    written++;
+    if (clock.monotonicMs() - reportedMs < PROGRESS_INTERVAL_MS) return;
+    reportedMs = clock.monotonicMs();
+    io.err(`Progress: ${written} of ${total}\n`);
+  };
+  const options = { concurrency: CONCURRENCY, clock, signal, onWritten };
+  // Removals come last and only after every other write, so a failed rename never loses the old entry.
+  for (const isRemoval of [false, true]) {
+    const isDue = ({ action }: Step): boolean => (action === 'remove') === isRemoval;
+    const failures: BulkFailure<Step>[] = [
+      ...(await writeKeys(client, keys.filter(isDue), owner, options)),
+      ...(await writeAll(services.filter(isDue), (step) => step.write(send), options)),
+    ];
+    if (failures.length === 0 && (!signal.aborted || written === total)) continue;
+    const lines = problemLines(failures.map(({ item, reason }) => `Failed: ${item.name}: ${reason}`));
+    throw new Error(`${lines}Applied ${written} of ${total} changes. Repeat the command to apply the rest.`);
+  }
+  return `Applied ${total} ${total === 1 ? 'change' : 'changes'}.\n`;
+}
+
+function stepLines(kind: string, { steps }: Plan): string {
+  return steps
+    .map(({ action, name, details }) =>
+      line(`${SIGNS[action]} ${kind} ${name}${details.length > 0 ? ` (${details.join('; ')})` : ''}`),
+    )
+    .join('');
+}
+
+function problemLines(problems: readonly string[]): string {
+  const omitted = problems.length - MAX_LISTED_PROBLEMS;
+  return (
+    problems.slice(0, MAX_LISTED_PROBLEMS).map(line).join('') +
+    (omitted > 0 ? `... and ${omitted} more\n` : '')
+  );
+}
+
+/** Control characters in a name or value could forge or hide lines of the plan. */
+function line(content: string): string {
+  return `${content.replace(/\p{Cc}/gu, ' ')}\n`;
+}

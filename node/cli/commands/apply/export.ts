@@ -1,0 +1,117 @@
+/** `export`: writes services and keys in a format that `apply` reads. */
+
+import { isUtf8 } from 'node:buffer';
+import { writeFileSync } from 'node:fs';
+import { stringify } from 'yaml';
+import type { ServiceDefinition } from '../../../../shared/model/definitions.ts';
+import type { KvEntry } from '../../../../shared/model/kv.ts';
+import { writeCsv } from '../../../../shared/targets/csv.ts';
+import { fileForm, idOf, ownerOf } from '../../../../shared/targets/definition.ts';
+import { formatOfName, MAX_ENTRIES, MAX_INPUT_BYTES } from '../../../../shared/targets/input.ts';
+import { obstacleOf } from '../../../../shared/targets/plan.ts';
+import { readInstances } from '../../../../shared/targets/registry.ts';
+import { type ClientCall, clientCommand } from '../../client-command.ts';
+import { list, text } from '../../command.ts';
+import { keyNameProblem, keyOwner, MARKER_PREFIX, readMarkers } from './keys.ts';
+import { senderFor } from './send.ts';
+
+const FLAGS = {
+  out: text('File to write, created with mode 0600. Default: standard output.'),
+  format: text('yaml, json or csv. Default: the extension of -out, or else yaml.'),
+  owner: text('Export only the entries of this owner.'),
+  service: list('Export only services with this name. Can be specified multiple times.'),
+  prefix: list('Export only keys with this prefix. Can be specified multiple times.'),
+};
+
+export const command = clientCommand({
+  synopsis: 'Exports services and keys for apply',
+  usage: `Usage: proconsul export [options]
+
+  Writes the services and keys that "proconsul apply" can manage. YAML and JSON
+  contain everything, including key values and check headers. CSV contains only
+  services, and only the fields that have a column.
+
+      $ proconsul export -out registry.yaml
+      $ proconsul export -owner monitoring -out targets.csv`,
+  flags: FLAGS,
+  mostArgs: 0,
+  isLocal: true,
+  async run(call) {
+    const { flags, io } = call;
+    const format = flags.format || formatOfName(flags.out) || 'yaml';
+    if (!['yaml', 'json', 'csv'].includes(format))
+      throw new Error(`Unsupported format "${format}": use yaml, json or csv.`);
+    if (format === 'csv' && flags.prefix.length > 0)
+      throw new Error('CSV cannot contain keys: use yaml or json.');
+    const isEverything = flags.service.length + flags.prefix.length === 0;
+    const services = isEverything || flags.service.length > 0 ? await exportedServices(call) : [];
+    const keys = await exportedKeys(call, isEverything && format !== 'csv' ? [''] : flags.prefix);
+    const content = format === 'csv' ? writeCsv(services) : writeDocument(format, services, keys);
+    if (Buffer.byteLength(content) > MAX_INPUT_BYTES || services.length + keys.length > MAX_ENTRIES)
+      io.err('Warning: the export is too large for one apply. Split it with -owner, -service or -prefix.\n');
+    if (flags.out === '') return content;
+    writeFileSync(flags.out, content, { mode: 0o600 });
+    return `Wrote ${flags.out} (services: ${services.length}, keys: ${keys.length}).\n`;
+  },
+});
+
+async function exportedServices({
+  client,
+  flags,
+  io,
+}: ClientCall<typeof FLAGS>): Promise<ServiceDefinition[]> {
+  return (await readInstances(senderFor(client))).flatMap((instance) => {
+    const { Definition } = instance;
+    if (flags.owner !== '' && ownerOf(Definition) !== flags.owner) return [];
+    if (flags.service.length > 0 && !flags.service.includes(Definition.Name)) return [];
+    const obstacle = obstacleOf(instance);
+    if (obstacle === undefined) return Definition;
+    const id = JSON.stringify(idOf(Definition));
+    // Applying a file without this service or its secrets would remove them.
+    if (instance.IsRedacted && instance.Source !== 'file')
+      throw new Error(`Cannot export the checks of ${id}. ${obstacle}`);
+    io.err(`Skipped service ${id}. ${obstacle}\n`);
+    return [];
+  });
+}
+
+async function exportedKeys(
+  { client, flags: { owner }, io }: ClientCall<typeof FLAGS>,
+  prefixes: readonly string[],
+): Promise<KvEntry[]> {
+  const entries = (await Promise.all(prefixes.map((prefix) => client.kv.list(prefix)))).flat();
+  const markers = entries.length > 0 ? await readMarkers(client, owner) : undefined;
+  return entries.filter((entry) => {
+    const current = keyOwner(entry, markers?.get(entry.Key));
+    if (entry.Key.startsWith(MARKER_PREFIX) || (owner !== '' && current !== owner)) return false;
+    const problem = entry.Session && current === '' ? 'it is a lock' : keyNameProblem(entry.Key);
+    if (problem !== undefined) io.err(`Skipped key ${JSON.stringify(entry.Key)}: ${problem}\n`);
+    return problem === undefined;
+  });
+}
+
+function writeDocument(
+  format: string,
+  services: readonly ServiceDefinition[],
+  keys: readonly KvEntry[],
+): string {
+  const document = {
+    services: services.map(fileForm),
+    keys: Object.fromEntries(keys.map((entry) => [entry.Key, keyForm(entry)])),
+  };
+  if (format === 'json') return `${JSON.stringify(document, undefined, 2)}\n`;
+  // Block scalars do not preserve every combination of leading blanks and line breaks.
+  return stringify(document, {
+    lineWidth: 0,
+    blockQuote: false,
+    doubleQuotedAsJSON: true,
+    compat: 'yaml-1.1',
+  });
+}
+
+function keyForm({ Value, Flags }: KvEntry): string | object {
+  const bytes = Buffer.from(Value ?? '', 'base64');
+  const content = isUtf8(bytes) ? { value: bytes.toString() } : { base64: Value };
+  if (Flags === 0) return content.value ?? content;
+  return { ...content, flags: typeof Flags === 'bigint' ? String(Flags) : Flags };
+}

@@ -1,0 +1,227 @@
+/** Validates declared services and computes the changes that make the registry match them. */
+
+import { isEmptyJson } from '../json.ts';
+import { metadataProblem } from '../metadata.ts';
+import { checksOf, type ServiceDefinition } from '../model/definitions.ts';
+import type { TreeValue } from '../model/read-tree.ts';
+import { portsProblem } from '../service-ports.ts';
+import { weightsProblem } from '../weights.ts';
+import { fileForm, identifiedChecks, idOf, ownerOf, withOwner } from './definition.ts';
+import type { ServiceInput } from './input.ts';
+import {
+  deregister,
+  idKey,
+  type RegisteredInstance,
+  readOnlyReason,
+  register,
+  type Send,
+  unmanagedReason,
+} from './registry.ts';
+import { definitionOfRow, MAX_PORT, type Row, rowId, rowProblems } from './row.ts';
+
+/** `adopt` only records the owner of an entry that already matches, so it is not drift. */
+export const ACTIONS = ['add', 'change', 'remove', 'adopt'] as const;
+export type Action = (typeof ACTIONS)[number];
+
+export interface Step {
+  readonly action: Action;
+  /** The service ID or key. */
+  readonly name: string;
+  /** What changes. Never contains key values or check secrets. */
+  readonly details: readonly string[];
+}
+
+export interface ServiceStep extends Step {
+  readonly write: (send: Send) => Promise<unknown>;
+}
+
+export interface Plan<S extends Step = Step> {
+  readonly steps: readonly S[];
+  readonly unchanged: number;
+  /** A plan with problems must not be executed. */
+  readonly problems: readonly string[];
+}
+
+export interface PlanOptions {
+  /** '' leaves all owners as they are. */
+  readonly owner: string;
+  readonly prune?: boolean;
+  /** Allows changing entries of another owner, and transfers them. */
+  readonly takeOver?: boolean;
+  /** Further validation of a definition that is about to be written. Returns the problem. */
+  readonly validate?: (definition: ServiceDefinition) => string | undefined;
+}
+
+export function planServices(
+  inputs: readonly ServiceInput[],
+  instances: readonly RegisteredInstance[],
+  options: PlanOptions,
+): Plan<ServiceStep> {
+  const registered = Map.groupBy(instances, idKey);
+  const locations = new Map<string, string>();
+  const checkOwners = new Map<string, string>();
+  const steps: ServiceStep[] = [];
+  const problems: string[] = [];
+  for (const input of inputs) {
+    const { location } = input;
+    const id = 'row' in input ? rowId(input.row) : idOf(input.definition);
+    const key = id.toLowerCase();
+    const first = locations.get(key);
+    if (first === undefined) locations.set(key, location);
+    else if (id !== '')
+      problems.push(
+        `${location}${'row' in input ? ', column id' : ''}: duplicate ID ${JSON.stringify(id)}, first used in ${first}`,
+      );
+    const present =
+      registered.get(key)?.find(({ Source }) => Source === 'floating') ?? registered.get(key)?.[0];
+    const cells = 'row' in input ? rowProblems(input.row, present?.Definition) : [];
+    problems.push(...cells.map(({ column, message }) => `${location}, column ${column}: ${message}`));
+    if (cells.length > 0 || first !== undefined) continue;
+    const wanted = wantedDefinition(input, present?.Definition);
+    for (const { CheckID } of identifiedChecks(wanted)) {
+      const other = checkOwners.get(CheckID.toLowerCase());
+      if (other === undefined) checkOwners.set(CheckID.toLowerCase(), location);
+      else
+        problems.push(`${location}: duplicate check ID ${JSON.stringify(CheckID)}, first used in ${other}`);
+    }
+    const outcome = planService(wanted, present, options);
+    if (typeof outcome === 'string') problems.push(`${location}: ${outcome}`);
+    else if (outcome !== undefined) steps.push(outcome);
+  }
+  const unchanged = inputs.length - steps.length;
+  for (const instance of options.prune && options.owner !== '' ? instances : []) {
+    if (ownerOf(instance.Definition) !== options.owner || locations.has(idKey(instance))) continue;
+    const name = idOf(instance.Definition);
+    const reason = unmanagedReason(instance);
+    if (reason !== undefined) problems.push(`cannot prune ${JSON.stringify(name)}. ${reason}`);
+    else steps.push({ action: 'remove', name, details: [], write: (send) => deregister(send, instance) });
+  }
+  return { steps, unchanged, problems };
+}
+
+/** Decides what happens to an existing entry. `conflict`: it differs and has another owner. */
+export function actionFor(
+  isSame: boolean,
+  currentOwner: string,
+  { owner, takeOver }: PlanOptions,
+): Action | 'conflict' | undefined {
+  if (owner === '' || owner === currentOwner) return isSame ? undefined : 'change';
+  if (currentOwner === '' || takeOver) return isSame ? 'adopt' : 'change';
+  return isSame ? undefined : 'conflict';
+}
+
+export function conflictText(name: string, owner: string): string {
+  return `${JSON.stringify(name)} belongs to owner ${JSON.stringify(owner)}; use -take-over to transfer it`;
+}
+
+/** `2 to add, 1 to change, 0 to remove, 5 unchanged` */
+export function planSummary({ steps, unchanged }: Plan): string {
+  const counts = ACTIONS.flatMap((action) => {
+    const count = steps.filter((step) => step.action === action).length;
+    return action === 'adopt' && count === 0 ? [] : `${count} to ${action}`;
+  });
+  return `${counts.join(', ')}, ${unchanged} unchanged`;
+}
+
+/** One line for each field that differs: `port: 80 -> 8080`. Ignores the owner. */
+export function differences(before: ServiceDefinition, after: ServiceDefinition): string[] {
+  const [old, next] = [new Map(leaves(fileForm(before))), new Map(leaves(fileForm(after)))];
+  return [...new Set([...old.keys(), ...next.keys()])].flatMap((path) => {
+    const [from = '(none)', to = '(none)'] = [old.get(path), next.get(path)];
+    if (from === to) return [];
+    const isSecret =
+      /checks\.\d+\.(header|body|script_args)/.test(path) ||
+      (path.endsWith('.http') && /[@?]/.test(from + to));
+    return isSecret ? `${path}: (hidden)` : `${path}: ${from} -> ${to}`;
+  });
+}
+
+function leaves(tree: TreeValue, path = ''): [path: string, json: string][] {
+  const isLeaf =
+    tree === null ||
+    typeof tree !== 'object' ||
+    isEmptyJson(tree) ||
+    (Array.isArray(tree) && typeof tree[0] === 'string');
+  if (isLeaf) return [[path, JSON.stringify(tree)]];
+  return Object.entries(tree).flatMap(([key, inner]) => leaves(inner, path === '' ? key : `${path}.${key}`));
+}
+
+function wantedDefinition(input: ServiceInput, base: ServiceDefinition | undefined): ServiceDefinition {
+  const wanted = 'row' in input ? definitionOfRow(withExactMeta(input.row, base), base) : input.definition;
+  if (base === undefined) return wanted;
+  const sidecar = wanted.Connect?.SidecarService;
+  const Port = base.Connect?.SidecarService?.Port;
+  return {
+    ...wanted,
+    // Agents distinguish IDs by case, so another spelling would create a second service.
+    ID: idOf(base),
+    // A sidecar keeps its automatically assigned port.
+    ...(sidecar && Port && { Connect: { ...wanted.Connect, SidecarService: { Port, ...sidecar } } }),
+  };
+}
+
+/** CSV cannot represent an empty Meta value or a carriage return. Keeps registered values that differ only so. */
+function withExactMeta(row: Row, base: ServiceDefinition | undefined): Row {
+  const exact = Object.entries(base?.Meta ?? {}).filter(
+    ([key, value]) => value.replace(/\r\n?/g, '\n') === (row.meta[key] ?? ''),
+  );
+  return { ...row, meta: { ...row.meta, ...Object.fromEntries(exact) } };
+}
+
+/** @returns a step, a problem, or undefined if the service is up to date */
+function planService(
+  wanted: ServiceDefinition,
+  present: RegisteredInstance | undefined,
+  options: PlanOptions,
+): ServiceStep | string | undefined {
+  const name = idOf(wanted);
+  const obstacle = present && obstacleOf(present);
+  if (obstacle !== undefined) return `cannot manage ${JSON.stringify(name)}. ${obstacle}`;
+  const owner = present ? ownerOf(present.Definition) : '';
+  const details = present ? differences(present.Definition, wanted) : outline(wanted);
+  const action = present ? actionFor(details.length === 0, owner, options) : 'add';
+  if (action === undefined) return undefined;
+  if (action === 'conflict') return conflictText(name, owner);
+  if (options.owner === '' && owner !== '') details.push(`the next apply of owner ${owner} reverts this`);
+  const definition = withOwner(wanted, options.owner || owner);
+  const problem = definitionProblem(definition) ?? options.validate?.(definition);
+  return problem ?? { action, name, details, write: (send) => register(send, definition, present) };
+}
+
+/** Why a file cannot describe the instance, or undefined. */
+export function obstacleOf(instance: RegisteredInstance): string | undefined {
+  if (instance.IsRedacted) return readOnlyReason(instance);
+  const isAmbiguous = instance.isIdShared && instance.Source !== 'floating';
+  return (
+    unmanagedReason(instance) ?? (isAmbiguous ? 'Several nodes have an instance with this ID.' : undefined)
+  );
+}
+
+function outline(definition: ServiceDefinition): string[] {
+  const { Name, Address, Port, Tags = [], Meta = {} } = definition;
+  const checks = checksOf(definition).length;
+  const parts = [
+    `${Name} at ${Address || "the assigned agent's address"}${Port ? ` port ${Port}` : ''}`,
+    Tags.length > 0 && `tags ${Tags.join(' ')}`,
+    ...Object.entries(Meta)
+      .map(([key, value]) => `${key}=${value}`)
+      .sort(),
+    checks > 0 && `${checks} ${checks === 1 ? 'check' : 'checks'}`,
+  ];
+  return [parts.filter(Boolean).join(', ')];
+}
+
+export function definitionProblem(definition: ServiceDefinition): string | undefined {
+  const { Name, Address = '', Port = 0, Meta = {}, Weights } = definition;
+  if (Name === '') return 'a name is required';
+  if (['.', '..'].includes(idOf(definition))) return 'an ID cannot be "." or ".."';
+  if (['0.0.0.0', '::', '[::]'].includes(Address)) return `${Address} is not a valid service address`;
+  if (Port < 0 || Port > MAX_PORT) return `${Port} is not a port from 1 to ${MAX_PORT}`;
+  if (
+    checksOf(definition).some(
+      (check) => !(check.Interval || check.TTL || check.AliasNode || check.AliasService),
+    )
+  )
+    return 'a check needs an interval or a TTL';
+  return portsProblem(definition) ?? weightsProblem(Weights) ?? metadataProblem(Meta);
+}

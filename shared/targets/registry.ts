@@ -1,0 +1,132 @@
+/** Reads and changes service instances over the HTTP API, for the CLI and the web UI. */
+
+import type { ServiceDefinition } from '../model/definitions.ts';
+import type { InstanceDefinition } from '../model/instance-definition.ts';
+import { isNomadId } from '../nomad.ts';
+import { idOf } from './definition.ts';
+
+export interface RegistryRequest {
+  readonly method: 'GET' | 'PUT';
+  readonly path: string;
+  readonly query: Readonly<Record<string, string | number>>;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: string;
+}
+
+/** Resolves to the body of a 200 response. Otherwise rejects with an error whose `status` is 0 without a response. */
+export type Send = (request: RegistryRequest) => Promise<string>;
+
+export interface RegisteredInstance extends InstanceDefinition {
+  /** Another node has an instance with the same ID. */
+  readonly isIdShared: boolean;
+}
+
+export const CATALOG_DEFINITIONS_PATH = '/v1/internal/proconsul/definitions';
+export const AGENT_DEFINITIONS_PATH = '/v1/agent/definitions';
+export const UNSUPPORTED =
+  'Managing instances needs Proconsul 0.3.0 or later on this agent and on every server.';
+
+/** The catalog compares IDs without regard to case. */
+export const idKey = ({ Definition }: InstanceDefinition): string => idOf(Definition).toLowerCase();
+export const instanceKey = (instance: InstanceDefinition): string =>
+  JSON.stringify([idKey(instance), instance.Source === 'floating' ? '' : instance.Node]);
+
+export function statusOf(error: unknown): number {
+  return error instanceof Error && 'status' in error ? Number(error.status) : 0;
+}
+
+/** @param id limits the result to instances with this ID */
+export async function readInstances(send: Send, id = ''): Promise<RegisteredInstance[]> {
+  const read = async (path: string) =>
+    JSON.parse(await send({ method: 'GET', path, query: id === '' ? {} : { 'service-id': id } }));
+  try {
+    const [catalog, local] = await Promise.all([
+      read(CATALOG_DEFINITIONS_PATH),
+      read(AGENT_DEFINITIONS_PATH),
+    ]);
+    return mergeInstances(catalog, Object.values(local));
+  } catch (error) {
+    throw statusOf(error) === 404 ? new Error(UNSUPPORTED) : error;
+  }
+}
+
+/** Completes the servers' list with the definitions that only agents have. Sorted by name and ID. */
+export function mergeInstances(
+  catalog: readonly InstanceDefinition[],
+  local: readonly InstanceDefinition[],
+): RegisteredInstance[] {
+  const merged = new Map(catalog.map((instance) => [instanceKey(instance), instance]));
+  for (const instance of local) {
+    const { Status, Maintenance } = merged.get(instanceKey(instance)) ?? instance;
+    merged.set(instanceKey(instance), { ...instance, Status, Maintenance });
+  }
+  const { compare } = new Intl.Collator('en', { numeric: true });
+  return [...Map.groupBy(merged.values(), idKey).values()]
+    .flatMap((group) => group.map((instance) => ({ ...instance, isIdShared: group.length > 1 })))
+    .sort(({ Definition: a }, { Definition: b }) => compare(a.Name, b.Name) || compare(idOf(a), idOf(b)));
+}
+
+/** Why no token can change the instance through this address, or undefined. */
+export function unmanagedReason({ Source, Node, Definition }: InstanceDefinition): string | undefined {
+  if (isNomadId(idOf(Definition))) return 'It is managed by Nomad. Change its job instead.';
+  if (Source === 'file')
+    return `It is defined in a configuration file of agent ${Node}. Edit that file and reload the agent.`;
+  if (Source === 'catalog')
+    return `It was registered on the external node ${Node}. Change it through the catalog API.`;
+  if (Source === 'agent')
+    return `It is on agent ${Node}, which did not provide its definition. Connect to that agent or to a gateway.`;
+  return undefined;
+}
+
+/** Why this token cannot change the instance, or undefined. */
+export function readOnlyReason(instance: InstanceDefinition): string | undefined {
+  const denied = `The token lacks service:write on ${JSON.stringify(instance.Definition.Name)}.`;
+  return unmanagedReason(instance) ?? (instance.Version === 0 ? denied : undefined);
+}
+
+/** Creates a floating service, or replaces `present`. Fails with 409 if the instance has changed since it was read. */
+export function register(
+  send: Send,
+  definition: ServiceDefinition,
+  present?: RegisteredInstance,
+): Promise<string> {
+  return send({
+    method: 'PUT',
+    path: '/v1/agent/service/register',
+    query: { cas: present?.Version ?? 0, 'replace-existing-checks': 'true' },
+    headers: present?.Source === 'api' ? routingHeaders(present) : {},
+    body: JSON.stringify(definition),
+  });
+}
+
+/** Fails with 409 if the instance has changed since it was read. */
+export function deregister(send: Send, instance: RegisteredInstance): Promise<string> {
+  return sendFor(send, instance, 'deregister', { cas: instance.Version });
+}
+
+export function setMaintenance(
+  send: Send,
+  instance: RegisteredInstance,
+  enable: boolean,
+  reason: string,
+): Promise<string> {
+  return sendFor(send, instance, 'maintenance', { enable: String(enable), reason });
+}
+
+function sendFor(
+  send: Send,
+  instance: RegisteredInstance,
+  action: string,
+  query: RegistryRequest['query'],
+): Promise<string> {
+  const path = `/v1/agent/service/${action}/${encodeURIComponent(idOf(instance.Definition))}`;
+  return send({ method: 'PUT', path, query, headers: routingHeaders(instance) });
+}
+
+/** Without a node name, a gateway would apply the request to any or all agents that have the ID. */
+function routingHeaders({ Source, Node, isIdShared }: RegisteredInstance): Record<string, string> {
+  return {
+    ...(Source === 'floating' && { 'X-Proconsul-Floating': '1' }),
+    ...((Source !== 'floating' || isIdShared) && Node !== '' && { 'X-Proconsul-Node': Node }),
+  };
+}

@@ -1,0 +1,169 @@
+/** The flat view of a service that a CSV row and the UI's form share. */
+
+import { formatDurationNs, parseDurationNs } from '../durations.ts';
+import { metadataProblem } from '../metadata.ts';
+import type { CheckDefinition, ServiceDefinition } from '../model/definitions.ts';
+import { defaultPort } from '../service-ports.ts';
+import { identifiedChecks, idOf, withOwner } from './definition.ts';
+
+export const COLUMNS = [
+  'name',
+  'id',
+  'address',
+  'port',
+  'tags',
+  'check.http',
+  'check.tcp',
+  'check.interval',
+] as const;
+export type Column = (typeof COLUMNS)[number];
+
+/** Cells as text. An empty cell is an unset field. */
+export type Row = Readonly<Record<Column, string>> & { readonly meta: Readonly<Record<string, string>> };
+
+export interface CellProblem {
+  /** One of `COLUMNS`, or `meta.KEY`. */
+  readonly column: string;
+  readonly message: string;
+}
+
+export const DEFAULT_INTERVAL = '10s';
+export const MAX_PORT = 65_535;
+
+/** The check columns show the first HTTP check and the first TCP check. */
+export function rowOf(definition: ServiceDefinition): Row {
+  const checks = identifiedChecks(definition);
+  const http = checks.find(({ HTTP }) => HTTP);
+  const tcp = checks.find(({ TCP }) => TCP);
+  const intervalNs = (http ?? tcp)?.Interval;
+  return {
+    name: definition.Name,
+    id: idOf(definition),
+    address: definition.Address ?? '',
+    port: String(defaultPort(definition) || ''),
+    tags: formatTags(definition.Tags ?? []),
+    'check.http': http?.HTTP ?? '',
+    'check.tcp': tcp?.TCP ?? '',
+    'check.interval': intervalNs ? formatDurationNs(intervalNs) : '',
+    meta: withOwner(definition, '').Meta ?? {},
+  };
+}
+
+export const EMPTY_ROW: Row = rowOf({ Name: '' });
+
+/** The ID defaults to `name-address-port`, so that rows of one service do not collide. */
+export function rowId({ id, name, address, port }: Row): string {
+  return id || [name, idPart(address), parsePort(port)].filter(Boolean).join('-');
+}
+
+/** Makes an address or URL safe for use in an ID, which appears in URL paths. */
+export function idPart(text: string): string {
+  return text.replace(/[^\p{L}\p{N}._-]+/gu, '-');
+}
+
+/** Cells that equal the registered value are accepted, because the HTTP API is more lenient than these rules. */
+export function rowProblems(row: Row, base?: ServiceDefinition): CellProblem[] {
+  const before = base === undefined ? EMPTY_ROW : rowOf(base);
+  const problems: CellProblem[] = row.name === '' ? [{ column: 'name', message: 'a name is required' }] : [];
+  // Catches a footer or note below the table, which has text only in the first column.
+  if (base === undefined && row.id + row.address + row.port === '')
+    problems.push({ column: 'address', message: 'an address is required' });
+  for (const [column, isValid, expected] of RULES) {
+    const cell = row[column];
+    if (cell !== '' && cell !== before[column] && !isValid(cell))
+      problems.push({ column, message: `${JSON.stringify(cell.slice(0, 80))} is not ${expected}` });
+  }
+  for (const [key, value] of Object.entries(row.meta)) {
+    const message = metadataProblem({ [key]: value })?.replace(/^.*'\): /s, '');
+    if (message !== undefined) problems.push({ column: `meta.${key}`, message });
+  }
+  return problems;
+}
+
+const RULES: readonly (readonly [Column, isValid: (cell: string) => boolean, expected: string])[] = [
+  [
+    'address',
+    (cell) => /^([\p{L}\p{N}._-]+|[\da-f]*:[\da-f]*:[\da-f:.]*(%\w+)?)$/iu.test(cell),
+    'a host name or IP address without a port',
+  ],
+  ['port', (cell) => parsePort(cell) !== 0, `a port from 1 to ${MAX_PORT}`],
+  ['check.http', (cell) => /^https?:\/\//i.test(cell) && URL.canParse(cell), 'an http:// or https:// URL'],
+  ['check.tcp', (cell) => parsePort(/^[^\s/]*:(\d+)$/.exec(cell)?.[1] ?? '') !== 0, 'of the form host:port'],
+  ['check.interval', (cell) => parseIntervalNs(cell) > 0, 'a duration such as 30s or 1m'],
+];
+
+/** Builds the definition of a valid row. Whatever a row cannot express is taken from `base`. */
+export function definitionOfRow(row: Row, base: ServiceDefinition = { Name: '' }): ServiceDefinition {
+  const { Check: _, ...rest } = base;
+  const Port = parsePort(row.port);
+  const ports = base.Ports
+    ? { Ports: base.Ports.map((each) => (each.Default ? { ...each, Port } : each)) }
+    : { Port };
+  return {
+    ...rest,
+    ID: rowId(row),
+    Name: row.name,
+    Address: row.address,
+    ...(row.port !== rowOf(base).port && ports),
+    Tags: parseTags(row.tags),
+    Meta: row.meta,
+    Checks: checksOfRow(row, base),
+  };
+}
+
+/** Existing checks keep their IDs, on which their status, TTL updates and sessions depend. */
+function checksOfRow(row: Row, base: ServiceDefinition): CheckDefinition[] {
+  const checks: CheckDefinition[] = identifiedChecks(base);
+  const hadChecks = checks.length > 0;
+  const Interval = parseIntervalNs(row['check.interval'] || DEFAULT_INTERVAL);
+  const isNewInterval = Interval !== parseIntervalNs(rowOf(base)['check.interval']);
+  for (const [field, target] of [
+    ['HTTP', row['check.http']],
+    ['TCP', row['check.tcp']],
+  ] as const) {
+    const at = checks.findIndex((check) => check[field]);
+    const id = hadChecks && { CheckID: `service:${rowId(row)}:${field.toLowerCase()}` };
+    if (at >= 0) checks[at] = { ...checks[at], [field]: target, ...(isNewInterval && { Interval }) };
+    else if (target !== '') checks.push({ ...id, [field]: target, Interval });
+  }
+  // An empty cell removes every check of its type; otherwise the next one would show up as drift.
+  return checks.filter(
+    ({ HTTP, TCP }) =>
+      (HTTP === undefined || row['check.http'] !== '') && (TCP === undefined || row['check.tcp'] !== ''),
+  );
+}
+
+/** Accepts the `9100.00` of a number-formatted cell. @returns 0 if the text is not a port */
+function parsePort(text: string): number {
+  const port = Number(/^(\d+)(?:[.,]00?)?$/.exec(text)?.[1] ?? 0);
+  return port <= MAX_PORT ? port : 0;
+}
+
+function parseIntervalNs(text: string): number {
+  try {
+    return parseDurationNs(text.replace(/\s/g, ''));
+  } catch {
+    // `rowProblems` reports 0 as invalid.
+    return 0;
+  }
+}
+
+/** Tags are separated by commas, semicolons or line breaks. A JSON array allows any character. */
+export function parseTags(text: string): string[] {
+  try {
+    const list: unknown = text.startsWith('[') && JSON.parse(text);
+    if (Array.isArray(list)) return list.map(String);
+  } catch {
+    // A plain tag may start with a bracket too.
+  }
+  return text
+    .split(/[,;，；\n]/)
+    .map((tag) => tag.trim())
+    .filter(Boolean);
+}
+
+export function formatTags(tags: readonly string[]): string {
+  const plain = tags.join(', ');
+  const json = JSON.stringify(tags);
+  return JSON.stringify(parseTags(plain)) === json && !plain.includes('\r') ? plain : json;
+}

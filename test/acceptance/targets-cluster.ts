@@ -1,0 +1,49 @@
+/** A cluster secured by `proconsul init` for the tests of `apply` and instance editing. */
+
+import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
+import { eventually } from '../../shared/testing/eventually.ts';
+import { CURRENT, type Machine, ReleaseCluster } from './release-cluster.ts';
+
+export const READ_RULES = 'service_prefix "" { policy = "read" }\nnode_prefix "" { policy = "read" }';
+
+export interface TargetsCluster {
+  readonly cluster: ReleaseCluster;
+  readonly servers: readonly Machine[];
+  readonly gateway: Machine;
+  /** @returns the secret of a new token */
+  token(rules: string): Promise<string>;
+  instance(id: string): Promise<InstanceDefinition | undefined>;
+}
+
+/** Starts three servers and a gateway. The first server has the service `from-file` in its configuration. */
+export async function startTargetsCluster(): Promise<TargetsCluster> {
+  const cluster = new ReleaseCluster();
+  await cluster.init(CURRENT, 3);
+  const services = [{ name: 'from-file', port: 1, token: cluster.token }];
+  const servers: Machine[] = [];
+  for (const n of [1, 2, 3]) servers.push(await cluster.agent(`server${n}`, n === 1 ? { services } : {}));
+  const gateway = await cluster.gateway('gateway');
+  await Promise.all([...servers, gateway].map((machine) => machine.run(CURRENT)));
+  const instance: TargetsCluster['instance'] = async (id) =>
+    (
+      (await cluster.call(gateway, `internal/proconsul/definitions?service-id=${id}`)) as InstanceDefinition[]
+    )[0];
+  await eventually(async () => {
+    for (const { name } of servers) {
+      const headers = { 'X-Consul-Token': cluster.token, 'X-Proconsul-Node': name };
+      if (!(await cluster.fetch(gateway, 'agent/self', { headers })).ok) return false;
+    }
+    return (await instance('from-file'))?.Source === 'agent';
+  }, 'the cluster to be ready').catch(async (error) => {
+    await cluster[Symbol.asyncDispose]();
+    throw error;
+  });
+  let policies = 0;
+  const token: TargetsCluster['token'] = async (Rules) => {
+    const Name = `policy-${policies++}`;
+    await cluster.call(gateway, 'acl/policy', { Name, Rules });
+    return ((await cluster.call(gateway, 'acl/token', { Policies: [{ Name }] })) as { SecretID: string })
+      .SecretID;
+  };
+  return { cluster, servers, gateway, token, instance };
+}
