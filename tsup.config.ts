@@ -24,6 +24,7 @@ await build({
   publicDir: 'gateway/ui/static',
   platform: 'browser',
   target: 'es2022',
+  noExternal: [/.*/],
   minify: true,
   sourcemap: false,
 });

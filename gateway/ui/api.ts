@@ -36,6 +36,7 @@ export interface ApiRequest {
    * parameter.
    */
   readonly query?: Query;
+  readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array<ArrayBuffer>;
   readonly signal?: AbortSignal;
   /** Polling interval for endpoints without blocking queries. Default: 10 s. */
@@ -65,7 +66,7 @@ export function createApi(token: () => string, clock: Clock, prefix = ''): CallA
     try {
       const response = await fetch(prefix + path + queryText(query), {
         method,
-        headers: token() === '' ? {} : { 'X-Consul-Token': token() },
+        headers: { ...request.headers, ...(token() !== '' && { 'X-Consul-Token': token() }) },
         body: body ?? null,
         cache: 'no-store',
         // Following a redirect would address a different resource than the requested one.

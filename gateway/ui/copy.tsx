@@ -9,18 +9,25 @@ export interface CopyProps {
   readonly children?: ComponentChildren;
   /** Hides the text unless the browser refuses to copy it. */
   readonly isSecret?: boolean;
+  /** For the content of a file: keeps its line breaks, and uses this name in notices. */
+  readonly documentName?: string;
 }
 
-export function Copy({ text: given, children = given, isSecret = false }: CopyProps) {
+export function Copy({ text: given, children = given, isSecret = false, documentName }: CopyProps) {
   const { announce } = useScope();
   // Pasted into a terminal, a line break in an untrusted address would execute the text after it.
-  const text = given.replace(/\p{Cc}/gu, ' ');
-  const shown = isSecret ? 'the secret' : text;
+  const text = documentName ? given : given.replace(/\p{Cc}/gu, ' ');
+  const shown = isSecret ? 'the secret' : (documentName ?? text);
   const onClick = async () => {
     announce((await copied(text)) ? `Copied: ${shown}` : `The browser refused to copy. Here it is: ${text}`);
   };
   return (
-    <button class="plain copy" type="button" title={`Copy ${shown}`} onClick={onClick}>
+    <button
+      class={documentName ? 'primary' : 'plain copy'}
+      type="button"
+      title={`Copy ${shown}`}
+      onClick={onClick}
+    >
       {children}
     </button>
   );

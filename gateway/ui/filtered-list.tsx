@@ -16,11 +16,21 @@ export interface FilteredListProps<T> {
   readonly noun: readonly [one: string, many: string];
   /** Rendered next to the filter. */
   readonly aside?: ComponentChildren;
+  /** Further URL parameters that "Clear the filter" removes. */
+  readonly otherFilters?: readonly string[];
   /** Renders the matching items. */
   readonly children: (found: readonly T[]) => ComponentChildren;
 }
 
-export function FilteredList<T>({ items, search, status, noun, aside, children }: FilteredListProps<T>) {
+export function FilteredList<T>({
+  items,
+  search,
+  status,
+  noun,
+  aside,
+  otherFilters = [],
+  children,
+}: FilteredListProps<T>) {
   const { query, narrow } = useScope();
   const filter = query.get('filter') ?? '';
   const wanted = STATUSES.find((each) => each === query.get('status')) ?? '';
@@ -56,7 +66,12 @@ export function FilteredList<T>({ items, search, status, noun, aside, children }
       </search>
       {found.length === 0 ? (
         <EmptyState title="Nothing matches">
-          <button type="button" onClick={() => narrow({ filter: '', status: '' })}>
+          <button
+            type="button"
+            onClick={() =>
+              narrow(Object.fromEntries(['filter', 'status', ...otherFilters].map((name) => [name, ''])))
+            }
+          >
             Clear the filter
           </button>
         </EmptyState>

@@ -4,6 +4,7 @@ import type { ComponentType } from 'preact';
 import { useHasAcls } from './acl.ts';
 import { Access } from './pages/access.tsx';
 import { Cluster } from './pages/cluster.tsx';
+import { InstancesSection } from './pages/instances.tsx';
 import { KeyValue } from './pages/kv.tsx';
 import { NodePage } from './pages/node.tsx';
 import { Nodes } from './pages/nodes.tsx';
@@ -31,6 +32,7 @@ export interface Route {
 export const ROUTES: readonly Route[] = [
   { section: '', label: 'Overview', page: Overview },
   { section: 'services', label: 'Services', page: Services, item: Service },
+  { section: 'instances', label: 'Instances', page: InstancesSection },
   { section: 'nodes', label: 'Nodes', page: Nodes, item: NodePage },
   { section: 'kv', label: 'Key/Value', page: KeyValue, hasPanes: true },
   { section: 'sessions', label: 'Sessions', page: Sessions },

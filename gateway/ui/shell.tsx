@@ -25,6 +25,8 @@ export function Shell({ root, path, section, parts, hasToken, openPalette }: She
   const routes = useRoutes();
   const datacenters = useLive({ path: '/v1/catalog/datacenters' }, (answer) => texts(parseJson(answer)));
   const hasPanes = ROUTES.some((route) => route.section === section && route.hasPanes);
+  // In `/ui/services`, a section takes the place of the datacenter, unless a datacenter has that name.
+  const lacksDatacenter = ROUTES.some((route) => route.section === dc) && !datacenters.value?.includes(dc);
   const count = routes.length;
   const sections = useRef<HTMLElement>(null);
   // Scroll the current section into view, because not all sections fit on a phone.
@@ -70,9 +72,11 @@ export function Shell({ root, path, section, parts, hasToken, openPalette }: She
         <Connection />
       </header>
       <main id="main" tabIndex={-1}>
-        {dc === '' ? (
+        {lacksDatacenter ? (
           <Loaded live={datacenters}>
-            {([local = 'dc1']) => <Redirect to={root + addressPath(local, '')} />}
+            {([local = 'dc1']) => (
+              <Redirect to={root + addressPath(local, '') + path.slice(root.length) + location.search} />
+            )}
           </Loaded>
         ) : (
           <Page key={hasPanes ? `${dc} ${section}` : path} section={section} parts={parts} />

@@ -6,6 +6,7 @@ import { type Cause, causesOf, servicesOn } from '../causes.ts';
 import { Changes, readChanges } from '../changes.tsx';
 import { counted } from '../format.ts';
 import { type HealthChanges, type Onset, useHealthChanges } from '../health-changes.ts';
+import { FirstServiceIfEmpty } from '../instance-editing/first-service.tsx';
 import { SOON_MS, usePeers } from '../leader.ts';
 import {
   type FailingCheck,
@@ -38,6 +39,7 @@ export function Overview() {
           <>
             <Cluster services={rows} />
             <Loaded live={failing}>{(found) => <Causes {...found} services={rows} />}</Loaded>
+            <FirstServiceIfEmpty services={rows} />
           </>
         )}
       </Loaded>

@@ -3,7 +3,8 @@
 import { parseJson } from '../api.ts';
 import { LastChanges } from '../changes.tsx';
 import { Copy } from '../copy.tsx';
-import { counted, STATUSES, shellWord, worstStatus } from '../format.ts';
+import { byName, counted, STATUSES, shellWord, worstStatus } from '../format.ts';
+import { useCatalogInstances } from '../instance-editing/registry.ts';
 import { Instances } from '../instances.tsx';
 import { LastDay, type LastDayProps } from '../last-day.tsx';
 import { healthOf, readDns, readInstances, withSidecars } from '../model.ts';
@@ -17,6 +18,12 @@ export function Service({ parts: [name = ''] }: PageProps) {
   const instances = useLive({ path, query: { dc } }, (answer) => readInstances(parseJson(answer)));
   const mesh = useLive({ path: path.replace('service', 'connect'), query: { dc } }, (answer) =>
     readInstances(parseJson(answer)).filter(({ proxyFor }) => proxyFor !== ''),
+  );
+  const definitions = useCatalogInstances({ 'service-name': name }).value ?? [];
+  const floating = new Set(
+    definitions.flatMap(({ Source, Node, Definition }) =>
+      Source === 'floating' ? `${Node}/${Definition.ID}` : [],
+    ),
   );
   const body = shellWord(JSON.stringify({ Name: name, Port: 80 }));
   return (
@@ -39,18 +46,27 @@ export function Service({ parts: [name = ''] }: PageProps) {
             </EmptyState>
           ) : (
             <>
-              <Summary service={name} instances={found} />
+              <Summary service={name} instances={found} hasFloating={floating.size > 0} />
               <JustBefore service={name} instances={found} />
               <Instances
-                instances={found}
-                title={({ node, id }) => (
-                  <>
-                    <a class="title" href={href('nodes', node)}>
-                      {node}
-                    </a>{' '}
-                    <span class="quiet">{id}</span>
-                  </>
-                )}
+                instances={floating.size > 0 ? found.toSorted((a, b) => byName(a.id, b.id)) : found}
+                title={({ node, id }) =>
+                  floating.has(`${node}/${id}`) ? (
+                    <>
+                      <a class="title" href={href('instances', 'edit', id)}>
+                        {id}
+                      </a>{' '}
+                      <span class="quiet">checked by {node}</span>
+                    </>
+                  ) : (
+                    <>
+                      <a class="title" href={href('nodes', node)}>
+                        {node}
+                      </a>{' '}
+                      <span class="quiet">{id}</span>
+                    </>
+                  )
+                }
               />
               <LastChanges of={{ service: name }} />
             </>
@@ -61,9 +77,9 @@ export function Service({ parts: [name = ''] }: PageProps) {
   );
 }
 
-/** Copyable `dig` and `curl` commands that look up the healthy instances. */
+/** Copyable `dig` and `curl` commands that look up the healthy instances, and a link to edit them. */
 function Commands({ name, path }: { name: string; path: string }) {
-  const { dc, origin } = useScope();
+  const { dc, href, origin } = useScope();
   const dns = useLive({ path: '/v1/agent/self' }, (answer) => readDns(parseJson(answer)));
   const { port, domain } = dns.value ?? readDns(undefined);
   const host = new URL(origin).hostname;
@@ -72,11 +88,16 @@ function Commands({ name, path }: { name: string; path: string }) {
     <div class="actions">
       <Copy text={`dig @${host} -p ${port} ${domainName} SRV`}>dig</Copy>
       <Copy text={`curl ${shellWord(`${origin}${path}?passing&dc=${dc}`)}`}>curl</Copy>
+      {name !== 'consul' && (
+        <a class="button" href={`${href('instances')}?service=${encodeURIComponent(name)}`}>
+          Manage instances
+        </a>
+      )}
     </div>
   );
 }
 
-function Summary({ service, instances }: LastDayProps) {
+function Summary({ service, instances, hasFloating }: LastDayProps & { readonly hasFloating: boolean }) {
   const nodes = new Set(instances.map(({ node }) => node)).size;
   const statuses = instances.map(({ checks }) => worstStatus(healthOf(checks)));
   const healthy = statuses.filter((status) => status === 'passing' || status === 'none').length;
@@ -84,7 +105,7 @@ function Summary({ service, instances }: LastDayProps) {
   return (
     <div class="summary">
       <Share part={healthy} all={instances.length} status={worst} />
-      <span class="quiet">healthy, on {counted(nodes, 'node')}</span>
+      <span class="quiet">healthy{!hasFloating && `, on ${counted(nodes, 'node')}`}</span>
       <LastDay service={service} instances={instances} />
     </div>
   );

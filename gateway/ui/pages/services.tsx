@@ -2,10 +2,11 @@
 
 import { parseJson } from '../api.ts';
 import { FilteredList } from '../filtered-list.tsx';
-import { severity, shellWord } from '../format.ts';
+import { severity } from '../format.ts';
 import { useHealthChanges } from '../health-changes.ts';
+import { FirstServiceIfEmpty } from '../instance-editing/first-service.tsx';
 import { readServices, type ServiceRow } from '../model.ts';
-import { Ago, EmptyState, Loaded, PageHead, Share, StatusIcon, Tags } from '../parts.tsx';
+import { Ago, Loaded, PageHead, Share, StatusIcon, Tags } from '../parts.tsx';
 import { useLive, useScope } from '../scope.ts';
 import { type Column, Table } from '../table.tsx';
 
@@ -60,9 +61,7 @@ export function Services() {
       <PageHead title="Services" />
       <Loaded live={services}>
         {(rows) =>
-          rows.length === 0 ? (
-            <NoServices />
-          ) : (
+          rows.length > 0 && (
             <FilteredList
               items={rows}
               search={({ name, tags, nodes }) => ({ name: [name], tag: tags, node: nodes })}
@@ -76,6 +75,7 @@ export function Services() {
           )
         }
       </Loaded>
+      <FirstServiceIfEmpty services={services.value} />
     </>
   );
 }
@@ -83,17 +83,4 @@ export function Services() {
 /** Sorts by severity, then by the fraction of healthy instances. Ties keep their order by name. */
 function worstFirst(a: ServiceRow, b: ServiceRow): number {
   return severity(b.status) - severity(a.status) || a.healthy / a.instances - b.healthy / b.instances;
-}
-
-function NoServices() {
-  const { origin } = useScope();
-  const body = shellWord('{"Name":"web","Port":80,"Tags":["rails"]}');
-  return (
-    <EmptyState
-      title="No services"
-      command={`curl -X PUT --data ${body} ${origin}/v1/agent/service/register`}
-    >
-      Nothing is registered, or the token cannot read it. Register one:
-    </EmptyState>
-  );
 }

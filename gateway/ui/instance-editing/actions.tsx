@@ -1,0 +1,96 @@
+/** The maintenance and deregistration buttons, for one instance or a selection. */
+
+import { useState } from 'preact/hooks';
+import { idOf, ownerOf } from '../../../shared/targets/definition.ts';
+import {
+  deregister,
+  type RegisteredInstance,
+  type Send,
+  setMaintenance,
+} from '../../../shared/targets/registry.ts';
+import { Dialog } from '../dialogs.tsx';
+import { counted } from '../format.ts';
+import { useScope } from '../scope.ts';
+import type { Writer } from './plan.tsx';
+
+const MAX_NAMED = 5;
+
+interface InstanceActionsProps {
+  /** Writable instances, at least one. */
+  readonly instances: readonly RegisteredInstance[];
+  readonly writer: Writer;
+  readonly onDone: (isRemoved: boolean) => void;
+}
+
+export function InstanceActions({ instances, writer, onDone }: InstanceActionsProps) {
+  const { confirm } = useScope();
+  const [isAskingReason, setAskingReason] = useState(false);
+  const active = instances.filter(({ Maintenance }) => Maintenance === '');
+  const inMaintenance = instances.filter(({ Maintenance }) => Maintenance !== '');
+  const run = (
+    targets: readonly RegisteredInstance[],
+    write: (send: Send, instance: RegisteredInstance) => Promise<unknown>,
+  ) =>
+    writer.run(targets.map((each) => ({ name: idOf(each.Definition), write: (send) => write(send, each) })));
+  const maintain = async (enable: boolean, reason: string): Promise<void> => {
+    await run(enable ? active : inMaintenance, (send, each) => setMaintenance(send, each, enable, reason));
+    onDone(false);
+  };
+  const remove = (): void => {
+    const hasOwner = instances.some(({ Definition }) => ownerOf(Definition) !== '');
+    confirm({
+      title: `Deregister ${counted(instances.length, 'instance')}?`,
+      text: `This removes ${namesOf(instances)}.${hasOwner ? ' Instances with an owner return with its next apply.' : ''}`,
+      verb: 'Deregister',
+      act: async () => onDone(await run(instances, deregister)),
+    });
+  };
+  return (
+    <>
+      {active.length > 0 && (
+        <button type="button" disabled={writer.isRunning} onClick={() => setAskingReason(true)}>
+          Start maintenance
+        </button>
+      )}
+      {inMaintenance.length > 0 && (
+        <button type="button" disabled={writer.isRunning} onClick={() => maintain(false, '')}>
+          End maintenance
+        </button>
+      )}
+      {isAskingReason && (
+        <Dialog
+          title={`Start maintenance for ${counted(active.length, 'instance')}`}
+          onClose={(choice, form) => {
+            setAskingReason(false);
+            if (choice === 'start') void maintain(true, String(form.get('reason')));
+          }}
+        >
+          <p>An instance in maintenance is critical and is omitted from DNS responses.</p>
+          <div class="field">
+            <label for="reason">Reason</label>
+            <input id="reason" name="reason" required maxLength={500} autocomplete="off" />
+          </div>
+          <div class="actions">
+            <button class="primary" type="submit" value="start">
+              Start
+            </button>
+            <button type="submit" value="cancel" formNoValidate>
+              Cancel
+            </button>
+          </div>
+        </Dialog>
+      )}
+      <button class="danger" type="button" disabled={writer.isRunning} onClick={remove}>
+        Deregister
+      </button>
+    </>
+  );
+}
+
+function namesOf(instances: readonly RegisteredInstance[]): string {
+  const names = instances
+    .slice(0, MAX_NAMED)
+    .map(({ Definition }) => idOf(Definition))
+    .join(', ');
+  return instances.length > MAX_NAMED ? `${names} and ${instances.length - MAX_NAMED} more` : names;
+}

@@ -1,0 +1,133 @@
+/** Edits or clones several instances at once. */
+
+import { useState } from 'preact/hooks';
+import { idOf, ownerOf, withOwner } from '../../../shared/targets/definition.ts';
+import { definitionProblem, differences, type Plan, type ServiceStep } from '../../../shared/targets/plan.ts';
+import { idKey, type RegisteredInstance, register } from '../../../shared/targets/registry.ts';
+import {
+  definitionOfRow,
+  formatTags,
+  parseTags,
+  type Row,
+  rowId,
+  rowOf,
+  rowProblems,
+} from '../../../shared/targets/row.ts';
+import { counted } from '../format.ts';
+import { cloneOf, retargetedChecks } from './edits.ts';
+import { MetaFields, metaOf, type Pairs, TextField } from './fields.tsx';
+import { PlanPreview } from './plan.tsx';
+
+export type BulkMode = 'Edit' | 'Clone';
+
+const NO_CHANGE = {
+  name: '',
+  port: '',
+  interval: '',
+  addTags: '',
+  removeTags: '',
+  meta: [['', '']] as Pairs,
+};
+type BulkEdit = typeof NO_CHANGE;
+
+interface BulkFormProps {
+  readonly mode: BulkMode;
+  readonly selected: readonly RegisteredInstance[];
+  readonly all: readonly RegisteredInstance[];
+  readonly apply: (steps: readonly ServiceStep[]) => void;
+  readonly close: () => void;
+}
+
+export function BulkForm({ mode, selected, all, apply, close }: BulkFormProps) {
+  const [edit, setEdit] = useState(NO_CHANGE);
+  const plan = edit === NO_CHANGE ? undefined : planBulk(mode, edit, selected, all);
+  const field = (name: Exclude<keyof BulkEdit, 'meta'>, label: string, placeholder = 'Unchanged') => (
+    <TextField
+      label={label}
+      name={name}
+      value={edit[name]}
+      placeholder={placeholder}
+      change={(value) => setEdit({ ...edit, [name]: value })}
+    />
+  );
+  return (
+    <form class="card instance-form" onSubmit={(event) => event.preventDefault()}>
+      <div class="label-row">
+        <h2>
+          {mode} {counted(selected.length, 'instance')}
+        </h2>
+        <button type="button" onClick={close}>
+          Cancel
+        </button>
+      </div>
+      <div class="field-row">
+        {field('name', 'Service name')}
+        {field('port', 'Port')}
+        {field('interval', 'Check interval')}
+      </div>
+      <div class="field-row">
+        {field('addTags', 'Add tags', 'Separated by commas')}
+        {field('removeTags', 'Remove tags', 'Separated by commas')}
+      </div>
+      <MetaFields
+        legend="Set Meta (an empty value removes the key)"
+        pairs={edit.meta}
+        change={(meta) => setEdit({ ...edit, meta })}
+      />
+      {plan && <PlanPreview plan={plan} apply={() => apply(plan.steps)} />}
+    </form>
+  );
+}
+
+function planBulk(
+  mode: BulkMode,
+  edit: BulkEdit,
+  selected: readonly RegisteredInstance[],
+  all: readonly RegisteredInstance[],
+): Plan<ServiceStep> {
+  const isClone = mode === 'Clone';
+  const taken = new Set(all.map(idKey));
+  const problems = new Set<string>();
+  const steps = selected.flatMap((instance): ServiceStep[] => {
+    const { Definition: base } = instance;
+    const row = { ...editedRow(rowOf(base), edit), ...(isClone && { id: '' }) };
+    const name = rowId(row);
+    for (const { column, message } of rowProblems(row, base)) problems.add(`${column}: ${message}`);
+    if (isClone && taken.has(name.toLowerCase()))
+      problems.add(`${name} is already in use; choose another name or port`);
+    if (isClone && row.address === '') problems.add(`${idOf(base)} has no address of its own`);
+    taken.add(name.toLowerCase());
+    if (problems.size > 0) return [];
+    const definition = isClone
+      ? definitionOfRow(row, cloneOf(base, name))
+      : withOwner(definitionOfRow(row, base), ownerOf(base));
+    const problem = definitionProblem(definition);
+    if (problem !== undefined) problems.add(`${name}: ${problem}`);
+    const details = differences(base, definition);
+    if (details.length === 0) return [];
+    return [
+      {
+        action: isClone ? 'add' : 'change',
+        name,
+        details,
+        write: (send) => register(send, definition, isClone ? undefined : instance),
+      },
+    ];
+  });
+  return { steps, unchanged: selected.length - steps.length, problems: [...problems] };
+}
+
+function editedRow(before: Row, edit: BulkEdit): Row {
+  const meta = metaOf(edit.meta);
+  const tags = new Set([...parseTags(before.tags), ...parseTags(edit.addTags)]);
+  for (const tag of parseTags(edit.removeTags)) tags.delete(tag);
+  const row = {
+    ...before,
+    name: edit.name.trim() || before.name,
+    port: edit.port.trim() || before.port,
+    'check.interval': edit.interval.trim() || before['check.interval'],
+    tags: formatTags([...tags]),
+    meta: Object.fromEntries(Object.entries({ ...before.meta, ...meta }).filter(([key]) => meta[key] !== '')),
+  };
+  return { ...row, ...retargetedChecks(before, row) };
+}

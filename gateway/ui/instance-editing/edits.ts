@@ -1,0 +1,49 @@
+/** Derives definitions and rows for cloning, merging and bulk edits. */
+
+import { checksOf, type ServiceDefinition } from '../../../shared/model/definitions.ts';
+import { withOwner } from '../../../shared/targets/definition.ts';
+import { COLUMNS, type Row } from '../../../shared/targets/row.ts';
+import { hostPort } from '../format.ts';
+
+/** A clone has no owner, who would prune it, and none of the original's check IDs or its sidecar port. */
+export function cloneOf(original: ServiceDefinition, ID: string): ServiceDefinition {
+  const checks = (service: Pick<ServiceDefinition, 'Checks'>) =>
+    checksOf(service).map(({ CheckID: _, ...check }) => check);
+  const { Connect } = original;
+  const { Port: _, ...sidecar } = Connect?.SidecarService ?? {};
+  return {
+    ...withOwner(original, ''),
+    ID,
+    Checks: checks(original),
+    ...(Connect?.SidecarService && {
+      Connect: { ...Connect, SidecarService: { ...sidecar, Checks: checks(sidecar) } },
+    }),
+  };
+}
+
+/** The check cells of `before`, with its address and port replaced by those of `after`. */
+export function retargetedChecks(before: Row, after: Row): Pick<Row, 'check.http' | 'check.tcp'> {
+  const retarget = (authority: string): string => {
+    if (before.address === '' || after.address === '') return authority;
+    const port = Number(/:(\d+)$/.exec(authority)?.[1] ?? 0);
+    if (authority !== hostPort(before.address, port)) return authority;
+    return hostPort(after.address, (String(port) === before.port && Number(after.port)) || port);
+  };
+  return {
+    'check.http': before['check.http'].replace(/(?<=^https?:\/\/)[^/?#]+/, retarget),
+    'check.tcp': retarget(before['check.tcp']),
+  };
+}
+
+/** A three-way merge in which `mine` wins for every cell that it changed. */
+export function mergeRows(base: Row, mine: Row, theirs: Row): Row {
+  const changed = COLUMNS.filter((column) => mine[column] !== base[column]).map((column) => [
+    column,
+    mine[column],
+  ]);
+  const meta = Object.keys({ ...theirs.meta, ...mine.meta }).flatMap((key) => {
+    const value = (mine.meta[key] === base.meta[key] ? theirs : mine).meta[key];
+    return value === undefined ? [] : [[key, value]];
+  });
+  return { ...theirs, ...Object.fromEntries(changed), meta: Object.fromEntries(meta) };
+}

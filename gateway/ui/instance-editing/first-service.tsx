@@ -1,0 +1,26 @@
+/** The empty state of the registry. */
+
+import { shellWord } from '../format.ts';
+import type { ServiceRow } from '../model.ts';
+import { EmptyState } from '../parts.tsx';
+import { useScope } from '../scope.ts';
+
+/** The servers' own `consul` service does not count. */
+export function FirstServiceIfEmpty({ services }: { services: readonly ServiceRow[] | undefined }) {
+  return services?.every(({ name }) => name === 'consul') ? <FirstService /> : null;
+}
+
+export function FirstService() {
+  const { href, origin } = useScope();
+  const body = shellWord('{"Name":"web","Address":"10.0.0.21","Port":80}');
+  return (
+    <EmptyState
+      title="Add your first service"
+      command={`curl -X PUT --data ${body} ${origin}/v1/agent/service/register`}
+    >
+      No service is registered, or the token cannot read it.{' '}
+      <a href={href('instances', 'new')}>Add an instance</a>,{' '}
+      <a href={href('instances', 'import')}>import a spreadsheet</a> or use the HTTP API:
+    </EmptyState>
+  );
+}

@@ -1,0 +1,160 @@
+/** The form that adds, clones or edits one instance. */
+
+import { useState } from 'preact/hooks';
+import { messageOf } from '../../../shared/errors.ts';
+import type { ServiceDefinition } from '../../../shared/model/definitions.ts';
+import { ownerOf, withOwner } from '../../../shared/targets/definition.ts';
+import { definitionProblem, differences } from '../../../shared/targets/plan.ts';
+import {
+  instanceKey,
+  type RegisteredInstance,
+  readInstances,
+  register,
+} from '../../../shared/targets/registry.ts';
+import {
+  type CellProblem,
+  COLUMNS,
+  type Column,
+  DEFAULT_INTERVAL,
+  definitionOfRow,
+  type Row,
+  rowId,
+  rowOf,
+  rowProblems,
+} from '../../../shared/targets/row.ts';
+import { useScope } from '../scope.ts';
+import { cloneOf, mergeRows, retargetedChecks } from './edits.ts';
+import { MetaFields, metaOf, type Pairs, TextField } from './fields.tsx';
+import { Messages } from './plan.tsx';
+import { useSend } from './registry.ts';
+
+interface InstanceFormProps {
+  /** Supplies the initial values and the fields that the form does not show. Read only on mount. */
+  readonly template: ServiceDefinition;
+  /** The instance to replace. Without it, the form creates one. */
+  readonly editing?: RegisteredInstance;
+}
+
+export function InstanceForm({ template, editing }: InstanceFormProps) {
+  const { announce, go, href } = useScope();
+  const send = useSend();
+  const [base, setBase] = useState(template);
+  const [typed, setTyped] = useState<Partial<Record<Column, string>>>(editing ? {} : { id: '' });
+  const [pairs, setPairs] = useState<Pairs>(Object.entries(rowOf(template).meta));
+  const [problems, setProblems] = useState<readonly CellProblem[]>([]);
+  const [conflict, setConflict] = useState<ServiceDefinition>();
+  const [isSaving, setSaving] = useState(false);
+  const before = rowOf(base);
+  const trimmed = Object.fromEntries(Object.entries(typed).map(([column, cell]) => [column, cell.trim()]));
+  const row: Row = {
+    ...before,
+    ...retargetedChecks(before, { ...before, ...trimmed }),
+    ...trimmed,
+    meta: metaOf(pairs),
+  };
+  const id = rowId(row);
+  const listUrl = (service: string): string =>
+    `${href('instances')}${service && `?service=${encodeURIComponent(service)}`}`;
+
+  const save = async (): Promise<void> => {
+    const namesakes = await readInstances(send, id);
+    const current = editing && namesakes.find((each) => instanceKey(each) === instanceKey(editing));
+    if (editing && !current) throw new Error('The instance has been deregistered.');
+    if (!editing && namesakes.length > 0)
+      return setProblems([{ column: 'id', message: `${id} is already registered` }]);
+    // Definitions are compared instead of versions, which also change with maintenance and failover.
+    if (current && differences(base, current.Definition).length > 0) return setConflict(current.Definition);
+    const definition = current
+      ? withOwner(definitionOfRow(row, base), ownerOf(current.Definition))
+      : definitionOfRow(row, cloneOf(base, id));
+    const problem = definitionProblem(definition);
+    if (problem !== undefined) throw new Error(problem);
+    await register(send, definition, current);
+    announce(`Saved ${id}`);
+    go(listUrl(row.name));
+  };
+  const onSubmit = async (event: Event): Promise<void> => {
+    event.preventDefault();
+    const found = [...rowProblems(row, base), ...duplicateKeys(pairs)];
+    if (row.address === '' && !editing) found.push({ column: 'address', message: 'an address is required' });
+    setProblems(found);
+    if (found.length > 0) return;
+    setSaving(true);
+    await save().catch((error) => setProblems([{ column: '', message: messageOf(error) }]));
+    setSaving(false);
+  };
+  const rebase = (theirs: ServiceDefinition, mine: Row): void => {
+    const { meta, ...cells } = mergeRows(before, mine, rowOf(theirs));
+    setBase(theirs);
+    setTyped(cells);
+    setPairs(Object.entries(meta));
+    setConflict(undefined);
+  };
+  const field = (column: Column, label: string, placeholder = '') => (
+    <TextField
+      label={label}
+      name={column}
+      value={typed[column] ?? row[column]}
+      placeholder={placeholder}
+      isReadOnly={column === 'id' && editing !== undefined}
+      problem={problems.find((each) => each.column === column)?.message}
+      change={(value) => setTyped({ ...typed, [column]: value })}
+    />
+  );
+  const general = problems.filter(({ column }) => !COLUMNS.some((known) => known === column));
+  return (
+    <form class="card instance-form" onSubmit={onSubmit}>
+      <div class="field-row">
+        {field('name', 'Service name')}
+        {field('id', 'Instance ID', id || 'name-address-port')}
+      </div>
+      <div class="field-row">
+        {field('address', 'Address', 'Host name or IP address')}
+        {field('port', 'Port')}
+      </div>
+      {field('tags', 'Tags', 'Separated by commas')}
+      <MetaFields legend="Meta" pairs={pairs} change={setPairs} />
+      {field('check.http', 'HTTP check', 'http://host:port/path')}
+      <div class="field-row">
+        {field('check.tcp', 'TCP check', 'host:port')}
+        {field('check.interval', 'Check interval', DEFAULT_INTERVAL)}
+      </div>
+      <Messages
+        title="Not saved"
+        lines={general.map(({ column, message }) => (column ? `${column}: ${message}` : message))}
+      />
+      {conflict && (
+        <Messages
+          status="warning"
+          title="Not saved: the instance changed while you were editing"
+          lines={differences(base, conflict)}
+        >
+          <div class="actions">
+            <button type="button" onClick={() => rebase(conflict, row)}>
+              Merge changes
+            </button>
+            <button type="button" onClick={() => rebase(conflict, before)}>
+              Discard my changes
+            </button>
+          </div>
+        </Messages>
+      )}
+      <div class="actions">
+        <button class="primary" type="submit" disabled={isSaving}>
+          {editing ? 'Save' : 'Register'}
+        </button>
+        <a class="button" href={listUrl(base.Name)}>
+          Cancel
+        </a>
+        {base.ID !== undefined && <p class="quiet">Settings that this form does not show are kept.</p>}
+      </div>
+    </form>
+  );
+}
+
+function duplicateKeys(pairs: Pairs): CellProblem[] {
+  return pairs
+    .map(([key]) => key.trim())
+    .filter((key, at, keys) => key !== '' && keys.indexOf(key) < at)
+    .map((key) => ({ column: `meta.${key}`, message: 'duplicate key' }));
+}

@@ -1,0 +1,101 @@
+/** The page that shows, edits or clones one instance. */
+
+import { useMemo } from 'preact/hooks';
+import { fileForm, ownerOf } from '../../../shared/targets/definition.ts';
+import { type RegisteredInstance, readOnlyReason } from '../../../shared/targets/registry.ts';
+import { LastChanges } from '../changes.tsx';
+import { EmptyState, Loaded, Note, PageHead } from '../parts.tsx';
+import { useScope } from '../scope.ts';
+import { Scroll } from '../scroll.tsx';
+import { InstanceActions } from './actions.tsx';
+import { InstanceForm } from './form.tsx';
+import { useWriter } from './plan.tsx';
+import { instancePath, useInstances } from './registry.ts';
+
+interface InstancePageProps {
+  readonly id: string;
+  /** Undefined for a floating service. */
+  readonly node: string | undefined;
+  readonly isClone: boolean;
+}
+
+export function InstancePage({ id, node, isClone }: InstancePageProps) {
+  const { call, go, href } = useScope();
+  const instances = useInstances({ 'service-id': id });
+  const writer = useWriter();
+  const current = instances.value?.find((each) => instancePath(each)[1] === node);
+  // Keeps the form and its input on screen if the instance disappears, but not after a change of token.
+  const last = useMemo(() => ({ current }), [call]);
+  last.current = current ?? last.current;
+  const instance = last.current;
+  return (
+    <>
+      <PageHead title={isClone ? `Clone ${id}` : id}>
+        {current && !isClone && readOnlyReason(current) === undefined && (
+          <div class="actions">
+            <a class="button" href={href('instances', 'clone', ...instancePath(current))}>
+              Clone
+            </a>
+            <InstanceActions
+              instances={[current]}
+              writer={writer}
+              onDone={(isRemoved) => (isRemoved ? go(href('instances')) : instances.refresh())}
+            />
+          </div>
+        )}
+      </PageHead>
+      {writer.status}
+      <Loaded live={instances}>
+        {() =>
+          instance === undefined ? (
+            <EmptyState title="No such instance">
+              It is not registered, or the token cannot read it.
+            </EmptyState>
+          ) : (
+            <>
+              {current === undefined && (
+                <Note status="warning" title="This instance is no longer registered" />
+              )}
+              <Details instance={instance} isClone={isClone} />
+            </>
+          )
+        }
+      </Loaded>
+    </>
+  );
+}
+
+function Details({ instance, isClone }: { instance: RegisteredInstance; isClone: boolean }) {
+  const { Definition, IsRedacted, Maintenance } = instance;
+  const reason = readOnlyReason(instance);
+  const owner = ownerOf(Definition);
+  if (isClone && reason === undefined) return <InstanceForm template={Definition} />;
+  return (
+    <>
+      {Maintenance !== '' && (
+        <Note status="warning" title="In maintenance">
+          {Maintenance}
+        </Note>
+      )}
+      {owner !== '' && (
+        <Note status="none" title={`Owner: ${owner}`}>
+          The next <code>proconsul apply</code> of this owner reverts changes made here.
+        </Note>
+      )}
+      {reason === undefined ? (
+        <InstanceForm template={Definition} editing={instance} />
+      ) : (
+        <Note status="none" title="Read-only">
+          {reason} {IsRedacted && 'Check headers and other secrets are hidden.'}
+        </Note>
+      )}
+      <details class="definition" open={reason !== undefined}>
+        <summary>Full definition</summary>
+        <Scroll label="Definition">
+          <pre>{JSON.stringify(fileForm(Definition), undefined, 2)}</pre>
+        </Scroll>
+      </details>
+      <LastChanges of={{ service: Definition.Name }} />
+    </>
+  );
+}

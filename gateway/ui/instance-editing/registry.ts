@@ -1,0 +1,77 @@
+/** Hooks that connect the instance pages to the registry. */
+
+import { useCallback, useMemo } from 'preact/hooks';
+import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
+import { idOf } from '../../../shared/targets/definition.ts';
+import {
+  AGENT_DEFINITIONS_PATH,
+  CATALOG_DEFINITIONS_PATH,
+  mergeInstances,
+  type RegisteredInstance,
+  type Send,
+  UNSUPPORTED,
+} from '../../../shared/targets/registry.ts';
+import { type ApiAnswer, ApiError, parseJson, type Query } from '../api.ts';
+import type { Live } from '../live.ts';
+import { texts } from '../model.ts';
+import { useLive, useScope } from '../scope.ts';
+
+/** A gateway sends this request to every agent, so it is polled slowly. */
+const AGENT_POLL_MS = 30_000;
+
+export function useSend(): Send {
+  const { call } = useScope();
+  return useCallback<Send>(
+    async ({ body, ...request }) => {
+      const response = await call({
+        ...request,
+        ...(body !== undefined && { body: new TextEncoder().encode(body) }),
+      });
+      if (!response.isFound) throw new ApiError(404, response.text || 'Not found');
+      return response.text;
+    },
+    [call],
+  );
+}
+
+/** The instances that the servers know. The value is null if the agent lacks the endpoint. */
+export function useCatalogInstances(query: Query = {}): Live<InstanceDefinition[] | null> {
+  const { dc } = useScope();
+  return useLive({ path: CATALOG_DEFINITIONS_PATH, query: { dc, ...query } }, readDefinitions);
+}
+
+/** Instances with their complete definitions. Valid only in the local datacenter. */
+export function useInstances(query: Query = {}): Live<RegisteredInstance[]> {
+  const catalog = useCatalogInstances(query);
+  const local = useLive({ path: AGENT_DEFINITIONS_PATH, query, everyMs: AGENT_POLL_MS }, readDefinitions);
+  const value = useMemo(
+    () =>
+      catalog.value && local.value !== undefined
+        ? mergeInstances(catalog.value, local.value ?? [])
+        : undefined,
+    [catalog.value, local.value],
+  );
+  const error = catalog.value === null ? new ApiError(404, UNSUPPORTED) : (catalog.error ?? local.error);
+  const refresh = (): void => {
+    catalog.refresh();
+    local.refresh();
+  };
+  return { ...catalog, value, error, refresh };
+}
+
+/** The datacenter of the agent that serves the API, which is the only one that accepts registrations. */
+export function useLocalDatacenter(): Live<string> {
+  return useLive(
+    { path: '/v1/catalog/datacenters', everyMs: 60_000 },
+    (response) => texts(parseJson(response))[0] ?? '',
+  );
+}
+
+/** The URL segments that identify an instance. A floating service has no fixed node. */
+export function instancePath({ Definition, Source, Node }: InstanceDefinition): string[] {
+  return Source === 'floating' ? [idOf(Definition)] : [idOf(Definition), Node];
+}
+
+function readDefinitions(response: ApiAnswer): InstanceDefinition[] | null {
+  return response.isFound ? Object.values(parseJson(response) as Record<string, InstanceDefinition>) : null;
+}
