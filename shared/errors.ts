@@ -17,7 +17,7 @@ export const ERROR_CODES = [
   /** A client agent knows no server; nothing was applied. */
   'no-servers',
   'no-path-to-datacenter',
-  /** The connection broke or the leader changed while a write was under way: it may or may not have been applied. */
+  /** The connection broke or the leader changed while a write was in flight: it may or may not have been applied. */
   'outcome-unknown',
   /** A deadline passed; whether anything was applied depends on `applied`. */
   'timeout',

@@ -1,4 +1,4 @@
-/** Takes a request target apart without changing it. */
+/** Parses and edits request targets without normalizing them. */
 
 import { endsInId } from '../../shared/id-paths.ts';
 export interface Target {
@@ -14,7 +14,7 @@ export function splitTarget(target: string): Target {
   return { path: decodePath(rawPath), query: at === -1 ? '' : target.slice(at + 1) };
 }
 
-/** Paths with `//`, `.` or `..` segments are the agent's to redirect (reference §1.1). */
+/** Agents redirect paths with `//`, `.` or `..` segments. */
 const UNCLEAN = /\/\/|\/\.{1,2}(?:\/|$)/;
 
 function decodePath(raw: string): string | undefined {
@@ -26,12 +26,12 @@ function decodeOrUndefined(raw: string): string | undefined {
   try {
     return decodeURIComponent(raw);
   } catch {
-    // Malformed escapes are answered by the agent.
+    // The agent reports malformed escapes.
     return undefined;
   }
 }
 
-/** First value of a query key, decoded; '' when it stands without a value; undefined when absent. */
+/** Returns the first decoded value of a parameter: '' if it has no value, undefined if it is absent. */
 export function queryValue(query: string, key: string): string | undefined {
   if (!query.includes(key) && !query.includes('%')) return undefined;
   for (const pair of query.split('&')) {
@@ -42,7 +42,7 @@ export function queryValue(query: string, key: string): string | undefined {
   return undefined;
 }
 
-/** The target without any pair of these names. */
+/** Removes all occurrences of the named parameters. */
 export function withoutQuery(target: string, ...names: readonly string[]): string {
   const at = target.indexOf('?');
   if (at === -1) return target;
@@ -53,13 +53,13 @@ export function withoutQuery(target: string, ...names: readonly string[]): strin
   return kept.length === 0 ? target.slice(0, at) : `${target.slice(0, at)}?${kept.join('&')}`;
 }
 
-/** The target with this pair at its end, which needs no encoding, in place of any of its name. */
+/** Replaces a parameter, appending it at the end. The name and value must not need encoding. */
 export function withQuery(target: string, name: string, value: string): string {
   const rest = withoutQuery(target, name);
   return `${rest}${rest.includes('?') ? '&' : '?'}${name}=${value}`;
 }
 
-/** A key or value of a query, decoded; undefined when it can't be. */
+/** Decodes a query key or value. Returns undefined if it is malformed. */
 export function decodeField(text: string): string | undefined {
   if (!/[%+]/.test(text)) return text;
   try {

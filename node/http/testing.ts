@@ -89,7 +89,7 @@ export class FakeBackend implements Backend {
     const { name } = endpoint;
     this.calls.push({ endpoint: name, args, options });
     const answer = this.answers.get(name);
-    if (answer === undefined) throw new Error(`no answer for ${name}`);
+    if (answer === undefined) throw new Error(`no scripted reply for ${name}`);
     return answer(args as never, options as ReadOptions);
   }
 }

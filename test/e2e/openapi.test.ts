@@ -1,4 +1,4 @@
-/** The description that agents and gateways give of themselves, held against what they answer. */
+/** Validates agent and gateway responses against their OpenAPI documents. */
 
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -12,9 +12,9 @@ import { checkSchema, type SchemaCheck } from './schema-check.ts';
 
 let agent: DevAgent;
 let gateway: TestGateway;
-/** What made the first token. */
+/** The ACL bootstrap response. */
 let first: unknown;
-/** What stands for the parts of paths. */
+/** Sample values for path parameters. */
 const samples: Record<string, string> = {
   service: 'web',
   serviceId: 'web-1',
@@ -28,7 +28,7 @@ const samples: Record<string, string> = {
   query: 'find-web',
 };
 
-/** What some reads can't do without. */
+/** Required query parameters, by path. */
 const QUERIES: Readonly<Record<string, string>> = {
   '/v1/connect/intentions/match': '?by=source&name=web',
   '/v1/connect/intentions/check': '?source=web&destination=db',
@@ -51,7 +51,7 @@ beforeAll(async () => {
   gateway = await startTestGateway(agent.url);
   const bootstrap = { method: 'PUT', body: JSON.stringify({ BootstrapSecret: SECRET }) };
   first = await (await fetch(`${agent.url}/v1/acl/bootstrap`, bootstrap)).json();
-  // Made a moment after the start.
+  // The CA is initialized shortly after startup.
   const authority = async () =>
     (await fetch(`${agent.url}/v1/connect/ca/configuration`, { headers }))
       .json()
@@ -67,7 +67,7 @@ beforeAll(async () => {
     Meta: { x: 'y' },
     Checks: [{ TTL: '600s', Status: 'passing' }],
   };
-  // Through the gateway, so that there is a floating service as well.
+  // Registering through the gateway creates a floating service.
   await put('/v1/agent/service/register', web, 'PUT', gateway.url);
   await put('/v1/agent/service/register', {
     Name: 'web-proxy',
@@ -100,7 +100,7 @@ beforeAll(async () => {
     return metrics.Counters.length > 0 && nodes.length > 0;
   }, 'metrics of a whole interval, and a coordinate');
 });
-/** One of everything that says who may do what. */
+/** Creates one ACL object of each kind. */
 async function closeDoors(): Promise<void> {
   const create = async (path: string, body: object) => (await put(path, body)) as Record<string, string>;
   const ids = {
@@ -123,7 +123,7 @@ async function closeDoors(): Promise<void> {
     BindType: 'role',
     BindName: 'web',
   });
-  // With an ID of its own, as it was before intentions became configuration.
+  // A legacy intention, which has an ID.
   const allowed = { SourceName: 'web', DestinationName: 'db', Action: 'allow' };
   const intention = (await put('/v1/connect/intentions', allowed, 'POST')) as { ID: string };
   Object.assign(samples, {
@@ -140,7 +140,7 @@ afterAll(async () => {
   await agent?.process.stop('SIGKILL');
 });
 
-/** What needs a mesh or switches of its own, and one that never ends. */
+/** Skipped endpoints: streams and those that need a service mesh or extra settings. */
 const NOT_HERE = /\/stream$|^\/debug|\/discovery-chain\//;
 
 const READS = Object.values(OPERATIONS).filter(
@@ -167,8 +167,8 @@ async function checkRead(operation: Operation, base: string, found: SchemaCheck)
   checkSchema(await response.json(), schemaOf(operation), SCHEMAS, found, target);
 }
 
-describe('the description', () => {
-  test('is the same on an agent and, with its own pages added, on a gateway', async () => {
+describe('the OpenAPI document', () => {
+  test("is identical on agent and gateway, apart from the gateway's built-in endpoints", async () => {
     const ofAgent = await (await fetch(`${agent.url}/openapi.json`)).json();
     const ofGateway = await (await fetch(`${gateway.url}/openapi.json`)).json();
     expect(ofAgent).toMatchObject({ openapi: '3.1.0', info: { title: 'Proconsul', version: '1.16.4' } });
@@ -184,14 +184,14 @@ describe('the description', () => {
     expect(ofGateway).toMatchObject({ paths: ofAgent.paths, components: ofAgent.components });
   });
 
-  test.each(['agent', 'gateway'] as const)('fits every answer of the %s', async (which) => {
+  test.each(['agent', 'gateway'] as const)('matches every read response of the %s', async (which) => {
     const base = which === 'agent' ? agent.url : gateway.url;
     const found: SchemaCheck = { faults: [], met: new Set() };
     for (const operation of READS) await checkRead(operation, base, found);
     expect(found.faults).toEqual([]);
   });
 
-  test('fits the answers of writes, so that every answer schema is met', async () => {
+  test('matches write responses, covering every response schema', async () => {
     const found: SchemaCheck = { faults: [], met: new Set() };
     for (const operation of READS) await checkRead(operation, gateway.url, found);
     const check = (value: unknown, name: string) =>
@@ -217,7 +217,7 @@ describe('the description', () => {
     expect(unmet).toEqual([]);
   });
 
-  test('the check itself finds what is wrong', () => {
+  test('the validator reports mismatches', () => {
     const found: SchemaCheck = { faults: [], met: new Set() };
     const node = { Node: 1, Extra: true, TaggedAddresses: null, Meta: { a: 'b' } };
     checkSchema([node], { type: 'array', items: { $ref: '#/components/schemas/Node' } }, SCHEMAS, found);

@@ -95,7 +95,7 @@ test('a heartbeat that times out reports the pending reassignment', async () => 
   const answer = await put('/v1/agent/check/pass/service:web');
   expect(answer.status).toBe(503);
   expect(await answer.text()).toBe(
-    'The agent of check "service:web" is gone, and no other has taken it over yet.',
+    'The agent of check "service:web" is unavailable, and no other has taken it over yet.',
   );
 });
 

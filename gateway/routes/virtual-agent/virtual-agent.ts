@@ -1,4 +1,7 @@
-/** All agents as one: `/v1/agent/*` finds the agent that a service or check lives on, or asks all and merges. */
+/**
+ * Presents all agents as one: routes `/v1/agent/*` to the owner of a service or check, or fans out and
+ * merges.
+ */
 
 import type { Clock, Random } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
@@ -20,7 +23,7 @@ export interface VirtualAgentOptions {
   readonly pool: NodePool;
   readonly find: FindOwner;
   readonly sendTo: SendToAgent;
-  /** For what any one agent may answer. */
+  /** Handles requests that any agent can serve. */
   readonly dispatch: Dispatch;
   /** Gives a write an idempotency key, if it has none and all agents honour them for registrations. */
   readonly withKey: Layer;
@@ -30,23 +33,23 @@ export interface VirtualAgentOptions {
   readonly random: Random;
 }
 
-/** Names one agent for a call that would otherwise find its own. */
+/** Directs a request to the named agent, overriding routing. */
 export const NODE_HEADER = 'x-proconsul-node';
 
-/** Tells an agent that a service or session belongs to the cluster: only gateways say so, whatever their clients send. */
+/** Marks a service or session as owned by the cluster. Only gateways set it; clients' values are stripped. */
 export const FLOATING = ['X-Proconsul-Floating', '1'];
 
 const MAX_CACHED_OWNERS = 50_000;
 
 const LEAVE_REFUSED =
-  'This gateway stands for all agents at once, so it does not know which of them should leave. Ask the agent itself, or name it in the header X-Proconsul-Node.';
+  'This gateway represents all agents and cannot determine which one should leave. Call the agent directly, or name it in the header X-Proconsul-Node.';
 
 const FORBIDDEN = textResponse(403, 'Permission denied');
 
-/** What isn't kept can't be read for its ID, nor be sent to several agents. */
+/** A streamed body can be neither parsed for its ID nor sent to several agents. */
 const TOO_LARGE = textResponse(
   413,
-  'The request body is larger than this gateway keeps. Raise GATEWAY_BODY_LIMIT (-body-limit).',
+  'The request body exceeds the buffer limit of this gateway. Raise GATEWAY_BODY_LIMIT (-body-limit).',
 );
 
 export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
@@ -57,14 +60,14 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
       ? withKey((keyed) => options.sendTo(node, keyed))(request)
       : options.sendTo(node, request, limitMs);
   const fanOut = createFanOut(pool, options.sendTo, options.tokens, () => clock.monotonicMs());
-  /** Who had it when last asked: a heartbeat costs one request. */
+  /** Caches owners so that a heartbeat costs one request. */
   const owners = new LruCache<string, PoolNode>(MAX_CACHED_OWNERS);
 
   const cachedOwner = (kind: OwnedKind, id: string): PoolNode | undefined => {
     const node = owners.get(`${kind} ${id}`);
     return node !== undefined && canOwn(node, clock.monotonicMs()) ? node : undefined;
   };
-  /** Where something new belongs. undefined: the pool is empty. */
+  /** Chooses the agent for a new ID. Undefined if the pool is empty. */
   const chosen = (id: string): PoolNode | undefined => {
     const nodes = pool.owners(clock.monotonicMs());
     return byRendezvous(id, nodes.length > 0 ? nodes : pool.nodes(), nameOf)[0];
@@ -77,7 +80,10 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
       }),
     );
 
-  /** Two teams may use one ID at different agents. Returns the first response that is no denial, or the last. */
+  /**
+   * Two teams may use the same ID on different agents. Returns the first response other than 403, or the
+   * last.
+   */
   const sendToPermitted = async (
     node: PoolNode,
     [next, ...rest]: readonly PoolNode[],
@@ -90,8 +96,8 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
   };
 
   /**
-   * To the agent that has it, else to the chosen one; to the next when an agent dies before it got the request. What a
-   * dead agent had under the same ID goes: there is one virtual agent, and it has each ID once.
+   * Registers with the current owner or a newly chosen agent, and fails over if the request is not delivered.
+   * Entries with the same ID on dead agents are removed, because IDs are unique within the virtual agent.
    */
   const register = (kind: OwnedKind, id: string, request: PoolRequest): Promise<UpstreamResponse> =>
     retryOperation(options, request, async (mayBeReplay) => {
@@ -103,14 +109,14 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
       if (response.status !== 200) return response;
       // A replayed registration stays with the agent of the first attempt.
       if (!mayBeReplay) owners.set(`${kind} ${id}`, node);
-      // The registration stands whatever becomes of the old entries, which the next one will find again.
+      // A failed cleanup does not fail the registration; the next registration retries it.
       await removeAbandoned(kind, id, abandoned, request).catch(() => undefined);
       return response;
     });
 
   /**
-   * The remembered owner is believed until its answer shows that it doesn't know the ID; then whoever has it is asked.
-   * What is on its way from a dead agent to the next is waited for.
+   * Sends to the cached owner, and looks the owner up if that agent does not know the ID. Retries while the
+   * service is being reassigned from a dead agent.
    */
   const sendToOwner = (kind: OwnedKind, id: string, request: PoolRequest): Promise<UpstreamResponse> =>
     retryOperation(options, request, async () => {
@@ -129,14 +135,14 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
       const isUnknown = await isUnknownId(response);
       if (agents.length > 0 && !isUnknown && response.status !== 403) owners.set(`${kind} ${id}`, node);
       if (!isUnknown || carrier === undefined) return response;
-      // It may not have heard yet what it carries. If it has by now, its answer counts.
+      // The assigned agent may not have learned of the placement yet. Resend once it has.
       if (!(await agentHas(sendTo, node, kind, id, request))) throw reassignmentPending(kind, id);
       return sendTo(node, request);
     });
 
   /**
-   * Nothing may be left behind: every agent that has it removes it, one of them the placement wherever it is, and the
-   * catalog does so for agents that died. When nobody has it, the chosen one gives its answer.
+   * Deregisters from every owner, which also removes the placement, and from the catalog for dead agents. If
+   * there is no owner, the agent chosen for the ID responds.
    */
   const removeEverywhere = (kind: OwnedKind, id: string, request: PoolRequest): Promise<UpstreamResponse> =>
     retryOperation(options, request, async () => {
@@ -170,7 +176,8 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
           ? dispatch(request)
           : withKey((keyed) => register('service', id, keyed))(floating(request));
       },
-      // A check of a service lives with it; one of its own where it already is, else where the hash of its ID says.
+      // A service check goes to its service's agent. A node check goes to its current owner, or is placed by
+      // its ID's hash.
       'register check': (_, request) => {
         const serviceId = fieldOf(request, 'ServiceID', 'service_id');
         if (serviceId !== '') return sendToOwner('service', serviceId, request);
@@ -180,8 +187,8 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
       'remove service': (id, request) =>
         withKey((keyed) => removeEverywhere('service', id, keyed))(floating(request)),
       'remove check': (id, request) => removeEverywhere('check', id, floating(request)),
-      'ask service': (id, request) => sendToOwner('service', id, request),
-      'ask check': (id, request) => sendToOwner('check', id, request),
+      'service owner': (id, request) => sendToOwner('service', id, request),
+      'check owner': (id, request) => sendToOwner('check', id, request),
       'merge services': (_, request) => fanOut.mergeLists(floating(request)),
       'merge health': (_, request) => fanOut.mergeHealth(request),
       every: (_, request) => fanOut.tell(request),
@@ -195,19 +202,19 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
   };
 }
 
-/** What a call to `/v1/agent/*` is about. A path that ends in a slash takes the rest as an ID. */
+/** Routing strategy per `/v1/agent/*` endpoint. After a trailing slash, the rest of the path is the ID. */
 const CALLS = {
   'PUT service/register': 'register service',
   'PUT service/deregister/': 'remove service',
-  'PUT service/maintenance/': 'ask service',
-  'GET service/': 'ask service',
-  'GET health/service/id/': 'ask service',
+  'PUT service/maintenance/': 'service owner',
+  'GET service/': 'service owner',
+  'GET health/service/id/': 'service owner',
   'PUT check/register': 'register check',
   'PUT check/deregister/': 'remove check',
-  'PUT check/pass/': 'ask check',
-  'PUT check/warn/': 'ask check',
-  'PUT check/fail/': 'ask check',
-  'PUT check/update/': 'ask check',
+  'PUT check/pass/': 'check owner',
+  'PUT check/warn/': 'check owner',
+  'PUT check/fail/': 'check owner',
+  'PUT check/update/': 'check owner',
   'GET services': 'merge services',
   'GET checks': 'merge services',
   'GET definitions': 'merge services',
@@ -215,7 +222,7 @@ const CALLS = {
   'PUT maintenance': 'every',
   'PUT reload': 'every',
   'PUT token/': 'every',
-  // Would take an agent away that the caller can't have chosen.
+  // The call would shut down an arbitrary agent.
   'PUT leave': 'refuse',
 } as const;
 
@@ -223,7 +230,7 @@ type AgentCall = (typeof CALLS)[keyof typeof CALLS] | 'one';
 
 /**
  * @param path decoded, starting with `/v1/agent/`
- * @returns 'one' for everything that isn't listed, wrong methods and empty IDs included: any agent has the right error
+ * @returns 'one' for unlisted endpoints, wrong methods and empty IDs, which any agent can handle
  */
 export function agentCall(method: string, path: string): readonly [call: AgentCall, id: string] {
   const asked = `${method} ${path.slice('/v1/agent/'.length)}`;
@@ -244,23 +251,23 @@ function removalResponse(responses: readonly UpstreamResponse[]): UpstreamRespon
 }
 
 function reassignmentPending(kind: OwnedKind, id: string): ConsulError {
-  const text = `The agent of ${kind} ${JSON.stringify(id)} is gone, and no other has taken it over yet.`;
+  const text = `The agent of ${kind} ${JSON.stringify(id)} is unavailable, and no other has taken it over yet.`;
   return new ConsulError('timeout', 503, text, { applied: 'no' });
 }
 
-/** An agent says nothing when it has deregistered something; the catalog says `true`. */
+/** Converts the catalog's `true` to the empty body that an agent returns after deregistration. */
 function asAgentResponse(response: UpstreamResponse): UpstreamResponse {
   return response.status === 200
     ? { status: 200, headers: ['Vary', 'Accept-Encoding'], body: EMPTY }
     : response;
 }
 
-/** A check that a service brought along is named after it (reference §4.9) and lives where the service does. */
+/** A check registered with its service has the ID `service:<service ID>[:<n>]` and the same owner. */
 function serviceOfCheck(kind: OwnedKind, id: string): string {
   return kind === 'check' ? (/^service:(.*?)(?::\d+)?$/s.exec(id)?.[1] ?? '') : '';
 }
 
-/** What an agent says about a service or check that it doesn't have. */
+/** Whether the response reports an unknown service or check. */
 async function isUnknownId(response: UpstreamResponse): Promise<boolean> {
   if (response.status === 404) return true;
   if (response.status !== 500) return false;
@@ -269,7 +276,7 @@ async function isUnknownId(response: UpstreamResponse): Promise<boolean> {
   );
 }
 
-/** The first of these fields that the body has, as an agent reads it; '' when it has none. */
+/** Returns the first non-empty field of `names`, decoded as an agent would, or ''. */
 function fieldOf({ body }: PoolRequest, ...names: readonly string[]): string {
   const parsed = body.kind === 'bytes' ? bodyValue(body.bytes) : undefined;
   const values = names.map((name) => goField(parsed, name));

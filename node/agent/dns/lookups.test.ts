@@ -21,7 +21,7 @@ function lookupsOver(answers: Readonly<Record<string, (args: never) => unknown>>
   const answer = (name: string, args: unknown, options: Asked['options']) => {
     asked.push({ name, args, options });
     const found = answers[name];
-    if (found === undefined) throw new Error(`no answer for ${name}`);
+    if (found === undefined) throw new Error(`no scripted reply for ${name}`);
     return found(args as never);
   };
   const backend = {
