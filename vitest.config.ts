@@ -11,7 +11,7 @@ const E2E = [
 /** Acceptance tests, which run documented procedures on whole installations: `npm run test:rehearsals`. */
 const REHEARSALS = [
   'test/acceptance/**/*.test.ts',
-  'test/e2e/{closing,consul-elections,docker,import,majority-recovery,moving,packages,replacement-recovery,runbook,upgrade}.test.ts',
+  'test/e2e/{consul-elections,docker,import,majority-recovery,migration,packages,replacement-recovery,runbook,securing,upgrade}.test.ts',
 ];
 
 const globalSetup = 'test/e2e/global-setup.ts';

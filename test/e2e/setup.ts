@@ -15,7 +15,7 @@ const CONFIGURE_SECURITY_THEMSELVES = [
 ];
 const NEED_AN_OPEN_CLUSTER = [
   'consul-peer', // The Consul peer runs without TLS or ACLs.
-  'first-minutes', // Runs the README's commands.
+  'quick-start', // Runs the README's commands.
   'gateway-redis', // With ACLs, a gateway cannot validate a new token during an outage.
   'hostile-gateway', // Writes raw requests without a token.
   'kv-walkthrough', // Runs a guide's commands.
