@@ -9,7 +9,7 @@ const CONFIGURE_SECURITY_THEMSELVES = [
   'gateway-acl',
   'init',
   'openapi',
-  'registration-input',
+
   'tls',
   'without-token',
 ];
