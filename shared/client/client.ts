@@ -4,7 +4,7 @@
 
 import { type Env, realEnv } from '../env.ts';
 import { renderJson } from '../json.ts';
-import type { TxnOperation } from '../model/requests.ts';
+import type { ServiceRegistration, TxnOperation } from '../model/requests.ts';
 import type { TxnAnswer } from '../model/txn.ts';
 import type { EventEntry } from '../model/user-event.ts';
 import { type AgentClient, createAgentClient } from './agent.ts';
@@ -17,6 +17,9 @@ import {
   type HealthClient,
 } from './discovery.ts';
 import { createKvClient, type KvClient } from './kv.ts';
+import { acquireLock, elect, type Lock, type LockOptions } from './lock.ts';
+import { type RegisterOptions, type Registration, register } from './registration.ts';
+import { createServiceClients, type ServiceClient, type ServiceOptions } from './service.ts';
 import { createSessionClient, type SessionClient } from './session.ts';
 import {
   type Answer,
@@ -63,6 +66,7 @@ export type { Uint64 } from '../model/shape.ts';
 export type { TxnAnswer, TxnError, TxnResult } from '../model/txn.ts';
 export type { EventEntry } from '../model/user-event.ts';
 export type { AgentChecks, AgentClient, AgentServices } from './agent.ts';
+export type { ServiceInstance } from './balancer.ts';
 export type { Change, ChangedEntry, ChangesOptions, Topics } from './changes.ts';
 export type {
   CatalogClient,
@@ -72,6 +76,9 @@ export type {
   Selection,
 } from './discovery.ts';
 export { type KvClient, type PutOptions, valueBytes, valueText } from './kv.ts';
+export type { Lock, LockOptions } from './lock.ts';
+export type { HealthStatus, RegisterOptions, Registration } from './registration.ts';
+export type { ServiceClient, ServiceOptions } from './service.ts';
 export type { SessionClient } from './session.ts';
 export { type Answer, type Query, type ReadOptions, RequestError, type WriteOptions } from './transport.ts';
 export type { WatchOptions } from './watch.ts';
@@ -118,6 +125,18 @@ export interface Client {
   readonly kv: KvClient;
   readonly session: SessionClient;
   readonly event: EventClient;
+  /**
+   * Registers an instance and keeps it healthy until it is closed. Resolves once it is passing.
+   *
+   * @throws TypeError if the service has no `Address` and would inherit another machine's through a gateway
+   */
+  register(service: ServiceRegistration, options?: RegisterOptions): Promise<Registration>;
+  /** Waits for the lock on a key. `consul lock PREFIX` uses the key `PREFIX/.lock`. */
+  lock(key: string, options?: LockOptions): Promise<Lock>;
+  /** Yields a lock each time this process becomes the leader, until the loop is left or `signal` aborts. */
+  elect(key: string, options?: LockOptions): AsyncGenerator<Lock, void, void>;
+  /** Balances HTTP requests over the healthy instances of a service. */
+  service(name: string, options?: ServiceOptions): ServiceClient;
   /** Runs an atomic transaction. If the result has `Errors`, no operation was applied. */
   txn(operations: readonly TxnOperation[], options?: WriteOptions): Promise<TxnAnswer>;
   /** Reads any endpoint and returns the result with its index. */
@@ -138,8 +157,9 @@ const DEFAULT_TIMEOUT_MS = 30_000;
  */
 export function createClient(options: ClientOptions = {}): Client {
   const { env = realEnv, token, datacenter, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
+  const address = baseOf(options.address ?? DEFAULT_ADDRESS);
   const transport = createTransport({
-    address: baseOf(options.address ?? DEFAULT_ADDRESS),
+    address,
     token,
     datacenter,
     timeoutMs,
@@ -154,6 +174,10 @@ export function createClient(options: ClientOptions = {}): Client {
     kv: createKvClient(calls),
     session: createSessionClient(calls),
     event: createEventClient(calls),
+    register: (service, settings) => register(calls, address, service, settings),
+    lock: (key, settings) => acquireLock(calls, key, settings),
+    elect: (key, settings) => elect(calls, key, settings),
+    service: createServiceClients(calls),
     txn: async (operations, write = {}) => {
       const body = renderJson(operations, false);
       const input = { method: 'PUT', path: '/v1/txn', body, options: write, accept: [409] } as const;

@@ -11,6 +11,7 @@ export interface Hold {
    * session's earliest possible expiry. The hold is empty if this is not after `from`.
    */
   readonly to: number;
+  readonly fencingToken?: number;
 }
 
 export interface LockViolation {
@@ -19,7 +20,7 @@ export interface LockViolation {
   readonly text: string;
 }
 
-/** @returns a violation for each hold that begins before an earlier one of another session is over */
+/** @returns a violation for each hold that begins before an earlier one of another session is over, or lacks a higher token */
 export function checkLocks(holds: readonly Hold[]): LockViolation[] {
   const violations: LockViolation[] = [];
   for (const [key, ofKey] of Map.groupBy(holds, (hold) => hold.key)) {
@@ -28,6 +29,12 @@ export function checkLocks(holds: readonly Hold[]): LockViolation[] {
     let lastOfAnother: Hold | undefined;
     const real = ofKey.filter(({ from, to }) => to > from).sort((a, b) => a.from - b.from || a.to - b.to);
     for (const hold of real) {
+      if (last !== undefined && (hold.fencingToken ?? Infinity) <= (last.fencingToken ?? 0))
+        violations.push({
+          key,
+          sessions: [last.session, hold.session],
+          text: `${key}: fencing token ${hold.fencingToken} follows ${last.fencingToken}`,
+        });
       const other = last?.session === hold.session ? lastOfAnother : last;
       if (other !== undefined && other.to > hold.from) violations.push(overlap(key, other, hold));
       if (last === undefined || hold.to > last.to) {

@@ -19,6 +19,7 @@ import { type Fault, planFaults } from './faults.ts';
 import { type Access, directAccess, Gateway, type HttpAnswer, type HttpRequestText } from './gateways.ts';
 import { Host } from './host.ts';
 import { HttpNetwork } from './http.ts';
+import { runLibraryLocker } from './library-lockers.ts';
 import { Links } from './links.ts';
 import { LOCK_NODE, runLocker } from './lockers.ts';
 import { Mishaps, type Process } from './mishaps.ts';
@@ -39,6 +40,8 @@ export interface WorldOptions {
   readonly trace?: ((line: string) => void) | undefined;
   /** Whether the agents' logs are part of the trace. */
   readonly withLogs?: boolean;
+  /** Whether the lock holders use `proconsul/client` through a gateway instead of raw requests. */
+  readonly usesClientLibrary?: boolean;
 }
 
 export interface WorldResult {
@@ -315,7 +318,12 @@ class World implements ServerObserver {
       );
     for (let i = 0; i < 3; i++) {
       const held = (hold: Hold) => void this.#holds.push(hold);
-      work.push(runLocker({ ...client(), key: 'lock', rounds: operations, held }));
+      const locker = { ...client(), key: 'lock', rounds: operations, held };
+      work.push(
+        this.#options.usesClientLibrary
+          ? runLibraryLocker({ ...locker, access: this.#access(3 * i) })
+          : runLocker(locker),
+      );
     }
     for (let i = 0; i < 3; i++)
       this.#watchers.push(startWatcher(`watcher ${i + 1}`, this.#access(i), WATCHED, recorder));

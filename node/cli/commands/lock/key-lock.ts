@@ -1,12 +1,10 @@
 /** An exclusive lock: a key acquired with a session. */
 
+import { LOCK_FLAGS } from '../../../../shared/client/lock.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { failingAs } from '../../command.ts';
 import type { LockKind } from './hold.ts';
-
-/** The KV flags value that marks lock keys. Keys with other flags are never modified. */
-export const LOCK_FLAGS = 3304740253564472344n;
 
 export function keyLock({ kv }: ApiClient, key: string): LockKind {
   return {

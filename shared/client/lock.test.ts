@@ -1,0 +1,40 @@
+import { expect, test, vi } from 'vitest';
+import { simulatedEnv } from '../simulated-env.ts';
+import { createClient } from './client.ts';
+import { LOCK_FLAGS } from './lock.ts';
+import { fakeServer } from './testing/fake-server.ts';
+
+/** Acquires a lock from a registry that then stops responding. */
+async function partitionedLock() {
+  const env = simulatedEnv(1);
+  const held = `[{"Flags":${LOCK_FLAGS},"Session":"s","ModifyIndex":7}]`;
+  const { fetch } = fakeServer(
+    { body: { ID: 's' } },
+    { status: 404 },
+    { body: true },
+    { index: '7', body: held },
+    { hangs: true },
+  );
+  const acquired = createClient({ env, fetch }).lock('key', { ttlMs: 10_000 });
+  env.clock.advance(2000);
+  return { clock: env.clock, lock: await acquired };
+}
+
+test('the signal aborts within the TTL, counted from when the request was sent', async () => {
+  const { clock, lock } = await partitionedLock();
+  const { signal } = lock;
+  await clock.advanceAsync(6900);
+  expect(signal.aborted).toBe(false);
+  await clock.advanceAsync(200);
+  expect(signal.reason.message).toContain('not renewed in time');
+});
+
+test.each(['monotonicMs', 'nowMs'])(
+  'a pause seen by %s aborts the signal before any timer fires',
+  async (name) => {
+    const { clock, lock } = await partitionedLock();
+    const laterMs = clock[name]() + 10_000;
+    vi.spyOn(clock, name).mockReturnValue(laterMs);
+    expect(lock.signal.aborted).toBe(true);
+  },
+);

@@ -1,0 +1,198 @@
+/** Keeps a service instance registered and healthy with TTL heartbeats. */
+
+import { pause, randomUuid } from '../env.ts';
+import type { HealthCheck, HealthEntry, Node } from '../model/catalog.ts';
+import type { ServiceRegistration } from '../model/requests.ts';
+import { createAgentClient } from './agent.ts';
+import { type Calls, part } from './calls.ts';
+import { abortable, type Resource, requirePositive, resource, withTimeout } from './resource.ts';
+import { jsonAnswer, RequestError } from './transport.ts';
+import { mayPass } from './watch.ts';
+
+export type HealthStatus = 'passing' | 'warning' | 'critical';
+
+export interface RegisterOptions {
+  /** Called before each heartbeat. `false`, an exception, or no result within a third of the TTL means critical. */
+  readonly health?: (signal: AbortSignal) => boolean | HealthStatus | Promise<boolean | HealthStatus>;
+  /** The instance becomes critical this long after its last heartbeat. Default: 15 s. */
+  readonly ttlMs?: number;
+  /** The registry removes an instance that has been critical for this long. Default and minimum: 60 s. */
+  readonly deregisterAfterMs?: number;
+  /** How long `register` waits for the instance to pass. Default: 60 s. */
+  readonly timeoutMs?: number;
+  /** Cancels `register`. It has no effect once that has resolved. */
+  readonly signal?: AbortSignal | undefined;
+  /** Receives the errors of heartbeats and of the deregistration. */
+  readonly onError?: (error: unknown) => void;
+}
+
+export interface Registration extends Resource {
+  /** The service ID. */
+  readonly id: string;
+}
+
+const RETRY_MS = 1000;
+/** Registrations live in the agent's datacenter, whatever the client's default is. */
+const LOCAL_DATACENTER = { dc: undefined };
+
+/** @param registry the client's base URL */
+export async function register(
+  calls: Calls,
+  registry: string,
+  service: ServiceRegistration,
+  options: RegisterOptions = {},
+): Promise<Registration> {
+  const { ttlMs = 15_000, deregisterAfterMs = 60_000, timeoutMs = 60_000, health, onError } = options;
+  requirePositive({ ttlMs, deregisterAfterMs, timeoutMs });
+  const { Name } = service;
+  if (!Name) throw new TypeError('the service needs a Name');
+  const { clock, random } = calls.env;
+  const { services, checks } = createAgentClient(calls);
+  const id = service.ID || `${Name}-${randomUuid(random)}`;
+  const Address = service.Address || (await defaultAddress(calls, registry, options.signal));
+  const check = {
+    CheckID: `heartbeat:${id}`,
+    Name: 'Heartbeat',
+    TTL: `${ttlMs}ms`,
+    DeregisterCriticalServiceAfter: `${deregisterAfterMs}ms`,
+  };
+  const definition = { ...service, ID: id, Address, Checks: [...(service.Checks ?? []), check] };
+  // Never aborted, so that a deregistration cannot overtake it.
+  const create = () => services.register(definition, { replacesChecks: true });
+  const closing = new AbortController();
+  const intervalMs = ttlMs / 3;
+
+  /** @returns whether a passing status was delivered */
+  async function heartbeat(): Promise<boolean> {
+    const update = await withTimeout(clock, intervalMs, closing.signal, (signal) => probe(health, signal));
+    const send = () =>
+      withTimeout(clock, intervalMs, closing.signal, (signal) =>
+        checks.update(check.CheckID, update, { signal }),
+      );
+    try {
+      await send().catch((error: unknown) =>
+        isUnknown(error) ? create().then(send) : Promise.reject(error),
+      );
+      return update.Status === 'passing';
+    } catch (error) {
+      if (!closing.signal.aborted) onError?.(error);
+      return false;
+    }
+  }
+
+  options.signal?.throwIfAborted();
+  await create();
+  const heartbeats = (async () => {
+    while (!closing.signal.aborted)
+      await pause(clock, (await heartbeat()) ? intervalMs : Math.min(intervalMs, RETRY_MS), closing.signal);
+  })();
+  const registration = resource(async () => {
+    closing.abort();
+    await heartbeats;
+    await services.deregister(id).catch((error: unknown) => isUnknown(error) || onError?.(error));
+  });
+  try {
+    await withTimeout(clock, timeoutMs, options.signal, (signal) => untilPassing(calls, Name, id, signal));
+  } catch (error) {
+    await registration.close();
+    options.signal?.throwIfAborted();
+    throw error;
+  }
+  return { id, ...registration };
+}
+
+/** An instance without an address inherits its node's, which through a gateway can be any machine. */
+async function defaultAddress(
+  calls: Calls,
+  registry: string,
+  signal: AbortSignal | undefined,
+): Promise<string> {
+  // Only gateways have this endpoint.
+  const { status } = await calls.send({
+    method: 'GET',
+    path: '/v1/watch',
+    options: { signal },
+    accept: [400, 403, 404],
+  });
+  if (status === 404) return '';
+  if (isLoopback(new URL(registry).hostname)) {
+    const nodes = await readNodes(calls, signal);
+    if (nodes.length > 0 && nodes.every(({ Address }) => isLoopback(Address))) return '127.0.0.1';
+  }
+  throw new TypeError(
+    "a service registered through a gateway needs an Address, or it would get another machine's",
+  );
+}
+
+function isLoopback(host: string): boolean {
+  return /^(?:localhost|127(?:\.\d+){3}|\[?::1\]?)$/.test(host);
+}
+
+async function readNodes(calls: Calls, signal: AbortSignal | undefined): Promise<Node[]> {
+  return (await calls.read<Node[]>('/v1/catalog/nodes', LOCAL_DATACENTER, { signal })).value;
+}
+
+async function probe(
+  health: RegisterOptions['health'] = () => true,
+  signal: AbortSignal,
+): Promise<{ Status: HealthStatus; Output: string }> {
+  try {
+    const result = await abortable(Promise.resolve(health(signal)), signal);
+    if (result === true || result === 'passing') return { Status: 'passing', Output: '' };
+    return {
+      Status: result === 'warning' ? result : 'critical',
+      Output: `The health callback returned ${result}`,
+    };
+  } catch (error) {
+    return { Status: 'critical', Output: String(error) };
+  }
+}
+
+/** Older Consul versions report an unknown ID with status 500. */
+function isUnknown(error: unknown): boolean {
+  return (
+    error instanceof RequestError &&
+    (error.status === 404 || /Unknown (?:check|service)|does not have associated TTL/.test(error.reason))
+  );
+}
+
+async function untilPassing(calls: Calls, name: string, id: string, signal: AbortSignal): Promise<void> {
+  let problem = 'it is not in the catalog';
+  for (let delayMs = 5; !signal.aborted; delayMs = Math.min(2 * delayMs, RETRY_MS)) {
+    await pause(calls.env.clock, delayMs, signal);
+    try {
+      const checks = await readChecks(calls, name, id, signal);
+      const failing = checks.find(({ Status }) => Status !== 'passing');
+      if (failing !== undefined) problem = `check "${failing.Name}" is ${failing.Status}: ${failing.Output}`;
+      else if (checks.some(({ ServiceID }) => ServiceID === id)) return;
+    } catch (error) {
+      if (!mayPass(error)) throw error;
+      if (!signal.aborted) problem = String(error);
+    }
+  }
+  throw new Error(`service ${id} did not become healthy: ${problem}`, { cause: signal.reason });
+}
+
+/** Reads the catalog, which callers use, or the agent if the token lacks `node:read`. */
+async function readChecks(
+  calls: Calls,
+  name: string,
+  id: string,
+  signal: AbortSignal,
+): Promise<readonly HealthCheck[]> {
+  const query = { ...LOCAL_DATACENTER, filter: `Service.ID == ${JSON.stringify(id)}` };
+  const response = await calls.send({
+    method: 'GET',
+    path: `/v1/health/service/${part(name)}`,
+    query,
+    options: { signal },
+  });
+  const entries = jsonAnswer<HealthEntry[]>(response).value;
+  // A fixed ID may also exist on other nodes, and only the agent knows which instance is this one.
+  if (entries.length === 1) return entries[0]?.Checks ?? [];
+  const isFiltered = response.headers.get('x-consul-results-filtered-by-acls') === 'true';
+  if (entries.length === 0 && !isFiltered && (await readNodes(calls, signal)).length > 0) return [];
+  return Object.values(
+    await createAgentClient(calls).checks.list(`ServiceID == ${JSON.stringify(id)}`, { signal }),
+  );
+}

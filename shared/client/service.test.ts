@@ -1,0 +1,107 @@
+import { expect, test } from 'vitest';
+import { simulatedEnv } from '../simulated-env.ts';
+import { turns } from '../testing/eventually.ts';
+import { createClient } from './client.ts';
+import { fakeServer } from './testing/fake-server.ts';
+
+const entry = (Address: string, Passing = 1, Status = 'passing') => ({
+  Node: { Address: 'node' },
+  Service: { ID: Address, Address, Port: 80, Weights: { Passing, Warning: 1 } },
+  Checks: [{ Status }],
+});
+const REFUSED = new TypeError('fetch failed', { cause: { syscall: 'connect', code: 'ECONNREFUSED' } });
+const RESET = new TypeError('fetch failed', { cause: { syscall: 'read', code: 'ECONNRESET' } });
+
+/** @param responseOfA how the instance `a` responds; all others return 200 */
+function setUp(responseOfA = {}, body = [entry('a'), entry('b')], later = { hangs: true }) {
+  const env = simulatedEnv(1);
+  const registry = fakeServer({ index: '1', body }, later);
+  const client = createClient({ env, fetch: registry.fetch });
+  const hosts: string[] = [];
+  const fetch = async (url, init) => {
+    hosts.push(new URL(new Request(url, init).url).hostname);
+    return hosts.at(-1) === 'a' ? fakeServer(responseOfA).fetch(url, init) : new Response();
+  };
+  const send = (init?: RequestInit, path = '/') => client.service('api', { fetch }).fetch(path, init);
+  return { clock: env.clock, registry, hosts, send };
+}
+
+test('balances by weight and status over one shared watch', async () => {
+  const { hosts, registry, send } = setUp({}, [
+    entry('a', 3),
+    entry('::1', 9, 'warning'),
+    entry(''),
+    entry('c', 9, 'critical'),
+  ]);
+  for (let i = 0; i < 5; i++) await send();
+  await turns(1);
+  expect(hosts.toSorted()).toEqual(['[::1]', 'a', 'a', 'a', 'node']);
+  expect(registry.asked).toHaveLength(2);
+});
+
+test.each([
+  [{ method: 'GET' }, RESET, 'ab'],
+  [{ method: 'put', body: 'x' }, { status: 503 }, 'ab'],
+  [{ method: 'GET' }, { status: 500 }, 'a'],
+  [{ method: 'POST', body: 'x' }, REFUSED, 'ab'],
+  [{ method: 'POST' }, RESET, 'a'],
+  [{ method: 'PATCH' }, { status: 503 }, 'a'],
+  [{ method: 'POST', redirect: 'follow' }, REFUSED, 'a'],
+  [{ method: 'PUT', body: new Blob(['x']).stream(), duplex: 'half' }, REFUSED, 'a'],
+])('%j after %j reaches %s', async (init, failure, expected) => {
+  const { hosts, send } = setUp(failure);
+  const isOk = await send(init).then(
+    ({ ok }) => ok,
+    () => false,
+  );
+  expect([hosts.join(''), isOk]).toEqual([expected, expected === 'ab']);
+});
+
+test.each([
+  [RESET, 1],
+  [{ status: 500 }, 3],
+])('ejects an instance temporarily after %j', async (failure, limit) => {
+  const { clock, hosts, send } = setUp(failure);
+  for (const expected of [limit, limit, limit + 1]) {
+    for (let i = 0; i < 10; i++) await send();
+    expect(hosts.filter((host) => host === 'a')).toHaveLength(expected);
+    clock.advance(3000);
+  }
+});
+
+test('bounds the attempts when every instance fails', async () => {
+  const { hosts, send } = setUp(REFUSED, [entry('a')]);
+  await expect(send()).rejects.toBe(REFUSED);
+  expect(hosts).toHaveLength(3);
+});
+
+test('retries after a timeout', async () => {
+  const { clock, hosts, send } = setUp({ hangs: true });
+  const response = send();
+  await turns(2);
+  clock.advance(30_000);
+  expect([(await response).ok, hosts]).toEqual([true, ['a', 'b']]);
+});
+
+test.each([REFUSED, { status: 500 }, { hangs: true }])(
+  'keeps the last list when the registry fails with %j',
+  async (failure) => {
+    const { clock, send } = setUp({}, undefined, failure);
+    await send();
+    expect((await send()).ok).toBe(true);
+    await clock.advanceAsync(60_000);
+    await turns(2);
+    expect(clock.nextDueMs(), 'the idle watch has stopped').toBeUndefined();
+    const response = send();
+    clock.advance(1000);
+    expect((await response).ok).toBe(true);
+  },
+);
+
+test('reports bad arguments, an empty service and an unavailable registry', async () => {
+  await expect(setUp().send({}, 'orders')).rejects.toThrow('begin with a slash');
+  await expect(setUp().send({ body: 'x' })).rejects.toThrow('cannot have body');
+  await expect(setUp({}, []).send()).rejects.toThrow('no healthy instance');
+  const client = createClient({ env: simulatedEnv(1), fetch: fakeServer(REFUSED).fetch });
+  await expect(client.service('api').fetch('/')).rejects.toBe(REFUSED);
+});
