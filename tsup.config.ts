@@ -91,4 +91,15 @@ export default defineConfig([
       await writeFile('dist/client/types/package.json', '{ "type": "commonjs" }\n');
     },
   },
+  {
+    ...shared,
+    // `proconsul/testing`; it imports the built client, so that both have the same `RequestError`.
+    entry: { testing: 'launch/start-server.ts' },
+    outDir: 'dist',
+    platform: 'node',
+    format: ['esm', 'cjs'],
+    shims: true,
+    sourcemap: false,
+    external: ['proconsul/client'],
+  },
 ]);

@@ -68,7 +68,7 @@ await dispatcher.destroy();
 async function measure(name: string, program?: string): Promise<void> {
   const { process: agent, url: base } = await startDevAgent(
     {},
-    ['-log-level=error', '-hcl=limits { http_max_conns_per_client = 1000 }'],
+    ['-log-level=error', '-hcl=limits { http_max_conns_per_client = 1000 }', '-grpc-tls-port=-1'],
     program,
   );
   try {

@@ -51,7 +51,11 @@ await measureSystem();
 
 async function measureAgent(name: string, program?: string, isBehindNginx = false): Promise<void> {
   const limit = `-hcl=limits { http_max_conns_per_client = ${watchers + 100} }`;
-  const { process: agent, url } = await startDevAgent({}, ['-log-level=error', limit], program);
+  const { process: agent, url } = await startDevAgent(
+    {},
+    ['-log-level=error', limit, '-grpc-tls-port=-1'],
+    program,
+  );
   await using cleanup = new AsyncDisposableStack();
   cleanup.defer(() => agent.stop('SIGKILL'));
   let front = new URL(url);

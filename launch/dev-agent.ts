@@ -21,15 +21,7 @@ export async function startDevAgent(
   program?: string,
 ): Promise<DevAgent> {
   const ports = (await freePorts(1))(0);
-  const args = [
-    'agent',
-    '-dev',
-    '-node=dev1',
-    ...portFlags(ports),
-    '-grpc-port=-1',
-    '-grpc-tls-port=-1',
-    ...flags,
-  ];
+  const args = ['agent', '-dev', '-node=dev1', ...portFlags(ports), '-grpc-port=-1', ...flags];
   const process = startProcess({
     name: 'agent',
     env,

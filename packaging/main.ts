@@ -1,5 +1,5 @@
 /**
- * `npm run package [-- x64 arm64]`: writes the release artifacts to `dist/packages`: the npm tarball, a single executable
+ * `npm run package [-- x64 arm64]`: writes the release artifacts to `dist/packages`: the npm tarballs, a single executable
  * and a Debian package (if `dpkg-deb` is installed) per architecture, and their checksums.
  */
 
@@ -21,6 +21,7 @@ import { join } from 'node:path';
 import { build } from 'tsup';
 import manifest from '../package.json' with { type: 'json' };
 import { UI_FILE_TYPES } from '../shared/ui-bundle.ts';
+import { packClient } from './client-package.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 const OUT = join(ROOT, 'dist/packages');
@@ -36,6 +37,7 @@ try {
   rmSync(OUT, { recursive: true, force: true });
   mkdirSync(OUT, { recursive: true });
   run('npm', ['pack', '--silent', '--ignore-scripts', `--pack-destination=${OUT}`]);
+  packClient(ROOT, OUT);
   await bundle();
   for (const arch of given.length > 0 ? given : Object.keys(DEBIAN_NAMES)) {
     const debianName = DEBIAN_NAMES[arch];

@@ -1,13 +1,15 @@
 /** The install commands of docs/install.md, run outside the checkout. They install the last commit, not the work tree. */
 
 import { execFile } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { packClient } from '../../packaging/client-package.ts';
 import { temporaryFolder } from '../e2e/agent-process.ts';
 import { hasTool } from '../e2e/tools.ts';
+import { expectExampleFailover } from './example-failover.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const GIT_URL = `git+${pathToFileURL(ROOT)}`;
@@ -57,10 +59,50 @@ describe.runIf([NODES[22], NODES[24]].every((path) => hasTool(`"${path}"`)))('in
     await run(22, folder.path, 'git', 'clone', '--quiet', ROOT, clone);
     tarball = join(clone, await run(22, clone, 'npm', 'pack', '--silent'));
     await run(22, project, 'npm', 'install', tarball, 'typescript@5');
+    cpSync(join(clone, 'docs/examples'), project, { recursive: true });
   });
 
   test.each([22, 26] as const)('the tarball of a fresh clone works on Node %i', async (version) => {
     expect(await smoke(version, project)).toContain(`with Node v${version}.`);
+  });
+
+  test('the quick-start example type-checks and runs', async () => {
+    await run(
+      24,
+      project,
+      'node_modules/.bin/tsc',
+      '--noEmit',
+      '--strict',
+      '--skipLibCheck',
+      '--module',
+      'nodenext',
+      'quick-start.mts',
+    );
+    expect(await run(24, project, 'node', 'quick-start.mts')).toMatch(/^api-\S+ \d+ no orders$/);
+  });
+
+  test('the example caller has no failed GET while a replica and the leader are killed', () =>
+    expectExampleFailover(project, NODES[22]));
+
+  test('the client package installs alone', async () => {
+    const cwd = createProject('client');
+    await run(22, cwd, 'npm', 'install', packClient(clone, folder.path));
+    expect(readdirSync(join(cwd, 'node_modules'))).toEqual(['.package-lock.json', 'proconsul-client']);
+    const program =
+      "import { createClient } from 'proconsul-client'; console.log(typeof createClient().lock);";
+    for (const file of ['a.mts', 'a.cts']) writeFileSync(join(cwd, file), program);
+    await run(
+      22,
+      cwd,
+      join(project, 'node_modules/.bin/tsc'),
+      '--strict',
+      '--skipDefaultLibCheck',
+      '--module',
+      'node16',
+      'a.mts',
+      'a.cts',
+    );
+    for (const file of ['a.mjs', 'a.cjs']) expect(await run(22, cwd, 'node', file)).toBe('function');
   });
 
   test('a git install works on Node 24', async () => {

@@ -5,34 +5,31 @@
 
 import http from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { startServer, type TestServer } from 'proconsul/testing';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type DevAgent, startDevAgent } from '../../launch/dev-agent.ts';
 import { fetchJson } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { startTestGateway, type TestGateway } from './gateway-process.ts';
+import { TOKENS } from '../secured-config.ts';
 
 const EXTERNAL = 'node-meta=external-node:true&node-meta=external-probe:true';
 
-let agent: DevAgent;
-let gateway: TestGateway;
+let server: TestServer;
 let isUp = true;
 const service = http.createServer((_request, response) => {
   response.writeHead(isUp ? 200 : 503).end(isUp ? 'fine' : 'overloaded');
 });
 
 beforeAll(async () => {
-  agent = await startDevAgent();
-  gateway = await startTestGateway(agent.url);
+  server = await startServer({ gateway: true, acl: { token: TOKENS.management } });
   await new Promise<void>((resolve) => service.listen(0, '127.0.0.1', resolve));
 });
 afterAll(async () => {
   service.close();
-  await gateway?.process.stop('SIGKILL');
-  await agent?.process.stop('SIGKILL');
+  await server?.close();
 });
 
 async function put<T>(path: string, body: unknown): Promise<T> {
-  const answer = await fetch(`${gateway.url}/v1/${path}`, { method: 'PUT', body: JSON.stringify(body) });
+  const answer = await fetch(`${server.address}/v1/${path}`, { method: 'PUT', body: JSON.stringify(body) });
   const text = await answer.text();
   if (!answer.ok) throw new Error(`${path}: ${answer.status} ${text}`);
   return JSON.parse(text) as T;
@@ -72,9 +69,9 @@ test('a monitor discovers its checks, runs them and writes status changes', asyn
   const session = await put<{ ID: string }>('session/create', { Name: 'monitor', TTL: '60s', LockDelay: 0 });
   expect(await put(`kv/monitor/lock?acquire=${session.ID}`, 'me')).toBe(true);
 
-  const nodes = await fetchJson<{ Node: string }[]>(`${gateway.url}/v1/catalog/nodes?${EXTERNAL}`);
+  const nodes = await fetchJson<{ Node: string }[]>(`${server.address}/v1/catalog/nodes?${EXTERNAL}`);
   expect(nodes?.map(({ Node }) => Node)).toEqual(['legacy']);
-  const find = () => fetchJson<Check[]>(`${gateway.url}/v1/health/state/any?${EXTERNAL}`);
+  const find = () => fetchJson<Check[]>(`${server.address}/v1/health/state/any?${EXTERNAL}`);
   const [own] = (await find()) ?? [];
   expect(own).toMatchObject({
     CheckID: 'api-http',
@@ -88,7 +85,8 @@ test('a monitor discovers its checks, runs them and writes status changes', asyn
   expect(written.Errors).toBeNull();
   await eventually(
     async () =>
-      ((await fetchJson<unknown[]>(`${agent.url}/v1/health/service/api?passing`)) ?? [0]).length === 0,
+      ((await fetchJson<unknown[]>(`${server.agentAddress}/v1/health/service/api?passing`)) ?? [0]).length ===
+      0,
     'the service to be left out',
   );
 });
@@ -103,6 +101,6 @@ test('Prometheus discovers only the services that match its filter', async () =>
     });
   }
   const filter = encodeURIComponent('"metrics" in ServiceTags');
-  const names = await fetchJson<object>(`${gateway.url}/v1/catalog/services?stale&filter=${filter}`);
+  const names = await fetchJson<object>(`${server.address}/v1/catalog/services?stale&filter=${filter}`);
   expect(Object.keys(names ?? {}).sort()).toEqual(['s0', 's4', 's8']);
 });

@@ -1,15 +1,15 @@
 /** Two gateways share rate limits and stale responses through Redis, and degrade when it is down. */
 
 import { type ChildProcess, spawn } from 'node:child_process';
+import { startServer, type TestServer } from 'proconsul/testing';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type DevAgent, startDevAgent } from '../../launch/dev-agent.ts';
 import { freePorts } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
 import { hasTool } from './tools.ts';
 
 describe.skipIf(!hasTool('redis-server'))('with Redis', () => {
-  let agent: DevAgent;
+  let agent: TestServer;
   let redisPort: number;
   let redis: ChildProcess;
   const gateways: TestGateway[] = [];
@@ -27,10 +27,10 @@ describe.skipIf(!hasTool('redis-server'))('with Redis', () => {
   beforeAll(async () => {
     redisPort = (await freePorts(1))(0).http;
     startRedis();
-    agent = await startDevAgent();
+    agent = await startServer();
     for (let i = 0; i < 2; i++)
       gateways.push(
-        await startTestGateway(agent.url, {
+        await startTestGateway(agent.address, {
           REDIS_URL: `redis://127.0.0.1:${redisPort}`,
           GATEWAY_RATE_LIMIT_TOKEN: '0.01/6',
           GATEWAY_RETRY_DEADLINE: '300ms',
@@ -40,7 +40,7 @@ describe.skipIf(!hasTool('redis-server'))('with Redis', () => {
   });
   afterAll(async () => {
     await Promise.all(gateways.map(({ process }) => process.stop('SIGKILL', 1000)));
-    await agent?.process.stop('SIGKILL', 1000);
+    await agent?.close();
     redis?.kill('SIGKILL');
   });
 
@@ -73,7 +73,7 @@ describe.skipIf(!hasTool('redis-server'))('with Redis', () => {
   test('a response cached by one gateway is served by the other when the agents are down', async () => {
     await fetch(`${gateways[0]?.url}/v1/kv/kept`, { method: 'PUT', body: 'v' });
     expect(await (await ask(gateways[0], '/v1/kv/kept?raw&stale')).text()).toBe('v');
-    await agent.process.stop('SIGKILL', 1000);
+    await agent.close();
     const recalled = await ask(gateways[1], '/v1/kv/kept?raw&stale');
     expect(await recalled.text()).toBe('v');
     expect(recalled.headers.get('x-proconsul-stale')).toBe('true');
