@@ -51,6 +51,7 @@ export function parseRequestId(text: string): RequestId | undefined {
 /** Request IDs apply only to these writes, which each produce exactly one Raft log command. */
 const LOGGED: readonly { readonly methods: readonly string[]; readonly path: RegExp }[] = [
   { methods: ['PUT', 'DELETE'], path: /^\/v1\/kv\// },
+  { methods: ['PUT', 'DELETE'], path: /^\/v1\/kv-(?:rollback|versioning|versions)\// },
   { methods: ['PUT'], path: /^\/v1\/txn$/ },
   { methods: ['PUT'], path: /^\/v1\/catalog\/(?:register|deregister)$/ },
   { methods: ['PUT'], path: /^\/v1\/session\/(?:create$|destroy\/.)/ },

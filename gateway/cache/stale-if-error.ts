@@ -52,7 +52,7 @@ const MAX_BODY_BYTES = 1024 * 1024;
 const LINE_FEED = 0x0a;
 /** Endpoints whose responses can contain tokens or private keys. */
 const SECRET_PATHS =
-  /^\/v1\/(?:acl|internal\/acl|query|operator\/keyring|connect\/ca\/configuration|agent\/connect\/ca\/leaf)(?:\/|$)/;
+  /^\/v1\/(?:acl|internal\/acl|kv-versions|query|operator\/keyring|connect\/ca\/configuration|agent\/connect\/ca\/leaf)(?:\/|$)/;
 
 /** Tries the pool briefly, then the stored response, then the pool again until the retry deadline. */
 export function staleIfError(options: StaleIfErrorOptions): Layer {

@@ -53,7 +53,8 @@ export function spanPath(target: string): string {
 
 /** A low-cardinality span name: the first segments of a path, without keys, names and IDs. */
 export function routeOf(path: string): string {
-  const [collection] = /^\/v1\/(?:kv|query|discovery-chain)\//.exec(path) ?? [];
+  const [collection] =
+    /^\/v1\/(?:kv|kv-(?:deleted|rollback|versioning|versions)|query|discovery-chain)\//.exec(path) ?? [];
   if (collection !== undefined) return `${collection}*`;
   return /^\/v1(?:\/[a-z-]+){1,2}|^\/(?:dns-query|resolve)$/.exec(path)?.[0] ?? '/*';
 }

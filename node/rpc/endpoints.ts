@@ -31,6 +31,7 @@ import { HistoryEntry, HistoryQuestion } from '../../shared/model/history.ts';
 import { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import { Intention } from '../../shared/model/intention.ts';
 import { KvEntry } from '../../shared/model/kv.ts';
+import { KvVersioning, KvVersions } from '../../shared/model/kv-versions.ts';
 import {
   PreparedQuery,
   PreparedQueryDefinition,
@@ -144,6 +145,25 @@ export type KvApplyArgs = Static<typeof KvApplyArgs>;
 export type KvVerb = KvApplyArgs['verb'];
 /** Whether the write took effect: false when a cas or lock lost. */
 export const kvApply = writeEndpoint('KVS.Apply', KvApplyArgs, bool());
+
+export const kvVersioningList = readEndpoint('KVVersions.ListPrefixes', {}, listOf(KvVersioning), 3);
+export const kvVersioningEnable = writeEndpoint(
+  'KVVersions.Enable',
+  { prefix: text(), maxBytes: orNull(int('null keeps the current budget, or sets the default.')) },
+  bool(),
+  3,
+);
+export const kvVersioningDisable = writeEndpoint('KVVersions.Disable', { prefix: text() }, bool(), 3);
+export const kvVersionsGet = readEndpoint('KVVersions.Get', { key: text() }, KvVersions, 3);
+export const kvDeletedKeys = readEndpoint('KVVersions.ListDeleted', { prefix: text() }, listOf(text()), 3);
+/** The number of removed versions. */
+export const kvVersionsPurge = writeEndpoint('KVVersions.Purge', { key: text(), isPrefix: bool() }, int(), 3);
+export const kvRollback = writeEndpoint(
+  'KVVersions.Rollback',
+  { key: text(), version: int('0 is the previous version.'), cas: orNull(int()) },
+  choice('', 'restored', 'conflict', 'missing'),
+  3,
+);
 
 const SessionCreateArgs = struct('', {
   ...SESSION_FIELDS,

@@ -259,6 +259,21 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   kvApply: {
     needs: ({ key, verb }) => [verb === 'delete-tree' ? writingTree(key) : writing('key', key)],
   },
+  kvVersioningList: {
+    filter: {
+      by: ['key'],
+      keep: (prefixes, sieve) => sieve.list(prefixes, ({ Prefix }) => sieve.sees('key', Prefix)),
+    },
+  },
+  kvVersioningEnable: { needs: ({ prefix }) => [writingTree(prefix)] },
+  kvVersioningDisable: { needs: ({ prefix }) => [writingTree(prefix)] },
+  kvVersionsGet: { needs: ({ key }) => [reading('key', key)] },
+  kvDeletedKeys: {
+    needs: ({ prefix }, facts) => listing(prefix, facts),
+    filter: { by: ['key'], keep: (keys, sieve) => sieve.list(keys, (key) => sieve.sees('key', key)) },
+  },
+  kvVersionsPurge: { needs: ({ key, isPrefix }) => [isPrefix ? writingTree(key) : writing('key', key)] },
+  kvRollback: { needs: ({ key }) => [writing('key', key)] },
 
   sessionCreate: { needs: ({ Node }, facts) => [writing('session', facts.nodeName(Node) ?? Node)] },
   sessionDestroy: {

@@ -1,11 +1,13 @@
 /** KV writes (set, lock and delete), following Consul's rules for indexes and sessions. */
 
 import type { Uint64 } from '../../shared/model/shape.ts';
+import type { Steps } from '../../shared/steps.ts';
 import { byteText, compoundKey, fromByteText, keysFrom, keysUnder } from './byte-text.ts';
 import type { Change } from './change.ts';
-import { Refusal } from './change.ts';
+import { MANY, Refusal } from './change.ts';
 import { record, WITH_ALL_BELOW } from './history.ts';
 import { own } from './interning.ts';
+import { overlapping, retainTree, retainValue } from './kv-versions.ts';
 import { ALL, type KeyRange, type MapSnapshot } from './ordered-map.ts';
 import type { PackedBytes } from './packed-bytes.ts';
 import { isSamePacked } from './packed-bytes.ts';
@@ -92,6 +94,7 @@ export function deleteKey(change: Change, key: string): true {
   const bytes = byteText(key);
   const existing = change.tables.kv.get(bytes);
   if (existing !== undefined) {
+    retainValue(change, bytes, existing, true);
     remove(change, bytes, existing);
     record(change, 'key', 'deleted', { Key: existing.key }, existing.modifyIndex);
     entomb(change, bytes);
@@ -106,10 +109,17 @@ export function deleteKeyIfUnchanged(change: Change, key: string, modifyIndex: n
   return deleteKey(change, key);
 }
 
+/** Whether deleting the prefix has to retain so many versions that it should run in steps. */
+export function isLongTreeDelete(tables: Tables, prefix: string): boolean {
+  const bytes = byteText(prefix);
+  return overlapping(tables, bytes).length > 0 && tables.kv.hasMoreThan(MANY, keysFrom(bytes));
+}
+
 /** Deletes all keys with the prefix. '' deletes every key. */
-export function deleteTree(change: Change, prefix: string): true {
+export function* deleteTree(change: Change, prefix: string): Steps<true> {
   const { tables, watches, index } = change;
   const bytes = byteText(prefix);
+  yield* retainTree(change, bytes);
   const tree = keysFrom(bytes);
   const before = tables.kv.snapshot();
   const Count = tables.kv.deleteRange(tree);
@@ -208,6 +218,7 @@ function put(
   if (existing !== undefined && existing.session !== '' && existing.session !== session) {
     tables.kvBySession.delete(compoundKey(existing.session, key));
   }
+  if (existing !== undefined && !isSameValue(existing, write)) retainValue(change, key, existing, false);
   const Key = existing?.key ?? fromByteText(key);
   storeKey(tables, key, {
     key: Key,
@@ -227,12 +238,11 @@ function put(
 }
 
 function isSameWrite(existing: KvRecord, write: KvWrite, session: string, lockIndex: number): boolean {
-  return (
-    existing.lockIndex === lockIndex &&
-    existing.session === session &&
-    existing.flags === write.flags &&
-    isSamePacked(existing.value, write.value)
-  );
+  return existing.lockIndex === lockIndex && existing.session === session && isSameValue(existing, write);
+}
+
+function isSameValue(existing: KvRecord, write: KvWrite): boolean {
+  return existing.flags === write.flags && isSamePacked(existing.value, write.value);
 }
 
 function remove({ tables, watches, index }: Change, key: string, record: KvRecord): void {

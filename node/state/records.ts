@@ -34,6 +34,13 @@ export interface KvRecord {
   readonly modifyIndex: number;
 }
 
+/** A previous value of a key, with the index and time of the write that replaced or deleted it. */
+export interface KvVersionRecord extends Pick<KvRecord, 'value' | 'flags'> {
+  readonly index: number;
+  readonly timeMs: number;
+  readonly isDeleted: boolean;
+}
+
 /** Until when a key can't be locked, by the wall clock of the leader that ended its lock. */
 export interface LockDelay {
   readonly untilMs: number;

@@ -8,6 +8,7 @@ import type { AutopilotConfig } from '../../shared/model/autopilot.ts';
 import type { HealthCheck, Node, Service } from '../../shared/model/catalog.ts';
 import type { ConfigEntry } from '../../shared/model/config-entry.ts';
 import type { Authority } from '../../shared/model/connect.ts';
+import type { KvVersioning } from '../../shared/model/kv-versions.ts';
 import type { PreparedQuery } from '../../shared/model/prepared-query.ts';
 import type { Uint64 } from '../../shared/model/shape.ts';
 import { BASE_LEVEL, type ProtocolLevel } from '../../shared/wire/protocol-level.ts';
@@ -27,12 +28,14 @@ import { countTags, replaceInstance } from './instances.ts';
 import { ownData } from './interning.ts';
 import { storeKey } from './kv.ts';
 import { decodeKvRow, encodeKvRow } from './kv-rows.ts';
+import { storeVersions } from './kv-versions.ts';
 import { packBytes, unpackBytes } from './packed-bytes.ts';
 import { recordOf, storeQuery } from './prepared-queries.ts';
 import type {
   CoordinateRecord,
   FloatingRecord,
   KvRecord,
+  KvVersionRecord,
   RememberedWrite,
   RestorePiece,
   SessionRecord,
@@ -59,6 +62,15 @@ type GeneralKvRow = readonly [
   session: string,
   createIndex: number,
   modifyIndex: number,
+];
+
+type KvVersionRow = readonly [
+  key: string,
+  index: number,
+  timeMs: number,
+  isDeleted: boolean,
+  flags: Uint64,
+  value: Uint8Array,
 ];
 
 /** Serializes one table in key order and loads its rows. Rows must not depend on later tables. */
@@ -203,6 +215,23 @@ export const SECTIONS: readonly Section[] = [
       if (row === undefined) return false;
       storeKey(tables, row.key, row.record);
       return true;
+    },
+  },
+  {
+    name: 'kv-versioning',
+    level: 3,
+    rows: (tables) =>
+      valuesOf(tables.kvVersioning.snapshot(), ({ Prefix, MaxBytes }) => ({ Prefix, MaxBytes })),
+    load: (tables, row: Omit<KvVersioning, 'Bytes'>) =>
+      void tables.kvVersioning.set(byteText(row.Prefix), { ...ownData(row), Bytes: 0 }),
+  },
+  {
+    name: 'kv-versions',
+    level: 3,
+    rows: (tables) => kvVersionRows(tables.kvVersions.snapshot().entries()),
+    load: (tables, [key, index, timeMs, isDeleted, flags, value]: KvVersionRow) => {
+      const version = { index, timeMs, isDeleted, flags, value: packBytes(value) };
+      storeVersions(tables, byteCopy(key), [...(tables.kvVersions.get(key) ?? []), version]);
     },
   },
   {
@@ -399,6 +428,14 @@ function loaderOf(tables: Tables, name: string): RowLoader {
     },
     loadBytes: (bytes, start, end) => section.loadBytes?.(tables, bytes, start, end) === true,
   };
+}
+
+function* kvVersionRows(
+  entries: Iterable<readonly [string, readonly KvVersionRecord[]]>,
+): Generator<KvVersionRow> {
+  for (const [key, versions] of entries)
+    for (const { index, timeMs, isDeleted, flags, value } of versions)
+      yield [key, index, timeMs, isDeleted, flags, unpackBytes(value)];
 }
 
 function generalKvRow(record: KvRecord): GeneralKvRow {

@@ -12,6 +12,7 @@ export type TableName =
   | 'services'
   | 'checks'
   | 'kvs'
+  | 'kv-versions'
   | 'sessions'
   | 'coordinates'
   | 'prepared-queries'

@@ -5,14 +5,16 @@ import type { AutopilotConfig } from '../../shared/model/autopilot.ts';
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import type { ConfigEntry } from '../../shared/model/config-entry.ts';
 import type { Authority } from '../../shared/model/connect.ts';
+import type { KvVersioning } from '../../shared/model/kv-versions.ts';
 import { OrderedMap } from './ordered-map.ts';
-import { catalogSize, kvSize, recordSize } from './record-size.ts';
+import { catalogSize, kvSize, kvVersionsSize, recordSize } from './record-size.ts';
 import type {
   CoordinateRecord,
   FloatingRecord,
   HistoryRecord,
   InstanceRecord,
   KvRecord,
+  KvVersionRecord,
   LockDelay,
   NodeRecord,
   PreparedQueryRecord,
@@ -62,6 +64,12 @@ export class Tables {
   readonly tombstones = new OrderedMap<number>(recordSize);
   /** byteText(key) */
   readonly lockDelays = new OrderedMap<LockDelay>();
+  /** byteText(prefix) */
+  readonly kvVersioning = new OrderedMap<KvVersioning>(recordSize);
+  /** byteText(key) → its previous values, newest first. */
+  readonly kvVersions = new OrderedMap<readonly KvVersionRecord[]>(kvVersionsSize);
+  /** (exact versioned prefix, index of the key's oldest version, byteText(key)) → byteText(key) */
+  readonly kvVersionsByAge = new OrderedMap<string>();
 
   /** (session ID) */
   readonly sessions = new OrderedMap<SessionRecord>(recordSize);

@@ -32,6 +32,8 @@ export const topic = {
   floating: 'floating',
   /** Tombstones were reaped. */
   reaped: 'reaped',
+  /** KV versions changed without a write to their key: by eviction, purge or configuration. */
+  kvVersions: 'kv-versions',
   /** The leader changed. */
   leader: 'leader',
   /** History changes that no other topic covers: evictions and recursive deletes. */

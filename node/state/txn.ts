@@ -13,6 +13,7 @@ import {
   deleteKeyIfUnchanged,
   deleteTree,
   hasLockDelay,
+  isLongTreeDelete,
   lockKey,
   setKey,
   setKeyIfUnchanged,
@@ -40,6 +41,7 @@ export function* applyTransaction(change: Change, ops: readonly TxnOp[]): Steps<
 export function takesLong(tables: Tables, ops: readonly TxnOp[]): boolean {
   return ops.some((op) => {
     if (op.kind !== 'kv') return op.verb !== 'get' && changesMuchAsOp(tables, op);
+    if (op.verb === 'delete-tree') return isLongTreeDelete(tables, op.key);
     return op.verb === 'get-tree' && tables.kv.hasMoreThan(MANY, keysFrom(byteText(op.key)));
   });
 }
@@ -88,7 +90,9 @@ function* outcomeOf(
 function* applyOp(change: Change, op: TxnOp): Steps<readonly TxnResult[]> {
   const read = readOp(change.tables, op);
   if (read !== undefined) return yield* inSteps(read);
-  return (op.kind === 'kv' ? applyKvOp(change, op) : yield* applyCatalogOp(change, op)) ?? unknownVerb(op);
+  return (
+    (op.kind === 'kv' ? yield* applyKvOp(change, op) : yield* applyCatalogOp(change, op)) ?? unknownVerb(op)
+  );
 }
 
 /** Returns undefined if the verb is not a read. */
@@ -146,7 +150,7 @@ function checkedSession(record: KvRecord | undefined, { key, session }: TxnKvOp)
 }
 
 /** Returns undefined if the verb is not a write. */
-function applyKvOp(change: Change, op: TxnKvOp): readonly TxnResult[] | undefined {
+function* applyKvOp(change: Change, op: TxnKvOp): Steps<readonly TxnResult[] | undefined> {
   const { key } = op;
   const write = { key, value: packBytes(op.value ?? NO_BYTES), flags: op.flags };
   switch (op.verb) {
@@ -174,7 +178,7 @@ function applyKvOp(change: Change, op: TxnKvOp): readonly TxnResult[] | undefine
       if (!deleteKeyIfUnchanged(change, key, Number(op.index))) stale('delete', key);
       return [];
     case 'delete-tree':
-      deleteTree(change, key);
+      yield* deleteTree(change, key);
       return [];
     default:
       return undefined;

@@ -108,12 +108,12 @@ function keyPath(key: string): string {
  * Slashes are not encoded, so that logs and load balancers see the segments. Rejects `//`, `.` and `..`,
  * which path normalization would remove.
  */
-export function prefixPath(prefix: string): string {
+export function prefixPath(prefix: string, endpoint = 'kv'): string {
   const parts = prefix.split('/');
   const isClean = parts.every((each, i) =>
     each === '' ? i === parts.length - 1 : each !== '.' && each !== '..',
   );
   if (!isClean)
     throw new RangeError(`the key cannot be represented in a URL path: ${JSON.stringify(prefix)}`);
-  return `/v1/kv/${parts.map(encodeURIComponent).join('/')}`;
+  return `/v1/${endpoint}/${parts.map(encodeURIComponent).join('/')}`;
 }

@@ -83,6 +83,8 @@ beforeAll(async () => {
     Check: { Name: 'up', ServiceID: 'web-2', Definition: definition },
   });
   const { ID: session } = (await put('/v1/session/create', { Name: 's' })) as { ID: string };
+  await put('/v1/kv-versioning/locked', '');
+  await put('/v1/kv/locked', 'previous');
   await put(`/v1/kv/locked?flags=18446744073709551615&acquire=${session}`, 'value');
   const definitionOfQuery = { Name: 'find-web', Service: { Service: 'web' } };
   const { ID: id } = (await put('/v1/query', definitionOfQuery, 'POST')) as { ID: string };

@@ -24,6 +24,7 @@ import { KvForm } from '../kv-form.tsx';
 import { keyPath, kvParts, lastPart, parentFolder } from '../kv-key.ts';
 import { WriteFailure } from '../kv-parts.tsx';
 import { bytesFromBase64, exactFlags, jsonProblem } from '../kv-value.ts';
+import { useVersions, Versions } from '../kv-versions.tsx';
 import { readKvEntry } from '../model.ts';
 import { Ago, EmptyState, type Fact, Facts, Loaded, PageHead } from '../parts.tsx';
 import { useLive, useScope } from '../scope.ts';
@@ -43,6 +44,7 @@ export function Key({ name, onUnsaved }: KeyProps) {
   const [failure, setFailure] = useState<unknown>();
   const path = `/v1/kv/${keyPath(name)}`;
   const live = useLive({ path, query: { dc } }, readStored);
+  const versions = useVersions(name);
   const url = shellWord(`${origin}${path}`);
   const id = `${dc} ${name}`;
   const remove = async ({ entry }: Stored) => {
@@ -56,7 +58,7 @@ export function Key({ name, onUnsaved }: KeyProps) {
   const askToRemove = (stored: Stored) =>
     confirm({
       title: 'Delete this key?',
-      text: `“${name}” and its value will be deleted. This cannot be undone.`,
+      text: `“${name}” and its value will be deleted. ${versions?.Enabled ? 'The value is kept as a version, within the budget of its prefix.' : 'This cannot be undone.'}`,
       verb: 'Delete key',
       act: () => void remove(stored).catch(setFailure),
     });
@@ -97,6 +99,9 @@ export function Key({ name, onUnsaved }: KeyProps) {
           )
         }
       </Loaded>
+      {live.value !== undefined && versions !== undefined && (
+        <Versions name={name} current={live.value} versions={versions.Versions} />
+      )}
     </>
   );
 }

@@ -7,6 +7,7 @@ import { FilteredList } from '../filtered-list.tsx';
 import { shellWord } from '../format.ts';
 import { keyPath, keyProblem, kvParts, kvPlace, lastPart, parentFolder, splitListing } from '../kv-key.ts';
 import { Crumbs, WriteFailure } from '../kv-parts.tsx';
+import { DeletedKeys } from '../kv-versions.tsx';
 import { texts } from '../model.ts';
 import { EmptyState, Loaded, PageHead } from '../parts.tsx';
 import { type PageProps, useLive, useScope } from '../scope.ts';
@@ -29,6 +30,7 @@ export function KeyValue({ parts }: PageProps) {
           {place.kind === 'folder' && (
             <>
               <FolderHead folder={folder} />
+              <DeletedKeys folder={folder} />
               <div class="aside">
                 <LastChanges of={folder === '' ? { kind: 'key' } : { key: folder }} />
               </div>
@@ -66,7 +68,7 @@ function FolderHead({ folder }: { folder: string }) {
   const askToRemove = () =>
     confirm({
       title: 'Delete this folder?',
-      text: `Every key that begins with “${folder}” will be deleted. This cannot be undone.`,
+      text: `Every key that begins with “${folder}” will be deleted. Only versioned keys can be restored.`,
       verb: 'Delete folder',
       act: removeAll,
     });

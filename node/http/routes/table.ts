@@ -14,6 +14,7 @@ import { healthHandlers } from './health.ts';
 import { history } from './history.ts';
 import { internalHandlers } from './internal.ts';
 import { kvHandlers } from './kv.ts';
+import { kvVersionHandlers } from './kv-versions.ts';
 import { operatorHandlers } from './operator.ts';
 import { queryHandlers } from './query.ts';
 import { sessionHandlers } from './session.ts';
@@ -29,6 +30,7 @@ const HANDLERS: Handlers<keyof typeof OPERATIONS> = {
   ...healthHandlers,
   ...internalHandlers,
   ...kvHandlers,
+  ...kvVersionHandlers,
   ...meshHandlers,
   ...operatorHandlers,
   ...queryHandlers,

@@ -38,6 +38,10 @@ describe('writes that map to one Raft command', () => {
         "configPut",
         "kvDelete",
         "kvPut",
+        "kvRollback",
+        "kvVersioningDisable",
+        "kvVersioningEnable",
+        "kvVersionsPurge",
         "operatorAutopilotSet",
         "queryCreate",
         "queryDelete",
@@ -65,6 +69,10 @@ describe('writes that map to one Raft command', () => {
 
 const WRITES = [
   'KVS.Apply',
+  'KVVersions.Enable',
+  'KVVersions.Disable',
+  'KVVersions.Purge',
+  'KVVersions.Rollback',
   'Txn.Apply',
   'Catalog.Register',
   'Catalog.Deregister',

@@ -15,6 +15,7 @@ import { floatingHandlers } from './floating.ts';
 import { healthHandlers } from './health.ts';
 import { historyHandlers } from './history.ts';
 import { kvHandlers } from './kv.ts';
+import { kvVersionHandlers } from './kv-versions.ts';
 import { preparedQueryHandlers } from './prepared-query.ts';
 import { sessionHandlers } from './session.ts';
 import { txnHandlers } from './txn.ts';
@@ -35,6 +36,7 @@ const HANDLERS: readonly AnyHandler[] = [
   ...healthHandlers,
   ...historyHandlers,
   ...kvHandlers,
+  ...kvVersionHandlers,
   ...preparedQueryHandlers,
   ...sessionHandlers,
   ...txnHandlers,

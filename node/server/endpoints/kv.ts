@@ -1,12 +1,14 @@
 /** `KVS.*`: the KV store. */
 
 import { refused } from '../../../shared/errors.ts';
+import type { Steps } from '../../../shared/steps.ts';
 import { internalLocks, type KvApplyArgs, kvApply, kvGet, kvList, kvListKeys } from '../../rpc/endpoints.ts';
 import { type Change, prefixed } from '../../state/change.ts';
 import {
   deleteKey,
   deleteKeyIfUnchanged,
   deleteTree,
+  isLongTreeDelete,
   lockKey,
   setKey,
   setKeyIfUnchanged,
@@ -20,8 +22,11 @@ import { readFromTables, summedUp, writeByCommand } from './define.ts';
 /** Carries only the fields that the verb needs, since this is the most frequent log entry. */
 type KvFields = Pick<KvApplyArgs, 'verb' | 'key'> & Partial<KvApplyArgs> & { readonly nowMs?: number };
 
-const kv = logCommand('kv', 2, (change, fields: KvFields) =>
-  prefixed('raft apply failed: ', () => applyKv(change, fields)),
+const kv = logCommand(
+  'kv',
+  2,
+  (change, fields: KvFields) => prefixed('raft apply failed: ', () => applyKv(change, fields)),
+  (tables, { verb, key }) => verb === 'delete-tree' && isLongTreeDelete(tables, key),
 );
 
 const keyList = readFromTables(kvListKeys, (tables, args) =>
@@ -70,7 +75,7 @@ function cutKeys(
   return [...new Set(cut)];
 }
 
-function applyKv(change: Change, fields: KvFields): boolean {
+function applyKv(change: Change, fields: KvFields): boolean | Steps<boolean> {
   const { verb, key, value = NO_BYTES, flags = 0, index = 0, session = '' } = fields;
   const write = { key, value: packBytes(value), flags };
   switch (verb) {

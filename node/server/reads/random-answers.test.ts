@@ -66,7 +66,7 @@ test.each([1, 2, 4, 29])(
       const key = `${'abc'[below(3)]}/${below(400)}`;
       if (kind < 80) set(key, String(below(3)));
       else if (kind < 97) store.change(++log, 0, (made) => deleteKey(made, key));
-      else if (kind < 99) store.change(++log, 0, (made) => deleteTree(made, 'a/2'));
+      else if (kind < 99) store.change(++log, 0, (made) => atOnce(deleteTree(made, 'a/2')));
       else {
         store.beginRestore('r');
         for (const [i, piece] of saved.entries()) atOnce(store.addRestorePiece('r', i, piece));

@@ -26,6 +26,8 @@ const EXEMPT: ReadonlySet<string> = new Set([
   'acl-delete',
   'deregister',
   'floating-deregister',
+  'kv-versioning-disable',
+  'kv-versions-purge',
   'session-destroy',
 ]);
 /** Above every real index, as the command's own would be. */
@@ -100,7 +102,9 @@ export class StorageQuota {
   }
 }
 
-function isExempt({ type, verb }: Command): boolean {
+/** Deleting a versioned key grows the state, but only within the budget of its prefix. */
+function isExempt({ type, verb, ops }: Command): boolean {
+  if (type === 'txn' && Array.isArray(ops)) return ops.every((op) => /^(?:delete|check-|get)/.test(op.verb));
   return EXEMPT.has(type) || (type === 'kv' && String(verb).startsWith('delete'));
 }
 

@@ -67,6 +67,9 @@ export const QUERY_PARAMETERS = {
   logjson: presence('Writes one JSON object per line.'),
   loglevel: text('`trace`, `debug`, `info`, `warn` or `err`.'),
   limit: int('Maximum number of instances. 0 means unlimited.'),
+  'max-bytes': int(
+    'The budget for all versions under the prefix, 1 KiB to 64 MiB. Default: unchanged, initially 8 MiB.',
+  ),
   max_stale: text('The maximum staleness, as a duration. Implies `stale`.'),
   name: text('The event name to filter by, or the domain name of a DNS query.'),
   pem: bool('Returns only the concatenated PEM certificates.'),
@@ -96,6 +99,7 @@ export const QUERY_PARAMETERS = {
   stale: presence('Allows any server to respond, possibly with stale data.'),
   tag: several('Filters by tag.'),
   type: text('A DNS record type such as `SRV` or `1`; A if not given.'),
+  version: int('The version to restore. Default: the previous one.'),
   wait: text('Maximum duration of a blocking query. Default: 5 minutes. Limit: 10 minutes.'),
   wan: text('Any non-empty value selects the WAN gossip pool.'),
 } satisfies Record<string, Shape>;
@@ -128,6 +132,7 @@ export const PATH_PARAMETERS = {
   kind: 'A kind of configuration entry or token.',
   name: 'A name.',
   node: 'Name of a node.',
+  prefix: 'A key prefix. May contain slashes, and is empty for all keys.',
   query: 'ID or name of a prepared query.',
   service: 'Name of a service.',
   serviceId: 'ID of a service instance.',

@@ -22,6 +22,7 @@ import { Session, SessionRequest } from '../session.ts';
 import { anything, bool, listOf, mapOf, orNull, struct, text, unionOf } from '../shape.ts';
 import { TxnAnswer, TxnOperation } from '../txn.ts';
 import { EventEntry } from '../user-event.ts';
+import { KV_VERSION_OPERATIONS } from './kv-version-operations.ts';
 import {
   BYTES,
   CONSISTENCY,
@@ -140,6 +141,7 @@ export const SERVER_OPERATIONS = {
     'recurse',
     'cas',
   ]),
+  ...KV_VERSION_OPERATIONS,
   txn: put('/v1/txn', 'Applies several operations atomically.', TxnAnswer, CONSISTENCY, {
     body: listOf(TxnOperation),
     otherwise: {

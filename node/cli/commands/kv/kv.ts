@@ -1,6 +1,6 @@
 /** `kv`: the key-value store from the command line. */
 
-import type { CommandGroup } from '../../command.ts';
+import type { CommandGroup, LazyCommand } from '../../command.ts';
 
 export const command: CommandGroup = {
   kind: 'group',
@@ -12,6 +12,14 @@ export const command: CommandGroup = {
     export: () => import('./export.ts'),
     get: () => import('./get.ts'),
     import: () => import('./import.ts'),
+    purge: versionCommand('purge'),
     put: () => import('./put.ts'),
+    rollback: versionCommand('rollback'),
+    versioning: versionCommand('versioning'),
+    versions: versionCommand('versions'),
   },
 };
+
+function versionCommand(name: 'purge' | 'rollback' | 'versioning' | 'versions'): LazyCommand {
+  return async () => ({ command: (await import('./versions.ts'))[name] });
+}

@@ -1,0 +1,138 @@
+/** The previous values of a key with a diff and Restore, and the deleted keys of a folder. */
+
+import { useMemo, useState } from 'preact/hooks';
+import type { KvVersion, KvVersions } from '../../shared/model/kv-versions.ts';
+import { parseUint64Json } from '../../shared/uint64-json.ts';
+import { type ApiAnswer, parseJson } from './api.ts';
+import { Difference } from './difference.tsx';
+import { counted } from './format.ts';
+import { NOTHING, type Stored, storedOf } from './kv-editing.ts';
+import { keyPath, keyProblem, kvParts } from './kv-key.ts';
+import { WriteFailure } from './kv-parts.tsx';
+import { base64FromBytes, bytesFromBase64 } from './kv-value.ts';
+import { texts } from './model.ts';
+import { useLive, useScope } from './scope.ts';
+
+const MAX_DELETED_KEYS = 100;
+
+/** Undefined while loading, and if the cluster does not support versioning. */
+export function useVersions(name: string): KvVersions | undefined {
+  const { dc } = useScope();
+  const request = { path: `/v1/kv-versions/${keyPath(name)}`, query: { dc } };
+  return useLive(request, readVersions).value;
+}
+
+function readVersions({ isFound, text }: ApiAnswer): KvVersions | undefined {
+  return isFound ? (parseUint64Json(text) as KvVersions) : undefined;
+}
+
+interface VersionsProps {
+  readonly name: string;
+  readonly current: Stored;
+  readonly versions: readonly KvVersion[];
+}
+
+export function Versions({ name, current, versions }: VersionsProps) {
+  const { announce, call, confirm, dc } = useScope();
+  const [selected, select] = useState<number>();
+  const [failure, setFailure] = useState<unknown>();
+  const shown = versions.find(({ Version }) => Version === selected) ?? versions[0];
+  if (shown === undefined) return null;
+  const restore = async () => {
+    setFailure(undefined);
+    // The index belongs to the value in the diff, so a change that the user has not seen is never overwritten.
+    const query = { dc, version: shown.Version, cas: current.entry.modifyIndex };
+    const { isFound, text } = await call({ method: 'PUT', path: `/v1/kv-rollback/${keyPath(name)}`, query });
+    if (text.trim() === 'true') announce(`Restored ${name}`);
+    else
+      setFailure(
+        `Not restored: ${isFound ? 'the key was modified concurrently' : 'the version was removed'}.`,
+      );
+  };
+  const askToRestore = () =>
+    confirm({
+      title: 'Restore this version?',
+      text: `“${name}” will be set to version ${shown.Version}.`,
+      verb: 'Restore version',
+      act: () => void restore().catch(setFailure),
+    });
+  return (
+    <section class="versions" aria-labelledby="versions-title">
+      <h2 id="versions-title">Previous versions</h2>
+      <div class="actions">
+        <select
+          aria-label="Version"
+          value={shown.Version}
+          onInput={({ currentTarget }) => select(Number(currentTarget.value))}
+        >
+          {versions.map(({ Version, Deleted, Time }) => (
+            <option key={Version} value={Version}>
+              {Version}: {Deleted ? 'deleted' : 'replaced'} {new Date(Time).toLocaleString()}
+            </option>
+          ))}
+        </select>
+        <button type="button" onClick={askToRestore}>
+          Restore
+        </button>
+      </div>
+      <WriteFailure error={failure} />
+      <Comparison current={current} version={shown} />
+    </section>
+  );
+}
+
+function Comparison({ current, version }: { current: Stored; version: KvVersion }) {
+  const { draft, isSame } = useMemo(() => {
+    const value = version.Value ?? '';
+    return {
+      draft: storedOf(NOTHING.entry, bytesFromBase64(value), String(version.Flags)).draft,
+      isSame: current !== NOTHING && value === base64FromBytes(current.bytes),
+    };
+  }, [current, version]);
+  const before = current.draft;
+  return (
+    <>
+      <p class="quiet">
+        {isSame
+          ? 'This version has the current value.'
+          : `Restoring ${current === NOTHING ? 'creates the key' : 'changes the current value'}.`}
+        {!isSame &&
+          current !== NOTHING &&
+          before.text === draft.text &&
+          ' Only whitespace or encoding differs.'}
+        {[before.form, draft.form].includes('base64') && ' Binary values are shown as base64.'}
+        {before.flags !== draft.flags && ` Flags ${before.flags} → ${draft.flags}`}
+      </p>
+      <Difference label="Changes made by restoring" before={before.text} after={draft.text} />
+    </>
+  );
+}
+
+export function DeletedKeys({ folder }: { folder: string }) {
+  const { dc, href } = useScope();
+  const request = { path: `/v1/kv-deleted/${keyPath(folder)}`, query: { dc } };
+  const keys = useLive(request, (answer) => (answer.isFound ? texts(parseJson(answer)) : [])).value ?? [];
+  if (keys.length === 0) return null;
+  return (
+    <section class="versions" aria-labelledby="deleted-title">
+      <h2 id="deleted-title">Deleted keys that can be restored</h2>
+      <ul>
+        {keys.slice(0, MAX_DELETED_KEYS).map((key) => (
+          <li key={key}>
+            {keyProblem(key) === undefined ? (
+              <a href={href('kv', ...kvParts({ kind: 'key', key }))}>{key}</a>
+            ) : (
+              key
+            )}
+          </li>
+        ))}
+      </ul>
+      {keys.length > MAX_DELETED_KEYS && (
+        <p class="quiet">
+          {counted(keys.length - MAX_DELETED_KEYS, 'more key')}.{' '}
+          <code>proconsul kv versions -deleted PREFIX</code> lists all.
+        </p>
+      )}
+    </section>
+  );
+}

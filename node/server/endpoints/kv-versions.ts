@@ -1,0 +1,136 @@
+/** `KVVersions.*`: previous values of keys, and rollback. */
+
+import { badRequest } from '../../../shared/errors.ts';
+import {
+  DEFAULT_BUDGET_BYTES,
+  type KvVersions,
+  MAX_BUDGET_BYTES,
+  MIN_BUDGET_BYTES,
+} from '../../../shared/model/kv-versions.ts';
+import type { Steps } from '../../../shared/steps.ts';
+import {
+  kvDeletedKeys,
+  kvRollback,
+  kvVersioningDisable,
+  kvVersioningEnable,
+  kvVersioningList,
+  kvVersionsGet,
+  kvVersionsPurge,
+} from '../../rpc/endpoints.ts';
+import { type Answer, answerFrom } from '../../state/answer.ts';
+import { byteText, fromByteText, keysFrom } from '../../state/byte-text.ts';
+import { MANY } from '../../state/change.ts';
+import { setKey } from '../../state/kv.ts';
+import {
+  disableVersioning,
+  enableProblem,
+  enableVersioning,
+  purgeVersions,
+  versioningOf,
+} from '../../state/kv-versions.ts';
+import type { KeyRange } from '../../state/ordered-map.ts';
+import { packedToBase64 } from '../../state/packed-bytes.ts';
+import { kvVersionsSize } from '../../state/record-size.ts';
+import { tableIndex } from '../../state/table-indexes.ts';
+import type { Tables } from '../../state/tables.ts';
+import { topic } from '../../state/topics.ts';
+import { logCommand } from '../writes/commands.ts';
+import { readFromTables, writeByCommand } from './define.ts';
+
+interface KeySelection {
+  readonly key: string;
+  readonly isPrefix: boolean;
+}
+
+const enable = logCommand(
+  'kv-versioning-enable',
+  3,
+  (change, { prefix, maxBytes }: { prefix: string; maxBytes: number }) =>
+    enableVersioning(change, prefix, maxBytes),
+  (tables, { prefix, maxBytes }) => (tables.kvVersioning.get(byteText(prefix))?.Bytes ?? 0) > maxBytes,
+);
+
+const disable = logCommand('kv-versioning-disable', 3, (change, { prefix }: { prefix: string }) =>
+  disableVersioning(change, prefix),
+);
+
+const purge = logCommand(
+  'kv-versions-purge',
+  3,
+  (change, keys: KeySelection) => purgeVersions(change, rangeOf(keys)),
+  (tables, keys) => tables.kvVersions.hasMoreThan(MANY, rangeOf(keys)),
+);
+
+const rollback = logCommand(
+  'kv-rollback',
+  3,
+  (
+    change,
+    { key, version, cas }: { key: string; version: number; cas: number | null },
+  ): 'restored' | 'conflict' | 'missing' => {
+    const { kv, kvVersions } = change.tables;
+    const bytes = byteText(key);
+    if (cas !== null && cas !== (kv.get(bytes)?.modifyIndex ?? 0)) return 'conflict';
+    const found = kvVersions.get(bytes)?.find(({ index }) => version === 0 || index === version);
+    if (found === undefined) return 'missing';
+    setKey(change, { key, value: found.value, flags: found.flags });
+    return 'restored';
+  },
+);
+
+export const kvVersionHandlers = [
+  readFromTables(kvVersionsGet, (tables, { key }) => versionsOf(tables, key)),
+  readFromTables(kvDeletedKeys, (tables, { prefix }) => deletedKeys(tables, prefix)),
+  readFromTables(kvVersioningList, (tables) =>
+    answerFrom(['kvs', 'kv-versions'], [topic.kvTree(''), topic.kvVersions], tables.kvVersioning.values()),
+  ),
+  writeByCommand(kvVersioningEnable, [enable], ({ prefix, maxBytes: requested }, _, tables) => {
+    const maxBytes = requested ?? tables.kvVersioning.get(byteText(prefix))?.MaxBytes ?? DEFAULT_BUDGET_BYTES;
+    if (maxBytes < MIN_BUDGET_BYTES || maxBytes > MAX_BUDGET_BYTES)
+      throw badRequest(`max-bytes must be from ${MIN_BUDGET_BYTES} to ${MAX_BUDGET_BYTES}`);
+    const problem = enableProblem(tables, prefix);
+    if (problem !== undefined) throw badRequest(problem);
+    return enable({ prefix, maxBytes });
+  }),
+  writeByCommand(kvVersioningDisable, [disable], ({ prefix }) => disable({ prefix })),
+  writeByCommand(kvVersionsPurge, [purge], ({ key, isPrefix }) => purge({ key, isPrefix })),
+  writeByCommand(kvRollback, [rollback], ({ key, version, cas }) => rollback({ key, version, cas })),
+];
+
+function rangeOf({ key, isPrefix }: KeySelection): KeyRange {
+  const from = byteText(key);
+  return isPrefix ? keysFrom(from) : { from, to: `${from}\0` };
+}
+
+function versionsOf(tables: Tables, key: string): Answer<KvVersions> {
+  const bytes = byteText(key);
+  const versions = tables.kvVersions.get(bytes) ?? [];
+  return {
+    value: {
+      Enabled: versioningOf(tables, bytes) !== undefined,
+      ModifyIndex: tables.kv.get(bytes)?.modifyIndex ?? 0,
+      Versions: versions.map(({ index, timeMs, isDeleted, flags, value }) => ({
+        Version: index,
+        Time: new Date(timeMs).toISOString(),
+        Deleted: isDeleted,
+        Flags: flags,
+        Value: packedToBase64(value) || null,
+      })),
+    },
+    indexOf: (now) =>
+      Math.max(now.kv.get(bytes)?.modifyIndex ?? tableIndex(now, 'kvs'), tableIndex(now, 'kv-versions')),
+    topics: [topic.kvKey(key), topic.kvVersions],
+    weightBytes: Math.ceil(kvVersionsSize(versions, bytes) * 1.34),
+  };
+}
+
+function* deletedKeys(tables: Tables, prefix: string): Steps<Answer<string[]>> {
+  const keys: string[] = [];
+  let weightBytes = 0;
+  yield* tables.kvVersions.scanInSteps(keysFrom(byteText(prefix)), (_, key) => {
+    if (tables.kv.get(key) !== undefined) return;
+    keys.push(fromByteText(key));
+    weightBytes += 24 + key.length;
+  });
+  return answerFrom(['kvs', 'kv-versions'], [topic.kvTree(prefix), topic.kvVersions], keys, weightBytes);
+}
