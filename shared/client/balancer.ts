@@ -1,14 +1,5 @@
 /** Smooth weighted round-robin over a service's healthy instances, with passive ejection. */
 
-import type { HealthEntry } from '../model/catalog.ts';
-
-export interface ServiceInstance {
-  readonly id: string;
-  /** The origin, such as `http://10.0.0.5:8080`. */
-  readonly url: string;
-  readonly weight: number;
-}
-
 export type Outcome = 'success' | 'server-error' | 'no-response';
 
 interface OriginState {
@@ -24,22 +15,11 @@ const ERRORS_TO_EJECT = 3;
 const FIRST_EJECTION_MS = 5000;
 const MAX_EJECTION_MS = 60_000;
 
-/** The instances without a critical check, weighted as in DNS. */
-export function healthyInstances(entries: readonly HealthEntry[], protocol: string): ServiceInstance[] {
-  return entries.flatMap(({ Node, Service, Checks }) => {
-    const has = (status: string) => Checks.some(({ Status }) => Status === status);
-    const weight = Service.Weights?.[has('warning') ? 'Warning' : 'Passing'] ?? 1;
-    const host = Service.Address || Node.Address;
-    const url = `${protocol}://${/^[^[]*:/.test(host) ? `[${host}]` : host}${Service.Port ? `:${Service.Port}` : ''}`;
-    return has('critical') || weight === 0 || !URL.canParse(url) ? [] : [{ id: Service.ID, url, weight }];
-  });
-}
-
 /** Invariant: `#origins` has an entry for exactly the URLs of the last update. */
 export class Balancer {
   #origins = new Map<string, { readonly weight: number; readonly state: OriginState }>();
 
-  update(instances: readonly ServiceInstance[]): void {
+  update(instances: readonly { readonly url: string; readonly weight: number }[]): void {
     const stateOf = (url: string) =>
       this.#origins.get(url)?.state ?? { credit: 0, errors: 0, ejections: 0, ejectedUntilMs: 0 };
     this.#origins = new Map(instances.map(({ url, weight }) => [url, { weight, state: stateOf(url) }]));

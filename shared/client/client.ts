@@ -66,7 +66,6 @@ export type { Uint64 } from '../model/shape.ts';
 export type { TxnAnswer, TxnError, TxnResult } from '../model/txn.ts';
 export type { EventEntry } from '../model/user-event.ts';
 export type { AgentChecks, AgentClient, AgentServices } from './agent.ts';
-export type { ServiceInstance } from './balancer.ts';
 export type { Change, ChangedEntry, ChangesOptions, Topics } from './changes.ts';
 export type {
   CatalogClient,
@@ -78,7 +77,7 @@ export type {
 export { type KvClient, type PutOptions, valueBytes, valueText } from './kv.ts';
 export type { Lock, LockOptions } from './lock.ts';
 export type { HealthStatus, RegisterOptions, Registration } from './registration.ts';
-export type { ServiceClient, ServiceOptions } from './service.ts';
+export type { ServiceClient, ServiceInstance, ServiceOptions } from './service.ts';
 export type { SessionClient } from './session.ts';
 export { type Answer, type Query, type ReadOptions, RequestError, type WriteOptions } from './transport.ts';
 export type { WatchOptions } from './watch.ts';

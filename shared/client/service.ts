@@ -1,10 +1,18 @@
 /** Sends HTTP requests to the healthy instances of a service. */
 
 import type { Clock, Timer } from '../env.ts';
-import { Balancer, healthyInstances, type ServiceInstance } from './balancer.ts';
+import type { HealthEntry } from '../model/catalog.ts';
+import { Balancer } from './balancer.ts';
 import { type Calls, createCalls, part } from './calls.ts';
 import { createHealthClient, type HealthClient, type InstanceSelection } from './discovery.ts';
 import { abortable, type Resource, requirePositive, withTimeout } from './resource.ts';
+
+export interface ServiceInstance {
+  readonly id: string;
+  /** The origin, such as `http://10.0.0.5:8080`. */
+  readonly url: string;
+  readonly weight: number;
+}
 
 export interface ServiceOptions extends Omit<InstanceSelection, 'near'> {
   readonly datacenter?: string;
@@ -199,4 +207,15 @@ class InstancePool {
       });
     });
   }
+}
+
+/** The instances without a critical check, weighted as in DNS. */
+function healthyInstances(entries: readonly HealthEntry[], protocol: string): ServiceInstance[] {
+  return entries.flatMap(({ Node, Service, Checks }) => {
+    const has = (status: string) => Checks.some(({ Status }) => Status === status);
+    const weight = Service.Weights?.[has('warning') ? 'Warning' : 'Passing'] ?? 1;
+    const host = Service.Address || Node.Address;
+    const url = `${protocol}://${/^[^[]*:/.test(host) ? `[${host}]` : host}${Service.Port ? `:${Service.Port}` : ''}`;
+    return has('critical') || weight === 0 || !URL.canParse(url) ? [] : [{ id: Service.ID, url, weight }];
+  });
 }
