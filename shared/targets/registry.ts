@@ -1,9 +1,10 @@
 /** Reads and changes service instances over the HTTP API, for the CLI and the web UI. */
 
+import { messageOf } from '../errors.ts';
 import type { ServiceDefinition } from '../model/definitions.ts';
-import type { InstanceDefinition } from '../model/instance-definition.ts';
+import { type InstanceDefinition, serviceModified } from '../model/instance-definition.ts';
 import { isNomadId } from '../nomad.ts';
-import { idOf } from './definition.ts';
+import { identifiedChecks, idOf } from './definition.ts';
 
 export interface RegistryRequest {
   readonly method: 'GET' | 'PUT';
@@ -90,10 +91,14 @@ export function register(
   definition: ServiceDefinition,
   present?: RegisteredInstance,
 ): Promise<string> {
-  return send({
+  const kept = new Set(identifiedChecks(definition).map(({ CheckID }) => CheckID));
+  // Requested only when needed, because it makes a 0.2.0 agent end maintenance mode.
+  const removesChecks =
+    present !== undefined && identifiedChecks(present.Definition).some(({ CheckID }) => !kept.has(CheckID));
+  return sendConditional(send, idOf(definition), {
     method: 'PUT',
     path: '/v1/agent/service/register',
-    query: { cas: present?.Version ?? 0, 'replace-existing-checks': 'true' },
+    query: { cas: present?.Version ?? 0, 'replace-existing-checks': String(removesChecks) },
     headers: present?.Source === 'api' ? routingHeaders(present) : {},
     body: JSON.stringify(definition),
   });
@@ -101,7 +106,11 @@ export function register(
 
 /** Fails with 409 if the instance has changed since it was read. */
 export function deregister(send: Send, instance: RegisteredInstance): Promise<string> {
-  return sendFor(send, instance, 'deregister', { cas: instance.Version });
+  return sendConditional(
+    send,
+    idOf(instance.Definition),
+    requestFor(instance, 'deregister', { cas: instance.Version }),
+  );
 }
 
 export function setMaintenance(
@@ -110,17 +119,30 @@ export function setMaintenance(
   enable: boolean,
   reason: string,
 ): Promise<string> {
-  return sendFor(send, instance, 'maintenance', { enable: String(enable), reason });
+  return send(requestFor(instance, 'maintenance', { enable: String(enable), reason }));
 }
 
-function sendFor(
-  send: Send,
+/** A gateway may choose a 0.2.0 agent, which rejects `cas`. The version is then compared just before the write. */
+async function sendConditional(send: Send, id: string, request: RegistryRequest): Promise<string> {
+  try {
+    return await send(request);
+  } catch (error) {
+    if (statusOf(error) !== 400 || !messageOf(error).includes('"cas" has no effect')) throw error;
+    const { cas, ...query } = request.query;
+    const namesakes = await readInstances(send, id);
+    const isUnchanged = cas === 0 ? namesakes.length === 0 : namesakes.some(({ Version }) => Version === cas);
+    if (!isUnchanged) throw serviceModified();
+    return send({ ...request, query });
+  }
+}
+
+function requestFor(
   instance: RegisteredInstance,
   action: string,
   query: RegistryRequest['query'],
-): Promise<string> {
+): RegistryRequest {
   const path = `/v1/agent/service/${action}/${encodeURIComponent(idOf(instance.Definition))}`;
-  return send({ method: 'PUT', path, query, headers: routingHeaders(instance) });
+  return { method: 'PUT', path, query, headers: routingHeaders(instance) };
 }
 
 /** Without a node name, a gateway would apply the request to any or all agents that have the ID. */

@@ -228,6 +228,7 @@ test.each(['yaml', 'json', 'csv'])('a %s export reads back without drift', async
 test.each(['floating', 'local'])('a definition replaces every field of a %s service', async (id) => {
   const path = file('plain.json', { ID: id, Name: 'plain' });
   expect(await apply(path, id)).toEqual(success('Applied 1'));
+  expect((await site.instance(id)).Maintenance).toBe('disk');
   expect(await apply(path, id, '-check')).toEqual(success('1 unchanged'));
   expect(await apply(file('none.yaml'), id, '-yes -prune -allow-empty')).toEqual(success('Applied 1'));
   expect(await site.instance(id)).toBeUndefined();
@@ -241,9 +242,43 @@ test('owners survive a snapshot restore', async () => {
   expect(await apply(path, 'first', '-check')).toEqual(success('0 to remove, 2 unchanged'));
 });
 
+test('the documented example works with the documented policy', async () => {
+  const page = readFileSync(new URL('../../docs/apply.md', import.meta.url), 'utf8');
+  const token = await site.token(/```hcl\n(.*?)```/s.exec(page)[1]);
+  const keys = file('keys.yaml', /^keys:.*?(?=```)/ms.exec(page)[0]);
+  const run = await apply(
+    file('targets.csv', /'EOF'\n(.*?)EOF/s.exec(page)[1]),
+    'monitoring',
+    `-yes -prune -token=${token} -f=${keys}`,
+  );
+  expect(run).toEqual(success('Applied 5'));
+  expect(run.out).toContain(/^\+ service.*/m.exec(page)[0]);
+});
+
+test('works with a 0.2.0 client agent behind the gateway', async () => {
+  await (await site.cluster.agent('client')).run(await releaseBuild('0.2.0'));
+  let attempts = 0;
+  const id = await eventually(async () => {
+    const Name = `mixed-${attempts++}`;
+    await call('agent/service/register', { Name });
+    return (await site.instance(Name)).Node === 'client' && Name;
+  }, 'a service on the old agent');
+  const headers = { 'X-Consul-Token': site.cluster.token, 'X-Proconsul-Floating': '1' };
+  await site.cluster.fetch(site.servers[0], `agent/service/maintenance/${id}?enable=true&reason=disk`, {
+    method: 'PUT',
+    headers,
+  });
+  expect(await apply(file('mixed.json', { Name: id, Port: 2 }), 'mixed')).toEqual(success('Applied 1'));
+  expect(await site.instance(id)).toMatchObject({ Maintenance: 'disk', Definition: { Port: 2 } });
+  const onOut = () => cliNow(['services', 'register', `-name=${id}`, '-port=4']);
+  expect(await apply(file('mixed.json', { Name: id, Port: 3 }), 'mixed', '-yes', { onOut })).toEqual(
+    failure('concurrently'),
+  );
+});
+
 test('works through a 0.2.0 gateway', async () => {
   await site.gateway.run(await releaseBuild('0.2.0'), 'SIGKILL');
-  await eventually(() => call('agent/services'), 'the gateway');
+  await eventually(() => call('agent/definitions'), 'the gateway');
   const path = file('old.csv', 'name,address\nold,127.0.0.1');
   expect(await apply(path, 'old')).toEqual(success('Applied 1'));
   expect(await apply(path, 'old', '-check')).toEqual(success('1 unchanged'));
