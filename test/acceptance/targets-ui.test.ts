@@ -192,6 +192,10 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
   });
 
   test('adds and clones an instance, and edits and clones a selection', async () => {
+    // Reopening the form shows the saved values instead of the cached ones.
+    await press('api');
+    await page.until('the saved tags', `document.querySelector('[name=tags]')?.value === 'mine'`);
+    await press('Cancel');
     await press('Add instance');
     await page.type('[name=address]', '127.0.0.2');
     await page.type('[name=id]', 'api');

@@ -1,6 +1,6 @@
 /** The form that adds, clones or edits one instance. */
 
-import { useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import { messageOf } from '../../../shared/errors.ts';
 import type { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { ownerOf, withOwner } from '../../../shared/targets/definition.ts';
@@ -29,7 +29,7 @@ import { Messages } from './plan.tsx';
 import { useSend } from './registry.ts';
 
 interface InstanceFormProps {
-  /** Supplies the initial values and the fields that the form does not show. Read only on mount. */
+  /** Supplies the initial values and the fields that the form does not show. Ignored after the first input. */
   readonly template: ServiceDefinition;
   /** The instance to replace. Without it, the form creates one. */
   readonly editing?: RegisteredInstance;
@@ -39,15 +39,22 @@ export function InstanceForm({ template, editing }: InstanceFormProps) {
   const { announce, go, href } = useScope();
   const send = useSend();
   const [base, setBase] = useState(template);
-  const [typed, setTyped] = useState<Partial<Record<Column, string>>>(editing ? {} : { id: '' });
-  const [pairs, setPairs] = useState<Pairs>(Object.entries(rowOf(template).meta));
+  const [typed, setTyped] = useState<Partial<Record<Column, string>>>({});
+  const [typedPairs, setPairs] = useState<Pairs>();
   const [problems, setProblems] = useState<readonly CellProblem[]>([]);
   const [conflict, setConflict] = useState<ServiceDefinition>();
   const [isSaving, setSaving] = useState(false);
   const before = rowOf(base);
+  const isUntouched = Object.keys(typed).length === 0 && typedPairs === undefined;
+  // The first template may come from the response cache and be outdated.
+  useLayoutEffect(() => {
+    if (isUntouched) setBase(template);
+  }, [isUntouched, template]);
+  const pairs = typedPairs ?? Object.entries(before.meta);
   const trimmed = Object.fromEntries(Object.entries(typed).map(([column, cell]) => [column, cell.trim()]));
   const row: Row = {
     ...before,
+    ...(!editing && { id: '' }),
     ...retargetedChecks(before, { ...before, ...trimmed }),
     ...trimmed,
     meta: metaOf(pairs),

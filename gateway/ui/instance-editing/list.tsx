@@ -137,7 +137,7 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
     },
     {
       title: 'Address',
-      width: '13%',
+      width: '15%',
       class: 'below',
       cell: ({ Definition, Node }) => (
         <span class="mono">{hostPort(Definition.Address ?? Node, defaultPort(Definition))}</span>
@@ -151,7 +151,7 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
         cell: (instance) => <span title={metaValue(instance, key)}>{metaValue(instance, key)}</span>,
       }),
     ),
-    { title: 'Notes', width: '17%', class: 'aside', cell: (instance) => <Notes instance={instance} /> },
+    { title: 'Notes', width: '15%', class: 'aside', cell: (instance) => <Notes instance={instance} /> },
   ];
   return (
     <div class="selectable">

@@ -1,6 +1,6 @@
 /** Hooks that connect the instance pages to the registry. */
 
-import { useCallback, useMemo } from 'preact/hooks';
+import { useCallback, useEffect, useMemo } from 'preact/hooks';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { idOf } from '../../../shared/targets/definition.ts';
 import {
@@ -51,6 +51,17 @@ export function useInstances(query: Query = {}): Live<RegisteredInstance[]> {
         : undefined,
     [catalog.value, local.value],
   );
+  // Polls early when the catalog shows that an agent's services have changed.
+  const onAgents = useMemo(
+    () =>
+      JSON.stringify(
+        catalog.value?.flatMap(({ Source, Definition }) => (Source === 'agent' ? Definition : [])),
+      ),
+    [catalog.value],
+  );
+  useEffect(() => {
+    if (local.value !== undefined) local.refresh();
+  }, [local, onAgents]);
   const error = catalog.value === null ? new ApiError(404, UNSUPPORTED) : (catalog.error ?? local.error);
   const refresh = (): void => {
     catalog.refresh();

@@ -106,7 +106,7 @@ function columns(setFailure: (error: unknown) => void): readonly Column<Row>[] {
     },
     {
       title: 'Behavior',
-      width: '110px',
+      width: '130px',
       class: 'aside',
       cell: ({ deletes }) => (deletes ? 'deletes keys' : 'releases keys'),
     },
