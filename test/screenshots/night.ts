@@ -167,6 +167,22 @@ const KEYS: Readonly<Record<string, string>> = {
   'features/same-day-delivery': 'off',
 };
 
+/** Floating services: Prometheus targets on hosts without an agent. */
+const TARGETS = ['nas', 'build', 'vpn', 'mail'].flatMap((role, group) =>
+  [1, 2, 3, 4].map((n) => ({
+    ID: `${role}-${n}`,
+    Name: 'node-exporter',
+    Address: `10.20.${30 + group}.${10 + n}`,
+    Port: 9100,
+    Tags: ['metrics'],
+    Meta: {
+      team: ['storage', 'platform', 'network', 'platform'][group],
+      site: n < 3 ? 'stockholm' : 'oslo',
+      rack: `0${n}`,
+    },
+  })),
+);
+
 const registration = ({ service, id, host, port, tags, meta }: Instance) => ({
   Node: host.name,
   Address: host.address,
@@ -236,6 +252,7 @@ export async function liveThrough({ setTime, put, get, fail }: Cluster): Promise
     await put('catalog/register', registration(instance), pipeline.SecretID);
     if (instance.hasSidecar) await put('catalog/register', sidecarOf(instance), pipeline.SecretID);
   }
+  for (const target of TARGETS) await put('agent/service/register?cas=0', target, pipeline.SecretID);
   for (const [key, value] of Object.entries(KEYS)) await put(`kv/${key}`, value, pipeline.SecretID);
   const leader = { Name: 'postgres-primary', Node: 'db-1', TTL: '1h', LockDelay: '1s', Behavior: 'delete' };
   await lock('postgres/leader', 'db-1', leader, patroni.SecretID);

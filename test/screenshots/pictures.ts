@@ -21,6 +21,32 @@ const SHOTS: readonly Shot[] = [
   { name: 'now', address: '', shows: 'Preceding changes' },
   { name: 'services', address: 'services', shows: 'payments' },
   { name: 'service', address: 'services/payments', shows: 'Changes before the failure' },
+  {
+    name: 'instances',
+    address: 'instances?service=node-exporter&columns=team,site,rack',
+    shows: 'vpn-4',
+    async act(page) {
+      for (const id of ['mail-3', 'mail-4']) await page.click(`[aria-label="Select ${id}"]`);
+    },
+  },
+  { name: 'instance', address: 'instances/edit/nas-1', shows: 'Full definition' },
+  {
+    name: 'import',
+    address: 'instances/import',
+    shows: 'File encoding',
+    async act(page) {
+      const rows = [
+        'name,id,address,port,tags,meta.team,meta.site,meta.rack',
+        'node-exporter,nas-3,10.20.30.13,9100,metrics,storage,oslo,03',
+        'node-exporter,nas-4,10.20.30.14,9100,metrics,storage,bergen,01',
+        'node-exporter,nas-5,10.20.30.15,9100,metrics,storage,bergen,02',
+      ];
+      await page.type('#cells', rows.join('\n'));
+      await page.click('form button:enabled');
+      await page.until('the preview', `document.querySelector('.plan')`);
+    },
+  },
+  { name: 'scrape', address: 'instances/prometheus?service=node-exporter', shows: 'REPLACE_ME' },
   { name: 'nodes', address: 'nodes', shows: 'app-7' },
   { name: 'node', address: 'nodes/app-5', shows: 'since 02:38' },
   {
