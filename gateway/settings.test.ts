@@ -79,7 +79,7 @@ describe('invalid settings are reported with a remedy', () => {
     [{ ...NODES, REDIS_URL: 'localhost' }, [], /redis:\/\//],
     [{ ...NODES, GATEWAY_TLS_CERT: 'a.pem' }, [], /set -tls-key or GATEWAY_TLS_KEY too/],
     [NODES, ['-tls-key=a.pem'], /set -tls-cert or GATEWAY_TLS_CERT too/],
-    [NODES, ['-rate-limit-token=fast'], /requests per second and requests at once, such as 100\/200/],
+    [NODES, ['-rate-limit-token=fast'], /requests per second and a burst size, such as 100\/200/],
     [NODES, ['-rate-limit-address=1/0'], /requests per second/],
     [NODES, ['-trusted-proxies=10.0.0.0/99'], /addresses or blocks such as/],
     [NODES, ['-cors-origins=https://a.example/'], /without a path/],

@@ -1,6 +1,8 @@
 import { context, type Span, type SpanContext, type SpanStatus, trace } from '@opentelemetry/api';
 import { afterAll, expect, test } from 'vitest';
-import { activeTraceparent, traced } from './telemetry.ts';
+
+// Unit tests share modules, and a tracer stays bound to the first provider that any of them registers.
+const { activeTraceparent, traced } = await import('./telemetry.ts?isolated');
 
 afterAll(() => {
   trace.disable();

@@ -5,12 +5,12 @@
 
 import type { Clock, Random } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
+import { LruCache } from '../../../shared/lru-cache.ts';
 import { isNomadId, unknownNomadId } from '../../../shared/nomad.ts';
 import { byRendezvous } from '../../../shared/rendezvous.ts';
 import type { TokenValidator } from '../../cache/token-validator.ts';
 import { EMPTY, errorText, textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { splitTarget } from '../../http/target.ts';
-import { LruCache } from '../../lru-cache.ts';
 import { canOwn, type NodePool, type PoolNode } from '../../upstream/node-pool.ts';
 import type { Dispatch, Layer, PoolRequest } from '../../upstream/request.ts';
 import { agentHas, internalRequest, nameOf, type OwnedKind, type SendToAgent } from './agents.ts';
