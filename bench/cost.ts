@@ -47,7 +47,7 @@ try {
   const url = new URL(pool.gateway.url);
   const gatewayPid = pool.gateway.process.pid;
   const agentPids = pool.agents.map((agent) => agent.process.pid);
-  console.log('workload     gateway µs   agents µs   p50 ms   p99 ms    req/s   errors');
+  console.log('workload     gateway µs   agents µs   p50 ms   p99 ms    req/s');
   const paths = flags.path.map((path) => ({ name: path, requests: always('GET', path) }));
   const named = HTTP_WORKLOADS.filter(({ name }) =>
     flags.only.length > 0 ? flags.only.includes(name) : paths.length === 0,
@@ -61,7 +61,7 @@ try {
     const after = [cpuUs([gatewayPid]), cpuUs(agentPids)];
     const perRequest = (i: number) => (((after[i] ?? 0) - (before[i] ?? 0)) / result.requests).toFixed(1);
     const cells = [perRequest(0), perRequest(1), result.p50.toFixed(2), result.p99.toFixed(2)];
-    cells.push(result.perSecond.toFixed(0), String(result.errors));
+    cells.push(result.perSecond.toFixed(0));
     console.log(name.padEnd(12), cells.map((cell, i) => cell.padStart(i < 2 ? 10 : 8)).join(' '));
   }
 } finally {

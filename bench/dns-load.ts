@@ -51,7 +51,8 @@ export function runDnsLoad(load: DnsLoad): Promise<LoadResult> {
       if (now >= until) {
         clearInterval(check);
         socket.close();
-        resolve(summarise(histogram, counts, now - started));
+        if (counts.errors > 0) reject(new Error(`${counts.errors} DNS queries for ${load.name} failed`));
+        else resolve(summarise(histogram, counts.done, now - started));
         return;
       }
       sentAt.forEach((at, slot) => {

@@ -36,7 +36,7 @@ export interface RequestOptions {
   readonly rounds: number;
 }
 
-const HEAD = ['workload', 'through', 'req/s', 'p50 ms', 'p99 ms', 'errors', 'ratio', 'CPU µs/req'];
+const HEAD = ['workload', 'through', 'req/s', 'p50 ms', 'p99 ms', 'ratio', 'CPU µs/req'];
 
 const WORKLOADS: readonly HttpWorkload[] = [
   ...HTTP_WORKLOADS,
@@ -97,10 +97,9 @@ function printWorkload(workload: string, results: ReadonlyMap<Front, readonly Ro
     p50: median(rounds.map(({ p50 }) => p50)),
     p99: median(rounds.map(({ p99 }) => p99)),
     cpu: median(rounds.map((round) => round.cpuUs)),
-    errors: rounds.reduce((sum, { errors }) => sum + errors, 0),
   }));
   const gatewayRate = rows[0]?.rate ?? Number.NaN;
-  for (const { front, rate, p50, p99, errors, cpu } of rows) {
+  for (const { front, rate, p50, p99, cpu } of rows) {
     const ratio = front === rows[0]?.front ? '' : `${(gatewayRate / rate).toFixed(2)} × ${front.name}`;
     console.log(
       tableRow([
@@ -109,7 +108,6 @@ function printWorkload(workload: string, results: ReadonlyMap<Front, readonly Ro
         rate.toFixed(0),
         p50.toFixed(2),
         p99.toFixed(2),
-        String(errors),
         ratio,
         cpu > 0 ? cpu.toFixed(1) : '',
       ]),
@@ -151,10 +149,10 @@ export async function measureWatchers(
           `${front.name.padEnd(14)} ${own.toFixed(1)} KiB per watcher, ${whole.toFixed(1)} including agents`,
         );
       for (let round = 1; round <= options.rounds; round++) {
-        const { woken, errors, tookMs } = await crowd.wake(() => changeWatched(front.url, ++port));
+        const { woken, tookMs } = await crowd.wake(() => changeWatched(front.url, ++port));
         const [p50, p99, last] = [0.5, 0.99, 1].map((q) => quantileOf(tookMs, q).toFixed(0));
         console.log(
-          `${front.name.padEnd(14)} round ${round}: ${woken} woken, ${errors} errors; ms after the change was sent: p50 ${p50}, p99 ${p99}, last ${last}`,
+          `${front.name.padEnd(14)} round ${round}: ${woken} woken; ms after the change was sent: p50 ${p50}, p99 ${p99}, last ${last}`,
         );
         await crowd.watch();
         await untilQuiet(poolPids);

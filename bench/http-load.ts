@@ -18,7 +18,6 @@ export interface HttpLoad {
 
 export interface LoadResult {
   readonly requests: number;
-  readonly errors: number;
   readonly perSecond: number;
   /** Milliseconds. */
   readonly p50: number;
@@ -29,21 +28,25 @@ export interface LoadResult {
 const BUCKET_MS = 0.05;
 const BUCKETS = 200_000;
 
+/** @throws Error if a connection fails or a response's status is not 200 */
 export async function runHttpLoad(load: HttpLoad): Promise<LoadResult> {
   const histogram = new Uint32Array(BUCKETS);
-  const counts = { sent: 0, done: 0, errors: 0 };
+  const counts: Counts = { sent: 0, done: 0 };
   const started = performance.now();
   const until = started + (load.durationMs ?? Number.POSITIVE_INFINITY);
   await Promise.all(
     Array.from({ length: load.connections }, () => runConnection(load, until, histogram, counts)),
   );
-  return summarise(histogram, counts, performance.now() - started);
+  if (counts.failure !== undefined)
+    throw new Error(`a request to ${load.url.host} failed: ${counts.failure}`);
+  return summarise(histogram, counts.done, performance.now() - started);
 }
 
 interface Counts {
   sent: number;
   done: number;
-  errors: number;
+  /** The first failure, which ends the run. */
+  failure?: string;
 }
 
 /** All connections share one receive buffer, and responses are parsed in place. */
@@ -55,7 +58,7 @@ function runConnection(load: HttpLoad, until: number, histogram: Uint32Array, co
     let sentAt = 0;
     const reader = new ResponseReader();
     const next = (now: number) => {
-      if (now >= until || counts.sent >= limit) {
+      if (now >= until || counts.sent >= limit || counts.failure !== undefined) {
         socket.destroy();
         resolve();
         return;
@@ -70,7 +73,8 @@ function runConnection(load: HttpLoad, until: number, histogram: Uint32Array, co
       const bucket = Math.min(BUCKETS - 1, Math.floor((now - sentAt) / BUCKET_MS));
       histogram[bucket] = (histogram[bucket] ?? 0) + 1;
       counts.done++;
-      if (status !== 200) counts.errors++;
+      if (status !== 200)
+        counts.failure ??= `status ${status}\n${(bytes as Buffer).toString('utf8', 0, size)}`;
       next(now);
       return true;
     };
@@ -81,12 +85,12 @@ function runConnection(load: HttpLoad, until: number, histogram: Uint32Array, co
       onread: { buffer: received, callback: receive },
     });
     socket.on('connect', () => next(performance.now()));
-    socket.on('error', () => {
-      counts.errors++;
-      resolve();
+    socket.on('error', (error) => {
+      counts.failure ??= error.message;
     });
-    // A connection closed during a request counts as an error.
-    socket.on('end', () => counts.errors++);
+    socket.on('end', () => {
+      counts.failure ??= 'the server closed the connection';
+    });
     socket.on('close', () => resolve());
   });
 }
@@ -143,17 +147,12 @@ class ResponseReader {
   }
 }
 
-export function summarise(
-  histogram: Uint32Array,
-  counts: { done: number; errors: number },
-  elapsedMs: number,
-): LoadResult {
+export function summarise(histogram: Uint32Array, requests: number, elapsedMs: number): LoadResult {
   return {
-    requests: counts.done,
-    errors: counts.errors,
-    perSecond: (counts.done / elapsedMs) * 1000,
-    p50: quantile(histogram, counts.done, 0.5),
-    p99: quantile(histogram, counts.done, 0.99),
+    requests,
+    perSecond: (requests / elapsedMs) * 1000,
+    p50: quantile(histogram, requests, 0.5),
+    p99: quantile(histogram, requests, 0.99),
   };
 }
 
@@ -166,9 +165,10 @@ function quantile(histogram: Uint32Array, total: number, q: number): number {
   return Number.NaN;
 }
 
-/** Encodes a request with an optional body. */
-export function httpRequestBytes(method: string, url: URL, path: string, body?: Buffer): Buffer {
+/** Encodes a request with an optional body and ACL token. */
+export function httpRequestBytes(method: string, url: URL, path: string, body?: Buffer, token = ''): Buffer {
+  const credentials = token === '' ? '' : `X-Consul-Token: ${token}\r\n`;
   const length = body === undefined ? '' : `Content-Length: ${body.length}\r\n`;
-  const head = Buffer.from(`${method} ${path} HTTP/1.1\r\nHost: ${url.host}\r\n${length}\r\n`);
+  const head = Buffer.from(`${method} ${path} HTTP/1.1\r\nHost: ${url.host}\r\n${credentials}${length}\r\n`);
   return body === undefined ? head : Buffer.concat([head, body]);
 }

@@ -4,7 +4,7 @@ import { closeSync, existsSync, fdatasyncSync, openSync, readdirSync, writeSync 
 import { constants, setPriority } from 'node:os';
 import { join } from 'node:path';
 import { fetchJson } from '../launch/pool.ts';
-import { httpRequestBytes, runHttpLoad } from './http-load.ts';
+import { httpRequestBytes, type LoadResult, runHttpLoad } from './http-load.ts';
 import { cpuUs, residentKib } from './process-use.ts';
 import type { BenchPool, BenchServer } from './raft-pool.ts';
 import { Probe } from './serving-probe.ts';
@@ -19,8 +19,8 @@ export interface PartOptions {
   readonly say: (line: string) => void;
 }
 
-const VALUE = Buffer.alloc(128, 'x');
-const KEYS = 1000;
+export const VALUE = Buffer.alloc(128, 'x');
+export const KEYS = 1000;
 /** Operations in one transaction, Consul's limit. */
 const TXN_OPS = 64;
 const ENTRIES_BEFORE_RESTART = 100_000;
@@ -40,29 +40,34 @@ export async function measurePuts(
 ): Promise<void> {
   const url = new URL((await pool.leader()).url);
   const request = (n: number) => httpRequestBytes('PUT', url, `/v1/kv/bench/${n % KEYS}`, VALUE);
-  // Warm up the servers' JIT compilers.
-  await runHttpLoad({
-    url,
-    connections: options.connections,
-    durationMs: 10_000,
-    requests: 20_000,
-    request,
-  });
   const pids = pool.servers.map((server) => server.pid());
+  await measurePutLoad((load) => runHttpLoad({ url, request, ...load }), pids, dataRoot, options, report);
+}
+
+export interface PutLoad {
+  readonly connections: number;
+  readonly durationMs: number;
+  readonly requests?: number;
+}
+
+/** @param run sends puts in the protocol of the servers whose processes are `pids` */
+export async function measurePutLoad(
+  run: (load: PutLoad) => Promise<LoadResult>,
+  pids: readonly number[],
+  dataRoot: string,
+  { connections, seconds }: PartOptions,
+  report: Report,
+): Promise<void> {
+  // Warm up the JIT compilers.
+  await run({ connections, durationMs: 10_000, requests: 20_000 });
   const before = cpuUs(pids);
-  const many = await runHttpLoad({
-    url,
-    connections: options.connections,
-    durationMs: options.seconds * 1000,
-    request,
-  });
+  const many = await run({ connections, durationMs: seconds * 1000 });
   const cpuMs = (cpuUs(pids) - before) / 1000;
-  if (many.errors > 0) options.say(`${many.errors} puts failed`);
   report.set('puts', { value: many.perSecond, unit: '/s' });
   report.set('put p50', { value: many.p50, unit: 'ms' });
   report.set('put p99', { value: many.p99, unit: 'ms' });
   report.set('CPU time per put, all servers', { value: (cpuMs / many.requests) * 1000, unit: 'µs' });
-  const one = await runHttpLoad({ url, connections: 1, durationMs: options.seconds * 1000, request });
+  const one = await run({ connections: 1, durationMs: seconds * 1000 });
   const sync = syncMs(dataRoot);
   report.set('fdatasync of this disk, p50', { value: sync, unit: 'ms' });
   report.set('put p50, one connection', { value: one.p50, unit: 'ms' });
@@ -135,6 +140,7 @@ export async function measureSnapshot(pool: BenchPool, options: PartOptions, rep
   probe.takeLongestMs();
   const start = performance.now();
   const response = await fetch(`${leader.url}/v1/snapshot`);
+  if (!response.ok) throw new Error(`snapshot: ${response.status} ${await response.text()}`);
   let bytes = 0;
   for await (const chunk of response.body ?? []) bytes += chunk.length;
   report.set('archive', { value: bytes / 1024 / 1024, unit: 'MiB' });
@@ -176,7 +182,7 @@ async function fill(leader: BenchServer, { keys, say }: PartOptions): Promise<nu
   const told = setInterval(() => {
     say(`filling: ${((performance.now() - start) / 1000).toFixed(0)} s`);
   }, 5000);
-  const result = await runHttpLoad({
+  await runHttpLoad({
     url,
     connections: 8,
     durationMs: 600_000,
@@ -187,9 +193,7 @@ async function fill(leader: BenchServer, { keys, say }: PartOptions): Promise<nu
       }));
       return httpRequestBytes('PUT', url, '/v1/txn', Buffer.from(JSON.stringify(ops)));
     },
-  });
-  clearInterval(told);
-  if (result.errors > 0) say(`${result.errors} transactions failed`);
+  }).finally(() => clearInterval(told));
   return (performance.now() - start) / 1000;
 }
 

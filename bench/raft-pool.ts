@@ -1,9 +1,16 @@
 /** Starts a three-server cluster of Proconsul or Consul with the same flags. */
 
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type AgentPorts, fetchJson, freePorts, startPool, waitUntilReady } from '../launch/pool.ts';
+import {
+  type AgentPorts,
+  fetchJson,
+  freePorts,
+  portFlags,
+  startPool,
+  waitUntilReady,
+} from '../launch/pool.ts';
 
 export interface BenchServer {
   readonly name: string;
@@ -95,7 +102,7 @@ export async function startConsul(
   settings: BenchSettings,
 ): Promise<BenchPool> {
   const portsOf = await freePorts(4);
-  const file = settingsFile(dataRoot, settings);
+  const file = settingsFile(dataRoot, settings, consulSettings(program));
   const children: ChildProcess[] = [];
   const launch = (index: number, extra: readonly string[]): BenchServer => {
     const ports = portsOf(index);
@@ -110,8 +117,8 @@ export async function startConsul(
       `-data-dir=${dataDir}`,
       `-config-file=${file}`,
     ];
-    args.push('-bind=127.0.0.1', '-client=127.0.0.1', `-retry-join=127.0.0.1:${portsOf(0).serfLan}`);
-    args.push('-retry-interval=1s', '-log-level=info', ...consulPorts(ports));
+    args.push('-client=127.0.0.1', `-retry-join=127.0.0.1:${portsOf(0).serfLan}`);
+    args.push('-retry-interval=1s', '-log-level=info', ...portFlags(ports));
     let kept = '';
     const start = () => {
       const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] });
@@ -152,6 +159,14 @@ export async function startConsul(
   };
 }
 
+/** The settings with which several Consul agents run on one machine without contacting another. */
+export function consulSettings(program: string): object {
+  const version = execFileSync(program, ['version'], { encoding: 'utf8' });
+  const minor = Number(/^Consul v?1\.(\d+)/.exec(version)?.[1] ?? Number.POSITIVE_INFINITY);
+  // Since 1.14 all servers default to the same gRPC port. Earlier releases reject the setting.
+  return { disable_update_check: true, ...(minor >= 14 && { ports: { grpc_tls: -1 } }) };
+}
+
 async function ended(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;
   const exited = new Promise((resolve) => child.once('exit', resolve));
@@ -176,24 +191,15 @@ async function findLeader(
   throw new Error('the servers have no leader');
 }
 
-function settingsFile(dataRoot: string, settings: BenchSettings): string {
+function settingsFile(dataRoot: string, settings: BenchSettings, extra: object = {}): string {
   mkdirSync(dataRoot, { recursive: true });
   const path = join(dataRoot, 'settings.json');
   const content = {
+    ...extra,
     raft_snapshot_threshold: settings.snapshotThreshold,
     raft_snapshot_interval: settings.snapshotInterval,
     performance: { raft_multiplier: settings.raftMultiplier },
   };
   writeFileSync(path, JSON.stringify(content));
   return path;
-}
-
-function consulPorts(ports: AgentPorts): string[] {
-  return [
-    `-http-port=${ports.http}`,
-    `-dns-port=${ports.dns}`,
-    `-server-port=${ports.server}`,
-    `-serf-lan-port=${ports.serfLan}`,
-    `-serf-wan-port=${ports.serfWan}`,
-  ];
 }

@@ -11,12 +11,14 @@
  * - `follower`: a new server catches up while the leader serves writes
  *
  * `--peer consul` repeats the run with three Consul servers. PROCONSUL_CONSUL names the binary.
+ * `--peer etcd` repeats `puts` with three etcd members, over gRPC. PROCONSUL_ETCD names the binary.
  */
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { measureEtcd } from './etcd.ts';
 import {
   measureFailover,
   measureFollower,
@@ -38,7 +40,7 @@ const { values: flags } = parseArgs({
     connections: { type: 'string', default: '64' },
     keys: { type: 'string', default: '1000000' },
     only: { type: 'string', multiple: true, default: [] },
-    peer: { type: 'string' },
+    peer: { type: 'string', multiple: true, default: [] },
   },
 });
 const parts = flags.only.length === 0 ? PARTS : flags.only;
@@ -52,16 +54,25 @@ const options = {
 // the restart.
 const SETTINGS = { snapshotThreshold: 150_000, snapshotInterval: '5s', raftMultiplier: 5 };
 
+const peers = flags.peer.map((name) => {
+  if (name !== 'consul' && name !== 'etcd') throw new Error('--peer must be consul or etcd');
+  const variable = `PROCONSUL_${name.toUpperCase()}`;
+  const program = process.env[variable];
+  if (program === undefined) throw new Error(`set ${variable} to the ${name} binary`);
+  return { name, program };
+});
+
 const own = await run('proconsul', (dataRoot) => startProconsul(dataRoot, SETTINGS));
 print(own);
-if (flags.peer === 'consul') {
-  const program = process.env.PROCONSUL_CONSUL;
-  if (program === undefined) throw new Error('set PROCONSUL_CONSUL to the consul binary');
-  const peer = await run('consul', (dataRoot) =>
-    startConsul(program, dataRoot, { ...SETTINGS, raftMultiplier: 1 }),
-  );
+for (const { name, program } of peers) {
+  if (name === 'etcd')
+    console.log(`\netcd: three durable members, ${options.connections} concurrent gRPC calls at the leader`);
+  const peer =
+    name === 'etcd'
+      ? await measureEtcd(program, options)
+      : await run(name, (dataRoot) => startConsul(program, dataRoot, { ...SETTINGS, raftMultiplier: 1 }));
   print(peer);
-  compare(own, peer);
+  compare(own, peer, name);
 }
 
 async function run(name: string, start: (dataRoot: string) => Promise<BenchPool>): Promise<Report> {
@@ -88,8 +99,8 @@ function print(report: Report): void {
     console.log(`${name.padEnd(52)} ${format(value).padStart(10)} ${unit}`);
 }
 
-function compare(ours: Report, theirs: Report): void {
-  console.log('\nratio, proconsul to consul');
+function compare(ours: Report, theirs: Report, peer: string): void {
+  console.log(`\nratio, proconsul to ${peer}`);
   for (const [name, { value }] of ours) {
     const other = theirs.get(name)?.value;
     if (COMPARABLE.test(name) && other !== undefined && other > 0)

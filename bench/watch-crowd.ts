@@ -13,8 +13,6 @@ export interface CrowdOptions {
 
 export interface Wake {
   readonly woken: number;
-  /** The number of watchers that did not receive a complete response with a new index. */
-  readonly errors: number;
   /** Each woken watcher's latency since the change was sent, ascending. */
   readonly tookMs: Float64Array;
 }
@@ -61,7 +59,7 @@ export class WatchCrowd {
     }
   }
 
-  /** Sends a change and waits until all are woken, or for half a minute. */
+  /** Sends a change and waits until all are woken. @throws Error if one fails or takes half a minute */
   async wake(change: () => Promise<void>): Promise<Wake> {
     this.#woken = 0;
     this.#errors = 0;
@@ -75,11 +73,9 @@ export class WatchCrowd {
     while (isChanged && this.#woken + this.#errors < this.#options.watchers && performance.now() < until)
       await new Promise((resolve) => setTimeout(resolve, 20));
     await changed;
-    return {
-      woken: this.#woken,
-      errors: this.#errors + (this.#options.watchers - this.#woken - this.#errors),
-      tookMs: this.#tookMs.slice(0, this.#woken).sort(),
-    };
+    const failed = this.#options.watchers - this.#woken;
+    if (failed > 0) throw new Error(`${failed} watchers received an error or no response`);
+    return { woken: this.#woken, tookMs: this.#tookMs.slice(0, this.#woken).sort() };
   }
 
   /** Sends a new blocking query on every connection. */

@@ -93,8 +93,7 @@ export async function fill(base: URL): Promise<void> {
       Checks: [{ Name: 'alive', CheckID: 'alive', Status: 'passing', ServiceID: 'bench' }],
     });
   }
-  for (let i = 0; i < KEYS; i++)
-    await fetch(new URL(`/v1/kv/bench/${i}`, base), { method: 'PUT', body: VALUE });
+  for (let i = 0; i < KEYS; i++) await put(base, `/v1/kv/bench/${i}`, VALUE);
 }
 
 /** The path that the fan-out benchmarks watch: a service with one instance. */
@@ -107,7 +106,10 @@ export function changeWatched(base: URL, port: number): Promise<void> {
 }
 
 export async function put(base: URL, path: string, body: unknown): Promise<void> {
-  const response = await fetch(new URL(path, base), { method: 'PUT', body: JSON.stringify(body) });
+  const response = await fetch(new URL(path, base), {
+    method: 'PUT',
+    body: body instanceof Buffer ? body : JSON.stringify(body),
+  });
   if (!response.ok) throw new Error(`${path}: ${response.status} ${await response.text()}`);
 }
 
@@ -149,7 +151,6 @@ export async function compare(
       of('perSecond').toFixed(0),
       of('p50').toFixed(2),
       of('p99').toFixed(2),
-      String(own.reduce((sum, { errors }) => sum + errors, 0)),
       `${median(ratios).toFixed(2)} × ${base?.name}`,
     ];
     console.log(tableRow(cells));
@@ -162,10 +163,10 @@ export function median(values: readonly number[]): number {
   return values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)] ?? 0;
 }
 
-export const TABLE_HEAD = ['workload', 'through', 'req/s', 'p50 ms', 'p99 ms', 'errors', 'ratio'];
+export const TABLE_HEAD = ['workload', 'through', 'req/s', 'p50 ms', 'p99 ms', 'ratio'];
 
 export function tableRow(cells: readonly string[]): string {
-  const widths = [10, 14, 9, 8, 8, 7, 16];
+  const widths = [10, 14, 9, 8, 8, 16];
   return cells
     .map((cell, i) => (i < 2 ? cell.padEnd(widths[i] ?? 0) : cell.padStart(widths[i] ?? 0)))
     .join(' ');

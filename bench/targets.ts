@@ -1,0 +1,216 @@
+/**
+ * The monitoring workload: one service name per host, each with an HTTP check, registered through the gateway
+ * of a fresh cluster and discovered by a real Prometheus. Linux only.
+ *
+ * npm run bench:targets -- [--targets 700] [--mode open] [--seconds 30] [--connections 16] [--consul PROGRAM]
+ *
+ * By default it runs 700 and 7,000 targets, `open` and `secured`. `--consul` repeats each run with Consul,
+ * behind nginx if that is installed. PROCONSUL_PROMETHEUS names the Prometheus binary, which opens one
+ * connection per target (`ulimit -n`).
+ */
+
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
+import { operatorHeaders } from '../launch/pool.ts';
+import type { HealthCheck } from '../shared/model/catalog.ts';
+import { eventually } from '../shared/testing/eventually.ts';
+import { freePorts } from '../shared/testing/ports.ts';
+import { startPrometheusWith } from '../test/e2e/prometheus.ts';
+import { findPrometheus } from '../test/e2e/tools.ts';
+import { httpRequestBytes, runHttpLoad } from './http-load.ts';
+import { isNginxInstalled } from './nginx.ts';
+import { cpuUs, residentKib } from './process-use.ts';
+import { startTargetsCluster, type TargetsCluster } from './targets-cluster.ts';
+
+const TAG = 'node-exporter';
+const POLL_MS = 250;
+const TIMEOUT_MS = 600_000;
+
+const { values: flags } = parseArgs({
+  options: {
+    targets: { type: 'string', multiple: true, default: ['700', '7000'] },
+    mode: { type: 'string', multiple: true, default: ['open', 'secured'] },
+    seconds: { type: 'string', default: '30' },
+    connections: { type: 'string', default: '16' },
+    consul: { type: 'string' },
+  },
+});
+const sizes = flags.targets.map((text) => positiveInteger('targets', text));
+const steadyMs = positiveInteger('seconds', flags.seconds) * 1000;
+const connections = positiveInteger('connections', flags.connections);
+if (flags.mode.some((mode) => mode !== 'open' && mode !== 'secured'))
+  throw new Error('--mode must be open or secured');
+const prometheusProgram = findPrometheus() ?? '';
+if (prometheusProgram === '')
+  throw new Error('set PROCONSUL_PROMETHEUS to a Prometheus binary with promtool beside it');
+if (flags.consul !== undefined && !isNginxInstalled())
+  console.log(
+    "nginx is not installed (set NGINX to its path): requests go directly to Consul's client agents",
+  );
+
+for (const targets of sizes) {
+  for (const mode of flags.mode) {
+    const own = await measure(targets, mode === 'secured', undefined);
+    const peer =
+      flags.consul === undefined ? undefined : await measure(targets, mode === 'secured', flags.consul);
+    printRow(`${targets} targets, ${mode}`, ['Proconsul', 'Consul', 'ratio']);
+    for (const [name, value] of own) {
+      const other = peer?.get(name);
+      printRow(`  ${name}`, [
+        value.toFixed(1),
+        other?.toFixed(1) ?? '-',
+        other ? (value / other).toFixed(2) : '-',
+      ]);
+    }
+  }
+}
+
+async function measure(
+  targets: number,
+  isSecured: boolean,
+  consul: string | undefined,
+): Promise<Map<string, number>> {
+  console.error(`  … starting ${consul ?? 'Proconsul'}`);
+  await using cleanup = new AsyncDisposableStack();
+  const cluster = await startTargetsCluster(
+    { consul, isSecured, maxConnections: 2 * targets + 1000 },
+    cleanup,
+  );
+  const token = isSecured ? await createToken(cluster) : '';
+  const [exporterPort = 0, prometheusPort = 0] = await freePorts(2);
+  const exporter = createServer((_, response) => response.end('ok\n')).listen(exporterPort, '127.0.0.1');
+  cleanup.defer(() => exporter.close().closeAllConnections());
+  await once(exporter, 'listening');
+
+  const report = new Map<string, number>();
+  const idleUs = cpuUs(cluster.pids);
+  report.set('registrations per second', await register(cluster, targets, exporterPort, token));
+  report.set('CPU time per registration, ms', (cpuUs(cluster.pids) - idleUs) / 1000 / targets);
+
+  const prometheus = startPrometheusWith(prometheusProgram, prometheusConfig(cluster, token), prometheusPort);
+  cleanup.defer(() => prometheus.stop());
+  const isDiscovered = async () => (await prometheus.discovered()) === targets;
+  report.set('time to discovery, s', await secondsUntil('Prometheus to discover all targets', isDiscovered));
+
+  await secondsUntil('all checks to pass', async () => (await passingChecks(cluster)).length === targets);
+  // Lets Prometheus fetch the status changes, so that they do not count as steady load.
+  await sleep(steadyMs);
+  const startUs = cpuUs(cluster.pids);
+  await sleep(steadyMs);
+  report.set('steady CPU, ms/s', (cpuUs(cluster.pids) - startUs) / steadyMs);
+  const residents = cluster.pids.map(residentKib);
+  if (residents.includes(0)) throw new Error('a process of the cluster has exited');
+  report.set('summed RSS, MiB', residents.reduce((sum, kib) => sum + kib) / 1024);
+  await requireNoDiscoveryErrors(prometheusPort);
+
+  // Consul does not reassign services.
+  if (consul === undefined) report.set('time to reassign, s', await reassign(cluster, targets));
+  return report;
+}
+
+/** Uses a policy, so that requests are authorized by rules as they are in production. */
+async function createToken(cluster: TargetsCluster): Promise<string> {
+  const Rules = `service_prefix "" { policy = "write" }
+node_prefix "" { policy = "read" }
+agent_prefix "" { policy = "read" }`;
+  // Older Consul servers refuse policies until they have left legacy ACL mode.
+  await eventually(() => call(cluster, 'acl/policy', { Name: 'targets', Rules }), 'ACLs to be ready');
+  return (await call<{ SecretID: string }>(cluster, 'acl/token', { Policies: [{ Name: 'targets' }] }))
+    .SecretID;
+}
+
+/** @returns registrations per second */
+async function register(
+  { urls }: TargetsCluster,
+  targets: number,
+  port: number,
+  token: string,
+): Promise<number> {
+  const service = (n: number) => ({
+    Name: `host-${n}`,
+    Tags: [TAG],
+    Address: '127.0.0.1',
+    Port: port,
+    Meta: { rack: `rack-${n % 40}` },
+    Check: { HTTP: `http://127.0.0.1:${port}/`, Interval: '15s' },
+  });
+  const startMs = performance.now();
+  await Promise.all(
+    urls.map((url, i) =>
+      runHttpLoad({
+        url,
+        connections: Math.ceil(connections / urls.length),
+        requests: Math.ceil((targets - i) / urls.length),
+        request: (n) => {
+          const body = Buffer.from(JSON.stringify(service(n * urls.length + i)));
+          return httpRequestBytes('PUT', url, '/v1/agent/service/register', body, token);
+        },
+      }),
+    ),
+  );
+  return (targets / (performance.now() - startMs)) * 1000;
+}
+
+/** Drops all targets after discovery, because scrapes would only compete with the cluster for CPU. */
+function prometheusConfig({ urls }: TargetsCluster, token: string): string {
+  return `scrape_configs:
+  - job_name: targets
+    consul_sd_configs: [{ server: '${urls[0]?.host}', token: '${token}', tags: [${TAG}] }]
+    relabel_configs: [{ source_labels: [__address__], regex: '.*', action: drop }]
+`;
+}
+
+async function requireNoDiscoveryErrors(prometheusPort: number): Promise<void> {
+  const metrics = await (await fetch(`http://127.0.0.1:${prometheusPort}/metrics`)).text();
+  const failures = /^prometheus_sd_consul_rpc_failures_total (\S+)$/m.exec(metrics)?.[1];
+  if (failures !== '0') throw new Error(`prometheus_sd_consul_rpc_failures_total is ${failures}, expected 0`);
+}
+
+/** Kills a client agent. @returns the seconds until all its services pass their checks on other agents */
+async function reassign(cluster: TargetsCluster, targets: number): Promise<number> {
+  const [check] = await passingChecks(cluster);
+  const victim = cluster.clients.find(({ name }) => name === check?.Node);
+  if (victim === undefined) throw new Error('the services are not assigned to client agents');
+  victim.process.kill('SIGKILL');
+  return secondsUntil(
+    `the services of ${victim.name} to be reassigned`,
+    async () => (await passingChecks(cluster)).filter(({ Node }) => Node !== victim.name).length === targets,
+  );
+}
+
+async function passingChecks(cluster: TargetsCluster): Promise<HealthCheck[]> {
+  return (await call<HealthCheck[]>(cluster, 'health/state/passing')).filter(
+    ({ ServiceID }) => ServiceID !== '',
+  );
+}
+
+/** GET, or PUT when there is a body. @throws Error on an error response */
+async function call<T>({ urls }: TargetsCluster, path: string, body?: object): Promise<T> {
+  const response = await fetch(new URL(`/v1/${path}`, urls[0]), {
+    headers: operatorHeaders(),
+    ...(body !== undefined && { method: 'PUT', body: JSON.stringify(body) }),
+  });
+  if (!response.ok) throw new Error(`${path}: ${response.status} ${await response.text()}`);
+  return (await response.json()) as T;
+}
+
+/** Unlike `eventually`, fails on the first error, and polls slowly enough to leave the CPU to the cluster. */
+async function secondsUntil(what: string, isDone: () => Promise<boolean>): Promise<number> {
+  const startMs = performance.now();
+  while (!(await isDone())) {
+    if (performance.now() - startMs > TIMEOUT_MS) throw new Error(`timed out waiting for ${what}`);
+    await sleep(POLL_MS);
+  }
+  return (performance.now() - startMs) / 1000;
+}
+
+function positiveInteger(flag: string, text: string): number {
+  if (!/^[1-9]\d*$/.test(text)) throw new Error(`--${flag} must be a positive integer`);
+  return Number(text);
+}
+
+function printRow(name: string, cells: readonly string[]): void {
+  console.log(name.padEnd(32) + cells.map((cell) => cell.padStart(11)).join(''));
+}
