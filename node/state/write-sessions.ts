@@ -127,7 +127,7 @@ function packed(result: unknown): RememberedWrite {
   if (typeof result === 'string' && result.length <= MAX_RESULT_BYTES)
     return { result, bytes: result.length };
   // Copy, because the packer returns a view of a larger buffer.
-  const bytes = Uint8Array.from(packr.pack(result));
+  const bytes = new Uint8Array(packr.pack(result));
   return bytes.length > MAX_RESULT_BYTES
     ? { result: undefined, bytes: 1 }
     : { result: bytes, bytes: bytes.length };

@@ -35,25 +35,28 @@ export const COMMANDS: ReadonlyMap<string, AnyLogCommand> = new Map<string, AnyL
  * @returns the command's result, or `Refused`
  * @throws Error for an unknown command type: a newer server wrote it, and skipping it would corrupt the state
  */
-export function* applyCommand(store: Store, command: Command, index: number, log?: Logger): Steps<unknown> {
-  const apply = function* (): Steps<unknown> {
-    const known = COMMANDS.get(command.type);
-    if (known === undefined)
-      throw new Error(
-        `log command of unknown type "${command.type}" at index ${index}: this server needs a newer release`,
-      );
-    try {
-      return yield* inSteps(known.run(store, command as never, index));
-    } catch (thrown) {
-      if (thrown instanceof UnsupportedLevel) throw thrown;
-      if (thrown instanceof Undone) return thrown.result;
-      if (thrown instanceof Refusal) return { refused: thrown.message } satisfies Refused;
-      const error = thrown instanceof Error ? thrown.message : String(thrown);
-      log?.error('a log command failed and was rolled back', { type: command.type, index, error });
-      return { refused: `internal error: ${error}` } satisfies Refused;
-    }
-  };
-  return yield* command.once === undefined ? apply() : applyOnce(store, command, index, apply);
+export function applyCommand(store: Store, command: Command, index: number, log?: Logger): Steps<unknown> {
+  const apply = () => runCommand(store, command, index, log);
+  return command.once === undefined ? apply() : applyOnce(store, command, index, apply);
+}
+
+/** Not a closure: V8 creates a prototype and a hidden class for each new generator function. */
+function* runCommand(store: Store, command: Command, index: number, log?: Logger): Steps<unknown> {
+  const known = COMMANDS.get(command.type);
+  if (known === undefined)
+    throw new Error(
+      `log command of unknown type "${command.type}" at index ${index}: this server needs a newer release`,
+    );
+  try {
+    return yield* inSteps(known.run(store, command as never, index));
+  } catch (thrown) {
+    if (thrown instanceof UnsupportedLevel) throw thrown;
+    if (thrown instanceof Undone) return thrown.result;
+    if (thrown instanceof Refusal) return { refused: thrown.message } satisfies Refused;
+    const error = thrown instanceof Error ? thrown.message : String(thrown);
+    log?.error('a log command failed and was rolled back', { type: command.type, index, error });
+    return { refused: `internal error: ${error}` } satisfies Refused;
+  }
 }
 
 export interface StateMachineMeasure {
