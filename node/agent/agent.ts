@@ -78,7 +78,7 @@ export interface Agent {
 }
 
 /** @throws Error when the data directory is unusable */
-export function createAgent(options: AgentOptions): Agent {
+export async function createAgent(options: AgentOptions): Promise<Agent> {
   const { config, env, log } = options;
   const { dataDir } = config;
   const tls = new AgentTls(config);
@@ -92,7 +92,18 @@ export function createAgent(options: AgentOptions): Agent {
   const standing = config.isServer && threads > 0 ? new Standing() : undefined;
   if (standing !== undefined) tokens.subscribe(() => standing.endAll());
   const core = config.isServer
-    ? createServerCore(config, nodeId, pools, security, tokens, metrics, env, log, options.onFatal, standing)
+    ? await createServerCore(
+        config,
+        nodeId,
+        pools,
+        security,
+        tokens,
+        metrics,
+        env,
+        log,
+        options.onFatal,
+        standing,
+      )
     : createClientCore(config, pools, security, tokens, metrics, env, log);
   const autoEncrypt =
     config.isServer || !config.autoEncrypt.tls

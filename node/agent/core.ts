@@ -18,7 +18,6 @@ import { type RpcSecurity, secureNetwork } from '../rpc/secure-network.ts';
 import type { SnapshotAccess } from '../rpc/snapshots.ts';
 import type { Standing } from '../rpc/standing.ts';
 import { tokenLookup } from '../rpc/token-lookup.ts';
-import { createServer } from '../server/server.ts';
 import { startThread } from '../threads.ts';
 import type { Pools } from './pools.ts';
 import type { Stats } from './self.ts';
@@ -44,7 +43,7 @@ export function rpcRateLimit(config: Config): RateLimit {
   return { perSecond: config.rpcRate, burst: Math.max(1, config.rpcMaxBurst) };
 }
 
-export function createServerCore(
+export async function createServerCore(
   config: Config,
   nodeId: string,
   pools: Pools,
@@ -55,7 +54,9 @@ export function createServerCore(
   log: Logger,
   onFatal: (error: Error) => void,
   standing: Standing | undefined,
-): Core {
+): Promise<Core> {
+  // Client agents never load Raft and the state store.
+  const { createServer } = await import('../server/server.ts');
   const server = createServer({
     ...config,
     nodeId,

@@ -9,7 +9,7 @@ import {
   type KeyringAnswer,
   type KeyringArgs,
 } from '../rpc/endpoints.ts';
-import { keyringAnswer } from '../server/local-endpoints.ts';
+import { keyringAnswer } from '../server/keyring-answer.ts';
 import type { Pools } from './pools.ts';
 
 export interface KeyringParts {

@@ -2,7 +2,7 @@
 
 import { messageOf, refused } from '../../shared/errors.ts';
 import type { Coordinate, DatacenterCoordinates } from '../../shared/model/coordinate.ts';
-import type { GossipPool, KeyOperationResult } from '../gossip/types.ts';
+import type { GossipPool } from '../gossip/types.ts';
 import type { NodeId, RaftNode } from '../raft/types.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../rpc/endpoint.ts';
 import {
@@ -11,7 +11,6 @@ import {
   coordinateListDatacenters,
   internalEventFire,
   internalKeyringOperation,
-  type KeyringAnswer,
   operatorRaftConfiguration,
   operatorRaftRemovePeer,
   operatorServerHealth,
@@ -22,6 +21,7 @@ import {
 } from '../rpc/endpoints.ts';
 import { serverMember } from '../rpc/server-members.ts';
 import type { Datacenters } from './datacenters.ts';
+import { keyringAnswer } from './keyring-answer.ts';
 import { NO_REPLICATION } from './leader/acl-replication.ts';
 import type { LeaderDuties } from './leader/leader-duties.ts';
 
@@ -168,17 +168,4 @@ function fireEvent(lan: GossipPool, name: string, payload: Uint8Array): true {
     const text = messageOf(error);
     throw refused(`error broadcasting event: ${text}`);
   }
-}
-
-/** Converts one pool's result to the API format. */
-export function keyringAnswer(result: KeyOperationResult, datacenter: string, isWan: boolean): KeyringAnswer {
-  return {
-    WAN: isWan,
-    Datacenter: datacenter,
-    Messages: result.messages,
-    Keys: result.keys,
-    PrimaryKeys: result.primaryKeys,
-    NumNodes: result.numNodes,
-    Error: result.error ?? '',
-  };
 }

@@ -1,7 +1,7 @@
 /** The HTTP client for external services: cloud APIs, S3 and identity providers. */
 
 import { STATUS_CODES } from 'node:http';
-import { Agent, type Dispatcher, ProxyAgent, request } from 'undici';
+import type * as Undici from 'undici';
 import { type Clock, realEnv } from '../env.ts';
 import { proxyFor } from './proxy.ts';
 import { trustSystem } from './system-trust.ts';
@@ -40,6 +40,8 @@ const MAX_REDIRECTS = 10;
 /** Sends a request and follows safe redirects. @returns the final response, whatever its status */
 export async function sendRequest(url: string, options: OutboundRequest = {}): Promise<OutboundResponse> {
   const { clock = realEnv.clock, method = 'GET', timeoutMs = TIMEOUT_MS } = options;
+  // Loaded on first use, because most agents never call an external service.
+  const undici = await import('undici');
   let target = new URL(url);
   let headers = { ...basicAuthorization(target), ...options.headers };
   const deadline = new AbortController();
@@ -48,7 +50,7 @@ export async function sendRequest(url: string, options: OutboundRequest = {}): P
   );
   try {
     for (let redirects = 0; redirects <= MAX_REDIRECTS; redirects++) {
-      const response = await exchange(target, { ...options, headers }, deadline.signal);
+      const response = await exchange(undici, target, { ...options, headers }, deadline.signal);
       const next = redirectTarget(target, method, response);
       if (next === undefined) return response;
       // Services put credentials in headers of many names.
@@ -86,14 +88,19 @@ function basicAuthorization({ username, password }: URL): Record<string, string>
 }
 
 /** Requests are rare and differ in their TLS settings, so each has its own connection. */
-async function exchange(url: URL, options: OutboundRequest, signal: AbortSignal): Promise<OutboundResponse> {
+async function exchange(
+  undici: typeof Undici,
+  url: URL,
+  options: OutboundRequest,
+  signal: AbortSignal,
+): Promise<OutboundResponse> {
   const { method = 'GET', maxBytes = MAX_BYTES } = options;
-  const dispatcher = dispatcherFor(url, options);
+  const dispatcher = dispatcherFor(undici, url, options);
   // Destroying the dispatcher also ends a request that is still connecting; aborting it would not.
   const destroy = () => dispatcher.destroy(null, () => undefined);
   signal.addEventListener('abort', destroy);
   try {
-    const response = await request(url, {
+    const response = await undici.request(url, {
       method,
       headers: { 'user-agent': 'proconsul', ...options.headers },
       // undici streams a Blob with its length, although its types omit that.
@@ -125,7 +132,11 @@ async function exchange(url: URL, options: OutboundRequest, signal: AbortSignal)
   }
 }
 
-function dispatcherFor(url: URL, { tls, isDirect }: OutboundRequest): Dispatcher {
+function dispatcherFor(
+  { Agent, ProxyAgent }: typeof Undici,
+  url: URL,
+  { tls, isDirect }: OutboundRequest,
+): Undici.Dispatcher {
   const proxy = isDirect ? undefined : proxyFor(url, process.env);
   if ((url.protocol === 'https:' && tls?.ca === undefined) || proxy?.protocol === 'https:') trustSystem();
   const connect = { ...tls, allowPartialTrustChain: true, allowH2: false };

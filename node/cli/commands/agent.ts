@@ -40,24 +40,22 @@ export async function runAgent(flags: ParsedFlags, io: CliIo): Promise<number> {
   const stopping = createStopper(log, exit.resolve);
   let watches: RunningWatches | undefined;
   let stopFileWatch = () => {};
-  const agent = orRefuse(() =>
-    createAgent({
-      config,
-      env: realEnv,
-      log,
-      monitor,
-      reloadConfig: readConfig,
-      onReloaded(next) {
-        applyLogLevel(next);
-        watches?.replace(next);
-      },
-      onFatal(error) {
-        log.error('Error in agent', { error: error.message });
-        void stopping.now(1);
-      },
-      onLeaveRequested: () => void stopping.gracefully(),
-    }),
-  );
+  const agent = await createAgent({
+    config,
+    env: realEnv,
+    log,
+    monitor,
+    reloadConfig: readConfig,
+    onReloaded(next) {
+      applyLogLevel(next);
+      watches?.replace(next);
+    },
+    onFatal(error) {
+      log.error('Error in agent', { error: error.message });
+      void stopping.now(1);
+    },
+    onLeaveRequested: () => void stopping.gracefully(),
+  }).catch(refuse);
   stopping.watch(agent, config);
   if (!config.logging.json) io.out(startBanner(config, agent.nodeId));
   consoleSink.open();
@@ -110,13 +108,17 @@ function reloadOnChange(
   );
 }
 
-/** @throws Error in Consul's startup error format, followed by the source locations */
 function orRefuse<T>(make: () => T): T {
   try {
     return make();
   } catch (error) {
-    throw new Error(`==> ${messageOf(error)}\n${locationLines(error)}`.slice(0, -1));
+    return refuse(error);
   }
+}
+
+/** @throws Error in Consul's startup error format, followed by the source locations */
+function refuse(error: unknown): never {
+  throw new Error(`==> ${messageOf(error)}\n${locationLines(error)}`.slice(0, -1));
 }
 
 interface Logging {

@@ -1,6 +1,9 @@
 /** A JSON Web Key Set that is fetched on demand and stays usable while its issuer is down. */
 
-import { compactVerify, createLocalJWKSet, errors, type JSONWebKeySet } from 'jose';
+import type { JSONWebKeySet } from 'jose';
+import * as errors from 'jose/errors';
+import { createLocalJWKSet } from 'jose/jwks/local';
+import { compactVerify } from 'jose/jws/compact/verify';
 import type { Clock } from '../../../shared/env.ts';
 import { fetchJson } from '../../../shared/node/http-client.ts';
 

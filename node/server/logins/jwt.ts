@@ -1,7 +1,8 @@
 /** The `jwt` auth method, with static keys, a JWKS URL or OIDC discovery. */
 
 import { createPublicKey, type KeyObject } from 'node:crypto';
-import { compactVerify, errors as joseErrors } from 'jose';
+import * as joseErrors from 'jose/errors';
+import { compactVerify } from 'jose/jws/compact/verify';
 import type { Clock } from '../../../shared/env.ts';
 import { messageOf, refused } from '../../../shared/errors.ts';
 import { durationMs, listOf, mapOf, type Static, struct, text } from '../../../shared/model/shape.ts';

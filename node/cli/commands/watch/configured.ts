@@ -1,6 +1,6 @@
 /** Parses, validates and runs the `watches` of an agent's configuration against the agent's own API. */
 
-import { Agent, request } from 'undici';
+import type { Dispatcher } from 'undici';
 import { parseDurationMs } from '../../../../shared/durations.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { joinHostPort } from '../../../../shared/go-errors.ts';
@@ -147,12 +147,15 @@ function httpHandler(given: TreeValue | undefined): Handler {
   );
   const timeoutMs = parseDurationMs(textOf(settings.timeout) || '10s');
   if (url.protocol === 'https:') trustSystem();
-  const dispatcher = new Agent({
-    connect: { timeout: timeoutMs, rejectUnauthorized: settings.tls_skip_verify !== true },
-    headersTimeout: timeoutMs,
-    bodyTimeout: timeoutMs,
-  });
+  let dispatcher: Dispatcher | undefined;
   return async ({ index, value }, io) => {
+    // Loaded on first use, because most agents have no HTTP handler.
+    const { Agent, request } = await import('undici');
+    dispatcher ??= new Agent({
+      connect: { timeout: timeoutMs, rejectUnauthorized: settings.tls_skip_verify !== true },
+      headersTimeout: timeoutMs,
+      bodyTimeout: timeoutMs,
+    });
     const { statusCode, body } = await request(url, {
       dispatcher,
       method: (textOf(settings.method) || 'POST').toUpperCase(),

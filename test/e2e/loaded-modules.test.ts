@@ -1,0 +1,37 @@
+/** Every module that a client agent loads costs memory on every host. */
+
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { AGENT_PROGRAM, freePorts, portFlags } from '../../launch/pool.ts';
+import { startProcess } from '../../launch/process.ts';
+import { eventually } from '../../shared/testing/eventually.ts';
+import { temporaryFolder } from './agent-process.ts';
+
+const HOOK = `const { appendFileSync } = require('node:fs');
+require('node:module').registerHooks({
+  load(url, context, next) {
+    if (url.startsWith('file:')) appendFileSync(__dirname + '/loaded', url + '\\n');
+    return next(url, context);
+  },
+});`;
+
+it('starts a client agent without the server code and the libraries of optional features', async () => {
+  const folder = temporaryFolder();
+  const hook = join(folder.path, 'hook.cjs');
+  writeFileSync(hook, HOOK);
+  const flags = [`-data-dir=${join(folder.path, 'data')}`, ...portFlags((await freePorts(1))(0))];
+  const agent = startProcess({ name: 'client', args: ['--require', hook, AGENT_PROGRAM, 'agent', ...flags] });
+  onTestFinished(() => agent.stop('SIGKILL').then(folder.remove));
+  await eventually(() => agent.output().includes('agent running'));
+
+  const urls = readFileSync(join(folder.path, 'loaded'), 'utf8').trim().split('\n');
+  const libraries = /node_modules\/(undici|jose|yaml|papaparse|koffi|aws4fetch|@aws-sdk|@peculiar)\//;
+  expect.soft([...new Set(urls.flatMap((url) => libraries.exec(url)?.[1] ?? []))]).toEqual([]);
+  // The bundler names each source file in a comment.
+  const sources = urls.flatMap(
+    (url) => readFileSync(new URL(url), 'utf8').match(/(?<=^\/\/ )node\/\S+$/gm) ?? [],
+  );
+  expect(sources).toContain('node/agent/agent.ts');
+  expect(sources.filter((path) => /^node\/(server\/server|state\/store)\.ts$/.test(path))).toEqual([]);
+});
