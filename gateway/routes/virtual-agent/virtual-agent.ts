@@ -226,6 +226,8 @@ const CALLS = {
   'PUT leave': 'refuse',
 } as const;
 
+const CALL_ENTRIES = Object.entries(CALLS);
+
 type AgentCall = (typeof CALLS)[keyof typeof CALLS] | 'one';
 
 /**
@@ -234,7 +236,7 @@ type AgentCall = (typeof CALLS)[keyof typeof CALLS] | 'one';
  */
 export function agentCall(method: string, path: string): readonly [call: AgentCall, id: string] {
   const asked = `${method} ${path.slice('/v1/agent/'.length)}`;
-  for (const [known, call] of Object.entries(CALLS))
+  for (const [known, call] of CALL_ENTRIES)
     if (known.endsWith('/') ? asked.startsWith(known) && asked !== known : asked === known)
       return [call, asked.slice(known.length)];
   return ['one', ''];
