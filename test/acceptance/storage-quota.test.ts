@@ -15,6 +15,35 @@ const FLOODS = [
   { requests: 1000, request: (n) => [`kv/flood/${n}`, 'v'.repeat(400_000)] },
 ];
 
+test('maintenance mode takes effect above the quota', async () => {
+  await using cluster = new ReleaseCluster();
+  await cluster.init(CURRENT, 1);
+  const server = await cluster.agent('server1', { limits: { state_max_bytes: 400_000 } });
+  const gateway = await cluster.gateway('gateway');
+  for (const machine of [server, gateway]) await machine.run(CURRENT);
+  const call = (...args) => cluster.call(gateway, ...args);
+  await eventually(async () => (await call('catalog/nodes')).length === 1);
+  await call('agent/service/register', { Name: 'floating' });
+  await cluster.call(server, 'agent/service/register', { Name: 'local' });
+  await call('kv/large', 'v'.repeat(450_000));
+
+  const check = { CheckID: '_service_maintenance:local', Name: 'm', ServiceID: 'local' };
+  for (const Check of [
+    { ...check, CheckID: '_service_maintenance:other' },
+    { ...check, Notes: 'n'.repeat(9000) },
+  ])
+    await expect(call('catalog/register', { Node: 'server1', SkipNodeUpdate: true, Check })).rejects.toThrow(
+      ' 507 ',
+    );
+  for (const enable of [true, false]) {
+    for (const path of ['service/maintenance/floating', 'service/maintenance/local', 'maintenance'])
+      await call(`agent/${path}?enable=${enable}`, {});
+    await eventuallyHolds(async () =>
+      expect(await call('health/state/critical')).toHaveLength(enable ? 3 : 0),
+    );
+  }
+});
+
 test('growth gets 507 while reads, deletes, health updates, renewals and snapshots continue', async () => {
   vi.stubEnv('NODE_OPTIONS', '--max-old-space-size=256');
   onTestFinished(() => void vi.unstubAllEnvs());

@@ -6,8 +6,10 @@ import type { Clock } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { defineMetric, type Metrics } from '../../../shared/metrics.ts';
+import type { HealthCheck } from '../../../shared/model/catalog.ts';
 import { atOnce } from '../../../shared/steps.ts';
-import { checkDefinitionSize } from '../../state/record-size.ts';
+import { checkDefinitionSize, recordSize } from '../../state/record-size.ts';
+import type { FloatingRecord } from '../../state/records.ts';
 import { Store } from '../../state/store.ts';
 import { snapshotOf, stateBytes } from '../../state/tables.ts';
 import type { Command } from './commands.ts';
@@ -20,6 +22,8 @@ const WARNING_SHARE = 0.8;
 const WARNING_INTERVAL_MS = 60_000;
 /** Output up to this length is a health update, not growth. The default `check_output_max_size` is 4 KiB. */
 const FREE_OUTPUT_LENGTH = 64 * 1024;
+/** A maintenance check up to this size is a health update too. */
+const FREE_MAINTENANCE_BYTES = 8 * 1024;
 /** Deletions, whose trial run can take long, and the bootstrap that an operator needs in order to delete. */
 const EXEMPT: ReadonlySet<string> = new Set([
   'acl-bootstrap',
@@ -82,9 +86,10 @@ export class StorageQuota {
   #bytesAfter(command: Command): number {
     const { clock, store } = this.#o;
     const checks = store.tables.checks.fork((check, key) =>
-      checkDefinitionSize(check, key, FREE_OUTPUT_LENGTH),
+      isMaintenance(check) ? 0 : checkDefinitionSize(check, key, FREE_OUTPUT_LENGTH),
     );
-    const trial = new Store({ ...snapshotOf(store.tables), checks });
+    const floating = store.tables.floating.fork((record, key) => recordSize(withoutMaintenance(record), key));
+    const trial = new Store({ ...snapshotOf(store.tables), checks, floating });
     // The history appends to arrays that the copy shares with the real state.
     trial.tables.historyLimit.clear();
     atOnce(applyCommand(trial, { nowMs: clock.nowMs(), ...command }, TRIAL_INDEX));
@@ -106,6 +111,20 @@ export class StorageQuota {
 function isExempt({ type, verb, ops }: Command): boolean {
   if (type === 'txn' && Array.isArray(ops)) return ops.every((op) => /^(?:delete|check-|get)/.test(op.verb));
   return EXEMPT.has(type) || (type === 'kv' && String(verb).startsWith('delete'));
+}
+
+/** Matches at most one check per node or instance, which bounds the growth. */
+function isMaintenance(check: HealthCheck): boolean {
+  const id = check.ServiceID === '' ? '_node_maintenance' : `_service_maintenance:${check.ServiceID}`;
+  return check.CheckID === id && recordSize(check, id) <= FREE_MAINTENANCE_BYTES;
+}
+
+function withoutMaintenance(record: FloatingRecord): FloatingRecord {
+  const parts = record.parts.map((part) => ({
+    ...part,
+    checks: part.checks.filter(({ check, definition }) => definition !== null || !isMaintenance(check)),
+  }));
+  return { ...record, parts };
 }
 
 /** Leaves room for the second copy of the state that a restore holds, and for caches and the log. */

@@ -137,7 +137,7 @@ export const FINDINGS: readonly FindingKind[] = [
     name: 'sync-refused',
     when: "The servers refuse an agent's catalog updates, so its services and health are out of date.",
     remedy:
-      "The agent's log names the update. Set a valid token with `proconsul acl set-agent-token agent`, or register the service again with one.",
+      "The agent's log names the update and the reason. Unless that is the storage quota, set a valid token with `proconsul acl set-agent-token agent`, or register the service again with one.",
     find: ({ syncRefused = [] }) =>
       capped(syncRefused.map((name) => `${name}: the servers refuse its catalog updates`)),
   },
