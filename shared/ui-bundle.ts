@@ -71,19 +71,20 @@ export function isUnchanged(ifNoneMatch: string | undefined, etag: string): bool
   return ifNoneMatch.split(',').some((tag) => tag.trim().replace(/^W\//, '') === etag || tag.trim() === '*');
 }
 
-const BASE = '<base href="/ui/">';
+const BASE = /<base href="[^"]*">/;
 const ESCAPES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '"': '&quot;' };
 
 /**
- * Makes the index page of a UI at `/ui/` find its files and the API relative to its own URL, whatever precedes `/ui/`.
+ * Makes the index page find its files and the API relative to its own URL, whatever precedes `root`.
  *
- * @param path the requested path below `/ui/`, still escaped
+ * @param path the requested path, still escaped
+ * @param root the UI's base path, with leading and trailing slashes
  */
-export function withRelativeBase(page: Uint8Array, path: string): Uint8Array {
-  const href = '../'.repeat(path.split('/').length - 1) || './';
-  return new TextEncoder().encode(
-    new TextDecoder().decode(page).replace(BASE, `<base href="${href}" data-api="../">`),
-  );
+export function withRelativeBase(page: Uint8Array, path: string, root: string): Uint8Array {
+  const up = (from: string, to: string) =>
+    '../'.repeat(Math.max(0, from.split('/').length - to.split('/').length)) || './';
+  const base = `<base href="${up(path, root)}" data-api="${up(root, '/')}">`;
+  return new TextEncoder().encode(new TextDecoder().decode(page).replace(BASE, base));
 }
 
 function atRoot(page: Uint8Array, root: string): Uint8Array {

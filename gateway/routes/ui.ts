@@ -26,7 +26,7 @@ export function uiRoutes(files: UiFiles, mayBeMounted = false): Hono {
     const headers = toHeaders([...UI_HEADERS, 'Content-Type', file.contentType, 'ETag', file.etag]);
     if (isUnchanged(c.req.header('If-None-Match'), file.etag))
       return new Response(null, { status: 304, headers });
-    const body = file === page ? withRelativeBase(file.body, name) : file.body;
+    const body = file === page ? withRelativeBase(file.body, path, ROOT) : file.body;
     headers.set('Content-Length', String(body.length));
     return new Response(new Uint8Array(body), { headers });
   });

@@ -8,7 +8,7 @@ import { type AccessRules, accessRules } from './access.ts';
 import { beginAudit } from './audit.ts';
 import { require } from './authorize.ts';
 import type { Served } from './front/messages.ts';
-import { findHeader, type Incoming, type Outgoing } from './message.ts';
+import type { Incoming, Outgoing } from './message.ts';
 import type { HttpConfig, HttpDependencies } from './options.ts';
 import { QuerySyntaxError } from './query-string.ts';
 import { errorReply, isStream, NOT_FOUND, type Reply, type StreamReply, textReply } from './reply.ts';
@@ -63,7 +63,7 @@ export function createDispatcher(
       const method = incoming.method ?? 'GET';
       const reply =
         match === undefined
-          ? unroutedReply(method, target.path, config, findHeader(incoming, 'if-none-match'))
+          ? unroutedReply(incoming, target.path, config)
           : redirectReply(method, withQuery(`${escapePath(target.path)}/`, target.rawQuery));
       sendPage(incoming, response, reply);
       return;

@@ -8,6 +8,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { badRequest, ConsulError } from '../../shared/errors.ts';
 import { createLogger, type LogRecord } from '../../shared/log.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { assembleUi } from '../../shared/ui-bundle.ts';
 import { AgentTokens } from '../acl/agent-tokens.ts';
 import { DEFAULT_CONFIG } from '../config/testing.ts';
 import type { ReadOptions } from '../rpc/backend.ts';
@@ -116,6 +117,22 @@ describe('routing', () => {
     expect((await send(withUi, 'GET', '/ui')).headers.location).toBe('/ui/');
     expect(await send(withUi, 'GET', '/ui/dc1/services')).toMatchObject({ status: 200, text: '<html>' });
     expect((await send(withUi, 'GET', '/robots.txt')).status).toBe(404);
+  });
+
+  test.each(['/ui/', '/admin/registry/'])('a UI at %s works behind a proxy sub-path', async (root) => {
+    const uiAssets = assembleUi(() => Buffer.from('<base href="/ui/">'), root);
+    const server = await start({ uiEnabled: true, uiContentPath: root, uiAssets });
+    const proxy = 'http://proxy.example/tools';
+    for (const path of ['/', root.slice(0, -1)]) {
+      const { headers } = await send(server, 'GET', path, { headers: { Accept: 'text/html' } });
+      expect(new URL(headers.location ?? '', proxy + path).href).toBe(proxy + root);
+    }
+    for (const page of ['', 'index.html', 'dc1/kv/a/', 'dc1/services/a%2Fb?filter=c/d']) {
+      const { text } = await send(server, 'GET', root + page);
+      const [, href = '/', api = '/'] = /href="(.*?)" data-api="(.*?)"/.exec(text) ?? [];
+      const base = new URL(href, proxy + root + page);
+      expect([base.href, new URL(api, base).href]).toEqual([proxy + root, `${proxy}/`]);
+    }
   });
 
   test('UI pages have a restrictive CSP and support ETags', async () => {

@@ -1,6 +1,7 @@
 /** The root page and the files of the web UI. */
 
-import { isUnchanged, UI_HEADERS } from '../../shared/ui-bundle.ts';
+import { isUnchanged, UI_HEADERS, withRelativeBase } from '../../shared/ui-bundle.ts';
+import { findHeader, type Incoming } from './message.ts';
 import type { HttpConfig } from './options.ts';
 import { NOT_FOUND, type Reply, textReply } from './reply.ts';
 import { redirectReply } from './respond.ts';
@@ -8,25 +9,20 @@ import { redirectReply } from './respond.ts';
 const UI_DISABLED =
   'Consul Agent: UI disabled. To enable, set ui_config.enabled=true in the agent configuration and restart.';
 
-/**
- * Responds to a path that matches no API endpoint.
- *
- * @param ifNoneMatch the request's If-None-Match header
- */
-export function unroutedReply(
-  method: string,
-  path: string,
-  config: HttpConfig,
-  ifNoneMatch?: string | undefined,
-): Reply {
-  if (path === '/')
-    return config.uiEnabled ? redirectReply(method, config.uiContentPath) : textReply(200, UI_DISABLED);
-  if (!config.uiEnabled) return unknownPath(path);
-  if (`${path}/` === config.uiContentPath) return redirectReply(method, config.uiContentPath);
-  if (path === '/robots.txt') return assetReply('robots.txt', undefined, config, ifNoneMatch);
-  if (path.startsWith(config.uiContentPath))
-    return assetReply(path.slice(config.uiContentPath.length), 'index.html', config, ifNoneMatch);
+/** Responds to a request whose decoded `path` matches no API endpoint. */
+export function unroutedReply(incoming: Incoming, path: string, config: HttpConfig): Reply {
+  const { uiEnabled, uiContentPath: root } = config;
+  if (!uiEnabled) return path === '/' ? textReply(200, UI_DISABLED) : unknownPath(path);
+  if (path === '/' || `${path}/` === root) return redirectToUi(incoming, path, root);
+  if (path === '/robots.txt') return assetReply('robots.txt', undefined, config, incoming);
+  if (path.startsWith(root)) return assetReply(path.slice(root.length), 'index.html', config, incoming);
   return unknownPath(path);
+}
+
+/** Only a relative location survives a proxy that strips a sub-path. API clients get Consul's absolute one. */
+function redirectToUi(incoming: Incoming, path: string, root: string): Reply {
+  const isBrowser = findHeader(incoming, 'accept')?.includes('text/html') === true;
+  return redirectReply(incoming.method ?? 'GET', isBrowser ? `.${root.slice(path.lastIndexOf('/'))}` : root);
 }
 
 function unknownPath(path: string): Reply {
@@ -40,13 +36,19 @@ function assetReply(
   name: string,
   fallback: string | undefined,
   config: HttpConfig,
-  ifNoneMatch: string | undefined,
+  incoming: Incoming,
 ): Reply {
   const asset = config.uiAssets?.(name) ?? (fallback === undefined ? undefined : config.uiAssets?.(fallback));
   if (asset === undefined) return NOT_FOUND;
-  const { body, contentType, etag } = asset;
+  const { contentType, etag } = asset;
+  // The files of a custom UI have their own headers, and are served unchanged.
+  const isBuiltInPage = asset.headers === undefined && contentType.startsWith('text/html');
+  const [escapedPath = ''] = (incoming.url ?? '').split('?', 1);
+  const body = isBuiltInPage ? withRelativeBase(asset.body, escapedPath, config.uiContentPath) : asset.body;
   const headers = ['Content-Type', contentType, ...(asset.headers ?? UI_HEADERS)];
   if (etag === undefined) return { status: 200, headers, body };
   headers.push('ETag', etag);
-  return isUnchanged(ifNoneMatch, etag) ? { status: 304, headers, body: '' } : { status: 200, headers, body };
+  return isUnchanged(findHeader(incoming, 'if-none-match'), etag)
+    ? { status: 304, headers, body: '' }
+    : { status: 200, headers, body };
 }
