@@ -76,6 +76,12 @@ describe('invalid settings are reported with a remedy', () => {
     [{ ...NODES, GATEWAY_POLL_INTERVAL: '1ms' }, [], /between 50ms and 60000ms/],
     [{ ...NODES, GATEWAY_BODY_LIMIT: '-1' }, [], /whole number/],
     [{ ...NODES, GATEWAY_COLLAPSE: 'maybe' }, [], /true or false/],
+    [{ ...NODES, REDIS_URL: 'redis+sentinel://a:26379/main' }, [], /Sentinel and Redis Cluster/],
+    [
+      { ...NODES, REDIS_URL: 'redis://:secret@a:7000,b:7001' },
+      [],
+      /^(?!.*secret).*Sentinel and Redis Cluster/,
+    ],
     [{ ...NODES, REDIS_URL: 'localhost' }, [], /redis:\/\//],
     [{ ...NODES, GATEWAY_TLS_CERT: 'a.pem' }, [], /set -tls-key or GATEWAY_TLS_KEY too/],
     [NODES, ['-tls-key=a.pem'], /set -tls-cert or GATEWAY_TLS_CERT too/],

@@ -112,7 +112,10 @@ const SETTINGS = {
   }),
   redisUrl: setting('REDIS_URL', {
     help: 'Redis URL for sharing rate limits and stale-if-error responses between gateways.',
-    type: ['start with redis:// or rediss://', matching(/^(rediss?:\/\/.*)?$/s)],
+    type: [
+      'start with redis:// or rediss:// and name one server (Sentinel and Redis Cluster are not supported)',
+      matching(/^(rediss?:\/\/(.*@)?[^,@?]*(\?.*)?)?$/s),
+    ],
     scope: 'node',
   }),
   telemetryEndpoint: setting('OTEL_EXPORTER_OTLP_ENDPOINT', {
@@ -385,7 +388,7 @@ export function parseSettings(
     const [source, value = setting.default ?? ''] = given ?? [];
     const parsed = parse(value);
     if (parsed === undefined)
-      throw new SettingsError(`${source} must ${must}; got ${JSON.stringify(value)}.`);
+      throw new SettingsError(`${source} must ${must}; got ${withoutCredentials(JSON.stringify(value))}.`);
     return parsed;
   };
   const entries = Object.entries(SETTINGS).map(([key, described]) => [key, read(described)]);
@@ -427,4 +430,8 @@ function parseFlags(args: readonly string[]): Map<string, string> {
     flags.set(`-${name}`, value);
   }
   return flags;
+}
+
+function withoutCredentials(text: string): string {
+  return text.replace(/:\/\/.*@/, '://<hidden>@');
 }

@@ -3,6 +3,7 @@
  * a request.
  */
 
+import { messageOf } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
 import { hashed } from '../http/secrets.ts';
 import type { SharedBuckets } from '../rate-limiter.ts';
@@ -40,17 +41,22 @@ const MAX_PENDING = 256;
 /** Logs each outage and recovery once. */
 export function createRedisLink(client: RedisClient, logger: Logger): RedisLink {
   let isDegraded = false;
+  // A Redis Cluster node serves some keys and redirects the rest, so a success is not a recovery.
+  let isSharded = false;
   let pending = 0;
   const degrade = (error: unknown) => {
+    const message = messageOf(error);
+    isSharded ||= message.startsWith('MOVED ');
     if (!isDegraded)
       logger.warn('Redis is unavailable; using process-local stale responses and rate limits', {
-        error: error instanceof Error ? error.message : String(error),
+        error: message,
       });
     isDegraded = true;
   };
   const restore = () => {
     if (isDegraded) logger.info('Redis is available again');
     isDegraded = false;
+    isSharded = false;
   };
   client.on('error', degrade);
   client.on('ready', restore);
@@ -60,7 +66,7 @@ export function createRedisLink(client: RedisClient, logger: Logger): RedisLink 
       pending++;
       try {
         const result = await command(client);
-        restore();
+        if (!isSharded) restore();
         return result;
       } catch (error) {
         degrade(error);

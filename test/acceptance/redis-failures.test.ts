@@ -1,19 +1,22 @@
-/** The gateway's Redis connection when a real server freezes or is demoted to a replica. */
+/** The gateway's Redis connection when a real server freezes, is demoted to a replica or runs in an unsupported mode. */
 
 import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
 import { createServer } from 'node:tls';
 import { Redis } from 'ioredis';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { openRedis } from '../../gateway/adapters/node/backends.ts';
 import { startProcess } from '../../launch/process.ts';
 import { realEnv } from '../../shared/env.ts';
 import { silentLogger } from '../../shared/log.ts';
 import { eventually, turns } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
+import { temporaryFolder } from '../e2e/agent-process.ts';
 
-function connect(url: string) {
-  const { redis } = openRedis(url, realEnv.clock, silentLogger);
+function connect(url: string, logger = silentLogger) {
+  const { redis } = openRedis(url, realEnv.clock, logger);
   onTestFinished(() => redis?.close());
   return async () => redis?.attempt((client) => client.set('k', Buffer.of(1), 'PX', 1000));
 }
@@ -54,6 +57,24 @@ test('reconnects when the server has become a replica', async () => {
   const before = await connections();
   expect(await write()).toBeUndefined();
   await eventually(async () => (await connections()) > before);
+});
+
+test.each(['sentinel', 'cluster'])('logs an error for a server in %s mode', async (mode) => {
+  const [port, busPort] = await freePorts(2);
+  const folder = temporaryFolder();
+  onTestFinished(() => folder.remove());
+  const config = join(folder.path, 'redis.conf');
+  writeFileSync(config, `bind 127.0.0.1\nport ${port}\ndir "${folder.path}"\n`);
+  const flags =
+    mode === 'sentinel' ? ['--sentinel'] : ['--cluster-enabled', 'yes', '--cluster-port', String(busPort)];
+  const server = startProcess({ name: 'redis', program: 'redis-server', args: [config, ...flags] });
+  onTestFinished(() => server.stop('SIGKILL'));
+  const error = vi.fn();
+  const logger = { named: () => logger, info: vi.fn(), warn: vi.fn(), error };
+  const write = connect(`redis://127.0.0.1:${port}`, logger);
+  await eventually(() => error.mock.calls.length > 0);
+  expect(error).toHaveBeenCalledExactlyOnceWith(expect.stringMatching(/REDIS_URL.*not supported/), { mode });
+  expect(await write()).toBeUndefined();
 });
 
 test('sends the TLS server name', async () => {

@@ -60,9 +60,21 @@ export function openRedis(
     reconnectOnError: ({ message }) => message.includes('READONLY'),
     ...(url.startsWith('rediss:') && isIP(host) === 0 && { tls: { servername: host } }),
   });
-  const redis = createRedisLink(client, logger.named('redis'));
+  const log = logger.named('redis');
+  client.on('ready', () => void reportUnsupportedMode(client, log));
+  const redis = createRedisLink(client, log);
   const local = createMemoryState(STORE_BYTES, () => clock.monotonicMs());
   return { sharedState: createRedisState(redis, local), sharedBuckets: createRedisBuckets(redis), redis };
+}
+
+async function reportUnsupportedMode(client: Redis, logger: Logger): Promise<void> {
+  // The Redis user may lack permission for INFO, and the link reports connection failures.
+  const info = await client.info('server').catch(() => '');
+  const mode = /^(?:redis|server)_mode:(sentinel|cluster)/m.exec(info)?.[1];
+  if (mode !== undefined)
+    logger.error('REDIS_URL must name a standalone primary: Sentinel and Redis Cluster are not supported', {
+      mode,
+    });
 }
 
 /** ioredis-mock runs the same commands in this process, so the store has one code path with and without Redis. */
