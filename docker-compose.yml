@@ -94,15 +94,10 @@ services:
       init: { condition: service_completed_successfully }
       # In an upgrade from 0.2.0, client1 has to release port 8600 first.
       client1: { condition: service_started }
-    command:
-      - sh
-      - -c
-      - |
-        set -a
-        . /consul/cluster/gateway/gateway.env
-        [ "${PROCONSUL_ACLS:-true}" = true ] || GATEWAY_LOCAL_ONLY=true
-        exec proconsul-gateway
+    command: ["proconsul-gateway", "-config-file", "/consul/cluster/gateway/gateway.env"]
     environment:
+      # Recreates the container when the variable changes, because init then rewrites gateway.env.
+      PROCONSUL_ACLS: ${PROCONSUL_ACLS:-true}
       GATEWAY_LISTEN: 0.0.0.0:8500
       GATEWAY_DNS_LISTEN: 0.0.0.0:8600
       GATEWAY_DNS_TOKEN: ${GATEWAY_DNS_TOKEN:-}

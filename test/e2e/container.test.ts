@@ -6,6 +6,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFil
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { parse } from 'yaml';
+import { withEnvFile } from '../../gateway/adapters/node/env-file.ts';
 import { AGENT_PROGRAM, fetchJson, freePorts, portFlags } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { temporaryFolder } from './agent-process.ts';
@@ -160,6 +161,22 @@ test.each(['new', 'existing'])(
     }
   },
 );
+
+test('the gateway reads its settings without a shell, and refuses foreign pages while ACLs are off', () => {
+  const root = join(folder.path, 'gateway');
+  const { gateway = {} } = compose.services;
+  const [program, ...args] = (gateway.command ?? []).map((arg) =>
+    arg.replace('/consul/cluster', mountOf(root, gateway) ?? ''),
+  );
+  expect(program).toBe('proconsul-gateway');
+  runInitContainer(root, { PROCONSUL_ACLS: 'false' });
+  expect(withEnvFile({ GATEWAY_DNS_TOKEN: '' }, args)).toMatchObject({
+    GATEWAY_DNS_TOKEN: readFileSync(join(root, 'cluster/discovery.token'), 'utf8').trim(),
+    GATEWAY_LOCAL_ONLY: 'true',
+  });
+  runInitContainer(root);
+  expect(withEnvFile({}, args)).not.toHaveProperty('GATEWAY_LOCAL_ONLY');
+});
 
 test('a mistyped PROCONSUL_ACLS fails startup', () => {
   expect(runInitContainer(folder.path, { PROCONSUL_ACLS: 'off' })).toMatchObject({
