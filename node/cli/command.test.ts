@@ -3,7 +3,7 @@
 import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { type Command, type CommandGroup, loaded } from './command.ts';
 import { changeStartFiles, completeLine, completionScript, programCall } from './completion.ts';
 import { helpOf } from './help.ts';
@@ -27,6 +27,21 @@ test('a group alone, or with an unknown subcommand, prints its help on stderr an
     expect(run.code).toBe(1);
     expect(run.err).toMatch(/^Usage: consul \S+.* <subcommand>/);
   }
+});
+
+test.each([
+  ['/usr/bin/proconsul', 'proconsul'],
+  ['/app/packaging/proconsul.cjs', 'proconsul'],
+  ['C:\\npm\\proconsul\\packaging\\proconsul.cjs', 'proconsul'],
+  ['/opt/proconsul-linux-x64', 'proconsul'],
+  ['/opt/proconsul/consul', 'consul'],
+])('the usage line of %s names %s', async (program, name) => {
+  const { argv } = process;
+  onTestFinished(() => {
+    process.argv = argv;
+  });
+  process.argv = [process.execPath, program];
+  expect((await runCli(['doctor', '-h'])).out).toContain(`Usage: ${name} doctor`);
 });
 
 test('help goes to standard output', async () => {

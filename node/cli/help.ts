@@ -17,7 +17,7 @@ export async function helpOf(entry: Command | CommandGroup): Promise<string> {
   return `${named(entry.usage)}\n${section('HTTP API Options', clientFlags)}${section('Command Options', ownFlags)}`;
 }
 
-const OWN_NAME = /(?:^|\/)proconsul$/;
+const OWN_NAME = /(?:^|[/\\])proconsul[^/\\]*$/;
 
 /** Scripts match `Usage: consul`, so the line says `proconsul` only when invoked under that name. */
 function named(usage: string): string {
