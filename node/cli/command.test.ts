@@ -142,7 +142,7 @@ test('wraps help to the terminal width', async () => {
 test.each([
   ['proconsul ', 'acl'],
   ['proconsul op', 'operator'],
-  ['proconsul kv p', 'put'],
+  ['proconsul kv p', 'purge put'],
   ['proconsul operator autopilot ', 'get-config set-config state'],
   ['proconsul kv get -de', '-detailed'],
   ['proconsul kv get -st', '-stale'],
