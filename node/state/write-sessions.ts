@@ -84,12 +84,13 @@ export function keepWriteSessions(from: Tables, to: Tables): void {
 /** Evicts acknowledged writes, then the oldest ones until the session is within its limits. */
 function withinBounds(tables: Tables, session: WriteSession, settledBelow: number): WriteSession {
   let { floor, count, bytes } = session;
+  const isTooMuch = () => count > MAX_REMEMBERED_WRITES || bytes > MAX_SESSION_BYTES;
+  if (settledBelow <= floor && !isTooMuch()) return session;
   const gone: string[] = [];
   floor = Math.max(floor, settledBelow);
   const firstKept = keyOf(session.id, floor);
   tables.rememberedWrites.scanPrefix(`${session.id}/`, (write, key) => {
-    const isTooMuch = count > MAX_REMEMBERED_WRITES || bytes > MAX_SESSION_BYTES;
-    if (key >= firstKept && !isTooMuch) return false;
+    if (key >= firstKept && !isTooMuch()) return false;
     gone.push(key);
     count--;
     bytes -= write.bytes;
@@ -114,7 +115,8 @@ function forgetSession(tables: Tables, { id }: WriteSession): void {
 
 /** Zero-pads to 15 digits, the maximum, so that keys sort numerically. */
 function keyOf(session: string, sequence: number): string {
-  return `${session}/${String(sequence).padStart(15, '0')}`;
+  // Unlike concatenation, `join` returns a flat string, which V8 compares faster.
+  return [session, String(sequence).padStart(15, '0')].join('/');
 }
 
 /** Whole numbers come back as numbers while they are safe integers, as bigint above. The typings lack this value. */
