@@ -1,12 +1,6 @@
 /** The agent's HTTP listeners: binding, connection limits, TLS and graceful shutdown. */
 
-import {
-  createServer,
-  type IncomingMessage,
-  type Server,
-  type ServerResponse,
-  STATUS_CODES,
-} from 'node:http';
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { TlsOptions } from 'node:tls';
@@ -14,6 +8,7 @@ import type { Clock, Timer } from '../../shared/env.ts';
 import { joinHostPort, listenError } from '../../shared/go-errors.ts';
 import { inOrder } from '../../shared/http-order.ts';
 import { plainAddress } from '../../shared/ip.ts';
+import { createServer, STATUS_CODES } from '../../shared/node/builtin-http.ts';
 import { listenAddress } from '../../shared/node/dual-stack.ts';
 import { UPGRADE_PATH } from '../../shared/wire/http.ts';
 import { ConnectionLimit, type CountConnections } from '../rpc/listener.ts';

@@ -1,8 +1,8 @@
 /** The HTTP client for external services: cloud APIs, S3 and identity providers. */
 
-import { STATUS_CODES } from 'node:http';
 import type * as Undici from 'undici';
 import { type Clock, realEnv } from '../env.ts';
+import { STATUS_CODES } from './builtin-http.ts';
 import { proxyFor } from './proxy.ts';
 import { trustSystem } from './system-trust.ts';
 

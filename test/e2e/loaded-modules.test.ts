@@ -14,7 +14,8 @@ require('node:module').registerHooks({
     if (url.startsWith('file:')) appendFileSync(__dirname + '/loaded', url + '\\n');
     return next(url, context);
   },
-});`;
+});
+process.on('exit', () => appendFileSync(__dirname + '/builtins', process.moduleLoadList.join()));`;
 
 it('starts a client agent without the server code and the libraries of optional features', async () => {
   const folder = temporaryFolder();
@@ -24,10 +25,12 @@ it('starts a client agent without the server code and the libraries of optional 
   const agent = startProcess({ name: 'client', args: ['--require', hook, AGENT_PROGRAM, 'agent', ...flags] });
   onTestFinished(() => agent.stop('SIGKILL').then(folder.remove));
   await eventually(() => agent.output().includes('agent running'));
+  await agent.stop('SIGTERM', 60_000);
 
   const urls = readFileSync(join(folder.path, 'loaded'), 'utf8').trim().split('\n');
   const libraries = /node_modules\/(undici|jose|yaml|papaparse|koffi|aws4fetch|@aws-sdk|@peculiar)\//;
   expect.soft([...new Set(urls.flatMap((url) => libraries.exec(url)?.[1] ?? []))]).toEqual([]);
+  expect.soft(readFileSync(join(folder.path, 'builtins'), 'utf8').match(/deps\/undici/)?.[0]).toBeUndefined();
   // The bundler names each source file in a comment.
   const sources = urls.flatMap(
     (url) => readFileSync(new URL(url), 'utf8').match(/(?<=^\/\/ )node\/\S+$/gm) ?? [],

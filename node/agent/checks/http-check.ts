@@ -1,10 +1,11 @@
 /** HTTP checks: 2xx passes, 429 warns, everything else is critical. */
 
-import { type ClientRequest, type IncomingMessage, type RequestOptions, request } from 'node:http';
+import type { ClientRequest, IncomingMessage, RequestOptions } from 'node:http';
 import type { BlockList } from 'node:net';
 import type { Clock } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { dialError, dialTimeout, isDialError, transportError } from '../../../shared/go-errors.ts';
+import { request } from '../../../shared/node/builtin-http.ts';
 import { dial, type TlsSettings } from './dial.ts';
 import { OutputBuffer } from './output-buffer.ts';
 import { startTimeLimit, type TimeLimit } from './time-limit.ts';
