@@ -20,12 +20,15 @@ export class HclError extends Error {
 /** Deeper nesting is refused rather than overflowing the stack. */
 const MAX_DEPTH = 100;
 
+type NumberReader = (source: string) => number | string;
+
 /**
  * Repeated blocks of one name become a list.
+ * @param readNumber converts the source text of a number
  * @throws HclError `At 3:7: expected …`
  */
-export function parseHcl(text: string): Tree {
-  return new Reader(text, false).body(undefined, 0);
+export function parseHcl(text: string, readNumber?: NumberReader): Tree {
+  return new Reader(text, false, readNumber).body(undefined, 0);
 }
 
 /**
@@ -53,13 +56,15 @@ export function lineColumn(text: string, offset: number): { readonly line: numbe
 class Reader {
   readonly #text: string;
   readonly #isJson: boolean;
+  readonly #readNumber: NumberReader;
   /** Where each key of a block, or item of a list, begins. */
   readonly #offsets = new Map<TreeValue, Map<string, number>>();
   #at = 0;
 
-  constructor(text: string, isJson: boolean) {
+  constructor(text: string, isJson: boolean, readNumber: NumberReader = Number) {
     this.#text = text;
     this.#isJson = isJson;
+    this.#readNumber = readNumber;
   }
 
   /** Items up to `close`, or to the end of the text when undefined. */
@@ -92,7 +97,7 @@ class Reader {
     const word = this.#take(/[^\s,\]}#]+/y);
     if (word === 'true' || word === 'false') return word === 'true';
     if (this.#isJson && word === 'null') return null;
-    if (/^[+-]?[\d.]/.test(word) && !Number.isNaN(Number(word))) return Number(word);
+    if (/^[+-]?[\d.]/.test(word) && !Number.isNaN(Number(word))) return this.#readNumber(word);
     this.#at = start;
     this.#fail(`Unknown token: ${JSON.stringify(word === '' ? (next ?? 'EOF') : word)}`);
   }

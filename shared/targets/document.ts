@@ -18,8 +18,10 @@ export const PROBE_TARGET_KEY = 'probe_target';
 /**
  * Accepts `services`, `service` and `keys` sections, a registration body, or a list of registration bodies,
  * Prometheus `file_sd` groups or `kv export` entries.
+ *
+ * @param parseVerbatim parses the document with numbers as text, so that a key's `1.0` or `0644` is stored as written
  */
-export function readDocument(document: unknown, fileName: string): Input {
+export function readDocument(document: unknown, fileName: string, parseVerbatim?: () => Fields): Input {
   if (document === null || document === undefined) return NO_INPUT;
   if (Array.isArray(document))
     return readEach(document, `${fileName}, entry`, (entry, location) => {
@@ -33,7 +35,7 @@ export function readDocument(document: unknown, fileName: string): Input {
     Object.entries(document).map(([section, content]) => {
       const items = [content ?? []].flat();
       if (/^services?$/i.test(section)) return readEach(items, `${fileName}, service`, readService);
-      if (/^keys$/i.test(section)) return readKeys(content ?? {}, fileName);
+      if (/^keys$/i.test(section)) return readKeys(parseVerbatim?.()[section] ?? content ?? {}, fileName);
       return invalidInput(fileName, `unknown section ${JSON.stringify(section)}; expected services or keys`);
     }),
   );
@@ -45,7 +47,13 @@ export function readJsonDocument(text: string, fileName: string): Input {
   if (json.trim() === '') return NO_INPUT;
   const document = parseJsonFile(json, fileName);
   // Key flags can exceed the precision of a double.
-  return readDocument(/\d{16}/.test(json) ? parseUint64Json(json) : document, fileName);
+  return readDocument(/\d{16}/.test(json) ? parseUint64Json(json) : document, fileName, () =>
+    JSON.parse(json, numberAsText),
+  );
+}
+
+function numberAsText(_key: string, value: unknown, context?: { source?: string }): unknown {
+  return typeof value === 'number' ? (context?.source ?? value) : value;
 }
 
 function readEach(

@@ -73,3 +73,18 @@ test('rejects a workbook and an oversized file', async () => {
   truncateSync(join(folder, 'a.xlsx'), 2 ** 32);
   await expect(readInput([join(folder, 'a.xlsx')], '', () => {})).rejects.toThrow('limit of 16 MiB');
 });
+
+test.each([
+  [
+    'a.hcl',
+    'keys {\n a = 1.0\n b = 0644\n}\nkeys { c = { value = 1e3, flags = 2 } }',
+    ['a=1.0 0', 'b=0644 0', 'c=1e3 2'],
+  ],
+  [
+    'a.json',
+    '{"keys": {"a": 1.0, "b": 1.10, "c": {"value": 1e3, "flags": 2}}}',
+    ['a=1.0 0', 'b=1.10 0', 'c=1e3 2'],
+  ],
+])('keeps numeric key values in %s as written', async (name, content, keys) => {
+  expect(await read(name, content)).toEqual({ services: [], keys, problems: [] });
+});

@@ -102,7 +102,7 @@ async function parse(text: string, file: string): Promise<Input> {
     case 'json':
       return readJsonDocument(text, file);
     case 'hcl':
-      return readDocument(parseHcl(text), file);
+      return readDocument(parseHcl(text), file, () => parseHcl(text, String));
     case 'yaml': {
       const { parseYaml } = await import('./yaml.ts');
       return mergeInputs(parseYaml(text).map((document) => readDocument(document, file)));
