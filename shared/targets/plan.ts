@@ -215,6 +215,7 @@ export function definitionProblem(definition: ServiceDefinition): string | undef
   const { Name, Address = '', Port = 0, Meta = {}, Weights } = definition;
   if (Name === '') return 'a name is required';
   if (['.', '..'].includes(idOf(definition))) return 'an ID cannot be "." or ".."';
+  if (idOf(definition).toLowerCase() === 'consul') return 'the ID "consul" is reserved for the servers';
   if (['0.0.0.0', '::', '[::]'].includes(Address)) return `${Address} is not a valid service address`;
   if (Port < 0 || Port > MAX_PORT) return `${Port} is not a port from 1 to ${MAX_PORT}`;
   if (

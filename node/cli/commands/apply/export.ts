@@ -3,6 +3,7 @@
 import { isUtf8 } from 'node:buffer';
 import { writeFileSync } from 'node:fs';
 import { stringify } from 'yaml';
+import { createKvClient } from '../../../../shared/client/kv.ts';
 import type { ServiceDefinition } from '../../../../shared/model/definitions.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 import { writeCsv } from '../../../../shared/targets/csv.ts';
@@ -10,10 +11,13 @@ import { fileForm, idOf, ownerOf } from '../../../../shared/targets/definition.t
 import { formatOfName, MAX_ENTRIES, MAX_INPUT_BYTES } from '../../../../shared/targets/input.ts';
 import { obstacleOf } from '../../../../shared/targets/plan.ts';
 import { readInstances } from '../../../../shared/targets/registry.ts';
+import type { ApiClient } from '../../api-client.ts';
 import { type ClientCall, clientCommand } from '../../client-command.ts';
 import { list, text } from '../../command.ts';
 import { keyNameProblem, keyOwner, MARKER_PREFIX, readMarkers } from './keys.ts';
 import { senderFor } from './send.ts';
+
+const FILTERED_HEADER = 'x-consul-results-filtered-by-acls';
 
 const FLAGS = {
   out: text('File to write, created with mode 0600. Default: standard output.'),
@@ -36,7 +40,12 @@ export const command = clientCommand({
   flags: FLAGS,
   mostArgs: 0,
   isLocal: true,
-  async run(call) {
+  async run(given) {
+    let isFiltered = false;
+    const client = observingAclFilter(given.client, () => {
+      isFiltered = true;
+    });
+    const call = { ...given, client };
     const { flags, io } = call;
     const format = flags.format || formatOfName(flags.out) || 'yaml';
     if (!['yaml', 'json', 'csv'].includes(format))
@@ -49,11 +58,30 @@ export const command = clientCommand({
     const content = format === 'csv' ? writeCsv(services) : writeDocument(format, services, keys);
     if (Buffer.byteLength(content) > MAX_INPUT_BYTES || services.length + keys.length > MAX_ENTRIES)
       io.err('Warning: the export is too large for one apply. Split it with -owner, -service or -prefix.\n');
+    if (isFiltered) io.err('Warning: the token cannot read all entries, so the export may be incomplete.\n');
+    // Responses to anonymous requests do not say that they were filtered.
+    if (services.length + keys.length === 0)
+      io.err('Warning: the export is empty. Check the token and the -owner, -service and -prefix flags.\n');
     if (flags.out === '') return content;
     writeFileSync(flags.out, content, { mode: 0o600 });
     return `Wrote ${flags.out} (services: ${services.length}, keys: ${keys.length}).\n`;
   },
 });
+
+/** Calls `onFiltered` for each response to `open` or `kv` from which ACLs removed entries. */
+function observingAclFilter(client: ApiClient, onFiltered: () => void): ApiClient {
+  const open: ApiClient['open'] = async (input) => {
+    const response = await client.open(input);
+    if (response.headers[FILTERED_HEADER] === 'true') onFiltered();
+    return response;
+  };
+  const send: ApiClient['send'] = async (input) => {
+    const response = await client.send(input);
+    if (response.headers.get(FILTERED_HEADER) === 'true') onFiltered();
+    return response;
+  };
+  return { ...client, open, kv: createKvClient({ ...client, send }) };
+}
 
 async function exportedServices({
   client,
