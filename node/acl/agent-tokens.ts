@@ -17,21 +17,21 @@ export type SetTokens = Partial<ConfiguredTokens>;
 export class AgentTokens {
   #configured: ConfiguredTokens;
   #set: SetTokens;
-  readonly #keep: (set: SetTokens) => void;
+  readonly #persist: (set: SetTokens) => void;
   readonly #listeners = new Set<(kind: AgentTokenKind) => void>();
 
   /**
-   * @param kept the tokens persisted before a restart
-   * @param keep persists the tokens set through the API; if it throws, the old token stays in use
+   * @param persisted the tokens persisted before a restart
+   * @param persist persists the tokens set through the API; if it throws, the old token stays in use
    */
   constructor(
     configured: ConfiguredTokens,
-    kept: SetTokens = {},
-    keep: (set: SetTokens) => void = () => undefined,
+    persisted: SetTokens = {},
+    persist: (set: SetTokens) => void = () => undefined,
   ) {
     this.#configured = configured;
-    this.#set = kept;
-    this.#keep = keep;
+    this.#set = persisted;
+    this.#persist = persist;
   }
 
   /** Used for requests without a token. */
@@ -67,15 +67,15 @@ export class AgentTokens {
   /** Takes effect immediately. '' clears the token. */
   set(kind: AgentTokenKind, secret: string): void {
     const set = { ...this.#set, [kind]: secret };
-    this.#keep(set);
+    this.#persist(set);
     this.#set = set;
     for (const listener of [...this.#listeners]) listener(kind);
   }
 
   /** Applies a reload. Tokens set through the API survive only if they were persisted. */
-  configure(configured: ConfiguredTokens, kept: SetTokens): void {
+  configure(configured: ConfiguredTokens, persisted: SetTokens): void {
     this.#configured = configured;
-    this.#set = kept;
+    this.#set = persisted;
     for (const listener of [...this.#listeners]) listener('default');
   }
 

@@ -4,15 +4,15 @@ import { BUILT_IN_POLICIES } from './built-in.ts';
 import { nodeIdentityPolicy, serviceIdentityPolicy } from './identities.ts';
 import { type Access, parseRules, type Resource } from './rules.ts';
 
-function judge(policies: readonly string[], defaultPolicy: DefaultPolicy = 'deny'): Authorizer {
+function authorizerFor(policies: readonly string[], defaultPolicy: DefaultPolicy = 'deny'): Authorizer {
   const parsed = policies.map((text, i) => ({ name: `p${i + 1}`, rules: parseRules(text) }));
   return createAuthorizer(parsed, defaultPolicy);
 }
 
 /** Maps each permission, such as `key a/b read`, to whether it is granted. */
-function answers(authorizer: Authorizer, questions: readonly string[]): Record<string, boolean> {
+function decisions(authorizer: Authorizer, permissions: readonly string[]): Record<string, boolean> {
   return Object.fromEntries(
-    questions.map((question) => {
+    permissions.map((question) => {
       const [resource, name, access] = question.split(' ') as [Resource, string, Access];
       return [question, authorizer.allows(resource, access, name)];
     }),
@@ -24,7 +24,7 @@ describe('a resource name', () => {
     const rules =
       'key "a/b" { policy = "deny" } key_prefix "a/" { policy = "write" } key_prefix "a/b" { policy = "read" }';
     expect(
-      answers(judge([rules]), [
+      decisions(authorizerFor([rules]), [
         'key a/b read',
         'key a/bc read',
         'key a/bc write',
@@ -41,16 +41,19 @@ describe('a resource name', () => {
   });
 
   test('prefers a longer prefix to a catch-all deny', () => {
-    const authorizer = judge(['key_prefix "" { policy = "deny" }', 'key_prefix "a/" { policy = "write" }']);
-    expect(answers(authorizer, ['key a/x write', 'key b read'])).toEqual({
+    const authorizer = authorizerFor([
+      'key_prefix "" { policy = "deny" }',
+      'key_prefix "a/" { policy = "write" }',
+    ]);
+    expect(decisions(authorizer, ['key a/x write', 'key b read'])).toEqual({
       'key a/x write': true,
       'key b read': false,
     });
   });
 
   test('is case-sensitive', () => {
-    const authorizer = judge(['SERVICE "Web" { Policy = "WRITE" }']);
-    expect(answers(authorizer, ['service Web write', 'service web read'])).toEqual({
+    const authorizer = authorizerFor(['SERVICE "Web" { Policy = "WRITE" }']);
+    expect(decisions(authorizer, ['service Web write', 'service web read'])).toEqual({
       'service Web write': true,
       'service web read': false,
     });
@@ -64,85 +67,90 @@ test.each([
 ])('merges %s and %s on the same prefix to %s', (first, second, stays) => {
   const texts = [first, second].map((level) => `key_prefix "a" { policy = "${level}" }`);
   for (const policies of [texts, texts.toReversed(), [texts.join('\n')]])
-    expect(judge(policies).ruleFor('key', 'ab')?.level).toBe(stays);
+    expect(authorizerFor(policies).ruleFor('key', 'ab')?.level).toBe(stays);
 });
 
 test('a tree is writable only if every key in it is', () => {
-  const authorizer = judge(['key_prefix "a/" { policy = "write" } key "a/secret" { policy = "read" }']);
+  const authorizer = authorizerFor([
+    'key_prefix "a/" { policy = "write" } key "a/secret" { policy = "read" }',
+  ]);
   expect(['a/', 'a/s', 'a/t', 'b'].map((prefix) => authorizer.allowsTree(prefix))).toEqual([
     false,
     false,
     true,
     false,
   ]);
-  expect(judge([], 'allow').allowsTree('')).toBe(true);
+  expect(authorizerFor([], 'allow').allowsTree('')).toBe(true);
 });
 
 test('intention permissions derive from the service rule unless set explicitly', () => {
-  const authorizer = judge([
+  const authorizer = authorizerFor([
     'service "a" { policy = "write" } service "b" { policy = "read" intentions = "write" } service "c" { policy = "deny" }',
     'service "d" { policy = "read" intentions = "deny" }',
   ]);
-  const questions = [
+  const permissions = [
     'intention a read',
     'intention a write',
     'intention b write',
     'intention c read',
     'intention d read',
   ];
-  expect(Object.values(answers(authorizer, questions))).toEqual([true, false, true, false, false]);
-  expect(answers(authorizer, ['intention * read', 'intention * write'])).toEqual({
+  expect(Object.values(decisions(authorizer, permissions))).toEqual([true, false, true, false, false]);
+  expect(decisions(authorizer, ['intention * read', 'intention * write'])).toEqual({
     'intention * read': true,
     'intention * write': false,
   });
 });
 
 test('mesh and peering fall back to the operator rule', () => {
-  expect(judge(['operator = "write"']).allows('mesh', 'write')).toBe(true);
-  expect(judge(['operator = "write" mesh = "deny"']).allows('mesh', 'read')).toBe(false);
+  expect(authorizerFor(['operator = "write"']).allows('mesh', 'write')).toBe(true);
+  expect(authorizerFor(['operator = "write" mesh = "deny"']).allows('mesh', 'read')).toBe(false);
 });
 
 test('the default policy applies to every resource except acl', () => {
-  const questions = ['key a write', 'operator x write', 'acl x read'];
-  expect(Object.values(answers(judge([], 'allow'), questions))).toEqual([true, true, false]);
-  expect(Object.values(answers(judge([], 'deny'), questions))).toEqual([false, false, false]);
+  const permissions = ['key a write', 'operator x write', 'acl x read'];
+  expect(Object.values(decisions(authorizerFor([], 'allow'), permissions))).toEqual([true, true, false]);
+  expect(Object.values(decisions(authorizerFor([], 'deny'), permissions))).toEqual([false, false, false]);
 });
 
 test('reports whether any write permission is granted', () => {
-  const canWrite = (rules: string, byDefault?: DefaultPolicy) => judge([rules], byDefault).writesSomething;
+  const canWrite = (rules: string, byDefault?: DefaultPolicy) =>
+    authorizerFor([rules], byDefault).allowsAnyWrite;
   expect(canWrite('node_prefix "" { policy = "read" }')).toBe(false);
   expect(canWrite('node_prefix "" { policy = "read" } session "n" { policy = "write" }')).toBe(true);
   expect(canWrite('', 'allow')).toBe(true);
 });
 
 describe('visibility key', () => {
-  const sightOf = (rules: string, defaultPolicy?: DefaultPolicy) =>
-    judge([rules], defaultPolicy).sight('service');
+  const visibilityKeyOf = (rules: string, defaultPolicy?: DefaultPolicy) =>
+    authorizerFor([rules], defaultPolicy).visibilityKey('service');
 
   test('is "all" or "none" if there are no exceptions', () => {
-    expect(sightOf('')).toBe('none');
-    expect(sightOf('', 'allow')).toBe('all');
-    expect(sightOf('service_prefix "" { policy = "write" } service "a" { policy = "read" }')).toBe('all');
-    expect(sightOf('service_prefix "" { policy = "deny" }', 'allow')).toBe('none');
+    expect(visibilityKeyOf('')).toBe('none');
+    expect(visibilityKeyOf('', 'allow')).toBe('all');
+    expect(visibilityKeyOf('service_prefix "" { policy = "write" } service "a" { policy = "read" }')).toBe(
+      'all',
+    );
+    expect(visibilityKeyOf('service_prefix "" { policy = "deny" }', 'allow')).toBe('none');
   });
 
   test('is equal for different rules that grant the same read access', () => {
-    const one = sightOf('service "a" { policy = "write" } service_prefix "b" { policy = "read" }');
-    const other = sightOf(
+    const one = visibilityKeyOf('service "a" { policy = "write" } service_prefix "b" { policy = "read" }');
+    const other = visibilityKeyOf(
       'service_prefix "" { policy = "deny" } service_prefix "b" { policy = "write" } service "b1" { policy = "read" } service "a" { policy = "read" } key "k" { policy = "read" }',
       'allow',
     );
     expect(other).toBe(one);
-    expect(sightOf('service "a" { policy = "write" }')).not.toBe(one);
-    expect(sightOf('service_prefix "a" { policy = "write" }')).not.toBe(
-      sightOf('service "a" { policy = "write" }'),
+    expect(visibilityKeyOf('service "a" { policy = "write" }')).not.toBe(one);
+    expect(visibilityKeyOf('service_prefix "a" { policy = "write" }')).not.toBe(
+      visibilityKeyOf('service "a" { policy = "write" }'),
     );
   });
 });
 
 test('built-in policies and identities grant the expected permissions', () => {
-  const manager = judge([BUILT_IN_POLICIES[0].Rules]);
-  const reader = judge([BUILT_IN_POLICIES[1].Rules]);
+  const manager = authorizerFor([BUILT_IN_POLICIES[0].Rules]);
+  const reader = authorizerFor([BUILT_IN_POLICIES[1].Rules]);
   const all = [
     'acl',
     'agent',
@@ -162,16 +170,16 @@ test('built-in policies and identities grant the expected permissions', () => {
       false,
     ]);
   }
-  const web = judge([serviceIdentityPolicy('web').Rules]);
-  const questions = [
+  const web = authorizerFor([serviceIdentityPolicy('web').Rules]);
+  const permissions = [
     'service web write',
     'service web-sidecar-proxy write',
     'service db read',
     'node n read',
   ];
-  expect(Object.values(answers(web, questions))).toEqual([true, true, true, true]);
-  const n1 = judge([nodeIdentityPolicy('n1', 'dc1').Rules]);
-  expect(Object.values(answers(n1, ['node n1 write', 'service db read', 'node n2 read']))).toEqual([
+  expect(Object.values(decisions(web, permissions))).toEqual([true, true, true, true]);
+  const n1 = authorizerFor([nodeIdentityPolicy('n1', 'dc1').Rules]);
+  expect(Object.values(decisions(n1, ['node n1 write', 'service db read', 'node n2 read']))).toEqual([
     true,
     true,
     false,

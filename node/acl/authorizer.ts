@@ -28,41 +28,41 @@ export interface Authorizer {
   /** Whether every key with this prefix is writable, including keys that do not exist yet. */
   allowsTree(prefix: string): boolean;
   /** Whether any write permission is granted. */
-  readonly writesSomething: boolean;
+  readonly allowsAnyWrite: boolean;
   /** The matching rule, or undefined if the default policy applies. */
   ruleFor(resource: Resource, name?: string): MergedRule | undefined;
   /** The rule that decides `allowsTree`. */
   ruleForTree(prefix: string): MergedRule | undefined;
   /** Summarizes access (default: read) to a resource as `all`, `none` or a digest. Equal access yields equal keys. */
-  sight(resource: Resource, access?: Access): string;
+  visibilityKey(resource: Resource, access?: Access): string;
 }
 
 /** Precedence among rules for the same name: deny > write > list > read. */
-const STRENGTH: Readonly<Record<Level, number>> = { read: 1, list: 2, write: 3, deny: 4 };
+const PRECEDENCE: Readonly<Record<Level, number>> = { read: 1, list: 2, write: 3, deny: 4 };
 
 /** @param policies in any order */
 export function createAuthorizer(policies: readonly Policy[], defaultPolicy: DefaultPolicy): Authorizer {
-  return new RuledAuthorizer(policies, defaultPolicy === 'allow');
+  return new PolicyAuthorizer(policies, defaultPolicy === 'allow');
 }
 
 /** Allows everything. Used for the servers' own operations and when ACLs are disabled. */
 export const ALL_ALLOWED: Authorizer = {
   allows: () => true,
   allowsTree: () => true,
-  writesSomething: true,
+  allowsAnyWrite: true,
   ruleFor: () => undefined,
   ruleForTree: () => undefined,
-  sight: () => 'all',
+  visibilityKey: () => 'all',
 };
 
 function grants(level: Level, access: Access): boolean {
-  return level !== 'deny' && STRENGTH[level] >= STRENGTH[access];
+  return level !== 'deny' && PRECEDENCE[level] >= PRECEDENCE[access];
 }
 
-class RuledAuthorizer implements Authorizer {
+class PolicyAuthorizer implements Authorizer {
   readonly #byResource: ReadonlyMap<Resource, RuleSet>;
   readonly #allowsByDefault: boolean;
-  readonly #sights = new Map<string, string>();
+  readonly #visibilityKeys = new Map<string, string>();
 
   constructor(policies: readonly Policy[], allowsByDefault: boolean) {
     const merged = withIntentions(mergedRules(policies));
@@ -96,7 +96,7 @@ class RuledAuthorizer implements Authorizer {
     return rules?.all.find((rule) => rule.name.startsWith(prefix) && rule.level !== 'write') ?? above;
   }
 
-  get writesSomething(): boolean {
+  get allowsAnyWrite(): boolean {
     return this.#allowsByDefault || [...this.#byResource.keys()].some((each) => this.#some(each, 'write'));
   }
 
@@ -107,12 +107,12 @@ class RuledAuthorizer implements Authorizer {
     return rule;
   }
 
-  sight(resource: Resource, access: Access = 'read'): string {
+  visibilityKey(resource: Resource, access: Access = 'read'): string {
     const key = access === 'read' ? resource : `${resource} ${access}`;
-    const known = this.#sights.get(key);
-    if (known !== undefined) return known;
-    const sight = sightOf(this.#byResource.get(resource), access, this.#isAllowedByDefault(resource));
-    this.#sights.set(key, sight);
+    const cached = this.#visibilityKeys.get(key);
+    if (cached !== undefined) return cached;
+    const sight = visibilityKeyOf(this.#byResource.get(resource), access, this.#isAllowedByDefault(resource));
+    this.#visibilityKeys.set(key, sight);
     return sight;
   }
 
@@ -179,7 +179,7 @@ function mergedRules(policies: readonly Policy[]): readonly MergedRule[] {
     for (const rule of policy.rules) {
       const key = keyOf(rule);
       const other = merged.get(key);
-      if (other === undefined || STRENGTH[rule.level] > STRENGTH[other.level])
+      if (other === undefined || PRECEDENCE[rule.level] > PRECEDENCE[other.level])
         merged.set(key, { ...rule, policies: [policy.name] });
       else if (rule.level === other.level && !other.policies.includes(policy.name))
         merged.set(key, { ...other, policies: [...other.policies, policy.name] });
@@ -189,7 +189,7 @@ function mergedRules(policies: readonly Policy[]): readonly MergedRule[] {
 
 /** Without an explicit intentions rule, read access to a service implies read access to its intentions. */
 function withIntentions(rules: readonly MergedRule[]): readonly MergedRule[] {
-  const said = new Set(rules.filter((rule) => rule.resource === 'intention').map(keyOf));
+  const explicit = new Set(rules.filter((rule) => rule.resource === 'intention').map(keyOf));
   const implied = rules
     .filter((rule) => rule.resource === 'service')
     .map(
@@ -199,7 +199,7 @@ function withIntentions(rules: readonly MergedRule[]): readonly MergedRule[] {
         level: rule.level === 'deny' ? 'deny' : 'read',
       }),
     )
-    .filter((rule) => !said.has(keyOf(rule)));
+    .filter((rule) => !explicit.has(keyOf(rule)));
   return [...rules, ...implied];
 }
 
@@ -208,15 +208,15 @@ function keyOf({ isPrefix, name, resource }: Rule): string {
 }
 
 /** Omits rules that a more general rule makes redundant. */
-function sightOf(rules: RuleSet | undefined, access: Access, isAllowedByDefault: boolean): string {
-  const sees = (rule: Rule | undefined) =>
+function visibilityKeyOf(rules: RuleSet | undefined, access: Access, isAllowedByDefault: boolean): string {
+  const canRead = (rule: Rule | undefined) =>
     rule === undefined ? isAllowedByDefault : grants(rule.level, access);
-  const isOpen = sees(rules?.longestPrefix(''));
+  const isOpen = canRead(rules?.longestPrefix(''));
   const exceptions = (rules?.all ?? [])
     .filter((rule) => !rule.isPrefix || rule.name !== '')
     .filter((rule) => {
       const general = rules?.longestPrefix(rule.name, rule.isPrefix ? rule.name.length : undefined);
-      return sees(rule) !== sees(general);
+      return canRead(rule) !== canRead(general);
     })
     .map((rule) => keyOf(rule));
   if (exceptions.length === 0) return isOpen ? 'all' : 'none';

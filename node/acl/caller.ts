@@ -18,7 +18,7 @@ export interface Caller {
 /** The caller for internal operations, and for all requests when ACLs are disabled. */
 export const TRUSTED: Caller = { accessor: '', authorizer: ALL_ALLOWED };
 
-export interface Right {
+export interface AclPermission {
   readonly resource: Resource;
   /** `tree` is write access to all keys with the name as prefix; `some` is any write access. */
   readonly access: Access | 'some' | 'tree';
@@ -26,37 +26,50 @@ export interface Right {
   readonly name: string;
 }
 
-export interface Need extends Right {
+export interface RequiredPermission extends AclPermission {
   /** An alternative permission that also suffices. */
-  readonly or?: Right;
+  readonly or?: AclPermission;
   /** Replaces the default error, which names the missing permission. */
   readonly refusal?: ConsulError;
 }
 
-export const reading = (resource: Resource, name = ''): Right => ({ resource, access: 'read', name });
-export const writing = (resource: Resource, name = ''): Right => ({ resource, access: 'write', name });
-export const WRITING_ANYTHING: Right = { resource: 'key', access: 'some', name: '' };
+export const reading = (resource: Resource, name = ''): AclPermission => ({ resource, access: 'read', name });
+export const writing = (resource: Resource, name = ''): AclPermission => ({
+  resource,
+  access: 'write',
+  name,
+});
+export const WRITING_ANYTHING: AclPermission = { resource: 'key', access: 'some', name: '' };
 /** Denies without naming the missing permission, as some Consul endpoints do. */
-export const quietly = (right: Right): Need => ({ ...right, refusal: permissionDenied() });
+export const withGenericDenial = (permission: AclPermission): RequiredPermission => ({
+  ...permission,
+  refusal: permissionDenied(),
+});
 
-export function has({ authorizer }: Caller, { access, name, resource }: Right): boolean {
-  if (access === 'some') return authorizer.writesSomething;
+export function has({ authorizer }: Caller, { access, name, resource }: AclPermission): boolean {
+  if (access === 'some') return authorizer.allowsAnyWrite;
   return access === 'tree' ? authorizer.allowsTree(name) : authorizer.allows(resource, access, name);
 }
 
 /** Returns the error for the first missing permission, or undefined if the caller has them all. */
-export function refusalOf(caller: Caller, needs: readonly Need[]): ConsulError | undefined {
+export function authorizationError(
+  caller: Caller,
+  needs: readonly RequiredPermission[],
+): ConsulError | undefined {
   const missing = needs.find(
     (need) => !has(caller, need) && (need.or === undefined || !has(caller, need.or)),
   );
-  return missing && (missing.refusal ?? lacks(caller, missing));
+  return missing && (missing.refusal ?? missingPermissionError(caller, missing));
 }
 
 const IMPLICIT = 'The anonymous token is used implicitly when a request does not specify a token.';
 
-function lacks({ accessor }: Caller, { access, name, resource }: Right): ConsulError {
-  const right = `${resource}:${access === 'tree' || access === 'some' ? 'write' : access}`;
-  const what = `lacks permission '${right}'${name === '' ? '' : ` on ${JSON.stringify(name)}`}`;
+function missingPermissionError(
+  { accessor }: Caller,
+  { access, name, resource }: AclPermission,
+): ConsulError {
+  const permission = `${resource}:${access === 'tree' || access === 'some' ? 'write' : access}`;
+  const what = `lacks permission '${permission}'${name === '' ? '' : ` on ${JSON.stringify(name)}`}`;
   return permissionDenied(
     accessor === ANONYMOUS_ACCESSOR
       ? `anonymous token ${what}. ${IMPLICIT}`
@@ -65,7 +78,7 @@ function lacks({ accessor }: Caller, { access, name, resource }: Right): ConsulE
 }
 
 /** Removes from a response the items that a caller may not read. */
-export class Sieve {
+export class AclFilter {
   readonly #authorizer: Authorizer;
   #hasDropped = false;
 
@@ -78,7 +91,7 @@ export class Sieve {
     return this.#hasDropped;
   }
 
-  sees(resource: Resource, name: string): boolean {
+  canRead(resource: Resource, name: string): boolean {
     return this.#authorizer.allows(resource, 'read', name);
   }
 
@@ -87,18 +100,18 @@ export class Sieve {
   }
 
   /** Whether secrets embedded in objects are shown unredacted. */
-  get seesSecrets(): boolean {
+  get canReadSecrets(): boolean {
     return this.#authorizer.allows('acl', 'write');
   }
 
   /** Returns the value, or the placeholder if the value is hidden. */
-  unless<T, N>(isHidden: boolean, thing: T, nothing: N): T | N {
+  unless<T, N>(isHidden: boolean, value: T, placeholder: N): T | N {
     if (isHidden) this.#hasDropped = true;
-    return isHidden ? nothing : thing;
+    return isHidden ? placeholder : value;
   }
 
-  list<T>(items: readonly T[], mayBeSeen: (item: T) => boolean): T[] {
-    const seen = items.filter(mayBeSeen);
+  list<T>(items: readonly T[], isVisible: (item: T) => boolean): T[] {
+    const seen = items.filter(isVisible);
     if (seen.length < items.length) this.#hasDropped = true;
     return seen;
   }
@@ -106,8 +119,8 @@ export class Sieve {
   /** Filters the entries of an object. */
   entries<T>(
     items: Readonly<Record<string, T>>,
-    mayBeSeen: (key: string, item: T) => boolean,
+    isVisible: (key: string, item: T) => boolean,
   ): Record<string, T> {
-    return Object.fromEntries(this.list(Object.entries(items), ([key, item]) => mayBeSeen(key, item)));
+    return Object.fromEntries(this.list(Object.entries(items), ([key, item]) => isVisible(key, item)));
   }
 }

@@ -7,23 +7,27 @@ import { type Caller, TRUSTED } from './caller.ts';
 import type { ResolvedToken } from './judges.ts';
 
 /** @throws ConsulError 403 `ACL not found`, synchronously or as a rejection */
-export type Callers = (secret: string) => Caller | Promise<Caller>;
+export type CallerResolver = (secret: string) => Caller | Promise<Caller>;
 
 /** The resolver used when ACLs are disabled. */
-export const EVERYBODY: Callers = () => TRUSTED;
+export const ALLOW_ALL_RESOLVER: CallerResolver = () => TRUSTED;
 
 /** Names of the legacy root ACLs. */
 const ROOTS = ['allow', 'deny', 'manage'];
 
-export interface CallersOptions {
+export interface CallerResolverOptions {
   readonly nodeName: string;
   /** The token that grants access to this agent while no server is reachable, or ''. */
   readonly recoveryToken: () => string;
   /** Resolves tokens stored on the servers. */
-  readonly stored: Callers;
+  readonly stored: CallerResolver;
 }
 
-export function createCallers({ nodeName, recoveryToken, stored }: CallersOptions): Callers {
+export function createCallerResolver({
+  nodeName,
+  recoveryToken,
+  stored,
+}: CallerResolverOptions): CallerResolver {
   const recovery: Caller = {
     accessor: `agent-recovery:${nodeName}`,
     authorizer: createAuthorizer([{ name: 'agent recovery token', rules: recoveryRules(nodeName) }], 'deny'),
@@ -45,7 +49,7 @@ function recoveryRules(node: string) {
 export const aclNotFound = (): ConsulError => new ConsulError('permission-denied', 403, 'ACL not found');
 
 /** Substitutes for the anonymous token until a leader has created it. */
-export const NO_RIGHTS: ResolvedToken = {
+export const NO_PERMISSIONS: ResolvedToken = {
   accessor: ANONYMOUS_ACCESSOR,
   isLocal: false,
   endsMs: undefined,

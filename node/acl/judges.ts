@@ -50,17 +50,17 @@ export function resolvedToken(token: AclToken, links: Links): ResolvedToken {
   };
 }
 
-const MAX_KEPT = 4096;
+const MAX_CACHED = 4096;
 
 /**
  * Invariant: `#rules` is keyed by rule text and `#authorizers` by a digest of the policies, both in LRU
  * order.
  */
-export class Judges {
+export class AuthorizerCache {
   readonly #datacenter: string;
   readonly #defaultPolicy: DefaultPolicy;
-  readonly #rules = new LruCache<string, readonly Rule[]>(MAX_KEPT);
-  readonly #authorizers = new LruCache<string, Authorizer>(MAX_KEPT);
+  readonly #rules = new LruCache<string, readonly Rule[]>(MAX_CACHED);
+  readonly #authorizers = new LruCache<string, Authorizer>(MAX_CACHED);
 
   constructor(datacenter: string, defaultPolicy: DefaultPolicy) {
     this.#datacenter = datacenter;
@@ -77,18 +77,18 @@ export class Judges {
   }
 
   #authorizerOf(key: string, grants: readonly Grant[]): Authorizer {
-    return kept(this.#authorizers, key, () => {
+    return getOrCreate(this.#authorizers, key, () => {
       const policies = grants.map(({ Name: name, Rules: text }) => ({ name, rules: this.#rulesOf(text) }));
       return createAuthorizer(policies, this.#defaultPolicy);
     });
   }
 
   #rulesOf(text: string): readonly Rule[] {
-    return kept(this.#rules, text, () => parseRules(text));
+    return getOrCreate(this.#rules, text, () => parseRules(text));
   }
 }
 
 /** Returns the cached value or creates it, evicting the least recently used entry. */
-function kept<T extends object>(cache: LruCache<string, T>, key: string, make: () => T): T {
+function getOrCreate<T extends object>(cache: LruCache<string, T>, key: string, make: () => T): T {
   return cache.get(key) ?? cache.put(key, make());
 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { createAuthorizer } from './authorizer.ts';
-import { explained, rightOf } from './questions.ts';
+import { explainPermission, parsePermission } from './questions.ts';
 import { parseRules } from './rules.ts';
 
 const RULES = `
@@ -33,16 +33,18 @@ test.each([
   ['operator write', 'operator = "read"', 'operator = "write"'],
   ['mesh write', 'operator = "read"', 'mesh = "write"'],
   ['keyring read', 'keyring = "deny"', '-'],
-])('%s', (question, rule, missing) => {
-  const [Resource = '', Access = '', Segment = ''] = question.split(' ');
-  const right = rightOf({ Resource, Access, Segment });
-  const found = explained(caller, right);
+])('%s', (request, rule, missing) => {
+  const [Resource = '', Access = '', Segment = ''] = request.split(' ');
+  const permission = parsePermission({ Resource, Access, Segment });
+  const found = explainPermission(caller, permission);
   expect(found).toMatchObject({ Rule: rule, Missing: missing === '-' ? '' : missing, Allow: missing === '' });
   expect(found.Policies).toEqual(rule === '' ? [] : ['team']);
   if (found.Missing === '') return;
   // Adding the suggested rule must be enough to grant access.
   const more = [{ name: 'more', rules: parseRules(`${RULES}\n${found.Missing}`) }];
-  expect(explained({ accessor: 'a', authorizer: createAuthorizer(more, 'deny') }, right).Allow).toBe(true);
+  expect(
+    explainPermission({ accessor: 'a', authorizer: createAuthorizer(more, 'deny') }, permission).Allow,
+  ).toBe(true);
 });
 
 test.each([
@@ -51,5 +53,5 @@ test.each([
   ['node', 'list', 'Invalid access level for node resource: list'],
   ['key', '', 'Invalid access level for key resource: '],
 ])('rejects %s %s as invalid', (Resource, Access, message) => {
-  expect(() => rightOf({ Resource, Access, Segment: '' })).toThrow(message);
+  expect(() => parsePermission({ Resource, Access, Segment: '' })).toThrow(message);
 });

@@ -2,11 +2,15 @@
 
 import { badRequest } from '../../shared/errors.ts';
 import type { AuthorizationExplanation, AuthorizationQuestion } from '../../shared/model/acl.ts';
-import { type Caller, has, type Right } from './caller.ts';
+import { type AclPermission, type Caller, has } from './caller.ts';
 import { isResource, isSingle, type Rule } from './rules.ts';
 
 /** @throws ConsulError 400 with Consul's message */
-export function rightOf({ Access, Resource: resource, Segment: name }: AuthorizationQuestion): Right {
+export function parsePermission({
+  Access,
+  Resource: resource,
+  Segment: name,
+}: AuthorizationQuestion): AclPermission {
   if (!isResource(resource)) throw badRequest(`Invalid ACL resource requested: ${JSON.stringify(resource)}`);
   const access = Access.toLowerCase();
   if (access === 'read' || access === 'write') return { resource, access, name };
@@ -15,24 +19,24 @@ export function rightOf({ Access, Resource: resource, Segment: name }: Authoriza
   throw badRequest(`Invalid access level for ${resource} resource: ${Access}`);
 }
 
-export function explained(
+export function explainPermission(
   caller: Caller,
-  right: Right,
+  permission: AclPermission,
 ): Pick<AuthorizationExplanation, 'Allow' | 'Missing' | 'Policies' | 'Rule'> {
-  const { access, name, resource } = right;
-  const Allow = has(caller, right);
+  const { access, name, resource } = permission;
+  const Allow = has(caller, permission);
   const { authorizer } = caller;
   const rule = access === 'tree' ? authorizer.ruleForTree(name) : authorizer.ruleFor(resource, name);
   return {
     Allow,
     Rule: rule === undefined ? '' : ruleText(rule),
     Policies: [...(rule?.policies ?? [])],
-    Missing: Allow ? '' : missingRule(right, rule),
+    Missing: Allow ? '' : missingRule(permission, rule),
   };
 }
 
 /** A more specific rule overrides a broader one, but a rule for the same name cannot override a deny. */
-function missingRule({ access, name, resource }: Right, deciding: Rule | undefined): string {
+function missingRule({ access, name, resource }: AclPermission, deciding: Rule | undefined): string {
   const isTree = access === 'tree';
   const level = access === 'tree' || access === 'some' ? 'write' : access;
   // A restrictive rule inside the tree must be raised itself.
@@ -40,12 +44,12 @@ function missingRule({ access, name, resource }: Right, deciding: Rule | undefin
   const wanted: Rule = isWithin
     ? { ...deciding, level }
     : { resource, name, isPrefix: isTree || isSingle(resource), level };
-  const isOutweighed =
+  const isOverridden =
     deciding?.level === 'deny' &&
     deciding.resource === wanted.resource &&
     deciding.name === wanted.name &&
     deciding.isPrefix === wanted.isPrefix;
-  return isOutweighed ? '' : ruleText(wanted);
+  return isOverridden ? '' : ruleText(wanted);
 }
 
 function ruleText({ isPrefix, level, name, resource }: Rule): string {

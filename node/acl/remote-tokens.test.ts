@@ -3,7 +3,7 @@ import { noKnownServers } from '../../shared/errors.ts';
 import { silentLogger } from '../../shared/log.ts';
 import { simulatedEnv } from '../../shared/simulated-env.ts';
 import { has, reading } from './caller.ts';
-import { Judges, type ResolvedToken } from './judges.ts';
+import { AuthorizerCache, type ResolvedToken } from './judges.ts';
 import { createRemoteTokens, createUnreplicatedTokens, type DownPolicy } from './remote-tokens.ts';
 
 const READER: ResolvedToken = {
@@ -22,11 +22,11 @@ function setUp(downPolicy: DownPolicy = 'extend-cache', create = createRemoteTok
     tokenTtlMs: 30_000,
     policyTtlMs: 30_000,
     roleTtlMs: 0,
-    ask: () => {
+    fetchToken: () => {
       server.lookups++;
       return server.respond();
     },
-    judges: new Judges('dc1', 'deny'),
+    authorizers: new AuthorizerCache('dc1', 'deny'),
     clock,
     log: silentLogger,
   });

@@ -7,8 +7,8 @@ import { LruCache } from '../../shared/lru-cache.ts';
 import { PREFETCH_MS, REVALIDATE_MS } from '../../shared/permission-epoch.ts';
 import { createAuthorizer, type DefaultPolicy } from './authorizer.ts';
 import { type Caller, TRUSTED } from './caller.ts';
-import { aclNotFound, type Callers } from './callers.ts';
-import type { Judges, ResolvedToken } from './judges.ts';
+import { aclNotFound, type CallerResolver } from './callers.ts';
+import type { AuthorizerCache, ResolvedToken } from './judges.ts';
 
 export type DownPolicy = 'allow' | 'deny' | 'extend-cache' | 'async-cache';
 
@@ -20,8 +20,8 @@ export interface RemoteTokensOptions {
   readonly policyTtlMs: number;
   readonly roleTtlMs: number;
   /** Resolves to null if the token does not exist. */
-  readonly ask: (secret: string) => Promise<ResolvedToken | null>;
-  readonly judges: Judges;
+  readonly fetchToken: (secret: string) => Promise<ResolvedToken | null>;
+  readonly authorizers: AuthorizerCache;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -30,14 +30,14 @@ export interface RemoteTokensOptions {
 const REVALIDATION_TIMEOUT_MS = 1000;
 /** How long a request with an unknown token waits for the primary datacenter. */
 const PRIMARY_TIMEOUT_MS = 3000;
-const MAX_KEPT = 16_384;
+const MAX_CACHED = 16_384;
 /** The accessor ID shown in permission errors while the servers are unreachable. */
 const DOWN = 'primary-dc-down';
 
-interface Known {
+interface CacheEntry {
   readonly caller: Caller;
   readonly endsMs: number | undefined;
-  readonly askedMs: number;
+  readonly fetchedMs: number;
   /** When a revalidation last failed. */
   failedMs?: number;
 }
@@ -47,39 +47,40 @@ interface Lookup {
   readonly startMs: number;
 }
 
-export function createRemoteTokens(options: RemoteTokensOptions): Callers {
-  const { clock, defaultPolicy, downPolicy, judges, log, policyTtlMs, roleTtlMs, tokenTtlMs } = options;
+export function createRemoteTokens(options: RemoteTokensOptions): CallerResolver {
+  const { clock, defaultPolicy, downPolicy, authorizers, log, policyTtlMs, roleTtlMs, tokenTtlMs } = options;
   const ttlMs = Math.min(tokenTtlMs, policyTtlMs, roleTtlMs || tokenTtlMs);
-  const known = new LruCache<string, Known>(MAX_KEPT);
-  const asking = new Map<string, Lookup>();
+  const cache = new LruCache<string, CacheEntry>(MAX_CACHED);
+  const inFlight = new Map<string, Lookup>();
   const denied: Caller = { accessor: DOWN, authorizer: createAuthorizer([], 'deny') };
   const undecided: Caller = { accessor: DOWN, authorizer: createAuthorizer([], defaultPolicy) };
 
-  async function ask(secret: string): Promise<Caller> {
+  async function refresh(secret: string): Promise<Caller> {
     const askedMs = clock.monotonicMs();
     let found: ResolvedToken | null;
     try {
-      found = await options.ask(secret);
+      found = await options.fetchToken(secret);
     } catch (thrown) {
       const error = toConsulError(thrown);
-      if (error.code === 'acl-disabled') return keep(secret, { caller: TRUSTED, endsMs: undefined, askedMs });
+      if (error.code === 'acl-disabled')
+        return store(secret, { caller: TRUSTED, endsMs: undefined, fetchedMs: askedMs });
       return whileDown(secret, error);
     }
-    known.delete(secret);
+    cache.delete(secret);
     if (found === null) throw aclNotFound();
-    return keep(secret, { caller: judges.callerOf(found), endsMs: found.endsMs, askedMs });
+    return store(secret, { caller: authorizers.callerOf(found), endsMs: found.endsMs, fetchedMs: askedMs });
   }
 
-  function keep(secret: string, answer: Known): Caller {
-    known.set(secret, answer);
-    return answer.caller;
+  function store(secret: string, entry: CacheEntry): Caller {
+    cache.set(secret, entry);
+    return entry.caller;
   }
 
   function whileDown(secret: string, error: ConsulError): Caller {
-    const cached = known.get(secret);
+    const cached = cache.get(secret);
     if (cached !== undefined) {
       cached.failedMs = clock.monotonicMs();
-      if (cached.failedMs - cached.askedMs < ttlMs) return cached.caller;
+      if (cached.failedMs - cached.fetchedMs < ttlMs) return cached.caller;
     }
     log.error('Error resolving token', { error: error.message });
     if (downPolicy === 'allow') return { ...TRUSTED, accessor: DOWN };
@@ -88,23 +89,26 @@ export function createRemoteTokens(options: RemoteTokensOptions): Callers {
   }
 
   function lookUp(secret: string): Lookup {
-    const pending = asking.get(secret);
+    const pending = inFlight.get(secret);
     if (pending !== undefined) return pending;
-    const lookup = { startMs: clock.monotonicMs(), result: ask(secret).finally(() => asking.delete(secret)) };
+    const lookup = {
+      startMs: clock.monotonicMs(),
+      result: refresh(secret).finally(() => inFlight.delete(secret)),
+    };
     // A background lookup has no waiter. It evicts a deleted token, so the next request gets the error.
     lookup.result.catch(() => undefined);
-    asking.set(secret, lookup);
+    inFlight.set(secret, lookup);
     return lookup;
   }
 
   return (secret) => {
-    const cached = known.get(secret);
+    const cached = cache.get(secret);
     if (cached === undefined) return lookUp(secret).result;
-    const { askedMs, caller, endsMs, failedMs } = cached;
+    const { fetchedMs, caller, endsMs, failedMs } = cached;
     if (endsMs !== undefined && endsMs <= clock.nowMs()) throw aclNotFound();
     const nowMs = clock.monotonicMs();
-    const isUsable = nowMs - askedMs < ttlMs || (downPolicy === 'extend-cache' && failedMs !== undefined);
-    const sinceAttemptMs = nowMs - (failedMs ?? askedMs);
+    const isUsable = nowMs - fetchedMs < ttlMs || (downPolicy === 'extend-cache' && failedMs !== undefined);
+    const sinceAttemptMs = nowMs - (failedMs ?? fetchedMs);
     if (isUsable && sinceAttemptMs < PREFETCH_MS) return caller;
     const { result, startMs } = lookUp(secret);
     if (downPolicy === 'async-cache') return caller;
@@ -120,14 +124,21 @@ export function createRemoteTokens(options: RemoteTokensOptions): Callers {
  * Resolves global tokens that replication has not delivered yet. It caches nothing and ignores `down_policy`, which
  * would revive deleted tokens while the primary datacenter is unreachable.
  */
-export function createUnreplicatedTokens({ ask, clock, judges, log }: RemoteTokensOptions): Callers {
+export function createUnreplicatedTokens({
+  fetchToken,
+  clock,
+  authorizers,
+  log,
+}: RemoteTokensOptions): CallerResolver {
   return async (secret) => {
-    const token = await withTimeout(clock, ask(secret), PRIMARY_TIMEOUT_MS, null).catch((error: unknown) => {
-      log.debug('Error resolving token', { error: toConsulError(error).message });
-      return null;
-    });
+    const token = await withTimeout(clock, fetchToken(secret), PRIMARY_TIMEOUT_MS, null).catch(
+      (error: unknown) => {
+        log.debug('Error resolving token', { error: toConsulError(error).message });
+        return null;
+      },
+    );
     if (token === null || (token.endsMs !== undefined && token.endsMs <= clock.nowMs())) throw aclNotFound();
-    return judges.callerOf(token);
+    return authorizers.callerOf(token);
   };
 }
 

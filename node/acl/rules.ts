@@ -37,7 +37,7 @@ export interface Rule {
 
 const FAILED = 'Failed to parse ACL rules: ';
 /** Bounds parsing, which blocks the event loop. Far above the size of any real policy. */
-const MOST_BLOCKS = 5000;
+const MAX_BLOCKS = 5000;
 
 /**
  * Ignores unknown keys, because old policies contain rules for resources that were removed.
@@ -46,8 +46,8 @@ const MOST_BLOCKS = 5000;
  */
 export function parseRules(text: string): readonly Rule[] {
   if (text === '') return [];
-  if (text.split('{', MOST_BLOCKS + 2).length > MOST_BLOCKS + 1)
-    throw refused(`${FAILED}more than ${MOST_BLOCKS} rules`);
+  if (text.split('{', MAX_BLOCKS + 2).length > MAX_BLOCKS + 1)
+    throw refused(`${FAILED}more than ${MAX_BLOCKS} rules`);
   return Object.entries(treeOf(text)).flatMap(([key, value]): readonly Rule[] => {
     const word = key.toLowerCase();
     const single = SINGLE.find((each) => each === word);

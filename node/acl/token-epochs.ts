@@ -5,14 +5,14 @@ import { LruCache } from '../../shared/lru-cache.ts';
 import { chain, type MaybePromise, recovering } from '../../shared/maybe-promise.ts';
 import { nextEpoch, type PermissionEpoch } from '../../shared/permission-epoch.ts';
 import { TRUSTED } from './caller.ts';
-import type { Callers } from './callers.ts';
+import type { CallerResolver } from './callers.ts';
 
 /** Returns the start of the token's epoch; `Infinity` if the token does not resolve. Never rejects. */
 export type TokenEpochs = (secret: string) => MaybePromise<number>;
 
 const MAX_TOKENS = 16_384;
 
-export function createTokenEpochs(callers: Callers, clock: Clock): TokenEpochs {
+export function createTokenEpochs(callers: CallerResolver, clock: Clock): TokenEpochs {
   const epochs = new LruCache<string, PermissionEpoch>(MAX_TOKENS);
   const startOf = (secret: string, fingerprint: string): number => {
     const previous = epochs.get(secret);

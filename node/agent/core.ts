@@ -6,8 +6,8 @@ import type { Logger } from '../../shared/log.ts';
 import type { Metrics } from '../../shared/metrics.ts';
 import type { Authority, AuthoritySpec } from '../../shared/model/connect.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
-import { type Callers, createCallers, EVERYBODY } from '../acl/callers.ts';
-import { Judges } from '../acl/judges.ts';
+import { ALLOW_ALL_RESOLVER, type CallerResolver, createCallerResolver } from '../acl/callers.ts';
+import { AuthorizerCache } from '../acl/judges.ts';
 import { createRemoteTokens } from '../acl/remote-tokens.ts';
 import type { Config } from '../config/config.ts';
 import { raftTiming } from '../raft/driver/options.ts';
@@ -28,7 +28,7 @@ export interface Core {
   readonly backend: Backend;
   readonly snapshots: SnapshotAccess;
   /** Resolves a token secret to its caller. Valid after `start`. */
-  readonly callers: Callers;
+  readonly callers: CallerResolver;
   start(): Promise<void>;
   /** Broadcasts the leave and waits a bounded time for it to propagate. */
   leave(): Promise<void>;
@@ -113,9 +113,9 @@ export function createClientCore(
     network: secureNetwork(security),
     callers: (secret) => callers(secret),
   });
-  const callers: Callers = config.acl.enabled
+  const callers: CallerResolver = config.acl.enabled
     ? clientCallers(config, client, agentTokens, env, log)
-    : EVERYBODY;
+    : ALLOW_ALL_RESOLVER;
   return {
     backend: client,
     snapshots: client,
@@ -140,12 +140,12 @@ export function clientCallers(
   tokens: AgentTokens,
   { clock }: Env,
   log: Logger,
-): Callers {
+): CallerResolver {
   const ask = tokenLookup(backend, { datacenter, primaryDatacenter, log });
-  const judges = new Judges(datacenter, acl.defaultPolicy);
-  return createCallers({
+  const judges = new AuthorizerCache(datacenter, acl.defaultPolicy);
+  return createCallerResolver({
     nodeName,
     recoveryToken: () => tokens.agentRecovery,
-    stored: createRemoteTokens({ ...acl, ask, judges, clock, log }),
+    stored: createRemoteTokens({ ...acl, fetchToken: ask, authorizers: judges, clock, log }),
   });
 }

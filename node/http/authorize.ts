@@ -1,7 +1,7 @@
 /** Authorizes the requests that the agent handles locally. See `permissions.ts`. */
 
 import { REQUEST_ID_HEADER } from '../../shared/request-id.ts';
-import { type Caller, type Need, refusalOf, Sieve } from '../acl/caller.ts';
+import { AclFilter, authorizationError, type Caller, type RequiredPermission } from '../acl/caller.ts';
 import type { AgentCaller } from './agent-api.ts';
 import { HTTP_PERMISSIONS, type WithPart } from './permissions.ts';
 import { filteredHeaders } from './reply.ts';
@@ -14,7 +14,10 @@ type Item<Id extends WithPart<'shows'>> = Parameters<(typeof HTTP_PERMISSIONS)[I
  * Checks permissions, synchronously if the token needs no lookup. @throws ConsulError 403, possibly as a
  * rejection
  */
-export function require(request: HttpRequest, needs: readonly Need[]): Promise<void> | undefined {
+export function require(
+  request: HttpRequest,
+  needs: readonly RequiredPermission[],
+): Promise<void> | undefined {
   const caller = callerOf(request);
   if (caller instanceof Promise) return caller.then((known) => check(known, needs));
   check(caller, needs);
@@ -69,7 +72,7 @@ export async function visible<Id extends WithPart<'shows'>, T extends Item<Id>>(
   id: Id,
   items: Iterable<T>,
 ): Promise<Shown<T>> {
-  const sieve = new Sieve((await callerOf(request)).authorizer);
+  const sieve = new AclFilter((await callerOf(request)).authorizer);
   const { shows } = HTTP_PERMISSIONS[id];
   const { nodeName } = request.context.config;
   const seen = sieve.list([...items], (item) => shows(sieve, item as never, nodeName));
@@ -80,7 +83,7 @@ function callerOf(request: HttpRequest): Caller | Promise<Caller> {
   return request.context.dependencies.callers(request.token());
 }
 
-function check(caller: Caller, needs: readonly Need[]): void {
-  const refusal = refusalOf(caller, needs);
+function check(caller: Caller, needs: readonly RequiredPermission[]): void {
+  const refusal = authorizationError(caller, needs);
   if (refusal !== undefined) throw refusal;
 }

@@ -5,7 +5,7 @@ import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { Metrics } from '../../shared/metrics.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
-import type { Callers } from '../acl/callers.ts';
+import type { CallerResolver } from '../acl/callers.ts';
 import type { Config } from '../config/config.ts';
 import type { Backend } from '../rpc/backend.ts';
 import type { Standing } from '../rpc/standing.ts';
@@ -25,7 +25,7 @@ export interface HttpDependencies {
   readonly backend: Backend;
   readonly agent: AgentApi;
   /** Resolves a token secret to its caller. */
-  readonly callers: Callers;
+  readonly callers: CallerResolver;
   /** The agent's own tokens. */
   readonly tokens: AgentTokens;
   readonly env: Env;

@@ -10,7 +10,13 @@ import type { OPERATIONS } from '../../shared/model/api/operations.ts';
 import type { HealthCheck, Service } from '../../shared/model/catalog.ts';
 import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import type { UserEvent } from '../../shared/model/user-event.ts';
-import { type Need, type Right, reading, type Sieve, writing } from '../acl/caller.ts';
+import {
+  type AclFilter,
+  type AclPermission,
+  type RequiredPermission,
+  reading,
+  writing,
+} from '../acl/caller.ts';
 import type { PoolAgent } from './agent-api.ts';
 import type { Needs } from './router.ts';
 import { forAll } from './routes/parts.ts';
@@ -20,9 +26,9 @@ interface Permission {
   /** Checked before the handler runs. */
   readonly needs?: Needs;
   /** Permissions that depend on the target. The handler checks them with `permit`. */
-  readonly about?: (subject: never, node: string) => readonly Need[];
+  readonly about?: (subject: never, node: string) => readonly RequiredPermission[];
   /** Decides which list items the caller may read. The handler applies it with `visible`. */
-  readonly shows?: (sieve: Sieve, item: never, node: string) => boolean;
+  readonly shows?: (sieve: AclFilter, item: never, node: string) => boolean;
 }
 
 /** `servers`: authorized by the servers with the caller's token. `anybody`: needs no permission. */
@@ -39,7 +45,7 @@ const SERVICES_WRITE = { about: (names: readonly string[]) => names.map((name) =
 const SERVICE_READ = { about: (name: string) => [reading('service', name)] };
 /** Takes the owners of the affected checks: service names, or '' for the node. */
 const CHECKS_WRITE = {
-  about: (owners: readonly string[], node: string): readonly Right[] =>
+  about: (owners: readonly string[], node: string): readonly AclPermission[] =>
     owners.map((service) => (service === '' ? writing('node', node) : writing('service', service))),
 };
 
@@ -50,25 +56,25 @@ export const HTTP_PERMISSIONS = {
   agentMetricsStream: AGENT_READ,
   agentMonitor: AGENT_READ,
   agentHost: OPERATOR_READ,
-  agentMembers: { shows: (sieve: Sieve, { Name }: Member) => sieve.sees('node', Name) },
+  agentMembers: { shows: (sieve: AclFilter, { Name }: Member) => sieve.canRead('node', Name) },
   agentMaintenance: { needs: (node: string) => [writing('node', node)] },
   agentReload: AGENT_WRITE,
   agentJoin: AGENT_WRITE,
   agentLeave: AGENT_WRITE,
   agentToken: AGENT_WRITE,
   agentForceLeave: { needs: () => [writing('operator')] },
-  agentServices: { shows: (sieve: Sieve, { Service: name }: Service) => sieve.sees('service', name) },
+  agentServices: { shows: (sieve: AclFilter, { Service: name }: Service) => sieve.canRead('service', name) },
   agentDefinitions: {
-    shows: (sieve: Sieve, { Definition }: InstanceDefinition, node: string) =>
-      sieve.sees('service', Definition.Name) && sieve.sees('node', node),
+    shows: (sieve: AclFilter, { Definition }: InstanceDefinition, node: string) =>
+      sieve.canRead('service', Definition.Name) && sieve.canRead('node', node),
   },
   agentService: SERVICE_READ,
   agentServiceRegister: SERVICES_WRITE,
   agentServiceDeregister: SERVICES_WRITE,
   agentServiceMaintenance: SERVICES_WRITE,
   agentChecks: {
-    shows: (sieve: Sieve, { ServiceName: service }: HealthCheck, node: string) =>
-      service === '' ? sieve.sees('node', node) : sieve.sees('service', service),
+    shows: (sieve: AclFilter, { ServiceName: service }: HealthCheck, node: string) =>
+      service === '' ? sieve.canRead('node', node) : sieve.canRead('service', service),
   },
   agentCheckRegister: CHECKS_WRITE,
   agentCheckDeregister: CHECKS_WRITE,
@@ -78,13 +84,13 @@ export const HTTP_PERMISSIONS = {
   agentCheckUpdate: CHECKS_WRITE,
   agentHealthById: SERVICE_READ,
   agentHealthByName: SERVICE_READ,
-  eventList: { shows: (sieve: Sieve, { name }: UserEvent) => sieve.sees('event', name) },
+  eventList: { shows: (sieve: AclFilter, { name }: UserEvent) => sieve.canRead('event', name) },
   // Checked locally because this agent operates on the WAN pool directly.
   operatorKeyringList: { needs: () => [reading('keyring')] },
   operatorKeyringInstall: KEYRING_WRITE,
   operatorKeyringUse: KEYRING_WRITE,
   operatorKeyringRemove: KEYRING_WRITE,
-  internalPool: { shows: (sieve: Sieve, { node }: PoolAgent) => sieve.sees('node', node) },
+  internalPool: { shows: (sieve: AclFilter, { node }: PoolAgent) => sieve.canRead('node', node) },
 
   catalogRegister: 'servers',
   catalogDeregister: 'servers',

@@ -2,7 +2,7 @@
 
 import type { Operation } from '../../shared/model/api/operation.ts';
 import { LIMITING } from '../../shared/model/api/parameters.ts';
-import type { Need } from '../acl/caller.ts';
+import type { RequiredPermission } from '../acl/caller.ts';
 import type { Reply, StreamReply } from './reply.ts';
 import type { HttpRequest } from './request.ts';
 
@@ -16,7 +16,7 @@ export interface Handler {
 export type Handlers<Id extends string = string> = Readonly<Record<Id, Handler>>;
 
 /** Returns the required permissions, given the agent's node name. */
-export type Needs = (node: string) => readonly Need[];
+export type Needs = (node: string) => readonly RequiredPermission[];
 
 export interface Route {
   /** An exact path, or a prefix if it ends in a slash. */

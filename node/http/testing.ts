@@ -17,7 +17,7 @@ import type { CheckDefinition, ServiceDefinition } from '../../shared/model/defi
 import type { NewUserEvent, UserEvent } from '../../shared/model/user-event.ts';
 import { simulatedEnv } from '../../shared/simulated-env.ts';
 import { AgentTokens } from '../acl/agent-tokens.ts';
-import { EVERYBODY } from '../acl/callers.ts';
+import { ALLOW_ALL_RESOLVER } from '../acl/callers.ts';
 import { DEFAULT_CONFIG } from '../config/testing.ts';
 import type { Backend, CallOptions, JsonReply, ReadMeta, ReadOptions, ReadReply } from '../rpc/backend.ts';
 import { type AnyEndpoint, checkArguments, type ReadEndpoint, type WriteEndpoint } from '../rpc/endpoint.ts';
@@ -368,7 +368,10 @@ export function localCheck(id: string, changes: Partial<HealthCheck> = {}): Heal
 }
 
 /** Dependencies for an agent with ACLs disabled. */
-export const NO_ACCESS_CONTROL = { callers: EVERYBODY, tokens: new AgentTokens(DEFAULT_CONFIG.acl.tokens) };
+export const NO_ACCESS_CONTROL = {
+  callers: ALLOW_ALL_RESOLVER,
+  tokens: new AgentTokens(DEFAULT_CONFIG.acl.tokens),
+};
 
 export const DEFAULT_HTTP_CONFIG: HttpConfig = {
   ...DEFAULT_CONFIG,

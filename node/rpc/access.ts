@@ -3,7 +3,7 @@
 import { LazyList } from '../../shared/lazy-list.ts';
 import { inPieces, type Steps } from '../../shared/steps.ts';
 import type { Authorizer } from '../acl/authorizer.ts';
-import { type Caller, type Need, refusalOf, Sieve } from '../acl/caller.ts';
+import { AclFilter, authorizationError, type Caller, type RequiredPermission } from '../acl/caller.ts';
 import { isEndpoint } from './endpoint.ts';
 import * as endpoints from './endpoints.ts';
 import type { Facts } from './needs.ts';
@@ -46,9 +46,13 @@ export function actingToken(name: string, args: unknown, token: string, facts: (
  */
 export function admit(name: string, args: unknown, caller: Caller, facts: Facts): unknown {
   const { needs, refuse } = permission(name);
-  const refusal = needs && refusalOf(caller, needs(args, facts, caller.accessor));
+  const refusal = needs && authorizationError(caller, needs(args, facts, caller.accessor));
   if (refusal !== undefined) throw refusal;
-  return refuse?.(args, (wanted: readonly Need[]) => refusalOf(caller, wanted)?.message, facts);
+  return refuse?.(
+    args,
+    (wanted: readonly RequiredPermission[]) => authorizationError(caller, wanted)?.message,
+    facts,
+  );
 }
 
 /** The ACL view of an endpoint's results, shared by callers with equivalent read access. */
@@ -64,7 +68,9 @@ export function viewOf(name: string, { authorizer }: Caller): View | undefined {
   if (filter === undefined) return undefined;
   const parts = filter.by.map((each) => {
     if (each === 'secrets') return authorizer.allows('acl', 'write') ? 'all' : 'none';
-    return each === 'service-write' ? authorizer.sight('service', 'write') : authorizer.sight(each);
+    return each === 'service-write'
+      ? authorizer.visibilityKey('service', 'write')
+      : authorizer.visibilityKey(each);
   });
   return parts.every((part) => part === 'all') ? undefined : { key: parts.join(' '), authorizer };
 }
@@ -78,7 +84,7 @@ export interface Seen {
 export function* seen(name: string, value: unknown, args: unknown, { authorizer }: View): Steps<Seen> {
   const keep = permission(name).filter?.keep;
   if (typeof keep !== 'function') throw new Error(`${name} has no response filter`);
-  const sieve = new Sieve(authorizer);
+  const sieve = new AclFilter(authorizer);
   const kept =
     Array.isArray(value) || value instanceof LazyList
       ? yield* inPieces(value, (piece) => keep(piece, sieve, args) as unknown[])
@@ -89,5 +95,5 @@ export function* seen(name: string, value: unknown, args: unknown, { authorizer 
 /** Applies ACL filtering to the result of a write. */
 export function seenResult(name: string, result: unknown, { authorizer }: Caller): unknown {
   const { keep } = permission(name);
-  return keep === undefined ? result : keep(result, new Sieve(authorizer));
+  return keep === undefined ? result : keep(result, new AclFilter(authorizer));
 }

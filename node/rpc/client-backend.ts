@@ -4,7 +4,7 @@ import { sleep, type Timer } from '../../shared/env.ts';
 import { ConsulError, noKnownServers, toConsulError } from '../../shared/errors.ts';
 import { type Counter, defineMetric, Metrics } from '../../shared/metrics.ts';
 import { activeTraceparent, traced } from '../../shared/telemetry.ts';
-import { EVERYBODY } from '../acl/callers.ts';
+import { ALLOW_ALL_RESOLVER } from '../acl/callers.ts';
 import { createTokenEpochs } from '../acl/token-epochs.ts';
 import type { CallOptions, JsonReply, ReadOptions, ReadReply } from './backend.ts';
 import type { ClientBackend, ClientBackendOptions } from './client-options.ts';
@@ -65,7 +65,7 @@ class RemoteBackend implements ClientBackend {
     this.#followed = new FollowedReads(
       options.env,
       (endpoint, args, read) => this.read(endpoint, args, read),
-      createTokenEpochs(options.callers ?? EVERYBODY, options.env.clock),
+      createTokenEpochs(options.callers ?? ALLOW_ALL_RESOLVER, options.env.clock),
     );
   }
 

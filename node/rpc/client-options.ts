@@ -3,7 +3,7 @@
 import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { Metrics } from '../../shared/metrics.ts';
-import type { Callers } from '../acl/callers.ts';
+import type { CallerResolver } from '../acl/callers.ts';
 import type { Backend } from './backend.ts';
 import type { RpcNetwork } from './network.ts';
 import type { RateLimit } from './rate-limiter.ts';
@@ -16,7 +16,7 @@ export interface ClientBackendOptions {
   readonly lan: MemberView;
   readonly env: Env;
   /** Revalidates the tokens of cached reads. Required when ACLs are enabled. */
-  readonly callers?: Callers;
+  readonly callers?: CallerResolver;
   /** `agent.client`. */
   readonly log: Logger;
   /** Where requests to servers are counted. */

@@ -11,7 +11,14 @@ import {
 } from '../../shared/model/floating.ts';
 import type { PreparedQuery } from '../../shared/model/prepared-query.ts';
 import type { TxnError, TxnOp, TxnOutcome } from '../../shared/model/txn.ts';
-import { type Need, quietly, type Right, reading, WRITING_ANYTHING, writing } from '../acl/caller.ts';
+import {
+  type AclPermission,
+  type RequiredPermission,
+  reading,
+  WRITING_ANYTHING,
+  withGenericDenial,
+  writing,
+} from '../acl/caller.ts';
 
 /** The state lookups and ACL settings that required permissions can depend on. */
 export interface Facts {
@@ -44,10 +51,10 @@ export interface Facts {
 }
 
 /** Even a no-op write grows the log, so it requires at least one write permission. */
-const orSomeRight = (needs: readonly Need[]): readonly Need[] =>
-  needs.length === 0 ? [quietly(WRITING_ANYTHING)] : needs;
+const orSomeRight = (needs: readonly RequiredPermission[]): readonly RequiredPermission[] =>
+  needs.length === 0 ? [withGenericDenial(WRITING_ANYTHING)] : needs;
 
-export function registrationNeeds(request: RegisterRequest, facts: Facts): readonly Need[] {
+export function registrationNeeds(request: RegisterRequest, facts: Facts): readonly RequiredPermission[] {
   const needs = entryNeeds(request, facts);
   const { Floating: fence } = request;
   if (fence === undefined) return needs;
@@ -57,19 +64,20 @@ export function registrationNeeds(request: RegisterRequest, facts: Facts): reado
   return facts.restatesPlacement(request) ? orNode(needs, assigned) : needs;
 }
 
-function orNode(needs: readonly Need[], node: string): readonly Need[] {
+function orNode(needs: readonly RequiredPermission[], node: string): readonly RequiredPermission[] {
   return needs.map((need) => ({ ...need, or: writing('node', node) }));
 }
 
-function entryNeeds(request: RegisterRequest, facts: Facts): readonly Need[] {
+function entryNeeds(request: RegisterRequest, facts: Facts): readonly RequiredPermission[] {
   const { Check: check, Checks: checks, Node: node, Service: service } = request;
   const ofNode = writing('node', facts.nodeName(node) ?? node);
-  const needs: Need[] = [];
+  const needs: RequiredPermission[] = [];
   const serviceId = service?.ID || service?.Service;
   if (service) {
     needs.push(writing('service', service.Service));
     const before = facts.serviceName(node, serviceId ?? '');
-    if (before !== undefined && before !== service.Service) needs.push(quietly(writing('service', before)));
+    if (before !== undefined && before !== service.Service)
+      needs.push(withGenericDenial(writing('service', before)));
   }
   if (facts.changesNode(request)) needs.push(ofNode);
   for (const { CheckID, Name, ServiceID: id } of [...(checks ?? []), ...(check ? [check] : [])]) {
@@ -85,7 +93,7 @@ function entryNeeds(request: RegisterRequest, facts: Facts): readonly Need[] {
 }
 
 /** Write access to the current owner of a check ID on a node. */
-function replacedCheckNeeds(node: string, checkId: string, facts: Facts): readonly Need[] {
+function replacedCheckNeeds(node: string, checkId: string, facts: Facts): readonly RequiredPermission[] {
   const owner = facts.checkedService(node, checkId);
   return owner === '' ? [writing('node', facts.nodeName(node) ?? node)] : replacing([owner]);
 }
@@ -94,7 +102,7 @@ function replacedCheckNeeds(node: string, checkId: string, facts: Facts): readon
 export function floatingRegistrationNeeds(
   { node, parts }: FloatingRegistration,
   facts: Facts,
-): readonly Need[] {
+): readonly RequiredPermission[] {
   return parts.flatMap(({ service, checks }) => [
     writing('service', service.Service),
     ...replacing([facts.serviceName(node.Node, service.ID), ...facts.placedServices(service.ID)]),
@@ -102,7 +110,10 @@ export function floatingRegistrationNeeds(
   ]);
 }
 
-export function floatingCheckChangeNeeds(change: FloatingCheckChange, facts: Facts): readonly Need[] {
+export function floatingCheckChangeNeeds(
+  change: FloatingCheckChange,
+  facts: Facts,
+): readonly RequiredPermission[] {
   return orSomeRight([...replacing(facts.placedServices(change.id)), ...floatingCheckNeeds(change, facts)]);
 }
 
@@ -110,7 +121,7 @@ export function floatingCheckChangeNeeds(change: FloatingCheckChange, facts: Fac
 function floatingCheckNeeds(
   { id, node, set }: Omit<FloatingCheckChange, 'remove'>,
   facts: Facts,
-): readonly Need[] {
+): readonly RequiredPermission[] {
   return set.flatMap(({ check: { CheckID } }) => [
     ...replacedCheckNeeds(node, CheckID, facts),
     ...replacing([facts.otherCheckOwner(CheckID, id)]),
@@ -121,20 +132,24 @@ function floatingCheckNeeds(
 export function floatingRemovalNeeds(
   { generation, id }: FloatingDeregistration,
   facts: Facts,
-): readonly Need[] {
+): readonly RequiredPermission[] {
   const needs = replacing(facts.placedServices(id));
   const assigned = facts.assignedNode(id, generation);
   return assigned === undefined ? needs : orNode(needs, assigned);
 }
 
 /** The denial omits the service's name, which the caller may have no permission to read. */
-function replacing(services: readonly (string | undefined)[]): readonly Need[] {
-  return services.flatMap((name) => (name === undefined ? [] : quietly(writing('service', name))));
+function replacing(services: readonly (string | undefined)[]): readonly RequiredPermission[] {
+  return services.flatMap((name) => (name === undefined ? [] : withGenericDenial(writing('service', name))));
 }
 
-export const writingTree = (prefix: string): Right => ({ resource: 'key', access: 'tree', name: prefix });
+export const writingTree = (prefix: string): AclPermission => ({
+  resource: 'key',
+  access: 'tree',
+  name: prefix,
+});
 
-export function listing(prefix: string, { listsKeysByRight }: Facts): readonly Need[] {
+export function listing(prefix: string, { listsKeysByRight }: Facts): readonly RequiredPermission[] {
   return listsKeysByRight ? [{ resource: 'key', access: 'list', name: prefix }] : [];
 }
 
@@ -142,7 +157,7 @@ export function sessionDestroyNeeds(
   { id }: { readonly id: string },
   facts: Facts,
   accessor: string,
-): readonly Need[] {
+): readonly RequiredPermission[] {
   const needs = ofSession(id, facts);
   if (!facts.isForeignSession(id, accessor)) return needs;
   const refusal = permissionDenied(
@@ -151,7 +166,7 @@ export function sessionDestroyNeeds(
   return [...needs, { ...writing('operator'), refusal }];
 }
 
-export function ofSession(id: string, facts: Facts): readonly Need[] {
+export function ofSession(id: string, facts: Facts): readonly RequiredPermission[] {
   const node = facts.nodeOfSession(id);
   return node === undefined ? [] : [writing('session', node)];
 }
@@ -162,7 +177,7 @@ const OF_SERVICES = ['service-defaults', 'service-resolver', 'service-router', '
 export function ofEntry(
   access: 'read' | 'write',
   { kind, name }: { kind: string; name: string },
-): readonly Right[] {
+): readonly AclPermission[] {
   if (kind === 'service-intentions') return [{ resource: 'intention', access, name }];
   if (OF_SERVICES.includes(kind)) return [{ resource: 'service', access, name }];
   if (access === 'write') return [writing('mesh')];
@@ -170,7 +185,7 @@ export function ofEntry(
 }
 
 /** An entry that routes to other services also requires read access to them. */
-export function writingEntry(entry: ConfigEntryDefinition): readonly Right[] {
+export function writingEntry(entry: ConfigEntryDefinition): readonly AclPermission[] {
   const { Kind: kind, Name: name } = entry;
   const targets = OF_SERVICES.includes(kind) ? servicesIn(entry) : [];
   return [...ofEntry('write', { kind, name }), ...targets.map((target) => reading('service', target))];
@@ -187,7 +202,7 @@ function servicesIn(value: unknown): readonly string[] {
 /** Reports every denied operation of a transaction, in which case none is applied. */
 export function refusedOperations(
   { ops }: { readonly ops: readonly TxnOp[] },
-  refusal: (needs: readonly Need[]) => string | undefined,
+  refusal: (needs: readonly RequiredPermission[]) => string | undefined,
   facts: Facts,
 ): TxnOutcome | undefined {
   const errors = ops.flatMap((op, i): TxnError[] => {
@@ -198,7 +213,10 @@ export function refusedOperations(
 }
 
 /** The individual operations are authorized by `refusedOperations`. */
-export function transactionNeeds({ ops }: { readonly ops: readonly TxnOp[] }, facts: Facts): readonly Need[] {
+export function transactionNeeds(
+  { ops }: { readonly ops: readonly TxnOp[] },
+  facts: Facts,
+): readonly RequiredPermission[] {
   return ops.some((op) => operationNeeds(op, facts).length > 0) ? [] : orSomeRight([]);
 }
 
@@ -206,7 +224,7 @@ const KEY_READS = ['get', 'get-or-empty', 'get-tree'];
 const KEY_CHECKS = ['check-index', 'check-session'];
 
 /** Reads require no permission, because their results are filtered instead. */
-function operationNeeds(op: TxnOp, facts: Facts): readonly Need[] {
+function operationNeeds(op: TxnOp, facts: Facts): readonly RequiredPermission[] {
   if (op.kind === 'kv') {
     if (KEY_READS.includes(op.verb)) return [];
     if (KEY_CHECKS.includes(op.verb)) return [reading('key', op.key)];

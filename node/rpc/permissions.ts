@@ -4,7 +4,14 @@
  */
 
 import { refused } from '../../shared/errors.ts';
-import { type Need, quietly, reading, type Sieve, WRITING_ANYTHING, writing } from '../acl/caller.ts';
+import {
+  type AclFilter,
+  type RequiredPermission,
+  reading,
+  WRITING_ANYTHING,
+  withGenericDenial,
+  writing,
+} from '../acl/caller.ts';
 import type { Resource } from '../acl/rules.ts';
 import type { ReadEndpoint, WriteEndpoint } from './endpoint.ts';
 import type * as endpoints from './endpoints.ts';
@@ -47,7 +54,7 @@ export interface ReadPermission<Args, Result> {
   readonly isOpen?: true;
   /** Returns a token to authorize with instead of the caller's, or ''. */
   readonly actsAs?: (args: Args, facts: Facts) => string;
-  readonly needs?: (args: Args, facts: Facts, accessor: string) => readonly Need[];
+  readonly needs?: (args: Args, facts: Facts, accessor: string) => readonly RequiredPermission[];
   /** See `WritePermission.refuse`. */
   readonly refuse?: WritePermission<Args, Result>['refuse'];
   /**
@@ -57,20 +64,20 @@ export interface ReadPermission<Args, Result> {
    */
   readonly filter?: {
     readonly by: readonly Dependence[];
-    readonly keep: ((value: Result, sieve: Sieve, args: Args) => Result) | 'parts';
+    readonly keep: ((value: Result, sieve: AclFilter, args: Args) => Result) | 'parts';
   };
 }
 
 export interface WritePermission<Args, Result> {
   /** The endpoint needs no authorization and ignores unknown tokens. */
   readonly isOpen?: true;
-  readonly needs: (args: Args, facts: Facts, accessor: string) => readonly Need[];
+  readonly needs: (args: Args, facts: Facts, accessor: string) => readonly RequiredPermission[];
   /** Filters the result for the caller. */
-  readonly keep?: (value: Result, sieve: Sieve) => Result;
+  readonly keep?: (value: Result, sieve: AclFilter) => Result;
   /** Builds the response for a denial that does not fail the whole request. */
   readonly refuse?: (
     args: Args,
-    refusal: (needs: readonly Need[]) => string | undefined,
+    refusal: (needs: readonly RequiredPermission[]) => string | undefined,
     facts: Facts,
   ) => Result | undefined;
 }
@@ -142,13 +149,13 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   catalogListNodes: {
     filter: {
       by: ['node'],
-      keep: (nodes, sieve) => sieve.list(nodes, ({ Node }) => sieve.sees('node', Node)),
+      keep: (nodes, sieve) => sieve.list(nodes, ({ Node }) => sieve.canRead('node', Node)),
     },
   },
   catalogListServices: {
     filter: {
       by: ['service'],
-      keep: (services, sieve) => sieve.entries(services, (name) => sieve.sees('service', name)),
+      keep: (services, sieve) => sieve.entries(services, (name) => sieve.canRead('service', name)),
     },
   },
   catalogServiceNodes: {
@@ -159,7 +166,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
           instances,
           (each) =>
             seesInstance(sieve, each.Node, each.ServiceName) &&
-            (kind === 'service' || sieve.sees('service', service)),
+            (kind === 'service' || sieve.canRead('service', service)),
         ),
     },
   },
@@ -167,9 +174,9 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
     filter: {
       by: ['node', 'service'],
       keep(found, sieve) {
-        if (found === null || !sieve.sees('node', found.Node.Node))
+        if (found === null || !sieve.canRead('node', found.Node.Node))
           return sieve.unless(found !== null, found, null);
-        const Services = sieve.entries(found.Services, (_, { Service }) => sieve.sees('service', Service));
+        const Services = sieve.entries(found.Services, (_, { Service }) => sieve.canRead('service', Service));
         return { ...found, Services };
       },
     },
@@ -180,9 +187,10 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
       keep(found, sieve) {
         const { Node, Services } = found;
         if (Node === null) return found;
-        if (!sieve.sees('node', Node.Node)) return sieve.unless(true, found, { Node: null, Services: null });
+        if (!sieve.canRead('node', Node.Node))
+          return sieve.unless(true, found, { Node: null, Services: null });
         if (Services === null) return found;
-        return { Node, Services: sieve.list(Services, ({ Service }) => sieve.sees('service', Service)) };
+        return { Node, Services: sieve.list(Services, ({ Service }) => sieve.canRead('service', Service)) };
       },
     },
   },
@@ -207,13 +215,13 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
     filter: {
       by: ['service'],
       keep: (found, sieve) =>
-        found && sieve.list(found, ({ Service }) => sieve.sees('service', Service.Name)),
+        found && sieve.list(found, ({ Service }) => sieve.canRead('service', Service.Name)),
     },
   },
   catalogServiceAtAddress: {
     filter: {
       by: ['service'],
-      keep: (name, sieve) => sieve.unless(name !== '' && !sieve.sees('service', name), name, ''),
+      keep: (name, sieve) => sieve.unless(name !== '' && !sieve.canRead('service', name), name, ''),
     },
   },
   catalogHolders: {
@@ -222,14 +230,16 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
       keep({ Carrier, Nodes, Services }, sieve) {
         const seen = sieve.list([...Nodes.keys()], (i) => {
           const service = Services[i] ?? '';
-          return sieve.sees('node', Nodes[i] ?? '') || (service !== '' && sieve.sees('service', service));
+          return (
+            sieve.canRead('node', Nodes[i] ?? '') || (service !== '' && sieve.canRead('service', service))
+          );
         });
         const names = seen.map((i) => Nodes[i] ?? '');
         return {
           Nodes: names,
           Services: seen
             .map((i) => Services[i] ?? '')
-            .map((name) => sieve.unless(name !== '' && !sieve.sees('service', name), name, '')),
+            .map((name) => sieve.unless(name !== '' && !sieve.canRead('service', name), name, '')),
           Carrier: Carrier !== null && names.includes(Carrier) ? Carrier : null,
         };
       },
@@ -240,7 +250,8 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   healthServiceChecks: { filter: { by: ['node', 'service'], keep: visibleChecks } },
   healthChecksInState: { filter: { by: ['node', 'service'], keep: visibleChecks } },
   healthServiceNodes: {
-    needs: ({ kind, service }) => (kind === 'service' ? [] : [quietly(reading('service', service))]),
+    needs: ({ kind, service }) =>
+      kind === 'service' ? [] : [withGenericDenial(reading('service', service))],
     filter: { by: ['node', 'service'], keep: visibleEntries },
   },
 
@@ -249,12 +260,12 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
     needs: ({ prefix }, facts) => listing(prefix, facts),
     filter: {
       by: ['key'],
-      keep: (entries, sieve) => sieve.list(entries, ({ Key }) => sieve.sees('key', Key)),
+      keep: (entries, sieve) => sieve.list(entries, ({ Key }) => sieve.canRead('key', Key)),
     },
   },
   kvListKeys: {
     needs: ({ prefix }, facts) => listing(prefix, facts),
-    filter: { by: ['key'], keep: (keys, sieve) => sieve.list(keys, (key) => sieve.sees('key', key)) },
+    filter: { by: ['key'], keep: (keys, sieve) => sieve.list(keys, (key) => sieve.canRead('key', key)) },
   },
   kvApply: {
     needs: ({ key, verb }) => [verb === 'delete-tree' ? writingTree(key) : writing('key', key)],
@@ -262,7 +273,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   kvVersioningList: {
     filter: {
       by: ['key'],
-      keep: (prefixes, sieve) => sieve.list(prefixes, ({ Prefix }) => sieve.sees('key', Prefix)),
+      keep: (prefixes, sieve) => sieve.list(prefixes, ({ Prefix }) => sieve.canRead('key', Prefix)),
     },
   },
   kvVersioningEnable: { needs: ({ prefix }) => [writingTree(prefix)] },
@@ -270,7 +281,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   kvVersionsGet: { needs: ({ key }) => [reading('key', key)] },
   kvDeletedKeys: {
     needs: ({ prefix }, facts) => listing(prefix, facts),
-    filter: { by: ['key'], keep: (keys, sieve) => sieve.list(keys, (key) => sieve.sees('key', key)) },
+    filter: { by: ['key'], keep: (keys, sieve) => sieve.list(keys, (key) => sieve.canRead('key', key)) },
   },
   kvVersionsPurge: { needs: ({ key, isPrefix }) => [isPrefix ? writingTree(key) : writing('key', key)] },
   kvRollback: { needs: ({ key }) => [writing('key', key)] },
@@ -301,7 +312,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   coordinateListNodes: {
     filter: {
       by: ['node'],
-      keep: (coordinates, sieve) => sieve.list(coordinates, ({ Node }) => sieve.sees('node', Node)),
+      keep: (coordinates, sieve) => sieve.list(coordinates, ({ Node }) => sieve.canRead('node', Node)),
     },
   },
   coordinateNode: { needs: ({ node }) => [reading('node', node)] },
@@ -323,7 +334,9 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
       by: ['service', 'intention', 'mesh'],
       keep: (entries, sieve) =>
         sieve.list(entries, ({ Kind, Name }) =>
-          ofEntry('read', { kind: Kind, name: Name }).every((need) => sieve.sees(need.resource, need.name)),
+          ofEntry('read', { kind: Kind, name: Name }).every((need) =>
+            sieve.canRead(need.resource, need.name),
+          ),
         ),
     },
   },
@@ -339,7 +352,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   internalLocks: {
     filter: {
       by: ['key'],
-      keep: (locks, sieve) => sieve.list(locks, ({ Key }) => sieve.sees('key', Key)),
+      keep: (locks, sieve) => sieve.list(locks, ({ Key }) => sieve.canRead('key', Key)),
     },
   },
   internalServiceSummary: { filter: { by: ['node', 'service'], keep: 'parts' } },
@@ -372,7 +385,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
 
   autoEncryptSign: { needs: ({ node }) => [writing('node', node)] },
 
-  internalEventFire: { needs: ({ name }) => [quietly(writing('event', name))] },
+  internalEventFire: { needs: ({ name }) => [withGenericDenial(writing('event', name))] },
   internalKeyringOperation: {
     needs: ({ operation }) => [operation === 'list' ? reading('keyring') : writing('keyring')],
   },
@@ -397,9 +410,9 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
     filter: {
       by: ['query', 'secrets'],
       keep(queries, sieve) {
-        if (sieve.seesSecrets) return queries;
+        if (sieve.canReadSecrets) return queries;
         const named = queries.filter(isNamed);
-        return sieve.list(named, ({ Name }) => sieve.sees('query', Name)).map(withoutToken);
+        return sieve.list(named, ({ Name }) => sieve.canRead('query', Name)).map(withoutToken);
       },
     },
   },
@@ -422,5 +435,5 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
 
   aclTokenResolve: { isOpen: true },
   // Any write permission allows idempotent writes.
-  writeSessionOpen: { needs: () => [quietly(WRITING_ANYTHING)] },
+  writeSessionOpen: { needs: () => [withGenericDenial(WRITING_ANYTHING)] },
 };

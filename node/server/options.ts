@@ -5,7 +5,7 @@ import type { Logger } from '../../shared/log.ts';
 import type { Metrics } from '../../shared/metrics.ts';
 import type { Authority, AuthoritySpec } from '../../shared/model/connect.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
-import type { Callers } from '../acl/callers.ts';
+import type { CallerResolver } from '../acl/callers.ts';
 import type { Config } from '../config/config.ts';
 import type { GossipPool } from '../gossip/types.ts';
 import type { CoreTiming } from '../raft/core/options.ts';
@@ -62,7 +62,7 @@ export interface ServerStats {
 
 export interface Server extends Backend, SnapshotAccess {
   /** Resolves token secrets to callers. Valid after `start`. */
-  readonly callers: Callers;
+  readonly callers: CallerResolver;
   /** Binds the RPC port, opens Raft and starts background tasks. Rejects if the port is in use. */
   start(): Promise<void>;
   /** Stops without leaving the cluster. The gossip pools stay open. Idempotent. */

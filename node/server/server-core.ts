@@ -4,8 +4,8 @@ import { repeat, type Timer } from '../../shared/env.ts';
 import { toConsulError } from '../../shared/errors.ts';
 import type { AutopilotSettings } from '../../shared/model/autopilot.ts';
 import { AgentTokens } from '../acl/agent-tokens.ts';
-import { type Callers, EVERYBODY } from '../acl/callers.ts';
-import { Judges } from '../acl/judges.ts';
+import { ALLOW_ALL_RESOLVER, type CallerResolver } from '../acl/callers.ts';
+import { AuthorizerCache } from '../acl/judges.ts';
 import { createRemoteTokens, createUnreplicatedTokens } from '../acl/remote-tokens.ts';
 import type { RaftEvent, RaftNode, RaftRole, StateMachine } from '../raft/types.ts';
 import type { Backend } from '../rpc/backend.ts';
@@ -173,8 +173,8 @@ export class ServerCore {
   }
 
   /** Resolves token secrets to callers. */
-  get callers(): Callers {
-    return this.#guard?.callers ?? EVERYBODY;
+  get callers(): CallerResolver {
+    return this.#guard?.callers ?? ALLOW_ALL_RESOLVER;
   }
 
   close(): void {
@@ -186,7 +186,7 @@ export class ServerCore {
 
   #createGuard(): Guard {
     const { acl, datacenter, env, log, nodeName, primaryDatacenter } = this.#options;
-    const judges = new Judges(datacenter, acl.defaultPolicy);
+    const judges = new AuthorizerCache(datacenter, acl.defaultPolicy);
     const fromPrimary = acl.enableTokenReplication ? createUnreplicatedTokens : createRemoteTokens;
     const ask = tokenLookup({ read: this.#read }, { datacenter, primaryDatacenter, log });
     return new Guard({
@@ -198,7 +198,7 @@ export class ServerCore {
       elsewhere:
         datacenter === primaryDatacenter
           ? undefined
-          : fromPrimary({ ...acl, ask, judges, clock: env.clock, log }),
+          : fromPrimary({ ...acl, fetchToken: ask, authorizers: judges, clock: env.clock, log }),
       listsKeysByRight: acl.enableKeyListPolicy,
     });
   }

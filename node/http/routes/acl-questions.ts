@@ -5,8 +5,8 @@ import { AuthorizationQuestion } from '../../../shared/model/acl.ts';
 import { listOf } from '../../../shared/model/shape.ts';
 import { type Caller, has } from '../../acl/caller.ts';
 import { aclNotFound } from '../../acl/callers.ts';
-import { Judges, resolvedToken } from '../../acl/judges.ts';
-import { explained, rightOf } from '../../acl/questions.ts';
+import { AuthorizerCache, resolvedToken } from '../../acl/judges.ts';
+import { explainPermission, parsePermission } from '../../acl/questions.ts';
 import { aclTokenExpanded } from '../../rpc/endpoints.ts';
 import { readOptions } from '../read-options.ts';
 import { jsonReply, type Reply } from '../reply.ts';
@@ -22,7 +22,7 @@ export const aclQuestionHandlers = {
     const caller = await request.context.dependencies.callers(request.token());
     const answers = questions.map((question) => ({
       ...shown(question),
-      Allow: has(caller, rightOf(question)),
+      Allow: has(caller, parsePermission(question)),
     }));
     return jsonReply(answers, request.isPretty);
   },
@@ -31,7 +31,7 @@ export const aclQuestionHandlers = {
     const caller = await callerMeant(request, request.query.text('accessor'));
     const answers = questions.map((question) => ({
       ...shown(question),
-      ...explained(caller, rightOf(question)),
+      ...explainPermission(caller, parsePermission(question)),
     }));
     return jsonReply(answers, request.isPretty);
   },
@@ -62,5 +62,7 @@ async function callerMeant(request: HttpRequest, accessor: string): Promise<Call
     policy: (id: string) => found.policies.find(({ ID }) => ID === id),
     role: (id: string) => found.roles.find(({ ID }) => ID === id),
   };
-  return new Judges(config.datacenter, config.acl.defaultPolicy).callerOf(resolvedToken(found.token, links));
+  return new AuthorizerCache(config.datacenter, config.acl.defaultPolicy).callerOf(
+    resolvedToken(found.token, links),
+  );
 }

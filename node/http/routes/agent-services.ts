@@ -9,7 +9,7 @@ import { renderJson } from '../../../shared/json.ts';
 import { Service } from '../../../shared/model/catalog.ts';
 import { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { isNomadId, unknownNomadId } from '../../../shared/nomad.ts';
-import { Sieve } from '../../acl/caller.ts';
+import { AclFilter } from '../../acl/caller.ts';
 import { visibleDefinition } from '../../rpc/visible.ts';
 import { agentService, sortedByKey } from '../agent-json.ts';
 import { agentCaller, permit, permitWrite, visible } from '../authorize.ts';
@@ -47,7 +47,7 @@ async function definitions(request: HttpRequest): Promise<Reply> {
     'agentDefinitions',
     ids.flatMap((id) => agent.ownDefinition(id) ?? []),
   );
-  const sieve = new Sieve((await agentCaller(request)).authorizer);
+  const sieve = new AclFilter((await agentCaller(request)).authorizer);
   // The node is part of the key, so that a gateway can merge the responses of all agents.
   const entries = items.map((item) => [`${item.Node}/${item.Definition.ID}`, visibleDefinition(item, sieve)]);
   return jsonReply(Object.fromEntries(entries), request.isPretty, headers);

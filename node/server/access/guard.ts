@@ -1,7 +1,7 @@
 /** Authorizes every request that this server handles, using the permissions table. */
 
-import { type Caller, type Need, refusalOf } from '../../acl/caller.ts';
-import { type Callers, createCallers } from '../../acl/callers.ts';
+import { authorizationError, type Caller, type RequiredPermission } from '../../acl/caller.ts';
+import { type CallerResolver, createCallerResolver } from '../../acl/callers.ts';
 import { actingToken, admit, isOpen, type View, viewOf } from '../../rpc/access.ts';
 import type { Facts } from '../../rpc/needs.ts';
 import type { Store } from '../../state/store.ts';
@@ -17,7 +17,7 @@ export interface GuardOptions {
   /** Whether `initial_management` is set, so that the first leader bootstraps ACLs. */
   readonly isBootstrapConfigured: boolean;
   /** Resolves tokens stored only in the primary datacenter. Undefined if all tokens are stored locally. */
-  readonly elsewhere: Callers | undefined;
+  readonly elsewhere: CallerResolver | undefined;
   readonly listsKeysByRight: boolean;
 }
 
@@ -38,12 +38,12 @@ export class Guard {
    * @throws ConsulError, synchronously or as a rejection: 403 `ACL not found`, or 500 before the first leader
    * has stored tokens
    */
-  readonly callers: Callers;
+  readonly callers: CallerResolver;
 
   constructor(options: GuardOptions) {
     this.#o = options;
     const { elsewhere, isBootstrapConfigured, nodeName, recoveryToken, store, tokens } = options;
-    this.callers = createCallers({
+    this.callers = createCallerResolver({
       nodeName,
       recoveryToken,
       stored(secret) {
@@ -73,8 +73,8 @@ export class Guard {
   }
 
   /** Rejects with a 403 `ConsulError` if a permission is missing. */
-  async require(token: string, ...needs: readonly Need[]): Promise<void> {
-    const refusal = refusalOf(await this.callers(token), needs);
+  async require(token: string, ...needs: readonly RequiredPermission[]): Promise<void> {
+    const refusal = authorizationError(await this.callers(token), needs);
     if (refusal !== undefined) throw refusal;
   }
 

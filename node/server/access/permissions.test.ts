@@ -10,7 +10,12 @@ import { TxnOp } from '../../../shared/model/txn.ts';
 import { here } from '../../../shared/testing/here.ts';
 import { samplesOf } from '../../../shared/testing/samples.ts';
 import { createAuthorizer } from '../../acl/authorizer.ts';
-import { type Caller, type Need, type Right, refusalOf } from '../../acl/caller.ts';
+import {
+  type AclPermission,
+  authorizationError,
+  type Caller,
+  type RequiredPermission,
+} from '../../acl/caller.ts';
 import { isSingle, type Level, type Resource, type Rule } from '../../acl/rules.ts';
 import { admit, isOpen, viewOf } from '../../rpc/access.ts';
 import { type AnyEndpoint, isEndpoint } from '../../rpc/endpoint.ts';
@@ -82,7 +87,7 @@ interface Case {
   readonly endpoint: AnyEndpoint;
   readonly args: unknown;
   readonly row: {
-    readonly needs?: (args: unknown, facts: unknown) => readonly Need[];
+    readonly needs?: (args: unknown, facts: unknown) => readonly RequiredPermission[];
     readonly refuse?: unknown;
     readonly filter?: { readonly by: readonly (Resource | 'secrets')[] };
   };
@@ -103,7 +108,7 @@ function callerWith(rules: readonly Rule[]): Caller {
 }
 
 function ruleFor(
-  { access, name, resource }: Right,
+  { access, name, resource }: AclPermission,
   level: Level = access === 'tree' || access === 'some' ? 'write' : access,
 ): Rule {
   const isPrefix = access === 'tree' || isSingle(resource);
@@ -132,7 +137,7 @@ describe('required permissions', () => {
     const needs = needsOf(each);
     const ask = (rules: readonly Rule[]) => () =>
       admit(each.endpoint.name, each.args, callerWith(rules), facts);
-    expect(ask([])).toThrow(refusalOf(callerWith([]), needs)?.message);
+    expect(ask([])).toThrow(authorizationError(callerWith([]), needs)?.message);
     const exact = needs.map((need) => ruleFor(need));
     expect(ask(exact)).not.toThrow();
     for (const need of needs) {

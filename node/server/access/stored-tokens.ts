@@ -8,8 +8,8 @@ import { ConsulError, noClusterLeader } from '../../../shared/errors.ts';
 import { LruCache } from '../../../shared/lru-cache.ts';
 import { ANONYMOUS_SECRET } from '../../../shared/model/acl.ts';
 import type { Caller } from '../../acl/caller.ts';
-import { aclNotFound, NO_RIGHTS } from '../../acl/callers.ts';
-import { type Judges, type ResolvedToken, resolvedToken } from '../../acl/judges.ts';
+import { aclNotFound, NO_PERMISSIONS } from '../../acl/callers.ts';
+import { type AuthorizerCache, type ResolvedToken, resolvedToken } from '../../acl/judges.ts';
 import { bootstrapIndex, POLICIES, ROLES, tokenBySecret, withId } from '../../state/acl.ts';
 import type { Store } from '../../state/store.ts';
 import type { Tables } from '../../state/tables.ts';
@@ -33,14 +33,14 @@ interface Known {
  */
 export class StoredTokens {
   readonly #store: Store;
-  readonly #judges: Judges;
+  readonly #judges: AuthorizerCache;
   readonly #clock: Clock;
   readonly #known = new LruCache<string, Known>(MAX_KEPT);
   readonly #lapses = new Map<string, { readonly caller: Caller; readonly controller: AbortController }>();
   readonly #stopWatching: () => void;
   #isChanged = false;
 
-  constructor(store: Store, judges: Judges, clock: Clock) {
+  constructor(store: Store, judges: AuthorizerCache, clock: Clock) {
     this.#store = store;
     this.#judges = judges;
     this.#clock = clock;
@@ -102,7 +102,7 @@ export class StoredTokens {
 /** Resolves a token, even an expired one. Returns undefined if it does not exist. */
 export function storedToken(tables: Tables, secret: string): ResolvedToken | undefined {
   const token = tokenBySecret(tables, secret);
-  if (token === undefined) return secret === ANONYMOUS_SECRET ? NO_RIGHTS : undefined;
+  if (token === undefined) return secret === ANONYMOUS_SECRET ? NO_PERMISSIONS : undefined;
   const links = {
     policy: (id: string) => withId(tables, POLICIES, id),
     role: (id: string) => withId(tables, ROLES, id),

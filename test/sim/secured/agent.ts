@@ -1,7 +1,7 @@
 /** One agent of the secured simulation: the real server or client, local services, HTTP routes and DNS resolver. */
 
 import { AgentTokens } from '../../../node/acl/agent-tokens.ts';
-import type { Callers } from '../../../node/acl/callers.ts';
+import type { CallerResolver } from '../../../node/acl/callers.ts';
 import { createLocal } from '../../../node/agent/agent.ts';
 import { type AgentApiParts, createAgentApi } from '../../../node/agent/agent-api.ts';
 import { type Core, clientCallers } from '../../../node/agent/core.ts';
@@ -118,7 +118,7 @@ function startClient(
     network,
     callers: (secret) => callers(secret),
   });
-  const callers: Callers = clientCallers(config, backend, tokens, env, log);
+  const callers: CallerResolver = clientCallers(config, backend, tokens, env, log);
   backend.start();
   return { backend, callers };
 }
