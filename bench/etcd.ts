@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { freePorts } from '../launch/pool.ts';
 import { startProcess } from '../launch/process.ts';
-import { eventually, Hopeless } from '../shared/testing/eventually.ts';
+import { AbortPolling, eventually } from '../shared/testing/eventually.ts';
 import type { LoadResult } from './http-load.ts';
 import { KEYS, measurePutLoad, type PartOptions, type PutLoad, type Report, VALUE } from './raft-parts.ts';
 
@@ -35,7 +35,7 @@ export async function measureEtcd(program: string, options: PartOptions): Promis
   });
   const leader = await eventually(async () => {
     const dead = processes.find((each) => !each.isRunning());
-    if (dead !== undefined) throw new Hopeless(`${dead.name} exited:\n${dead.output()}`);
+    if (dead !== undefined) throw new AbortPolling(`${dead.name} exited:\n${dead.output()}`);
     const metrics = await Promise.all(members.map(async ({ url }) => (await fetch(`${url}/metrics`)).text()));
     if (!metrics.every((text) => text.includes('\netcd_server_has_leader 1\n'))) return undefined;
     return members[metrics.findIndex((text) => text.includes('\netcd_server_is_leader 1\n'))];

@@ -1,6 +1,6 @@
 /** A dev-mode agent on free loopback ports, for tests and benchmarks that need no cluster. */
 
-import { eventually, Hopeless } from '../shared/testing/eventually.ts';
+import { AbortPolling, eventually } from '../shared/testing/eventually.ts';
 import { AGENT_PROGRAM, fetchJson, freePorts, portFlags } from './pool.ts';
 import { type LocalProcess, startProcess } from './process.ts';
 
@@ -29,7 +29,7 @@ export async function startDevAgent(
   });
   const url = `http://127.0.0.1:${ports.http}`;
   await eventually(async () => {
-    if (!process.isRunning()) throw new Hopeless(process.output());
+    if (!process.isRunning()) throw new AbortPolling(process.output());
     return (await fetchJson<unknown[]>(`${url}/v1/catalog/service/consul`))?.length === 1;
   }, `a leader (${process.name})`);
   return { url, dnsPort: ports.dns, process };

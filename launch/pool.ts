@@ -5,7 +5,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { makeFolder } from '../node/agent/data-dir.ts';
-import { eventually, Hopeless } from '../shared/testing/eventually.ts';
+import { AbortPolling, eventually } from '../shared/testing/eventually.ts';
 import { freePorts as takePorts } from '../shared/testing/ports.ts';
 import { type LocalProcess, startProcess } from './process.ts';
 
@@ -137,7 +137,7 @@ export async function waitUntilReady(pool: LocalPool): Promise<void> {
   );
   await eventually(async () => {
     const dead = processes.find((each) => !each.isRunning());
-    if (dead !== undefined) throw new Hopeless(`${dead.name} exited:\n${dead.output()}`);
+    if (dead !== undefined) throw new AbortPolling(`${dead.name} exited:\n${dead.output()}`);
     if (await isReady(pool)) return true;
     throw new Error(processes[0]?.output());
   }, 'the pool to be ready');

@@ -14,14 +14,14 @@ export async function collect(body: Body, limitBytes: number): Promise<Body> {
   let size = 0;
   while (size <= limitBytes) {
     const { done, value } = await reader.read();
-    if (done) return joined(chunks, size);
+    if (done) return concatChunks(chunks, size);
     chunks.push(value);
     size += value.length;
   }
   return new ReadableStream({
     pull: async (sink) => {
-      const kept = chunks.shift();
-      if (kept !== undefined) return sink.enqueue(kept);
+      const buffered = chunks.shift();
+      if (buffered !== undefined) return sink.enqueue(buffered);
       const { done, value } = await reader.read();
       if (done) sink.close();
       else sink.enqueue(value);
@@ -31,7 +31,7 @@ export async function collect(body: Body, limitBytes: number): Promise<Body> {
 }
 
 /** Concatenates chunks whose lengths add up to `size`. */
-export function joined(chunks: readonly Uint8Array[], size: number): Uint8Array {
+export function concatChunks(chunks: readonly Uint8Array[], size: number): Uint8Array {
   const only = chunks[0];
   if (chunks.length === 1 && only !== undefined) return only;
   const all = new Uint8Array(size);

@@ -49,7 +49,7 @@ export class DeadlineQueue<T> {
   }
 
   /** Removes obsolete items once they are the majority, which bounds the heap's size. */
-  tidy(wanted: number, isWanted: (item: T) => boolean): void {
+  compact(wanted: number, isWanted: (item: T) => boolean): void {
     if (this.#heap.length <= 2 * wanted + 64) return;
     for (const { dueMs, item } of this.#heap.splice(0)) if (isWanted(item)) this.set(dueMs, item);
   }

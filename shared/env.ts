@@ -78,14 +78,14 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
 }
 
 /**
- * Resolves when an event occurs or after `atMostMs`. Rejects with the signal's reason if aborted first.
+ * Resolves when an event occurs or after `timeoutMs`. Rejects with the signal's reason if aborted first.
  *
  * @param listen subscribes a callback and returns an unsubscribe function; it must not call the callback
  * synchronously
  */
 export function until(
   clock: Clock,
-  atMostMs: number,
+  timeoutMs: number,
   listen: (happened: () => void) => () => unknown,
   signal?: AbortSignal,
 ): Promise<void> {
@@ -108,7 +108,7 @@ export function until(
       resolve();
     };
     const stop = listen(happened);
-    const timer = clock.setTimer(atMostMs, happened);
+    const timer = clock.setTimer(timeoutMs, happened);
     signal?.addEventListener('abort', onAbort, { once: true });
   });
 }

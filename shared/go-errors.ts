@@ -129,8 +129,9 @@ export function transportError(cause: unknown): string {
     return 'net/http: HTTP/1.x transport connection broken: malformed HTTP response';
   const alert = ALERTS[code];
   if (alert !== undefined) return `remote error: tls: ${alert}`;
-  const doubt = code === 'ERR_TLS_CERT_ALTNAME_INVALID' ? certificateNameText(error) : TLS_TEXTS[code];
-  if (doubt !== undefined) return `tls: failed to verify certificate: ${doubt}`;
+  const verificationError =
+    code === 'ERR_TLS_CERT_ALTNAME_INVALID' ? certificateNameText(error) : TLS_TEXTS[code];
+  if (verificationError !== undefined) return `tls: failed to verify certificate: ${verificationError}`;
   const text = SYSTEM_TEXTS[code];
   const call = textField(error, 'syscall') || 'read';
   return text === undefined ? (openSslText(error) ?? messageOf(error)) : `${call}: ${text}`;

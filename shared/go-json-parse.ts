@@ -42,7 +42,7 @@ export const MAX_DEPTH = 500;
 const MAY_BE_INEXACT = /[:,[]\s*-?\d+(?:[.eE]|\d{15})|^\s*-?\d/;
 
 /** Bounds the slow path, which takes about a microsecond per value. Real definitions are far smaller. */
-const MOST_VALUES = 50_000;
+const MAX_VALUES = 50_000;
 
 /**
  * Parses the first JSON value and ignores the rest.
@@ -60,16 +60,16 @@ export function parseFirstJson(body: Uint8Array): JsonNode {
     value = JSON.parse(text);
   }
   if (!MAY_BE_INEXACT.test(text)) return value;
-  if (hasMoreThan(MOST_VALUES, ',', text)) throw new GoJsonError(`more than ${MOST_VALUES} values`);
+  if (hasMoreThan(MAX_VALUES, ',', text)) throw new GoJsonError(`more than ${MAX_VALUES} values`);
   // Use a reviver only on validated JSON: with one, a syntax error corrupts the heap in V8 14.6 (see
   // `go-json-parse.test.ts`).
   return JSON.parse(text, numberAsWritten);
 }
 
-function hasMoreThan(most: number, part: string, text: string): boolean {
+function hasMoreThan(limit: number, part: string, text: string): boolean {
   let count = 0;
   for (let at = text.indexOf(part); at !== -1; at = text.indexOf(part, at + 1))
-    if (++count > most) return true;
+    if (++count > limit) return true;
   return false;
 }
 

@@ -10,16 +10,16 @@ import {
   mapOf,
   optional,
   orNull,
-  type Shape,
+  type Schema,
   struct,
   text,
   uint64,
 } from './model/shape.ts';
 
 const bytes = (body: string) => Buffer.from(body, 'utf8');
-const read = <T>(body: string, shape: Shape<T>): T => readJson(bytes(body), shape);
+const read = <T>(body: string, shape: Schema<T>): T => readJson(bytes(body), shape);
 
-const Door = struct(
+const Example = struct(
   '',
   {
     Name: text(),
@@ -61,9 +61,9 @@ describe("syntax errors match Go's", () => {
     ['\ufeff{}', "invalid character 'ï' looking for beginning of value"],
     ['\u0001', "invalid character '\\x01' looking for beginning of value"],
     ['['.repeat(600), 'exceeded max depth'],
-  ])('%j', (body, complaint) => {
+  ])('%j', (body, expectedMessage) => {
     expect(() => parseFirstJson(bytes(body))).toThrow(
-      expect.objectContaining({ name: 'GoJsonError', message: complaint }),
+      expect.objectContaining({ name: 'GoJsonError', message: expectedMessage }),
     );
   });
 });
@@ -74,29 +74,31 @@ test('limits the number of values in a request body but not in a file', () => {
   expect(readJson(json, listOf(text()), { isLenient: true })).toHaveLength(10_002);
   expect(readJson(Buffer.from(JSON.stringify('\\",{'.repeat(10_002))), text())).toHaveLength(40_008);
   const doors = Buffer.from(JSON.stringify(Array.from({ length: 2001 }, () => ({}))));
-  expect(() => readJson(doors, listOf(Door))).toThrow('more than 2000 objects');
-  expect(readJson(doors, listOf(Door), { isLenient: true })).toHaveLength(2001);
+  expect(() => readJson(doors, listOf(Example))).toThrow('more than 2000 objects');
+  expect(readJson(doors, listOf(Example), { isLenient: true })).toHaveLength(2001);
 });
 
 describe('values', () => {
   test('only the first value is decoded', () => {
-    expect(read('{"Name":"a"}{"Name":"b"} trailing', Door).Name).toBe('a');
+    expect(read('{"Name":"a"}{"Name":"b"} trailing', Example).Name).toBe('a');
   });
 
   test('field names match in any case, the last of several wins', () => {
-    const decoded = read('{"NAME":"a","name":"b","nAmE":"c"}', Door);
+    const decoded = read('{"NAME":"a","name":"b","nAmE":"c"}', Example);
     expect(decoded.Name).toBe('c');
   });
 
   test('an alias counts only where the field itself is zero', () => {
-    expect(read('{"enable_tag_override":true}', Door).EnableTagOverride).toBe(true);
-    expect(read('{"enable_tag_override":false,"EnableTagOverride":true}', Door).EnableTagOverride).toBe(true);
+    expect(read('{"enable_tag_override":true}', Example).EnableTagOverride).toBe(true);
+    expect(read('{"enable_tag_override":false,"EnableTagOverride":true}', Example).EnableTagOverride).toBe(
+      true,
+    );
   });
 
   test('null leaves zero values, and pointers, lists and maps empty', () => {
     const nulls = '{"Name":null,"Port":null,"Tags":null,"Meta":null,"Weights":null,"TTL":null}';
-    expect(read(nulls, Door)).toEqual(read('null', Door));
-    expect(read('{}', Door)).toEqual({
+    expect(read(nulls, Example)).toEqual(read('null', Example));
+    expect(read('{}', Example)).toEqual({
       Name: '',
       Port: 0,
       Flags: 0,
@@ -110,14 +112,14 @@ describe('values', () => {
   });
 
   test('large unsigned numbers stay exact', () => {
-    expect(read('{"Flags":18446744073709551615}', Door).Flags).toBe(18446744073709551615n);
-    expect(read('{"Flags":42}', Door).Flags).toBe(42);
+    expect(read('{"Flags":18446744073709551615}', Example).Flags).toBe(18446744073709551615n);
+    expect(read('{"Flags":42}', Example).Flags).toBe(42);
   });
 
   test('durations are text or nanoseconds', () => {
-    expect(read('{"TTL":"1m30s"}', Door).TTL).toBe(90_000);
-    expect(read('{"TTL":5000000}', Door).TTL).toBe(5);
-    expect(read('{"TTL":true}', Door).TTL).toBe(0);
+    expect(read('{"TTL":"1m30s"}', Example).TTL).toBe(90_000);
+    expect(read('{"TTL":5000000}', Example).TTL).toBe(5);
+    expect(read('{"TTL":true}', Example).TTL).toBe(0);
   });
 
   test('escapes, lone surrogates and broken UTF-8', () => {
@@ -126,7 +128,7 @@ describe('values', () => {
   });
 
   test('maps come out in byte order and may hold any key', () => {
-    const meta = read('{"Meta":{"b":"1","a":"2","__proto__":"3"}}', Door).Meta ?? {};
+    const meta = read('{"Meta":{"b":"1","a":"2","__proto__":"3"}}', Example).Meta ?? {};
     expect(Object.keys(meta)).toEqual(['__proto__', 'a', 'b']);
   });
 });
@@ -150,20 +152,20 @@ describe('type errors', () => {
     ['{"Foo":1}', 'json: unknown field "Foo"'],
     ['{"TTL":"soon"}', 'time: invalid duration "soon"'],
     ['{"Port":"x","Foo":1}', 'json: cannot unmarshal string into Go struct field .Port of type int'],
-  ])('%s', (body, complaint) => {
-    expect(() => read(body, Door)).toThrow(
-      expect.objectContaining({ name: 'GoJsonError', message: complaint }),
+  ])('%s', (body, expectedMessage) => {
+    expect(() => read(body, Example)).toThrow(
+      expect.objectContaining({ name: 'GoJsonError', message: expectedMessage }),
     );
   });
 
   test('syntax errors take precedence over type errors', () => {
-    expect(() => read('{"Port":"x",', Door)).toThrow(
+    expect(() => read('{"Port":"x",', Example)).toThrow(
       expect.objectContaining({ name: 'GoJsonError', message: 'unexpected EOF' }),
     );
   });
 
   test('an error in a type with its own decoder aborts decoding', () => {
-    const outer = struct('', { Name: text(), Check: Door });
+    const outer = struct('', { Name: text(), Check: Example });
     expect(() => read('{"Name":1,"Check":{"TTL":"x"}}', outer)).toThrow(
       new GoJsonError('time: invalid duration "x"'),
     );

@@ -14,8 +14,8 @@ import {
   isMap,
   isOmitted,
   isStruct,
-  type Shape,
-  type StructShape,
+  type Schema,
+  type StructSchema,
   type Uint64,
 } from './model/shape.ts';
 
@@ -25,7 +25,7 @@ export { GoJsonError } from './go-json-parse.ts';
  * Decoder state. Go continues after a type error or unknown field and reports the first one, `failure`, at
  * the end. An error inside a type with its own decoder aborts immediately.
  */
-interface Reading {
+interface DecodeState {
   failure: string | undefined;
   /** Whether unknown fields are ignored. */
   readonly isLenient: boolean;
@@ -36,18 +36,18 @@ interface Reading {
 interface Reader {
   /** The value for an absent field and, for most types, `null`. */
   readonly zero: unknown;
-  read(node: JsonNode, reading: Reading): unknown;
+  read(node: JsonNode, state: DecodeState): unknown;
 }
 
 /**
  * Each value blocks the event loop for several microseconds while it is decoded, logged and stored. Real
  * definitions are far smaller.
  */
-const MOST_VALUES = 10_000;
+const MAX_VALUES = 10_000;
 /**
  * Limits objects such as a registration's checks. Each expands to many values and to rows in several tables.
  */
-const MOST_OBJECTS = 2000;
+const MAX_OBJECTS = 2000;
 
 /**
  * Decodes the first JSON value of the body.
@@ -57,11 +57,11 @@ const MOST_OBJECTS = 2000;
  */
 export function readJson<T>(
   body: Uint8Array,
-  shape: Shape<T>,
+  schema: Schema<T>,
   { isLenient = false }: { readonly isLenient?: boolean } = {},
 ): T {
-  if (!isLenient && hasMoreThan(MOST_VALUES, body)) throw new GoJsonError(`more than ${MOST_VALUES} values`);
-  return readWhole(parseFirstJson(body), readerOf(shape), { isLenient, count: { objects: 0 } }) as T;
+  if (!isLenient && hasMoreThan(MAX_VALUES, body)) throw new GoJsonError(`more than ${MAX_VALUES} values`);
+  return readWhole(parseFirstJson(body), readerOf(schema), { isLenient, count: { objects: 0 } }) as T;
 }
 
 const [QUOTE, BACKSLASH, COMMA, BRACE] = [0x22, 0x5c, 0x2c, 0x7b];
@@ -70,69 +70,69 @@ const [QUOTE, BACKSLASH, COMMA, BRACE] = [0x22, 0x5c, 0x2c, 0x7b];
  * Estimates the value count from commas and braces. The slower scan that skips strings runs only if the
  * estimate exceeds the limit.
  */
-function hasMoreThan(most: number, json: Uint8Array): boolean {
+function hasMoreThan(limit: number, json: Uint8Array): boolean {
   let count = 0;
   for (const sign of [COMMA, BRACE])
     for (let at = json.indexOf(sign); at !== -1; at = json.indexOf(sign, at + 1))
-      if (++count > most) return hasMoreOutsideTexts(most, json);
+      if (++count > limit) return hasMoreOutsideStrings(limit, json);
   return false;
 }
 
-function hasMoreOutsideTexts(most: number, json: Uint8Array): boolean {
+function hasMoreOutsideStrings(limit: number, json: Uint8Array): boolean {
   let count = 0;
   let isText = false;
   for (let at = 0; at < json.length; at++) {
     const sign = json[at];
     if (sign === QUOTE) isText = !isText;
     else if (isText && sign === BACKSLASH) at++;
-    else if (!isText && (sign === COMMA || sign === BRACE) && ++count > most) return true;
+    else if (!isText && (sign === COMMA || sign === BRACE) && ++count > limit) return true;
   }
   return false;
 }
 
 /** The schema's zero value, used for an empty body. */
-export function emptyJson<T>(shape: Shape<T>): T {
-  return readerOf(shape).zero as T;
+export function emptyJson<T>(schema: Schema<T>): T {
+  return readerOf(schema).zero as T;
 }
 
 function readWhole(
   node: JsonNode,
   reader: Reader,
-  { count, isLenient }: Pick<Reading, 'count' | 'isLenient'>,
+  { count, isLenient }: Pick<DecodeState, 'count' | 'isLenient'>,
 ): unknown {
-  const reading: Reading = { failure: undefined, isLenient, count };
-  const value = reader.read(node, reading);
-  if (reading.failure !== undefined) throw new GoJsonError(reading.failure);
+  const state: DecodeState = { failure: undefined, isLenient, count };
+  const value = reader.read(node, state);
+  if (state.failure !== undefined) throw new GoJsonError(state.failure);
   return value;
 }
 
-const readers = new WeakMap<Shape, Reader>();
+const readers = new WeakMap<Schema, Reader>();
 
-function readerOf(shape: Shape): Reader {
-  const known = readers.get(shape);
+function readerOf(schema: Schema): Reader {
+  const known = readers.get(schema);
   if (known !== undefined) return known;
-  const made = readerAt(shape, '');
-  readers.set(shape, made);
+  const made = readerAt(schema, '');
+  readers.set(schema, made);
   return made;
 }
 
 /** @param place the dotted field path for error messages, or '' for the whole body */
-function readerAt(shape: Shape, place: string): Reader {
-  if (isStruct(shape)) return structReader(shape, place);
-  const zero = shape.isNullable === true ? null : (shape.notes.default ?? ZEROS[shape.is] ?? 0);
-  if (isList(shape)) {
-    const item = readerAt(shape.of, place);
-    return checked(zero, place, '[]', (node, reading) =>
-      Array.isArray(node) ? node.map((each) => item.read(each, reading)) : undefined,
+function readerAt(schema: Schema, place: string): Reader {
+  if (isStruct(schema)) return structReader(schema, place);
+  const zero = schema.isNullable === true ? null : (schema.notes.default ?? ZEROS[schema.is] ?? 0);
+  if (isList(schema)) {
+    const item = readerAt(schema.of, place);
+    return checked(zero, place, '[]', (node, state) =>
+      Array.isArray(node) ? node.map((each) => item.read(each, state)) : undefined,
     );
   }
-  if (isMap(shape)) {
-    const value = readerAt(shape.of, place);
-    return checked(zero, place, 'map', (node, reading) =>
-      isObject(node) ? sortedMap(node, (each) => value.read(each, reading)) : undefined,
+  if (isMap(schema)) {
+    const value = readerAt(schema.of, place);
+    return checked(zero, place, 'map', (node, state) =>
+      isObject(node) ? sortedMap(node, (each) => value.read(each, state)) : undefined,
     );
   }
-  return scalarReader(shape, zero, place);
+  return scalarReader(schema, zero, place);
 }
 
 const ZEROS: Readonly<Record<string, unknown>> = {
@@ -150,21 +150,21 @@ function checked(
   zero: unknown,
   place: string,
   goType: string,
-  read: (node: JsonNode, reading: Reading) => unknown,
+  read: (node: JsonNode, state: DecodeState) => unknown,
 ): Reader {
   const into = place === '' ? `Go value of type ${goType}` : `Go struct field ${place} of type ${goType}`;
   return {
     zero,
-    read(node, reading) {
-      const value = read(node, reading);
+    read(node, state) {
+      const value = read(node, state);
       if (value !== undefined) return value;
-      if (node !== null) reading.failure ??= `json: cannot unmarshal ${describe(node)} into ${into}`;
+      if (node !== null) state.failure ??= `json: cannot unmarshal ${describe(node)} into ${into}`;
       return zero;
     },
   };
 }
 
-function scalarReader({ is }: Shape, zero: unknown, place: string): Reader {
+function scalarReader({ is }: Schema, zero: unknown, place: string): Reader {
   switch (is) {
     case 'text':
       return checked(zero, place, 'string', (node) =>
@@ -193,7 +193,7 @@ function scalarReader({ is }: Shape, zero: unknown, place: string): Reader {
 
 interface Field {
   readonly name: string;
-  readonly shape: Shape;
+  readonly shape: Schema;
   readonly reader: Reader;
 }
 
@@ -206,12 +206,12 @@ interface Key {
   readonly reader: Reader;
 }
 
-function structReader(shape: StructShape, outer: string): Reader {
-  const { isApart = false, drops = [] } = shape.notes;
+function structReader(schema: StructSchema, outer: string): Reader {
+  const { isApart = false, drops = [] } = schema.notes;
   const place = isApart ? '' : outer;
   const keys = new Map<string, Key | 'dropped'>();
   if (drops !== 'all') for (const name of drops) keys.set(name.toLowerCase(), 'dropped');
-  const fields = Object.entries(shape.fields).map(([name, field], at): Field => {
+  const fields = Object.entries(schema.fields).map(([name, field], at): Field => {
     const isNullable = field.isNullable === true;
     const setKey = (spelling: string, isOld: boolean): Reader => {
       const reader = readerAt(field, `${place}.${spelling}`);
@@ -220,24 +220,24 @@ function structReader(shape: StructShape, outer: string): Reader {
       return reader;
     };
     for (const old of field.notes.old ?? []) setKey(old, true);
-    if (shape.notes.isSnakeToo === true) setKey(keyOf(name, field), true);
+    if (schema.notes.isSnakeToo === true) setKey(keyOf(name, field), true);
     const reader = setKey(field.notes.json ?? name, false);
     return { name, shape: field, reader };
   });
 
-  const read = (node: JsonNode, reading: Reading): unknown => {
+  const read = (node: JsonNode, state: DecodeState): unknown => {
     if (!isObject(node)) return undefined;
-    if (++reading.count.objects > MOST_OBJECTS && !reading.isLenient)
-      throw new GoJsonError(`more than ${MOST_OBJECTS} objects`);
+    if (++state.count.objects > MAX_OBJECTS && !state.isLenient)
+      throw new GoJsonError(`more than ${MAX_OBJECTS} objects`);
     const given: unknown[] = new Array(fields.length);
     let old: [field: number, value: unknown][] | undefined;
     for (const name in node) {
       const key = keys.get(name) ?? keys.get(name.toLowerCase());
-      if (key === undefined && drops !== 'all' && !reading.isLenient)
-        reading.failure ??= `json: unknown field ${JSON.stringify(name)}`;
+      if (key === undefined && drops !== 'all' && !state.isLenient)
+        state.failure ??= `json: unknown field ${JSON.stringify(name)}`;
       if (key === undefined || key === 'dropped') continue;
       const inner = node[name] as JsonNode;
-      const value = inner === null && !key.isNullable ? undefined : key.reader.read(inner, reading);
+      const value = inner === null && !key.isNullable ? undefined : key.reader.read(inner, state);
       if (!key.isOld) given[key.field] = value;
       else old = [...(old ?? []), [key.field, value]];
     }
@@ -245,9 +245,9 @@ function structReader(shape: StructShape, outer: string): Reader {
       for (const [field, value] of old) if (!given[field] || isEmptyJson(given[field])) given[field] = value;
     return assembled(fields, given);
   };
-  const zero = shape.isNullable === true ? null : assembled(fields, []);
+  const zero = schema.isNullable === true ? null : assembled(fields, []);
   const reader = checked(zero, place, 'struct', read);
-  return isApart ? { zero, read: (node, reading) => readWhole(node, reader, reading) } : reader;
+  return isApart ? { zero, read: (node, state) => readWhole(node, reader, state) } : reader;
 }
 
 function assembled(fields: readonly Field[], given: readonly unknown[]): Record<string, unknown> {
@@ -317,10 +317,10 @@ export function asUint64(exact: bigint): Uint64 {
 }
 
 /** Go's `[]byte`: standard base64 with padding, line breaks skipped. */
-function bytesOf(node: JsonNode, reading: Reading): Uint8Array | undefined {
+function bytesOf(node: JsonNode, state: DecodeState): Uint8Array | undefined {
   if (typeof node !== 'string') return undefined;
   const badByte = badBase64At(node);
-  if (badByte !== undefined) reading.failure ??= `illegal base64 data at input byte ${badByte}`;
+  if (badByte !== undefined) state.failure ??= `illegal base64 data at input byte ${badByte}`;
   return Buffer.from(node, 'base64');
 }
 

@@ -2,7 +2,7 @@
 
 import type { HistoryEntry } from './model/history.ts';
 
-export interface HistoryWords {
+export interface HistoryDescription {
   /** The name of the changed object. */
   readonly subject: string;
   /** `passing → critical`, `registered`. */
@@ -10,7 +10,7 @@ export interface HistoryWords {
   readonly detail: string;
 }
 
-export function historyWords(entry: HistoryEntry): HistoryWords {
+export function describeHistoryEntry(entry: HistoryEntry): HistoryDescription {
   const { Action, Count = 1, Detail = '', From, Key = '', Kind, Node = '', ServiceID = '', To } = entry;
   const times = Count > 1 ? ` ×${Count}` : '';
   switch (Kind) {

@@ -18,7 +18,7 @@ interface Response {
 /** Reading from a connection pauses when this many of its requests are queued. */
 const MAX_WAITING = 64;
 
-interface Line {
+interface Pipeline {
   /** The connection's most recent response, whether active or queued. */
   last: Response;
   waiting: number;
@@ -33,24 +33,24 @@ interface Line {
 export function inOrder<Incoming extends { readonly socket: Socket }, Outgoing extends Response>(
   onRequest: (incoming: Incoming, outgoing: Outgoing) => void,
 ): (incoming: Incoming, outgoing: Outgoing) => void {
-  const lines = new WeakMap<Socket, Line>();
+  const pipelines = new WeakMap<Socket, Pipeline>();
   return (incoming, outgoing) => {
     const { socket } = incoming;
-    const line = lines.get(socket);
-    if (line === undefined) {
-      lines.set(socket, { last: outgoing, waiting: 0, hold: () => socket.pause() });
+    const pipeline = pipelines.get(socket);
+    if (pipeline === undefined) {
+      pipelines.set(socket, { last: outgoing, waiting: 0, hold: () => socket.pause() });
       return onRequest(incoming, outgoing);
     }
-    const before = line.last;
-    line.last = outgoing;
+    const before = pipeline.last;
+    pipeline.last = outgoing;
     if (before.writableEnded || before.closed) return onRequest(incoming, outgoing);
-    if (++line.waiting === MAX_WAITING) {
-      socket.on('resume', line.hold);
+    if (++pipeline.waiting === MAX_WAITING) {
+      socket.on('resume', pipeline.hold);
       socket.pause();
     }
     before.once('close', () => {
-      if (line.waiting-- === MAX_WAITING) {
-        socket.off('resume', line.hold);
+      if (pipeline.waiting-- === MAX_WAITING) {
+        socket.off('resume', pipeline.hold);
         socket.resume();
       }
       if (!outgoing.destroyed) onRequest(incoming, outgoing);

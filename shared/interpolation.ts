@@ -8,7 +8,7 @@ export type Piece = string | { readonly code: string };
  *
  * @throws Error if a closing brace is missing
  */
-export function piecesOf(text: string): readonly Piece[] {
+export function splitTemplate(text: string): readonly Piece[] {
   const pieces: Piece[] = [];
   let at = 0;
   for (;;) {

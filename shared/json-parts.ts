@@ -1,14 +1,14 @@
 /** Renders large JSON values in chunks. */
 
 import { renderJson } from './json.ts';
-import { LazyList, type Sliceable, whole } from './lazy-list.ts';
+import { LazyList, materialize, type Sliceable } from './lazy-list.ts';
 
 /** The number of list elements or object properties in the first chunk. */
 const FIRST_ITEMS = 8;
 /** The item limit of later chunks. It is low because upcoming items may be much larger than previous ones. */
-const MOST_ITEMS = 64;
+const MAX_ITEMS = 64;
 /** The target chunk length in characters. */
-const TEXT_A_STEP = 32 << 10;
+const TARGET_CHUNK_LENGTH = 32 << 10;
 /** The assumed length of an item that has not been rendered yet. */
 const ITEM_LENGTH = 200;
 
@@ -26,12 +26,12 @@ export function* renderInParts(value: unknown, pretty: boolean): Generator<Rende
     : isRecord(value)
       ? membersOf(value)
       : undefined;
-  if (isRecord(value) && isOfFewLong(value)) {
+  if (isRecord(value) && hasFewLargeMembers(value)) {
     yield* membersInParts(membersOf(value), pretty);
     return;
   }
   if (items === undefined || items.length <= FIRST_ITEMS) {
-    yield { text: renderJson(whole(value), pretty), lengthLeft: 0 };
+    yield { text: renderJson(materialize(value), pretty), lengthLeft: 0 };
     return;
   }
   // The delimiters around and between items, including line breaks in pretty mode.
@@ -46,7 +46,7 @@ export function* renderInParts(value: unknown, pretty: boolean): Generator<Rende
     at += some.length;
     const lengthLeft = Math.ceil((inner.length / some.length) * (items.length - at));
     yield { text: inner + (at === items.length ? end : between), lengthLeft };
-    count = Math.min(MOST_ITEMS, Math.ceil((some.length * TEXT_A_STEP) / inner.length));
+    count = Math.min(MAX_ITEMS, Math.ceil((some.length * TARGET_CHUNK_LENGTH) / inner.length));
   }
 }
 
@@ -73,8 +73,8 @@ function* membersInParts(
 }
 
 /** Whether the object has few properties, at least one of which is a large collection. */
-function isOfFewLong(value: Readonly<Record<string, unknown>>): boolean {
-  return itemsIn(value) <= MOST_ITEMS && Object.values(value).some((member) => itemsIn(member) > MOST_ITEMS);
+function hasFewLargeMembers(value: Readonly<Record<string, unknown>>): boolean {
+  return itemsIn(value) <= MAX_ITEMS && Object.values(value).some((member) => itemsIn(member) > MAX_ITEMS);
 }
 
 function itemsIn(value: unknown): number {

@@ -30,6 +30,6 @@ export class LazyList<Item> implements Sliceable<Item> {
 }
 
 /** Materializes a `LazyList`. Other values are returned unchanged. */
-export function whole(value: unknown): unknown {
+export function materialize(value: unknown): unknown {
   return value instanceof LazyList ? value.all() : value;
 }

@@ -54,7 +54,7 @@ export function createLogger(name: string, sinks: readonly LogSink[], nowMs: () 
       timeMs: nowMs(),
       level,
       name,
-      message: cut(message),
+      message: truncate(message),
       fields: shortened(fields),
     };
     for (const sink of sinks) if (sink.wants(level)) sink.write(record);
@@ -74,7 +74,7 @@ export function createLogger(name: string, sinks: readonly LogSink[], nowMs: () 
 /** Errors quote client input, so truncate it to keep clients from filling the disk. */
 const MAX_LENGTH = 10_000;
 
-function cut(text: string): string {
+function truncate(text: string): string {
   return text.length <= MAX_LENGTH ? text : `${text.slice(0, MAX_LENGTH)}… (${text.length} characters)`;
 }
 
@@ -82,7 +82,7 @@ function shortened(fields: LogFields): LogFields {
   const isLong = (value: unknown) => typeof value === 'string' && value.length > MAX_LENGTH;
   if (!Object.values(fields).some(isLong)) return fields;
   return Object.fromEntries(
-    Object.entries(fields).map(([key, value]) => [key, typeof value === 'string' ? cut(value) : value]),
+    Object.entries(fields).map(([key, value]) => [key, typeof value === 'string' ? truncate(value) : value]),
   );
 }
 

@@ -13,7 +13,7 @@ export function chain<T, R>(value: MaybePromise<T>, next: (value: T) => MaybePro
 }
 
 /** Runs `attempt` and passes any exception or rejection to `recover`. */
-export function recovering<T>(
+export function catchMaybe<T>(
   attempt: () => MaybePromise<T>,
   recover: (thrown: unknown) => MaybePromise<T>,
 ): MaybePromise<T> {
@@ -26,7 +26,7 @@ export function recovering<T>(
 }
 
 /** Calls `next` with all values, synchronously unless one is a promise. */
-export function together<T, R>(
+export function chainAll<T, R>(
   values: readonly MaybePromise<T>[],
   next: (values: readonly T[]) => R,
 ): MaybePromise<R> {

@@ -1,9 +1,9 @@
 /** Validates node and service metadata from configuration files, the API and the Raft log. */
 
-const MOST_PAIRS = 64;
-const LONGEST_KEY = 128;
+const MAX_PAIRS = 64;
+const MAX_KEY_LENGTH = 128;
 /** Bytes of UTF-8. */
-const LONGEST_VALUE = 512;
+const MAX_VALUE_BYTES = 512;
 
 const encoder = new TextEncoder();
 
@@ -17,8 +17,7 @@ export function metadataProblem(
 ): string | undefined {
   if (meta === null) return undefined;
   const pairs = Object.entries(meta);
-  if (pairs.length > MOST_PAIRS)
-    return `Node metadata cannot contain more than ${MOST_PAIRS} key/value pairs`;
+  if (pairs.length > MAX_PAIRS) return `Node metadata cannot contain more than ${MAX_PAIRS} key/value pairs`;
   for (const [key, value] of pairs) {
     const problem = pairProblem(key, value, allowsReserved);
     if (problem !== undefined) return `Couldn't load metadata pair ('${key}', '${value}'): ${problem}`;
@@ -29,10 +28,10 @@ export function metadataProblem(
 function pairProblem(key: string, value: string, allowsReserved: boolean): string | undefined {
   if (key === '') return 'Key cannot be blank';
   if (!/^[a-zA-Z0-9_-]+$/.test(key)) return 'Key contains invalid characters';
-  if (key.length > LONGEST_KEY) return `Key is too long (limit: ${LONGEST_KEY} characters)`;
+  if (key.length > MAX_KEY_LENGTH) return `Key is too long (limit: ${MAX_KEY_LENGTH} characters)`;
   if (!allowsReserved && key.startsWith('consul-'))
     return "Key prefix 'consul-' is reserved for internal use";
-  if (encoder.encode(value).length > LONGEST_VALUE)
-    return `Value is too long (limit: ${LONGEST_VALUE} characters)`;
+  if (encoder.encode(value).length > MAX_VALUE_BYTES)
+    return `Value is too long (limit: ${MAX_VALUE_BYTES} characters)`;
   return undefined;
 }

@@ -195,24 +195,24 @@ describe('labels', () => {
 describe('a sink', () => {
   test('receives every unfiltered value of existing and new metrics', () => {
     const metrics = new Metrics({ hostname: 'h1', prefixFilter: ['-consul.hidden'] });
-    const heard: string[] = [];
+    const received: string[] = [];
     const old = metrics.counter(counter('old'));
     metrics.setSink(
-      ({ kind, name, plainName }, value) => void heard.push(`${kind[0]} ${name} ${plainName} ${value}`),
+      ({ kind, name, plainName }, value) => void received.push(`${kind[0]} ${name} ${plainName} ${value}`),
     );
     old.add();
     metrics.sample(sample('new')).add(2);
     metrics.gauge(gauge('size')).set(3);
     metrics.counter(counter('hidden')).add();
     metrics.gauge(gauge('hidden')).set(1);
-    expect(heard).toEqual([
+    expect(received).toEqual([
       'c consul.old consul.old 1',
       's consul.new consul.new 2',
       'g consul.h1.size consul.size 3',
     ]);
     metrics.setFilter({});
     metrics.counter(counter('hidden')).add();
-    expect(heard.at(-1)).toBe('c consul.hidden consul.hidden 1');
+    expect(received.at(-1)).toBe('c consul.hidden consul.hidden 1');
   });
 });
 

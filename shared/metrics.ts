@@ -3,9 +3,9 @@
 import type { Clock, Timer } from './env.ts';
 
 export const INTERVAL_MS = 10_000;
-const SHORTEST_MS = 500;
+const MIN_INTERVAL_MS = 500;
 /** The number of finished intervals to retain: one minute. */
-const KEPT_REPORTS = 6;
+const RETAINED_REPORTS = 6;
 /** The number of recent samples used for quantiles. */
 const RECENT_SAMPLES = 512;
 const QUANTILES = [0.5, 0.9, 0.99];
@@ -132,7 +132,7 @@ export class Metrics {
   readonly #options: MetricsOptions;
   #filter: MetricsFilter;
   readonly #series = new Map<string, Series>();
-  readonly #hearer: Hearer = { sink: undefined };
+  readonly #sinkRef: SinkRef = { sink: undefined };
   readonly #collectors: (() => void)[] = [];
   readonly #finishedListeners = new Set<() => void>();
   #clock: Clock | undefined;
@@ -147,12 +147,12 @@ export class Metrics {
   /** Replaces the filter. Recorded values are unaffected. */
   setFilter(filter: MetricsFilter): void {
     this.#filter = filter;
-    for (const series of this.#series.values()) series.isKept = this.#isKept(series.metric.plainName);
+    for (const series of this.#series.values()) series.isKept = this.#passesFilter(series.metric.plainName);
   }
 
   /** Sends all subsequent values to the sink. */
   setSink(sink: MetricsSink): void {
-    this.#hearer.sink = sink;
+    this.#sinkRef.sink = sink;
   }
 
   counter(definition: MetricDefinition<'counter'>, labels: Labels = {}): Counter {
@@ -188,7 +188,7 @@ export class Metrics {
     const next = () => {
       const leftMs = INTERVAL_MS - (clock.nowMs() % INTERVAL_MS);
       // A timer that fired a little early must not end the next interval at once.
-      timer = clock.setTimer(leftMs < SHORTEST_MS ? leftMs + INTERVAL_MS : leftMs, () => {
+      timer = clock.setTimer(leftMs < MIN_INTERVAL_MS ? leftMs + INTERVAL_MS : leftMs, () => {
         this.#finishInterval(clock.nowMs());
         next();
       });
@@ -243,7 +243,7 @@ export class Metrics {
   #finishInterval(nowMs: number): void {
     this.#collect();
     // The timer fires at the end of the interval or shortly after.
-    this.#finished = [...this.#finished, this.#current(nowMs - INTERVAL_MS / 2)].slice(-KEPT_REPORTS);
+    this.#finished = [...this.#finished, this.#current(nowMs - INTERVAL_MS / 2)].slice(-RETAINED_REPORTS);
     for (const series of this.#series.values()) series.finish(nowMs);
     for (const listener of this.#finishedListeners) listener();
   }
@@ -283,12 +283,12 @@ export class Metrics {
     if (known !== undefined) return known;
     const metric = { kind, name: full, plainName: `${prefix}.${name}`, labels, help };
     const keepsRecent = kind === 'sample' && this.isPrometheusOn;
-    const series = new Series(metric, this.#isKept(metric.plainName), this.#hearer, keepsRecent);
+    const series = new Series(metric, this.#passesFilter(metric.plainName), this.#sinkRef, keepsRecent);
     this.#series.set(`${kind} ${key}`, series);
     return series;
   }
 
-  #isKept(name: string): boolean {
+  #passesFilter(name: string): boolean {
     let best: string | undefined;
     for (const entry of this.#filter.prefixFilter ?? []) {
       if (name.startsWith(entry.slice(1)) && entry.length > (best?.length ?? 0)) best = entry;
@@ -297,7 +297,7 @@ export class Metrics {
   }
 }
 
-interface Hearer {
+interface SinkRef {
   sink: MetricsSink | undefined;
 }
 
@@ -318,14 +318,14 @@ class Series implements Counter, Sample, Gauge {
   #max = Number.NEGATIVE_INFINITY;
   #allCount = 0;
   #allSum = 0;
-  readonly #hearer: Hearer;
+  readonly #sinkRef: SinkRef;
   readonly #recent: Float64Array | undefined;
   #recentCount = 0;
 
-  constructor(metric: MetricIdentity, isKept: boolean, hearer: Hearer, keepsRecent: boolean) {
+  constructor(metric: MetricIdentity, isKept: boolean, sinkRef: SinkRef, keepsRecent: boolean) {
     this.metric = metric;
     this.isKept = isKept;
-    this.#hearer = hearer;
+    this.#sinkRef = sinkRef;
     this.#recent = keepsRecent ? new Float64Array(RECENT_SAMPLES) : undefined;
   }
 
@@ -340,13 +340,13 @@ class Series implements Counter, Sample, Gauge {
     if (value < this.#min) this.#min = value;
     if (value > this.#max) this.#max = value;
     if (this.#recent !== undefined) this.#recent[this.#recentCount++ % RECENT_SAMPLES] = value;
-    if (this.isKept) this.#hearer.sink?.(this.metric, value);
+    if (this.isKept) this.#sinkRef.sink?.(this.metric, value);
   }
 
   set(value: number): void {
     this.count++;
     this.value = value;
-    if (this.isKept) this.#hearer.sink?.(this.metric, value);
+    if (this.isKept) this.#sinkRef.sink?.(this.metric, value);
   }
 
   clear(): void {

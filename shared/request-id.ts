@@ -29,7 +29,7 @@ export const FORGOTTEN_REQUEST_ID =
   'This request ID was settled or is no longer remembered: read the data back to see whether the write was applied';
 
 /** A 409 error: an earlier attempt was applied exactly once. */
-export const RESULT_NOT_KEPT =
+export const RESULT_NOT_STORED =
   'The write with this request ID was applied, but its result was too large to be remembered';
 
 export function formatRequestId({ session, sequence, settledBelow }: RequestId): string {

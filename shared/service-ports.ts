@@ -4,18 +4,18 @@ import type { ServicePort } from './model/catalog.ts';
 
 const MAX_PORT = 65_535;
 
-interface Ported {
+interface WithPorts {
   readonly Port?: number;
   readonly Ports?: readonly ServicePort[];
 }
 
 /** The port to use if no port name is requested, or 0 if the service has no port. */
-export function defaultPort({ Port = 0, Ports = [] }: Ported): number {
+export function defaultPort({ Port = 0, Ports = [] }: WithPorts): number {
   return Ports.find((port) => port.Default)?.Port ?? Port;
 }
 
 /** @returns an error message, or undefined if the ports are valid */
-export function portsProblem(service: Ported): string | undefined {
+export function portsProblem(service: WithPorts): string | undefined {
   const { Port = 0, Ports = [] } = service;
   if (Ports.length === 0) return undefined;
   const names = new Set<string>();

@@ -16,19 +16,19 @@ export class Slots<T> {
 
   /** @returns the slot index to pass to `remove` */
   add(item: T): number {
-    const place = this.#free.pop() ?? this.#items.length;
-    this.#items[place] = item;
-    return place;
+    const slot = this.#free.pop() ?? this.#items.length;
+    this.#items[slot] = item;
+    return slot;
   }
 
-  at(place: number): T | undefined {
-    return this.#items[place];
+  at(slot: number): T | undefined {
+    return this.#items[slot];
   }
 
   /** Must be called exactly once per `add`. */
-  remove(place: number): void {
-    this.#items[place] = undefined;
-    this.#free.push(place);
+  remove(slot: number): void {
+    this.#items[slot] = undefined;
+    this.#free.push(slot);
   }
 
   /** The current items in unspecified order. */
@@ -51,8 +51,8 @@ export class SlotMap<K extends string | number | symbol, V> {
   }
 
   get(key: K): V | undefined {
-    const place = this.#places.get(key);
-    return place === undefined ? undefined : this.#slots.at(place);
+    const slot = this.#places.get(key);
+    return slot === undefined ? undefined : this.#slots.at(slot);
   }
 
   set(key: K, value: V): void {
@@ -61,10 +61,10 @@ export class SlotMap<K extends string | number | symbol, V> {
   }
 
   delete(key: K): void {
-    const place = this.#places.get(key);
-    if (place === undefined) return;
+    const slot = this.#places.get(key);
+    if (slot === undefined) return;
     this.#places.delete(key);
-    this.#slots.remove(place);
+    this.#slots.remove(slot);
   }
 
   all(): V[] {

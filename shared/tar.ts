@@ -133,9 +133,9 @@ function parseHeader(header: Uint8Array): Pick<TarFile, 'name' | 'size'> {
   const size = isBinary
     ? Number(new DataView(header.buffer).getBigUint64(SIZE_AT + 4))
     : Number.parseInt(text(SIZE_AT, 12), 8);
-  const isSound = Number.parseInt(text(CHECKSUM_AT, 8), 8) === checksumOf(header);
+  const isChecksumValid = Number.parseInt(text(CHECKSUM_AT, 8), 8) === checksumOf(header);
   // Links and folders have other types.
-  if (!isSound || !Number.isSafeInteger(size) || size < 0 || !['0', ''].includes(text(TYPE_AT, 1)))
+  if (!isChecksumValid || !Number.isSafeInteger(size) || size < 0 || !['0', ''].includes(text(TYPE_AT, 1)))
     throw new TarError('archive/tar: invalid tar header');
   return { name: text(0, 100), size };
 }

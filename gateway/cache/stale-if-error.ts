@@ -1,6 +1,6 @@
 /** Stale-if-error: serves the last successful response to a stale read while no agent responds. */
 
-import { joined } from '../../shared/body.ts';
+import { concatChunks } from '../../shared/body.ts';
 import type { Clock } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { LruCache } from '../../shared/lru-cache.ts';
@@ -162,7 +162,7 @@ export function createLastKnownGood({
       };
       // A line of JSON, then the body. Keys hold tokens; only their hash leaves the process.
       const line = new TextEncoder().encode(`${JSON.stringify(head)}\n`);
-      const stored = joined([line, response.body], line.length + response.body.length);
+      const stored = concatChunks([line, response.body], line.length + response.body.length);
       await state.set(`lkg:${hashed(key)}`, stored, ttlMs);
     },
     evict: async (key) => {

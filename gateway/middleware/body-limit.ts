@@ -4,7 +4,7 @@
  */
 
 import type { MiddlewareHandler } from 'hono';
-import { joined } from '../../shared/body.ts';
+import { concatChunks } from '../../shared/body.ts';
 import type { Clock, Timer } from '../../shared/env.ts';
 import { badRequest } from '../../shared/errors.ts';
 import { createGauge } from '../gauge.ts';
@@ -87,7 +87,11 @@ class Upload {
     for (let size = 0; size <= limitBytes; ) {
       const chunk = await this.#next();
       if (chunk === undefined)
-        return { kind: 'bytes', bytes: joined(this.#head.splice(0), size), isChunked: length === undefined };
+        return {
+          kind: 'bytes',
+          bytes: concatChunks(this.#head.splice(0), size),
+          isChunked: length === undefined,
+        };
       if (!reserve(chunk.length)) return undefined;
       this.#head.push(chunk);
       size += chunk.length;

@@ -2,7 +2,7 @@
 
 import { renderJson } from '../../shared/json.ts';
 import { openApiDocument } from '../../shared/model/api/openapi.ts';
-import { get, post, WORDS } from '../../shared/model/api/operation.ts';
+import { get, PLAIN_TEXT, post } from '../../shared/model/api/operation.ts';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
 import { anything, listOf, mapOf, struct, text } from '../../shared/model/shape.ts';
 
@@ -10,17 +10,17 @@ const DNS_MESSAGE = { bytes: 'application/dns-message' };
 const TARGETS = listOf(struct('', { targets: listOf(text()), labels: mapOf(text()) }));
 
 export const GATEWAY_OPERATIONS = {
-  gatewayHealth: get('/health', 'Liveness probe of the gateway.', WORDS),
+  gatewayHealth: get('/health', 'Liveness probe of the gateway.', PLAIN_TEXT),
   gatewayReady: get(
     '/ready',
     'Readiness probe: a leader is known and the gateway is not draining.',
-    WORDS,
+    PLAIN_TEXT,
     [],
     {
       otherwise: { 503: 'No leader is known, or the gateway is draining.' },
     },
   ),
-  gatewayMetrics: get('/metrics', 'Gateway metrics in the Prometheus text format.', WORDS),
+  gatewayMetrics: get('/metrics', 'Gateway metrics in the Prometheus text format.', PLAIN_TEXT),
   dnsQueryGet: get('/dns-query', 'DNS over HTTPS (RFC 8484).', DNS_MESSAGE, ['dns']),
   dnsQueryPost: post('/dns-query', 'DNS over HTTPS (RFC 8484).', DNS_MESSAGE, [], { body: DNS_MESSAGE }),
   watch: get(

@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { WRITE_SESSION_PATH } from '../../shared/request-id.ts';
-import { unhurriedEnv } from '../../shared/testing/unhurried-env.ts';
+import { stallTolerantEnv } from '../../shared/testing/unhurried-env.ts';
 import { UPGRADE_PATH } from '../../shared/wire/http.ts';
 import { answerAgent, type FakeNode } from './fake-agent.ts';
 import { FakeCluster, type FakeReply } from './fake-cluster.ts';
@@ -21,7 +21,7 @@ export type Override = (node: FakeNode, request: IncomingMessage, response: Serv
 
 export class FakePool {
   /** Shared with the gateway in front of it. */
-  readonly env = unhurriedEnv();
+  readonly env = stallTolerantEnv();
   readonly cluster = new FakeCluster(this.env.clock);
   readonly nodes: FakeNode[] = [];
   override: Override = () => false;

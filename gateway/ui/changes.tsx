@@ -1,6 +1,6 @@
 /** Renders the servers' change history as a table. */
 
-import { historyWords } from '../../shared/history-words.ts';
+import { describeHistoryEntry } from '../../shared/history-words.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import { type ApiAnswer, parseJson } from './api.ts';
 import { kvParts } from './kv-key.ts';
@@ -48,7 +48,7 @@ export function Changes({ caption, items }: ChangesProps) {
       title: 'Change',
       class: 'change below',
       cell: (entry) => {
-        const { change, detail } = historyWords(entry);
+        const { change, detail } = describeHistoryEntry(entry);
         return (
           <>
             <StatusBadge status={statusOf(entry)}>{change}</StatusBadge>
@@ -92,7 +92,7 @@ function At({ time }: { time: string }) {
 function Subject(entry: HistoryEntry) {
   const { href } = useScope();
   const { Key = '', Kind, Node = '', Service = '' } = entry;
-  const { subject } = historyWords(entry);
+  const { subject } = describeHistoryEntry(entry);
   const link =
     Kind === 'key'
       ? href(

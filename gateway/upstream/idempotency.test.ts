@@ -4,7 +4,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { ConsulError } from '../../shared/errors.ts';
 import {
   FORGOTTEN_REQUEST_ID,
-  RESULT_NOT_KEPT,
+  RESULT_NOT_STORED,
   UNKNOWN_WRITE_SESSION,
   WRITE_SESSION_PATH,
 } from '../../shared/request-id.ts';
@@ -135,7 +135,7 @@ describe('a write', () => {
 
   test.each([
     ['forgotten', FORGOTTEN_REQUEST_ID],
-    ['applied without a result', RESULT_NOT_KEPT],
+    ['applied without a result', RESULT_NOT_STORED],
   ])('reports an unknown outcome: %s', async (_, text) => {
     answers = [reply(409, text)];
     const failure = await open()(WRITE).catch((error: unknown) => error);

@@ -7,7 +7,7 @@ import {
   FORGOTTEN_REQUEST_ID,
   formatRequestId,
   REQUEST_ID_HEADER,
-  RESULT_NOT_KEPT,
+  RESULT_NOT_STORED,
   UNKNOWN_WRITE_SESSION,
   WRITE_SESSION_PATH,
 } from '../../shared/request-id.ts';
@@ -87,9 +87,9 @@ export function idempotencyKeys(
         const requestId = formatRequestId({ session: current.id, sequence, settledBelow });
         const response = await next({ ...request, requestId });
         const meaning = response.status === 409 ? await bareText(response) : '';
-        if (resendsIfEvicted && (meaning === FORGOTTEN_REQUEST_ID || meaning === RESULT_NOT_KEPT)) continue;
+        if (resendsIfEvicted && (meaning === FORGOTTEN_REQUEST_ID || meaning === RESULT_NOT_STORED)) continue;
         if (meaning === FORGOTTEN_REQUEST_ID) throw new ConsulError('outcome-unknown', 502, FORGOTTEN);
-        if (meaning === RESULT_NOT_KEPT) throw new ConsulError('outcome-unknown', 502, RESULT_LOST);
+        if (meaning === RESULT_NOT_STORED) throw new ConsulError('outcome-unknown', 502, RESULT_LOST);
         if (meaning !== UNKNOWN_WRITE_SESSION) return response;
         if (session === current) session = undefined;
       } finally {

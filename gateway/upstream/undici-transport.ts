@@ -2,7 +2,7 @@
 
 import { Readable } from 'node:stream';
 import { type buildConnector, type Dispatcher, Pool } from 'undici';
-import { joined } from '../../shared/body.ts';
+import { concatChunks } from '../../shared/body.ts';
 import { EMPTY, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 import { allHeaders, type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
 
@@ -168,7 +168,7 @@ class ResponseHandler implements Dispatcher.DispatchHandler {
       this.#resolve({
         status: this.#status,
         headers: this.#headers,
-        body: now.size === 0 ? EMPTY : joined(now.chunks, now.size),
+        body: now.size === 0 ? EMPTY : concatChunks(now.chunks, now.size),
       });
   }
 

@@ -130,7 +130,7 @@ export function createWireTransport(options: WireTransportOptions): Transport {
         listener,
         isBuffered,
       );
-      if (timeoutMs > 0 && !stream.isOver) {
+      if (timeoutMs > 0 && !stream.isClosed) {
         place = deadlines.add(late);
         if (!isTicking) tick();
       }
@@ -172,13 +172,13 @@ export function createWireTransport(options: WireTransportOptions): Transport {
         links.set(baseUrl, link);
       }
       // A streamed body could not be resent if the upgrade were declined.
-      if (request.body.kind === 'stream' && !link.connection.isGreeted)
+      if (request.body.kind === 'stream' && !link.connection.isHandshakeComplete)
         return fallback.send(baseUrl, request);
       return call(baseUrl, link.connection, request);
     },
     maxBlockingQueries(baseUrl) {
       const connection = links.get(baseUrl)?.connection;
-      return connection?.isUsable && connection.isGreeted ? MAX_STREAMS : undefined;
+      return connection?.isUsable && connection.isHandshakeComplete ? MAX_STREAMS : undefined;
     },
     forget(baseUrl) {
       links.get(baseUrl)?.connection?.leave();

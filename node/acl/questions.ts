@@ -1,7 +1,7 @@
 /** Explains authorization decisions: whether access is granted and which rule decides. */
 
 import { badRequest } from '../../shared/errors.ts';
-import type { AuthorizationExplanation, AuthorizationQuestion } from '../../shared/model/acl.ts';
+import type { AuthorizationExplanation, AuthorizationRequest } from '../../shared/model/acl.ts';
 import { type AclPermission, type Caller, has } from './caller.ts';
 import { isResource, isSingle, type Rule } from './rules.ts';
 
@@ -10,7 +10,7 @@ export function parsePermission({
   Access,
   Resource: resource,
   Segment: name,
-}: AuthorizationQuestion): AclPermission {
+}: AuthorizationRequest): AclPermission {
   if (!isResource(resource)) throw badRequest(`Invalid ACL resource requested: ${JSON.stringify(resource)}`);
   const access = Access.toLowerCase();
   if (access === 'read' || access === 'write') return { resource, access, name };

@@ -2,7 +2,7 @@
 
 import type { Clock } from '../../shared/env.ts';
 import { LruCache } from '../../shared/lru-cache.ts';
-import { chain, type MaybePromise, recovering } from '../../shared/maybe-promise.ts';
+import { catchMaybe, chain, type MaybePromise } from '../../shared/maybe-promise.ts';
 import { nextEpoch, type PermissionEpoch } from '../../shared/permission-epoch.ts';
 import { TRUSTED } from './caller.ts';
 import type { CallerResolver } from './callers.ts';
@@ -22,7 +22,7 @@ export function createTokenEpochs(callers: CallerResolver, clock: Clock): TokenE
     return epoch.startMs;
   };
   return (secret) =>
-    recovering(
+    catchMaybe(
       () =>
         chain(callers(secret), (caller) =>
           caller === TRUSTED

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { Metrics } from '../../shared/metrics.ts';
-import type { Authority, AuthoritySpec } from '../../shared/model/connect.ts';
+import type { CaSpec, CertificateAuthority } from '../../shared/model/connect.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
 import { ALLOW_ALL_RESOLVER, type CallerResolver, createCallerResolver } from '../acl/callers.ts';
 import { AuthorizerCache } from '../acl/judges.ts';
@@ -88,9 +88,9 @@ export async function createServerCore(
 /**
  * Runs on a worker thread: generating a CA takes about 250 ms, long enough for a leader to miss heartbeats.
  */
-async function newAuthority(spec: AuthoritySpec): Promise<Authority> {
+async function newAuthority(spec: CaSpec): Promise<CertificateAuthority> {
   const [authority] = await once(startThread('../tls/authority-thread.ts', import.meta.url, spec), 'message');
-  return authority as Authority;
+  return authority as CertificateAuthority;
 }
 
 export function createClientCore(

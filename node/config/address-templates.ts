@@ -9,7 +9,7 @@
 import { isIPv4 } from 'node:net';
 import { messageOf } from '../../shared/errors.ts';
 import { formatIp, parseIp } from '../../shared/ip.ts';
-import { ShapeError } from '../../shared/model/read-tree.ts';
+import { SchemaError } from '../../shared/model/read-tree.ts';
 import { type Interfaces, inNetworks } from './addresses.ts';
 
 export interface HostNetwork {
@@ -41,7 +41,7 @@ export function expandTemplates(text: string, host: HostNetwork): string {
       if (typeof value === 'string') return value;
       throw new Error('the result is a list: end it with attr "address" or join "address" " "');
     } catch (error) {
-      throw new ShapeError(`address template {{${expression}}}: ${messageOf(error)}`);
+      throw new SchemaError(`address template {{${expression}}}: ${messageOf(error)}`);
     }
   });
 }

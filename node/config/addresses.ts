@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { BlockList, isIP, isIPv6 } from 'node:net';
 import type { NetworkInterfaceInfo } from 'node:os';
-import { ShapeError } from '../../shared/model/read-tree.ts';
+import { SchemaError } from '../../shared/model/read-tree.ts';
 
 /** The interfaces that are up, as returned by `os.networkInterfaces()`. */
 export type Interfaces = Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>;
@@ -17,23 +17,23 @@ export function detectAdvertiseAddress(bindAddress: string, interfaces: Interfac
   if (bindAddress === '0.0.0.0') {
     const found = privateV4(interfaces);
     if (found.length > 1) {
-      throw new ShapeError(
+      throw new SchemaError(
         "Multiple private IPv4 addresses found. Please configure one with 'bind' and/or 'advertise'.",
         ['bind_addr'],
       );
     }
-    if (found[0] === undefined) throw new ShapeError('No private IPv4 address found', ['bind_addr']);
+    if (found[0] === undefined) throw new SchemaError('No private IPv4 address found', ['bind_addr']);
     return found[0];
   }
   if (bindAddress === '::') {
     const found = external(interfaces).filter(isPublicV6);
     if (found.length > 1) {
-      throw new ShapeError(
+      throw new SchemaError(
         "Multiple public IPv6 addresses found. Please configure one with 'bind' and/or 'advertise'.",
         ['bind_addr'],
       );
     }
-    if (found[0] === undefined) throw new ShapeError('No public IPv6 address found', ['bind_addr']);
+    if (found[0] === undefined) throw new SchemaError('No public IPv6 address found', ['bind_addr']);
     return found[0];
   }
   return bindAddress;

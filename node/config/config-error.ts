@@ -2,7 +2,7 @@
 
 import { GoJsonError } from '../../shared/go-json-parse.ts';
 import { HclError, keyOffset, lineColumn } from '../../shared/hcl.ts';
-import { ShapeError } from '../../shared/model/read-tree.ts';
+import { SchemaError } from '../../shared/model/read-tree.ts';
 
 export interface ConfigLocation {
   /** A file path as given, or a label such as `flag -bind`. */
@@ -52,7 +52,7 @@ export function locating<T>(sources: readonly ConfigSource[], prefix: string, re
       const place = { file: only.name, key: '', ...lineColumn(only.content, error.offset) };
       throw new ConfigError(prefix + error.message, [place]);
     }
-    if (!(error instanceof ShapeError)) throw error;
+    if (!(error instanceof SchemaError)) throw error;
     throw new ConfigError(
       prefix + error.message,
       error.keys.flatMap((key) => placeOf(key, sources)),

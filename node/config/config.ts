@@ -13,13 +13,13 @@ import {
   isTree,
   leavesOf,
   mergeTrees,
-  ShapeError,
+  SchemaError,
   setIn,
   type Tree,
   type TreeValue,
   valueIn,
 } from '../../shared/model/read-tree.ts';
-import type { Shape, Static } from '../../shared/model/shape.ts';
+import type { Schema, Static } from '../../shared/model/shape.ts';
 import { weightsProblem } from '../../shared/weights.ts';
 import { defaultInterface, detectAdvertiseAddress } from './addresses.ts';
 import { locating } from './config-error.ts';
@@ -106,7 +106,7 @@ function settingsFrom(tree: Tree, isDev: boolean, host: HostFacts): Settings {
     if (problem !== undefined) problems.push([`services[${i}]`, problem]);
   }
   if (problems.length > 0)
-    throw new ShapeError(
+    throw new SchemaError(
       listErrors(problems.map(([, text]) => text)),
       problems.map(([key]) => key),
     );
@@ -223,7 +223,7 @@ function refuseContradictions(config: Config, tree: Tree, host: HostFacts): void
     ],
   ];
   for (const [isProblem, text, ...keys] of problems)
-    if (isProblem && text !== undefined) throw new ShapeError(text, keys);
+    if (isProblem && text !== undefined) throw new SchemaError(text, keys);
 }
 
 /** Returns an error message if two listeners share an address and port. */
@@ -255,7 +255,7 @@ function refuseFalseProtection(tree: Tree): void {
   for (const { key, shape } of leavesOf(SETTINGS)) {
     const { promises }: SettingNotes = shape.notes;
     if (promises !== undefined && isMeant(tree, key, shape))
-      throw new ShapeError(
+      throw new SchemaError(
         `${key} enables an unsupported security feature: ${promises}. Remove it to start the agent.`,
         [key],
       );
@@ -266,7 +266,7 @@ function refuseFalseProtection(tree: Tree): void {
 function isMeant(
   tree: Tree,
   key: string,
-  { make: _make, isOptional: _isOptional, ...shape }: Shape,
+  { make: _make, isOptional: _isOptional, ...shape }: Schema,
 ): boolean {
   const parts = key.split('.');
   if (parts.some((_, i) => valueIn(tree, [...parts.slice(0, i + 1), 'enabled'].join('.')) === false))

@@ -9,11 +9,11 @@ import {
   leavesOf,
   mergeTrees,
   readTree,
-  ShapeError,
+  SchemaError,
   setIn,
   type Tree,
 } from '../../shared/model/read-tree.ts';
-import { isList, isMap, type Shape } from '../../shared/model/shape.ts';
+import { isList, isMap, type Schema } from '../../shared/model/shape.ts';
 import { readTextFile } from '../../shared/node/text-file.ts';
 import { EncodingError } from '../../shared/text-encoding.ts';
 import { ConfigError, type ConfigSource, locating } from './config-error.ts';
@@ -146,12 +146,12 @@ function parseSource(content: string, format: ConfigSource['format'], name: stri
     const isHcl = format === 'hcl';
     const parsed = isHcl ? parseHcl(content) : parseJsonFile(content, name);
     if (typeof parsed !== 'object' || Array.isArray(parsed))
-      throw new ShapeError(
+      throw new SchemaError(
         `json: cannot unmarshal ${Array.isArray(parsed) ? 'array' : typeof parsed} into Go value of type map[string]interface {}`,
       );
     const { tree, unknownKeys } = readTree(SETTINGS, parsed, { isHcl });
     if (unknownKeys.length > 0)
-      throw new ShapeError(listErrors(unknownKeys.map((key) => `invalid config key ${key}`)), unknownKeys);
+      throw new SchemaError(listErrors(unknownKeys.map((key) => `invalid config key ${key}`)), unknownKeys);
     return { ...source, tree };
   });
 }
@@ -180,7 +180,7 @@ export function formatOf(value: FlagValue): ConfigSource['format'] | undefined {
   throw new ConfigError("-config-format must be either 'hcl' or 'json'");
 }
 
-function flagKind(shape: Shape): FlagSpec['kind'] {
+function flagKind(shape: Schema): FlagSpec['kind'] {
   if (isList(shape) || isMap(shape)) return 'strings';
   if (shape.is === 'bool' || shape.is === 'int') return shape.is;
   return shape.is === 'duration-ms' ? 'duration' : 'string';

@@ -1,7 +1,7 @@
 /** Nested setting blocks, and settings shared by the LAN and WAN pools. See `settings.ts`. */
 
 import { parseLogLevel } from '../../shared/log.ts';
-import { anything, made, mapOf, struct, unused } from '../../shared/model/shape.ts';
+import { anything, mapOf, struct, transformed, unused } from '../../shared/model/shape.ts';
 import {
   bool,
   checked,
@@ -101,7 +101,7 @@ export function gossip(gossipMs: number, probeMs: number, timeoutMs: number, sus
 export const LOGGING = struct(
   '',
   {
-    level: made(
+    level: transformed(
       text('Log level of the agent.', {
         file: 'log_level',
         flag: 'log-level',
@@ -230,7 +230,7 @@ const AUDIT_SINK = struct('A file of the audit log.', {
     'invalid audit delivery guarantee',
     { default: 'best-effort', known: ['best-effort'] },
   ),
-  mode: made(text('File permissions in octal.', { default: '0600' }), (given, _, key) => {
+  mode: transformed(text('File permissions in octal.', { default: '0600' }), (given, _, key) => {
     if (!/^[0-7]{3,4}$/.test(given)) throw new Error(`${key}: invalid mode specified: ${given}`);
     return Number.parseInt(given, 8);
   }),

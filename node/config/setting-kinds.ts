@@ -6,11 +6,11 @@ import { messageOf } from '../../shared/errors.ts';
 import { keyOf } from '../../shared/model/read-tree.ts';
 import * as shape from '../../shared/model/shape.ts';
 import {
+  type Annotations,
   type Fields,
-  made,
-  type Notes,
-  type Shape,
-  type StructShape,
+  type Schema,
+  type StructSchema,
+  transformed,
   unused,
 } from '../../shared/model/shape.ts';
 import { listenAddress } from '../../shared/node/dual-stack.ts';
@@ -20,7 +20,7 @@ import { caSettings } from './ca-settings.ts';
 import { readDiscovery } from './discovery.ts';
 
 /** Annotations specific to settings. */
-export interface SettingNotes extends Notes {
+export interface SettingNotes extends Annotations {
   /** The `agent` flag for this setting. The description is its help text. */
   readonly flag?: string;
   /** Overrides of the default for servers and for `-dev`. */
@@ -45,22 +45,22 @@ export interface HostFacts extends HostNetwork {
   readonly dataDirProblem?: (path: string) => string | undefined;
 }
 
-type Kind<T> = (doc: string, notes?: SettingNotes) => Shape<T>;
+type Kind<T> = (doc: string, notes?: SettingNotes) => Schema<T>;
 export const text: Kind<string> = shape.text;
 export const bool: Kind<boolean> = shape.bool;
 export const int: Kind<number> = shape.int;
 export const float: Kind<number> = shape.float;
 export const durationMs: Kind<number> = shape.durationMs;
-export const listOf: <T>(of: Shape<T>, doc: string, notes?: SettingNotes) => Shape<T[]> = shape.listOf;
+export const listOf: <T>(of: Schema<T>, doc: string, notes?: SettingNotes) => Schema<T[]> = shape.listOf;
 export const texts: Kind<string[]> = (doc, notes) => listOf(shape.text(), doc, notes);
 export const textMap: Kind<Record<string, string>> = (doc, notes) => shape.mapOf(shape.text(), doc, notes);
 
 /** Adds validation: a string returned by `problem` becomes the error message. */
 export function checked<T>(
-  field: Shape<T>,
+  field: Schema<T>,
   problem: (given: T, key: string) => string | false | undefined,
-): Shape<T> {
-  return made(field, (given, _, key) => {
+): Schema<T> {
+  return transformed(field, (given, _, key) => {
     const found = problem(given, key);
     if (typeof found === 'string') throw new Error(found);
     return given;
@@ -68,8 +68,8 @@ export function checked<T>(
 }
 
 /** A DNS domain, normalized for comparison. */
-export const zone = (field: Shape<string>, settled: (given: string) => string): Shape<string> =>
-  checked(made(field, settled), (given, key) => {
+export const zone = (field: Schema<string>, settled: (given: string) => string): Schema<string> =>
+  checked(transformed(field, settled), (given, key) => {
     const isName = ['', '.'].includes(given) || nameFromText(`hostmaster.${given}`) !== undefined;
     return !isName && `${key}: ${JSON.stringify(given)} is not a valid DNS domain`;
   });
@@ -96,19 +96,19 @@ export const word = <const Word extends string>(
   notes: SettingNotes & { readonly known: readonly Word[] },
 ) =>
   checked(
-    text(doc, notes) as Shape as Shape<Word>,
+    text(doc, notes) as Schema as Schema<Word>,
     (given) => !notes.known.includes(given) && `${refusal} ${JSON.stringify(given)}`,
   );
 
-export const lowerCase = (field: Shape<string>) => made(field, (given) => given.toLowerCase());
+export const lowerCase = (field: Schema<string>) => transformed(field, (given) => given.toLowerCase());
 
 /** Treats 0 as the default value. */
-export const orDefault = (field: Shape<number>) =>
-  made(field, (given) => given || Number(field.notes.default));
+export const orDefault = (field: Schema<number>) =>
+  transformed(field, (given) => given || Number(field.notes.default));
 
 /** Space-separated addresses or address templates. */
 export const addresses: Kind<string[]> = (doc, notes) =>
-  made(text(doc, notes), (given, host: HostFacts, key) => {
+  transformed(text(doc, notes), (given, host: HostFacts, key) => {
     const found = expandTemplates(given, host).split(/\s+/).filter(Boolean).map(withoutBrackets);
     const odd = found.find((each) => !each.startsWith('unix://') && isIP(each) === 0);
     if (odd !== undefined) throw new Error(`${key}: invalid ip address: ${odd}`);
@@ -119,18 +119,18 @@ export const addresses: Kind<string[]> = (doc, notes) =>
 
 const withoutBrackets = (given: string) => given.replace(/^\[([^\]]*:[^\]]*)\]$/, '$1');
 
-export const noSockets = (field: Shape<string[]>, name: string) =>
+export const noSockets = (field: Schema<string[]>, name: string) =>
   checked(
     field,
     (given) => given.some((each) => each.startsWith('unix:')) && `${name} cannot be a unix socket`,
   );
 
 export const address: Kind<string> = (doc, notes) =>
-  made(text(doc, notes), (given, host: HostFacts) => withoutBrackets(expandTemplates(given, host)));
+  transformed(text(doc, notes), (given, host: HostFacts) => withoutBrackets(expandTemplates(given, host)));
 
 /** Join addresses. One template may expand to several addresses. */
 export const joinAddresses: Kind<string[]> = (doc, notes) =>
-  made(texts(doc, notes), (given, host: HostFacts, key) =>
+  transformed(texts(doc, notes), (given, host: HostFacts, key) =>
     given.flatMap((each) => {
       const expanded = expandTemplates(each, host);
       try {
@@ -144,7 +144,7 @@ export const joinAddresses: Kind<string[]> = (doc, notes) =>
 
 /** A local port, or -1 if disabled. */
 export const port = (doc: string, fallback: number, notes: SettingNotes = {}) =>
-  made(int(doc, { default: fallback, ...notes }), (given, _, key) => {
+  transformed(int(doc, { default: fallback, ...notes }), (given, _, key) => {
     if (given > 65_535) throw new Error(`${key}: invalid port: ${given}`);
     return given <= 0 ? -1 : given;
   });
@@ -162,11 +162,13 @@ export const networks: Kind<string[]> = (doc, notes) =>
 
 /** A metrics collector address: `host:port`, `[v6]:port`, or `:port` for localhost. Undefined if unset. */
 export const collector = (doc: string, notes: SettingNotes) =>
-  made(text(doc, notes), (given, _, key) => parseCollector(given, key));
+  transformed(text(doc, notes), (given, _, key) => parseCollector(given, key));
 
 /** Like `collector`, but a `unix://path` is accepted and kept as a string. */
 export const collectorOrSocket = (doc: string, notes: SettingNotes) =>
-  made(text(doc, notes), (given, _, key) => (/^unix:\/\/./.test(given) ? given : parseCollector(given, key)));
+  transformed(text(doc, notes), (given, _, key) =>
+    /^unix:\/\/./.test(given) ? given : parseCollector(given, key),
+  );
 
 function parseCollector(given: string, key: string): { host: string; port: number } | undefined {
   if (given === '') return undefined;
@@ -204,7 +206,7 @@ export function isIgnoredCaSetting([name]: readonly [string, unknown]): boolean 
 
 /** The initial CA configuration, with keys normalized to the API's names. */
 export const caConfig = (doc: string) =>
-  made(shape.mapOf(shape.anything(), doc), (given, _, key) => {
+  transformed(shape.mapOf(shape.anything(), doc), (given, _, key) => {
     const used = Object.entries(given).filter((entry) => !isIgnoredCaSetting(entry));
     const entries = used.map(([name, value]) => {
       const known = CA_KEYS.find((each) => plain(each) === plain(name));
@@ -253,14 +255,14 @@ export function rejected(reason: string, fields: Fields): object {
 
 /** Adds defaults to an API schema so that it can serve as a config file block. */
 export function withDefaults<T, I, F extends Fields>(
-  block: StructShape<T, I, F>,
+  block: StructSchema<T, I, F>,
   defaults: { readonly [K in keyof F]: string | number | boolean },
-): StructShape<T, I, F> {
+): StructSchema<T, I, F> {
   return { ...block, fields: changed(block.fields, (_, name) => ({ default: defaults[name] ?? '' })) as F };
 }
 
-function changed(fields: object, notes: (field: Shape, name: string) => SettingNotes): Fields {
-  const entries = Object.entries(fields).map(([name, field]: [string, Shape]) => {
+function changed(fields: object, notes: (field: Schema, name: string) => SettingNotes): Fields {
+  const entries = Object.entries(fields).map(([name, field]: [string, Schema]) => {
     return [name, { ...field, notes: { ...field.notes, ...notes(field, name) } }];
   });
   return Object.fromEntries(entries);

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { formatDurationMs, formatDurationNs } from '../../shared/durations.ts';
 import { type Leaf, leavesOf } from '../../shared/model/read-tree.ts';
-import { isList, isMap, type Shape } from '../../shared/model/shape.ts';
+import { isList, isMap, type Schema } from '../../shared/model/shape.ts';
 import type { SettingNotes } from './setting-kinds.ts';
 import { SETTINGS } from './settings.ts';
 
@@ -87,13 +87,13 @@ const whyRejected = ({ isRejected, promises, withoutEffect }: SettingNotes) =>
 
 const whyIgnored = ({ withoutEffect, warning }: SettingNotes) => withoutEffect || (warning ?? '');
 
-function typeOf(shape: Shape): string {
+function typeOf(shape: Schema): string {
   if (isList(shape)) return shape.of.is === 'text' ? 'string list' : 'block list';
   if (isMap(shape)) return `${typeName(shape.of)} map`;
   return typeName(shape);
 }
 
-const typeName = ({ is }: Shape) => (is === 'text' ? 'string' : is.replace(/-.*/, ''));
+const typeName = ({ is }: Schema) => (is === 'text' ? 'string' : is.replace(/-.*/, ''));
 
 function defaultsOf({ shape: { is, notes } }: Leaf): string {
   const { default: usual, server, dev }: SettingNotes = notes;

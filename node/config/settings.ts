@@ -12,7 +12,7 @@ import { metadataProblem } from '../../shared/metadata.ts';
 import { AutopilotSettings, DEFAULT_AUTOPILOT } from '../../shared/model/autopilot.ts';
 import { CheckDefinition, ServiceDefinition } from '../../shared/model/definitions.ts';
 import { isTree } from '../../shared/model/read-tree.ts';
-import { anything, made, struct, unused } from '../../shared/model/shape.ts';
+import { anything, struct, transformed, unused } from '../../shared/model/shape.ts';
 import { isAnyAddress, networkList } from './addresses.ts';
 import { IDLE_SETTINGS } from './idle-settings.ts';
 import { ACL, AUDIT, gossip, joining, LOGGING, PORTS, SNAPSHOT_AGENT, TELEMETRY } from './setting-groups.ts';
@@ -74,7 +74,7 @@ export const SETTINGS = struct('', {
       self: 'PrimaryDatacenter',
     }),
   ),
-  dataDir: made(
+  dataDir: transformed(
     text('Path to a data directory to store agent state.', { flag: 'data-dir', self: 'DataDir' }),
     (given) => given || undefined,
   ),
@@ -361,7 +361,7 @@ export const SETTINGS = struct('', {
   }),
   ...inBlock('limits', {
     requestLimits: struct('Per-server rate limits, shared by all callers.', {
-      mode: made(
+      mode: transformed(
         text('`disabled`, `permissive` (counts and logs) or `enforcing`.', { default: 'disabled' }),
         requestLimitMode,
       ),
@@ -460,7 +460,7 @@ export const SETTINGS = struct('', {
     old: ['ui_dir'],
     flag: 'ui-dir',
   }),
-  uiContentPath: made(
+  uiContentPath: transformed(
     text('Sets the external UI path to a string. Defaults to: /ui/', {
       self: 'UIConfig.ContentPath',
       file: 'ui_config.content_path',
@@ -500,7 +500,7 @@ export const SETTINGS = struct('', {
       'check_output_max_size must be positive, to discard check output use the discard_check_output flag',
   ),
   discardCheckOutput: bool('Discards health check output.', { self: 'DiscardCheckOutput' }),
-  checkDeniedNetworks: made(
+  checkDeniedNetworks: transformed(
     networks(
       `Networks (CIDR) that health checks may not connect to, since check output would expose their responses. Defaults to the cloud metadata services: ${CREDENTIAL_SERVERS.join(', ')}.`,
     ),
@@ -510,7 +510,7 @@ export const SETTINGS = struct('', {
     self: 'DisableRemoteExec',
     default: true,
   }),
-  watches: made(
+  watches: transformed(
     listOf(anything(), 'Watch definitions, with the same parameters as the `watch` command.'),
     (given) => given.filter(isTree),
   ),

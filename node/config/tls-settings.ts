@@ -2,7 +2,14 @@
 
 import { listErrors } from '../../shared/errors.ts';
 import { isTree, mergeTrees, setIn, type Tree, valueIn } from '../../shared/model/read-tree.ts';
-import { type Fields, made, type Shape, type Static, struct, unused } from '../../shared/model/shape.ts';
+import {
+  type Fields,
+  type Schema,
+  type Static,
+  struct,
+  transformed,
+  unused,
+} from '../../shared/model/shape.ts';
 import { bool, checked, type SettingNotes, text } from './setting-kinds.ts';
 
 /** Maps Consul's TLS version names to OpenSSL's. */
@@ -70,8 +77,9 @@ function shared(self?: string) {
       versionProblem,
     ),
     tlsCipherSuites: checked(
-      made(text('Comma-separated list of allowed TLS 1.2 cipher suites.', named('CipherSuites')), (given) =>
-        given.split(',').flatMap((name) => name.trim() || []),
+      transformed(
+        text('Comma-separated list of allowed TLS 1.2 cipher suites.', named('CipherSuites')),
+        (given) => given.split(',').flatMap((name) => name.trim() || []),
       ),
       suitesProblem,
     ),
@@ -83,7 +91,7 @@ const verifyOutgoing = (notes?: SettingNotes) =>
 
 /** Rejects keys that are only valid in another block. */
 function misplaced(problem: string, fields: Fields): object {
-  const refused = Object.entries(unused(problem, fields)).map(([name, field]: [string, Shape]) => [
+  const refused = Object.entries(unused(problem, fields)).map(([name, field]: [string, Schema]) => [
     name,
     {
       ...field,

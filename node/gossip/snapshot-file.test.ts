@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { silentLogger } from '../../shared/log.ts';
 import { SimulatedClock } from '../../shared/simulated-env.ts';
 import { eventuallyHolds } from '../../shared/testing/eventually.ts';
-import { unhurriedEnv } from '../../shared/testing/unhurried-env.ts';
+import { stallTolerantEnv } from '../../shared/testing/unhurried-env.ts';
 import { OWN_VERSIONS } from './codec/messages.ts';
 import { isRecordable, replaySnapshot } from './serf/snapshot-lines.ts';
 import { SnapshotFile } from './snapshot-file.ts';
@@ -16,7 +16,7 @@ import type { GossipConfig, GossipEvent, GossipMember } from './types.ts';
 
 let folder = '';
 const running: TestPool[] = [];
-const env = unhurriedEnv();
+const env = stallTolerantEnv();
 
 beforeEach(async () => {
   folder = await mkdtemp(join(tmpdir(), 'gossip-'));

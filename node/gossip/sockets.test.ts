@@ -4,13 +4,13 @@ import { createServer } from 'node:net';
 import { afterEach, describe, expect, it, test } from 'vitest';
 import { realEnv } from '../../shared/env.ts';
 import { eventuallyHolds } from '../../shared/testing/eventually.ts';
-import { unhurriedEnv } from '../../shared/testing/unhurried-env.ts';
+import { stallTolerantEnv } from '../../shared/testing/unhurried-env.ts';
 import { type TestPool, testConfig, testPool } from './testing/pool-fixture.ts';
 import { createSocketTransport } from './transport.ts';
 import type { GossipConfig } from './types.ts';
 
 const running: TestPool[] = [];
-const env = unhurriedEnv();
+const env = stallTolerantEnv();
 
 afterEach(async () => {
   await Promise.all(running.splice(0).map(({ pool }) => pool.shutdown()));

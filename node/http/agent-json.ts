@@ -3,7 +3,7 @@
 import { compareUtf8 } from '../../shared/go-json.ts';
 import { AgentService, Member } from '../../shared/model/agent.ts';
 import { HealthCheck, type Service, UNSET_DEFINITION } from '../../shared/model/catalog.ts';
-import { inShape, isPlainObject } from '../../shared/model/shape.ts';
+import { isPlainObject, pickSchemaFields } from '../../shared/model/shape.ts';
 
 /** Sorts keys like Go's JSON encoder. */
 export function sortedByKey<T>(map: Readonly<Record<string, T>>): Record<string, T> {
@@ -21,7 +21,7 @@ export function sortedDeep<T>(value: T): T {
 /** Omits indexes and empty mesh fields. Tags and metadata are never null. */
 export function agentService(service: Service, Datacenter: string, ContentHash = ''): AgentService {
   const { Connect, Kind = '', Meta, Port = 0, Proxy: proxy, Tags, TaggedAddresses = {}, ...rest } = service;
-  return inShape<AgentService>(AgentService, {
+  return pickSchemaFields<AgentService>(AgentService, {
     ...rest,
     Kind,
     Tags: Tags ?? [],
@@ -38,7 +38,12 @@ export function agentService(service: Service, Datacenter: string, ContentHash =
 /** A check in the catalog's shape, tags never null. */
 export function agentCheck(check: HealthCheck): HealthCheck {
   const ServiceTags = check.ServiceTags ?? [];
-  return inShape<HealthCheck>(HealthCheck, { ...check, ServiceTags, CreateIndex: 0, ModifyIndex: 0 });
+  return pickSchemaFields<HealthCheck>(HealthCheck, {
+    ...check,
+    ServiceTags,
+    CreateIndex: 0,
+    ModifyIndex: 0,
+  });
 }
 
 /** The Go client's check format, used in local health responses. Includes every field of the definition. */
@@ -54,5 +59,5 @@ export function apiCheck(check: HealthCheck): Record<string, unknown> {
 }
 
 export function memberJson(member: Member): Member {
-  return inShape<Member>(Member, { ...member, Tags: sortedByKey(member.Tags) });
+  return pickSchemaFields<Member>(Member, { ...member, Tags: sortedByKey(member.Tags) });
 }

@@ -5,11 +5,11 @@ import { GoJsonError } from '../../shared/go-json.ts';
 import {
   type ConfigEntryDefinition,
   type ConfigEntryKind,
-  configEntryShape,
+  configEntrySchema,
   isConfigEntryKind,
 } from '../../shared/model/config-entry.ts';
 import { byPrecedence } from '../../shared/model/intention.ts';
-import { fromTree, isTree, readTree, ShapeError } from '../../shared/model/read-tree.ts';
+import { fromTree, isTree, readTree, SchemaError } from '../../shared/model/read-tree.ts';
 import { anything } from '../../shared/model/shape.ts';
 import { readJsonBody } from './json-body.ts';
 
@@ -20,7 +20,7 @@ export function decodeConfigEntry(body: Uint8Array): ConfigEntryDefinition {
   try {
     return entryOf(readJsonBody(body, Body));
   } catch (error) {
-    if (!(error instanceof GoJsonError || error instanceof ShapeError)) throw error;
+    if (!(error instanceof GoJsonError || error instanceof SchemaError)) throw error;
     throw badRequest(`Request decoding failed: ${error.message}`);
   }
 }
@@ -29,14 +29,14 @@ export function decodeConfigEntry(body: Uint8Array): ConfigEntryDefinition {
 function entryOf(given: unknown): ConfigEntryDefinition {
   const kind = isTree(given) ? (given.Kind ?? given.kind) : undefined;
   if (typeof kind !== 'string')
-    throw new ShapeError('Payload does not contain a kind/Kind key at the top level');
-  if (!isConfigEntryKind(kind)) throw new ShapeError(`invalid config entry kind: ${kind}`);
-  const shape = configEntryShape(kind);
+    throw new SchemaError('Payload does not contain a kind/Kind key at the top level');
+  if (!isConfigEntryKind(kind)) throw new SchemaError(`invalid config entry kind: ${kind}`);
+  const shape = configEntrySchema(kind);
   const { tree, unknownKeys } = readTree(shape, given, { isBody: true });
   // The servers set the indexes.
   const unknown = unknownKeys.filter((key) => !/^(?:create|modify)_?index$/i.test(key));
   const texts = unknown.sort(byDepth).map((key) => `invalid config key ${JSON.stringify(key)}`);
-  if (texts.length > 0) throw new ShapeError(listErrors(texts));
+  if (texts.length > 0) throw new SchemaError(listErrors(texts));
   const entry = fromTree(shape, tree) as ConfigEntryDefinition;
   return { ...entry, ...settled(entry), Name: ONLY_NAMES[kind] ?? entry.Name };
 }

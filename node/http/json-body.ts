@@ -4,14 +4,14 @@ import { isUtf8 } from 'node:buffer';
 import { readJson } from '../../shared/go-json.ts';
 import { GoJsonError } from '../../shared/go-json-parse.ts';
 import { withoutComments } from '../../shared/json-file.ts';
-import type { Shape } from '../../shared/model/shape.ts';
+import type { Schema } from '../../shared/model/shape.ts';
 import { decodeText, EncodingError } from '../../shared/text-encoding.ts';
 
 const JOINED_LINES_HINT =
   'a comment runs to the end of the body. curl --data @FILE removes line breaks; use --data-binary @FILE';
 
 /** @throws GoJsonError */
-export function readJsonBody<T>(body: Uint8Array, shape: Shape<T>): T {
+export function readJsonBody<T>(body: Uint8Array, shape: Schema<T>): T {
   try {
     // Plain JSON, which every client library sends, is not copied or scanned again.
     if (isUtf8(body)) return readJson(body, shape);
@@ -21,7 +21,7 @@ export function readJsonBody<T>(body: Uint8Array, shape: Shape<T>): T {
   return readSavedFile(body, shape);
 }
 
-function readSavedFile<T>(body: Uint8Array, shape: Shape<T>): T {
+function readSavedFile<T>(body: Uint8Array, shape: Schema<T>): T {
   let isCommentedLine = false;
   try {
     const text = decodeText(body, 'body');

@@ -1,7 +1,7 @@
 /** Routes a normalized path by exact match, then by longest prefix. */
 
 import type { Operation } from '../../shared/model/api/operation.ts';
-import { LIMITING } from '../../shared/model/api/parameters.ts';
+import { RESTRICTING_PARAMETERS } from '../../shared/model/api/parameters.ts';
 import type { RequiredPermission } from '../acl/caller.ts';
 import type { Reply, StreamReply } from './reply.ts';
 import type { HttpRequest } from './request.ts';
@@ -72,7 +72,7 @@ export class Router {
       allow: 'OPTIONS',
     };
     table.set(path, route);
-    const limiting: readonly string[] = route.refused.get(method) ?? LIMITING;
+    const limiting: readonly string[] = route.refused.get(method) ?? RESTRICTING_PARAMETERS;
     const taken: readonly string[] = query;
     route.refused.set(
       method,

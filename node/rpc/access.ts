@@ -1,7 +1,7 @@
 /** Authorizes requests and filters responses by endpoint name, using the permissions table. */
 
 import { LazyList } from '../../shared/lazy-list.ts';
-import { inPieces, type Steps } from '../../shared/steps.ts';
+import { mapInChunks, type Steps } from '../../shared/steps.ts';
 import type { Authorizer } from '../acl/authorizer.ts';
 import { AclFilter, authorizationError, type Caller, type RequiredPermission } from '../acl/caller.ts';
 import { isEndpoint } from './endpoint.ts';
@@ -87,7 +87,7 @@ export function* seen(name: string, value: unknown, args: unknown, { authorizer 
   const sieve = new AclFilter(authorizer);
   const kept =
     Array.isArray(value) || value instanceof LazyList
-      ? yield* inPieces(value, (piece) => keep(piece, sieve, args) as unknown[])
+      ? yield* mapInChunks(value, (piece) => keep(piece, sieve, args) as unknown[])
       : keep(value, sieve, args);
   return { value: kept, isFiltered: sieve.hasDropped };
 }

@@ -1,7 +1,7 @@
 /** The protocol level that an RPC needs, and the error for servers that lack it. */
 
 import { ConsulError, refused } from '../../shared/errors.ts';
-import { isList, isMap, isStruct, isUnion, problemOf, type Shape } from '../../shared/model/shape.ts';
+import { isList, isMap, isStruct, isUnion, type Schema, validationError } from '../../shared/model/shape.ts';
 import { BASE_LEVEL, FIRST_RELEASE } from '../../shared/wire/protocol-level.ts';
 import { type AnyEndpoint, isEndpoint } from './endpoint.ts';
 import * as declared from './endpoints.ts';
@@ -32,16 +32,16 @@ export function isUpgradeRequired(error: unknown): boolean {
   return error instanceof ConsulError && error.message.startsWith(UPGRADE_REQUIRED);
 }
 
-export function levelOfValue(schema: Shape, value: unknown): number {
+export function levelOfValue(schema: Schema, value: unknown): number {
   if (value === undefined) return BASE_LEVEL;
   let level: number = schema.notes.level ?? BASE_LEVEL;
   for (const [part, item] of partsOf(schema, value)) level = Math.max(level, levelOfValue(part, item));
   return level;
 }
 
-function partsOf(schema: Shape, value: unknown): readonly (readonly [Shape, unknown])[] {
+function partsOf(schema: Schema, value: unknown): readonly (readonly [Schema, unknown])[] {
   if (isUnion(schema)) {
-    const member = schema.of.find((each) => problemOf(each, value) === undefined);
+    const member = schema.of.find((each) => validationError(each, value) === undefined);
     return member === undefined ? [] : [[member, value]];
   }
   if (typeof value !== 'object' || value === null) return [];

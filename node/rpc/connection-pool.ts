@@ -105,7 +105,7 @@ export class ConnectionPool {
         },
       };
       const stream = this.#connection(address).request(head, body, listener, goOn === undefined);
-      if (!stream.isOver) signal?.addEventListener('abort', abort, { once: true });
+      if (!stream.isClosed) signal?.addEventListener('abort', abort, { once: true });
     });
   }
 
@@ -146,7 +146,7 @@ export class ConnectionPool {
       windowBytes: RPC_WINDOW_BYTES,
       closed: (error) => {
         this.#peers.delete(address);
-        if (connection.isGreeted || this.#isClosed) return;
+        if (connection.isHandshakeComplete || this.#isClosed) return;
         const failure = unreachable(dialError('tcp', target.host, target.port, error), error);
         this.#peers.set(address, failure);
         clock.setTimer(PAUSE_MS * (1 + random.next()), () => this.#peers.delete(address));

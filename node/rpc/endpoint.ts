@@ -4,7 +4,13 @@
  */
 
 import { badRequest } from '../../shared/errors.ts';
-import { type Fields, problemOf, type Shape, type StaticFields, struct } from '../../shared/model/shape.ts';
+import {
+  type Fields,
+  type Schema,
+  type StaticFields,
+  struct,
+  validationError,
+} from '../../shared/model/shape.ts';
 import { BASE_LEVEL, type ProtocolLevel } from '../../shared/wire/protocol-level.ts';
 
 declare const types: unique symbol;
@@ -15,9 +21,9 @@ interface Endpoint<Args, Result> {
   /**
    * The schema of the arguments, which must be msgpack-compatible. Network requests are validated against it.
    */
-  readonly args: Shape;
+  readonly args: Schema;
   /** The schema of the result, enforced by tests. */
-  readonly result: Shape;
+  readonly result: Schema;
   /** The protocol level that introduced the endpoint. A test fails when a new one claims an old level. */
   readonly level: ProtocolLevel;
   readonly [types]?: { args: Args; result: Result };
@@ -34,29 +40,29 @@ export interface WriteEndpoint<Args, Result> extends Endpoint<Args, Result> {
 export type AnyEndpoint = ReadEndpoint<never, unknown> | WriteEndpoint<never, unknown>;
 
 /** @param args a schema, or the fields of an object schema */
-export function readEndpoint<Args extends Fields | Shape, Result>(
+export function readEndpoint<Args extends Fields | Schema, Result>(
   name: string,
   args: Args,
-  result: Shape<Result>,
+  result: Schema<Result>,
   level: ProtocolLevel = BASE_LEVEL,
 ): ReadEndpoint<ArgsOf<Args>, Result> {
   return { kind: 'read', name, args: shapeOf(args), result, level };
 }
 
-export function writeEndpoint<Args extends Fields | Shape, Result>(
+export function writeEndpoint<Args extends Fields | Schema, Result>(
   name: string,
   args: Args,
-  result: Shape<Result>,
+  result: Schema<Result>,
   level: ProtocolLevel = BASE_LEVEL,
 ): WriteEndpoint<ArgsOf<Args>, Result> {
   return { kind: 'write', name, args: shapeOf(args), result, level };
 }
 
 type ArgsOf<Args> =
-  Args extends Shape<infer T> ? T : Args extends Fields ? Readonly<StaticFields<Args>> : never;
+  Args extends Schema<infer T> ? T : Args extends Fields ? Readonly<StaticFields<Args>> : never;
 
-function shapeOf(args: Fields | Shape): Shape {
-  return typeof args.is === 'string' ? (args as Shape) : struct('', args as Fields);
+function shapeOf(args: Fields | Schema): Schema {
+  return typeof args.is === 'string' ? (args as Schema) : struct('', args as Fields);
 }
 
 export function isEndpoint(value: unknown): value is AnyEndpoint {
@@ -72,6 +78,6 @@ export function checkArguments(
   { name, args: shape }: Pick<AnyEndpoint, 'args' | 'name'>,
   args: unknown,
 ): void {
-  const problem = problemOf(shape, args);
+  const problem = validationError(shape, args);
   if (problem !== undefined) throw badRequest(`malformed arguments for ${name}: ${problem}`);
 }

@@ -27,7 +27,7 @@ import {
   HostBoundService,
   PlacedService,
 } from '../../shared/model/floating.ts';
-import { HistoryEntry, HistoryQuestion } from '../../shared/model/history.ts';
+import { HistoryEntry, HistoryQuery } from '../../shared/model/history.ts';
 import { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import { Intention } from '../../shared/model/intention.ts';
 import { KvEntry } from '../../shared/model/kv.ts';
@@ -49,7 +49,7 @@ import {
   mapOf,
   optional,
   orNull,
-  type Shape,
+  type Schema,
   type Static,
   struct,
   text,
@@ -64,7 +64,7 @@ import { readEndpoint, writeEndpoint } from './endpoint.ts';
 export * from './acl-endpoints.ts';
 
 /** A result with a static type but no runtime schema. */
-const answer = <T>(): Shape<T> => anything() as Shape as Shape<T>;
+const answer = <T>(): Schema<T> => anything() as Schema as Schema<T>;
 /** The result of writes that only report success. */
 const done = answer<true>();
 
@@ -322,7 +322,7 @@ export const internalNodeInfo = readEndpoint('Internal.NodeInfo', { node: text()
 export const catalogServiceAtAddress = readEndpoint('Catalog.ServiceAtAddress', { address: text() }, text());
 
 /** History entries, newest first. */
-export const historyList = readEndpoint('History.List', HistoryQuestion, listOf(HistoryEntry));
+export const historyList = readEndpoint('History.List', HistoryQuery, listOf(HistoryEntry));
 
 /** The placements assigned to a node, ordered by service ID. */
 export const floatingOnNode = readEndpoint('Floating.OnNode', { node: text() }, listOf(FloatingPlace));

@@ -92,7 +92,8 @@ export async function listenForRpc(options: RpcListenerOptions): Promise<RpcList
         if (connections.size === 0 && isLeaving) emptied.resolve();
         if (error instanceof PeerRefused) {
           if (refusals.isNews(`${from} ${error.message}`)) log.warn(error.message, { conn: `from=${from}` });
-        } else if (!connection.isGreeted) log.debug('RPC connection refused', { error: error.message, from });
+        } else if (!connection.isHandshakeComplete)
+          log.debug('RPC connection refused', { error: error.message, from });
       },
     });
     connections.add(connection);

@@ -54,7 +54,7 @@ async function answerCall(stream: Stream, body: Body, calls: RpcService, clock: 
     const request = unpackRequest(bytes);
     const mayWait = request.kind !== 'write' && request.minIndex > 0;
     sendReply(stream, await calls.answer(request, mayWait ? endOf(stream) : undefined));
-    if (!stream.isOver) endWhenStill(stream, clock);
+    if (!stream.isClosed) endWhenStill(stream, clock);
   } catch (error) {
     sendError(stream, asRemoteError(toConsulError(error)));
   }
@@ -87,7 +87,7 @@ async function answerSnapshot(
     return;
   }
   const target = await snapshots.restore(request);
-  if (stream.isOver || body instanceof Uint8Array) {
+  if (stream.isClosed || body instanceof Uint8Array) {
     target.abandon();
     return;
   }
@@ -100,7 +100,7 @@ async function answerSnapshot(
 function endWhenStill(stream: Stream, clock: Clock): void {
   const before = stream.movedBytes;
   clock.setTimer(STILL_LIMIT_MS, () => {
-    if (stream.isOver) return;
+    if (stream.isClosed) return;
     if (stream.movedBytes === before) stream.cancel();
     else endWhenStill(stream, clock);
   });

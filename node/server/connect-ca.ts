@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { randomUuid } from '../../shared/env.ts';
 import { badRequest, messageOf, refused } from '../../shared/errors.ts';
-import type { Authority, CaConfigurationUpdate, SignedLeaf } from '../../shared/model/connect.ts';
+import type { CaConfigurationUpdate, CertificateAuthority, SignedLeaf } from '../../shared/model/connect.ts';
 import { isTree } from '../../shared/model/read-tree.ts';
 import { caSettings, leafTtlOf, requireValidTtls } from '../config/ca-settings.ts';
 import { connectCaConfigure, connectCaSign } from '../rpc/endpoints.ts';
@@ -100,7 +100,7 @@ export async function signServiceLeaf(
 
 async function rotationCommand(
   { env, newAuthority }: ConnectCa,
-  previous: Authority,
+  previous: CertificateAuthority,
   configuration: CaConfigurationUpdate,
 ): Promise<Command> {
   if (newAuthority === undefined) throw refused('this server cannot generate CA roots');
@@ -120,7 +120,7 @@ async function rotationCommand(
   });
 }
 
-function requireAuthority({ tables }: ConnectCa): Authority {
+function requireAuthority({ tables }: ConnectCa): CertificateAuthority {
   const authority = authorityOf(tables());
   if (authority === undefined) throw refused('CA has not finished initializing');
   return authority;

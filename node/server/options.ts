@@ -3,7 +3,7 @@
 import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { Metrics } from '../../shared/metrics.ts';
-import type { Authority, AuthoritySpec } from '../../shared/model/connect.ts';
+import type { CaSpec, CertificateAuthority } from '../../shared/model/connect.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
 import type { CallerResolver } from '../acl/callers.ts';
 import type { Config } from '../config/config.ts';
@@ -45,7 +45,7 @@ export interface ServerOptions extends Config {
   /** Authentication on the RPC port. Without it, all peers are trusted. */
   readonly security?: RpcSecurity;
   /** Generates the built-in CA for a new cluster. Without it, no CA is created. */
-  readonly newAuthority?: (spec: AuthoritySpec) => Promise<Authority>;
+  readonly newAuthority?: (spec: CaSpec) => Promise<CertificateAuthority>;
   /** The destination of scheduled snapshots. Without it, they are disabled. */
   readonly snapshotStores?: readonly (() => Promise<SnapshotStore>)[];
   /** Defaults to the real network and disk. */

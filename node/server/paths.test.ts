@@ -3,7 +3,7 @@ import { ConsulError } from '../../shared/errors.ts';
 import { Metrics } from '../../shared/metrics.ts';
 import { FORGOTTEN_REQUEST_ID } from '../../shared/request-id.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/simulated-env.ts';
-import { here } from '../../shared/testing/here.ts';
+import { expectSync } from '../../shared/testing/here.ts';
 import type { NodeId, Term } from '../raft/types.ts';
 import { ConnectionPool } from '../rpc/connection-pool.ts';
 import type { RpcRequest } from '../rpc/messages.ts';
@@ -209,7 +209,7 @@ describe('reads', () => {
     become('leader');
     expect(reads.fast('Test.Read', {}, options)).toBeUndefined();
     leadership.markReady();
-    expect(here(reads.fast('Test.Read', {}, { ...options, datacenter: 'dc1' }))?.index).toBe(7);
+    expect(expectSync(reads.fast('Test.Read', {}, { ...options, datacenter: 'dc1' }))?.index).toBe(7);
     expect(reads.fast('Test.Read', {}, { ...options, consistency: 'consistent' })).toBeUndefined();
     expect(reads.fast('Test.Read', {}, { ...options, minIndex: 1 })).toBeUndefined();
     expect(reads.fast('Test.Read', {}, { ...options, datacenter: 'dc2' })).toBeUndefined();

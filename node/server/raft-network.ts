@@ -59,7 +59,7 @@ export function createRaftNetwork(options: RaftNetworkOptions): RaftNetwork {
         helloLimitMs: silenceMs,
         silenceMs,
         closed() {
-          if (connection.isGreeted) deserted.delete(peer.id);
+          if (connection.isHandshakeComplete) deserted.delete(peer.id);
           else deserted.set(peer.id, address);
           closed();
         },

@@ -1,6 +1,6 @@
 /** The built-in CA: one replicated record, created by the first leader. */
 
-import type { Authority, CaConfiguration, CaRoots } from '../../shared/model/connect.ts';
+import type { CaConfiguration, CaRoots, CertificateAuthority } from '../../shared/model/connect.ts';
 import { type Answer, answerFrom } from './answer.ts';
 import type { Change } from './change.ts';
 import { changedFields, record } from './history.ts';
@@ -12,12 +12,12 @@ import { topic } from './topics.ts';
 const KEY = 'authority';
 
 /** Returns the CA with its private key, or undefined until the first leader has created it. */
-export function authorityOf(tables: Tables): Authority | undefined {
+export function authorityOf(tables: Tables): CertificateAuthority | undefined {
   return tables.authority.get(KEY);
 }
 
 /** Stores the CA unless one exists. */
-export function keepAuthority(change: Change, authority: Authority): void {
+export function keepAuthority(change: Change, authority: CertificateAuthority): void {
   const { index, tables } = change;
   if (authorityOf(tables) !== undefined) return;
   const indexes = { CreateIndex: index, ModifyIndex: index };
@@ -48,7 +48,7 @@ export function configureAuthority(
   return true;
 }
 
-export interface RootRotation extends Pick<Authority, 'privateKey' | 'root'> {
+export interface RootRotation extends Pick<CertificateAuthority, 'privateKey' | 'root'> {
   /** The ID of the root to retire, and the Unix time in milliseconds until which it stays trusted. */
   readonly previousId: string;
   readonly untilMs: number;
@@ -80,7 +80,7 @@ export function pruneRoots(change: Change, nowMs: number): void {
   touch(change);
 }
 
-export function storeAuthority(tables: Tables, authority: Authority): void {
+export function storeAuthority(tables: Tables, authority: CertificateAuthority): void {
   tables.authority.set(KEY, ownData(authority));
 }
 

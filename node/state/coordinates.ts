@@ -2,7 +2,7 @@
 
 import { distanceSeconds } from '../../shared/distance.ts';
 import type { Coordinate } from '../../shared/model/coordinate.ts';
-import { inPieces, type Steps, sorted } from '../../shared/steps.ts';
+import { mapInChunks, type Steps, sorted } from '../../shared/steps.ts';
 import { type Answer, answerFrom } from './answer.ts';
 import { nameKey } from './byte-text.ts';
 import type { Change } from './change.ts';
@@ -76,7 +76,7 @@ export function* distancesFrom<T>(
 ): Steps<number[] | undefined> {
   const from = tables.coordinates.get(nameKey(near));
   if (from === undefined) return undefined;
-  return yield* inPieces(list, (piece) =>
+  return yield* mapInChunks(list, (piece) =>
     piece.map((item) => {
       const to = tables.coordinates.get(nameKey(nodeOf(item)));
       return to === undefined ? Number.POSITIVE_INFINITY : distanceSeconds(from.Coord, to.Coord);

@@ -9,7 +9,7 @@ import {
 } from '../../shared/model/catalog.ts';
 import type { FloatingPart, FloatingPlace, Holders, PlacedService } from '../../shared/model/floating.ts';
 import { NOT_PLACED } from '../../shared/model/floating.ts';
-import { atOnce } from '../../shared/steps.ts';
+import { runToCompletion } from '../../shared/steps.ts';
 import { type Answer, answerFrom } from './answer.ts';
 import { compoundKey, keysUnder, nameKey } from './byte-text.ts';
 import { serviceRecord } from './catalog-records.ts';
@@ -46,7 +46,7 @@ function removeFloating(change: Change, record: FloatingRecord): void {
 function endSessionsOfGone(change: Change, { parts }: FloatingRecord): void {
   for (const { check } of parts.flatMap((part) => part.checks))
     if (!change.tables.floatingByCheck.get(nameKey(check.CheckID)))
-      atOnce(endSessionsOfCheck(change, CLUSTER, check.CheckID));
+      runToCompletion(endSessionsOfCheck(change, CLUSTER, check.CheckID));
 }
 
 function unindexFloating(tables: Tables, record: FloatingRecord): void {

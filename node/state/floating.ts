@@ -2,7 +2,7 @@
 
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import {
-  CARRIER_FAILED,
+  AGENT_NOT_ALIVE,
   type FloatingCheckChange,
   type FloatingDeregistration,
   type FloatingMove,
@@ -12,7 +12,7 @@ import {
   type PlacedService,
 } from '../../shared/model/floating.ts';
 import { SERVICE_MODIFIED } from '../../shared/model/instance-definition.ts';
-import { atOnce } from '../../shared/steps.ts';
+import { runToCompletion } from '../../shared/steps.ts';
 import { compoundKey, nameKey } from './byte-text.ts';
 import { ensureService, quoted, registerNode, removeEntry, SERF_HEALTH } from './catalog-writes.ts';
 import type { Change } from './change.ts';
@@ -43,10 +43,10 @@ export function registerFloating(change: Change, registration: FloatingRegistrat
   const before = tables.floating.get(nameKey(id));
   if (registration.cas && registration.cas.generation !== (before?.generation ?? 0))
     throw new Refusal(SERVICE_MODIFIED);
-  atOnce(registerNode(change, registration.node));
+  runToCompletion(registerNode(change, registration.node));
   for (const part of parts) requireUnclaimed(tables, registration.node.Node, part, before);
   const node = nodeName(tables, registration.node.Node);
-  if (isTakenForDead(tables, node)) throw new Refusal(CARRIER_FAILED);
+  if (isTakenForDead(tables, node)) throw new Refusal(AGENT_NOT_ALIVE);
   const isSameNode = before !== undefined && nameKey(before.node) === nameKey(node);
   const record: FloatingRecord = {
     id,
@@ -109,7 +109,7 @@ export function deregisterFloating(change: Change, request: FloatingDeregistrati
   if (record === undefined) return 0;
   if (request.generation !== 0 && request.generation !== record.generation) return 0;
   const gone = withoutService(change, record, request.id);
-  if (!request.release) for (const id of gone) atOnce(removeEntry(change, nameKey(record.node), id));
+  if (!request.release) for (const id of gone) runToCompletion(removeEntry(change, nameKey(record.node), id));
   return change.index;
 }
 
@@ -124,7 +124,7 @@ function place(change: Change, record: FloatingRecord, before: FloatingRecord | 
   if (!isMove) return;
   const oldKey = nameKey(before.node);
   for (const { service } of before.parts)
-    if (tables.nodes.get(oldKey)) atOnce(removeEntry(change, oldKey, service.ID));
+    if (tables.nodes.get(oldKey)) runToCompletion(removeEntry(change, oldKey, service.ID));
 }
 
 /** Removes the services and checks that the new record no longer contains. */
@@ -136,15 +136,16 @@ function removeDropped(change: Change, record: FloatingRecord, before: FloatingR
   );
   for (const part of before.parts) {
     for (const { check } of part.checks)
-      if (!checks.has(nameKey(check.CheckID))) atOnce(deleteCheck(change, nodeKey, check.CheckID));
-    if (!services.has(nameKey(part.service.ID))) atOnce(removeEntry(change, nodeKey, part.service.ID));
+      if (!checks.has(nameKey(check.CheckID))) runToCompletion(deleteCheck(change, nodeKey, check.CheckID));
+    if (!services.has(nameKey(part.service.ID)))
+      runToCompletion(removeEntry(change, nodeKey, part.service.ID));
   }
 }
 
 function storePart(change: Change, node: string, { service, checks }: FloatingPart): void {
   ensureService(change, node, service);
   for (const { check } of checks)
-    atOnce(ensureCheck(change, { ...check, Node: node, ServiceID: service.ID }));
+    runToCompletion(ensureCheck(change, { ...check, Node: node, ServiceID: service.ID }));
 }
 
 /**

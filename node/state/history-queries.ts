@@ -4,7 +4,7 @@ import {
   HISTORY_KINDS,
   HistoryEntry,
   type HistoryKind,
-  type HistoryQuestion,
+  type HistoryQuery,
 } from '../../shared/model/history.ts';
 import type { Steps } from '../../shared/steps.ts';
 import type { Answer } from './answer.ts';
@@ -15,7 +15,7 @@ import type { Tables } from './tables.ts';
 import { type Topic, topic } from './topics.ts';
 
 /** Returns matching entries, newest first. Entries of one command are ordered by kind. */
-export function* recentChanges(tables: Tables, question: HistoryQuestion): Steps<Answer<HistoryEntry[]>> {
+export function* recentChanges(tables: Tables, question: HistoryQuery): Steps<Answer<HistoryEntry[]>> {
   const kinds = HISTORY_KINDS.filter((kind) => isAskedFor(kind, question));
   const sources = kinds.flatMap((kind) => {
     const record = tables.history.get(kind);
@@ -68,7 +68,7 @@ const NAMED_BY: Readonly<Record<HistoryKind, readonly ('key' | 'node' | 'service
   acl: ['key'],
 };
 
-function isAskedFor(kind: HistoryKind, question: HistoryQuestion): boolean {
+function isAskedFor(kind: HistoryKind, question: HistoryQuery): boolean {
   const { kinds } = question;
   const isNamed = (['key', 'node', 'service'] as const).every(
     (name) => question[name] === '' || NAMED_BY[kind].includes(name),
@@ -77,7 +77,7 @@ function isAskedFor(kind: HistoryKind, question: HistoryQuestion): boolean {
 }
 
 /** The narrowest topics that are touched by every new matching entry of this kind. */
-function topicsOf(kind: HistoryKind, { key, node, service }: HistoryQuestion): readonly Topic[] {
+function topicsOf(kind: HistoryKind, { key, node, service }: HistoryQuery): readonly Topic[] {
   switch (kind) {
     case 'health':
       if (service !== '') return [topic.serviceHealth(service)];
@@ -109,11 +109,11 @@ function topicsOf(kind: HistoryKind, { key, node, service }: HistoryQuestion): r
 class Source {
   readonly #kind: HistoryKind;
   readonly #record: HistoryRecord;
-  readonly #question: HistoryQuestion;
+  readonly #question: HistoryQuery;
   #chunksLeft: number;
   #found: Remembered[];
 
-  constructor(kind: HistoryKind, record: HistoryRecord, question: HistoryQuestion) {
+  constructor(kind: HistoryKind, record: HistoryRecord, question: HistoryQuery) {
     this.#kind = kind;
     this.#record = record;
     this.#question = question;

@@ -1,7 +1,7 @@
 /** Lists catalog instances with their definitions, which servers know in full only for floating services. */
 
 import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
-import { inPieces, type Steps } from '../../shared/steps.ts';
+import { mapInChunks, type Steps } from '../../shared/steps.ts';
 import { healthSummary, storedDefinition } from '../../shared/targets/stored.ts';
 import { type Answer, answerFrom } from './answer.ts';
 import { nameKey } from './byte-text.ts';
@@ -18,7 +18,7 @@ export function* instanceDefinitions(
 ): Steps<Answer<InstanceDefinition[]>> {
   const matches = (wanted: string, actual: string): boolean =>
     wanted === '' || nameKey(wanted) === nameKey(actual);
-  const value = yield* inPieces(tables.instances.values(), (records) =>
+  const value = yield* mapInChunks(tables.instances.values(), (records) =>
     records
       .filter(({ service }) => matches(id, service.ID) && matches(name, service.Service))
       .flatMap((record) => describe(tables, record) ?? []),

@@ -2,7 +2,7 @@
 
 import { emptyJson } from '../../shared/go-json.ts';
 import { isEmptyJson } from '../../shared/json.ts';
-import { isList, isMap, isOmitted, isPlainObject, isStruct, type Shape } from '../../shared/model/shape.ts';
+import { isList, isMap, isOmitted, isPlainObject, isStruct, type Schema } from '../../shared/model/shape.ts';
 import { byteText } from './byte-text.ts';
 
 const LONGEST_SHARED = 64;
@@ -59,8 +59,8 @@ export function ownData(value: unknown): unknown {
 }
 
 /** Like `ownData`, but with all schema fields in schema order, except empty optional ones. */
-export function ownShape<T>(shape: Shape<T>, value: T): T;
-export function ownShape(shape: Shape, value: unknown): unknown {
+export function ownShape<T>(shape: Schema<T>, value: T): T;
+export function ownShape(shape: Schema, value: unknown): unknown {
   if (isList(shape) && Array.isArray(value)) return value.map((item) => ownShape(shape.of, item));
   if (isMap(shape) && isPlainObject(value)) return ownMap(value);
   if (!isStruct(shape) || !isPlainObject(value)) return ownData(value);
@@ -69,7 +69,7 @@ export function ownShape(shape: Shape, value: unknown): unknown {
     return [name, ownShape(field, given)];
   });
   const said = fields.filter(([name, item]) => {
-    const field = shape.fields[name as string] as Shape;
+    const field = shape.fields[name as string] as Schema;
     return !isOmitted(field, item) && !(field.isOptional === true && isEmptyJson(item));
   });
   return Object.fromEntries(said);

@@ -6,7 +6,7 @@
  */
 
 import { type KvVersioning, VERSIONS_PER_KEY } from '../../shared/model/kv-versions.ts';
-import { atOnce, type Steps } from '../../shared/steps.ts';
+import { runToCompletion, type Steps } from '../../shared/steps.ts';
 import { byteText, compoundKey, exactKey, fromByteText, keysFrom, keysUnder } from './byte-text.ts';
 import { type Change, Refusal } from './change.ts';
 import type { KeyRange } from './ordered-map.ts';
@@ -85,7 +85,7 @@ export function retainValue(change: Change, key: string, record: KvRecord, isDel
   const size = kvVersionsSize([version], key);
   const fits = size <= versioning.MaxBytes;
   storeVersions(tables, key, fits ? [version, ...older.slice(0, VERSIONS_PER_KEY - 1)] : []);
-  atOnce(evict(change, byteText(versioning.Prefix)));
+  runToCompletion(evict(change, byteText(versioning.Prefix)));
   return fits ? size : 0;
 }
 

@@ -2,13 +2,13 @@
 
 import { messageOf } from '../../shared/errors.ts';
 import { compileGroups, PatternError } from '../../shared/filter/pattern.ts';
-import { piecesOf } from '../../shared/interpolation.ts';
+import { splitTemplate } from '../../shared/interpolation.ts';
 import {
   type PreparedQuery,
   type PreparedQueryDefinition,
   QueryService,
 } from '../../shared/model/prepared-query.ts';
-import { isList, isPlainObject, isStruct, type Shape, text } from '../../shared/model/shape.ts';
+import { isList, isPlainObject, isStruct, type Schema, text } from '../../shared/model/shape.ts';
 import { Refusal } from './change.ts';
 import type { RenderTemplate } from './records.ts';
 
@@ -69,7 +69,7 @@ type Fill = (scope: Scope) => unknown;
 
 /** Compiles every string in a value, and returns a function that renders the value. */
 function filler(
-  shape: Shape,
+  shape: Schema,
   value: unknown,
   path: string,
   compile: (text: string, path: string) => Fill,
@@ -89,7 +89,7 @@ function filler(
 
 function parseText(text: string, path: string): readonly Part[] {
   try {
-    return piecesOf(text).map((piece) =>
+    return splitTemplate(text).map((piece) =>
       typeof piece === 'string' ? piece : expression(piece.code, text, path),
     );
   } catch (thrown) {

@@ -7,7 +7,7 @@ import type { AclPolicy, AclRole, AclToken, AuthMethod, BindingRule } from '../.
 import type { AutopilotConfig } from '../../shared/model/autopilot.ts';
 import type { HealthCheck, Node, Service } from '../../shared/model/catalog.ts';
 import type { ConfigEntry } from '../../shared/model/config-entry.ts';
-import type { Authority } from '../../shared/model/connect.ts';
+import type { CertificateAuthority } from '../../shared/model/connect.ts';
 import type { KvVersioning } from '../../shared/model/kv-versions.ts';
 import type { PreparedQuery } from '../../shared/model/prepared-query.ts';
 import type { Uint64 } from '../../shared/model/shape.ts';
@@ -160,7 +160,7 @@ export const SECTIONS: readonly Section[] = [
     name: 'authority',
     level: 2,
     rows: (tables) => valuesOf(tables.authority.snapshot(), (authority) => authority),
-    load: (tables, row: Authority) => storeAuthority(tables, row),
+    load: (tables, row: CertificateAuthority) => storeAuthority(tables, row),
   },
   {
     name: 'acl-tokens',

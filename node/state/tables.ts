@@ -4,7 +4,7 @@ import type { AclPolicy, AclRole, AclToken, AuthMethod, BindingRule } from '../.
 import type { AutopilotConfig } from '../../shared/model/autopilot.ts';
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import type { ConfigEntry } from '../../shared/model/config-entry.ts';
-import type { Authority } from '../../shared/model/connect.ts';
+import type { CertificateAuthority } from '../../shared/model/connect.ts';
 import type { KvVersioning } from '../../shared/model/kv-versions.ts';
 import { OrderedMap } from './ordered-map.ts';
 import { catalogSize, kvSize, kvVersionsSize, recordSize } from './record-size.ts';
@@ -124,7 +124,7 @@ export class Tables {
   readonly coordinates = new OrderedMap<CoordinateRecord>();
 
   /** One record, see `authority`. */
-  readonly authority = new OrderedMap<Authority>();
+  readonly authority = new OrderedMap<CertificateAuthority>();
 
   /** One record under `config`. */
   readonly autopilot = new OrderedMap<AutopilotConfig>();

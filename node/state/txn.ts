@@ -2,7 +2,7 @@
 
 import type { KvEntry } from '../../shared/model/kv.ts';
 import type { TxnError, TxnKvOp, TxnOp, TxnOutcome, TxnResult } from '../../shared/model/txn.ts';
-import { inPieces, inSteps, type Steps } from '../../shared/steps.ts';
+import { inSteps, mapInChunks, type Steps } from '../../shared/steps.ts';
 import type { Answer } from './answer.ts';
 import { byteText, keysFrom } from './byte-text.ts';
 import { quoted } from './catalog-writes.ts';
@@ -131,7 +131,7 @@ function readKvOp(tables: Tables, op: TxnKvOp): Results | undefined {
 
 function* treeResults(tables: Tables, prefix: string): Steps<readonly TxnResult[]> {
   const { value } = yield* entriesUnder(tables, prefix);
-  return yield* inPieces(value, (entries) => entries.map((entry) => ({ KV: entry })));
+  return yield* mapInChunks(value, (entries) => entries.map((entry) => ({ KV: entry })));
 }
 
 function checkedIndex(record: KvRecord | undefined, { key, index }: TxnKvOp): KvRecord {

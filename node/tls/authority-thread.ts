@@ -1,7 +1,7 @@
 /** Worker thread that generates one CA and exits. */
 
 import { parentPort, workerData } from 'node:worker_threads';
-import type { AuthoritySpec } from '../../shared/model/connect.ts';
+import type { CaSpec } from '../../shared/model/connect.ts';
 import { newAuthority } from './authority.ts';
 
-parentPort?.postMessage(newAuthority(workerData as AuthoritySpec));
+parentPort?.postMessage(newAuthority(workerData as CaSpec));

@@ -1,7 +1,7 @@
 /** Generates the roots of the built-in CA and signs service certificates with them. */
 
 import { hash, X509Certificate } from 'node:crypto';
-import type { Authority, AuthoritySpec, SignedLeaf } from '../../shared/model/connect.ts';
+import type { CaSpec, CertificateAuthority, SignedLeaf } from '../../shared/model/connect.ts';
 import { caSettings, DEFAULT_KEY, leafTtlOf } from '../config/ca-settings.ts';
 import { createAuthority, crossSign, signLeaf } from './certificate.ts';
 import type { CertifiedKey } from './credentials.ts';
@@ -13,7 +13,7 @@ const CLOCK_SKEW_MS = 60_000;
 const CONFIGURATION = { IntermediateCertTTL: '8760h', LeafCertTTL: '72h', RootCertTTL: '87600h' };
 const NO_INDEXES = { CreateIndex: 0, ModifyIndex: 0 };
 
-export function newAuthority({ clusterId, config, nowMs, previous }: AuthoritySpec): Authority {
+export function newAuthority({ clusterId, config, nowMs, previous }: CaSpec): CertificateAuthority {
   const uri = `spiffe://${clusterId}.consul`;
   const { key: algorithm = DEFAULT_KEY, rootTtlMs } = caSettings(config);
   const validity = validFor(rootTtlMs, nowMs);
@@ -58,7 +58,7 @@ export interface ServiceLeafSpec {
 
 /** @throws Error if the public key is invalid */
 export function signService(
-  authority: Authority,
+  authority: CertificateAuthority,
   { datacenter, nowMs, publicKey, service }: ServiceLeafSpec,
 ): SignedLeaf {
   const { clusterId, configuration, root } = authority;
@@ -83,7 +83,7 @@ function validFor(ttlMs: number, nowMs: number): { readonly days: number; readon
   return { days: (ttlMs + CLOCK_SKEW_MS) / DAY_MS, nowMs: nowMs - CLOCK_SKEW_MS };
 }
 
-function signerOf({ privateKey, root }: Authority): CertifiedKey {
+function signerOf({ privateKey, root }: CertificateAuthority): CertifiedKey {
   return { cert: root.RootCert, key: privateKey };
 }
 

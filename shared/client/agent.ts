@@ -3,7 +3,7 @@
 import type { AgentSelf, AgentService, Member } from '../model/agent.ts';
 import type { HealthCheck } from '../model/catalog.ts';
 import type { CheckRegistration, CheckUpdate, ServiceRegistration } from '../model/requests.ts';
-import { type Calls, part } from './calls.ts';
+import { type Calls, pathSegment } from './calls.ts';
 import type { WriteOptions } from './transport.ts';
 
 type Signal = Pick<WriteOptions, 'signal'>;
@@ -64,26 +64,27 @@ function agentServices({ read, write }: Calls): AgentServices {
       return write('PUT', '/v1/agent/service/register', query, registration, options);
     },
     deregister: (id, options) =>
-      write('PUT', `/v1/agent/service/deregister/${part(id)}`, {}, undefined, options),
+      write('PUT', `/v1/agent/service/deregister/${pathSegment(id)}`, {}, undefined, options),
     setMaintenance: (id, isOn, reason, options) => {
       const query = { enable: String(isOn), reason };
-      return write('PUT', `/v1/agent/service/maintenance/${part(id)}`, query, undefined, options);
+      return write('PUT', `/v1/agent/service/maintenance/${pathSegment(id)}`, query, undefined, options);
     },
   };
 }
 
 function agentChecks({ read, write }: Calls): AgentChecks {
   const report = (verb: string) => (id: string, note?: string, options?: Signal) =>
-    write<void>('PUT', `/v1/agent/check/${verb}/${part(id)}`, { note }, undefined, options);
+    write<void>('PUT', `/v1/agent/check/${verb}/${pathSegment(id)}`, { note }, undefined, options);
   return {
     list: async (filter, options) =>
       (await read<Record<string, HealthCheck>>('/v1/agent/checks', { filter }, options)).value,
     register: (registration, options) => write('PUT', '/v1/agent/check/register', {}, registration, options),
     deregister: (id, options) =>
-      write('PUT', `/v1/agent/check/deregister/${part(id)}`, {}, undefined, options),
+      write('PUT', `/v1/agent/check/deregister/${pathSegment(id)}`, {}, undefined, options),
     pass: report('pass'),
     warn: report('warn'),
     fail: report('fail'),
-    update: (id, update, options) => write('PUT', `/v1/agent/check/update/${part(id)}`, {}, update, options),
+    update: (id, update, options) =>
+      write('PUT', `/v1/agent/check/update/${pathSegment(id)}`, {}, update, options),
   };
 }

@@ -4,9 +4,9 @@ import type { Env } from '../env.ts';
 import { renderJson } from '../json.ts';
 import {
   type Answer,
-  jsonAnswer,
+  decodeJsonResponse,
   type Query,
-  type RawAnswer,
+  type RawResponse,
   type ReadOptions,
   type RequestInput,
   type Transport,
@@ -27,14 +27,14 @@ export interface Calls {
     body?: unknown,
     options?: WriteOptions,
   ): Promise<T>;
-  send(input: RequestInput): Promise<RawAnswer>;
+  send(input: RequestInput): Promise<RawResponse>;
   readonly stream: Transport['stream'];
   readonly env: Env;
 }
 
 export function createCalls(transport: Transport, env: Env): Calls {
   const read = async <T>(path: string, query: Query = {}, options: ReadOptions = {}) =>
-    jsonAnswer<T>(await transport.send({ method: 'GET', path, query, options }));
+    decodeJsonResponse<T>(await transport.send({ method: 'GET', path, query, options }));
   return {
     read,
     watch: <T>(path: string, query: Query = {}, options: WatchOptions = {}) =>
@@ -47,7 +47,7 @@ export function createCalls(transport: Transport, env: Env): Calls {
       options: WriteOptions = {},
     ) => {
       const json = body === undefined ? undefined : renderJson(body, false);
-      return jsonAnswer<T>(await transport.send({ method, path, query, body: json, options })).value;
+      return decodeJsonResponse<T>(await transport.send({ method, path, query, body: json, options })).value;
     },
     send: (input) => transport.send(input),
     stream: (input) => transport.stream(input),
@@ -60,7 +60,7 @@ export function createCalls(transport: Transport, env: Env): Calls {
  *
  * @throws RangeError if the text is empty, `.` or `..`
  */
-export function part(text: string): string {
+export function pathSegment(text: string): string {
   if (text === '' || text === '.' || text === '..')
     throw new RangeError(`invalid name: ${JSON.stringify(text)}`);
   return encodeURIComponent(text);

@@ -16,11 +16,11 @@ function setUp(
   options: ChangesOptions = {},
 ) {
   const env = simulatedEnv(1);
-  const asked: string[] = [];
+  const requests: string[] = [];
   const fetched: typeof fetch = async (input, init) => {
     const { pathname, search } = new URL(String(input));
-    asked.push(pathname + search);
-    const scripted = answers[asked.length - 1] ?? { text: '', staysOpen: true };
+    requests.push(pathname + search);
+    const scripted = answers[requests.length - 1] ?? { text: '', staysOpen: true };
     if (scripted instanceof Error) throw scripted;
     const body = new ReadableStream<Uint8Array>({
       start: (sink) => {
@@ -34,14 +34,18 @@ function setUp(
     return new Response(body, { status: scripted.status ?? 200 });
   };
   const client = createClient({ fetch: fetched, env });
-  const told: unknown[] = [];
+  const received: unknown[] = [];
   const retries: unknown[] = [];
   let failure: unknown;
   const over = (async () => {
     try {
       const following = client.changes(topics, { ...options, onRetry: (error) => retries.push(error) });
       for await (const { kind, ...change } of following)
-        told.push([kind, 'key' in change ? change.key : '', 'value' in change ? change.value : undefined]);
+        received.push([
+          kind,
+          'key' in change ? change.key : '',
+          'value' in change ? change.value : undefined,
+        ]);
     } catch (error) {
       failure = error;
     }
@@ -50,7 +54,7 @@ function setUp(
   const pass = async (ms: number) => {
     for (let step = 0; step < 200; step++) await env.clock.advanceAsync(ms / 200);
   };
-  return { pass, asked, told, retries, over, failure: () => failure };
+  return { pass, asked: requests, told: received, retries, over, failure: () => failure };
 }
 
 const event = (kind: string, data: object, id?: string) =>
@@ -138,11 +142,11 @@ test('orders the changes of a second snapshot by index', async () => {
 });
 
 test('throws non-retryable errors with their reason', async () => {
-  for (const answer of [
+  for (const response of [
     { status: 404, text: 'no such page' },
     { text: event('refused', { status: 403, reason: 'Permission denied' }) },
   ]) {
-    const { pass, failure } = setUp([answer]);
+    const { pass, failure } = setUp([response]);
     await pass(100);
     expect(String(failure())).toMatch(/404 no such page|403 kv:: Permission denied/);
   }

@@ -7,7 +7,7 @@ import { parseUint64Json } from '../uint64-json.ts';
 import type { Calls } from './calls.ts';
 import { readEvents, type ServerSentEvent } from './server-sent-events.ts';
 import { RequestError } from './transport.ts';
-import { mayPass, type WatchOptions } from './watch.ts';
+import { isRetryable, type WatchOptions } from './watch.ts';
 
 /** The topics to subscribe to. At least one is required. */
 export interface Topics {
@@ -56,7 +56,7 @@ export type Change =
 const FIRST_DELAY_MS = 250;
 const MAX_DELAY_MS = 30_000;
 /** Gateways send a keepalive every 15 s. */
-const SILENCE_MS = 40_000;
+const IDLE_TIMEOUT_MS = 40_000;
 
 /**
  * Yields a snapshot of each topic, then its changes in order, until the caller leaves the loop or aborts
@@ -71,34 +71,34 @@ export async function* changes(
   { onRetry, ...options }: ChangesOptions = {},
 ): AsyncGenerator<Change, void, void> {
   const isEnded = () => options.signal?.aborted === true;
-  const known = new Known();
+  const state = new TopicState();
   let lastId = '';
   let delayMs = FIRST_DELAY_MS;
   while (!isEnded()) {
-    const silence = watchSilence(calls, options.signal);
+    const idleTimeout = startIdleTimeout(calls, options.signal);
     try {
       const query = { ...queryOf(topics), index: lastId === '' ? undefined : lastId };
-      const read = { ...options, signal: silence.signal };
+      const read = { ...options, signal: idleTimeout.signal };
       const body = await calls.stream({ path: '/v1/watch', query, options: read });
-      for await (const event of readEvents(body, silence.heard)) {
+      for await (const event of readEvents(body, idleTimeout.heard)) {
         delayMs = FIRST_DELAY_MS;
         // Pause the idle timeout, so that a slow consumer does not trigger it.
-        silence.rest();
-        yield* known.changesOf(event);
+        idleTimeout.rest();
+        yield* state.changesOf(event);
         lastId = event.lastId;
-        silence.heard();
+        idleTimeout.heard();
       }
       if (isEnded()) return;
       throw new TypeError('the stream ended');
     } catch (error) {
       if (isEnded()) return;
-      if (!mayPass(error)) throw error;
-      const spreadMs = delayMs * (0.8 + 0.4 * calls.env.random.next());
-      onRetry?.(error, spreadMs);
-      await pause(calls.env.clock, spreadMs, options.signal);
+      if (!isRetryable(error)) throw error;
+      const jitteredMs = delayMs * (0.8 + 0.4 * calls.env.random.next());
+      onRetry?.(error, jitteredMs);
+      await pause(calls.env.clock, jitteredMs, options.signal);
       delayMs = Math.min(delayMs * 2, MAX_DELAY_MS);
     } finally {
-      silence.end();
+      idleTimeout.end();
     }
   }
 }
@@ -108,16 +108,16 @@ function queryOf({ services, health, keys, serviceNames, passing, filter, tags }
 }
 
 /** Aborts an idle connection, whose peer may have disappeared without closing it. */
-function watchSilence({ env: { clock } }: Calls, outer: AbortSignal | undefined) {
+function startIdleTimeout({ env: { clock } }: Calls, outer: AbortSignal | undefined) {
   const controller = new AbortController();
-  const give = () =>
+  const abort = () =>
     controller.abort(new DOMException('the stream exceeded its idle timeout', 'TimeoutError'));
-  let timer = clock.setTimer(SILENCE_MS, give, true);
+  let timer = clock.setTimer(IDLE_TIMEOUT_MS, abort, true);
   return {
     signal: outer === undefined ? controller.signal : AbortSignal.any([controller.signal, outer]),
     heard: () => {
       timer.cancel();
-      timer = clock.setTimer(SILENCE_MS, give, true);
+      timer = clock.setTimer(IDLE_TIMEOUT_MS, abort, true);
     },
     rest: () => timer.cancel(),
     end: () => {
@@ -128,18 +128,20 @@ function watchSilence({ env: { clock } }: Calls, outer: AbortSignal | undefined)
 }
 
 /** The state yielded so far per topic. Used to diff later snapshots and to drop duplicates. */
-class Known {
+class TopicState {
   readonly #topics = new Map<string, Map<string, string>>();
 
   *changesOf({ event, data }: ServerSentEvent): Generator<Change> {
-    const told = parseData(data);
-    const { topic, index } = told;
-    if (event === 'refused') throw new RequestError('GET /v1/watch', told.status, `${topic}: ${told.reason}`);
-    if (event === 'snapshot') return yield* this.#snapshot(topic, index, told.entries);
+    const payload = parseData(data);
+    const { topic, index } = payload;
+    if (event === 'refused')
+      throw new RequestError('GET /v1/watch', payload.status, `${topic}: ${payload.reason}`);
+    if (event === 'snapshot') return yield* this.#snapshot(topic, index, payload.entries);
     const entries = this.#topics.get(topic);
     if (entries === undefined) return;
-    if (event === 'put') yield* put(entries, topic, index, told.key, told.value);
-    if (event === 'delete' && entries.delete(told.key)) yield { kind: 'delete', topic, index, key: told.key };
+    if (event === 'put') yield* put(entries, topic, index, payload.key, payload.value);
+    if (event === 'delete' && entries.delete(payload.key))
+      yield { kind: 'delete', topic, index, key: payload.key };
   }
 
   *#snapshot(topic: string, index: number, given: readonly ChangedEntry[]): Generator<Change> {
@@ -169,7 +171,7 @@ function* put(
   yield { kind: 'put', topic, index, key, value };
 }
 
-interface Told {
+interface EventPayload {
   readonly topic: string;
   readonly index: number;
   readonly key: string;
@@ -180,7 +182,7 @@ interface Told {
 }
 
 /** The payload is not validated here: the gateway's tests enforce its documented format. */
-function parseData(data: string): Told {
+function parseData(data: string): EventPayload {
   const empty = { topic: '', index: 0, key: '', value: undefined, entries: [], status: 0, reason: '' };
-  return { ...empty, ...(parseUint64Json(data) as Partial<Told>) };
+  return { ...empty, ...(parseUint64Json(data) as Partial<EventPayload>) };
 }

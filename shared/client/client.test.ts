@@ -2,13 +2,13 @@ import { describe, expect, test } from 'vitest';
 import { OPERATIONS } from '../model/api/operations.ts';
 import { simulatedEnv } from '../simulated-env.ts';
 import { type ClientOptions, createClient, RequestError, valueBytes, valueText } from './client.ts';
-import { fakeServer, type ScriptedAnswer } from './testing/fake-server.ts';
+import { fakeServer, type ScriptedResponse } from './testing/fake-server.ts';
 
-function clientOf(answers: readonly (ScriptedAnswer | Error)[], options: ClientOptions = {}) {
+function clientOf(answers: readonly (ScriptedResponse | Error)[], options: ClientOptions = {}) {
   const server = fakeServer(...answers);
   const env = simulatedEnv(1);
   const client = createClient({ fetch: server.fetch, env, ...options });
-  return { client, env, asked: server.asked, targets: () => server.asked.map(({ target }) => target) };
+  return { client, env, asked: server.requests, targets: () => server.requests.map(({ target }) => target) };
 }
 
 describe('a request', () => {

@@ -8,7 +8,7 @@ import type { ServiceRegistration, TxnOperation } from '../model/requests.ts';
 import type { TxnAnswer } from '../model/txn.ts';
 import type { EventEntry } from '../model/user-event.ts';
 import { type AgentClient, createAgentClient } from './agent.ts';
-import { type Calls, createCalls, part } from './calls.ts';
+import { type Calls, createCalls, pathSegment } from './calls.ts';
 import { type Change, type ChangesOptions, changes, type Topics } from './changes.ts';
 import {
   type CatalogClient,
@@ -24,7 +24,7 @@ import { createSessionClient, type SessionClient } from './session.ts';
 import {
   type Answer,
   createTransport,
-  jsonAnswer,
+  decodeJsonResponse,
   type ReadOptions,
   type WriteOptions,
 } from './transport.ts';
@@ -180,7 +180,7 @@ export function createClient(options: ClientOptions = {}): Client {
     txn: async (operations, write = {}) => {
       const body = renderJson(operations, false);
       const input = { method: 'PUT', path: '/v1/txn', body, options: write, accept: [409] } as const;
-      return jsonAnswer<TxnAnswer>(await calls.send(input)).value;
+      return decodeJsonResponse<TxnAnswer>(await calls.send(input)).value;
     },
     read: calls.read,
     watch: (path, watching) => calls.watch(path, {}, watching),
@@ -191,10 +191,11 @@ export function createClient(options: ClientOptions = {}): Client {
 function createEventClient(calls: Calls): EventClient {
   return {
     fire: async (name, payload, { node, service, tag, ...options } = {}) => {
-      const path = `/v1/event/fire/${part(name)}`;
+      const path = `/v1/event/fire/${pathSegment(name)}`;
       const query = { node, service, tag };
-      return jsonAnswer<EventEntry>(await calls.send({ method: 'PUT', path, query, body: payload, options }))
-        .value;
+      return decodeJsonResponse<EventEntry>(
+        await calls.send({ method: 'PUT', path, query, body: payload, options }),
+      ).value;
     },
     list: async (name, options) =>
       (await calls.read<EventEntry[]>('/v1/event/list', { name }, options)).value,

@@ -2,7 +2,7 @@
 
 import type { HealthCheck, HealthEntry, Node, NodeWithServices, ServiceNode } from '../model/catalog.ts';
 import type { CatalogDeregistration, CatalogRegistration } from '../model/requests.ts';
-import { type Calls, part } from './calls.ts';
+import { type Calls, pathSegment } from './calls.ts';
 import type { Answer, Query, ReadOptions, WriteOptions } from './transport.ts';
 import type { WatchOptions } from './watch.ts';
 
@@ -68,10 +68,11 @@ export function createCatalogClient({ read, watch, write }: Calls): CatalogClien
       (await read<Record<string, string[]>>('/v1/catalog/services', {}, options)).value,
     service: async (name, given = {}) => {
       const { query, options } = splitSelection(given);
-      return (await read<ServiceNode[]>(`/v1/catalog/service/${part(name)}`, query, options)).value;
+      return (await read<ServiceNode[]>(`/v1/catalog/service/${pathSegment(name)}`, query, options)).value;
     },
     node: async (name, options) =>
-      (await read<NodeWithServices | null>(`/v1/catalog/node/${part(name)}`, {}, options)).value ?? undefined,
+      (await read<NodeWithServices | null>(`/v1/catalog/node/${pathSegment(name)}`, {}, options)).value ??
+      undefined,
     register: async (registration, options) => {
       await write('PUT', '/v1/catalog/register', {}, registration, options);
     },
@@ -94,14 +95,14 @@ export function createHealthClient({ read, watch }: Calls): HealthClient {
   return {
     service: async (name, given = {}) => {
       const { query, options } = splitSelection(given);
-      return (await read<HealthEntry[]>(`/v1/health/service/${part(name)}`, query, options)).value;
+      return (await read<HealthEntry[]>(`/v1/health/service/${pathSegment(name)}`, query, options)).value;
     },
-    checks: (service, given) => checks(`/v1/health/checks/${part(service)}`, given),
-    node: (name, options) => checks(`/v1/health/node/${part(name)}`, options),
-    state: (state, given) => checks(`/v1/health/state/${part(state)}`, given),
+    checks: (service, given) => checks(`/v1/health/checks/${pathSegment(service)}`, given),
+    node: (name, options) => checks(`/v1/health/node/${pathSegment(name)}`, options),
+    state: (state, given) => checks(`/v1/health/state/${pathSegment(state)}`, given),
     watch: (service, given = {}) => {
       const { query, options } = splitSelection(given);
-      return watch(`/v1/health/service/${part(service)}`, query, options);
+      return watch(`/v1/health/service/${pathSegment(service)}`, query, options);
     },
   };
 }

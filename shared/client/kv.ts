@@ -3,7 +3,13 @@
 import type { KvEntry } from '../model/kv.ts';
 import type { Uint64 } from '../model/shape.ts';
 import type { Calls } from './calls.ts';
-import { type Answer, jsonAnswer, type Query, type ReadOptions, type WriteOptions } from './transport.ts';
+import {
+  type Answer,
+  decodeJsonResponse,
+  type Query,
+  type ReadOptions,
+  type WriteOptions,
+} from './transport.ts';
 import { type WatchOptions, watch } from './watch.ts';
 
 export interface PutOptions extends WriteOptions {
@@ -42,8 +48,8 @@ export interface KvClient {
 export function createKvClient(calls: Calls): KvClient {
   const { env } = calls;
   const one = async (key: string, options?: ReadOptions): Promise<Answer<KvEntry | undefined>> => {
-    const answer = await readEntries<KvEntry>(calls, keyPath(key), {}, options);
-    return { ...answer, value: answer.value[0] };
+    const response = await readEntries<KvEntry>(calls, keyPath(key), {}, options);
+    return { ...response, value: response.value[0] };
   };
   const all = (prefix: string, options?: ReadOptions) =>
     readEntries<KvEntry>(calls, prefixPath(prefix), { recurse: true }, options);
@@ -59,8 +65,9 @@ export function createKvClient(calls: Calls): KvClient {
     put: async (key, value, { datacenter, signal, ...query } = {}) => {
       const path = keyPath(key);
       const options = writeOptions(datacenter, signal);
-      return jsonAnswer<boolean>(await calls.send({ method: 'PUT', path, query, body: value, options }))
-        .value;
+      return decodeJsonResponse<boolean>(
+        await calls.send({ method: 'PUT', path, query, body: value, options }),
+      ).value;
     },
     delete: (key, { cas, ...options } = {}) =>
       calls.write<boolean>('DELETE', keyPath(key), { cas }, undefined, options),
@@ -80,8 +87,10 @@ export async function readEntries<T>(
   options: ReadOptions = {},
 ): Promise<Answer<T[]>> {
   const raw = await calls.send({ method: 'GET', path, query, options, accept: [404] });
-  const answer = jsonAnswer<T[] | undefined>(raw.status === 404 ? { ...raw, bytes: new Uint8Array() } : raw);
-  return { ...answer, value: answer.value ?? [] };
+  const response = decodeJsonResponse<T[] | undefined>(
+    raw.status === 404 ? { ...raw, bytes: new Uint8Array() } : raw,
+  );
+  return { ...response, value: response.value ?? [] };
 }
 
 /** Decodes an entry's value. A null value becomes an empty array. */

@@ -7,7 +7,7 @@ import { createKvClient, prefixPath, readEntries } from './kv.ts';
 import { type Resource, requirePositive, resource, withTimeout } from './resource.ts';
 import { createSessionClient, type SessionClient } from './session.ts';
 import { RequestError } from './transport.ts';
-import { mayPass } from './watch.ts';
+import { isRetryable } from './watch.ts';
 
 /** The KV flags value that marks lock keys. Keys with other flags are never modified. */
 export const LOCK_FLAGS = 3304740253564472344n;
@@ -108,7 +108,7 @@ export async function* elect(
 function isPermanent(error: unknown): boolean {
   return (
     error instanceof RangeError ||
-    !mayPass(error) ||
+    !isRetryable(error) ||
     (error instanceof RequestError && error.reason.includes('Session TTL'))
   );
 }

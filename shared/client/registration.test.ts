@@ -7,9 +7,9 @@ test.each([
   ['http://127.0.0.1:8500', ['127.0.0.1', '10.0.0.2']],
   ['http://127.0.0.1:8500', []],
 ])('the gateway %s with nodes %j requires an address', async (address, nodes) => {
-  const { fetch, asked } = fakeServer({ status: 400 }, { body: nodes.map((Address) => ({ Address })) });
+  const { fetch, requests } = fakeServer({ status: 400 }, { body: nodes.map((Address) => ({ Address })) });
   await expect(createClient({ address, fetch }).register({ Name: 'api' })).rejects.toThrow(
     'needs an Address',
   );
-  expect(asked.map(({ method }) => method)).not.toContain('PUT');
+  expect(requests.map(({ method }) => method)).not.toContain('PUT');
 });

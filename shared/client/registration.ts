@@ -4,10 +4,10 @@ import { pause, randomUuid } from '../env.ts';
 import type { HealthCheck, HealthEntry, Node } from '../model/catalog.ts';
 import type { ServiceRegistration } from '../model/requests.ts';
 import { createAgentClient } from './agent.ts';
-import { type Calls, part } from './calls.ts';
+import { type Calls, pathSegment } from './calls.ts';
 import { abortable, type Resource, requirePositive, resource, withTimeout } from './resource.ts';
-import { jsonAnswer, RequestError } from './transport.ts';
-import { mayPass } from './watch.ts';
+import { decodeJsonResponse, RequestError } from './transport.ts';
+import { isRetryable } from './watch.ts';
 
 export type HealthStatus = 'passing' | 'warning' | 'critical';
 
@@ -166,7 +166,7 @@ async function untilPassing(calls: Calls, name: string, id: string, signal: Abor
       if (failing !== undefined) problem = `check "${failing.Name}" is ${failing.Status}: ${failing.Output}`;
       else if (checks.some(({ ServiceID }) => ServiceID === id)) return;
     } catch (error) {
-      if (!mayPass(error)) throw error;
+      if (!isRetryable(error)) throw error;
       if (!signal.aborted) problem = String(error);
     }
   }
@@ -183,11 +183,11 @@ async function readChecks(
   const query = { ...LOCAL_DATACENTER, filter: `Service.ID == ${JSON.stringify(id)}` };
   const response = await calls.send({
     method: 'GET',
-    path: `/v1/health/service/${part(name)}`,
+    path: `/v1/health/service/${pathSegment(name)}`,
     query,
     options: { signal },
   });
-  const entries = jsonAnswer<HealthEntry[]>(response).value;
+  const entries = decodeJsonResponse<HealthEntry[]>(response).value;
   // A fixed ID may also exist on other nodes, and only the agent knows which instance is this one.
   if (entries.length === 1) return entries[0]?.Checks ?? [];
   const isFiltered = response.headers.get('x-consul-results-filtered-by-acls') === 'true';

@@ -36,7 +36,7 @@ test('balances by weight and status over one shared watch', async () => {
   for (let i = 0; i < 5; i++) await send();
   await turns(1);
   expect(hosts.toSorted()).toEqual(['[::1]', 'a', 'a', 'a', 'node']);
-  expect(registry.asked).toHaveLength(2);
+  expect(registry.requests).toHaveLength(2);
 });
 
 test.each([

@@ -3,7 +3,7 @@
 import type { Clock, Timer } from '../env.ts';
 import type { HealthEntry } from '../model/catalog.ts';
 import { Balancer } from './balancer.ts';
-import { type Calls, createCalls, part } from './calls.ts';
+import { type Calls, createCalls, pathSegment } from './calls.ts';
 import { createHealthClient, type HealthClient, type InstanceSelection } from './discovery.ts';
 import { abortable, type Resource, requirePositive, withTimeout } from './resource.ts';
 
@@ -63,7 +63,7 @@ export function createServiceClients(
   const pools = new Map<string, InstancePool>();
   return (name, { attempts = 3, timeoutMs = 30_000, fetch = globalThis.fetch, ...selection } = {}) => {
     requirePositive({ attempts, timeoutMs });
-    const key = JSON.stringify([part(name), selection]);
+    const key = JSON.stringify([pathSegment(name), selection]);
     const pool = pools.get(key) ?? new InstancePool(health, clock, name, selection);
     if (!pools.has(key) && pools.size >= MAX_POOLS) pools.clear();
     pools.set(key, pool);

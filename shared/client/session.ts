@@ -2,7 +2,7 @@
 
 import type { SessionRequest } from '../model/requests.ts';
 import type { Session } from '../model/session.ts';
-import { type Calls, part } from './calls.ts';
+import { type Calls, pathSegment } from './calls.ts';
 import { type ReadOptions, RequestError, type WriteOptions } from './transport.ts';
 
 export interface SessionClient {
@@ -23,11 +23,11 @@ export function createSessionClient({ read, write }: Calls): SessionClient {
     create: async (request = {}, options) =>
       (await write<{ ID: string }>('PUT', '/v1/session/create', {}, request, options)).ID,
     destroy: async (id, options) => {
-      await write('PUT', `/v1/session/destroy/${part(id)}`, {}, undefined, options);
+      await write('PUT', `/v1/session/destroy/${pathSegment(id)}`, {}, undefined, options);
     },
     renew: async (id, options) => {
       try {
-        const path = `/v1/session/renew/${part(id)}`;
+        const path = `/v1/session/renew/${pathSegment(id)}`;
         return (await write<Session[]>('PUT', path, {}, undefined, options))[0];
       } catch (error) {
         if (error instanceof RequestError && error.status === 404) return undefined;
@@ -35,9 +35,9 @@ export function createSessionClient({ read, write }: Calls): SessionClient {
       }
     },
     info: async (id, options) =>
-      (await read<Session[]>(`/v1/session/info/${part(id)}`, {}, options)).value[0],
+      (await read<Session[]>(`/v1/session/info/${pathSegment(id)}`, {}, options)).value[0],
     list: async (options) => (await read<Session[]>('/v1/session/list', {}, options)).value,
     ofNode: async (node, options) =>
-      (await read<Session[]>(`/v1/session/node/${part(node)}`, {}, options)).value,
+      (await read<Session[]>(`/v1/session/node/${pathSegment(node)}`, {}, options)).value,
   };
 }

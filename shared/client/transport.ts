@@ -76,7 +76,7 @@ export interface RequestInput {
 }
 
 /** A response with an undecoded body. */
-export interface RawAnswer {
+export interface RawResponse {
   readonly status: number;
   readonly headers: Pick<Headers, 'get'>;
   readonly bytes: Uint8Array;
@@ -87,7 +87,7 @@ export interface Transport {
    * @throws RequestError for an error response, DOMException `TimeoutError` on timeout, or any error from
    * `fetch`
    */
-  send(input: RequestInput): Promise<RawAnswer>;
+  send(input: RequestInput): Promise<RawResponse>;
   /**
    * Sends a GET request and streams the body. The timeout applies only to the headers. Throws like `send`.
    */
@@ -145,7 +145,7 @@ async function get(
 }
 
 /** Decodes a JSON response. Integers outside the safe range become bigints. */
-export function jsonAnswer<T>({ headers, bytes }: RawAnswer): Answer<T> {
+export function decodeJsonResponse<T>({ headers, bytes }: RawResponse): Answer<T> {
   const index = headers.get('x-consul-index') ?? '';
   return {
     // The body is not validated here: the agent's tests enforce the response types.
@@ -173,13 +173,13 @@ export function parametersOf(
   { query = {}, options = {} }: Pick<RequestInput, 'query' | 'options'>,
 ): Query {
   const { consistency = 'default', index, waitMs } = options;
-  const isWait = index !== undefined && index > 0n;
+  const isBlocking = index !== undefined && index > 0n;
   return {
     dc: options.datacenter ?? datacenter,
     stale: consistency === 'stale',
     consistent: consistency === 'consistent',
-    index: isWait ? index : undefined,
-    wait: isWait && waitMs !== undefined ? `${Math.max(1, Math.round(waitMs))}ms` : undefined,
+    index: isBlocking ? index : undefined,
+    wait: isBlocking && waitMs !== undefined ? `${Math.max(1, Math.round(waitMs))}ms` : undefined,
     ...query,
   };
 }

@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest';
 import { simulatedEnv } from '../simulated-env.ts';
 import { createClient } from './client.ts';
-import { fakeServer, type ScriptedAnswer } from './testing/fake-server.ts';
+import { fakeServer, type ScriptedResponse } from './testing/fake-server.ts';
 import type { WatchOptions } from './watch.ts';
 
 const entry = (value: string) => [{ Key: 'k', Value: btoa(value), Flags: 0, LockIndex: 0 }];
 
-function watching(answers: readonly (ScriptedAnswer | Error)[], options: WatchOptions = {}) {
-  const server = fakeServer(...answers);
+function watching(responses: readonly (ScriptedResponse | Error)[], options: WatchOptions = {}) {
+  const server = fakeServer(...responses);
   const env = simulatedEnv(1);
   const client = createClient({ fetch: server.fetch, env });
   return { server, env, changes: client.kv.watch('k', options) };
@@ -28,7 +28,7 @@ describe('a watch', () => {
     const seen = [await changes.next(), await changes.next(), await changes.next()];
     expect(seen.map(({ value }) => value?.index)).toEqual([3n, 5n, 9n]);
     expect(seen.map(({ value }) => value?.value?.Value)).toEqual([undefined, btoa('a'), btoa('b')]);
-    expect(server.asked.map(({ target }) => target)).toEqual([
+    expect(server.requests.map(({ target }) => target)).toEqual([
       '/v1/kv/k',
       '/v1/kv/k?index=3&wait=60000ms',
       '/v1/kv/k?index=3&wait=60000ms',
@@ -44,19 +44,19 @@ describe('a watch', () => {
     ]);
     const seen = [await changes.next(), await changes.next(), await changes.next()];
     expect(seen.map(({ value }) => value?.index)).toEqual([90n, 4n, 6n]);
-    expect(server.asked[2]?.target).toBe('/v1/kv/k?index=4');
+    expect(server.requests[2]?.target).toBe('/v1/kv/k?index=4');
   });
 
   test('retries transient errors with backoff, which resets after a success', async () => {
     const delays: number[] = [];
     const failures = [new TypeError('fetch failed'), { status: 500, body: 'No cluster leader' }] as const;
-    const answers = [
+    const responses = [
       ...failures,
       { index: '2', body: entry('a') },
       ...failures,
       { index: '3', body: entry('b') },
     ];
-    const { env, changes } = watching(answers, { onRetry: (_, delayMs) => delays.push(delayMs) });
+    const { env, changes } = watching(responses, { onRetry: (_, delayMs) => delays.push(delayMs) });
     const first = changes.next();
     await env.clock.advanceAsync(1000);
     expect((await first).value?.index).toBe(2n);
@@ -93,9 +93,9 @@ describe('a watch', () => {
   });
 
   test('ends without an error when aborted during a request or a backoff', async () => {
-    for (const answer of [{ hangs: true }, new TypeError('fetch failed')]) {
+    for (const response of [{ hangs: true }, new TypeError('fetch failed')]) {
       const caller = new AbortController();
-      const { env, changes } = watching([{ index: '1', body: entry('a') }, answer], {
+      const { env, changes } = watching([{ index: '1', body: entry('a') }, response], {
         signal: caller.signal,
       });
       await changes.next();

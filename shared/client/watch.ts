@@ -29,28 +29,28 @@ export async function* watch<T>(
   let index: bigint | undefined;
   let delayMs = FIRST_DELAY_MS;
   while (!isEnded()) {
-    let answer: Answer<T>;
+    let response: Answer<T>;
     try {
-      answer = await read({ ...options, index });
+      response = await read({ ...options, index });
     } catch (error) {
       if (isEnded()) return;
-      if (!mayPass(error)) throw error;
-      const spreadMs = delayMs * (0.8 + 0.4 * env.random.next());
-      onRetry?.(error, spreadMs);
-      await pause(env.clock, spreadMs, options.signal);
+      if (!isRetryable(error)) throw error;
+      const jitteredMs = delayMs * (0.8 + 0.4 * env.random.next());
+      onRetry?.(error, jitteredMs);
+      await pause(env.clock, jitteredMs, options.signal);
       delayMs = Math.min(delayMs * 2, MAX_DELAY_MS);
       continue;
     }
     delayMs = FIRST_DELAY_MS;
-    if (answer.index === 0n) throw new Error('this endpoint gives no index, so it cannot be watched');
-    const isNew = answer.index !== index;
+    if (response.index === 0n) throw new Error('this endpoint gives no index, so it cannot be watched');
+    const isNew = response.index !== index;
     // Also adopt a lower index, which means that the servers' state was replaced.
-    index = answer.index;
-    if (isNew) yield answer;
+    index = response.index;
+    if (isNew) yield response;
   }
 }
 
 /** Whether a retry may succeed. */
-export function mayPass(error: unknown): boolean {
+export function isRetryable(error: unknown): boolean {
   return !(error instanceof RequestError) || error.status === 429 || error.status >= 500;
 }

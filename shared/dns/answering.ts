@@ -8,19 +8,19 @@ import type { DnsConfig } from './config.ts';
 import type { DnsLookups } from './lookups.ts';
 import type { ResourceRecord } from './message.ts';
 import type { Name } from './name.ts';
-import type { Asked, Zones } from './question-name.ts';
+import type { QueryTarget, Zones } from './question-name.ts';
 import type { ZoneNames } from './records.ts';
 import { soaRecord } from './records.ts';
 import type { Recursion } from './recursion.ts';
 import type { Sections } from './sections.ts';
-import type { ServiceDeck } from './service-instances.ts';
+import type { InstanceSampler } from './service-instances.ts';
 import type { SizeLimits } from './trimming.ts';
 
 /** The maximum length of a CNAME chain within the served zones. */
 export const MAX_CNAME_DEPTH = 3;
 
 /** The resolver context. It is rebuilt when the configuration changes. */
-export interface Answering {
+export interface ResolverContext {
   readonly config: DnsConfig;
   readonly zones: Zones;
   readonly zone: ZoneNames;
@@ -42,7 +42,7 @@ export interface Answering {
 export interface ZoneQuestion {
   readonly name: Name;
   readonly type: number;
-  readonly asked: Asked;
+  readonly target: QueryTarget;
   /** The zone apex in the question's letter case. Undefined for the root zone. */
   readonly apex: Name | undefined;
   readonly limits: SizeLimits;
@@ -53,12 +53,12 @@ export interface ZoneQuestion {
   readonly depth: number;
 }
 
-export function soaOf(answering: Answering): ResourceRecord {
-  return soaRecord(answering.zone, answering.config, answering.env.clock.nowMs());
+export function soaOf(context: ResolverContext): ResourceRecord {
+  return soaRecord(context.zone, context.config, context.env.clock.nowMs());
 }
 
 /** Limits the cached variants per lookup result. Most results need only a few. */
-const MAX_FORMS_A_RESULT = 32;
+const MAX_VARIANTS_PER_RESULT = 32;
 
 /**
  * Caches rendered records for the lifetime of their lookup result. Results are keyed by identity: lookups
@@ -66,27 +66,27 @@ const MAX_FORMS_A_RESULT = 32;
  */
 export class RenderedCache {
   readonly #nodes = new WeakMap<Node, Map<number, Sections>>();
-  readonly #decks = new WeakMap<object, Map<string, ServiceDeck>>();
+  readonly #decks = new WeakMap<object, Map<string, InstanceSampler>>();
 
   node(node: Node, type: number): Sections | undefined {
     return this.#nodes.get(node)?.get(type);
   }
 
-  keepNode(node: Node, type: number, sections: Sections): void {
+  setNode(node: Node, type: number, sections: Sections): void {
     const forms = this.#nodes.get(node);
     if (forms === undefined) this.#nodes.set(node, new Map([[type, sections]]));
-    else if (forms.size < MAX_FORMS_A_RESULT) forms.set(type, sections);
+    else if (forms.size < MAX_VARIANTS_PER_RESULT) forms.set(type, sections);
   }
 
   /** @param form a cache key covering every input other than the result */
-  deck(result: object, form: string, render: () => ServiceDeck): ServiceDeck {
-    const forms = this.#decks.get(result) ?? new Map<string, ServiceDeck>();
-    const kept = forms.get(form);
-    if (kept !== undefined) return kept;
-    const deck = render();
-    if (forms.size >= MAX_FORMS_A_RESULT) forms.clear();
-    forms.set(form, deck);
+  sampler(result: object, form: string, render: () => InstanceSampler): InstanceSampler {
+    const forms = this.#decks.get(result) ?? new Map<string, InstanceSampler>();
+    const cached = forms.get(form);
+    if (cached !== undefined) return cached;
+    const sampler = render();
+    if (forms.size >= MAX_VARIANTS_PER_RESULT) forms.clear();
+    forms.set(form, sampler);
     this.#decks.set(result, forms);
-    return deck;
+    return sampler;
   }
 }

@@ -11,15 +11,20 @@ const MAX_NAME_BYTES = 255;
  * Answers are rendered and cached for one zone. This moves their names to the queried zone.
  *
  * @param own the apex used in `sections`; must not be the root
- * @param asked the apex in the question's letter case
+ * @param queryName the apex in the question's letter case
  * @param isAboutZone true for SOA and NS questions, whose server names are lower case
  */
-export function inAskedZone(sections: Sections, own: Name, asked: Name, isAboutZone: boolean): Sections {
-  if (asked.suffixes[0] === own.suffixes[0]) return sections;
-  const plain = nameFromWire(Uint8Array.from(asked.folded, (character) => character.charCodeAt(0)));
+export function inQueriedZone(
+  sections: Sections,
+  own: Name,
+  queryName: Name,
+  isAboutZone: boolean,
+): Sections {
+  if (queryName.suffixes[0] === own.suffixes[0]) return sections;
+  const plain = nameFromWire(Uint8Array.from(queryName.folded, (character) => character.charCodeAt(0)));
   const move = (record: ResourceRecord): ResourceRecord => {
-    const zone = isAboutZone || record.type === TYPE_SOA ? plain : asked;
-    const owner = record.owner && inZone(record.owner, own, record.type === TYPE_NS ? asked : zone);
+    const zone = isAboutZone || record.type === TYPE_SOA ? plain : queryName;
+    const owner = record.owner && inZone(record.owner, own, record.type === TYPE_NS ? queryName : zone);
     return { ...record, owner, rdata: movedData(record.rdata, (name) => inZone(name, own, zone)) };
   };
   return {

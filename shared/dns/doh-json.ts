@@ -93,9 +93,9 @@ function parseSubnet(text: string | null): ClientSubnet | undefined {
   if (text === null || text === '') return undefined;
   const [address = '', length] = text.split('/', 2);
   const ip = parseIp(address);
-  const most = ip === undefined ? 0 : ip.length * 8;
-  const bits = length === undefined ? most : Number(/^\d{1,3}$/.test(length) ? length : Number.NaN);
-  if (ip === undefined || !(bits <= most))
+  const maxBits = ip === undefined ? 0 : ip.length * 8;
+  const bits = length === undefined ? maxBits : Number(/^\d{1,3}$/.test(length) ? length : Number.NaN);
+  if (ip === undefined || !(bits <= maxBits))
     throw new DohError(400, 'parameter "edns_client_subnet" is not ip or ip/length');
   return clientSubnet(ip, bits);
 }

@@ -45,7 +45,7 @@ export async function answerDohRequest(
   const url = new URL(request.url);
   const wantsJsonErrors = url.pathname === '/resolve' || url.searchParams.has('name');
   try {
-    const plan = await planAnswer(request, url);
+    const plan = await planResponse(request, url);
     const reply = await resolver.answer(plan.query, 'https', clientAddress);
     if (reply === undefined) throw new DohError(400, 'not a DNS query');
     // A shared cache must not reuse an answer across identities (RFC 8484 §5.1).
@@ -60,7 +60,7 @@ export async function answerDohRequest(
   }
 }
 
-async function planAnswer(request: DohRequest, url: URL): Promise<Plan> {
+async function planResponse(request: DohRequest, url: URL): Promise<Plan> {
   const { method } = request;
   const isResolve = url.pathname === '/resolve';
   if (!isResolve && url.pathname !== '/dns-query') throw new DohError(404, 'no such path');
@@ -70,7 +70,7 @@ async function planAnswer(request: DohRequest, url: URL): Promise<Plan> {
   const accept = readAccept(request.headers.get('accept'));
   if (!isRead) return binaryPlan(await postedMessage(request), accept);
   const encoded = isResolve ? null : url.searchParams.get('dns');
-  if (encoded !== null) return binaryPlan(vetMessage(decodeBase64Url(encoded)), accept);
+  if (encoded !== null) return binaryPlan(validateMessage(decodeBase64Url(encoded)), accept);
   if (!isResolve && !url.searchParams.has('name'))
     throw new DohError(400, 'parameter "dns" or "name" is missing');
   const query = queryFromParameters(url.searchParams);
@@ -94,7 +94,7 @@ async function postedMessage(request: DohRequest): Promise<Uint8Array> {
   if (type !== BINARY) throw new DohError(415, `Content-Type must be ${BINARY}`);
   if (Number(request.headers.get('content-length') ?? 0) > MAX_MESSAGE_BYTES)
     throw new DohError(413, `a DNS message has at most ${MAX_MESSAGE_BYTES} bytes`);
-  return vetMessage(await readBody(request));
+  return validateMessage(await readBody(request));
 }
 
 /** Enforces the maximum message size regardless of Content-Length. */
@@ -124,7 +124,7 @@ function decodeBase64Url(text: string): Uint8Array {
   return Uint8Array.from(binary, (character) => character.charCodeAt(0));
 }
 
-function vetMessage(message: Uint8Array): Uint8Array {
+function validateMessage(message: Uint8Array): Uint8Array {
   if (message.length > MAX_MESSAGE_BYTES)
     throw new DohError(413, `a DNS message has at most ${MAX_MESSAGE_BYTES} bytes`);
   tryDecode(message);
@@ -178,9 +178,9 @@ function render(plan: Plan, reply: Uint8Array, isPrivate: boolean): Response {
 
 /** Pads only replies that end with OPT, as the resolver's do. A recursor's reply may have OPT elsewhere. */
 function padded(plan: Plan, reply: Uint8Array, message: DnsMessage): Uint8Array {
-  const asked = decodeMessage(plan.query).edns;
+  const queryEdns = decodeMessage(plan.query).edns;
   const { edns } = message;
-  if (asked?.hasPadding !== true || edns === undefined) return reply;
+  if (queryEdns?.hasPadding !== true || edns === undefined) return reply;
   const subnetBytes = edns.subnet === undefined ? 0 : 8 + Math.ceil(edns.subnet.sourceBits / 8);
   const optAt = reply.length - 11 - subnetBytes;
   const isOpt = reply[optAt] === 0 && reply[optAt + 1] === 0 && reply[optAt + 2] === 41;

@@ -133,8 +133,8 @@ function readSubnet(option: Uint8Array): ClientSubnet | undefined {
 
 function clearTail(address: Uint8Array, bits: number): Uint8Array {
   return address.map((byte, i) => {
-    const kept = Math.min(8, Math.max(0, bits - 8 * i));
-    return byte & (0xff << (8 - kept)) & 0xff;
+    const retained = Math.min(8, Math.max(0, bits - 8 * i));
+    return byte & (0xff << (8 - retained)) & 0xff;
   });
 }
 

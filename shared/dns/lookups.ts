@@ -1,6 +1,6 @@
 /** The DNS resolver's interface to the catalog. Agents implement it directly, gateways over HTTP. */
 
-import { type MaybePromise, recovering } from '../maybe-promise.ts';
+import { catchMaybe, type MaybePromise } from '../maybe-promise.ts';
 import type { HealthEntry, Node } from '../model/catalog.ts';
 
 export interface ServiceLookup {
@@ -21,17 +21,17 @@ export interface PreparedQueryAnswer {
 }
 
 /** Thrown by a lookup to delegate the whole question to another resolver. */
-export class PassedOn extends Error {
+export class DelegatedQuery extends Error {
   override readonly name = 'PassedOn';
 }
 
-/** Like `recovering`, but rethrows `PassedOn`. */
-export function recoveringHere<T>(
+/** Like `catchMaybe`, but rethrows `DelegatedQuery`. */
+export function recoverUnlessDelegated<T>(
   attempt: () => MaybePromise<T>,
   recover: (thrown: unknown) => T,
 ): MaybePromise<T> {
-  return recovering(attempt, (thrown) => {
-    if (thrown instanceof PassedOn) throw thrown;
+  return catchMaybe(attempt, (thrown) => {
+    if (thrown instanceof DelegatedQuery) throw thrown;
     return recover(thrown);
   });
 }

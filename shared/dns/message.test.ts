@@ -16,7 +16,7 @@ import {
   txtRecord,
   zoneNames,
 } from './records.ts';
-import { vetRequest } from './request.ts';
+import { validateRequest } from './request.ts';
 import { buildQuery, mutate, plainAnswer } from './testing.ts';
 
 const bytes = (hex: string): Uint8Array => bytesOfHex(hex.replaceAll(/\s/g, '')) ?? new Uint8Array(0);
@@ -134,7 +134,7 @@ describe('malformed messages', () => {
       'a subnet of 33 bits',
       '0000 0100 0000 0000 0000 0001 00 0029 1000 00000000 0009 0008 0005 0001 21 00 0a',
     ],
-  ])('are refused: %s', (_what, hex) => {
+  ])('are refused: %s', (_label, hex) => {
     expect(() => decodeMessage(bytes(hex))).toThrow(DnsFormatError);
   });
 
@@ -164,16 +164,16 @@ describe('malformed messages', () => {
       '1234 0100 0001 0000 0000 0001 00 0001 0001',
       '1234 8101 0000 0000 0000 0000',
     ],
-  ])('are handled as in Consul: %s', (_what, hex, reply) => {
-    const vetted = vetRequest(bytes(hex));
+  ])('are handled as in Consul: %s', (_label, hex, reply) => {
+    const vetted = validateRequest(bytes(hex));
     if (reply === undefined) expect(vetted.verdict).toBe('drop');
     else expect(vetted.verdict === 'refuse' && hexOf(vetted.reply)).toBe(reply.replaceAll(' ', ''));
   });
 
   it('ignores trailing bytes and the EDNS version', () => {
-    const trailing = vetRequest(bytes(`${WEB_QUERY} ffff ffff`));
+    const trailing = validateRequest(bytes(`${WEB_QUERY} ffff ffff`));
     expect(trailing.verdict === 'answer' && trailing.request.type).toBe(1);
-    const versioned = vetRequest(
+    const versioned = validateRequest(
       bytes('1234 0100 0001 0000 0000 0001 00 0001 0001 00 0029 0400 00010000 0000'),
     );
     expect(versioned.verdict === 'answer' && versioned.request.edns?.udpSize).toBe(1024);
@@ -204,7 +204,7 @@ describe('malformed messages', () => {
       } catch (thrown) {
         if (!(thrown instanceof DnsFormatError)) throw thrown;
       }
-      expect(['drop', 'refuse', 'answer']).toContain(vetRequest(message).verdict);
+      expect(['drop', 'refuse', 'answer']).toContain(validateRequest(message).verdict);
     }
     expect(read).toBeGreaterThan(500);
     expect(read).toBeLessThan(19_500);

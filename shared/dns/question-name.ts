@@ -6,7 +6,7 @@ import { foldCase, labelTexts, type Name, nameFromWire } from './name.ts';
 import { TYPE_SRV } from './record-types.ts';
 
 /** The lookup that a query name denotes. */
-export type Asked =
+export type QueryTarget =
   /** `port` selects a named port. Undefined selects the service's default port. */
   | { readonly kind: 'service'; readonly lookup: ServiceLookup; readonly port?: string }
   /** A name, or an ID prefix. */
@@ -23,9 +23,9 @@ export type Asked =
   /** The name is outside the served zones. */
   | { readonly kind: 'foreign' };
 
-export interface AskedName {
+export interface ParsedName {
   readonly name: Name;
-  readonly asked: Asked;
+  readonly target: QueryTarget;
   /** The zone apex in the name's letter case, or undefined outside the served zones. */
   readonly apex: Name | undefined;
 }
@@ -39,9 +39,9 @@ export interface Zones {
   readonly datacenter: string;
 }
 
-const INVALID: Asked = { kind: 'invalid' };
-const FOREIGN: Asked = { kind: 'foreign' };
-const VIRTUAL: Asked = { kind: 'virtual' };
+const INVALID: QueryTarget = { kind: 'invalid' };
+const FOREIGN: QueryTarget = { kind: 'foreign' };
+const VIRTUAL: QueryTarget = { kind: 'virtual' };
 const KEYWORDS: ReadonlySet<string> = new Set([
   'service',
   'connect',
@@ -59,7 +59,7 @@ export function zoneLabels(domain: string): string[] {
 }
 
 /** @param wire a valid, uncompressed name; retained without copying */
-export function readAskedName(wire: Uint8Array, type: number, zones: Zones): AskedName {
+export function parseQueryName(wire: Uint8Array, type: number, zones: Zones): ParsedName {
   const name = nameFromWire(wire);
   const labels = labelTexts(wire).map((label) => label.toLowerCase());
   const inside = [zones.domain, zones.altDomain]
@@ -68,9 +68,9 @@ export function readAskedName(wire: Uint8Array, type: number, zones: Zones): Ask
   if (inside.length > 0) {
     const apexAt = labels.length - Math.max(...inside);
     const apex = nameFromWire(wire.subarray(name.starts[apexAt]));
-    return { name, asked: readInside(labels.slice(0, apexAt), type, zones.datacenter), apex };
+    return { name, target: readInside(labels.slice(0, apexAt), type, zones.datacenter), apex };
   }
-  return { name, asked: readOutside(labels, type, zones), apex: undefined };
+  return { name, target: readOutside(labels, type, zones), apex: undefined };
 }
 
 /** Whether the name lies strictly inside one of the zones, so that it is resolved here. */
@@ -81,13 +81,13 @@ export function isInsideZones(wire: Uint8Array, zones: Zones): boolean {
   );
 }
 
-function readOutside(labels: readonly string[], type: number, zones: Zones): Asked {
+function readOutside(labels: readonly string[], type: number, zones: Zones): QueryTarget {
   if (labels.at(-1) === 'arpa') return { kind: 'reverse', address: addressOfReverseName(labels) };
   return zones.domain.length === 0 ? readInside(labels, type, zones.datacenter) : FOREIGN;
 }
 
 /** @param labels lower case, without the zone */
-function readInside(labels: readonly string[], type: number, ownDatacenter: string): Asked {
+function readInside(labels: readonly string[], type: number, ownDatacenter: string): QueryTarget {
   const at = labels.findLastIndex((label) => KEYWORDS.has(label) || isShortForm(label, type));
   const keyword = labels[at];
   if (keyword === undefined) return INVALID;
@@ -105,7 +105,7 @@ function isShortForm(label: string, type: number): boolean {
   return type === TYPE_SRV && label.startsWith('_');
 }
 
-function readParts(keyword: string, parts: readonly string[], datacenter: string): Asked {
+function readParts(keyword: string, parts: readonly string[], datacenter: string): QueryTarget {
   const last = parts.at(-1) ?? '';
   switch (keyword) {
     case 'service': {

@@ -8,7 +8,7 @@ import { type Name, nameFromText, presentName } from './name.ts';
 import { addressRecord, cnameRecord, txtRecord } from './records.ts';
 import type { Recursor } from './recursion.ts';
 import { createResolver, type DnsResolver } from './resolver.ts';
-import { ask, buildQuery, FakeCatalog } from './testing.ts';
+import { buildQuery, FakeCatalog, sendQuery } from './testing.ts';
 
 type Upstream = 'dead' | number | ((question: string, type: number) => readonly ResourceRecord[]);
 
@@ -16,7 +16,7 @@ type Upstream = 'dead' | number | ((question: string, type: number) => readonly 
  * Fake upstream servers that are unreachable, return a response code or return records. Queries are recorded.
  */
 class FakeRecursor implements Recursor {
-  readonly asked: string[] = [];
+  readonly queries: string[] = [];
   readonly #upstreams: Readonly<Record<string, Upstream>>;
 
   constructor(upstreams: Readonly<Record<string, Upstream>>) {
@@ -33,7 +33,7 @@ class FakeRecursor implements Recursor {
     const question = questions[0];
     if (question === undefined) throw new Error('no question');
     const text = presentName(question.name.wire);
-    this.asked.push(`${server} ${transport} ${timeoutMs} ${text} ${question.type}`);
+    this.queries.push(`${server} ${transport} ${timeoutMs} ${text} ${question.type}`);
     const upstream = this.#upstreams[server];
     if (upstream === undefined || upstream === 'dead') throw new Error('i/o timeout');
     const records = typeof upstream === 'number' ? [] : upstream(text, question.type);
@@ -76,13 +76,13 @@ describe('names outside the served zones', () => {
   it("are forwarded unchanged over the client's transport", async () => {
     const recursor = new FakeRecursor({ '192.0.2.53': good });
     const resolver = resolverWith(recursor, ['192.0.2.53']);
-    const udp = await ask(resolver, 'example.com', 'A');
+    const udp = await sendQuery(resolver, 'example.com', 'A');
     expect(udp.answers).toEqual(['example.com. 60 A 192.0.2.1']);
     expect(udp.flags).toBe('RD RA');
     expect(udp.message.id).toBe(0x1234);
-    await ask(resolver, 'example.com', 'A', { transport: 'tcp' });
-    await ask(resolver, '9.9.9.9.in-addr.arpa', 'PTR', { transport: 'https' });
-    expect(recursor.asked).toEqual([
+    await sendQuery(resolver, 'example.com', 'A', { transport: 'tcp' });
+    await sendQuery(resolver, '9.9.9.9.in-addr.arpa', 'PTR', { transport: 'https' });
+    expect(recursor.queries).toEqual([
       '192.0.2.53 udp 1500 example.com. 1',
       '192.0.2.53 tcp 1500 example.com. 1',
       '192.0.2.53 tcp 1500 9.9.9.9.in-addr.arpa. 12',
@@ -91,30 +91,32 @@ describe('names outside the served zones', () => {
 
   it('fail over to the next upstream, and finally return SERVFAIL with RA set', async () => {
     const recursor = new FakeRecursor({ a: 'dead', b: 2, c: 5, d: 3 });
-    const absent = await ask(resolverWith(recursor, ['a', 'b', 'c', 'd']), 'example.com', 'A');
-    expect([absent.rcode, recursor.asked.length]).toEqual(['NXDOMAIN', 4]);
-    const failed = await ask(resolverWith(recursor, ['a', 'b', 'c']), 'example.com', 'A', { udpSize: 1232 });
+    const absent = await sendQuery(resolverWith(recursor, ['a', 'b', 'c', 'd']), 'example.com', 'A');
+    expect([absent.rcode, recursor.queries.length]).toEqual(['NXDOMAIN', 4]);
+    const failed = await sendQuery(resolverWith(recursor, ['a', 'b', 'c']), 'example.com', 'A', {
+      udpSize: 1232,
+    });
     expect([failed.rcode, failed.flags, failed.message.edns?.udpSize]).toEqual(['SERVFAIL', 'RD RA', 1232]);
   });
 
   it('are refused if no recursors are configured', async () => {
     const recursor = new FakeRecursor({ a: good });
-    expect((await ask(resolverWith(recursor, []), 'example.com', 'A')).flags).toBe('RD');
-    expect(recursor.asked).toEqual([]);
+    expect((await sendQuery(resolverWith(recursor, []), 'example.com', 'A')).flags).toBe('RD');
+    expect(recursor.queries).toEqual([]);
   });
 
   it('start at varying upstreams with the random strategy', async () => {
     const recursor = new FakeRecursor({ a: good, b: good, c: good });
     const resolver = resolverWith(recursor, ['a', 'b', 'c'], { recursorStrategy: 'random' });
-    for (let i = 0; i < 30; i++) await ask(resolver, 'example.com', 'A');
-    expect(new Set(recursor.asked.map((line) => line[0]))).toEqual(new Set(['a', 'b', 'c']));
+    for (let i = 0; i < 30; i++) await sendQuery(resolver, 'example.com', 'A');
+    expect(new Set(recursor.queries.map((line) => line[0]))).toEqual(new Set(['a', 'b', 'c']));
   });
 
   it('enabling recursion changes only the RA flag of authoritative answers', async () => {
     const resolver = resolverWith(new FakeRecursor({ a: good }), ['a']);
-    expect((await ask(resolver, 'n1.node.consul', 'A')).flags).toBe('AA RD RA');
-    expect((await ask(resolver, '1.0.0.10.in-addr.arpa', 'PTR')).flags).toBe('AA RD RA');
-    expect((await ask(resolver, 'nope.service.consul', 'A')).rcode).toBe('NXDOMAIN');
+    expect((await sendQuery(resolver, 'n1.node.consul', 'A')).flags).toBe('AA RD RA');
+    expect((await sendQuery(resolver, '1.0.0.10.in-addr.arpa', 'PTR')).flags).toBe('AA RD RA');
+    expect((await sendQuery(resolver, 'nope.service.consul', 'A')).rcode).toBe('NXDOMAIN');
   });
 });
 
@@ -128,20 +130,20 @@ describe('CNAME targets', () => {
   it("are resolved over UDP with failover, and limited to the service's TTL, record types and count", async () => {
     const recursor = new FakeRecursor({ dead: 'dead', unwilling: 5, up: chained });
     const resolver = resolverWith(recursor, ['dead', 'unwilling', 'up'], { serviceTtlMs: { ext: 9000 } });
-    const plain = await ask(resolver, 'ext.service.consul', 'A', { transport: 'tcp' });
+    const plain = await sendQuery(resolver, 'ext.service.consul', 'A', { transport: 'tcp' });
     expect(plain.answers).toEqual([
       'ext.service.consul. 9 CNAME www.example.com.',
       'www.example.com. 9 CNAME edge.example.net.',
       ...[1, 2, 3, 4].map((last) => `edge.example.net. 9 A 192.0.2.${last}`),
     ]);
-    expect(recursor.asked).toEqual(
+    expect(recursor.queries).toEqual(
       ['dead', 'unwilling', 'up'].map((server) => `${server} udp 1500 www.example.com. 1`),
     );
-    const edns = await ask(resolver, 'ext.service.consul', 'A', { udpSize: 4096 });
+    const edns = await sendQuery(resolver, 'ext.service.consul', 'A', { udpSize: 4096 });
     expect(edns.answers.length).toBe(8);
-    const capped = await ask(resolver, 'ext.service.consul', 'A');
+    const capped = await sendQuery(resolver, 'ext.service.consul', 'A');
     expect(capped.answers.length).toBe(3);
-    const srv = await ask(resolver, 'ext.service.consul', 'SRV');
+    const srv = await sendQuery(resolver, 'ext.service.consul', 'SRV');
     expect(srv.answers).toEqual(['ext.service.consul. 9 SRV 1 1 443 www.example.com.']);
     expect(srv.additional.length).toBe(5);
   });
@@ -152,15 +154,15 @@ describe('CNAME targets', () => {
       up: (_, type) => (type === 28 ? [addressRecord(undefined, 60, v6)] : []),
     });
     const resolver = resolverWith(recursor, ['up']);
-    const asked = await ask(resolver, 'ext.service.consul', 'AAAA');
+    const asked = await sendQuery(resolver, 'ext.service.consul', 'AAAA');
     expect(asked.answers[1]).toBe('www.example.com. 0 AAAA 2001:db8::1');
-    const srv = await ask(resolver, 'ext.service.consul', 'SRV');
+    const srv = await sendQuery(resolver, 'ext.service.consul', 'SRV');
     expect(srv.additional).toEqual(['www.example.com. 0 AAAA 2001:db8::1']);
   });
 
   it('are used unchanged for nodes', async () => {
     const resolver = resolverWith(new FakeRecursor({ up: chained }), ['up'], { nodeTtlMs: 30_000 });
-    const { answers } = await ask(resolver, 'h.node.consul', 'A', { udpSize: 4096 });
+    const { answers } = await sendQuery(resolver, 'h.node.consul', 'A', { udpSize: 4096 });
     expect(answers[0]).toBe('h.node.consul. 30 CNAME www.example.com.');
     expect(answers[1]).toBe('www.example.com. 300 CNAME edge.example.net.');
     expect(answers.length).toBe(9);
@@ -168,7 +170,7 @@ describe('CNAME targets', () => {
 
   it('yield only the CNAME if they cannot be resolved', async () => {
     const resolver = resolverWith(new FakeRecursor({ up: 'dead' }), ['up']);
-    expect((await ask(resolver, 'ext.service.consul', 'A')).answers).toEqual([
+    expect((await sendQuery(resolver, 'ext.service.consul', 'A')).answers).toEqual([
       'ext.service.consul. 0 CNAME www.example.com.',
     ]);
   });
@@ -183,15 +185,15 @@ describe('CNAME targets', () => {
       log: silentLogger,
       recursor,
     });
-    const { answers } = await ask(resolver, 'many.service.consul', 'SRV', { transport: 'tcp' });
-    expect([answers.length, recursor.asked.length]).toEqual([100, 32]);
+    const { answers } = await sendQuery(resolver, 'many.service.consul', 'SRV', { transport: 'tcp' });
+    expect([answers.length, recursor.queries.length]).toEqual([100, 32]);
   });
 });
 
 it('survives a recursor that answers garbage', async () => {
   const garbage: Recursor = { exchange: async () => Uint8Array.of(1, 2, 3) };
   const resolver = resolverWith(garbage, ['a', 'b']);
-  expect((await ask(resolver, 'example.com', 'A')).rcode).toBe('SERVFAIL');
-  expect((await ask(resolver, 'ext.service.consul', 'A')).answers.length).toBe(1);
+  expect((await sendQuery(resolver, 'example.com', 'A')).rcode).toBe('SERVFAIL');
+  expect((await sendQuery(resolver, 'ext.service.consul', 'A')).answers.length).toBe(1);
   expect(buildQuery('example.com', 'A').length).toBe(29);
 });

@@ -77,8 +77,8 @@ export function createRecursion(
   const answersFor = async (name: Name, type: number) => {
     const query = encodeQuery({ id: randomInt(env.random, 0x10000), name, type });
     const reply = await firstOf(query, 'udp', readReply);
-    const isCut = reply !== undefined && (reply.flags & FLAG_TC) !== 0;
-    return (isCut ? await firstOf(query, 'tcp', readReply) : reply)?.answers ?? [];
+    const isTruncated = reply !== undefined && (reply.flags & FLAG_TC) !== 0;
+    return (isTruncated ? await firstOf(query, 'tcp', readReply) : reply)?.answers ?? [];
   };
   return {
     forward: (query, transport) => firstOf(query, transport, (reply) => reply),

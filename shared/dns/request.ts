@@ -24,16 +24,16 @@ export interface DnsRequest {
   readonly edns: EdnsOptions | undefined;
 }
 
-export type Vetted =
+export type ValidationResult =
   | { readonly verdict: 'drop' }
   /** Send `reply` unchanged. */
   | { readonly verdict: 'refuse'; readonly reply: Uint8Array }
   | { readonly verdict: 'answer'; readonly request: DnsRequest };
 
-const DROP: Vetted = { verdict: 'drop' };
+const DROP: ValidationResult = { verdict: 'drop' };
 
 /** Never throws. */
-export function vetRequest(message: Uint8Array): Vetted {
+export function validateRequest(message: Uint8Array): ValidationResult {
   if (message.length < HEADER_BYTES) return DROP;
   const flags = uint16(message, 2);
   if ((flags & FLAG_QR) !== 0) return DROP;
@@ -92,7 +92,7 @@ function readOpt(
 }
 
 /** Header only: id, QR, RD, the code; the opcode stays for NOTIMP and is 0 for FORMERR. */
-function refuse(message: Uint8Array, flags: number, rcode: number): Vetted {
+function refuse(message: Uint8Array, flags: number, rcode: number): ValidationResult {
   const opcode = rcode === RCODE_NOTIMP ? flags & 0x7800 : 0;
   const word = FLAG_QR | opcode | (flags & FLAG_RD) | rcode;
   const reply = new Uint8Array(HEADER_BYTES);

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { hexOf } from './addresses.ts';
-import { type AskOptions, ask, buildQuery, promised } from './testing.ts';
+import { buildQuery, promised, type QueryOptions, sendQuery } from './testing.ts';
 import { EXAMPLE_CONFIG, exampleCatalog, resolverOf } from './testing-example.ts';
 
 const SOA = 'consul. 0 SOA ns.consul. hostmaster.consul. 1700000000 3600 600 86400 0';
@@ -14,7 +14,7 @@ describe('example queries', () => {
   ];
   const n1 = 'n1.node.dc1.consul.';
   const cases: {
-    ask: [name: string, type: string, options?: AskOptions];
+    ask: [name: string, type: string, options?: QueryOptions];
     rcode?: string;
     flags?: string;
     answers?: string[];
@@ -154,7 +154,7 @@ describe('example queries', () => {
     it.each(cases)(`answers $ask.0 $ask.1 (${backend})`, async (example) => {
       const catalog = exampleCatalog();
       const resolver = resolverOf(backend === 'at once' ? catalog : promised(catalog), EXAMPLE_CONFIG);
-      const answer = await ask(resolver, ...example.ask);
+      const answer = await sendQuery(resolver, ...example.ask);
       expect(answer.rcode).toBe(example.rcode ?? 'NOERROR');
       expect(answer.flags).toBe(example.flags ?? 'AA RD');
       expect(sorted(answer.answers)).toEqual(sorted(example.answers ?? []));
@@ -180,12 +180,12 @@ describe('example queries', () => {
     const catalog = exampleCatalog();
     const resolver = resolverOf(catalog, EXAMPLE_CONFIG);
     for (let i = 0; i < 10; i++) {
-      const { answers } = await ask(resolver, 'WQ.query.dc1.consul', 'SRV');
+      const { answers } = await sendQuery(resolver, 'WQ.query.dc1.consul', 'SRV');
       expect(answers.map((answer) => answer.split(' ')[5])).toEqual(['80', '81']);
     }
-    await ask(resolver, 'wq.query.consul', 'A', { subnet: '203.0.113.9/24' });
-    expect(catalog.askedFor.at(0)).toBe('127.0.0.1');
-    expect(catalog.askedFor.at(-1)).toBe('203.0.113.0');
+    await sendQuery(resolver, 'wq.query.consul', 'A', { subnet: '203.0.113.9/24' });
+    expect(catalog.clientAddresses.at(0)).toBe('127.0.0.1');
+    expect(catalog.clientAddresses.at(-1)).toBe('203.0.113.0');
   });
 });
 

@@ -6,7 +6,7 @@ import { simulatedEnv } from '../simulated-env.ts';
 import { DEFAULT_DNS_CONFIG } from './config.ts';
 import type { DnsLookups } from './lookups.ts';
 import { createResolver, type DnsResolver } from './resolver.ts';
-import { ask, buildQuery, FakeCatalog, type PlainAnswer, promised } from './testing.ts';
+import { buildQuery, FakeCatalog, type PlainAnswer, promised, sendQuery } from './testing.ts';
 import { EXAMPLE_CONFIG, exampleCatalog, resolverOf } from './testing-example.ts';
 
 const SOA = 'consul. 0 SOA ns.consul. hostmaster.consul. 1700000000 3600 600 86400 0';
@@ -14,7 +14,7 @@ const SOA = 'consul. 0 SOA ns.consul. hostmaster.consul. 1700000000 3600 600 864
 describe('names and zones', () => {
   it("matches names case-insensitively and echoes the question's case", async () => {
     const resolver = resolverOf(exampleCatalog());
-    const { answers } = await ask(resolver, 'V1.Web.SERVICE.Consul', 'A');
+    const { answers } = await sendQuery(resolver, 'V1.Web.SERVICE.Consul', 'A');
     expect(answers).toEqual(['V1.Web.SERVICE.Consul. 0 A 127.0.0.40']);
   });
 
@@ -25,16 +25,16 @@ describe('names and zones', () => {
       soa: { refresh: 1800, retry: 300, expire: 43200, minTtl: 60 },
     };
     const resolver = resolverOf(exampleCatalog(), config);
-    const srv = await ask(resolver, 'v1.web.service.alt', 'SRV');
+    const srv = await sendQuery(resolver, 'v1.web.service.alt', 'SRV');
     expect(srv.answers).toEqual(['v1.web.service.alt. 0 SRV 1 1 80 n1.node.dc1.alt.']);
     expect(srv.additional[0]).toBe('n1.node.dc1.alt. 0 A 127.0.0.40');
-    const spelled = await ask(resolver, 'v1.web.service.ExamplE', 'SRV');
+    const spelled = await sendQuery(resolver, 'v1.web.service.ExamplE', 'SRV');
     expect(spelled.answers).toEqual(['v1.web.service.ExamplE. 0 SRV 1 1 80 n1.node.dc1.ExamplE.']);
-    const servers = await ask(resolver, 'x.Alt', 'NS');
+    const servers = await sendQuery(resolver, 'x.Alt', 'NS');
     expect(servers.answers).toEqual(['Alt. 0 NS n1.node.dc1.alt.']);
-    const absent = await ask(resolver, 'none.service.alt', 'A');
+    const absent = await sendQuery(resolver, 'none.service.alt', 'A');
     expect(absent.authority).toEqual(['alt. 60 SOA ns.alt. hostmaster.alt. 1700000000 1800 300 43200 60']);
-    expect((await ask(resolver, 'web.service.consul', 'A')).rcode).toBe('REFUSED');
+    expect((await sendQuery(resolver, 'web.service.consul', 'A')).rcode).toBe('REFUSED');
   });
 
   it('resolves a service whose address is the queried name, in either zone', async () => {
@@ -46,7 +46,7 @@ describe('names and zones', () => {
     });
     const resolver = resolverOf(catalog, { altDomain: 'alt' });
     for (const name of ['self.service.consul.', 'self.service.alt.', 'self.service.Consul.'])
-      expect((await ask(resolver, name, 'A')).answers).toEqual([`${name} 0 A 127.0.0.40`]);
+      expect((await sendQuery(resolver, name, 'A')).answers).toEqual([`${name} 0 A 127.0.0.40`]);
   });
 
   it('resolves both address families of an in-zone host name', async () => {
@@ -59,9 +59,9 @@ describe('names and zones', () => {
       .addInstance({ node: 'n1', service: 'alias', address: 'dual.node.consul', port: 1 });
     const resolver = resolverOf(catalog);
     const cname = 'alias.service.consul. 0 CNAME dual.node.consul.';
-    const v4 = await ask(resolver, 'alias.service.consul', 'A');
+    const v4 = await sendQuery(resolver, 'alias.service.consul', 'A');
     expect(v4.answers).toEqual([cname, 'dual.node.consul. 0 A 10.0.0.9']);
-    const v6 = await ask(resolver, 'alias.service.consul', 'AAAA');
+    const v6 = await sendQuery(resolver, 'alias.service.consul', 'AAAA');
     expect(v6.answers).toEqual([cname, 'dual.node.consul. 0 AAAA 2001:db8::9']);
   });
 
@@ -75,18 +75,18 @@ describe('names and zones', () => {
       .addInstance({ node: 'n1', service: 'multi', id: 'a', port: 8080, ports, tagged: { wan } })
       .addInstance({ node: 'n1', service: 'multi', id: 'b', port: 81, address: '10.0.0.8' });
     const resolver = resolverOf(catalog, { translateWanAddrs: true });
-    const srv = async (name: string) => (await ask(resolver, name, 'SRV')).answers.sort();
+    const srv = async (name: string) => (await sendQuery(resolver, name, 'SRV')).answers.sort();
     expect(await srv('grpc.port.multi.service.consul')).toEqual([
       'grpc.port.multi.service.consul. 0 SRV 1 1 9090 n1.node.dc1.consul.',
     ]);
     expect(await srv('grpc.port.multi.service.dc2.dc.consul')).toEqual([
       'grpc.port.multi.service.dc2.dc.consul. 0 SRV 1 1 9090 c0000201.addr.dc2.consul.',
     ]);
-    expect((await ask(resolver, 'http.port.multi.service.consul', 'A')).answers).toEqual([
+    expect((await sendQuery(resolver, 'http.port.multi.service.consul', 'A')).answers).toEqual([
       'http.port.multi.service.consul. 0 A 127.0.0.40',
     ]);
     expect(await srv('multi.service.consul')).toHaveLength(2);
-    expect((await ask(resolver, 'none.port.multi.service.consul', 'SRV')).rcode).toBe('NXDOMAIN');
+    expect((await sendQuery(resolver, 'none.port.multi.service.consul', 'SRV')).rcode).toBe('NXDOMAIN');
   });
 
   it('finds proxies by connect and gateways by ingress, tags ignored', async () => {
@@ -94,10 +94,10 @@ describe('names and zones', () => {
       .addInstance({ node: 'n1', service: 'web', id: 'p', address: '10.9.9.9', kind: 'connect' })
       .addInstance({ node: 'n1', service: 'web', id: 'g', address: '10.8.8.8', kind: 'ingress' });
     const resolver = resolverOf(catalog);
-    expect((await ask(resolver, 'any.web.connect.consul', 'A')).answers).toEqual([
+    expect((await sendQuery(resolver, 'any.web.connect.consul', 'A')).answers).toEqual([
       'any.web.connect.consul. 0 A 10.9.9.9',
     ]);
-    expect((await ask(resolver, 'web.ingress.dc1.consul', 'A')).answers).toEqual([
+    expect((await sendQuery(resolver, 'web.ingress.dc1.consul', 'A')).answers).toEqual([
       'web.ingress.dc1.consul. 0 A 10.8.8.8',
     ]);
   });
@@ -105,9 +105,13 @@ describe('names and zones', () => {
   it('reaches nodes with dots and shortens odd ID prefixes', async () => {
     const catalog = exampleCatalog().addNode({ name: 'a.b', address: '10.0.0.9', id: 'aa00' });
     const resolver = resolverOf(catalog);
-    expect((await ask(resolver, 'a.b.node.consul', 'A')).answers).toEqual(['a.b.node.consul. 0 A 10.0.0.9']);
-    expect((await ask(resolver, 'aa0.node.consul', 'A')).answers).toEqual(['aa0.node.consul. 0 A 10.0.0.9']);
-    expect((await ask(resolver, 'a.node.consul', 'A')).rcode).toBe('NXDOMAIN');
+    expect((await sendQuery(resolver, 'a.b.node.consul', 'A')).answers).toEqual([
+      'a.b.node.consul. 0 A 10.0.0.9',
+    ]);
+    expect((await sendQuery(resolver, 'aa0.node.consul', 'A')).answers).toEqual([
+      'aa0.node.consul. 0 A 10.0.0.9',
+    ]);
+    expect((await sendQuery(resolver, 'a.node.consul', 'A')).rcode).toBe('NXDOMAIN');
   });
 
   it('can be reconfigured, and keeps the old configuration if the new one is invalid', async () => {
@@ -116,7 +120,9 @@ describe('names and zones', () => {
     expect(() => resolver.reconfigure({ ...DEFAULT_DNS_CONFIG, domain: `${'x'.repeat(64)}.` })).toThrow(
       RangeError,
     );
-    expect((await ask(resolver, 'n1.node.consul', 'A')).answers).toEqual(['n1.node.consul. 7 A 127.0.0.40']);
+    expect((await sendQuery(resolver, 'n1.node.consul', 'A')).answers).toEqual([
+      'n1.node.consul. 7 A 127.0.0.40',
+    ]);
   });
 });
 
@@ -124,7 +130,7 @@ describe('health and weights', () => {
   const catalog = () =>
     new FakeCatalog().addNode({ name: 'a', address: '10.0.0.1' }).addNode({ name: 'b', address: '10.0.0.2' });
   const addresses = async (resolver: DnsResolver, name = 'web.service.consul') =>
-    (await ask(resolver, name, 'A')).answers.map((answer) => answer.split(' ')[3]).sort();
+    (await sendQuery(resolver, name, 'A')).answers.map((answer) => answer.split(' ')[3]).sort();
 
   it.each([
     { checks: ['critical'], nodeChecks: {}, all: [], passing: [] },
@@ -138,7 +144,7 @@ describe('health and weights', () => {
     const lookups = catalog().addInstance({ node: 'a', service: 'web', checks, nodeChecks });
     expect(await addresses(resolverOf(lookups))).toEqual(all);
     expect(await addresses(resolverOf(lookups, { onlyPassing: true }))).toEqual(passing);
-    const { rcode, authority } = await ask(resolverOf(lookups), 'web.service.consul', 'A');
+    const { rcode, authority } = await sendQuery(resolverOf(lookups), 'web.service.consul', 'A');
     expect(rcode).toBe(all.length === 0 ? 'NXDOMAIN' : 'NOERROR');
     expect(authority.length).toBe(all.length === 0 ? 1 : 0);
   });
@@ -159,7 +165,7 @@ describe('health and weights', () => {
   ])('weighs %j as %i', async (checks, weight) => {
     const weights = { Passing: 7, Warning: 3 };
     const lookups = catalog().addInstance({ node: 'a', service: 'web', port: 80, checks, weights });
-    const { answers } = await ask(resolverOf(lookups), 'web.service.consul', 'SRV');
+    const { answers } = await sendQuery(resolverOf(lookups), 'web.service.consul', 'SRV');
     expect(answers).toEqual([`web.service.consul. 0 SRV 1 ${weight} 80 a.node.dc1.consul.`]);
   });
 
@@ -168,10 +174,10 @@ describe('health and weights', () => {
     const nodes = lookups.service({ service: 'web', tag: undefined, kind: 'service', datacenter: 'dc1' });
     lookups.queries.set('q', { service: 'web', datacenter: 'dc2', nodes, ttl: '' });
     const resolver = resolverOf(lookups, { onlyPassing: true, serviceTtlMs: { 'w*': 4000 } });
-    const { answers } = await ask(resolver, 'q.query.consul', 'SRV');
+    const { answers } = await sendQuery(resolver, 'q.query.consul', 'SRV');
     expect(answers).toEqual(['q.query.consul. 4 SRV 1 1 0 a.node.dc2.consul.']);
     lookups.queries.set('q', { service: 'web', datacenter: 'dc1', nodes: [], ttl: '1s' });
-    expect((await ask(resolver, 'q.query.consul', 'A')).rcode).toBe('NXDOMAIN');
+    expect((await sendQuery(resolver, 'q.query.consul', 'A')).rcode).toBe('NXDOMAIN');
   });
 
   it('shows changes of the catalog at once', async () => {
@@ -193,10 +199,10 @@ describe('duplicates, order, limits', () => {
       .addInstance({ node: 'a', service: 'web', id: '2', port: 81 })
       .addInstance({ node: 'a', service: 'web', id: '3', port: 81 });
     const resolver = resolverOf(lookups);
-    expect((await ask(resolver, 'web.service.consul', 'A')).answers).toEqual([
+    expect((await sendQuery(resolver, 'web.service.consul', 'A')).answers).toEqual([
       'web.service.consul. 0 A 10.0.0.1',
     ]);
-    expect((await ask(resolver, 'web.service.consul', 'SRV')).answers.length).toBe(2);
+    expect((await sendQuery(resolver, 'web.service.consul', 'SRV')).answers.length).toBe(2);
   });
 
   it('shuffles fairly, also when only some are sent', async () => {
@@ -208,7 +214,7 @@ describe('duplicates, order, limits', () => {
     const resolver = resolverOf(lookups);
     const counts = new Map<string, number>();
     for (let i = 0; i < 3000; i++)
-      for (const answer of (await ask(resolver, 'web.service.consul', 'A')).answers)
+      for (const answer of (await sendQuery(resolver, 'web.service.consul', 'A')).answers)
         counts.set(answer, (counts.get(answer) ?? 0) + 1);
     expect(counts.size).toBe(10);
     for (const count of counts.values()) expect(Math.abs(count - 900)).toBeLessThan(150);
@@ -220,9 +226,9 @@ describe('duplicates, order, limits', () => {
       lookups.addInstance({ node: 'a', service: 'web', id: `${i}`, address: `10.1.0.${i}`, port: 80 });
     const resolver = resolverOf(lookups, { aRecordLimit: 2 });
     const tcp = { transport: 'tcp' } as const;
-    expect((await ask(resolver, 'web.service.consul', 'A')).answers.length).toBe(2);
-    expect((await ask(resolver, 'web.service.consul', 'ANY', tcp)).answers.length).toBe(2);
-    expect((await ask(resolver, 'web.service.consul', 'SRV', tcp)).answers.length).toBe(5);
+    expect((await sendQuery(resolver, 'web.service.consul', 'A')).answers.length).toBe(2);
+    expect((await sendQuery(resolver, 'web.service.consul', 'ANY', tcp)).answers.length).toBe(2);
+    expect((await sendQuery(resolver, 'web.service.consul', 'SRV', tcp)).answers.length).toBe(5);
   });
 });
 
@@ -236,11 +242,12 @@ describe('addresses', () => {
       .addInstance({ node: 'far', service: 'plain', port: 80 });
     const plain = resolverOf(lookups);
     const translating = resolverOf(lookups, { translateWanAddrs: true });
-    const srv = async (resolver: DnsResolver, name: string) => (await ask(resolver, name, 'SRV')).answers;
-    expect((await ask(plain, 'far.node.dc2.consul', 'A')).answers).toEqual([
+    const srv = async (resolver: DnsResolver, name: string) =>
+      (await sendQuery(resolver, name, 'SRV')).answers;
+    expect((await sendQuery(plain, 'far.node.dc2.consul', 'A')).answers).toEqual([
       'far.node.dc2.consul. 0 A 10.0.0.1',
     ]);
-    expect((await ask(translating, 'far.node.dc2.consul', 'A')).answers).toEqual([
+    expect((await sendQuery(translating, 'far.node.dc2.consul', 'A')).answers).toEqual([
       'far.node.dc2.consul. 0 A 192.0.2.1',
     ]);
     expect(await srv(plain, 'web.service.dc2.consul')).toEqual([
@@ -259,7 +266,7 @@ describe('addresses', () => {
       .addNode({ name: 'a', address: '10.0.0.1', tagged: { lan_ipv4: '10.0.0.4', lan_ipv6: '2001:db8::6' } })
       .addInstance({ node: 'a', service: 'web', port: 80 });
     const resolver = resolverOf(lookups);
-    const first = async (type: string) => (await ask(resolver, 'web.service.consul', type)).answers;
+    const first = async (type: string) => (await sendQuery(resolver, 'web.service.consul', type)).answers;
     expect(await first('A')).toEqual(['web.service.consul. 0 A 10.0.0.4']);
     expect(await first('AAAA')).toEqual(['web.service.consul. 0 AAAA 2001:db8::6']);
     expect(await first('ANY')).toEqual(['web.service.consul. 0 AAAA 2001:db8::6']);
@@ -274,19 +281,19 @@ describe('addresses', () => {
       .addInstance({ node: 'n1', service: 'loop', port: 1, address: 'Loop.service.consul' })
       .addNode({ name: 'cname', address: 'v1.web.service.consul' });
     const resolver = resolverOf(lookups, EXAMPLE_CONFIG);
-    expect((await ask(resolver, 'alias.service.consul', 'AAAA')).answers).toEqual([
+    expect((await sendQuery(resolver, 'alias.service.consul', 'AAAA')).answers).toEqual([
       'alias.service.consul. 9 CNAME n1.node.consul.',
       'n1.node.consul. 9 A 127.0.0.40',
     ]);
-    const srv = await ask(resolver, 'alias.service.consul', 'SRV');
+    const srv = await sendQuery(resolver, 'alias.service.consul', 'SRV');
     expect(srv.answers).toEqual(['alias.service.consul. 9 SRV 1 1 1 n1.node.consul.']);
     expect(srv.additional[0]).toBe('n1.node.consul. 9 A 127.0.0.40');
-    expect((await ask(resolver, 'cname.node.consul', 'A')).answers).toEqual([
+    expect((await sendQuery(resolver, 'cname.node.consul', 'A')).answers).toEqual([
       'cname.node.consul. 30 CNAME v1.web.service.consul.',
       'v1.web.service.consul. 5 A 127.0.0.40',
     ]);
     // The name differs from the address, so it is not a self-reference. The chain ends after three steps.
-    expect((await ask(resolver, 'loop.service.consul', 'A')).answers.length).toBeLessThanOrEqual(4);
+    expect((await sendQuery(resolver, 'loop.service.consul', 'A')).answers.length).toBeLessThanOrEqual(4);
   });
 
   it("uses the node address if a service's address is the queried name", async () => {
@@ -297,10 +304,10 @@ describe('addresses', () => {
       address: 'self.service.consul',
     });
     const resolver = resolverOf(lookups);
-    expect((await ask(resolver, 'self.service.consul', 'A')).answers).toEqual([
+    expect((await sendQuery(resolver, 'self.service.consul', 'A')).answers).toEqual([
       'self.service.consul. 0 A 127.0.0.40',
     ]);
-    expect((await ask(resolver, 'self.service.consul', 'SRV')).answers).toEqual([
+    expect((await sendQuery(resolver, 'self.service.consul', 'SRV')).answers).toEqual([
       'self.service.consul. 0 SRV 1 1 5 n1.node.dc1.consul.',
     ]);
   });
@@ -314,7 +321,7 @@ describe('addresses', () => {
     });
     const resolver = resolverOf(lookups);
     for (let i = 0; i < 5; i++)
-      expect((await ask(resolver, 'ext.service.consul', 'A')).answers).toEqual([
+      expect((await sendQuery(resolver, 'ext.service.consul', 'A')).answers).toEqual([
         'ext.service.consul. 0 A 10.5.5.5',
       ]);
   });
@@ -324,7 +331,7 @@ describe('addresses', () => {
     const lookups = new FakeCatalog()
       .addNode({ name, address: '10.0.0.1' })
       .addInstance({ node: name, service: 'web' });
-    expect((await ask(resolverOf(lookups), 'web.service.consul', 'SRV')).answers).toEqual([
+    expect((await sendQuery(resolverOf(lookups), 'web.service.consul', 'SRV')).answers).toEqual([
       'web.service.consul. 0 SRV 1 1 0 0a000001.addr.dc1.consul.',
     ]);
   });
@@ -334,7 +341,7 @@ describe('node meta', () => {
   it('quotes keys, leaves rfc1035 values bare and splits long text', async () => {
     const meta = { ' a=`b ': 'v`=', 'RFC1035-x': 'bare = text', long: 'x'.repeat(300) };
     const lookups = new FakeCatalog().addNode({ name: 'm', address: '10.0.0.1', meta });
-    const { answers } = await ask(resolverOf(lookups), 'm.node.consul', 'TXT');
+    const { answers } = await sendQuery(resolverOf(lookups), 'm.node.consul', 'TXT');
     expect(answers).toEqual([
       'm.node.consul. 0 TXT "` a`=``b` =v``="',
       'm.node.consul. 0 TXT "bare = text"',
@@ -344,11 +351,11 @@ describe('node meta', () => {
 
   it('leaves Additional empty when switched off, but answers TXT', async () => {
     const resolver = resolverOf(exampleCatalog(), { enableAdditionalNodeMetaTxt: false });
-    expect((await ask(resolver, 'n1.node.consul', 'A')).additional).toEqual([]);
-    expect((await ask(resolver, 'v1.web.service.consul', 'SRV')).additional).toEqual([
+    expect((await sendQuery(resolver, 'n1.node.consul', 'A')).additional).toEqual([]);
+    expect((await sendQuery(resolver, 'v1.web.service.consul', 'SRV')).additional).toEqual([
       'n1.node.dc1.consul. 0 A 127.0.0.40',
     ]);
-    expect((await ask(resolver, 'n1.node.consul', 'TXT')).answers.length).toBe(2);
+    expect((await sendQuery(resolver, 'n1.node.consul', 'TXT')).answers.length).toBe(2);
   });
 });
 
@@ -356,23 +363,27 @@ describe('EDNS', () => {
   const subnetOf = (answer: PlainAnswer) => answer.message.edns?.subnet;
 
   it.each([0, 512, 1232, 65535])('echoes the size %i', async (udpSize) => {
-    const { message } = await ask(resolverOf(exampleCatalog()), 'web.service.consul', 'A', { udpSize });
+    const { message } = await sendQuery(resolverOf(exampleCatalog()), 'web.service.consul', 'A', { udpSize });
     expect(message.edns).toMatchObject({ udpSize, isDnssecOk: false, extendedRcode: 0 });
   });
 
   it('scopes the subnet for answers of prepared queries only', async () => {
     const resolver = resolverOf(exampleCatalog());
     const subnet = '203.0.113.9/24';
-    expect(subnetOf(await ask(resolver, 'web.service.consul', 'A', { subnet }))).toMatchObject({
+    expect(subnetOf(await sendQuery(resolver, 'web.service.consul', 'A', { subnet }))).toMatchObject({
       sourceBits: 24,
       scopeBits: 0,
     });
-    expect(subnetOf(await ask(resolver, 'wq.query.consul', 'A', { subnet }))).toMatchObject({
+    expect(subnetOf(await sendQuery(resolver, 'wq.query.consul', 'A', { subnet }))).toMatchObject({
       sourceBits: 24,
       scopeBits: 24,
     });
-    expect(subnetOf(await ask(resolver, 'nq.query.consul', 'A', { subnet }))).toMatchObject({ scopeBits: 0 });
-    expect(subnetOf(await ask(resolver, 'wq.query.consul', 'A', { subnet: '2001:db8::/48' }))).toMatchObject({
+    expect(subnetOf(await sendQuery(resolver, 'nq.query.consul', 'A', { subnet }))).toMatchObject({
+      scopeBits: 0,
+    });
+    expect(
+      subnetOf(await sendQuery(resolver, 'wq.query.consul', 'A', { subnet: '2001:db8::/48' })),
+    ).toMatchObject({
       family: 2,
       sourceBits: 48,
       scopeBits: 48,
@@ -382,9 +393,9 @@ describe('EDNS', () => {
   it('is echoed for unknown reverse names but not for out-of-zone names', async () => {
     const resolver = resolverOf(exampleCatalog());
     expect(
-      (await ask(resolver, '9.9.9.9.in-addr.arpa', 'PTR', { udpSize: 4096 })).message.edns?.udpSize,
+      (await sendQuery(resolver, '9.9.9.9.in-addr.arpa', 'PTR', { udpSize: 4096 })).message.edns?.udpSize,
     ).toBe(4096);
-    expect((await ask(resolver, 'example.com', 'A', { udpSize: 4096 })).message.edns).toBeUndefined();
+    expect((await sendQuery(resolver, 'example.com', 'A', { udpSize: 4096 })).message.edns).toBeUndefined();
   });
 });
 
@@ -401,11 +412,11 @@ describe('failures', () => {
       catalog.failure = failure;
       const resolver = resolverOf(wrap(catalog));
       for (const name of ['web.service.consul', 'n1.node.consul', 'wq.query.consul']) {
-        const answer = await ask(resolver, name, 'A');
+        const answer = await sendQuery(resolver, name, 'A');
         expect([answer.rcode, answer.authority.length, answer.flags]).toEqual([rcode, soas, 'AA RD']);
       }
-      expect((await ask(resolver, 'consul', 'SOA')).answers).toEqual([SOA]);
-      expect((await ask(resolver, '40.0.0.127.in-addr.arpa', 'PTR')).rcode).toBe('SERVFAIL');
+      expect((await sendQuery(resolver, 'consul', 'SOA')).answers).toEqual([SOA]);
+      expect((await sendQuery(resolver, '40.0.0.127.in-addr.arpa', 'PTR')).rcode).toBe('SERVFAIL');
     }
   });
 });

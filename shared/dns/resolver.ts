@@ -5,19 +5,19 @@ import { formatIp } from '../ip.ts';
 import type { Logger } from '../log.ts';
 import { LruCache } from '../lru-cache.ts';
 import { chain, isPromise, type MaybePromise } from '../maybe-promise.ts';
-import { type Answering, MAX_CNAME_DEPTH, RenderedCache, type ZoneQuestion } from './answering.ts';
+import { MAX_CNAME_DEPTH, RenderedCache, type ResolverContext, type ZoneQuestion } from './answering.ts';
 import type { DnsConfig } from './config.ts';
 import type { ClientSubnet } from './edns.ts';
-import { type DnsLookups, recoveringHere } from './lookups.ts';
+import { type DnsLookups, recoverUnlessDelegated } from './lookups.ts';
 import { FLAG_AA, FLAG_RA } from './message.ts';
 import { MessageWriter } from './message-writer.ts';
 import { type Name, presentName } from './name.ts';
-import { type Asked, type AskedName, readAskedName, zoneLabels } from './question-name.ts';
+import { type ParsedName, parseQueryName, type QueryTarget, zoneLabels } from './question-name.ts';
 import { recordClassName, recordTypeName, TYPE_SRV } from './record-types.ts';
 import { zoneNames } from './records.ts';
 import { createRecursion, type Recursor } from './recursion.ts';
 import { replyForm, writeReply } from './reply.ts';
-import { type DnsRequest, vetRequest } from './request.ts';
+import { type DnsRequest, validateRequest } from './request.ts';
 import { REFUSED_SECTIONS, SERVFAIL_SECTIONS, type Sections } from './sections.ts';
 import { type DnsTransport, sizeLimits } from './trimming.ts';
 import { answerReverse } from './zone-answer.ts';
@@ -61,7 +61,7 @@ export interface DnsResolver {
 }
 
 /** Size of the parsed-name cache, which is cleared when full. */
-const MAX_KEPT_NAMES = 4096;
+const MAX_CACHED_NAMES = 4096;
 
 /** @throws RangeError if a configured domain is invalid */
 export function createResolver(config: DnsConfig, lookups: DnsLookups, deps: DnsResolverDeps): DnsResolver {
@@ -71,8 +71,10 @@ export function createResolver(config: DnsConfig, lookups: DnsLookups, deps: Dns
     answer: (query, transport, clientAddress, clientPort) =>
       answerMessage(active, deps, query, transport, clientAddress, clientPort),
     dependsOnClient(query) {
-      const vetted = vetRequest(query);
-      return vetted.verdict === 'answer' && askedName(active, vetted.request).asked.kind === 'query';
+      const validated = validateRequest(query);
+      return (
+        validated.verdict === 'answer' && parseNameCached(active, validated.request).target.kind === 'query'
+      );
     },
     reconfigure(next) {
       active = activate(next, lookups, deps, writer);
@@ -81,12 +83,12 @@ export function createResolver(config: DnsConfig, lookups: DnsLookups, deps: Dns
 }
 
 /** The current configuration and its caches. */
-interface Active {
-  readonly answering: Answering;
+interface ResolverState {
+  readonly context: ResolverContext;
   readonly writer: MessageWriter;
   /** Parsed names, keyed case-sensitively. SRV has a separate cache because its name grammar differs. */
-  readonly names: LruCache<string, AskedName>;
-  readonly srvNames: LruCache<string, AskedName>;
+  readonly names: LruCache<string, ParsedName>;
+  readonly srvNames: LruCache<string, ParsedName>;
 }
 
 function activate(
@@ -94,9 +96,9 @@ function activate(
   lookups: DnsLookups,
   { env, log, recursor }: DnsResolverDeps,
   writer: MessageWriter,
-): Active {
+): ResolverState {
   const hasRecursion = recursor !== undefined && config.recursors.length > 0;
-  const answering: Answering = {
+  const context: ResolverContext = {
     config,
     zones: {
       domain: zoneLabels(config.domain),
@@ -111,17 +113,17 @@ function activate(
     rendered: new RenderedCache(),
     resolveHost: (host, type, depth) => resolveHost(active, host, type, depth),
   };
-  const active: Active = {
-    answering,
+  const active: ResolverState = {
+    context,
     writer,
-    names: new LruCache(MAX_KEPT_NAMES),
-    srvNames: new LruCache(MAX_KEPT_NAMES),
+    names: new LruCache(MAX_CACHED_NAMES),
+    srvNames: new LruCache(MAX_CACHED_NAMES),
   };
   return active;
 }
 
 /** A validated query and its source. */
-interface Asking {
+interface IncomingQuery {
   readonly request: DnsRequest;
   readonly name: Name;
   readonly apex: Name | undefined;
@@ -131,39 +133,39 @@ interface Asking {
 }
 
 function answerMessage(
-  active: Active,
+  active: ResolverState,
   deps: DnsResolverDeps,
   query: Uint8Array,
   transport: DnsTransport,
   clientAddress: string,
   clientPort: number | undefined,
 ): MaybePromise<Uint8Array | undefined> {
-  const vetted = vetRequest(query);
-  if (vetted.verdict === 'drop') return undefined;
-  if (vetted.verdict === 'refuse') return vetted.reply;
-  const { request } = vetted;
-  const { name, asked, apex } = askedName(active, request);
-  const asking: Asking = { request, name, apex, transport, clientAddress, query };
+  const validated = validateRequest(query);
+  if (validated.verdict === 'drop') return undefined;
+  if (validated.verdict === 'refuse') return validated.reply;
+  const { request } = validated;
+  const { name, target, apex } = parseNameCached(active, request);
+  const incoming: IncomingQuery = { request, name, apex, transport, clientAddress, query };
   const isWatched = deps.onAnswered !== undefined || deps.log.isEnabled('DEBUG');
   const startedMs = isWatched ? deps.env.clock.monotonicMs() : 0;
-  const answered = recoveringHere(
-    () => answerAsked(active, asking, asked),
+  const answered = recoverUnlessDelegated(
+    () => answerTarget(active, incoming, target),
     (thrown) => {
       deps.log.error('failed to answer', { name: presentName(name.wire), error: textOf(thrown) });
-      return replyTo(active, asking, SERVFAIL_SECTIONS, FLAG_AA | recursionFlag(active), true, false);
+      return replyTo(active, incoming, SERVFAIL_SECTIONS, FLAG_AA | recursionFlag(active), true, false);
     },
   );
   if (!isWatched) return answered;
   return chain(answered, (bytes) => {
-    reportAnswered(deps, asking, asked.kind, startedMs, clientPort);
+    reportAnswered(deps, incoming, target.kind, startedMs, clientPort);
     return bytes;
   });
 }
 
 function reportAnswered(
   { env, log, onAnswered }: DnsResolverDeps,
-  { request, name, clientAddress, transport }: Asking,
-  kind: Asked['kind'],
+  { request, name, clientAddress, transport }: IncomingQuery,
+  kind: QueryTarget['kind'],
   startedMs: number,
   clientPort: number | undefined,
 ): void {
@@ -182,42 +184,46 @@ function reportAnswered(
   });
 }
 
-function askedName(active: Active, request: DnsRequest): AskedName {
+function parseNameCached(active: ResolverState, request: DnsRequest): ParsedName {
   const names = request.type === TYPE_SRV ? active.srvNames : active.names;
-  const kept = names.get(request.nameKey);
-  if (kept !== undefined) return kept;
+  const cached = names.get(request.nameKey);
+  if (cached !== undefined) return cached;
   const wire = request.question.slice(0, -4);
-  const read = readAskedName(wire, request.type, active.answering.zones);
+  const read = parseQueryName(wire, request.type, active.context.zones);
   names.set(request.nameKey, read);
   return read;
 }
 
-function answerAsked(active: Active, asking: Asking, asked: Asked): MaybePromise<Uint8Array | undefined> {
-  const { request } = asking;
-  switch (asked.kind) {
+function answerTarget(
+  active: ResolverState,
+  incoming: IncomingQuery,
+  target: QueryTarget,
+): MaybePromise<Uint8Array | undefined> {
+  const { request } = incoming;
+  switch (target.kind) {
     case 'foreign':
-      return active.answering.recursion === undefined
-        ? replyTo(active, asking, REFUSED_SECTIONS, 0, false, false)
-        : forward(active, asking);
+      return active.context.recursion === undefined
+        ? replyTo(active, incoming, REFUSED_SECTIONS, 0, false, false)
+        : forward(active, incoming);
     case 'reverse':
-      return chain(answerReverse(active.answering, request.type, asked.address), (sections) =>
+      return chain(answerReverse(active.context, request.type, target.address), (sections) =>
         sections === undefined
-          ? forward(active, asking)
-          : replyTo(active, asking, sections, FLAG_AA | recursionFlag(active), true, false),
+          ? forward(active, incoming)
+          : replyTo(active, incoming, sections, FLAG_AA | recursionFlag(active), true, false),
       );
     default: {
       const question: ZoneQuestion = {
-        name: asking.name,
+        name: incoming.name,
         type: request.type,
-        asked,
-        apex: asking.apex,
-        limits: limitsOf(active, asking),
+        target,
+        apex: incoming.apex,
+        limits: limitsOf(active, incoming),
         hasEdns: request.edns !== undefined,
-        clientAddress: addressOfSubnet(request.edns?.subnet) ?? asking.clientAddress,
+        clientAddress: addressOfSubnet(request.edns?.subnet) ?? incoming.clientAddress,
         depth: MAX_CNAME_DEPTH,
       };
       const write = (sections: Sections) =>
-        replyTo(active, asking, sections, FLAG_AA | recursionFlag(active), true, asked.kind === 'query');
+        replyTo(active, incoming, sections, FLAG_AA | recursionFlag(active), true, target.kind === 'query');
       const sections = zoneSections(active, question);
       return isPromise(sections) ? sections.then(write) : write(sections);
     }
@@ -228,35 +234,35 @@ function answerAsked(active: Active, asking: Asking, asked: Asked): MaybePromise
  * Forwards out-of-zone and unknown reverse names. Returns the upstream's reply unchanged, or SERVFAIL with RA
  * set.
  */
-function forward(active: Active, asking: Asking): MaybePromise<Uint8Array> {
-  const failure = () => replyTo(active, asking, SERVFAIL_SECTIONS, FLAG_RA, true, false);
-  const { recursion } = active.answering;
+function forward(active: ResolverState, incoming: IncomingQuery): MaybePromise<Uint8Array> {
+  const failure = () => replyTo(active, incoming, SERVFAIL_SECTIONS, FLAG_RA, true, false);
+  const { recursion } = active.context;
   if (recursion === undefined) return failure();
   // TCP and HTTPS clients can receive answers that UDP would truncate.
-  const transport = asking.transport === 'udp' ? 'udp' : 'tcp';
-  return recursion.forward(asking.query, transport).then((reply) => reply ?? failure());
+  const transport = incoming.transport === 'udp' ? 'udp' : 'tcp';
+  return recursion.forward(incoming.query, transport).then((reply) => reply ?? failure());
 }
 
 function replyTo(
-  { writer, answering }: Active,
-  { request, name, transport }: Asking,
+  { writer, context }: ResolverState,
+  { request, name, transport }: IncomingQuery,
   sections: Sections,
   extraFlags: number,
   echoesEdns: boolean,
   isForClient: boolean,
 ): Uint8Array {
-  const form = replyForm(request, name, transport, !answering.config.disableCompression);
+  const form = replyForm(request, name, transport, !context.config.disableCompression);
   return writeReply(writer, form, sections, extraFlags, echoesEdns, isForClient);
 }
 
-function recursionFlag(active: Active): number {
-  return active.answering.recursion === undefined ? 0 : FLAG_RA;
+function recursionFlag(active: ResolverState): number {
+  return active.context.recursion === undefined ? 0 : FLAG_RA;
 }
 
-function limitsOf(active: Active, { request, transport }: Asking) {
+function limitsOf(active: ResolverState, { request, transport }: IncomingQuery) {
   const { edns } = request;
   const optBytes = edns === undefined ? 0 : 11 + (edns.subnet === undefined ? 0 : 24);
-  return sizeLimits(transport, edns?.udpSize, optBytes, active.answering.config);
+  return sizeLimits(transport, edns?.udpSize, optBytes, active.context.config);
 }
 
 function addressOfSubnet(subnet: ClientSubnet | undefined): string | undefined {

@@ -3,9 +3,9 @@
 import { DurationSyntaxError, parseDurationMs } from '../durations.ts';
 import type { Random } from '../env.ts';
 import { plainAddress } from '../ip.ts';
-import { chain, type MaybePromise, together } from '../maybe-promise.ts';
+import { chain, chainAll, type MaybePromise } from '../maybe-promise.ts';
 import type { HealthEntry } from '../model/catalog.ts';
-import { type Answering, soaOf, type ZoneQuestion } from './answering.ts';
+import { type ResolverContext, soaOf, type ZoneQuestion } from './answering.ts';
 import { inZone } from './asked-zone.ts';
 import { serviceTtlSeconds, ttlSeconds } from './config.ts';
 import { isHealthy } from './health.ts';
@@ -15,8 +15,13 @@ import type { Name } from './name.ts';
 import { TYPE_A, TYPE_AAAA, TYPE_ANY, TYPE_CNAME, TYPE_SRV, TYPE_TXT } from './record-types.ts';
 import { cnameRecord } from './records.ts';
 import { answered, nameError, noData, type Sections } from './sections.ts';
-import { type HostInstance, type Instance, renderInstances, type ServiceDeck } from './service-instances.ts';
-import { worthBuilding } from './trimming.ts';
+import {
+  type HostInstance,
+  type Instance,
+  type InstanceSampler,
+  renderInstances,
+} from './service-instances.ts';
+import { maxSendableAnswers } from './trimming.ts';
 
 /** The maximum number of records per resolved host name without EDNS. */
 const MAX_CHAIN_RECORDS = 5;
@@ -27,22 +32,22 @@ const MAX_HOSTS_RESOLVED = 32;
 
 /** @param port the requested port name; instances without that port are omitted */
 export function answerService(
-  answering: Answering,
+  context: ResolverContext,
   question: ZoneQuestion,
   lookup: ServiceLookup,
   port?: string,
 ): MaybePromise<Sections> {
-  const { config } = answering;
-  return chain(answering.lookups.service(lookup), (entries) => {
-    if (entries.length === 0) return nameError(soaOf(answering));
+  const { config } = context;
+  return chain(context.lookups.service(lookup), (entries) => {
+    if (entries.length === 0) return nameError(soaOf(context));
     const ttl = serviceTtlSeconds(config, lookup.service);
     const form = `service ${typeForm(question.type)} ${ttl} ${lookup.datacenter} ${port}`;
-    const deck = answering.rendered.deck(entries, form, () => {
+    const sampler = context.rendered.sampler(entries, form, () => {
       const healthy = entries.filter((entry) => isHealthy(entry, config.onlyPassing));
-      const asked = port === undefined ? healthy : healthy.flatMap((entry) => atPort(entry, port));
-      return renderDeck(answering, question.type, asked, lookup.datacenter, ttl);
+      const matching = port === undefined ? healthy : healthy.flatMap((entry) => atPort(entry, port));
+      return renderSampler(context, question.type, matching, lookup.datacenter, ttl);
     });
-    return answerFromDeck(answering, question, deck, ttl, answering.env.random);
+    return answerFromSampler(context, question, sampler, ttl, context.env.random);
   });
 }
 
@@ -58,20 +63,20 @@ function atPort(entry: HealthEntry, name: string): HealthEntry[] {
 
 /** Preserves the result's order. The prepared query has already filtered by health. */
 export function answerPreparedQuery(
-  answering: Answering,
+  context: ResolverContext,
   question: ZoneQuestion,
   query: string,
   datacenter: string,
 ): MaybePromise<Sections> {
   const client = plainAddress(question.clientAddress);
-  return chain(answering.lookups.preparedQuery(query, datacenter, client), (answer) => {
-    if (answer === undefined) return nameError(soaOf(answering));
-    const ttl = queryTtl(answering, answer);
+  return chain(context.lookups.preparedQuery(query, datacenter, client), (answer) => {
+    if (answer === undefined) return nameError(soaOf(context));
+    const ttl = queryTtl(context, answer);
     const form = `query ${typeForm(question.type)} ${ttl} ${answer.datacenter}`;
-    const deck = answering.rendered.deck(answer.nodes, form, () =>
-      renderDeck(answering, question.type, answer.nodes, answer.datacenter, ttl),
+    const sampler = context.rendered.sampler(answer.nodes, form, () =>
+      renderSampler(context, question.type, answer.nodes, answer.datacenter, ttl),
     );
-    return answerFromDeck(answering, question, deck, ttl, undefined);
+    return answerFromSampler(context, question, sampler, ttl, undefined);
   });
 }
 
@@ -81,17 +86,17 @@ function typeForm(type: number): number {
   return hasMeaning ? type : 0;
 }
 
-function renderDeck(
-  { config, zone }: Answering,
+function renderSampler(
+  { config, zone }: ResolverContext,
   type: number,
   entries: readonly HealthEntry[],
   datacenter: string,
   ttl: number,
-): ServiceDeck {
+): InstanceSampler {
   return renderInstances(entries, { type, datacenter, ttl, config, zone });
 }
 
-function queryTtl({ config, log }: Answering, answer: PreparedQueryAnswer): number {
+function queryTtl({ config, log }: ResolverContext, answer: PreparedQueryAnswer): number {
   if (answer.ttl === '') return serviceTtlSeconds(config, answer.service);
   try {
     return ttlSeconds(parseDurationMs(answer.ttl));
@@ -103,40 +108,40 @@ function queryTtl({ config, log }: Answering, answer: PreparedQueryAnswer): numb
 }
 
 /** @param random undefined preserves the order */
-function answerFromDeck(
-  answering: Answering,
+function answerFromSampler(
+  context: ResolverContext,
   question: ZoneQuestion,
-  deck: ServiceDeck,
+  sampler: InstanceSampler,
   ttl: number,
   random: Random | undefined,
 ): MaybePromise<Sections> {
-  if (deck.given === 0) return nameError(soaOf(answering));
-  if (question.type === TYPE_SRV) return srvSections(answering, question, deck, ttl, random);
-  if (deck.hosts > 0) return mixedSections(answering, question, deck, ttl, random);
-  const limit = answering.config.aRecordLimit;
-  const total = limit > 0 ? Math.min(limit, deck.distinct) : deck.distinct;
-  if (total === 0) return noData(soaOf(answering));
+  if (sampler.given === 0) return nameError(soaOf(context));
+  if (question.type === TYPE_SRV) return srvSections(context, question, sampler, ttl, random);
+  if (sampler.hosts > 0) return mixedSections(context, question, sampler, ttl, random);
+  const limit = context.config.aRecordLimit;
+  const total = limit > 0 ? Math.min(limit, sampler.distinct) : sampler.distinct;
+  if (total === 0) return noData(soaOf(context));
   const answers: ResourceRecord[] = [];
-  for (const instance of deck.draw(worthBuilding(question.limits, total, false), random))
+  for (const instance of sampler.draw(maxSendableAnswers(question.limits, total, false), random))
     if (instance.answer !== undefined) answers.push(instance.answer);
   return { ...answered(answers), trim: { total, isSrv: false } };
 }
 
 /** IP addresses take precedence over host names. If there are only host names, one is chosen and resolved. */
 function mixedSections(
-  answering: Answering,
+  context: ResolverContext,
   question: ZoneQuestion,
-  deck: ServiceDeck,
+  sampler: InstanceSampler,
   ttl: number,
   random: Random | undefined,
 ): MaybePromise<Sections> {
-  const limit = answering.config.aRecordLimit > 0 ? answering.config.aRecordLimit : Number.POSITIVE_INFINITY;
+  const limit = context.config.aRecordLimit > 0 ? context.config.aRecordLimit : Number.POSITIVE_INFINITY;
   const answers: ResourceRecord[] = [];
   const seen = new Set<number>();
-  const askedName = ownName(answering, question);
+  const queriedName = ownName(context, question);
   let firstHost: HostInstance | undefined;
-  for (const drawn of deck.all(random)) {
-    const instance = effectiveInstance(drawn, askedName);
+  for (const drawn of sampler.all(random)) {
+    const instance = effectiveInstance(drawn, queriedName);
     if (instance === undefined || seen.has(instance.id)) continue;
     seen.add(instance.id);
     if (instance.kind === 'host') firstHost ??= instance;
@@ -144,56 +149,56 @@ function mixedSections(
     if (answers.length >= limit) break;
   }
   if (answers.length > 0) return { ...answered(answers), trim: { total: answers.length, isSrv: false } };
-  if (firstHost === undefined) return noData(soaOf(answering));
+  if (firstHost === undefined) return noData(soaOf(context));
   const cname = cnameRecord(undefined, ttl, firstHost.host);
-  return chain(recordsBehind(answering, question, firstHost.host, ttl), (behind) => {
-    const records = [cname, ...behind];
+  return chain(resolveHostRecords(context, question, firstHost.host, ttl), (resolved) => {
+    const records = [cname, ...resolved];
     return { ...answered(records), trim: { total: records.length, isSrv: false } };
   });
 }
 
 function srvSections(
-  answering: Answering,
+  context: ResolverContext,
   question: ZoneQuestion,
-  deck: ServiceDeck,
+  sampler: InstanceSampler,
   ttl: number,
   random: Random | undefined,
 ): MaybePromise<Sections> {
-  const count = worthBuilding(question.limits, deck.distinct, true);
-  const askedName = ownName(answering, question);
-  const drawn = deck
+  const count = maxSendableAnswers(question.limits, sampler.distinct, true);
+  const queriedName = ownName(context, question);
+  const drawn = sampler
     .draw(count, random)
-    .map((instance) => effectiveInstance(instance, askedName))
+    .map((instance) => effectiveInstance(instance, queriedName))
     .filter((instance) => instance !== undefined);
-  const total = count < deck.distinct ? deck.distinct : drawn.length;
-  if (total === 0) return noData(soaOf(answering));
-  const behindHosts = deck.hosts === 0 ? new Map() : resolveHosts(answering, question, drawn, ttl);
-  return chain(behindHosts, (behind: ReadonlyMap<string, readonly ResourceRecord[]>) => {
+  const total = count < sampler.distinct ? sampler.distinct : drawn.length;
+  if (total === 0) return noData(soaOf(context));
+  const resolvedHosts = sampler.hosts === 0 ? new Map() : resolveHosts(context, question, drawn, ttl);
+  return chain(resolvedHosts, (resolved: ReadonlyMap<string, readonly ResourceRecord[]>) => {
     const answers: ResourceRecord[] = [];
     const additional: ResourceRecord[] = [];
     for (const instance of drawn) {
       if (instance.answer !== undefined) answers.push(instance.answer);
       if (instance.kind === 'address') additional.push(...instance.additional);
-      else additional.push(...(behind.get(instance.host.folded) ?? []), ...instance.texts);
+      else additional.push(...(resolved.get(instance.host.folded) ?? []), ...instance.texts);
     }
     return { ...answered(answers, additional), trim: { total, isSrv: true } };
   });
 }
 
 /** The queried name, moved to the primary zone in which answers are rendered. */
-function ownName({ zone }: Answering, { name, apex }: ZoneQuestion): string {
+function ownName({ zone }: ResolverContext, { name, apex }: ZoneQuestion): string {
   return (apex === undefined ? name : inZone(name, apex, zone.apex)).folded;
 }
 
 /** If a service's address is the queried name itself, use its node's address to avoid a CNAME loop. */
-function effectiveInstance(instance: Instance, askedName: string): Instance | undefined {
+function effectiveInstance(instance: Instance, queriedName: string): Instance | undefined {
   if (instance.kind === 'address' || !instance.mayBeOwnName) return instance;
-  return instance.host.folded === askedName ? instance.ownNode : instance;
+  return instance.host.folded === queriedName ? instance.ownNode : instance;
 }
 
 /** Resolves the instances' host names. The result is keyed by case-folded name. */
 function resolveHosts(
-  answering: Answering,
+  context: ResolverContext,
   question: ZoneQuestion,
   instances: readonly Instance[],
   ttl: number,
@@ -202,20 +207,20 @@ function resolveHosts(
   for (const instance of instances)
     if (instance.kind === 'host' && hosts.size < MAX_HOSTS_RESOLVED)
       hosts.set(instance.host.folded, instance.host);
-  const found = [...hosts.values()].map((host) => recordsBehind(answering, question, host, ttl));
+  const found = [...hosts.values()].map((host) => resolveHostRecords(context, question, host, ttl));
   const byName = (records: readonly (readonly ResourceRecord[])[]) =>
     new Map([...hosts.keys()].map((key, i) => [key, records[i] ?? []]));
-  return together(found, byName);
+  return chainAll(found, byName);
 }
 
 /** Only CNAME, A and AAAA, with the TTL of the service. */
-function recordsBehind(
-  answering: Answering,
+function resolveHostRecords(
+  context: ResolverContext,
   question: ZoneQuestion,
   host: Name,
   ttl: number,
 ): MaybePromise<readonly ResourceRecord[]> {
-  return chain(answering.resolveHost(host, question.type, question.depth), (records) =>
+  return chain(context.resolveHost(host, question.type, question.depth), (records) =>
     records
       .filter(({ type }) => type === TYPE_CNAME || type === TYPE_A || type === TYPE_AAAA)
       .slice(0, question.hasEdns ? MAX_CHAIN_RECORDS_EDNS : MAX_CHAIN_RECORDS)

@@ -65,7 +65,7 @@ export interface Rendering {
  * Invariant: `#order` is a permutation of the instances (any permutation can seed the next shuffle), and
  * `#drawnAt[id]` is the number of the last draw that returned that ID.
  */
-export class ServiceDeck {
+export class InstanceSampler {
   /** The number of healthy instances, including those without records of the queried type. */
   readonly given: number;
   readonly hosts: number;
@@ -113,7 +113,7 @@ export class ServiceDeck {
 }
 
 /** @param entries healthy, in the order of the result */
-export function renderInstances(entries: readonly HealthEntry[], rendering: Rendering): ServiceDeck {
+export function renderInstances(entries: readonly HealthEntry[], rendering: Rendering): InstanceSampler {
   const ids = new Map<string, number>();
   const idOf = (key: string) => {
     const id = ids.get(key) ?? ids.size;
@@ -125,7 +125,7 @@ export function renderInstances(entries: readonly HealthEntry[], rendering: Rend
     const instance = renderInstance(entry, rendering, idOf);
     if (instance !== undefined) instances.push(instance);
   }
-  return new ServiceDeck(entries.length, instances, ids.size);
+  return new InstanceSampler(entries.length, instances, ids.size);
 }
 
 /**

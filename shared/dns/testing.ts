@@ -55,7 +55,7 @@ export class FakeCatalog implements DnsLookups {
   readonly nodes: Node[] = [];
   readonly queries = new Map<string, PreparedQueryAnswer>();
   /** The client addresses passed to prepared queries. */
-  readonly askedFor: string[] = [];
+  readonly clientAddresses: string[] = [];
   /** Thrown by every lookup when set. */
   failure: Error | undefined;
   #entries: { entry: HealthEntry; kind: ServiceLookup['kind'] }[] = [];
@@ -96,7 +96,7 @@ export class FakeCatalog implements DnsLookups {
   }
 
   node(name: string, datacenter: string): Node | undefined {
-    this.#vet(datacenter);
+    this.#validate(datacenter);
     const found = this.nodes.find((node) => node.Node.toLowerCase() === name);
     if (found !== undefined || name.length < 2) return found;
     const prefix = name.slice(0, name.length - (name.length % 2));
@@ -105,10 +105,10 @@ export class FakeCatalog implements DnsLookups {
   }
 
   service(lookup: ServiceLookup): readonly HealthEntry[] {
-    this.#vet(lookup.datacenter);
+    this.#validate(lookup.datacenter);
     const key = JSON.stringify(lookup);
-    const kept = this.#results.get(key);
-    if (kept !== undefined) return kept;
+    const cached = this.#results.get(key);
+    if (cached !== undefined) return cached;
     const found = this.#entries
       .filter(
         ({ entry, kind }) => kind === lookup.kind && entry.Service.Service.toLowerCase() === lookup.service,
@@ -124,13 +124,13 @@ export class FakeCatalog implements DnsLookups {
     datacenter: string,
     clientAddress: string,
   ): PreparedQueryAnswer | undefined {
-    this.#vet(datacenter);
-    this.askedFor.push(clientAddress);
+    this.#validate(datacenter);
+    this.clientAddresses.push(clientAddress);
     return this.queries.get(nameOrId);
   }
 
   nodeByAddress(address: string): Node | undefined {
-    this.#vet('dc1');
+    this.#validate('dc1');
     return this.nodes.find((node) => node.Address === address && node.Datacenter === 'dc1');
   }
 
@@ -138,7 +138,7 @@ export class FakeCatalog implements DnsLookups {
     return this.#entries.find(({ entry }) => entry.Service.Address === address)?.entry.Service.Service;
   }
 
-  #vet(datacenter: string): void {
+  #validate(datacenter: string): void {
     if (this.failure !== undefined) throw this.failure;
     if (datacenter !== 'dc1' && datacenter !== 'dc2') throw noPathToDatacenter();
   }
@@ -155,7 +155,7 @@ export function promised(lookups: DnsLookups): DnsLookups {
   };
 }
 
-export interface AskOptions {
+export interface QueryOptions {
   readonly transport?: DnsTransport;
   readonly udpSize?: number;
   /** `ip/bits`. */
@@ -166,7 +166,7 @@ export interface AskOptions {
 }
 
 /** A query as clients send it; id 0x1234. */
-export function buildQuery(name: string, type: string, options: AskOptions = {}): Uint8Array {
+export function buildQuery(name: string, type: string, options: QueryOptions = {}): Uint8Array {
   const [ip = '', bits = ''] = options.subnet?.split('/') ?? [];
   const address = parseIp(ip);
   const parsed = nameFromText(name);
@@ -201,11 +201,11 @@ export interface PlainAnswer {
 }
 
 /** @throws Error if the resolver drops the query or its reply is malformed */
-export async function ask(
+export async function sendQuery(
   resolver: DnsResolver,
   name: string,
   type: string,
-  options: AskOptions = {},
+  options: QueryOptions = {},
 ): Promise<PlainAnswer> {
   const query = buildQuery(name, type, options);
   const bytes = await resolver.answer(query, options.transport ?? 'udp', '127.0.0.1', 5353);

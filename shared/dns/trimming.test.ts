@@ -3,7 +3,7 @@ import { silentLogger } from '../log.ts';
 import { simulatedEnv } from '../simulated-env.ts';
 import { DEFAULT_DNS_CONFIG, type DnsConfig } from './config.ts';
 import { createResolver, type DnsResolver } from './resolver.ts';
-import { type AskOptions, ask, FakeCatalog } from './testing.ts';
+import { FakeCatalog, type QueryOptions, sendQuery } from './testing.ts';
 
 /** Creates `count` instances with distinct addresses on a node with one metadata pair. */
 function resolverWith(count: number, config: Partial<DnsConfig> = {}, service = 'ds-abcdef'): DnsResolver {
@@ -24,8 +24,8 @@ function resolverWith(count: number, config: Partial<DnsConfig> = {}, service = 
 
 const NAME = 'ds-abcdef.service.consul';
 
-async function counts(resolver: DnsResolver, type: string, options: AskOptions = {}) {
-  const { answers, additional, flags, bytes } = await ask(resolver, NAME, type, options);
+async function counts(resolver: DnsResolver, type: string, options: QueryOptions = {}) {
+  const { answers, additional, flags, bytes } = await sendQuery(resolver, NAME, type, options);
   return {
     answers: answers.length,
     additional: additional.length,
@@ -52,7 +52,7 @@ describe('trimming', () => {
     [40, 'SRV', { udpSize: 1024 }, 16, 16],
     [40, 'SRV', { transport: 'tcp' }, 40, 80],
     [40, 'AAAA', {}, 0, 0],
-  ] as [number, string, AskOptions, number, number][])(
+  ] as [number, string, QueryOptions, number, number][])(
     'of %i instances %s %j leaves %i and %i',
     async (total, type, options, answers, additional) => {
       expect(await counts(resolverWith(total), type, options)).toMatchObject({
@@ -72,11 +72,11 @@ describe('trimming', () => {
         .addNode({ name: `n${i}`, address: `10.0.0.${i}`, meta: { rack: 'r' } })
         .addInstance({ node: `n${i}`, service: 'web', port: 80 });
     const resolver = createResolver(DEFAULT_DNS_CONFIG, catalog, { env: simulatedEnv(7), log: silentLogger });
-    const cut = await ask(resolver, 'web.service.consul', 'SRV', { udpSize: 600 });
+    const cut = await sendQuery(resolver, 'web.service.consul', 'SRV', { udpSize: 600 });
     expect([cut.answers.length, cut.additional.length]).toEqual([10, 10]);
     const targets = cut.answers.map((answer) => `${answer.split(' ').at(-1)} 0 A`);
     expect(cut.additional.map((record) => record.replace(/ [\d.]+$/, ''))).toEqual(targets);
-    const whole = await ask(resolver, 'web.service.consul', 'SRV', { udpSize: 4096 });
+    const whole = await sendQuery(resolver, 'web.service.consul', 'SRV', { udpSize: 4096 });
     expect([whole.answers.length, whole.additional.length]).toEqual([12, 24]);
   });
 
@@ -90,7 +90,7 @@ describe('trimming', () => {
 
   it('limits the cap to eight, and returns no data for a cap of zero', async () => {
     expect((await counts(resolverWith(12, { udpAnswerLimit: 50 }), 'A')).answers).toBe(8);
-    const none = await ask(resolverWith(12, { udpAnswerLimit: 0 }), NAME, 'A');
+    const none = await sendQuery(resolverWith(12, { udpAnswerLimit: 0 }), NAME, 'A');
     expect([none.rcode, none.answers.length, none.authority.length]).toEqual(['NOERROR', 0, 1]);
   });
 
@@ -132,9 +132,9 @@ describe('trimming', () => {
       env: simulatedEnv(7),
       log: silentLogger,
     });
-    const a = await ask(resolver, 'web.service.consul', 'A');
+    const a = await sendQuery(resolver, 'web.service.consul', 'A');
     expect([a.answers.length, a.flags]).toEqual([1, 'AA RD']);
-    const srv = await ask(resolver, 'web.service.consul', 'SRV');
+    const srv = await sendQuery(resolver, 'web.service.consul', 'SRV');
     expect([srv.answers.length, srv.flags]).toEqual([3, 'AA RD']);
   });
 });

@@ -48,7 +48,7 @@ export function sizeLimits(
 }
 
 /** An upper bound on how many of `total` answers can be sent, so that the rest need not be built. */
-export function worthBuilding(limits: SizeLimits, total: number, isSrv: boolean): number {
+export function maxSendableAnswers(limits: SizeLimits, total: number, isSrv: boolean): number {
   if (limits.maxAnswers !== undefined) return Math.min(total, limits.maxAnswers);
   const streamCap = isSrv ? MAX_STREAM_SRV_ANSWERS : MAX_STREAM_ANSWERS;
   const byCount = limits.isStream ? Math.min(total, streamCap) : total;
@@ -75,7 +75,7 @@ export function trimSections(
 ): Sections {
   const rule = sections.trim;
   if (rule === undefined) return sections;
-  const allowed = worthBuilding(limits, rule.total, rule.isSrv);
+  const allowed = maxSendableAnswers(limits, rule.total, rule.isSrv);
   const isCapped = allowed < rule.total;
   // Consul measures a capped answer without compression, although it sends it compressed.
   const compresses = measure.compresses && !(isCapped && limits.maxAnswers !== undefined);

@@ -1,13 +1,13 @@
 /** Answers SOA, NS, `.addr.` and reverse queries. */
 
 import { shuffle } from '../env.ts';
-import { chain, type MaybePromise, together } from '../maybe-promise.ts';
+import { chain, chainAll, type MaybePromise } from '../maybe-promise.ts';
 import type { HealthEntry } from '../model/catalog.ts';
 import { bytesOfHex } from './addresses.ts';
-import { type Answering, MAX_CNAME_DEPTH, soaOf, type ZoneQuestion } from './answering.ts';
+import { MAX_CNAME_DEPTH, type ResolverContext, soaOf, type ZoneQuestion } from './answering.ts';
 import { ttlSeconds } from './config.ts';
 import { isHealthy } from './health.ts';
-import { recoveringHere } from './lookups.ts';
+import { recoverUnlessDelegated } from './lookups.ts';
 import type { ResourceRecord } from './message.ts';
 import { type Name, nameFromText, nameFromWire } from './name.ts';
 import { nodeAddressRecords } from './node-answer.ts';
@@ -21,30 +21,34 @@ const MAX_NAME_SERVERS = 3;
 const PLAIN_NAME = /^[A-Za-z0-9-]+$/;
 
 /** SOA in Answer, name servers in Authority, their addresses in Additional: for any name of the zone. */
-export function answerSoa(answering: Answering): MaybePromise<Sections> {
-  return chain(nameServers(answering), ({ servers, glue }) => ({
+export function answerSoa(context: ResolverContext): MaybePromise<Sections> {
+  return chain(nameServers(context), ({ servers, glue }) => ({
     ...EMPTY_SECTIONS,
-    answers: [soaOf(answering)],
+    answers: [soaOf(context)],
     authority: servers,
     additional: glue,
   }));
 }
 
-export function answerNs(answering: Answering): MaybePromise<Sections> {
-  return chain(nameServers(answering), ({ servers, glue }) => answered(servers, glue));
+export function answerNs(context: ResolverContext): MaybePromise<Sections> {
+  return chain(nameServers(context), ({ servers, glue }) => answered(servers, glue));
 }
 
 /**
  * Returns the address encoded in the label, in the additional section if the query type differs. A label of
  * the wrong length gets an empty answer, and invalid hex gets NXDOMAIN.
  */
-export function answerAddress(answering: Answering, { name, type }: ZoneQuestion, label: string): Sections {
+export function answerAddress(
+  context: ResolverContext,
+  { name, type }: ZoneQuestion,
+  label: string,
+): Sections {
   const half = Math.floor(label.length / 2);
   if (half !== 4 && half !== 16) return EMPTY_SECTIONS;
   const ip = bytesOfHex(label);
-  if (ip === undefined) return nameError(soaOf(answering));
+  if (ip === undefined) return nameError(soaOf(context));
   const owner = nameFromWire(Uint8Array.from(name.folded, (character) => character.charCodeAt(0)));
-  const record = addressRecord(owner, ttlSeconds(answering.config.nodeTtlMs), ip);
+  const record = addressRecord(owner, ttlSeconds(context.config.nodeTtlMs), ip);
   return type === record.type || type === TYPE_ANY ? answered([record]) : answered([], [record]);
 }
 
@@ -53,25 +57,25 @@ export function answerAddress(answering: Answering, { name, type }: ZoneQuestion
  * fails.
  */
 export function answerReverse(
-  answering: Answering,
+  context: ResolverContext,
   type: number,
   address: string | undefined,
 ): MaybePromise<Sections | undefined> {
   if (address === undefined) return undefined;
-  return chain(reverseTarget(answering, address), (target) => {
+  return chain(reverseTarget(context, address), (target) => {
     if (target === undefined) return undefined;
-    const authority = type === TYPE_SOA ? [soaOf(answering)] : [];
+    const authority = type === TYPE_SOA ? [soaOf(context)] : [];
     return { ...EMPTY_SECTIONS, answers: [ptrRecord(target)], authority };
   });
 }
 
-function reverseTarget(answering: Answering, address: string): MaybePromise<Name | undefined> {
-  const { config, lookups, zone } = answering;
+function reverseTarget(context: ResolverContext, address: string): MaybePromise<Name | undefined> {
+  const { config, lookups, zone } = context;
   const absent = (thrown: unknown) => {
-    answering.log.debug('reverse lookup failed', { address, error: String(thrown) });
+    context.log.debug('reverse lookup failed', { address, error: String(thrown) });
     return undefined;
   };
-  const ofNode = recoveringHere(
+  const ofNode = recoverUnlessDelegated(
     () =>
       chain(lookups.nodeByAddress(address), (node) =>
         node === undefined ? undefined : nameInZone(zone, node.Node, 'node', config.datacenter),
@@ -80,7 +84,7 @@ function reverseTarget(answering: Answering, address: string): MaybePromise<Name
   );
   return chain(ofNode, (target) => {
     if (target !== undefined) return target;
-    return recoveringHere(
+    return recoverUnlessDelegated(
       () =>
         chain(lookups.serviceByAddress(address), (service) =>
           service === undefined ? undefined : nameInZone(zone, service, 'service', config.datacenter),
@@ -98,16 +102,16 @@ interface NameServers {
 const NO_SERVERS: NameServers = { servers: [], glue: [] };
 
 /** Up to three healthy servers in random order. Without any the zone still answers. */
-function nameServers(answering: Answering): MaybePromise<NameServers> {
-  const { config, lookups, log } = answering;
+function nameServers(context: ResolverContext): MaybePromise<NameServers> {
+  const { config, lookups, log } = context;
   const lookup = {
     service: CONSUL_SERVICE,
     tag: undefined,
     kind: 'service',
     datacenter: config.datacenter,
   } as const;
-  return recoveringHere(
-    () => chain(lookups.service(lookup), (entries) => chooseServers(answering, entries)),
+  return recoverUnlessDelegated(
+    () => chain(lookups.service(lookup), (entries) => chooseServers(context, entries)),
     (thrown) => {
       log.warn('Unable to get list of servers', { error: String(thrown) });
       return NO_SERVERS;
@@ -115,12 +119,12 @@ function nameServers(answering: Answering): MaybePromise<NameServers> {
   );
 }
 
-function chooseServers(answering: Answering, entries: readonly HealthEntry[]): MaybePromise<NameServers> {
-  const { config, zone, env, log } = answering;
+function chooseServers(context: ResolverContext, entries: readonly HealthEntry[]): MaybePromise<NameServers> {
+  const { config, zone, env, log } = context;
   const healthy = entries.filter((entry) => isHealthy(entry, config.onlyPassing));
   if (healthy.length === 0) log.warn('no servers found');
   const named = shuffle(env.random, healthy)
-    .map((entry) => ({ node: entry.Node, name: serverName(answering, entry) }))
+    .map((entry) => ({ node: entry.Node, name: serverName(context, entry) }))
     .filter((server) => server.name !== undefined)
     .slice(0, MAX_NAME_SERVERS);
   const ttl = ttlSeconds(config.nodeTtlMs);
@@ -129,13 +133,13 @@ function chooseServers(answering: Answering, entries: readonly HealthEntry[]): M
   for (const { node, name } of named) {
     if (name === undefined) continue;
     servers.push(nsRecord(zone.apex, ttl, name));
-    addresses.push(nodeAddressRecords(answering, node, TYPE_ANY, name, MAX_CNAME_DEPTH));
+    addresses.push(nodeAddressRecords(context, node, TYPE_ANY, name, MAX_CNAME_DEPTH));
   }
-  return together(addresses, (found) => ({ servers, glue: found.flat() }));
+  return chainAll(addresses, (found) => ({ servers, glue: found.flat() }));
 }
 
 /** Lower case; undefined when the node's name has characters that DNS names should not have. */
-function serverName({ zone, log }: Answering, { Node: node }: HealthEntry): Name | undefined {
+function serverName({ zone, log }: ResolverContext, { Node: node }: HealthEntry): Name | undefined {
   const name = PLAIN_NAME.test(node.Node)
     ? nameFromText(`${node.Node}.node.${node.Datacenter}.${zone.text === '.' ? '' : zone.text}`.toLowerCase())
     : undefined;

@@ -2,14 +2,14 @@
 
 import { type ConsulError, toConsulError } from '../errors.ts';
 import { chain, type MaybePromise } from '../maybe-promise.ts';
-import { type Answering, soaOf, type ZoneQuestion } from './answering.ts';
-import { inAskedZone } from './asked-zone.ts';
-import { recoveringHere } from './lookups.ts';
+import { type ResolverContext, soaOf, type ZoneQuestion } from './answering.ts';
+import { inQueriedZone } from './asked-zone.ts';
+import { recoverUnlessDelegated } from './lookups.ts';
 import type { ResourceRecord } from './message.ts';
 import type { MessageWriter } from './message-writer.ts';
 import { type Name, presentName } from './name.ts';
 import { answerNode } from './node-answer.ts';
-import { isInsideZones, readAskedName } from './question-name.ts';
+import { isInsideZones, parseQueryName } from './question-name.ts';
 import { RCODE_NOTIMP, TYPE_A, TYPE_AAAA, TYPE_ANY, TYPE_AXFR, TYPE_NS, TYPE_SOA } from './record-types.ts';
 import { writeSections } from './reply.ts';
 import { EMPTY_SECTIONS, nameError, noData, SERVFAIL_SECTIONS, type Sections } from './sections.ts';
@@ -19,62 +19,65 @@ import { answerAddress, answerNs, answerSoa } from './zone-answer.ts';
 
 /** The resolver context and a writer for measuring compressed sizes. */
 export interface Zone {
-  readonly answering: Answering;
+  readonly context: ResolverContext;
   readonly writer: MessageWriter;
 }
 
 /** Builds the trimmed sections for an in-zone name. Lookup errors become response codes here. */
 export function zoneSections(zone: Zone, question: ZoneQuestion): MaybePromise<Sections> {
-  const { answering } = zone;
-  return recoveringHere(
+  const { context } = zone;
+  return recoverUnlessDelegated(
     () =>
-      chain(lookUp(answering, question), (sections) =>
-        cut(zone, question, asAsked(answering, question, sections)),
+      chain(lookUp(context, question), (sections) =>
+        trim(zone, question, toQueriedZone(context, question, sections)),
       ),
-    (thrown) => asAsked(answering, question, sectionsOfError(answering, toConsulError(thrown))),
+    (thrown) => toQueriedZone(context, question, sectionsOfError(context, toConsulError(thrown))),
   );
 }
 
-function asAsked({ zone }: Answering, { apex, type }: ZoneQuestion, sections: Sections): Sections {
+function toQueriedZone(
+  { zone }: ResolverContext,
+  { apex, type }: ZoneQuestion,
+  sections: Sections,
+): Sections {
   if (apex === undefined) return sections;
-  return inAskedZone(sections, zone.apex, apex, type === TYPE_SOA || type === TYPE_NS);
+  return inQueriedZone(sections, zone.apex, apex, type === TYPE_SOA || type === TYPE_NS);
 }
 
-function lookUp(answering: Answering, question: ZoneQuestion): MaybePromise<Sections> {
-  if (question.type === TYPE_SOA) return answerSoa(answering);
-  if (question.type === TYPE_NS) return answerNs(answering);
+function lookUp(context: ResolverContext, question: ZoneQuestion): MaybePromise<Sections> {
+  if (question.type === TYPE_SOA) return answerSoa(context);
+  if (question.type === TYPE_NS) return answerNs(context);
   if (question.type === TYPE_AXFR) return { ...EMPTY_SECTIONS, rcode: RCODE_NOTIMP };
-  const { asked } = question;
-  switch (asked.kind) {
+  const { target } = question;
+  switch (target.kind) {
     case 'service':
-      return answerService(answering, question, asked.lookup, asked.port);
+      return answerService(context, question, target.lookup, target.port);
     case 'node':
-      return answerNode(answering, question, asked.node, asked.datacenter);
+      return answerNode(context, question, target.node, target.datacenter);
     case 'query':
-      return answerPreparedQuery(answering, question, asked.query, asked.datacenter);
+      return answerPreparedQuery(context, question, target.query, target.datacenter);
     case 'address':
-      return answerAddress(answering, question, asked.label);
+      return answerAddress(context, question, target.label);
     case 'virtual':
       return EMPTY_SECTIONS;
     case 'invalid':
     case 'foreign':
     case 'reverse':
-      answering.log.warn('QName invalid', { qname: presentName(question.name.wire) });
-      return nameError(soaOf(answering));
+      context.log.warn('QName invalid', { qname: presentName(question.name.wire) });
+      return nameError(soaOf(context));
   }
 }
 
-function sectionsOfError(answering: Answering, error: ConsulError): Sections {
-  if (error.code === 'no-path-to-datacenter' || error.code === 'not-found')
-    return nameError(soaOf(answering));
-  answering.log.error('rpc error', { error: error.message });
+function sectionsOfError(context: ResolverContext, error: ConsulError): Sections {
+  if (error.code === 'no-path-to-datacenter' || error.code === 'not-found') return nameError(soaOf(context));
+  context.log.error('rpc error', { error: error.message });
   return SERVFAIL_SECTIONS;
 }
 
-function cut(zone: Zone, question: ZoneQuestion, sections: Sections): Sections {
+function trim(zone: Zone, question: ZoneQuestion, sections: Sections): Sections {
   if (sections.trim === undefined) return sections;
-  const { answering, writer } = zone;
-  const { config } = answering;
+  const { context, writer } = zone;
+  const { config } = context;
   const measure = {
     questionNameBytes: question.name.wire.length,
     compresses: !config.disableCompression,
@@ -87,7 +90,7 @@ function cut(zone: Zone, question: ZoneQuestion, sections: Sections): Sections {
   };
   const trimmed = trimSections(sections, question.limits, measure, config.enableTruncate);
   const isNothingLeft = trimmed.answers.length === 0 && trimmed.isTruncated !== true;
-  return isNothingLeft ? asAsked(answering, question, noData(soaOf(answering))) : trimmed;
+  return isNothingLeft ? toQueriedZone(context, question, noData(soaOf(context))) : trimmed;
 }
 
 /**
@@ -101,19 +104,19 @@ export function resolveHost(
   type: number,
   depth: number,
 ): MaybePromise<readonly ResourceRecord[]> {
-  const { answering } = zone;
-  if (!isInsideZones(host.wire, answering.zones)) return answering.recursion?.addresses(host, type) ?? [];
+  const { context } = zone;
+  if (!isInsideZones(host.wire, context.zones)) return context.recursion?.addresses(host, type) ?? [];
   if (depth < 1) {
-    answering.log.error("Infinite recursion detected for name, won't perform any CNAME resolution.", {
+    context.log.error("Infinite recursion detected for name, won't perform any CNAME resolution.", {
       name: presentName(host.wire),
     });
     return [];
   }
-  const ask = (asked: number): MaybePromise<readonly ResourceRecord[]> => {
+  const ask = (queryType: number): MaybePromise<readonly ResourceRecord[]> => {
     const question: ZoneQuestion = {
-      ...readAskedName(host.wire, asked, answering.zones),
-      type: asked,
-      limits: sizeLimits('udp', undefined, 0, answering.config),
+      ...parseQueryName(host.wire, queryType, context.zones),
+      type: queryType,
+      limits: sizeLimits('udp', undefined, 0, context.config),
       hasEdns: false,
       clientAddress: '',
       depth: depth - 1,

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { BLANK_CHECK, HealthCheck, HealthEntry, ServiceNode } from '../model/catalog.ts';
-import type { Shape } from '../model/shape.ts';
-import { atOnce } from '../steps.ts';
+import type { Schema } from '../model/shape.ts';
+import { runToCompletion } from '../steps.ts';
 import { compileFilter, filterInSteps } from './apply.ts';
 
 const instance = (id: string, rest: object) => ({
@@ -46,7 +46,7 @@ const found = (expression: string) =>
     .map(({ ServiceID }) => ServiceID)
     .join('');
 
-function problem(shape: Shape, expression: string, selectorPrefix?: string): string {
+function problem(shape: Schema, expression: string, selectorPrefix?: string): string {
   try {
     compileFilter(shape, expression, selectorPrefix);
     return 'none';
@@ -220,9 +220,9 @@ it('aborts a filter that exceeds the time limit', () => {
       { length: count },
       (): HealthCheck => ({ ...BLANK_CHECK, Node: 'n', CreateIndex: 1, ModifyIndex: 1 }),
     );
-  expect(() => atOnce(filterInSteps(HealthCheck, 'Node == n', nodes(9), clock))).toThrow(
+  expect(() => runToCompletion(filterInSteps(HealthCheck, 'Node == n', nodes(9), clock))).toThrow(
     'the filter takes too long',
   );
   seconds = 0;
-  expect(atOnce(filterInSteps(HealthCheck, 'Node == n', nodes(4), clock))).toHaveLength(4);
+  expect(runToCompletion(filterInSteps(HealthCheck, 'Node == n', nodes(4), clock))).toHaveLength(4);
 });

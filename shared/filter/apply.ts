@@ -4,9 +4,9 @@ import { type Clock, realEnv } from '../env.ts';
 import { refused } from '../errors.ts';
 import { isEmptyJson } from '../json.ts';
 import type { Sliceable } from '../lazy-list.ts';
-import { isList, isMap, isStruct, type Shape } from '../model/shape.ts';
+import { isList, isMap, isStruct, type Schema } from '../model/shape.ts';
 import { parseBool } from '../parse-bool.ts';
-import { atOnce, inPieces, type Steps } from '../steps.ts';
+import { mapInChunks, runToCompletion, type Steps } from '../steps.ts';
 import { type Expression, FilterSyntaxError, type Match, type Operator, parseFilter } from './parser.ts';
 import { compilePattern, PatternError } from './pattern.ts';
 
@@ -17,7 +17,7 @@ const PREFIX = 'Failed to create boolean expression evaluator: ';
 const HIDDEN: readonly string[] = ['Config', 'Definition', 'CreateIndex', 'ModifyIndex'];
 
 /** The evaluation time limit. Legitimate filters stay far below it, even on the largest catalogs. */
-const LONGEST_MS = 5000;
+const TIME_LIMIT_MS = 5000;
 
 /**
  * Returns the matching items in order. An empty expression returns the list itself.
@@ -27,29 +27,29 @@ const LONGEST_MS = 5000;
  * expression can cause
  */
 export function* filterInSteps<T, List extends Sliceable<T>>(
-  shape: Shape<T>,
+  schema: Schema<T>,
   expression: string,
   items: List,
   { monotonicMs }: Pick<Clock, 'monotonicMs'> = realEnv.clock,
 ): Steps<List | T[]> {
   if (expression === '') return items;
-  const holds = compileFilter(shape, expression);
-  let leftMs = LONGEST_MS;
-  return yield* inPieces(items, (piece) => {
+  const predicate = compileFilter(schema, expression);
+  let leftMs = TIME_LIMIT_MS;
+  return yield* mapInChunks(items, (piece) => {
     let beforeMs = monotonicMs();
     return piece.filter((item) => {
       const nowMs = monotonicMs();
       leftMs -= nowMs - beforeMs;
       beforeMs = nowMs;
       if (leftMs < 0) throw refused('the filter takes too long: simplify its regular expressions');
-      return holds(item);
+      return predicate(item);
     });
   });
 }
 
 /** `filterInSteps` for short lists. */
-export function applyFilter<T>(shape: Shape<T>, expression: string, items: T[]): T[] {
-  return atOnce(filterInSteps(shape, expression, items));
+export function applyFilter<T>(schema: Schema<T>, expression: string, items: T[]): T[] {
+  return runToCompletion(filterInSteps(schema, expression, items));
 }
 
 /**
@@ -58,66 +58,66 @@ export function applyFilter<T>(shape: Shape<T>, expression: string, items: T[]):
  * @param selectorPrefix the prefix of invalid-selector errors
  * @throws ConsulError with Consul's message if the expression is malformed or invalid for the schema
  */
-export function compileFilter(shape: Shape, expression: string, selectorPrefix = PREFIX): Predicate {
+export function compileFilter(schema: Schema, expression: string, selectorPrefix = PREFIX): Predicate {
   if (expression === '') return () => true;
   try {
-    return compiled(parseFilter(expression), shape);
+    return compiled(parseFilter(expression), schema);
   } catch (thrown) {
-    if (!(thrown instanceof FilterSyntaxError || thrown instanceof UnfitExpression)) throw thrown;
+    if (!(thrown instanceof FilterSyntaxError || thrown instanceof InvalidExpression)) throw thrown;
     throw refused((thrown.message.startsWith('Selector ') ? selectorPrefix : PREFIX) + thrown.message);
   }
 }
 
 /** The expression is well-formed but invalid for the schema. */
-class UnfitExpression extends Error {
+class InvalidExpression extends Error {
   override readonly name = 'UnfitExpression';
 }
 
-function compiled(expression: Expression, shape: Shape): Predicate {
-  if (expression.kind === 'match') return testAt(shape, expression.selector, expression);
+function compiled(expression: Expression, schema: Schema): Predicate {
+  if (expression.kind === 'match') return testAt(schema, expression.selector, expression);
   if (expression.kind === 'not') {
-    const of = compiled(expression.of, shape);
+    const of = compiled(expression.of, schema);
     return (item) => !of(item);
   }
   // Chains are right-associative and can be long, so iterate instead of recursing.
   const operands: Predicate[] = [];
   let rest: Expression = expression;
   while (rest.kind === expression.kind && 'left' in rest) {
-    operands.push(compiled(rest.left, shape));
+    operands.push(compiled(rest.left, schema));
     rest = rest.right;
   }
-  operands.push(compiled(rest, shape));
+  operands.push(compiled(rest, schema));
   return expression.kind === 'and'
-    ? (item) => operands.every((holds) => holds(item))
-    : (item) => operands.some((holds) => holds(item));
+    ? (item) => operands.every((predicate) => predicate(item))
+    : (item) => operands.some((predicate) => predicate(item));
 }
 
 /**
  * Compiles the remainder of a selector. A missing field has its zero value, a missing map key has a fixed
  * result per operator, and an object list matches if any element does.
  */
-function testAt(shape: Shape, [part, ...rest]: readonly string[], match: Match): Predicate {
-  if (part === undefined) return testOf(shape, match);
-  if (isList(shape) && isStruct(shape.of)) {
-    const holds = testAt(shape.of, [part, ...rest], match);
-    return (items) => Array.isArray(items) && items.some(holds);
+function testAt(schema: Schema, [part, ...rest]: readonly string[], match: Match): Predicate {
+  if (part === undefined) return testOf(schema, match);
+  if (isList(schema) && isStruct(schema.of)) {
+    const predicate = testAt(schema.of, [part, ...rest], match);
+    return (items) => Array.isArray(items) && items.some(predicate);
   }
-  if (isMap(shape)) {
-    const holds = testAt(shape.of, rest, match);
+  if (isMap(schema)) {
+    const predicate = testAt(schema.of, rest, match);
     const withoutKey = !['Equal', 'In', 'Is Not Empty'].includes(match.operator);
     return (map) => {
       const found = memberOf(map, part);
-      return found === undefined ? withoutKey : holds(found);
+      return found === undefined ? withoutKey : predicate(found);
     };
   }
-  const fields = isStruct(shape) && !HIDDEN.includes(part) ? shape.fields : {};
+  const fields = isStruct(schema) && !HIDDEN.includes(part) ? schema.fields : {};
   const field = Object.hasOwn(fields, part) ? fields[part] : undefined;
   if (field === undefined) {
     const known = match.selector.slice(0, match.selector.length - rest.length);
-    throw new UnfitExpression(`Selector "${known.join('.')}" is not valid`);
+    throw new InvalidExpression(`Selector "${known.join('.')}" is not valid`);
   }
-  const holds = testAt(field, rest, match);
-  return (object) => holds(memberOf(object, part));
+  const predicate = testAt(field, rest, match);
+  return (object) => predicate(memberOf(object, part));
 }
 
 const SIZED: readonly Operator[] = ['Is Empty', 'Is Not Empty'];
@@ -131,17 +131,17 @@ const KINDS: Readonly<Record<string, readonly [operators: readonly Operator[], z
   objects: [SIZED],
 };
 
-function testOf(shape: Shape, { operator, selector, value }: Match): Predicate {
+function testOf(schema: Schema, { operator, selector, value }: Match): Predicate {
   const name = selector.join('.');
-  const [operators, zero] = KINDS[isList(shape) && isStruct(shape.of) ? 'objects' : shape.is] ?? [];
+  const [operators, zero] = KINDS[isList(schema) && isStruct(schema.of) ? 'objects' : schema.is] ?? [];
   if (!operators?.includes(operator))
-    throw new UnfitExpression(`Invalid match operator "${operator}" for selector "${name}"`);
-  const holds = positiveTest(operator, value, shape, name);
+    throw new InvalidExpression(`Invalid match operator "${operator}" for selector "${name}"`);
+  const predicate = positiveTest(operator, value, schema, name);
   const isNegated = operator.includes('Not');
-  return (found) => holds(found ?? zero) !== isNegated;
+  return (found) => predicate(found ?? zero) !== isNegated;
 }
 
-function positiveTest(operator: Operator, value: string, { is }: Shape, name: string): Predicate {
+function positiveTest(operator: Operator, value: string, { is }: Schema, name: string): Predicate {
   switch (operator) {
     case 'Equal':
     case 'Not Equal': {
@@ -168,7 +168,7 @@ function patternTest(value: string): Predicate {
     return (found) => typeof found === 'string' && matches(found);
   } catch (thrown) {
     if (!(thrown instanceof PatternError)) throw thrown;
-    throw new UnfitExpression(
+    throw new InvalidExpression(
       `Failed to compile regular expression ${JSON.stringify(value)}: ${thrown.message}`,
     );
   }
@@ -178,7 +178,7 @@ function coerced(value: string, isBool: boolean, name: string): boolean | number
   const result = isBool ? parseBool(value) : parsedInt(value);
   if (result !== undefined) return result;
   const quoted = JSON.stringify(value);
-  throw new UnfitExpression(
+  throw new InvalidExpression(
     `Failed to coerce value ${quoted} for selector "${name}": strconv.${isBool ? 'ParseBool' : 'ParseInt'}: parsing ${quoted}: invalid syntax`,
   );
 }

@@ -29,7 +29,7 @@ export class FilterSyntaxError extends Error {
 }
 
 /** Limits nested parentheses and `not`s to prevent a stack overflow. */
-const DEEPEST_NESTING = 200;
+const MAX_NESTING = 200;
 
 /** @throws FilterSyntaxError */
 export function parseFilter(text: string): Expression {
@@ -113,7 +113,7 @@ class Parser {
   }
 
   #not(depth: number): Expression | undefined {
-    if (depth > DEEPEST_NESTING) throw this.#error(this.#at, 'expression', 'Nested too deeply');
+    if (depth > MAX_NESTING) throw this.#error(this.#at, 'expression', 'Nested too deeply');
     const of = this.#try(() => (this.#literal('not') && this.blank() ? this.#not(depth + 1) : undefined));
     return of === undefined ? this.#try(() => this.#group(depth)) : { kind: 'not', of };
   }

@@ -8,9 +8,9 @@ import {
   int,
   listOf,
   mapOf,
-  needed,
   optional,
   orNull,
+  required,
   type Static,
   struct,
   text,
@@ -30,7 +30,7 @@ export type AclLink = Static<typeof AclLink>;
 export const ServiceIdentity = struct(
   'Grants the permissions that a service instance needs.',
   {
-    ServiceName: needed(text()),
+    ServiceName: required(text()),
     Datacenters: optional(listOf(text(), 'The datacenters in which the identity applies. Empty means all.')),
   },
   { name: 'ServiceIdentity' },
@@ -39,7 +39,7 @@ export type ServiceIdentity = Static<typeof ServiceIdentity>;
 
 export const NodeIdentity = struct(
   'Grants the permissions that an agent needs.',
-  { NodeName: needed(text()), Datacenter: needed(text('The datacenter in which the identity applies.')) },
+  { NodeName: required(text()), Datacenter: required(text('The datacenter in which the identity applies.')) },
   { name: 'NodeIdentity' },
 );
 export type NodeIdentity = Static<typeof NodeIdentity>;
@@ -54,7 +54,7 @@ export type TemplateVariables = Static<typeof TemplateVariables>;
 export const TemplatedPolicy = struct(
   'Grants the permissions of a built-in policy template.',
   {
-    TemplateName: needed(text('For example, `builtin/dns`.')),
+    TemplateName: required(text('For example, `builtin/dns`.')),
     TemplateVariables: optional(TemplateVariables),
     Datacenters: optional(listOf(text(), 'The datacenters in which the policy applies. Empty means all.')),
   },
@@ -155,7 +155,7 @@ export const AclPolicyRequest = struct(
   'A policy to create or update.',
   {
     ID: text(),
-    Name: needed(text()),
+    Name: required(text()),
     Description: text(),
     Rules: text('HCL or JSON.'),
     Datacenters: listOf(text()),
@@ -200,7 +200,7 @@ export const AclRoleRequest = struct(
   'A role to create or update.',
   {
     ID: text(),
-    Name: needed(text()),
+    Name: required(text()),
     Description: text(),
     Policies: listOf(AclLink),
     ServiceIdentities: listOf(ServiceIdentity),
@@ -238,8 +238,8 @@ export const AuthMethodRequest = struct(
   'An auth method to create or update.',
   {
     MaxTokenTTL: duration(methodHead.MaxTokenTTL.doc),
-    Name: needed(text()),
-    Type: needed(text()),
+    Name: required(text()),
+    Type: required(text()),
     DisplayName: text(),
     Description: text(),
     TokenLocality: text(methodHead.TokenLocality.doc),
@@ -275,25 +275,25 @@ export type BindingRule = Static<typeof BindingRule>;
 export const LoginRequest = struct(
   'A credential and the auth method that verifies it.',
   {
-    AuthMethod: needed(text()),
-    BearerToken: needed(text()),
+    AuthMethod: required(text()),
+    BearerToken: required(text()),
     Meta: orNull(mapOf(text(), "Metadata stored in the token's description.")),
   },
   { name: 'LoginRequest' },
 );
 
-const question = {
-  Resource: needed(text('The resource type, such as `key` or `service`.')),
+const permissionFields = {
+  Resource: required(text('The resource type, such as `key` or `service`.')),
   Segment: text('The resource name, or a prefix for `write-prefix`.'),
-  Access: needed(text('`read` or `write`. Keys also support `list` and `write-prefix`.')),
+  Access: required(text('`read` or `write`. Keys also support `list` and `write-prefix`.')),
 };
-export const AuthorizationQuestion = struct('A permission to check.', question, {
+export const AuthorizationRequest = struct('A permission to check.', permissionFields, {
   name: 'AuthorizationQuestion',
 });
-export type AuthorizationQuestion = Static<typeof AuthorizationQuestion>;
-export const AuthorizationAnswer = struct(
+export type AuthorizationRequest = Static<typeof AuthorizationRequest>;
+export const AuthorizationResponse = struct(
   'The result of a permission check.',
-  { ...question, Allow: bool() },
+  { ...permissionFields, Allow: bool() },
   {
     name: 'AuthorizationAnswer',
   },
@@ -302,7 +302,7 @@ export const AuthorizationAnswer = struct(
 export const AuthorizationExplanation = struct(
   'The reason why a permission is granted or denied.',
   {
-    ...AuthorizationAnswer.fields,
+    ...AuthorizationResponse.fields,
     Rule: text('The deciding rule. Empty if the default policy applies.'),
     Policies: listOf(text(), 'Names of the policies that contain the rule.'),
     Missing: text(

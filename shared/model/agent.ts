@@ -17,9 +17,9 @@ import {
   int,
   listOf,
   mapOf,
-  needed,
   optional,
   orNull,
+  required,
   type Static,
   struct,
   text,
@@ -188,7 +188,7 @@ export type KeyringEntry = Static<typeof KeyringEntry>;
 
 /** `POST`, `PUT` and `DELETE /v1/operator/keyring`. */
 export const KeyringRequest = struct('', {
-  Key: needed(text('16, 24 or 32 bytes.', { format: 'base64' })),
+  Key: required(text('16, 24 or 32 bytes.', { format: 'base64' })),
   Token: text(),
   RelayFactor: int(),
   LocalOnly: bool(),

@@ -2,6 +2,7 @@
 
 import { INDEXES } from './catalog.ts';
 import {
+  type Annotations,
   bool,
   duration,
   durationText,
@@ -9,15 +10,14 @@ import {
   float,
   int,
   listOf,
-  type Notes,
   orNull,
-  type Shape,
+  type Schema,
   type Static,
   struct,
   text,
 } from './shape.ts';
 
-const settings = <Time extends Shape>(time: (doc: string, notes?: Notes) => Time) => ({
+const settings = <Time extends Schema>(time: (doc: string, notes?: Annotations) => Time) => ({
   CleanupDeadServers: bool('Removes failed servers.', { default: true }),
   LastContactThreshold: time('The longest time without leader contact before a server is unhealthy.', {
     default: 200e6,
@@ -82,7 +82,7 @@ const server = <Contact extends Fields, Stable extends Fields>(contact: Contact,
   ...stable,
 });
 
-const report = <Servers extends Shape>(Servers: Servers) => ({
+const report = <Servers extends Schema>(Servers: Servers) => ({
   Healthy: bool(),
   FailureTolerance: int('The number of servers that can fail without losing quorum.'),
   Servers,

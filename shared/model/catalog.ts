@@ -11,9 +11,9 @@ import {
   int,
   listOf,
   mapOf,
-  needed,
   optional,
   orNull,
+  required,
   type Static,
   struct,
   text,
@@ -59,14 +59,14 @@ export type Node = Static<typeof Node>;
 
 export const ServiceAddress = struct(
   'An address under a tag such as `wan`.',
-  { Address: needed(text()), Port: needed(int()) },
+  { Address: required(text()), Port: required(int()) },
   { name: 'ServiceAddress' },
 );
 export type ServiceAddress = Static<typeof ServiceAddress>;
 
 export const Weights = struct(
   'Weights in DNS SRV answers.',
-  { Passing: needed(int('', { fileDefault: 1 })), Warning: needed(int('', { fileDefault: 1 })) },
+  { Passing: required(int('', { fileDefault: 1 })), Warning: required(int('', { fileDefault: 1 })) },
   { name: 'Weights' },
 );
 export type Weights = Static<typeof Weights>;
@@ -75,8 +75,8 @@ export type Weights = Static<typeof Weights>;
 export const ServicePort = struct(
   'One of several ports of a service.',
   {
-    Name: needed(text()),
-    Port: needed(int()),
+    Name: required(text()),
+    Port: required(int()),
     Default: bool('Whether this port is used when no port name is requested.'),
   },
   { name: 'ServicePort' },
@@ -185,7 +185,7 @@ export type ServiceConnect = Static<typeof ServiceConnect>;
 const service = {
   Kind: optional(text()),
   ID: text(),
-  Service: needed(text('The service name.')),
+  Service: required(text('The service name.')),
   Tags: orNull(texts),
   Address: text("If empty, the node's address applies."),
   TaggedAddresses: optional(mapOf(ServiceAddress)),
@@ -374,7 +374,11 @@ export type CatalogService = Static<typeof CatalogService>;
 
 export const CatalogCheck = struct(
   'A check for the catalog.',
-  { ...check, Name: needed(text()), PeerName: optional(text('Rejected, because peering is not supported.')) },
+  {
+    ...check,
+    Name: required(text()),
+    PeerName: optional(text('Rejected, because peering is not supported.')),
+  },
   { name: 'CatalogCheck', drops },
 );
 export type CatalogCheck = Static<typeof CatalogCheck>;
@@ -382,7 +386,7 @@ export type CatalogCheck = Static<typeof CatalogCheck>;
 const registration = {
   Datacenter: text(),
   ID: text(),
-  Node: needed(text()),
+  Node: required(text()),
   Address: text('Required unless `SkipNodeUpdate` is set.'),
   TaggedAddresses: orNull(textMap),
   NodeMeta: orNull(textMap),
@@ -418,7 +422,7 @@ export const RegisterRequest = struct('', {
 });
 export type RegisterRequest = Static<typeof RegisterRequest>;
 
-const deregistration = { Datacenter: text(), Node: needed(text()), ServiceID: text(), CheckID: text() };
+const deregistration = { Datacenter: text(), Node: required(text()), ServiceID: text(), CheckID: text() };
 
 /** `PUT /v1/catalog/deregister`. */
 export const CatalogDeregistration = struct(

@@ -20,7 +20,7 @@ import {
   text,
 } from './shape.ts';
 
-const some = optional(text());
+const optionalText = optional(text());
 const flag = optional(bool());
 const count = optional(int());
 const texts = optional(listOf(text()));
@@ -34,17 +34,22 @@ const { EnvoyExtensions, Expose, MeshGateway } = ServiceProxy.fields;
 const httpHeader = {
   Name: text(),
   Present: flag,
-  Exact: some,
-  Prefix: some,
-  Suffix: some,
-  Contains: some,
-  Regex: some,
+  Exact: optionalText,
+  Prefix: optionalText,
+  Suffix: optionalText,
+  Contains: optionalText,
+  Regex: optionalText,
   Invert: flag,
   IgnoreCase: flag,
 };
 const headerChange = object({ Add: textMap, Set: textMap, Remove: texts });
 const headerChanges = { RequestHeaders: headerChange, ResponseHeaders: headerChange };
-const target = { Service: some, ServiceSubset: some, Namespace: some, Partition: some };
+const target = {
+  Service: optionalText,
+  ServiceSubset: optionalText,
+  Namespace: optionalText,
+  Partition: optionalText,
+};
 const passiveHealthCheck = object({
   Interval: optional(duration()),
   MaxFailures: count,
@@ -63,42 +68,51 @@ const connectionLimits = {
 };
 const Limits = object(connectionLimits);
 const upstream = {
-  Name: some,
-  Namespace: some,
-  Partition: some,
+  Name: optionalText,
+  Namespace: optionalText,
+  Partition: optionalText,
   Peer: text(),
-  EnvoyListenerJSON: some,
-  EnvoyClusterJSON: some,
-  Protocol: some,
+  EnvoyListenerJSON: optionalText,
+  EnvoyClusterJSON: optionalText,
+  Protocol: optionalText,
   ConnectTimeoutMs: count,
   Limits,
   PassiveHealthCheck: passiveHealthCheck,
   MeshGateway,
-  BalanceOutboundConnections: some,
+  BalanceOutboundConnections: optionalText,
 };
-const failoverPolicy = object({ Mode: some, Regions: texts });
-const prioritizeByLocality = object({ Mode: some });
-const secrets = object({ ClusterName: some, CertResource: some });
+const failoverPolicy = object({ Mode: optionalText, Regions: texts });
+const prioritizeByLocality = object({ Mode: optionalText });
+const secrets = object({ ClusterName: optionalText, CertResource: optionalText });
 const gatewayTls = {
   Enabled: bool(),
   SDS: secrets,
-  TLSMinVersion: some,
-  TLSMaxVersion: some,
+  TLSMinVersion: optionalText,
+  TLSMaxVersion: optionalText,
   CipherSuites: texts,
 };
 const tokenRequirement = object({
-  Providers: objects({ Name: some, VerifyClaims: objects({ Path: texts, Value: some }) }),
+  Providers: objects({ Name: optionalText, VerifyClaims: objects({ Path: texts, Value: optionalText }) }),
 });
 const reference = { Kind: text(), Name: text(), SectionName: text() };
 /** Consul's controllers set this status. There are no controllers here. */
 const Status = struct('', { Conditions: orNull(listOf(anything())) });
-const directionalTls = object({ TLSMinVersion: some, TLSMaxVersion: some, CipherSuites: texts });
+const directionalTls = object({
+  TLSMinVersion: optionalText,
+  TLSMaxVersion: optionalText,
+  CipherSuites: texts,
+});
 const headerFilters = listed({
   Add: orNull(mapOf(text())),
   Remove: orNull(listOf(text())),
   Set: orNull(mapOf(text())),
 });
-const processing = object({ HeadersMode: some, BodyMode: some, TrailersMode: some, MaxBodyBytes: count });
+const processing = object({
+  HeadersMode: optionalText,
+  BodyMode: optionalText,
+  TrailersMode: optionalText,
+  MaxBodyBytes: count,
+});
 const enabled = object({ Enabled: bool() });
 const httpFilters = struct('', {
   Headers: headerFilters,
@@ -112,8 +126,8 @@ const httpFilters = struct('', {
   TimeoutFilter: object({ RequestTimeout: duration(), IdleTimeout: duration() }),
   JWT: tokenRequirement,
   ExtProc: objects({
-    StatPrefix: some,
-    Mode: some,
+    StatPrefix: optionalText,
+    Mode: optionalText,
     Overrides: object({ Processing: object({ Request: processing, Response: processing }) }),
   }),
   ExtAuthz: enabled,
@@ -126,19 +140,19 @@ const routed = { Name: text(), TLS: object({ SDS: secrets }), Limits };
 export const CONFIG_ENTRY_FIELDS = {
   'service-defaults': {
     Protocol: text(),
-    Mode: some,
+    Mode: optionalText,
     TransparentProxy,
-    MutualTLSMode: some,
+    MutualTLSMode: optionalText,
     MeshGateway,
     Expose,
-    ExternalSNI: some,
+    ExternalSNI: optionalText,
     UpstreamConfig: object({ Overrides: objects(upstream), Defaults: object(upstream) }),
     Destination: object({ Addresses: texts, Port: count }),
     MaxInboundConnections: count,
     // These are plain integers, and the `Ms` suffix is part of Consul's field names.
     LocalConnectTimeoutMs: optional(int('', { file: 'local_connect_timeout_ms' })),
     LocalRequestTimeoutMs: optional(int('', { file: 'local_request_timeout_ms' })),
-    BalanceInboundConnections: some,
+    BalanceInboundConnections: optionalText,
     RateLimits: object({
       InstanceLevel: struct('', {
         RequestsPerSecond: int(),
@@ -157,9 +171,9 @@ export const CONFIG_ENTRY_FIELDS = {
   },
   'proxy-defaults': {
     Config: orNull(mapOf(anything())),
-    Mode: some,
+    Mode: optionalText,
     TransparentProxy,
-    MutualTLSMode: some,
+    MutualTLSMode: optionalText,
     MeshGateway,
     Expose,
     AccessLogs,
@@ -171,18 +185,18 @@ export const CONFIG_ENTRY_FIELDS = {
     Routes: listed({
       Match: object({
         HTTP: object({
-          PathExact: some,
-          PathPrefix: some,
-          PathRegex: some,
+          PathExact: optionalText,
+          PathPrefix: optionalText,
+          PathRegex: optionalText,
           CaseInsensitive: flag,
           Header: objects(httpHeader),
-          QueryParam: objects({ Name: text(), Present: flag, Exact: some, Regex: some }),
+          QueryParam: objects({ Name: text(), Present: flag, Exact: optionalText, Regex: optionalText }),
           Methods: texts,
         }),
       }),
       Destination: object({
         ...target,
-        PrefixRewrite: some,
+        PrefixRewrite: optionalText,
         RequestTimeout: optional(durationText()),
         IdleTimeout: optional(durationText()),
         NumRetries: count,
@@ -195,19 +209,24 @@ export const CONFIG_ENTRY_FIELDS = {
   },
   'service-splitter': { Splits: listed({ Weight: float(), ...target, ...headerChanges }) },
   'service-resolver': {
-    DefaultSubset: some,
-    Subsets: optional(mapOf(struct('', { Filter: some, OnlyPassing: flag }))),
-    Redirect: object({ ...target, Datacenter: some, Peer: some, SamenessGroup: some }),
+    DefaultSubset: optionalText,
+    Subsets: optional(mapOf(struct('', { Filter: optionalText, OnlyPassing: flag }))),
+    Redirect: object({
+      ...target,
+      Datacenter: optionalText,
+      Peer: optionalText,
+      SamenessGroup: optionalText,
+    }),
     Failover: optional(
       mapOf(
         struct('', {
-          Service: some,
-          ServiceSubset: some,
-          Namespace: some,
+          Service: optionalText,
+          ServiceSubset: optionalText,
+          Namespace: optionalText,
           Datacenters: texts,
-          Targets: objects({ ...target, Datacenter: some, Peer: some }),
+          Targets: objects({ ...target, Datacenter: optionalText, Peer: optionalText }),
           Policy: failoverPolicy,
-          SamenessGroup: some,
+          SamenessGroup: optionalText,
         }),
       ),
     ),
@@ -215,13 +234,13 @@ export const CONFIG_ENTRY_FIELDS = {
     ConnectTimeout: optional(durationText()),
     RequestTimeout: optional(durationText()),
     LoadBalancer: object({
-      Policy: some,
+      Policy: optionalText,
       RingHashConfig: object({ MinimumRingSize: count, MaximumRingSize: count }),
       LeastRequestConfig: object({ ChoiceCount: count }),
       HashPolicies: objects({
-        Field: some,
-        FieldValue: some,
-        CookieConfig: object({ Session: flag, TTL: optional(duration()), Path: some }),
+        Field: optionalText,
+        FieldValue: optionalText,
+        CookieConfig: object({ Session: flag, TTL: optional(duration()), Path: optionalText }),
         SourceIP: flag,
         Terminal: flag,
       }),
@@ -236,8 +255,8 @@ export const CONFIG_ENTRY_FIELDS = {
       Services: listed({
         Name: text(),
         Hosts: orNull(listOf(text())),
-        Namespace: some,
-        Partition: some,
+        Namespace: optionalText,
+        Partition: optionalText,
         TLS: object({ SDS: secrets }),
         ...headerChanges,
         ...connectionLimits,
@@ -254,40 +273,40 @@ export const CONFIG_ENTRY_FIELDS = {
   'terminating-gateway': {
     Services: listed({
       Name: text(),
-      Namespace: some,
-      CAFile: some,
-      CertFile: some,
-      KeyFile: some,
-      SNI: some,
+      Namespace: optionalText,
+      CAFile: optionalText,
+      CertFile: optionalText,
+      KeyFile: optionalText,
+      SNI: optionalText,
       DisableAutoHostRewrite: flag,
     }),
   },
   'service-intentions': {
     Sources: listed({
       Name: text(),
-      Namespace: some,
-      Partition: some,
-      Peer: some,
-      SamenessGroup: some,
-      Action: some,
+      Namespace: optionalText,
+      Partition: optionalText,
+      Peer: optionalText,
+      SamenessGroup: optionalText,
+      Action: optionalText,
       Permissions: objects({
         Action: text(),
         HTTP: object({
-          PathExact: some,
-          PathPrefix: some,
-          PathRegex: some,
+          PathExact: optionalText,
+          PathPrefix: optionalText,
+          PathRegex: optionalText,
           Header: objects(httpHeader),
           Methods: texts,
         }),
         JWT: tokenRequirement,
       }),
       Precedence: int('The matching source with the highest precedence applies. Set by the servers.'),
-      LegacyID: some,
+      LegacyID: optionalText,
       Type: text('', { default: 'consul' }),
-      Description: some,
+      Description: optionalText,
       LegacyMeta: textMap,
-      LegacyCreateTime: some,
-      LegacyUpdateTime: some,
+      LegacyCreateTime: optionalText,
+      LegacyUpdateTime: optionalText,
     }),
     JWT: tokenRequirement,
   },
@@ -302,8 +321,8 @@ export const CONFIG_ENTRY_FIELDS = {
         RequestNormalization: object({
           InsecureDisablePathNormalization: flag,
           MergeSlashes: flag,
-          PathWithEscapedSlashesAction: some,
-          HeadersWithUnderscoresAction: some,
+          PathWithEscapedSlashesAction: optionalText,
+          HeadersWithUnderscoresAction: optionalText,
         }),
       }),
     }),
@@ -312,8 +331,8 @@ export const CONFIG_ENTRY_FIELDS = {
   'exported-services': {
     Services: objects({
       Name: text(),
-      Namespace: some,
-      Consumers: objects({ Partition: some, Peer: some, SamenessGroup: some }),
+      Namespace: optionalText,
+      Consumers: objects({ Partition: optionalText, Peer: optionalText, SamenessGroup: optionalText }),
     }),
   },
   'api-gateway': {
@@ -361,12 +380,12 @@ export const CONFIG_ENTRY_FIELDS = {
   },
   'tcp-route': { Parents: listed(reference), Services: listed(routed), Status },
   'inline-certificate': { Certificate: text(), PrivateKey: text() },
-  'file-system-certificate': { Certificate: some, PrivateKey: some },
+  'file-system-certificate': { Certificate: optionalText, PrivateKey: optionalText },
   'jwt-provider': {
     JSONWebKeySet: object({
-      Local: object({ JWKS: some, Filename: some }),
+      Local: object({ JWKS: optionalText, Filename: optionalText }),
       Remote: object({
-        URI: some,
+        URI: optionalText,
         RequestTimeoutMs: optional(int('', { file: 'request_timeout_ms' })),
         CacheDuration: optional(duration()),
         FetchAsynchronously: flag,
@@ -378,14 +397,17 @@ export const CONFIG_ENTRY_FIELDS = {
           }),
         }),
         JWKSCluster: object({
-          DiscoveryType: some,
+          DiscoveryType: optionalText,
           TLSCertificates: object({
-            CaCertificateProviderInstance: object({ InstanceName: some, CertificateName: some }),
+            CaCertificateProviderInstance: object({
+              InstanceName: optionalText,
+              CertificateName: optionalText,
+            }),
             TrustedCA: object({
-              Filename: some,
-              EnvironmentVariable: some,
-              InlineString: some,
-              InlineBytes: some,
+              Filename: optionalText,
+              EnvironmentVariable: optionalText,
+              InlineString: optionalText,
+              InlineBytes: optionalText,
             }),
           }),
           ConnectTimeout: optional(duration()),
@@ -393,14 +415,14 @@ export const CONFIG_ENTRY_FIELDS = {
         UseSNI: flag,
       }),
     }),
-    Issuer: some,
+    Issuer: optionalText,
     Audiences: texts,
     Locations: objects({
-      Header: object({ Name: some, ValuePrefix: some, Forward: flag }),
-      QueryParam: object({ Name: some }),
-      Cookie: object({ Name: some }),
+      Header: object({ Name: optionalText, ValuePrefix: optionalText, Forward: flag }),
+      QueryParam: object({ Name: optionalText }),
+      Cookie: object({ Name: optionalText }),
     }),
-    Forwarding: object({ HeaderName: some, PadForwardPayloadHeader: bool() }),
+    Forwarding: object({ HeaderName: optionalText, PadForwardPayloadHeader: bool() }),
     ClockSkewSeconds: int('', { default: 30 }),
     CacheConfig: object({ Size: count }),
   },

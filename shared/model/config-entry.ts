@@ -9,16 +9,16 @@ import {
   listOf,
   mapOf,
   optional,
-  type Shape,
+  type Schema,
   type Static,
-  type StructShape,
+  type StructSchema,
   struct,
   text,
   type Uint64,
   unionOf,
 } from './shape.ts';
 
-const some = optional(text());
+const optionalText = optional(text());
 
 export type ConfigEntryKind = keyof typeof CONFIG_ENTRY_FIELDS;
 
@@ -27,7 +27,7 @@ export function isConfigEntryKind(kind: string): kind is ConfigEntryKind {
 }
 
 /** The schema of an entry in a write request, without indexes. */
-export function configEntryShape(kind: ConfigEntryKind): StructShape {
+export function configEntrySchema(kind: ConfigEntryKind): StructSchema {
   return struct('', {
     Kind: choice('', kind),
     Name: text(),
@@ -42,10 +42,10 @@ export interface ConfigEntryDefinition {
   readonly Name: string;
   readonly [field: string]: unknown;
 }
-export const ConfigEntryDefinition: Shape<ConfigEntryDefinition> = unionOf(
+export const ConfigEntryDefinition: Schema<ConfigEntryDefinition> = unionOf(
   '',
-  ...Object.keys(CONFIG_ENTRY_FIELDS).filter(isConfigEntryKind).map(configEntryShape),
-) as Shape<ConfigEntryDefinition>;
+  ...Object.keys(CONFIG_ENTRY_FIELDS).filter(isConfigEntryKind).map(configEntrySchema),
+) as Schema<ConfigEntryDefinition>;
 
 export interface ConfigEntry extends ConfigEntryDefinition {
   /** A hash of the entry's content. */
@@ -59,12 +59,12 @@ export const GatewayService = struct('A service behind a gateway.', {
   Service: struct('', { Name: text() }),
   GatewayKind: text(),
   Port: optional(int()),
-  Protocol: some,
+  Protocol: optionalText,
   Hosts: optional(listOf(text())),
-  CAFile: some,
-  CertFile: some,
-  KeyFile: some,
-  SNI: some,
+  CAFile: optionalText,
+  CertFile: optionalText,
+  KeyFile: optionalText,
+  SNI: optionalText,
   FromWildcard: optional(bool('Whether the service is included through the wildcard `*`.')),
   ...INDEXES,
 });

@@ -78,9 +78,9 @@ export const AuthorizeRequest = struct(
 export const AuthorizeResponse = struct('', { Authorized: bool(), Reason: text() });
 export type AuthorizeResponse = Static<typeof AuthorizeResponse>;
 
-export interface AuthoritySpec {
+export interface CaSpec {
   /** The CA that cross-signs the new root. */
-  readonly previous?: Authority;
+  readonly previous?: CertificateAuthority;
   readonly clusterId: string;
   readonly nowMs: number;
   /** Overrides of the default CA configuration. */
@@ -88,7 +88,7 @@ export interface AuthoritySpec {
 }
 
 /** The stored CA. Its private key never leaves the servers. */
-export interface Authority {
+export interface CertificateAuthority {
   /** The cluster's UUID, which appears in certificates. */
   readonly clusterId: string;
   readonly root: CaRoot;

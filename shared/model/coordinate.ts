@@ -1,14 +1,14 @@
 /** Wire schemas for network coordinates. */
 
-import { float, listOf, needed, orNull, type Static, struct, text } from './shape.ts';
+import { float, listOf, orNull, required, type Static, struct, text } from './shape.ts';
 
 export const Coordinate = struct(
   'A network coordinate (Vivaldi), in seconds.',
   {
-    Vec: needed(listOf(float(), 'Eight numbers.')),
-    Error: needed(float()),
-    Adjustment: needed(float()),
-    Height: needed(float()),
+    Vec: required(listOf(float(), 'Eight numbers.')),
+    Error: required(float()),
+    Adjustment: required(float()),
+    Height: required(float()),
   },
   { name: 'Coordinate' },
 );
@@ -33,9 +33,9 @@ export const CoordinateUpdate = struct(
   "A node's network coordinate.",
   {
     Datacenter: text(),
-    Node: needed(text()),
+    Node: required(text()),
     Segment: text(),
-    Coord: needed(orNull(Coordinate)),
+    Coord: required(orNull(Coordinate)),
     Token: text(),
   },
   { name: 'CoordinateUpdate' },

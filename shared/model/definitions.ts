@@ -11,9 +11,9 @@ import {
   int,
   listOf,
   mapOf,
-  needed,
   optional,
-  type Shape,
+  required,
+  type Schema,
   type Static,
   struct,
   text,
@@ -73,7 +73,7 @@ const serviceId = optional(
  */
 export const CheckRegistration = struct(
   'A check for an agent: `TTL`, or one probe with an `Interval`.',
-  { ID: optional(text('Defaults to the name.')), ServiceID: serviceId, ...check, Name: needed(text()) },
+  { ID: optional(text('Defaults to the name.')), ServiceID: serviceId, ...check, Name: required(text()) },
   { name: 'CheckRegistration', isApart: true },
 );
 
@@ -88,14 +88,14 @@ export type CheckDefinition = Static<typeof CheckDefinition>;
 /** `PUT /v1/agent/check/update/:id`. */
 export const CheckUpdate = struct(
   'The state of a TTL check.',
-  { Status: needed(status), Output: text() },
+  { Status: required(status), Output: text() },
   { name: 'CheckUpdate' },
 );
 
 const service = {
   Kind: optional(text()),
   ID: optional(text('Defaults to the name. Registering an existing ID replaces that service.')),
-  Name: needed(text()),
+  Name: required(text()),
   Tags: optional(listOf(text())),
   Address: optional(text()),
   TaggedAddresses: optional(mapOf(ServiceAddress)),
@@ -114,26 +114,26 @@ const service = {
   Proxy: optional(ServiceProxy),
 };
 /** In Consul, these types have their own decoder, which also accepts snake-case names. */
-const APART = { isApart: true, isSnakeToo: true } as const;
+const OWN_DECODER = { isApart: true, isSnakeToo: true } as const;
 
 /** The `Connect` field. Sidecars cannot be nested, so deeper levels are not decoded. */
-const connect = <T, I>(sidecar: Shape<T, I>) => ({
+const connect = <T, I>(sidecar: Schema<T, I>) => ({
   Connect: optional(
     struct('Mesh settings.', { Native: optional(bool()), SidecarService: optional(sidecar) }, CONNECT),
   ),
 });
-const CONNECT = { ...APART, drops: 'all' } as const;
+const CONNECT = { ...OWN_DECODER, drops: 'all' } as const;
 
 const SidecarDefinition = struct(
   '',
   { ...service, Name: optional(text()), ...connect(mapOf(anything())) },
-  APART,
+  OWN_DECODER,
 );
 
 export const ServiceDefinition = struct(
   'A service for an agent.',
   { ...service, ...connect(SidecarDefinition) },
-  { name: 'ServiceRegistration', ...APART },
+  { name: 'ServiceRegistration', ...OWN_DECODER },
 );
 export type ServiceDefinition = Static<typeof ServiceDefinition>;
 

@@ -10,14 +10,14 @@ import {
   mapOf,
   optional,
   orNull,
-  type Shape,
+  type Schema,
   type Static,
   struct,
   text,
 } from './shape.ts';
 
 /** The agent's check definition, which is opaque to servers. */
-const definition = mapOf(anything()) as Shape as Shape<CheckDefinition>;
+const definition = mapOf(anything()) as Schema as Schema<CheckDefinition>;
 
 export const FloatingCheck = struct("A check's catalog entry and its definition.", {
   check: {
@@ -113,4 +113,4 @@ export type FloatingDeregistration = Static<typeof FloatingDeregistration>;
 export const NOT_PLACED = 'floating service is not placed so';
 
 /** The error returned to an agent that the leader still considers failed. */
-export const CARRIER_FAILED = 'the agent is not known to be alive, so it cannot carry floating services';
+export const AGENT_NOT_ALIVE = 'the agent is not known to be alive, so it cannot carry floating services';

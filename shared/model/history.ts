@@ -47,16 +47,16 @@ export const HistoryEntry = struct(
 export type HistoryEntry = Static<typeof HistoryEntry>;
 
 /** The maximum number of recent entries scanned for those that the caller may read. */
-export const MOST_HISTORY = 10_000;
+export const MAX_HISTORY_SCAN = 10_000;
 
 /** A history query. Empty and zero fields match everything. Times are Unix milliseconds. */
-export const HistoryQuestion = struct('', {
+export const HistoryQuery = struct('', {
   service: text('A case-insensitive name.'),
   node: text('A case-insensitive name.'),
   key: text('A key, or a prefix if it ends with a slash.'),
   kinds: listOf(choice('', ...HISTORY_KINDS)),
   sinceMs: int('Start of the time range, inclusive.'),
   untilMs: int('End of the time range, inclusive.'),
-  limit: int('', { min: 1, max: MOST_HISTORY }),
+  limit: int('', { min: 1, max: MAX_HISTORY_SCAN }),
 });
-export type HistoryQuestion = Static<typeof HistoryQuestion>;
+export type HistoryQuery = Static<typeof HistoryQuery>;

@@ -1,12 +1,12 @@
 /** Wire schemas for prepared queries. */
 
 import { HealthEntry, INDEXES, SINCE_1_16 } from './catalog.ts';
-import { bool, int, listOf, mapOf, needed, orNull, type Static, struct, text } from './shape.ts';
+import { bool, int, listOf, mapOf, orNull, required, type Static, struct, text } from './shape.ts';
 
 export const QueryService = struct(
   'The service selection of a prepared query.',
   {
-    Service: needed(text()),
+    Service: required(text()),
     SamenessGroup: text('Rejected, because sameness groups are not supported.', SINCE_1_16),
     Failover: struct('', {
       NearestN: int('How many of the nearest other datacenters are tried.'),
@@ -45,11 +45,11 @@ const query = {
   Session: text('The query is deleted when this session is invalidated.'),
   Token: text(),
   Template: struct('', {
-    Type: needed(text('Empty if the query is not a template.')),
+    Type: required(text('Empty if the query is not a template.')),
     Regexp: text(),
     RemoveEmptyTags: bool(),
   }),
-  Service: needed(QueryService),
+  Service: required(QueryService),
   DNS: struct('', { TTL: text('A duration, or empty.') }),
 };
 

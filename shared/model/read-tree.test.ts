@@ -7,13 +7,13 @@ import {
   durationText,
   int,
   listOf,
-  made,
   mapOf,
   optional,
   orNull,
-  type StructShape,
+  type StructSchema,
   struct,
   text,
+  transformed,
   unused,
 } from './shape.ts';
 
@@ -24,12 +24,12 @@ const Door = struct('', {
   height: int('', { file: 'size.height', old: ['height'], min: 0 }),
   label: struct('', { colour: text('', { file: 'label_colour' }) }, { file: '' }),
   locks: listOf(Lock, '', { single: 'lock' }),
-  names: made(text('', { default: 'a b' }), (given) => given.split(' ')),
+  names: transformed(text('', { default: 'a b' }), (given) => given.split(' ')),
   meta: mapOf(text()),
   extra: anything(),
 });
 
-function read(shape: StructShape, given: unknown, isHcl = false) {
+function read(shape: StructSchema, given: unknown, isHcl = false) {
   return readTree(shape, given, { isHcl });
 }
 
@@ -70,8 +70,8 @@ test('accepts keys in any case, aliases, nested blocks and inlined structs', () 
 
 test('drops ignored fields and applies nested transforms', () => {
   const Part = struct('', {
-    name: made(
-      made(text(), (given) => given.trim()),
+    name: transformed(
+      transformed(text(), (given) => given.trim()),
       (given, prefix: string, key) => `${prefix}${given}@${key}`,
     ),
     ...unused('unused setting', { colour: text() }),

@@ -14,14 +14,22 @@
 
 import { DurationSyntaxError, formatDurationNs, NS_PER_MS, parseDurationNs } from '../durations.ts';
 import { messageOf } from '../errors.ts';
-import { isList, isMap, isOmitted, isPlainObject, isStruct, type Shape, type StructShape } from './shape.ts';
+import {
+  isList,
+  isMap,
+  isOmitted,
+  isPlainObject,
+  isStruct,
+  type Schema,
+  type StructSchema,
+} from './shape.ts';
 
 /** A file's content as plain data. After `readTree`, keys have the canonical spelling from `keyOf`. */
 export type Tree = { [key: string]: TreeValue };
 export type TreeValue = string | number | boolean | null | TreeValue[] | Tree;
 
 /** The input does not match the schema. `keys` lists the dotted paths of the invalid fields. */
-export class ShapeError extends Error {
+export class SchemaError extends Error {
   override readonly name = 'ShapeError';
   readonly keys: readonly string[];
 
@@ -38,20 +46,20 @@ export interface ReadOptions {
   readonly isBody?: boolean;
 }
 
-export interface Reading {
+export interface ReadTreeResult {
   readonly tree: Tree;
   /** In the file's spelling: `ports.foo`, `services[0].bar`. */
   readonly unknownKeys: readonly string[];
 }
 
 /** @throws ShapeError `1 error(s) decoding:\n\n* 'ports.http' expected type 'int', got unconvertible type 'string'` */
-export function readTree(shape: StructShape, given: unknown, options: ReadOptions = {}): Reading {
+export function readTree(schema: StructSchema, given: unknown, options: ReadOptions = {}): ReadTreeResult {
   const reader = new Reader(options);
-  const tree = reader.value(given, shape, '');
+  const tree = reader.value(given, schema, '');
   const { mismatches, unknownKeys } = reader;
   if (mismatches.length > 0) {
     const lines = mismatches.map(({ text }) => `* ${text}`).join('\n');
-    throw new ShapeError(
+    throw new SchemaError(
       `${mismatches.length} error(s) decoding:\n\n${lines}`,
       mismatches.map(({ path }) => path),
     );
@@ -70,9 +78,9 @@ export function mergeTrees(base: Tree, over: Tree): Tree {
   return merged;
 }
 
-export interface Filling {
+export interface DecodeOptions {
   /** Overrides `notes.default` for absent fields. */
-  readonly defaultOf?: (shape: Shape) => unknown;
+  readonly defaultOf?: (schema: Schema) => unknown;
   /** Second argument of every `make`. */
   readonly context?: unknown;
   /**
@@ -83,8 +91,12 @@ export interface Filling {
 }
 
 /** @throws ShapeError if a number is out of range or a `make` function throws */
-export function fromTree<T>(shape: Shape<T>, given: TreeValue | undefined, filling: Filling = {}): T {
-  return valueAt(shape, given, filling, '') as T;
+export function fromTree<T>(
+  schema: Schema<T>,
+  given: TreeValue | undefined,
+  decodeOptions: DecodeOptions = {},
+): T {
+  return valueAt(schema, given, decodeOptions, '') as T;
 }
 
 export function isTree(value: unknown): value is Tree {
@@ -114,7 +126,7 @@ export function setIn(tree: Tree, key: string, value: TreeValue): void {
 }
 
 /** A field's key in configuration files, as described at the top of this file. */
-export function keyOf(name: string, { notes, is }: Shape): string {
+export function keyOf(name: string, { notes, is }: Schema): string {
   if (notes.file !== undefined) return notes.file;
   return (is === 'duration-ms' ? name.replace(/Ms$/, '') : name)
     .replace(/([a-z\d])([A-Z])/g, '$1_$2')
@@ -126,26 +138,26 @@ export function keyOf(name: string, { notes, is }: Shape): string {
 export interface Leaf {
   readonly key: string;
   readonly names: readonly string[];
-  readonly shape: Shape;
+  readonly shape: Schema;
 }
 
-export function leavesOf({ fields }: StructShape, at = '', names: readonly string[] = []): Leaf[] {
-  return Object.entries(fields).flatMap(([name, shape]) => {
-    const key = joined(at, keyOf(name, shape));
+export function leavesOf({ fields }: StructSchema, at = '', names: readonly string[] = []): Leaf[] {
+  return Object.entries(fields).flatMap(([name, schema]) => {
+    const key = joined(at, keyOf(name, schema));
     const inner = [...names, name];
-    return isStruct(shape) ? leavesOf(shape, key, inner) : [{ key, names: inner, shape }];
+    return isStruct(schema) ? leavesOf(schema, key, inner) : [{ key, names: inner, shape: schema }];
   });
 }
 
 /** Every dotted key that files may use, including aliases and the keys of list items. */
-export function acceptedKeys(shape: Shape): string[] {
-  if (isList(shape) || isMap(shape)) return acceptedKeys(shape.of);
+export function acceptedKeys(schema: Schema): string[] {
+  if (isList(schema) || isMap(schema)) return acceptedKeys(schema.of);
   const keysIn = (block: Block): string[] =>
     [...block].flatMap(([key, place]) => {
       const inner = place instanceof Map ? keysIn(place) : acceptedKeys(place.shape);
       return [key, ...inner.map((each) => joined(key, each))];
     });
-  return isStruct(shape) ? keysIn(blockOf(shape)) : [];
+  return isStruct(schema) ? keysIn(blockOf(schema)) : [];
 }
 
 const joined = (...keys: string[]) => keys.filter(Boolean).join('.');
@@ -154,35 +166,35 @@ const joined = (...keys: string[]) => keys.filter(Boolean).join('.');
 type Place = Field | Block;
 interface Field {
   readonly key: string;
-  readonly shape: Shape;
+  readonly shape: Schema;
   /** `old` is an alias that applies only if the field is unset. `single` appends one item to a list. */
   readonly as: 'key' | 'old' | 'single';
 }
 type Block = Map<string, Place>;
 
-const blocks = new WeakMap<StructShape, Block>();
+const blocks = new WeakMap<StructSchema, Block>();
 
-function blockOf(shape: StructShape): Block {
-  let block = blocks.get(shape);
+function blockOf(schema: StructSchema): Block {
+  let block = blocks.get(schema);
   if (block === undefined) {
     block = new Map();
-    addFields(block, shape);
-    blocks.set(shape, block);
+    addFields(block, schema);
+    blocks.set(schema, block);
   }
   return block;
 }
 
-function addFields(block: Block, { fields }: StructShape): void {
-  for (const [name, shape] of Object.entries(fields)) {
-    const key = keyOf(name, shape);
-    if (key === '' && isStruct(shape)) {
-      addFields(block, shape);
+function addFields(block: Block, { fields }: StructSchema): void {
+  for (const [name, schema] of Object.entries(fields)) {
+    const key = keyOf(name, schema);
+    if (key === '' && isStruct(schema)) {
+      addFields(block, schema);
       continue;
     }
-    const { old = [], single } = shape.notes;
-    place(block, key.split('.'), { key, shape, as: 'key' });
-    for (const other of old) place(block, other.toLowerCase().split('.'), { key, shape, as: 'old' });
-    if (single !== undefined) place(block, [single], { key, shape, as: 'single' });
+    const { old = [], single } = schema.notes;
+    place(block, key.split('.'), { key, shape: schema, as: 'key' });
+    for (const other of old) place(block, other.toLowerCase().split('.'), { key, shape: schema, as: 'old' });
+    if (single !== undefined) place(block, [single], { key, shape: schema, as: 'single' });
   }
 }
 
@@ -210,28 +222,28 @@ class Reader {
   }
 
   /** Returns null for an absent or mismatched value. */
-  value(given: unknown, shape: Shape, path: string): TreeValue {
+  value(given: unknown, schema: Schema, path: string): TreeValue {
     if (given === null || given === undefined) return null;
-    if (isList(shape)) {
-      const isLone = this.#isHcl && isTree(given) && (isStruct(shape.of) || shape.of.is === 'anything');
+    if (isList(schema)) {
+      const isLone = this.#isHcl && isTree(given) && (isStruct(schema.of) || schema.of.is === 'anything');
       const items: unknown = isLone ? [given] : given;
-      if (Array.isArray(items)) return items.map((item, i) => this.value(item, shape.of, `${path}[${i}]`));
+      if (Array.isArray(items)) return items.map((item, i) => this.value(item, schema.of, `${path}[${i}]`));
       return this.#mismatch(path, `'${path}': source data must be an array or slice, got ${goKind(given)}`);
     }
-    if (isStruct(shape)) {
+    if (isStruct(schema)) {
       const block = this.#block(given, path);
-      return block && this.#struct(block, shape, path);
+      return block && this.#struct(block, schema, path);
     }
-    if (isMap(shape)) {
+    if (isMap(schema)) {
       const block = this.#block(given, path);
-      return block && mapValues(block, (item, key) => this.value(item, shape.of, `${path}[${key}]`));
+      return block && mapValues(block, (item, key) => this.value(item, schema.of, `${path}[${key}]`));
     }
-    const wrongDuration = this.#isBody && shape.is.startsWith('duration') && durationProblem(given);
+    const wrongDuration = this.#isBody && schema.is.startsWith('duration') && durationProblem(given);
     if (wrongDuration) return this.#mismatch(path, `error decoding '${path}': ${wrongDuration}`);
-    if (shape.is === 'anything' || this.#isScalar(given, shape)) return given as TreeValue;
+    if (schema.is === 'anything' || this.#isScalar(given, schema)) return given as TreeValue;
     return this.#mismatch(
       path,
-      `'${path}' expected type '${GO_TYPES[shape.is] ?? 'string'}', got unconvertible type '${goType(given)}'`,
+      `'${path}' expected type '${GO_TYPES[schema.is] ?? 'string'}', got unconvertible type '${goType(given)}'`,
     );
   }
 
@@ -242,10 +254,10 @@ class Reader {
     return this.#mismatch(path, `'${path}' expected a map, got '${goKind(given)}'`);
   }
 
-  #struct(given: Tree, shape: StructShape, path: string): Tree {
+  #struct(given: Tree, schema: StructSchema, path: string): Tree {
     const tree: Tree = {};
     const later: [field: Field, value: TreeValue][] = [];
-    this.#fields(given, blockOf(shape), path, (field, value) => {
+    this.#fields(given, blockOf(schema), path, (field, value) => {
       if (field.as === 'key') setIn(tree, field.key, value);
       else later.push([field, value]);
     });
@@ -289,7 +301,7 @@ class Reader {
     return undefined;
   }
 
-  #isScalar(given: unknown, { is }: Shape): boolean {
+  #isScalar(given: unknown, { is }: Schema): boolean {
     if (is === 'bool') return typeof given === 'boolean';
     if (is === 'int' || is === 'uint64') return Number.isInteger(given);
     if (is === 'float') return typeof given === 'number';
@@ -304,27 +316,34 @@ class Reader {
   }
 }
 
-function valueAt(shape: Shape, given: TreeValue | undefined, filling: Filling, path: string): unknown {
+function valueAt(
+  schema: Schema,
+  given: TreeValue | undefined,
+  decodeOptions: DecodeOptions,
+  path: string,
+): unknown {
   const isAbsent = given === undefined || given === null;
-  if (isAbsent && shape.isOptional === true) return undefined;
-  const value = isAbsent ? zeroOf(shape, filling, path) : givenValue(shape, given, filling, path);
-  if (shape.make === undefined) return value;
+  if (isAbsent && schema.isOptional === true) return undefined;
+  const value = isAbsent
+    ? zeroOf(schema, decodeOptions, path)
+    : givenValue(schema, given, decodeOptions, path);
+  if (schema.make === undefined) return value;
   try {
-    return shape.make(value as never, filling.context as never, path);
+    return schema.make(value as never, decodeOptions.context as never, path);
   } catch (error) {
-    throw error instanceof ShapeError ? error : new ShapeError(messageOf(error), [path]);
+    throw error instanceof SchemaError ? error : new SchemaError(messageOf(error), [path]);
   }
 }
 
-function zeroOf(shape: Shape, filling: Filling, path: string): unknown {
-  if (shape.isNullable === true) return null;
-  const { default: inBodies, fileDefault = inBodies } = shape.notes;
-  const fallback = filling.defaultOf?.(shape) ?? fileDefault;
+function zeroOf(schema: Schema, decodeOptions: DecodeOptions, path: string): unknown {
+  if (schema.isNullable === true) return null;
+  const { default: inBodies, fileDefault = inBodies } = schema.notes;
+  const fallback = decodeOptions.defaultOf?.(schema) ?? fileDefault;
   if (fallback !== undefined) return fallback;
-  if (isStruct(shape)) return structValue(shape, {}, filling, path);
-  if (isList(shape)) return [];
-  if (isMap(shape)) return {};
-  return shape.is in ZERO_VALUES ? ZERO_VALUES[shape.is] : 0;
+  if (isStruct(schema)) return structValue(schema, {}, decodeOptions, path);
+  if (isList(schema)) return [];
+  if (isMap(schema)) return {};
+  return schema.is in ZERO_VALUES ? ZERO_VALUES[schema.is] : 0;
 }
 
 /** The zero values of non-numeric types. */
@@ -335,38 +354,38 @@ const ZERO_VALUES: Readonly<Record<string, unknown>> = {
   anything: null,
 };
 
-function givenValue(shape: Shape, given: TreeValue, filling: Filling, path: string): unknown {
-  if (isStruct(shape)) return structValue(shape, isTree(given) ? given : {}, filling, path);
-  if (isList(shape) && Array.isArray(given))
-    return given.map((item, i) => valueAt(shape.of, item, filling, `${path}[${i}]`));
-  if (isMap(shape) && isTree(given))
-    return mapValues(given, (item, key) => valueAt(shape.of, item, filling, `${path}[${key}]`));
-  if (shape.is.startsWith('duration')) return durationValue(shape, given, filling, path);
-  if (typeof given === 'number') checkBounds(shape, given, path);
+function givenValue(schema: Schema, given: TreeValue, decodeOptions: DecodeOptions, path: string): unknown {
+  if (isStruct(schema)) return structValue(schema, isTree(given) ? given : {}, decodeOptions, path);
+  if (isList(schema) && Array.isArray(given))
+    return given.map((item, i) => valueAt(schema.of, item, decodeOptions, `${path}[${i}]`));
+  if (isMap(schema) && isTree(given))
+    return mapValues(given, (item, key) => valueAt(schema.of, item, decodeOptions, `${path}[${key}]`));
+  if (schema.is.startsWith('duration')) return durationValue(schema, given, decodeOptions, path);
+  if (typeof given === 'number') checkBounds(schema, given, path);
   return given;
 }
 
 /** Reads each field by its file key and stores it under its property name. */
 function structValue(
-  shape: StructShape,
+  schema: StructSchema,
   tree: Tree,
-  filling: Filling,
+  decodeOptions: DecodeOptions,
   path: string,
 ): Record<string, unknown> {
   const value: Record<string, unknown> = {};
-  for (const [name, field] of Object.entries(shape.fields)) {
+  for (const [name, field] of Object.entries(schema.fields)) {
     const key = keyOf(name, field);
     const given = key === '' ? tree : valueIn(tree, key);
-    const made = valueAt(field, given, filling, joined(path, key));
+    const made = valueAt(field, given, decodeOptions, joined(path, key));
     if (field.isOptional !== true || !isOmitted(field, made)) value[name] = made;
   }
   return value;
 }
 
 function durationValue(
-  { is }: Shape,
+  { is }: Schema,
   given: TreeValue,
-  { onBadDuration }: Filling,
+  { onBadDuration }: DecodeOptions,
   path: string,
 ): number | string {
   try {
@@ -376,7 +395,7 @@ function durationValue(
   } catch (error) {
     if (!(error instanceof DurationSyntaxError)) throw error;
     const text = `${path}: invalid duration: ${JSON.stringify(given)}: ${error.message}`;
-    if (onBadDuration === undefined) throw new ShapeError(text, [path]);
+    if (onBadDuration === undefined) throw new SchemaError(text, [path]);
     onBadDuration(path, text);
     return 0;
   }
@@ -391,13 +410,13 @@ function durationProblem(given: unknown): string | undefined {
   }
 }
 
-function checkBounds({ notes: { min, max } }: Shape, given: number, path: string): void {
+function checkBounds({ notes: { min, max } }: Schema, given: number, path: string): void {
   if (given >= (min ?? -Infinity) && given <= (max ?? Infinity)) return;
   const bounds =
     max !== undefined
       ? `between ${min ?? 0} and ${max}`
       : `greater than or equal to ${min === 0 ? 'zero' : min}`;
-  throw new ShapeError(`${path} cannot be ${given}. Must be ${bounds}`, [path]);
+  throw new SchemaError(`${path} cannot be ${given}. Must be ${bounds}`, [path]);
 }
 
 function mapValues<T>(tree: Tree, change: (value: TreeValue, key: string) => T): Record<string, T> {

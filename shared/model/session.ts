@@ -1,7 +1,7 @@
 /** Wire schemas for sessions. */
 
 import { INDEXES } from './catalog.ts';
-import { duration, listOf, needed, optional, orNull, type Static, struct, text } from './shape.ts';
+import { duration, listOf, optional, orNull, required, type Static, struct, text } from './shape.ts';
 
 /** The fields that a client sets when creating a session. */
 export const SESSION_FIELDS = {
@@ -11,7 +11,7 @@ export const SESSION_FIELDS = {
   Behavior: text(),
   TTL: text('Empty, or `10s` to `24h`.'),
   NodeChecks: orNull(listOf(text())),
-  ServiceChecks: orNull(listOf(struct('', { ID: needed(text()), Namespace: text() }, { drops: 'all' }))),
+  ServiceChecks: orNull(listOf(struct('', { ID: required(text()), Namespace: text() }, { drops: 'all' }))),
   Checks: optional(listOf(text('The legacy form of `NodeChecks`.'))),
 };
 

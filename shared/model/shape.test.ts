@@ -7,11 +7,11 @@ import {
   mapOf,
   optional,
   orNull,
-  problemOf,
   struct,
   text,
   uint64,
   unionOf,
+  validationError,
 } from './shape.ts';
 
 const Door = struct('A door.', {
@@ -32,13 +32,13 @@ test.each([
   [{ Name: 'a', Port: 1, Tags: null, Colour: 'red' }, 'Colour is not known'],
   ['a', 'value does not match the object schema'],
 ])('%j: %s', (value, problem) => {
-  expect(problemOf(Door, value)).toBe(problem);
+  expect(validationError(Door, value)).toBe(problem);
 });
 
 test('fields from a newer API level may be absent', () => {
   const House = struct('', { Name: text(), Floors: int('', { since: '1.16' }) });
-  expect(problemOf(House, { Name: 'a' })).toBeUndefined();
-  expect(problemOf(House, { Name: 'a', Floors: 'b' })).toBe('Floors is not of type int');
+  expect(validationError(House, { Name: 'a' })).toBeUndefined();
+  expect(validationError(House, { Name: 'a', Floors: 'b' })).toBe('Floors is not of type int');
 });
 
 test('a union is discriminated by its constant field', () => {
@@ -47,10 +47,12 @@ test('a union is discriminated by its constant field', () => {
     struct('', { op: text('', { oneOf: ['set'] }), value: bytes(), flags: uint64() }),
     struct('', { op: text('', { oneOf: ['delete'] }) }),
   );
-  expect(problemOf(Change, { op: 'set', value: new Uint8Array(), flags: 2n ** 64n - 1n })).toBeUndefined();
-  expect(problemOf(Change, { op: 'delete' })).toBeUndefined();
-  expect(problemOf(Change, { op: 'delete', value: new Uint8Array() })).toBe(
+  expect(
+    validationError(Change, { op: 'set', value: new Uint8Array(), flags: 2n ** 64n - 1n }),
+  ).toBeUndefined();
+  expect(validationError(Change, { op: 'delete' })).toBeUndefined();
+  expect(validationError(Change, { op: 'delete', value: new Uint8Array() })).toBe(
     'value does not match the object schema',
   );
-  expect(problemOf(Change, { op: 'set', value: new Uint8Array(), flags: 2n ** 64n })).toBeDefined();
+  expect(validationError(Change, { op: 'set', value: new Uint8Array(), flags: 2n ** 64n })).toBeDefined();
 });

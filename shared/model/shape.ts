@@ -19,7 +19,7 @@ declare const typeOfValue: unique symbol;
 declare const typeOfInput: unique symbol;
 
 /** Annotations on a schema. */
-export interface Notes {
+export interface Annotations {
   /** The value of an absent field. Defaults to the zero value: '', 0, false, null or an empty list. */
   readonly default?: string | number | boolean;
   /** Overrides `default` in configuration files. */
@@ -89,57 +89,57 @@ export type ScalarKind =
  * A schema. `Static<typeof schema>` is its decoded type, and `Input<typeof schema>` the type that clients may
  * send.
  */
-export interface Shape<T = unknown, I = unknown> {
+export interface Schema<T = unknown, I = unknown> {
   readonly [typeOfValue]?: T;
   readonly [typeOfInput]?: I;
   readonly is: ScalarKind | 'list' | 'map' | 'struct' | 'union';
   /** A one-line description. */
   readonly doc: string;
-  readonly notes: Notes;
+  readonly notes: Annotations;
   /** Null is valid and is the zero value. */
   readonly isNullable?: true;
   /** The field is omitted if it has its zero value. An object is omitted only if it was not given. */
   readonly isOptional?: true;
   /** The field is required in requests. */
   readonly isNeeded?: true;
-  /** See `made`. */
+  /** See `transformed`. */
   readonly make?: (given: never, context: never, key: string) => unknown;
 }
 
-export interface OptionalShape<T, I = unknown> extends Shape<T, I> {
+export interface OptionalSchema<T, I = unknown> extends Schema<T, I> {
   readonly isOptional: true;
 }
 
-export interface NeededShape<T, I = unknown> extends Shape<T, I> {
+export interface RequiredSchema<T, I = unknown> extends Schema<T, I> {
   readonly isNeeded: true;
 }
 
-export interface ListShape<T = unknown, I = unknown> extends Shape<T, I> {
+export interface ListSchema<T = unknown, I = unknown> extends Schema<T, I> {
   readonly is: 'list';
-  readonly of: Shape;
+  readonly of: Schema;
 }
 
 /** A map with string keys. */
-export interface MapShape<T = unknown, I = unknown> extends Shape<T, I> {
+export interface MapSchema<T = unknown, I = unknown> extends Schema<T, I> {
   readonly is: 'map';
-  readonly of: Shape;
+  readonly of: Schema;
 }
 
-export type Fields = Readonly<Record<string, Shape>>;
+export type Fields = Readonly<Record<string, Schema>>;
 
-export interface StructShape<T = unknown, I = unknown, F extends Fields = Fields> extends Shape<T, I> {
+export interface StructSchema<T = unknown, I = unknown, F extends Fields = Fields> extends Schema<T, I> {
   readonly is: 'struct';
   /** The fields in serialization order. */
   readonly fields: F;
 }
 
-export interface UnionShape<T = unknown> extends Shape<T, T> {
+export interface UnionSchema<T = unknown> extends Schema<T, T> {
   readonly is: 'union';
-  readonly of: readonly Shape[];
+  readonly of: readonly Schema[];
 }
 
-export type Static<S> = S extends Shape<infer T, infer _> ? T : never;
-export type Input<S> = S extends Shape<infer _, infer I> ? I : never;
+export type Static<S> = S extends Schema<infer T, infer _> ? T : never;
+export type Input<S> = S extends Schema<infer _, infer I> ? I : never;
 
 type KeysOf<F, Wanted> = { [K in keyof F]: F[K] extends Wanted ? K : never }[keyof F];
 type OptionalKeys<F> = KeysOf<F, { readonly isOptional: true }>;
@@ -156,12 +156,12 @@ export type InputFields<F extends Fields> = Flat<
 
 const scalar =
   <T, I = T>(is: ScalarKind) =>
-  (doc = '', notes: Notes = {}): Shape<T, I> => ({ is, doc, notes });
+  (doc = '', notes: Annotations = {}): Schema<T, I> => ({ is, doc, notes });
 
 export function text<W extends string = string>(
   doc = '',
-  notes: Notes & { readonly known?: readonly W[] } = {},
-): Shape<string, W> {
+  notes: Annotations & { readonly known?: readonly W[] } = {},
+): Schema<string, W> {
   return { is: 'text', doc, notes };
 }
 export const bool = scalar<boolean>('bool');
@@ -175,48 +175,48 @@ export const bytes = scalar<Uint8Array, string>('bytes');
 export const anything = scalar<unknown>('anything');
 
 /** A string enum. */
-export function choice<W extends string>(doc: string, ...oneOf: readonly W[]): Shape<W, W> {
+export function choice<W extends string>(doc: string, ...oneOf: readonly W[]): Schema<W, W> {
   return { is: 'text', doc, notes: { oneOf } };
 }
 
-export function listOf<T, I>(of: Shape<T, I>, doc = '', notes: Notes = {}): ListShape<T[], I[]> {
+export function listOf<T, I>(of: Schema<T, I>, doc = '', notes: Annotations = {}): ListSchema<T[], I[]> {
   return { is: 'list', of, doc, notes };
 }
 
 export function mapOf<T, I>(
-  of: Shape<T, I>,
+  of: Schema<T, I>,
   doc = '',
-  notes: Notes = {},
-): MapShape<Record<string, T>, Record<string, I>> {
+  notes: Annotations = {},
+): MapSchema<Record<string, T>, Record<string, I>> {
   return { is: 'map', of, doc, notes };
 }
 
 export function struct<F extends Fields>(
   doc: string,
   fields: F,
-  notes: Notes = {},
-): StructShape<StaticFields<F>, InputFields<F>, F> {
+  notes: Annotations = {},
+): StructSchema<StaticFields<F>, InputFields<F>, F> {
   return { is: 'struct', fields, doc, notes };
 }
 
 /** A union. Object members are discriminated by a single-valued `choice` field. */
-export function unionOf<S extends readonly Shape[]>(doc: string, ...of: S): UnionShape<Static<S[number]>> {
+export function unionOf<S extends readonly Schema[]>(doc: string, ...of: S): UnionSchema<Static<S[number]>> {
   return { is: 'union', of, doc, notes: {} };
 }
 
 /** Makes a schema nullable. */
-export function orNull<T, I>(shape: Shape<T, I>): Shape<T | null, I | null> {
-  return { ...shape, isNullable: true };
+export function orNull<T, I>(schema: Schema<T, I>): Schema<T | null, I | null> {
+  return { ...schema, isNullable: true };
 }
 
 /** A field that is absent when it has its zero value, as with Go's `omitempty`. */
-export function optional<T, I>(shape: Shape<T, I>): OptionalShape<T, I> {
-  return { ...shape, isOptional: true };
+export function optional<T, I>(schema: Schema<T, I>): OptionalSchema<T, I> {
+  return { ...schema, isOptional: true };
 }
 
 /** Marks a field as required in requests. */
-export function needed<T, I>(shape: Shape<T, I>): NeededShape<T, I> {
-  return { ...shape, isNeeded: true };
+export function required<T, I>(schema: Schema<T, I>): RequiredSchema<T, I> {
+  return { ...schema, isNeeded: true };
 }
 
 /**
@@ -225,17 +225,17 @@ export function needed<T, I>(shape: Shape<T, I>): NeededShape<T, I> {
  * @param make receives the value, the decoder's context and the dotted key; throws an Error if the value is
  * invalid
  */
-export function made<T, I, R, C = unknown>(
-  shape: Shape<T, I>,
+export function transformed<T, I, R, C = unknown>(
+  schema: Schema<T, I>,
   make: (given: T, context: C, key: string) => R,
-): Shape<R, I> {
-  const before = shape.make as ((given: unknown, context: C, key: string) => T) | undefined;
-  const untyped: Shape = {
-    ...shape,
+): Schema<R, I> {
+  const before = schema.make as ((given: unknown, context: C, key: string) => T) | undefined;
+  const untyped: Schema = {
+    ...schema,
     make: (given: T, context: C, key: string) =>
       make(before === undefined ? given : before(given, context, key), context, key),
   };
-  return untyped as Shape<R, I>;
+  return untyped as Schema<R, I>;
 }
 
 /**
@@ -253,7 +253,7 @@ export function unused(withoutEffect: string, fields: Fields): object {
 }
 
 /** Whether the field is omitted for this value. Objects and nullable fields are omitted only if undefined. */
-export function isOmitted(field: Shape, value: unknown): boolean {
+export function isOmitted(field: Schema, value: unknown): boolean {
   if (value === undefined) return true;
   if (field.isOptional !== true || field.isNullable === true || isStruct(field)) return false;
   const { default: fallback } = field.notes;
@@ -262,16 +262,16 @@ export function isOmitted(field: Shape, value: unknown): boolean {
 }
 
 /** Copies the schema's fields in schema order, dropping omitted ones. */
-export function inShape<T>({ fields }: StructShape<T>, value: T): T {
+export function pickSchemaFields<T>({ fields }: StructSchema<T>, value: T): T {
   const given = value as Readonly<Record<string, unknown>>;
-  const kept = Object.entries(fields).filter(([name, field]) => !isOmitted(field, given[name]));
-  return Object.fromEntries(kept.map(([name]) => [name, given[name]])) as T;
+  const retained = Object.entries(fields).filter(([name, field]) => !isOmitted(field, given[name]));
+  return Object.fromEntries(retained.map(([name]) => [name, given[name]])) as T;
 }
 
-export const isList = (shape: Shape): shape is ListShape => shape.is === 'list';
-export const isMap = (shape: Shape): shape is MapShape => shape.is === 'map';
-export const isStruct = (shape: Shape): shape is StructShape => shape.is === 'struct';
-export const isUnion = (shape: Shape): shape is UnionShape => shape.is === 'union';
+export const isList = (schema: Schema): schema is ListSchema => schema.is === 'list';
+export const isMap = (schema: Schema): schema is MapSchema => schema.is === 'map';
+export const isStruct = (schema: Schema): schema is StructSchema => schema.is === 'struct';
+export const isUnion = (schema: Schema): schema is UnionSchema => schema.is === 'union';
 
 export function isPlainObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value) && !ArrayBuffer.isView(value);
@@ -281,43 +281,44 @@ export function isPlainObject(value: unknown): value is Record<string, unknown> 
  * Validates a value received over the network. Returns a message such as `Service.Port is not of type int`,
  * or undefined if it is valid. Unknown keys are invalid.
  */
-export function problemOf(shape: Shape, value: unknown): string | undefined {
-  const problem = problemAt(shape, value);
+export function validationError(schema: Schema, value: unknown): string | undefined {
+  const problem = problemAt(schema, value);
   return problem?.startsWith('.') ? problem.slice(1) : problem && `value${problem}`;
 }
 
 /** The path is built while unwinding, so valid values allocate no strings. */
-function problemAt(shape: Shape, value: unknown): string | undefined {
-  if (value === null) return shape.isNullable === true || shape.is === 'anything' ? undefined : wrong(shape);
-  if (isList(shape)) {
-    if (!Array.isArray(value)) return wrong(shape);
+function problemAt(schema: Schema, value: unknown): string | undefined {
+  if (value === null)
+    return schema.isNullable === true || schema.is === 'anything' ? undefined : wrong(schema);
+  if (isList(schema)) {
+    if (!Array.isArray(value)) return wrong(schema);
     for (let i = 0; i < value.length; i++) {
-      const problem = problemAt(shape.of, value[i]);
+      const problem = problemAt(schema.of, value[i]);
       if (problem !== undefined) return `[${i}]${problem}`;
     }
     return undefined;
   }
-  if (isStruct(shape)) return isPlainObject(value) ? structProblem(shape, value) : wrong(shape);
-  if (isMap(shape)) {
-    if (!isPlainObject(value)) return wrong(shape);
+  if (isStruct(schema)) return isPlainObject(value) ? structProblem(schema, value) : wrong(schema);
+  if (isMap(schema)) {
+    if (!isPlainObject(value)) return wrong(schema);
     for (const key in value) {
-      const problem = problemAt(shape.of, value[key]);
+      const problem = problemAt(schema.of, value[key]);
       if (problem !== undefined) return `[${key}]${problem}`;
     }
     return undefined;
   }
-  if (isUnion(shape))
-    return shape.of.some((member) => problemAt(member, value) === undefined) ? undefined : wrong(shape);
-  return isScalar(shape, value) ? undefined : wrong(shape);
+  if (isUnion(schema))
+    return schema.of.some((member) => problemAt(member, value) === undefined) ? undefined : wrong(schema);
+  return isScalar(schema, value) ? undefined : wrong(schema);
 }
 
-function structProblem({ fields }: StructShape, value: Record<string, unknown>): string | undefined {
+function structProblem({ fields }: StructSchema, value: Record<string, unknown>): string | undefined {
   for (const name in value) if (!Object.hasOwn(fields, name)) return `.${name} is not known`;
   for (const name in fields) {
-    const field = fields[name] as Shape;
+    const field = fields[name] as Schema;
     const given = value[name];
-    const mayLack = field.isOptional === true || field.notes.since !== undefined;
-    const problem = given === undefined && mayLack ? undefined : problemAt(field, given);
+    const mayBeAbsent = field.isOptional === true || field.notes.since !== undefined;
+    const problem = given === undefined && mayBeAbsent ? undefined : problemAt(field, given);
     if (problem !== undefined) return `.${name}${problem}`;
   }
   return undefined;
@@ -325,7 +326,7 @@ function structProblem({ fields }: StructShape, value: Record<string, unknown>):
 
 const MAX_UINT64 = 2n ** 64n - 1n;
 
-function isScalar({ is, notes }: Shape, value: unknown): boolean {
+function isScalar({ is, notes }: Schema, value: unknown): boolean {
   switch (is) {
     case 'text':
     case 'duration-text':
@@ -348,14 +349,14 @@ function isScalar({ is, notes }: Shape, value: unknown): boolean {
   }
 }
 
-function isAllowed(value: string, { oneOf, pattern }: Notes): boolean {
+function isAllowed(value: string, { oneOf, pattern }: Annotations): boolean {
   return (oneOf === undefined || oneOf.includes(value)) && (pattern === undefined || pattern.test(value));
 }
 
-function isWithin(value: number, { min, max }: Notes): boolean {
+function isWithin(value: number, { min, max }: Annotations): boolean {
   return (min === undefined || value >= min) && (max === undefined || value <= max);
 }
 
-function wrong({ is }: Shape): string {
+function wrong({ is }: Schema): string {
   return is === 'struct' || is === 'union' ? ' does not match the object schema' : ` is not of type ${is}`;
 }

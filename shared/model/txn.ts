@@ -16,9 +16,9 @@ import {
   durationText,
   int,
   listOf,
-  needed,
   optional,
   orNull,
+  required,
   type Static,
   struct,
   text,
@@ -72,8 +72,8 @@ export const TxnOperation = struct(
       struct(
         '',
         {
-          Verb: needed(text()),
-          Key: needed(text()),
+          Verb: required(text()),
+          Key: required(text()),
           Value: orNull(bytes()),
           Flags: uint64(),
           Index: uint64(),
@@ -84,15 +84,15 @@ export const TxnOperation = struct(
     ),
     Node: optional(
       struct('', {
-        Verb: needed(text()),
-        Node: needed(struct('', { ...node, CreateIndex, ModifyIndex: uint64() })),
+        Verb: required(text()),
+        Node: required(struct('', { ...node, CreateIndex, ModifyIndex: uint64() })),
       }),
     ),
     Service: optional(
       struct('', {
-        Verb: needed(text()),
-        Node: needed(text()),
-        Service: needed(
+        Verb: required(text()),
+        Node: required(text()),
+        Service: required(
           struct(
             '',
             { ...CatalogService.fields, Service: text(), ModifyIndex: uint64() },
@@ -103,8 +103,8 @@ export const TxnOperation = struct(
     ),
     Check: optional(
       struct('', {
-        Verb: needed(text()),
-        Check: needed(
+        Verb: required(text()),
+        Check: required(
           struct(
             '',
             {

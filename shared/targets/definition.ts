@@ -5,7 +5,15 @@ import { isEmptyJson } from '../json.ts';
 import { EMPTY_PROXY, ServiceProxy } from '../model/catalog.ts';
 import { CheckDefinition, checksOf, ServiceDefinition } from '../model/definitions.ts';
 import { keyOf, type TreeValue } from '../model/read-tree.ts';
-import { inShape, isList, isMap, isOmitted, isPlainObject, isStruct, type Shape } from '../model/shape.ts';
+import {
+  isList,
+  isMap,
+  isOmitted,
+  isPlainObject,
+  isStruct,
+  pickSchemaFields,
+  type Schema,
+} from '../model/shape.ts';
 import { defaultPort } from '../service-ports.ts';
 
 /** The Meta key that records which `apply -owner` manages a service. */
@@ -45,7 +53,7 @@ export function canonical(definition: ServiceDefinition): ServiceDefinition {
     ...(Connect?.Native && { Native: true }),
     ...(Connect?.SidecarService && { SidecarService: canonicalSidecar(Connect.SidecarService, definition) }),
   };
-  return inShape<ServiceDefinition>(ServiceDefinition, {
+  return pickSchemaFields<ServiceDefinition>(ServiceDefinition, {
     ...rest,
     ID: idOf(definition),
     ...(!isEmptyJson(definition.Ports) && { Port: 0 }),
@@ -71,7 +79,7 @@ function canonicalChecks(definition: ServiceDefinition): CheckDefinition[] {
   return identifiedChecks(definition)
     .sort(({ CheckID: a }, { CheckID: b }) => a.length - b.length || (a < b ? -1 : 1))
     .map(({ Token: _token, ServiceID: _service, ...check }, at, all) =>
-      inShape<CheckDefinition>(CheckDefinition, {
+      pickSchemaFields<CheckDefinition>(CheckDefinition, {
         ...check,
         ...(check.CheckID === defaultCheckId(definition, at, all.length) && { CheckID: '' }),
         ...(check.Name === `Service '${definition.Name}' check` && { Name: '' }),
@@ -84,7 +92,7 @@ function canonicalProxy(proxy: ServiceProxy): ServiceProxy {
     ...upstream,
     DestinationType: upstream.DestinationType || 'service',
   }));
-  return inShape<ServiceProxy>(ServiceProxy, { ...proxy, Upstreams });
+  return pickSchemaFields<ServiceProxy>(ServiceProxy, { ...proxy, Upstreams });
 }
 
 function canonicalSidecar(sidecar: Sidecar, parent: ServiceDefinition): Sidecar {
@@ -118,7 +126,7 @@ export function defaultSidecarChecks(parentId: string, port: number): CheckDefin
 }
 
 function withoutDefaults<T extends object>(
-  fields: Readonly<Record<string, Shape>>,
+  fields: Readonly<Record<string, Schema>>,
   value: T,
   defaults: Readonly<Record<string, unknown>>,
 ): T {
@@ -128,7 +136,7 @@ function withoutDefaults<T extends object>(
 }
 
 /** The inverse of `fromTree`, with sorted map keys. */
-function toTree(shape: Shape | undefined, value: unknown): TreeValue {
+function toTree(shape: Schema | undefined, value: unknown): TreeValue {
   const inner = shape && (isList(shape) || isMap(shape)) ? shape.of : undefined;
   if (Array.isArray(value)) return value.map((item) => toTree(inner, item));
   if (!isPlainObject(value))

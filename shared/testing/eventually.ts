@@ -2,36 +2,40 @@
 
 /** Long enough that only a hang reaches it, even on a heavily loaded machine. */
 const HANG_MS = 120_000;
-const SLOWEST_MS = 50;
+const MAX_POLL_INTERVAL_MS = 50;
 
 /** Thrown by a probe to stop polling when the condition can no longer become true. */
-export class Hopeless extends Error {}
+export class AbortPolling extends Error {}
 
 /**
  * @param probe polled until it returns a value other than undefined or false; an exception counts as "not
  * yet"
- * @param what describes the condition; defaults to the probe's source text
+ * @param description describes the condition; defaults to the probe's source text
  * @returns the probe's value
  * @throws Error on timeout, with the last failure as its cause
  */
 export async function eventually<T>(
   probe: () => T | Promise<T>,
-  what = String(probe),
+  description = String(probe),
 ): Promise<Exclude<T, undefined | false>> {
   const startMs = performance.now();
   let last: unknown;
-  for (let pauseMs = 0; performance.now() - startMs < HANG_MS; pauseMs = Math.min(pauseMs + 1, SLOWEST_MS)) {
+  for (
+    let pauseMs = 0;
+    performance.now() - startMs < HANG_MS;
+    pauseMs = Math.min(pauseMs + 1, MAX_POLL_INTERVAL_MS)
+  ) {
     try {
       const value = await probe();
       if (value !== undefined && value !== false) return value as Exclude<T, undefined | false>;
       last = undefined;
     } catch (error) {
-      if (error instanceof Hopeless) throw error;
+      if (error instanceof AbortPolling) throw error;
       last = error;
     }
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
-  throw new Error(`condition not met within ${HANG_MS / 1000} s: ${what}`, { cause: last });
+  throw new Error(`condition not met within ${HANG_MS / 1000} s: ${description}`, { cause: last });
 }
 
 /** Retries the expectations until they pass. */

@@ -5,7 +5,7 @@ import type { MaybePromise } from '../maybe-promise.ts';
  *
  * @throws Error if it is a promise
  */
-export function here<T>(value: MaybePromise<T>): T {
+export function expectSync<T>(value: MaybePromise<T>): T {
   if (value instanceof Promise) throw new Error('expected a synchronous value, got a promise');
   return value;
 }

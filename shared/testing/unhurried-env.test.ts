@@ -2,15 +2,15 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { expect, test } from 'vitest';
 import { sleep } from '../env.ts';
-import { unhurriedEnv } from './unhurried-env.ts';
+import { stallTolerantEnv } from './unhurried-env.ts';
 
 /** Blocks the event loop, as if the process were starved of CPU. */
-function standStill(ms: number): void {
+function stall(ms: number): void {
   for (const startMs = performance.now(); performance.now() - startMs < ms; );
 }
 
 test('follows real time and fires timers in order', async () => {
-  const { clock } = unhurriedEnv();
+  const { clock } = stallTolerantEnv();
   const fired: string[] = [];
   const startMs = performance.now();
   clock.setTimer(30, () => fired.push('late'));
@@ -24,7 +24,7 @@ test('follows real time and fires timers in order', async () => {
 });
 
 test('delivers in-process messages before a timeout fires, even after a stall', async () => {
-  const { clock } = unhurriedEnv();
+  const { clock } = stallTolerantEnv();
   const server = createServer((socket) => {
     const beat = () => clock.setTimer(10, () => socket.write('.') && beat());
     beat();
@@ -40,7 +40,7 @@ test('delivers in-process messages before a timeout fires, even after a stall', 
     timeout.cancel();
     timeout = clock.setTimer(100, () => timeouts++);
     beats++;
-    standStill(120);
+    stall(120);
   });
   while (beats < 5) await new Promise((resolve) => setImmediate(resolve));
   expect(timeouts).toBe(0);

@@ -11,8 +11,8 @@ import { SimulatedClock } from '../simulated-env.ts';
  * advances in small steps with an event-loop turn between them. If all peers share it, a response arrives
  * before its timeout however slow the machine is.
  */
-export function unhurriedEnv(): Env {
-  return { clock: new UnhurriedClock(), random: realEnv.random };
+export function stallTolerantEnv(): Env {
+  return { clock: new StallTolerantClock(), random: realEnv.random };
 }
 
 /** Each step covers this fraction (1/n) of the remaining time to the next timer. */
@@ -22,7 +22,7 @@ const MIN_STEP_MS = 1;
 const BEFORE_MS = 0.001;
 
 /** Invariant: `#time` follows real time up to `#untilMs`, the end of the step, and passes timers only between steps. */
-class UnhurriedClock implements Clock {
+class StallTolerantClock implements Clock {
   readonly #time = new SimulatedClock(Date.now());
   #seenMs = performance.now();
   #untilMs = Number.POSITIVE_INFINITY;

@@ -46,14 +46,18 @@ function pair(service: Service, options: Partial<ConnectionOptions> = {}): [End,
   return ends;
 }
 
-type Answered = { status: number; head: string; size: number; text: string };
+type ReceivedResponse = { status: number; head: string; size: number; text: string };
 
 /** Sends a request and waits for the complete response. */
-function ask(connection: Connection, head: string, body: Uint8Array = Buffer.alloc(0)): Promise<Answered> {
+function ask(
+  connection: Connection,
+  head: string,
+  body: Uint8Array = Buffer.alloc(0),
+): Promise<ReceivedResponse> {
   return new Promise((resolve, reject) => {
     connection.request(head, body, {
-      answered: (status, text, answer) =>
-        void collect(answer, LIMIT).then((bytes) => {
+      answered: (status, text, response) =>
+        void collect(response, LIMIT).then((bytes) => {
           const whole = Buffer.from(bytes as Uint8Array);
           resolve({ status, head: text, size: whole.length, text: whole.subarray(0, 20).toString() });
         }, reject),
@@ -84,18 +88,18 @@ describe('requests', () => {
     const [near, far] = PipeEnd.pair();
     const dialler = end(near, {});
     const early = ask(dialler.connection, 'early');
-    let heard: Hello | undefined;
+    let received: Hello | undefined;
     const admit = (hello: Hello): Service => {
-      heard = hello;
+      received = hello;
       return echo;
     };
     const acceptor = end(far, { admit });
     dialler.connection.start(near);
     await settle();
-    expect(dialler.connection.isGreeted).toBe(false);
+    expect(dialler.connection.isHandshakeComplete).toBe(false);
     acceptor.connection.start(far);
     expect(await early).toMatchObject({ status: 200, head: 'early' });
-    expect(heard).toEqual({ ...HELLO, level: 3 });
+    expect(received).toEqual({ ...HELLO, level: 3 });
   });
 
   test('and responses of any size are multiplexed', async () => {
@@ -104,8 +108,8 @@ describe('requests', () => {
         void collect(body, LIMIT).then((bytes) => stream.send(200, head, bytes as Uint8Array)),
     });
     const sizes = [0, 1, 5000, MAX_BODY_BYTES, MAX_BODY_BYTES + 1, 20 * WINDOW_BYTES + 7];
-    const answers = sizes.map((size) => ask(connection, String(size), Buffer.alloc(size, 'x')));
-    expect((await Promise.all(answers)).map(({ head, size }) => [head, size])).toEqual(
+    const responses = sizes.map((size) => ask(connection, String(size), Buffer.alloc(size, 'x')));
+    expect((await Promise.all(responses)).map(({ head, size }) => [head, size])).toEqual(
       sizes.map((size) => [String(size), size]),
     );
     expect(socket.destroyed).toBe(false);
@@ -130,12 +134,12 @@ describe('requests', () => {
   });
 
   test('and responses are batched into one socket write', async () => {
-    const [asking, answering] = pair(echo);
-    await ask(asking.connection, 'first');
-    const before = [asking.socket.writes, answering.socket.writes];
-    await Promise.all(Array.from({ length: 100 }, (_, n) => ask(asking.connection, String(n))));
-    expect(asking.socket.writes - (before[0] ?? 0)).toBe(1);
-    expect(answering.socket.writes - (before[1] ?? 0)).toBeLessThanOrEqual(2);
+    const [client, server] = pair(echo);
+    await ask(client.connection, 'first');
+    const before = [client.socket.writes, server.socket.writes];
+    await Promise.all(Array.from({ length: 100 }, (_, n) => ask(client.connection, String(n))));
+    expect(client.socket.writes - (before[0] ?? 0)).toBe(1);
+    expect(server.socket.writes - (before[1] ?? 0)).toBeLessThanOrEqual(2);
   });
 
   test('beyond the stream limit fail as not sent', async () => {
@@ -188,7 +192,7 @@ describe('large bodies', () => {
     });
     const body = await new Promise<ReadableStream<Uint8Array>>((resolve) => {
       connection.request('long', Buffer.alloc(0), {
-        answered: (_status, _head, answer) => resolve(answer as ReadableStream<Uint8Array>),
+        answered: (_status, _head, response) => resolve(response as ReadableStream<Uint8Array>),
         closed: () => undefined,
       });
     });
@@ -242,8 +246,8 @@ describe('large bodies', () => {
   });
 
   test('are aborted at the buffer limit if they are not read', async () => {
-    const answer = Buffer.alloc(16 * 1024 * 1024);
-    const [{ connection }] = pair({ request: (stream) => stream.send(200, '', answer) });
+    const response = Buffer.alloc(16 * 1024 * 1024);
+    const [{ connection }] = pair({ request: (stream) => stream.send(200, '', response) });
     const ends: string[] = [];
     const heads: number[] = [];
     for (let i = 1; i <= 18; i++)
@@ -258,8 +262,8 @@ describe('large bodies', () => {
 
 describe('messages', () => {
   test('arrive immediately, in order and intact', async () => {
-    const heard: string[] = [];
-    const [{ connection, socket }] = pair({ message: (bytes) => void heard.push(bytes.toString()) });
+    const received: string[] = [];
+    const [{ connection, socket }] = pair({ message: (bytes) => void received.push(bytes.toString()) });
     expect(connection.message(Buffer.from('waits '), Buffer.from('for the greeting'))).toBe(true);
     await settle();
     const before = socket.writes;
@@ -267,7 +271,7 @@ describe('messages', () => {
     expect(socket.writes).toBe(before + 1);
     connection.message(Buffer.from('b'));
     await settle();
-    expect(heard).toEqual(['waits for the greeting', 'a', 'b']);
+    expect(received).toEqual(['waits for the greeting', 'a', 'b']);
     connection.close();
     expect(connection.message(Buffer.from('c'))).toBe(false);
   });
@@ -298,33 +302,33 @@ describe('closing', () => {
 
   test('a graceful shutdown finishes open requests and rejects new ones', async () => {
     const streams: Stream[] = [];
-    const [asking, answering] = pair({ request: (stream) => void streams.push(stream) });
-    const last = ask(asking.connection, '');
+    const [client, server] = pair({ request: (stream) => void streams.push(stream) });
+    const last = ask(client.connection, '');
     await settle();
-    answering.connection.leave();
-    const crossing = failure(ask(asking.connection, ''));
+    server.connection.leave();
+    const crossing = failure(ask(client.connection, ''));
     expect(await crossing).toBe('not-sent: the peer refused the request');
-    expect(asking.connection.isUsable).toBe(false);
-    expect(await failure(ask(asking.connection, ''))).toBe('not-sent: the peer is shutting down');
-    expect(asking.ends).toEqual([]);
+    expect(client.connection.isUsable).toBe(false);
+    expect(await failure(ask(client.connection, ''))).toBe('not-sent: the peer is shutting down');
+    expect(client.ends).toEqual([]);
     streams[0]?.send(200, 'last', '');
     expect((await last).head).toBe('last');
     await settle();
-    expect([asking.ends, answering.ends]).toEqual([['EOF'], ['EOF']]);
+    expect([client.ends, server.ends]).toEqual([['EOF'], ['EOF']]);
   });
 
   test('a graceful shutdown rejects requests that race with it, even on an idle connection', async () => {
-    const [asking, answering] = pair(echo);
-    await ask(asking.connection, '');
-    answering.connection.leave();
-    expect(await failure(ask(asking.connection, ''))).toBe('not-sent: the peer refused the request');
+    const [client, server] = pair(echo);
+    await ask(client.connection, '');
+    server.connection.leave();
+    expect(await failure(ask(client.connection, ''))).toBe('not-sent: the peer refused the request');
     await settle();
-    expect([asking.ends, answering.ends]).toEqual([['EOF'], ['EOF']]);
+    expect([client.ends, server.ends]).toEqual([['EOF'], ['EOF']]);
   });
 
   test('closes if the peer misses keepalives, but tolerates slow responses', async () => {
     const [{ connection, socket, ends }] = pair({ request: () => undefined });
-    const answer = failure(ask(connection, ''));
+    const response = failure(ask(connection, ''));
     for (let second = 0; second < 60; second++) {
       await settle();
       env.clock.advance(1000);
@@ -335,12 +339,12 @@ describe('closing', () => {
     env.clock.advance(8999);
     expect(connection.isUsable).toBe(true);
     env.clock.advance(3001);
-    expect(await answer).toBe('broken: i/o timeout');
+    expect(await response).toBe('broken: i/o timeout');
   });
 
   test('a probed peer has one second to respond', async () => {
     const [{ connection, socket }] = pair({ request: () => undefined });
-    const answer = failure(ask(connection, ''));
+    const response = failure(ask(connection, ''));
     await settle();
     connection.probe();
     await settle();
@@ -349,18 +353,18 @@ describe('closing', () => {
     socket.isCut = true;
     connection.probe();
     env.clock.advance(1001);
-    expect(await answer).toBe('broken: i/o timeout');
+    expect(await response).toBe('broken: i/o timeout');
   });
 
   test('closes after five idle minutes, and not before', async () => {
-    const [asking] = pair(echo);
-    await ask(asking.connection, '');
+    const [client] = pair(echo);
+    await ask(client.connection, '');
     env.clock.advance(200_000);
-    await ask(asking.connection, '');
+    await ask(client.connection, '');
     env.clock.advance(200_000);
-    expect(asking.ends).toEqual([]);
+    expect(client.ends).toEqual([]);
     env.clock.advance(110_000);
-    expect(asking.ends).toEqual(['idle timeout']);
+    expect(client.ends).toEqual(['idle timeout']);
   });
 });
 
@@ -374,7 +378,7 @@ describe('a protocol violation closes the connection without a response', () => 
     written((frames) => frames.frame(KIND.hello, Buffer.from(JSON.stringify(said))));
 
   /** Creates a server and a raw socket connected to it. */
-  function stranger(service: Service = { request: () => undefined }): { socket: PipeEnd; far: End } {
+  function rawClient(service: Service = { request: () => undefined }): { socket: PipeEnd; far: End } {
     const [socket, far] = PipeEnd.pair();
     const admit = (peer: Hello) => {
       if (peer.to === 'nobody') throw new Error('not me');
@@ -392,8 +396,8 @@ describe('a protocol violation closes the connection without a response', () => 
     ['a hello that is not an object', hello([])],
     ['an unknown service', hello({ ...HELLO, service: 'x' })],
     ['a hello for another node', hello({ ...HELLO, to: 'nobody' })],
-  ])('%s', async (_what, bytes) => {
-    const { socket, far } = stranger();
+  ])('%s', async (_label, bytes) => {
+    const { socket, far } = rawClient();
     socket.write(bytes);
     await settle();
     expect(far.ends).toHaveLength(1);
@@ -402,7 +406,7 @@ describe('a protocol violation closes the connection without a response', () => 
   });
 
   test('handshake timeout', () => {
-    const { far } = stranger();
+    const { far } = rawClient();
     env.clock.advance(1001);
     expect(far.ends).toEqual(['i/o timeout']);
   });
@@ -435,8 +439,8 @@ describe('a protocol violation closes the connection without a response', () => 
           frames.data(1, false, Buffer.alloc(65_536));
       },
     ],
-  ])('%s', async (_what, write) => {
-    const { socket, far } = stranger();
+  ])('%s', async (_label, write) => {
+    const { socket, far } = rawClient();
     socket.write(hello(HELLO));
     socket.write(written(write));
     await settle();
@@ -455,20 +459,20 @@ describe('a protocol violation closes the connection without a response', () => 
       },
     ],
     ['a ping', (frames) => frames.frame(KIND.ping)],
-  ])('at the client: %s', async (_what, write) => {
+  ])('at the client: %s', async (_label, write) => {
     const [near, far] = PipeEnd.pair();
-    const asking = end(near, {});
-    asking.connection.start(near);
+    const client = end(near, {});
+    client.connection.start(near);
     far.on('data', () => undefined);
     far.write(hello(HELLO));
     let id = 0;
-    const answer = new Promise<WireError | undefined>((closed) => {
-      id = asking.connection.request('', Buffer.alloc(0), { closed }).id;
+    const response = new Promise<WireError | undefined>((closed) => {
+      id = client.connection.request('', Buffer.alloc(0), { closed }).id;
     });
     await settle();
     far.write(written((frames) => write(frames, id)));
-    expect((await answer)?.kind).toBe('broken');
-    expect(asking.ends).toHaveLength(1);
+    expect((await response)?.kind).toBe('broken');
+    expect(client.ends).toHaveLength(1);
   });
 
   test('random and corrupted bytes cause no other failure', async () => {
@@ -483,7 +487,7 @@ describe('a protocol violation closes the connection without a response', () => 
       }),
     ]);
     for (let round = 0; round < 1000; round++) {
-      const { socket } = stranger(echo);
+      const { socket } = rawClient(echo);
       const bytes = Buffer.from(good);
       for (let n = 0; n < round % 5; n++)
         bytes[Math.floor(env.random.next() * bytes.length)] = Math.floor(env.random.next() * 256);

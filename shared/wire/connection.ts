@@ -18,7 +18,7 @@ import {
   WireError,
 } from './frames.ts';
 import { BASE_LEVEL, SUPPORTED_LEVEL } from './protocol-level.ts';
-import { type Carrier, Stream, type StreamListener } from './stream.ts';
+import { Stream, type StreamHost, type StreamListener } from './stream.ts';
 
 /** The handshake message with which each side identifies itself. */
 export interface Hello {
@@ -94,9 +94,9 @@ const MAX_UNSENT_BYTES = 64 * 1024 * 1024;
 const CONGESTED_BYTES = 1024 * 1024;
 /** Limits the streamed body data per socket write. */
 const BURST_BYTES = 256 * 1024;
-const SILENCE_MS = 9000;
+const KEEPALIVE_TIMEOUT_MS = 9000;
 /** The number of keepalive ticks per keepalive timeout. */
-const LOOKS = 3;
+const KEEPALIVE_TICKS = 3;
 const PROBE_MS = 1000;
 /** The client side closes a connection that is idle for this long. */
 const IDLE_MS = 300_000;
@@ -113,7 +113,7 @@ const FIRST_STREAM = MAX_STREAM - 1000;
  * Invariant: `#streams` holds the streams whose response is incomplete. `#sending` holds those with queued
  * body data and an open window, in round-robin order. Once `#isClosed` is set, the connection is inert.
  */
-export class Connection implements Carrier {
+export class Connection implements StreamHost {
   /** The peer's protocol level; undefined before the handshake. */
   peerLevel: number | undefined;
   readonly windowBytes: number;
@@ -138,22 +138,22 @@ export class Connection implements Carrier {
   #unsent: Stream[] = [];
   #timer: Timer;
   /** Keepalive ticks since data was last received or the connection became active. */
-  #looks = 0;
+  #silentTicks = 0;
   /** Whether a message was sent since the last keepalive tick. */
-  #hasSpoken = false;
+  #hasSentMessage = false;
   #isProbed = false;
   readonly #flush = () => this.flush();
 
   constructor(options: ConnectionOptions) {
     this.#options = options;
-    this.#silenceMs = options.silenceMs ?? SILENCE_MS;
+    this.#silenceMs = options.silenceMs ?? KEEPALIVE_TIMEOUT_MS;
     this.#maxHeldBytes = options.maxHeldBytes ?? MAX_HELD_BYTES;
     this.windowBytes = options.windowBytes ?? WINDOW_BYTES;
     this.#timer = options.clock.setTimer(options.helloLimitMs, () => this.close(new Error('i/o timeout')));
   }
 
   /** Whether the handshake is complete. */
-  get isGreeted(): boolean {
+  get isHandshakeComplete(): boolean {
     return this.#service !== undefined;
   }
 
@@ -184,7 +184,7 @@ export class Connection implements Carrier {
     socket.on('end', () => this.close());
     socket.on('error', (error) => this.close(error));
     socket.on('close', () => this.close());
-    if (this.#options.admit === undefined) this.#sayHello(socket);
+    if (this.#options.admit === undefined) this.#sendHello(socket);
   }
 
   /**
@@ -201,7 +201,7 @@ export class Connection implements Carrier {
       stream.fail(new WireError('not-sent', refusal));
       return stream;
     }
-    if (this.#streams.size === 0 && !this.#hasSpoken) this.#looks = 0;
+    if (this.#streams.size === 0 && !this.#hasSentMessage) this.#silentTicks = 0;
     this.#streams.set(stream.id, stream);
     this.#unsent.push(stream);
     stream.send(0, head, body, isEnd);
@@ -215,8 +215,8 @@ export class Connection implements Carrier {
    */
   message(...parts: readonly Uint8Array[]): boolean {
     if (this.#refusal('') !== undefined) return false;
-    if (this.#streams.size === 0 && !this.#hasSpoken) this.#looks = 0;
-    this.#hasSpoken = true;
+    if (this.#streams.size === 0 && !this.#hasSentMessage) this.#silentTicks = 0;
+    this.#hasSentMessage = true;
     this.#writer.frame(KIND.message, ...parts);
     this.flush();
     return true;
@@ -267,7 +267,7 @@ export class Connection implements Carrier {
     for (const stream of this.#sending) {
       if (this.#isSocketFull || this.#writer.bytes >= BURST_BYTES) break;
       this.#sending.delete(stream);
-      if (stream.sendPiece(this.#writer)) this.#sending.add(stream);
+      if (stream.sendChunk(this.#writer)) this.#sending.add(stream);
     }
     if (this.#unsent.length > 0) this.#unsent = [];
     const pieces = this.#writer.take();
@@ -321,13 +321,13 @@ export class Connection implements Carrier {
     return unsentBytes > MAX_UNSENT_BYTES ? 'the peer does not keep up' : undefined;
   }
 
-  #sayHello(socket: WireSocket): void {
+  #sendHello(socket: WireSocket): void {
     const first = new FrameWriter();
     first.frame(KIND.hello, Buffer.from(JSON.stringify({ level: SUPPORTED_LEVEL, ...this.#options.hello })));
     for (const piece of first.take()) socket.write(piece);
   }
 
-  #greet(kind: number, payload: Buffer): void {
+  #receiveHello(kind: number, payload: Buffer): void {
     if (kind !== KIND.hello) throw violation(`a frame of kind ${kind} before its hello`);
     const { admit } = this.#options;
     const peer = readHello(payload);
@@ -335,16 +335,16 @@ export class Connection implements Carrier {
     this.#options.verifyLevel?.(this.peerLevel);
     const service = admit?.(peer, this) ?? {};
     if (this.#isClosed || this.#socket === undefined) return;
-    if (admit !== undefined) this.#sayHello(this.#socket);
+    if (admit !== undefined) this.#sendHello(this.#socket);
     this.#service = service;
-    this.#reader.isGreeted = true;
+    this.#reader.isHandshakeComplete = true;
     this.#timer.cancel();
-    if (admit === undefined) this.#look();
+    if (admit === undefined) this.#keepaliveTick();
     this.flush();
   }
 
   #receive(chunk: Buffer): void {
-    this.#looks = 0;
+    this.#silentTicks = 0;
     this.#isProbed = false;
     if (this.#isClosed) return;
     try {
@@ -357,7 +357,7 @@ export class Connection implements Carrier {
   #frame(kind: number, id: number, bytes: Buffer, at: number, end: number): void {
     if (this.#isClosed) return;
     if (this.#service === undefined) {
-      this.#greet(kind, bytes.subarray(at, end));
+      this.#receiveHello(kind, bytes.subarray(at, end));
       return;
     }
     // The stream may be unknown, because frames can be in flight when it closes.
@@ -365,7 +365,7 @@ export class Connection implements Carrier {
     const isAccepting = this.#options.admit !== undefined;
     if (kind === KIND.head) {
       const part = readHead(bytes, at, end);
-      if (!isAccepting) stream?.receiveAnswer(part);
+      if (!isAccepting) stream?.receiveResponse(part);
       else if (stream !== undefined || part.status !== 0) throw violation(`a second request ${id}`);
       else this.#accept(id, part);
     } else if (kind === KIND.data) stream?.receive(readData(bytes, at, end));
@@ -387,26 +387,26 @@ export class Connection implements Carrier {
       this.frames().number(KIND.reset, id, RESET.refused);
       return;
     }
-    const stream = new Stream(id, this, true, NOBODY);
+    const stream = new Stream(id, this, true, NOOP_LISTENER);
     this.#streams.set(id, stream);
     request(stream, part.head, stream.receiveHead(part, heldBytes));
   }
 
   /** The keepalive tick: pings while traffic is outstanding, and closes a dead or idle connection. */
-  #look(): void {
-    const isOwed = this.#hasSpoken || this.#streams.size > 0;
-    const everyMs = this.#silenceMs / LOOKS;
-    this.#hasSpoken = false;
-    this.#looks++;
-    if (isOwed && this.#looks > LOOKS) this.close(new Error('i/o timeout'));
-    else if (!isOwed && this.#looks * everyMs >= IDLE_MS) this.close(new Error('idle timeout'));
+  #keepaliveTick(): void {
+    const hasOutstanding = this.#hasSentMessage || this.#streams.size > 0;
+    const everyMs = this.#silenceMs / KEEPALIVE_TICKS;
+    this.#hasSentMessage = false;
+    this.#silentTicks++;
+    if (hasOutstanding && this.#silentTicks > KEEPALIVE_TICKS) this.close(new Error('i/o timeout'));
+    else if (!hasOutstanding && this.#silentTicks * everyMs >= IDLE_MS) this.close(new Error('idle timeout'));
     if (this.#isClosed) return;
-    if (isOwed) this.frames().frame(KIND.ping);
-    this.#timer = this.#options.clock.setTimer(everyMs, () => this.#look());
+    if (hasOutstanding) this.frames().frame(KIND.ping);
+    this.#timer = this.#options.clock.setTimer(everyMs, () => this.#keepaliveTick());
   }
 }
 
-const NOBODY: StreamListener = { closed: () => undefined };
+const NOOP_LISTENER: StreamListener = { closed: () => undefined };
 
 const SERVICES: readonly unknown[] = ['http', 'rpc', 'raft'] satisfies Hello['service'][];
 

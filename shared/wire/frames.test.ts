@@ -22,7 +22,7 @@ function transcript(isGreeted = true): { lines: string[]; reader: FrameReader } 
   const reader = new FrameReader((kind, stream, bytes, at, end) => {
     lines.push([NAMES.get(kind), stream, ...contentOf(kind, bytes, at, end)].join(' | '));
   });
-  reader.isGreeted = isGreeted;
+  reader.isHandshakeComplete = isGreeted;
   return { lines, reader };
 }
 
@@ -155,7 +155,7 @@ describe('invalid input', () => {
     ['a request without its head', frame(KIND.head, [1, 0, 0])],
     ['a head longer than its frame', frame(KIND.head, [1, 0, 0, 0, 0, 0, 9, 65])],
     ['a head of four gigabytes', frame(KIND.head, [1, 0, 0, 255, 255, 255, 255, 65])],
-  ])('%s', (_what, bytes) => {
+  ])('%s', (_label, bytes) => {
     expect(() => transcript().reader.push(bytes)).toThrow(WireError);
   });
 

@@ -91,7 +91,7 @@ export type ReceiveFrame = (kind: number, stream: number, bytes: Buffer, at: num
 /**
  * Buffered chunks are concatenated at this count, so that a peer sending single bytes cannot grow the list.
  */
-const MAX_PIECES = 1000;
+const MAX_CHUNKS = 1000;
 
 /**
  * Splits a byte stream into frames. Memory use depends on the bytes received, not on declared lengths.
@@ -105,7 +105,7 @@ export class FrameReader {
   #heldBytes = 0;
   #wanted = FRAME_HEADER_BYTES;
   /** Only small frames are accepted until the handshake completes. */
-  isGreeted = false;
+  isHandshakeComplete = false;
 
   constructor(receive: ReceiveFrame) {
     this.#receive = receive;
@@ -115,7 +115,7 @@ export class FrameReader {
   push(chunk: Buffer): void {
     this.#held.push(chunk);
     this.#heldBytes += chunk.length;
-    if (this.#heldBytes < this.#wanted && this.#held.length < MAX_PIECES) return;
+    if (this.#heldBytes < this.#wanted && this.#held.length < MAX_CHUNKS) return;
     const bytes = this.#held.length === 1 ? chunk : Buffer.concat(this.#held, this.#heldBytes);
     let at = 0;
     this.#wanted = FRAME_HEADER_BYTES;
@@ -133,12 +133,12 @@ export class FrameReader {
 
   #payloadBytes(bytes: Buffer, at: number): number {
     const length = bytes.readUInt32BE(at);
-    const most = !this.isGreeted
+    const maxLength = !this.isHandshakeComplete
       ? MAX_HELLO_BYTES
       : bytes[at + 4] === KIND.message
         ? MAX_MESSAGE_BYTES
         : MAX_HEAD_BYTES + MAX_BODY_BYTES + HEAD_FIELDS_BYTES;
-    if (length > most) throw violation(`a frame of ${length} bytes`);
+    if (length > maxLength) throw violation(`a frame of ${length} bytes`);
     return length;
   }
 }
@@ -195,7 +195,7 @@ function isEnd(bytes: Buffer, at: number): boolean {
  * Buffers of this size or more are written without copying. For smaller ones, a copy is cheaper than a
  * separate iovec.
  */
-const OWN_PIECE_FROM_BYTES = 4096;
+const ZERO_COPY_MIN_BYTES = 4096;
 
 /** Collects the frames of one turn of the event loop for one write. Bodies must not change until then. */
 export class FrameWriter {
@@ -267,7 +267,7 @@ export class FrameWriter {
   }
 
   #add(bytes: Uint8Array): void {
-    if (bytes.length < OWN_PIECE_FROM_BYTES) this.#run.push(bytes);
+    if (bytes.length < ZERO_COPY_MIN_BYTES) this.#run.push(bytes);
     else {
       this.#endRun();
       this.#pieces.push(bytes);

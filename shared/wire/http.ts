@@ -14,7 +14,7 @@ export const UPGRADE_PATH = '/v1/internal/proconsul/mux';
 export const UPGRADE_PROTOCOL = 'proconsul/1';
 
 /** Characters that HTTP forbids in headers, except the line feed that separates items. */
-const FOREIGN = /[^\t\n\x20-\x7e\x80-\xff]/;
+const FORBIDDEN_CHARACTER = /[^\t\n\x20-\x7e\x80-\xff]/;
 
 /**
  * Joins the items of a head with line feeds.
@@ -25,15 +25,15 @@ export function headText(parts: readonly string[]): string {
   const text = parts.join('\n');
   let lines = 1;
   for (let at = text.indexOf('\n'); at !== -1; at = text.indexOf('\n', at + 1)) lines++;
-  if (FOREIGN.test(text) || lines !== Math.max(1, parts.length))
+  if (FORBIDDEN_CHARACTER.test(text) || lines !== Math.max(1, parts.length))
     throw new WireError('not-sent', 'a header or target holds a character that HTTP does not allow');
   return text;
 }
 
 const NO_HEADERS: readonly string[] = [];
-const MAX_KNOWN_TEXT = 1024;
+const MAX_CACHED_LENGTH = 1024;
 /** Heads with a request ID are unique. Caching them would only evict useful entries. */
-const NEVER_AGAIN = `\n${REQUEST_ID_HEADER}\n`;
+const REQUEST_ID_LINE = `\n${REQUEST_ID_HEADER}\n`;
 
 /**
  * Parses heads into name and value lists, and caches them because the same headers recur. Callers must not
@@ -53,12 +53,12 @@ export class HeaderLists {
   /** @throws WireError when a name has no value */
   parse(text: string): readonly string[] {
     if (text === '') return NO_HEADERS;
-    const isKept = text.length <= MAX_KNOWN_TEXT && !text.includes(NEVER_AGAIN);
-    const known = isKept ? this.#young.get(text) : undefined;
-    if (known !== undefined) return known;
-    const list = (isKept ? this.#old.get(text) : undefined) ?? text.split('\n');
+    const isCacheable = text.length <= MAX_CACHED_LENGTH && !text.includes(REQUEST_ID_LINE);
+    const cached = isCacheable ? this.#young.get(text) : undefined;
+    if (cached !== undefined) return cached;
+    const list = (isCacheable ? this.#old.get(text) : undefined) ?? text.split('\n');
     if (list.length % 2 !== 0) throw violation('a header without a value');
-    if (!isKept) return list;
+    if (!isCacheable) return list;
     if (this.#young.size >= this.#maxKnown / 2) {
       this.#old = this.#young;
       this.#young = new Map();

@@ -21,7 +21,7 @@ export interface StreamListener {
 }
 
 /** The connection's interface to its streams. */
-export interface Carrier {
+export interface StreamHost {
   /** The receive window per stream. */
   readonly windowBytes: number;
   /** Frames to be sent at the end of this turn of the event loop. */
@@ -38,7 +38,7 @@ export interface Carrier {
 }
 
 /** Large bodies are split into chunks of this size, so that streams can interleave. */
-const PIECE_BYTES = 64 * 1024;
+const CHUNK_BYTES = 64 * 1024;
 /** A window update beyond this size is a protocol violation. */
 const MAX_WINDOW_BYTES = 2 ** 31 - 1;
 const NO_BYTES = new Uint8Array(0);
@@ -46,14 +46,14 @@ const NO_BYTES = new Uint8Array(0);
 /** Invariant: `#queue` has `#queuedBytes` that were not sent yet; an ended queue is followed by the end of the stream. */
 export class Stream {
   readonly id: number;
-  isOver = false;
+  isClosed = false;
   /** The number of streamed body bytes sent or received. */
   movedBytes = 0;
   /** Called when the send queue drains or the stream closes. */
   onDrain: (() => void) | undefined;
   listener: StreamListener;
-  readonly #carrier: Carrier;
-  readonly #isAnswering: boolean;
+  readonly #host: StreamHost;
+  readonly #isServer: boolean;
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
   #isQueueEnded = false;
@@ -63,12 +63,12 @@ export class Stream {
   /** The remaining receive window. */
   #creditBytes = WINDOW_BYTES;
   #source: ReadableStreamDefaultController<Uint8Array> | undefined;
-  #isAnswered = false;
+  #hasResponse = false;
 
-  constructor(id: number, carrier: Carrier, isAnswering: boolean, listener: StreamListener) {
+  constructor(id: number, host: StreamHost, isServer: boolean, listener: StreamListener) {
     this.id = id;
-    this.#carrier = carrier;
-    this.#isAnswering = isAnswering;
+    this.#host = host;
+    this.#isServer = isServer;
     this.listener = listener;
   }
 
@@ -80,15 +80,15 @@ export class Stream {
    * @param length the body size in bytes; a string is sent as UTF-8
    */
   send(status: number, head: string, body: Uint8Array | string, isEnd = true, length = body.length): void {
-    if (this.isOver) return;
+    if (this.isClosed) return;
     const isShort = length <= MAX_BODY_BYTES;
-    this.#carrier
+    this.#host
       .frames()
       .head(this.id, isEnd && isShort, status, head, isShort ? body : NO_BYTES, isShort ? length : 0);
     if (!isShort) this.write(typeof body === 'string' ? Buffer.from(body) : body);
     if (!isEnd) return;
     if (!isShort) this.end();
-    else if (this.#isAnswering) this.#finish();
+    else if (this.#isServer) this.#finish();
   }
 
   /**
@@ -97,22 +97,22 @@ export class Stream {
    * @returns false if the writer should wait for `onDrain`
    */
   write(bytes: Uint8Array): boolean {
-    if (this.isOver || bytes.length === 0) return !this.isOver;
-    if (!this.#carrier.hold(bytes.length)) {
+    if (this.isClosed || bytes.length === 0) return !this.isClosed;
+    if (!this.#host.hold(bytes.length)) {
       this.cancel();
       return false;
     }
     this.#heldBytes += bytes.length;
     this.#queuedBytes += bytes.length;
     this.#queue.push(bytes);
-    this.#carrier.enqueue(this);
+    this.#host.enqueue(this);
     return this.#queuedBytes < WINDOW_BYTES;
   }
 
   end(): void {
-    if (this.isOver) return;
+    if (this.isClosed) return;
     this.#isQueueEnded = true;
-    this.#carrier.enqueue(this);
+    this.#host.enqueue(this);
   }
 
   /**
@@ -121,19 +121,19 @@ export class Stream {
    */
   async writeAll(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<void> {
     for await (const chunk of chunks) {
-      if (!this.write(chunk) && !this.isOver)
+      if (!this.write(chunk) && !this.isClosed)
         await new Promise<void>((resolve) => {
           this.onDrain = resolve;
         });
-      if (this.isOver) return;
+      if (this.isClosed) return;
     }
     this.end();
   }
 
   /** Aborts the stream and notifies the peer. */
   cancel(): void {
-    if (this.isOver) return;
-    this.#carrier.frames().number(KIND.reset, this.id, this.#isAnswering ? RESET.broken : RESET.cancelled);
+    if (this.isClosed) return;
+    this.#host.frames().number(KIND.reset, this.id, this.#isServer ? RESET.broken : RESET.cancelled);
     this.fail(new WireError('broken', 'canceled'));
   }
 
@@ -142,10 +142,10 @@ export class Stream {
    *
    * @returns whether the stream should be scheduled again
    */
-  sendPiece(frames: FrameWriter): boolean {
+  sendChunk(frames: FrameWriter): boolean {
     const [first] = this.#queue;
-    const size = Math.min(first?.length ?? 0, this.#windowBytes, PIECE_BYTES);
-    if (this.isOver || (first !== undefined && size === 0)) return false;
+    const size = Math.min(first?.length ?? 0, this.#windowBytes, CHUNK_BYTES);
+    if (this.isClosed || (first !== undefined && size === 0)) return false;
     const isEnd = this.#isQueueEnded && size === this.#queuedBytes;
     if (first === undefined || size === first.length) this.#queue.shift();
     else this.#queue[0] = first.subarray(size);
@@ -154,8 +154,8 @@ export class Stream {
     this.#queuedBytes -= size;
     this.#heldBytes -= size;
     this.movedBytes += size;
-    this.#carrier.hold(-size);
-    if (isEnd && this.#isAnswering) this.#finish();
+    this.#host.hold(-size);
+    if (isEnd && this.#isServer) this.#finish();
     else if (this.#queuedBytes === 0 && !isEnd) this.onDrain?.();
     return this.#queuedBytes > 0;
   }
@@ -168,7 +168,7 @@ export class Stream {
   widen(bytes: number): void {
     this.#windowBytes += bytes;
     if (this.#windowBytes > MAX_WINDOW_BYTES) throw violation('a window update above the limit');
-    if (this.#queuedBytes > 0) this.#carrier.enqueue(this);
+    if (this.#queuedBytes > 0) this.#host.enqueue(this);
   }
 
   /**
@@ -177,17 +177,17 @@ export class Stream {
   receiveHead({ body, isEnd }: Part, heldBytes = 0): Body {
     this.#heldBytes += heldBytes;
     if (isEnd) return body;
-    const { windowBytes } = this.#carrier;
+    const { windowBytes } = this.#host;
     return new ReadableStream<Uint8Array>(
       {
         start: (source) => {
           this.#source = source;
           if (body.length > 0) source.enqueue(body);
         },
-        pull: () => this.#ask(),
+        pull: () => this.#updateWindow(),
         cancel: () => {
           this.#source = undefined;
-          if (!this.#isAnswering) this.cancel();
+          if (!this.#isServer) this.cancel();
         },
       },
       { highWaterMark: windowBytes, size: (bytes) => bytes.length },
@@ -199,13 +199,13 @@ export class Stream {
    *
    * @throws WireError
    */
-  receiveAnswer(part: HeadPart): void {
+  receiveResponse(part: HeadPart): void {
     const { head, status } = part;
-    const isWelcome = status === 100 && !part.isEnd;
-    if (this.#isAnswered || (!isWelcome && (status < 200 || status > 599)))
+    const isContinue = status === 100 && !part.isEnd;
+    if (this.#hasResponse || (!isContinue && (status < 200 || status > 599)))
       throw violation(`a response with status ${status}`);
-    this.#isAnswered = !isWelcome;
-    const body = this.#isAnswered ? this.receiveHead(part) : part.body;
+    this.#hasResponse = !isContinue;
+    const body = this.#hasResponse ? this.receiveHead(part) : part.body;
     this.listener.answered?.(status, head, body);
     if (part.isEnd) this.#finish();
   }
@@ -216,7 +216,7 @@ export class Stream {
    * @throws WireError
    */
   receive({ body, isEnd }: Part): void {
-    if (!this.#isAnswering && !this.#isAnswered) throw violation('data before the response head');
+    if (!this.#isServer && !this.#hasResponse) throw violation('data before the response head');
     this.#creditBytes -= body.length;
     if (this.#creditBytes < 0) throw violation('more data than the window allows');
     this.movedBytes += body.length;
@@ -225,22 +225,22 @@ export class Stream {
     if (!isEnd) return;
     this.#source = undefined;
     source?.close();
-    if (!this.#isAnswering) this.#finish();
+    if (!this.#isServer) this.#finish();
   }
 
   /** Closes the stream with an error. */
   fail(error: WireError): void {
-    if (this.isOver) return;
+    if (this.isClosed) return;
     this.#leave(error);
     this.listener.closed(error);
   }
 
   /** Sends a window update once the reader has room for at least half a window. */
-  #ask(): void {
+  #updateWindow(): void {
     const moreBytes = (this.#source?.desiredSize ?? 0) - this.#creditBytes;
-    if (moreBytes < this.#carrier.windowBytes / 2) return;
+    if (moreBytes < this.#host.windowBytes / 2) return;
     this.#creditBytes += moreBytes;
-    this.#carrier.frames().number(KIND.window, this.id, moreBytes);
+    this.#host.frames().number(KIND.window, this.id, moreBytes);
   }
 
   #finish(): void {
@@ -249,11 +249,11 @@ export class Stream {
   }
 
   #leave(error?: WireError): void {
-    this.isOver = true;
-    this.#carrier.hold(-this.#heldBytes);
+    this.isClosed = true;
+    this.#host.hold(-this.#heldBytes);
     this.#queue = [];
     this.#queuedBytes = 0;
-    this.#carrier.forget(this);
+    this.#host.forget(this);
     const source = this.#source;
     this.#source = undefined;
     source?.error(error ?? new WireError('broken', 'the stream is closed'));

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { createClient } from '../../shared/client/client.ts';
-import { eventually, Hopeless } from '../../shared/testing/eventually.ts';
+import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
 import { type Machine, ReleaseCluster } from './release-cluster.ts';
 
 /** @param project has the package installed and the examples copied into it */
@@ -51,7 +51,7 @@ export async function expectExampleFailover(project: string, node: string): Prom
 
 async function untilPrinted(child: LocalProcess, text: string): Promise<void> {
   await eventually(() => {
-    if (!child.isRunning()) throw new Hopeless(child.output().slice(-2000));
+    if (!child.isRunning()) throw new AbortPolling(child.output().slice(-2000));
     return child.output().includes(text);
   }, `${child.name} to print ${text}`);
 }

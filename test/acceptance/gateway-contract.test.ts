@@ -8,7 +8,7 @@ import { type AddressInfo, connect } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { LocalProcess } from '../../launch/process.ts';
-import { eventually, Hopeless } from '../../shared/testing/eventually.ts';
+import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
 import { startAgent, type TestAgent, temporaryFolder } from '../e2e/agent-process.ts';
 import { startBrowser } from '../e2e/browser.ts';
@@ -74,7 +74,7 @@ describe.each(RUNTIMES)('$name', ({ name, prefix, hasRawPaths, start }) => {
     [port = 0] = await freePorts(1);
     server = await start({ project: project.path, port, agentUrl: agent.url, settings });
     await eventually(async () => {
-      if (!server.isRunning()) throw new Hopeless(server.output());
+      if (!server.isRunning()) throw new AbortPolling(server.output());
       return (await call('/ready')).ok;
     }, 'the gateway to be ready');
   });

@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
-import { configEntryShape } from '../../shared/model/config-entry.ts';
+import { configEntrySchema } from '../../shared/model/config-entry.ts';
 import { CONFIG_ENTRY_FIELDS } from '../../shared/model/config-entry-fields.ts';
 import { startTarget, type Target, UNEXPECTED } from '../fuzz/target.ts';
 
@@ -156,7 +156,7 @@ test('no missing or null field causes a JavaScript exception', async () => {
       return (VALID[route] ?? [{}]).map((valid) => [method, route, body, valid]);
     });
   for (const Kind of Object.keys(CONFIG_ENTRY_FIELDS))
-    cases.push(['PUT', 'config', configEntryShape(Kind), { Kind, Name: 'global' }]);
+    cases.push(['PUT', 'config', configEntrySchema(Kind), { Kind, Name: 'global' }]);
   const failures = [];
   let accepted = 0;
   for (const [method, route, schema, valid] of cases)

@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { freePorts, portFlags } from '../../launch/pool.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
-import { eventually, Hopeless } from '../../shared/testing/eventually.ts';
+import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
 
 const require = createRequire(resolve('package.json'));
 const { createClient }: typeof import('proconsul/client') = require('proconsul/client');
@@ -79,7 +79,7 @@ try {
 
 async function untilHealthy(service: string): Promise<void> {
   await eventually(async () => {
-    if (!agent.isRunning() || !gateway.isRunning()) throw new Hopeless('a process exited');
+    if (!agent.isRunning() || !gateway.isRunning()) throw new AbortPolling('a process exited');
     return (await client.health.service(service, { passing: true })).length === 1;
   }, `a healthy instance of ${service}`);
 }

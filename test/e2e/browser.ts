@@ -4,7 +4,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { eventually, Hopeless } from '../../shared/testing/eventually.ts';
+import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
 
 export interface BrowserPage {
   open(url: string): Promise<void>;
@@ -72,7 +72,7 @@ async function devToolsAddress(child: ChildProcess): Promise<string> {
     if (output.length < 100_000) output += chunk.toString();
   });
   return eventually(() => {
-    if (child.exitCode !== null) throw new Hopeless(`chromium ended:\n${output}`);
+    if (child.exitCode !== null) throw new AbortPolling(`chromium ended:\n${output}`);
     return /DevTools listening on (ws:\S+)/.exec(output)?.[1];
   }, 'the browser to start');
 }

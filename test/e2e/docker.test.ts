@@ -12,7 +12,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import manifest from '../../package.json' with { type: 'json' };
-import { eventually, Hopeless } from '../../shared/testing/eventually.ts';
+import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
 import { Network } from '../chaos/network.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { documentedCommands } from './documented-commands.ts';
@@ -105,7 +105,7 @@ describe.runIf(canRun)('Docker', () => {
       ],
     });
     await eventually(async () => {
-      if (!daemon.isRunning()) throw new Hopeless(daemon.output());
+      if (!daemon.isRunning()) throw new AbortPolling(daemon.output());
       return (await docker('version')).stdout;
     }, 'the daemon');
   });

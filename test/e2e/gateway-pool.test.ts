@@ -15,7 +15,7 @@ import {
   startPool,
   waitUntilReady,
 } from '../../launch/pool.ts';
-import { eventually, eventuallyHolds, Hopeless } from '../../shared/testing/eventually.ts';
+import { AbortPolling, eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
 import { waitUntilSecured } from './security.ts';
 
 const IDS = Array.from({ length: 20 }, (_, i) => `api-${i}`);
@@ -151,7 +151,7 @@ test('a restarted agent rejoins the virtual agent', async () => {
   // The gateway discovers it on a later pool refresh.
   let added = 0;
   await eventually(async () => {
-    if ((await register(`late-${added++}`)) !== 200) throw new Hopeless('a registration was refused');
+    if ((await register(`late-${added++}`)) !== 200) throw new AbortPolling('a registration was refused');
     return (await listed(back.url)).length > 0;
   }, 'it to be given a service');
   expect(await catalog()).toHaveLength(before + added);

@@ -2,7 +2,7 @@
 
 import { GATEWAY_PROGRAM } from '../../launch/pool.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
-import { eventually, Hopeless } from '../../shared/testing/eventually.ts';
+import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
 
 export interface TestGateway {
   readonly url: string;
@@ -22,7 +22,7 @@ export async function startTestGateway(
     env,
   });
   const url = await eventually(async () => {
-    if (!process.isRunning()) throw new Hopeless(process.output());
+    if (!process.isRunning()) throw new AbortPolling(process.output());
     return /url=(https?:\/\/127\.0\.0\.1:\d+)/.exec(process.output())?.[1];
   }, 'the gateway to listen');
   const port = Number(new URL(url).port);

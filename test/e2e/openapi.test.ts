@@ -146,16 +146,16 @@ afterAll(async () => {
 const NOT_HERE = /\/stream$|^\/debug|\/discovery-chain\//;
 
 const READS = Object.values(OPERATIONS).filter(
-  ({ method, path, answer }) =>
-    method === 'GET' && answer !== undefined && !('bytes' in answer) && !NOT_HERE.test(path),
+  ({ method, path, response }) =>
+    method === 'GET' && response !== undefined && !('bytes' in response) && !NOT_HERE.test(path),
 );
 
 const collection = new SchemaCollection();
 for (const operation of Object.values(OPERATIONS)) schemaOf(operation);
 const SCHEMAS = collection.schemas;
 
-function schemaOf({ answer }: Operation): JsonSchema {
-  return answer === undefined || 'bytes' in answer ? {} : collection.schemaOf(answer, 'answer');
+function schemaOf({ response }: Operation): JsonSchema {
+  return response === undefined || 'bytes' in response ? {} : collection.schemaOf(response, 'answer');
 }
 
 async function checkRead(operation: Operation, base: string, found: SchemaCheck): Promise<void> {

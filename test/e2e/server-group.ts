@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { AGENT_PROGRAM, type AgentPorts, fetchJson, freePorts } from '../../launch/pool.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
-import { eventually, Hopeless } from '../../shared/testing/eventually.ts';
+import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
 import { type CliResult, cli } from './agent-process.ts';
 
 /** Settings that detect failures within a second or two, to keep tests short. */
@@ -183,7 +183,7 @@ export async function untilVoters(
     let seen: readonly RaftPeerRow[] | undefined;
     await eventually(
       async () => {
-        if (!view.process.isRunning()) throw new Hopeless(`${view.name} ended`);
+        if (!view.process.isRunning()) throw new AbortPolling(`${view.name} ended`);
         seen = await view.peers();
         const rows = seen?.map((row) => `${row.Node} ${row.Address} ${row.Voter}`).sort();
         const isLed = seen?.some((row) => row.Leader) ?? false;

@@ -224,6 +224,6 @@ async function speaksRaft(address: string, own: CertifiedKey, id: string): Promi
   cleanups.push(() => connection.close());
   const [host = '', port] = address.split(':');
   connection.start(networkOf(own).connect(host, Number(port)));
-  await eventually(() => isClosed || connection.isGreeted);
-  return connection.isGreeted;
+  await eventually(() => isClosed || connection.isHandshakeComplete);
+  return connection.isHandshakeComplete;
 }

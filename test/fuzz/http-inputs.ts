@@ -6,7 +6,7 @@ import type { Content, Operation } from '../../shared/model/api/operation.ts';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
 import { QUERY_PARAMETERS, type QueryParameter } from '../../shared/model/api/parameters.ts';
 import { ConfigEntryDefinition } from '../../shared/model/config-entry.ts';
-import type { Shape } from '../../shared/model/shape.ts';
+import type { Schema } from '../../shared/model/shape.ts';
 import type { Dice } from './dice.ts';
 import type { Input } from './input.ts';
 import { IDS, largeValue, randomFilter, randomText, randomValue } from './values.ts';
@@ -141,7 +141,7 @@ function randomQuery(dice: Dice, operation: Operation): string {
   const names: readonly QueryParameter[] = operation.query.length > 0 ? operation.query : QUERY_NAMES;
   const pairs = Array.from({ length: dice.count(2000) }, () => {
     const name = dice.chance(0.95) ? dice.one(names) : dice.one(QUERY_NAMES);
-    const shape: Shape = QUERY_PARAMETERS[name];
+    const shape: Schema = QUERY_PARAMETERS[name];
     return `${shape.notes.json ?? name}=${escaped(randomParameter(dice, name))}`;
   });
   return pairs.join('&');

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { freePorts, startPool } from '../../launch/pool.ts';
 import type { LocalProcess } from '../../launch/process.ts';
-import { eventually, Hopeless } from '../../shared/testing/eventually.ts';
+import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
 import type { RpcTarget } from './rpc-inputs.ts';
 import { IDS } from './values.ts';
 
@@ -88,7 +88,7 @@ export async function startTarget(): Promise<Target> {
         await eventually(async () => {
           const ended = processes.find((each) => !each.isRunning());
           if (ended !== undefined)
-            throw new Hopeless(
+            throw new AbortPolling(
               `${ended.name} ended (${JSON.stringify(await ended.exited)}):\n${ended.output().slice(-3000)}`,
             );
           const nodes = await (await ask(`${url}/v1/catalog/nodes`)).json();

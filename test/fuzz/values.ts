@@ -1,6 +1,6 @@
 /** Generates valid and invalid random values from schemas. */
 
-import { isList, isMap, isStruct, isUnion, type Shape } from '../../shared/model/shape.ts';
+import { isList, isMap, isStruct, isUnion, type Schema } from '../../shared/model/shape.ts';
 import type { Dice } from './dice.ts';
 
 /** Common names, so that some requests hit existing objects. */
@@ -78,13 +78,13 @@ export interface Manner {
 }
 
 /** @param name the name of the field being generated */
-export function randomValue(dice: Dice, shape: Shape, manner: Manner, name = ''): unknown {
+export function randomValue(dice: Dice, shape: Schema, manner: Manner, name = ''): unknown {
   if (dice.chance(manner.oddity)) return randomJson(dice);
   if (shape.is === 'text' && MOSTLY_EMPTY.test(name) && dice.chance(0.7))
     return name.toLowerCase() === 'id' && dice.chance(0.7) ? dice.one(IDS) : '';
   if (name === 'filter') return dice.chance(0.5) ? '' : randomFilter(dice);
   if (shape.isNullable === true && dice.chance(0.3)) return null;
-  const inner = (of: Shape) => randomValue(dice, of, { ...manner, longest: 10 });
+  const inner = (of: Schema) => randomValue(dice, of, { ...manner, longest: 10 });
   if (isUnion(shape)) return randomValue(dice, dice.one(shape.of), manner);
   if (isList(shape)) return Array.from({ length: dice.count(manner.longest) }, () => inner(shape.of));
   if (isMap(shape)) return record(dice, dice.count(manner.longest), () => inner(shape.of));
@@ -100,7 +100,7 @@ export function randomValue(dice: Dice, shape: Shape, manner: Manner, name = '')
   );
 }
 
-function randomScalar(dice: Dice, { is, notes }: Shape, { isJson, oddity }: Manner): unknown {
+function randomScalar(dice: Dice, { is, notes }: Schema, { isJson, oddity }: Manner): unknown {
   const { max = Number.MAX_SAFE_INTEGER, min = isJson ? -1 : Number.MIN_SAFE_INTEGER, oneOf } = notes;
   const known = oneOf ?? notes.known;
   switch (is) {
@@ -135,8 +135,8 @@ function record(dice: Dice, size: number, value: () => unknown): Record<string, 
 }
 
 /** A value in which one random part has thousands of elements or up to a million characters. */
-export function largeValue(dice: Dice, shape: Shape, manner: Manner): unknown {
-  const inner = (of: Shape) => largeValue(dice, of, manner);
+export function largeValue(dice: Dice, shape: Schema, manner: Manner): unknown {
+  const inner = (of: Schema) => largeValue(dice, of, manner);
   if (isUnion(shape)) return inner(dice.one(shape.of));
   if (isStruct(shape)) {
     const [name, field] = dice.one(Object.entries(shape.fields));

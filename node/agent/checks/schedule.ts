@@ -56,7 +56,7 @@ export class CheckSchedule {
         const entry: Entry = { id: input.id, intervalMs: input.intervalMs, run: 0 };
         this.#entries.set(input.id, entry);
         this.#due.set(nowMs + input.firstDelayMs, entry);
-        this.#due.tidy(this.#entries.size, (each) => this.#isLive(each));
+        this.#due.compact(this.#entries.size, (each) => this.#isLive(each));
         break;
       }
       case 'remove':

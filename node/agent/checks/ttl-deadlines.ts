@@ -31,7 +31,7 @@ export class TtlDeadlines {
     const entry: TtlEntry = { id, ttlMs, expiresAtMs: nowMs + ttlMs, isArmed: true };
     this.#entries.set(id, entry);
     this.#deadlines.set(entry.expiresAtMs, entry);
-    this.#deadlines.tidy(this.#entries.size, (each) => this.#isLive(each));
+    this.#deadlines.compact(this.#entries.size, (each) => this.#isLive(each));
   }
 
   /** Restarts the TTL. @returns false when there is no such check */

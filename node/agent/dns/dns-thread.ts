@@ -4,7 +4,7 @@ import { parentPort, workerData } from 'node:worker_threads';
 import type { DnsResolver } from '../../../shared/dns/resolver.ts';
 import { realEnv, repeat } from '../../../shared/env.ts';
 import { createLogger, isAtLeast } from '../../../shared/log.ts';
-import { recovering } from '../../../shared/maybe-promise.ts';
+import { catchMaybe } from '../../../shared/maybe-promise.ts';
 import { DEFAULT_DNS_SERVER_LIMITS } from '../../../shared/node/dns/dns-server.ts';
 import { listenUdp } from '../../../shared/node/dns/udp-listener.ts';
 import { StandingView } from '../../rpc/standing.ts';
@@ -90,7 +90,7 @@ const resolver = createAgentResolver(task.config, {
 });
 
 const answer: DnsResolver['answer'] = (message, transport, address, port) =>
-  recovering(
+  catchMaybe(
     () => resolver.answer(message, transport, address, port),
     () =>
       new Promise((resolve) => {

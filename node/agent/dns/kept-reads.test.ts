@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { PassedOn } from '../../../shared/dns/lookups.ts';
+import { DelegatedQuery } from '../../../shared/dns/lookups.ts';
 import { realEnv } from '../../../shared/env.ts';
 import type { ReadOptions } from '../../rpc/backend.ts';
 import { catalogServiceAtAddress } from '../../rpc/endpoints.ts';
@@ -49,9 +49,9 @@ describe("a worker's read result", () => {
     const first = read();
     await settle();
     asked[0]?.answer({ isTooLong: true });
-    await expect(first).rejects.toThrow(PassedOn);
-    expect(known).toThrow(PassedOn);
-    await expect(read()).rejects.toThrow(PassedOn);
+    await expect(first).rejects.toThrow(DelegatedQuery);
+    expect(known).toThrow(DelegatedQuery);
+    await expect(read()).rejects.toThrow(DelegatedQuery);
     expect(asked).toHaveLength(1);
     advance(10_000);
     expect(known()).toBeUndefined();

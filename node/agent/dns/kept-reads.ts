@@ -1,6 +1,6 @@
 /** A DNS worker's cache of state reads. Misses and invalidated entries are fetched from the main thread. */
 
-import { PassedOn } from '../../../shared/dns/lookups.ts';
+import { DelegatedQuery } from '../../../shared/dns/lookups.ts';
 import type { Clock } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { LruCache } from '../../../shared/lru-cache.ts';
@@ -26,7 +26,7 @@ interface Kept {
 
 type Ask = (question: Question, version: number) => Promise<Found | Failure | TooLong>;
 
-/** The part of `Backend` that DNS needs. Throws `PassedOn` if a result is too large to cache. */
+/** The part of `Backend` that DNS needs. Throws `DelegatedQuery` if a result is too large to cache. */
 export class KeptReads implements Pick<Backend, 'read' | 'readLocal'> {
   readonly #standing: StandingView;
   readonly #clock: Clock;
@@ -76,7 +76,7 @@ export class KeptReads implements Pick<Backend, 'read' | 'readLocal'> {
 
   #passOn(key: string): void {
     const found = this.#tooLong.get(key);
-    if (found !== undefined && this.#clock.monotonicMs() < found.untilMs) throw new PassedOn();
+    if (found !== undefined && this.#clock.monotonicMs() < found.untilMs) throw new DelegatedQuery();
   }
 
   #begin(key: string, question: Question): Promise<Kept> {
@@ -99,7 +99,7 @@ export class KeptReads implements Pick<Backend, 'read' | 'readLocal'> {
     if ('isTooLong' in found) {
       this.#values.delete(key);
       this.#tooLong.set(key, { bytes: 0, untilMs: this.#clock.monotonicMs() + TOO_LONG_MS });
-      throw new PassedOn();
+      throw new DelegatedQuery();
     }
     if ('code' in found) throw new ConsulError(found.code, found.status, found.message);
     const { meta, terms, text, version } = found;

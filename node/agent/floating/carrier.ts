@@ -4,7 +4,7 @@ import { type Env, sleep } from '../../../shared/env.ts';
 import { ConsulError, toConsulError } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
 import {
-  CARRIER_FAILED,
+  AGENT_NOT_ALIVE,
   type FloatingCheckChange,
   type FloatingPart,
   type FloatingPlace,
@@ -113,7 +113,7 @@ export class Carrier {
         return;
       } catch (error) {
         if (toConsulError(error).message.endsWith(SERVICE_MODIFIED)) throw serviceModified();
-        const isReviving = toConsulError(error).message.includes(CARRIER_FAILED) || isNameReserved(error);
+        const isReviving = toConsulError(error).message.includes(AGENT_NOT_ALIVE) || isNameReserved(error);
         if (!isReviving || env.clock.monotonicMs() >= endMs) throw error;
         // The servers would only replay the refusal for this key.
         options = { ...options, requestId: undefined };

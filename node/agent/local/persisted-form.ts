@@ -6,7 +6,7 @@
 import { GoJsonError, readJson } from '../../../shared/go-json.ts';
 import { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import { CheckDefinition, type DefinitionSource } from '../../../shared/model/definitions.ts';
-import { bool, int, orNull, type Shape, struct, text } from '../../../shared/model/shape.ts';
+import { bool, int, orNull, type Schema, struct, text } from '../../../shared/model/shape.ts';
 import type { CheckRecord, ServiceRecord } from './local-state.ts';
 
 const weight = int('', { default: 1 });
@@ -103,7 +103,7 @@ function sourceOf(name: string): DefinitionSource {
 }
 
 /** Ignores unknown fields, which files written by Consul may contain. */
-function read<T>(file: string, shape: Shape<T>): T {
+function read<T>(file: string, shape: Schema<T>): T {
   try {
     return readJson(Buffer.from(file), shape, { isLenient: true });
   } catch (error) {

@@ -1,6 +1,6 @@
 /** `history`: lists recent changes and their authors. */
 
-import { historyWords } from '../../../shared/history-words.ts';
+import { describeHistoryEntry } from '../../../shared/history-words.ts';
 import { HISTORY_KINDS, type HistoryEntry } from '../../../shared/model/history.ts';
 import { clientCommand } from '../client-command.ts';
 import { bool, int, list, text } from '../command.ts';
@@ -65,7 +65,7 @@ function lineOf(entry: HistoryEntry, nowMs: number): string {
   const at = new Date(entry.Time);
   const time = at.toTimeString().slice(0, 8);
   const day = nowMs - at.getTime() < DAY_MS ? '' : `${at.toLocaleDateString('en-CA')} `;
-  const { change, detail, subject } = historyWords(entry);
+  const { change, detail, subject } = describeHistoryEntry(entry);
   const who = entry.By || entry.Accessor;
   const rest = [detail, who && `by ${who}`].filter(Boolean).join('  ');
   const line = `${day}${time}  ${subject.padEnd(SUBJECT_WIDTH)}  ${change.padEnd(CHANGE_WIDTH)}  ${rest}`;

@@ -3,7 +3,7 @@
 import type { ServiceAddress } from '../../../shared/model/catalog.ts';
 import { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { fromTree } from '../../../shared/model/read-tree.ts';
-import { inShape } from '../../../shared/model/shape.ts';
+import { pickSchemaFields } from '../../../shared/model/shape.ts';
 import { readConfigPath } from '../../config/load.ts';
 import { SETTINGS } from '../../config/settings.ts';
 import { clientCommand } from '../client-command.ts';
@@ -127,7 +127,7 @@ function serviceOf(flags: Call<typeof REGISTER_FLAGS>['flags']): ServiceDefiniti
     Port: port,
     SocketPath: socket,
   };
-  return inShape<ServiceDefinition>(ServiceDefinition, given);
+  return pickSchemaFields<ServiceDefinition>(ServiceDefinition, given);
 }
 
 /** `host`, `host:port`, `[v6]:port` or a bare IPv6 address. @throws Error */

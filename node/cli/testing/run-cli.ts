@@ -1,7 +1,7 @@
 /** Runs a command line in-process and captures its output. */
 
 import type { Clock } from '../../../shared/env.ts';
-import { unhurriedEnv } from '../../../shared/testing/unhurried-env.ts';
+import { stallTolerantEnv } from '../../../shared/testing/unhurried-env.ts';
 import type { CliIo } from '../command.ts';
 import { dispatch } from '../dispatch.ts';
 import { rootCommand } from '../root.ts';
@@ -43,7 +43,7 @@ export async function runCli(args: readonly string[], options: RunOptions = {}):
       CONSUL_HTTP_ADDR: options.address ?? '127.0.0.1:1',
       ...options.env,
     },
-    clock: options.clock ?? unhurriedEnv().clock,
+    clock: options.clock ?? stallTolerantEnv().clock,
     interrupted: options.interrupted ?? new AbortController().signal,
   };
   const code = await dispatch(rootCommand, args, io);

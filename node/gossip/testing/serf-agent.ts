@@ -4,7 +4,7 @@ import { execFile, spawn } from 'node:child_process';
 import { accessSync, constants } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
-import { eventually, Hopeless } from '../../../shared/testing/eventually.ts';
+import { AbortPolling, eventually } from '../../../shared/testing/eventually.ts';
 import { freePorts } from '../../../shared/testing/ports.ts';
 
 const run = promisify(execFile);
@@ -64,7 +64,7 @@ export async function startSerf(
     return stdout;
   };
   await eventually(() => {
-    if (child.exitCode !== null) throw new Hopeless(`serf ended:\n${printed}`);
+    if (child.exitCode !== null) throw new AbortPolling(`serf ended:\n${printed}`);
     return command('members');
   }, 'serf to respond');
   return {

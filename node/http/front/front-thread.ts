@@ -6,7 +6,7 @@
 import type { Duplex, Readable } from 'node:stream';
 import type { TlsOptions } from 'node:tls';
 import { MessageChannel, type MessagePort, parentPort, workerData } from 'node:worker_threads';
-import { type Body, joined } from '../../../shared/body.ts';
+import { type Body, concatChunks } from '../../../shared/body.ts';
 import { realEnv, repeat } from '../../../shared/env.ts';
 import { Connection } from '../../../shared/wire/connection.ts';
 import { MAX_BODY_BYTES } from '../../../shared/wire/frames.ts';
@@ -81,7 +81,7 @@ function dispatch(incoming: Incoming, response: Outgoing): void {
 function passBody(source: Readable, stream: Stream): void {
   // After the response has arrived, the rest of the body is discarded.
   source.on('data', (chunk: Buffer) => {
-    if (!stream.write(chunk) && !stream.isOver) source.pause();
+    if (!stream.write(chunk) && !stream.isClosed) source.pause();
   });
   stream.onDrain = () => source.resume();
   source.on('end', () => stream.end());
@@ -96,7 +96,7 @@ function collect(source: Readable, whole: (body: Uint8Array) => void): void {
     chunks.push(chunk);
     size += chunk.length;
   });
-  source.on('end', () => whole(joined(chunks, size)));
+  source.on('end', () => whole(concatChunks(chunks, size)));
   source.on('error', () => undefined);
 }
 

@@ -1,7 +1,7 @@
 /** Helpers shared by the ACL routes. */
 
 import { badRequest, ConsulError, notFound } from '../../../shared/errors.ts';
-import type { Shape } from '../../../shared/model/shape.ts';
+import type { Schema } from '../../../shared/model/shape.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';
 import { PLAIN_READ, serveValue } from '../read.ts';
 import { errorReply, jsonReply, type Reply } from '../reply.ts';
@@ -32,7 +32,7 @@ export function sameId(given: string, inPath: string, what: string): string {
 }
 
 /** @throws ConsulError 400 `Token decoding failed: …` */
-export async function bodyOf<T>(request: HttpRequest, shape: Shape<T>, what: string): Promise<T> {
+export async function bodyOf<T>(request: HttpRequest, shape: Schema<T>, what: string): Promise<T> {
   try {
     return decodeBytes(await request.jsonBody(), shape, `${what} decoding failed: `);
   } catch (error) {

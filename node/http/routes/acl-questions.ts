@@ -1,7 +1,7 @@
 /** `/v1/internal/acl/*`: checks and explains a token's permissions. */
 
 import { badRequest } from '../../../shared/errors.ts';
-import { AuthorizationQuestion } from '../../../shared/model/acl.ts';
+import { AuthorizationRequest } from '../../../shared/model/acl.ts';
 import { listOf } from '../../../shared/model/shape.ts';
 import { type Caller, has } from '../../acl/caller.ts';
 import { aclNotFound } from '../../acl/callers.ts';
@@ -14,7 +14,7 @@ import type { HttpRequest } from '../request.ts';
 import { decodeBytes } from './parts.ts';
 
 const MOST_QUESTIONS = 64;
-const Questions = listOf(AuthorizationQuestion);
+const Questions = listOf(AuthorizationRequest);
 
 export const aclQuestionHandlers = {
   aclAuthorize: async (request: HttpRequest): Promise<Reply> => {
@@ -38,13 +38,13 @@ export const aclQuestionHandlers = {
 };
 
 /** @throws ConsulError 400 */
-async function questionsOf(request: HttpRequest): Promise<readonly AuthorizationQuestion[]> {
+async function questionsOf(request: HttpRequest): Promise<readonly AuthorizationRequest[]> {
   const questions = decodeBytes(await request.jsonBody(), Questions, 'Failed to decode request body: ');
   if (questions.length <= MOST_QUESTIONS) return questions;
   throw badRequest(`Refusing to process more than ${MOST_QUESTIONS} authorizations at once`);
 }
 
-function shown({ Access, Resource, Segment }: AuthorizationQuestion) {
+function shown({ Access, Resource, Segment }: AuthorizationRequest) {
   return { Resource, ...(Segment !== '' && { Segment }), Access };
 }
 

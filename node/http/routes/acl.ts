@@ -2,7 +2,7 @@
 
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
 import { emptyJson } from '../../../shared/go-json.ts';
-import { recovering } from '../../../shared/maybe-promise.ts';
+import { catchMaybe } from '../../../shared/maybe-promise.ts';
 import {
   AclPolicyRequest,
   AclRoleRequest,
@@ -239,7 +239,7 @@ async function serveOwnToken(request: HttpRequest): Promise<Reply> {
   if (secret === '' || !isLocalRead || (local.status !== 200 && local.status !== 403)) return local;
   // If the token does not resolve, the server's response stands.
   const fingerprint = (
-    await recovering<Caller | undefined>(
+    await catchMaybe<Caller | undefined>(
       () => dependencies.callers(secret),
       () => undefined,
     )

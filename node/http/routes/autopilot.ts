@@ -11,7 +11,7 @@ import {
   type ServerHealthReport,
 } from '../../../shared/model/autopilot.ts';
 import type { Node } from '../../../shared/model/catalog.ts';
-import { inShape, type Uint64 } from '../../../shared/model/shape.ts';
+import { pickSchemaFields, type Uint64 } from '../../../shared/model/shape.ts';
 import {
   catalogListNodes,
   NO_MODIFIERS,
@@ -85,7 +85,7 @@ function configJson(config: AutopilotConfig): Record<string, unknown> {
 function healthReply(report: ServerHealthReport, pretty: boolean): Reply {
   const servers = report.Servers.map((server) => {
     const times = { LastContact: lastContact(server), StableSince: stableSince(server) };
-    return inShape<AutopilotServer>(AutopilotServer, { ...server, ...times });
+    return pickSchemaFields<AutopilotServer>(AutopilotServer, { ...server, ...times });
   });
   const { FailureTolerance, Healthy } = report;
   const body = { Healthy, FailureTolerance, Servers: servers.length === 0 ? null : servers };

@@ -2,7 +2,7 @@
 
 import { badRequest } from '../../../shared/errors.ts';
 import { KeyringEntry, KeyringRequest } from '../../../shared/model/agent.ts';
-import { inShape } from '../../../shared/model/shape.ts';
+import { pickSchemaFields } from '../../../shared/model/shape.ts';
 import { parseBool } from '../../../shared/parse-bool.ts';
 import type { KeyringAnswer, KeyringArgs } from '../../rpc/endpoints.ts';
 import { sortedByKey } from '../agent-json.ts';
@@ -54,7 +54,7 @@ function localOnlyOf(given: string): boolean {
 }
 
 function answerJson(answer: KeyringAnswer): KeyringEntry {
-  return inShape<KeyringEntry>(KeyringEntry, {
+  return pickSchemaFields<KeyringEntry>(KeyringEntry, {
     ...answer,
     Segment: '',
     Messages: sortedByKey(answer.Messages),

@@ -2,7 +2,7 @@
 
 import { badRequest, ConsulError, refused } from '../../../shared/errors.ts';
 import { asUint64, GoJsonError } from '../../../shared/go-json.ts';
-import type { Shape, Uint64 } from '../../../shared/model/shape.ts';
+import type { Schema, Uint64 } from '../../../shared/model/shape.ts';
 import { parseBool } from '../../../shared/parse-bool.ts';
 import { REQUEST_ID_HEADER } from '../../../shared/request-id.ts';
 import type { CallOptions } from '../../rpc/backend.ts';
@@ -93,12 +93,12 @@ export function write<Args, Result>(
 }
 
 /** Reads the JSON body. @throws ConsulError 400 `Request decode failed: …` */
-export async function decodeBody<T>(request: HttpRequest, shape: Shape<T>): Promise<T> {
+export async function decodeBody<T>(request: HttpRequest, shape: Schema<T>): Promise<T> {
   return decodeBytes(await request.jsonBody(), shape);
 }
 
 /** @throws ConsulError 400 with `failure` followed by Go's error message */
-export function decodeBytes<T>(body: Uint8Array, shape: Shape<T>, failure = 'Request decode failed: '): T {
+export function decodeBytes<T>(body: Uint8Array, shape: Schema<T>, failure = 'Request decode failed: '): T {
   try {
     return readJsonBody(body, shape);
   } catch (error) {
@@ -107,7 +107,7 @@ export function decodeBytes<T>(body: Uint8Array, shape: Shape<T>, failure = 'Req
 }
 
 /** Like `decodeBody`, with Consul's hint for a `Namespace` field. */
-export async function decodeCatalogBody<T>(request: HttpRequest, shape: Shape<T>): Promise<T> {
+export async function decodeCatalogBody<T>(request: HttpRequest, shape: Schema<T>): Promise<T> {
   try {
     return await decodeBody(request, shape);
   } catch (error) {

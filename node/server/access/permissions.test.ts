@@ -7,7 +7,7 @@ import { emptyJson } from '../../../shared/go-json.ts';
 import { renderJson } from '../../../shared/json.ts';
 import { AclTokenRequest } from '../../../shared/model/acl.ts';
 import { TxnOp } from '../../../shared/model/txn.ts';
-import { here } from '../../../shared/testing/here.ts';
+import { expectSync } from '../../../shared/testing/here.ts';
 import { samplesOf } from '../../../shared/testing/samples.ts';
 import { createAuthorizer } from '../../acl/authorizer.ts';
 import {
@@ -190,7 +190,7 @@ test('a caller without permissions can neither change state nor grow the log', (
 describe('response filtering', () => {
   const stored = new Set(localReads({} as never).map(({ name }) => name));
   const everythingOf = ({ args, endpoint }: Case) =>
-    renderJson(here(harness.answers.current(readHandler(endpoint), args)).found.value, false);
+    renderJson(expectSync(harness.answers.current(readHandler(endpoint), args)).found.value, false);
   const filtered = CASES.filter(
     ({ endpoint, row }) => endpoint.kind === 'read' && row.filter !== undefined && !stored.has(endpoint.name),
   ).map((each) => [title(each), each] as const);
@@ -209,7 +209,7 @@ describe('response filtering', () => {
       try {
         admit(endpoint.name, args, caller, facts);
         return renderJson(
-          here(harness.answers.current(readHandler(endpoint), args, view)).found.value,
+          expectSync(harness.answers.current(readHandler(endpoint), args, view)).found.value,
           false,
         );
       } catch (error) {

@@ -5,7 +5,7 @@ import { compileFilter } from '../../../shared/filter/apply.ts';
 import {
   type ConfigEntryDefinition,
   type ConfigEntryKind,
-  configEntryShape,
+  configEntrySchema,
   isConfigEntryKind,
 } from '../../../shared/model/config-entry.ts';
 import type { Uint64 } from '../../../shared/model/shape.ts';
@@ -72,7 +72,7 @@ export const configEntryHandlers = [
     const answer = configEntriesOfKind(tables, kind);
     return {
       ...answer,
-      value: filter ? answer.value.filter(compileFilter(configEntryShape(kind), filter)) : answer.value,
+      value: filter ? answer.value.filter(compileFilter(configEntrySchema(kind), filter)) : answer.value,
     };
   }),
   writeByCommand(configEntryApply, [setEntry, deleteEntry, deleteUnchangedEntry], applyCommand),

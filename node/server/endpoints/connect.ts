@@ -1,6 +1,6 @@
 /** The reads of the built-in CA and of intentions, and the log commands of `connect-ca.ts`. */
 
-import type { Authority, CaConfigurationUpdate } from '../../../shared/model/connect.ts';
+import type { CaConfigurationUpdate, CertificateAuthority } from '../../../shared/model/connect.ts';
 import { INTENTIONS_KIND } from '../../../shared/model/intention.ts';
 import { connectCaConfiguration, connectCaRoots, intentionMatch } from '../../rpc/endpoints.ts';
 import { sortedIntentions } from '../../rpc/intentions.ts';
@@ -20,7 +20,7 @@ import { readFromTables } from './define.ts';
 export const authorityMade = logCommand(
   'authority-made',
   2,
-  (change, { authority }: { authority: Authority }): true => {
+  (change, { authority }: { authority: CertificateAuthority }): true => {
     keepAuthority(change, authority);
     return true;
   },

@@ -1,7 +1,7 @@
 /** Builders for read and write handlers. */
 
 import { filterInSteps } from '../../../shared/filter/apply.ts';
-import type { Shape } from '../../../shared/model/shape.ts';
+import type { Schema } from '../../../shared/model/shape.ts';
 import { isSteps, type Steps } from '../../../shared/steps.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../../rpc/endpoint.ts';
 import type { ListModifiers } from '../../rpc/endpoints.ts';
@@ -57,7 +57,7 @@ export function writeByCommand<Args, Result>(
 export function* narrowed<T>(
   tables: Tables,
   asked: Answer<T[]> | Steps<Answer<T[]>>,
-  shape: Shape<T>,
+  shape: Schema<T>,
   { filter, near }: Pick<ListModifiers, 'filter' | 'near'>,
   nodeOf: (item: T) => string,
 ): Steps<Answer<T[]>> {

@@ -3,9 +3,9 @@
 import { filterInSteps } from '../../../shared/filter/apply.ts';
 import type { Sliceable } from '../../../shared/lazy-list.ts';
 import { HealthEntry, type Service } from '../../../shared/model/catalog.ts';
-import type { Shape } from '../../../shared/model/shape.ts';
+import type { Schema } from '../../../shared/model/shape.ts';
 import { NodeInfo } from '../../../shared/model/ui.ts';
-import { inPieces, type Steps } from '../../../shared/steps.ts';
+import { mapInChunks, type Steps } from '../../../shared/steps.ts';
 import {
   catalogServiceAtAddress,
   internalNodeDump,
@@ -37,7 +37,7 @@ export const dumpHandlers = [
   ),
   readFromTables(operatorUsage, function* (tables) {
     const answer = yield* serviceDump(tables);
-    const services = yield* inPieces(answer.value, (piece) => piece.map((entry) => entry.Service));
+    const services = yield* mapInChunks(answer.value, (piece) => piece.map((entry) => entry.Service));
     return { ...answer, value: { ...usageOf(services), Nodes: tables.nodes.size } };
   }),
   readFromTables(internalNodeDump, (tables, args) => filtered(NodeInfo, args.filter, nodeDump(tables))),
@@ -46,7 +46,7 @@ export const dumpHandlers = [
 ];
 
 function* filtered<T, List extends Sliceable<T>>(
-  shape: Shape<T>,
+  shape: Schema<T>,
   filter: string,
   asked: Steps<Answer<List>>,
 ): Steps<Answer<List | T[]>> {

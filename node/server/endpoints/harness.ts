@@ -1,12 +1,12 @@
 /** A test harness that runs endpoints directly against a private state machine. */
 
 import { ConsulError } from '../../../shared/errors.ts';
-import { whole } from '../../../shared/lazy-list.ts';
-import { problemOf } from '../../../shared/model/shape.ts';
+import { materialize } from '../../../shared/lazy-list.ts';
+import { validationError } from '../../../shared/model/shape.ts';
 import type { SimulatedEnv } from '../../../shared/simulated-env.ts';
 import { simulatedEnv } from '../../../shared/simulated-env.ts';
-import { atOnce } from '../../../shared/steps.ts';
-import { here } from '../../../shared/testing/here.ts';
+import { runToCompletion } from '../../../shared/steps.ts';
+import { expectSync } from '../../../shared/testing/here.ts';
 import { SUPPORTED_LEVEL } from '../../../shared/wire/protocol-level.ts';
 import type { LogIndex, StateMachine, Term } from '../../raft/types.ts';
 import type { AnyEndpoint, ReadEndpoint, WriteEndpoint } from '../../rpc/endpoint.ts';
@@ -59,8 +59,8 @@ export class Harness {
 
   /** @throws ConsulError */
   read<Args, Result>(endpoint: ReadEndpoint<Args, Result>, args: Args): Found<Result> {
-    const { found, index } = here(this.answers.current(readHandler(endpoint), args));
-    return { value: described(endpoint, whole(found.value)), index, topics: found.topics };
+    const { found, index } = expectSync(this.answers.current(readHandler(endpoint), args));
+    return { value: described(endpoint, materialize(found.value)), index, topics: found.topics };
   }
 
   value<Args, Result>(endpoint: ReadEndpoint<Args, Result>, args: Args): Result {
@@ -93,7 +93,7 @@ export class Harness {
     const stamp = { nowMs: this.env.clock.nowMs(), ...(this.by !== '' && { by: this.by }) };
     const bytes = encodeCommand({ ...stamp, ...command });
     this.log.push(bytes);
-    return atOnce(this.machine.apply(bytes, this.index as LogIndex, TERM));
+    return runToCompletion(this.machine.apply(bytes, this.index as LogIndex, TERM));
   }
 
   /** The whole state as bytes. */
@@ -108,7 +108,7 @@ export class Harness {
 
 /** @throws Error if the value does not match the endpoint's result schema */
 function described<Result>({ name, result }: Pick<AnyEndpoint, 'name' | 'result'>, value: unknown): Result {
-  const problem = problemOf(result, value);
+  const problem = validationError(result, value);
   if (problem !== undefined)
     throw new Error(`${name} returned a value that does not match its schema: ${problem}`);
   return value as Result;

@@ -2,9 +2,9 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { randomInt } from '../../../shared/env.ts';
 import { emptyJson } from '../../../shared/go-json.ts';
 import { AclTokenRequest } from '../../../shared/model/acl.ts';
-import { HISTORY_KINDS, type HistoryEntry, type HistoryQuestion } from '../../../shared/model/history.ts';
-import { atOnce } from '../../../shared/steps.ts';
-import { here } from '../../../shared/testing/here.ts';
+import { HISTORY_KINDS, type HistoryEntry, type HistoryQuery } from '../../../shared/model/history.ts';
+import { runToCompletion } from '../../../shared/steps.ts';
+import { expectSync } from '../../../shared/testing/here.ts';
 import { createAuthorizer } from '../../acl/authorizer.ts';
 import { parseRules } from '../../acl/rules.ts';
 import { viewOf } from '../../rpc/access.ts';
@@ -24,7 +24,7 @@ import { leaderRecorded } from './history.ts';
 import { check, deregistration, kvWrite, registration, service, sessionArgs } from './samples.ts';
 
 const LIMIT_BYTES = 256 * 1024;
-const ANYTHING: HistoryQuestion = {
+const ANYTHING: HistoryQuery = {
   service: '',
   node: '',
   key: '',
@@ -40,12 +40,11 @@ beforeEach(() => {
   harness.apply(leaderRecorded({ node: 'n1', historyBytes: LIMIT_BYTES }));
 });
 
-const ask = (question: Partial<HistoryQuestion> = {}) =>
-  harness.read(historyList, { ...ANYTHING, ...question });
-const found = (question: Partial<HistoryQuestion> = {}) => ask(question).value;
+const ask = (question: Partial<HistoryQuery> = {}) => harness.read(historyList, { ...ANYTHING, ...question });
+const found = (question: Partial<HistoryQuery> = {}) => ask(question).value;
 const inWords = ({ Action, CheckID, Count, Detail, From, Key, Kind, Node, ServiceID, To }: HistoryEntry) =>
   [Kind, Key, Node, ServiceID, CheckID, Action, From, To, Detail, Count].filter(Boolean).join(' ');
-const words = (question: Partial<HistoryQuestion> = {}) => found(question).map(inWords);
+const words = (question: Partial<HistoryQuery> = {}) => found(question).map(inWords);
 
 const registerWeb = (status: string, Output = '', rest = {}) =>
   harness.write(
@@ -189,7 +188,7 @@ it('returns the same result cached and uncached', { tags: 'long' }, () => {
     one(steps)();
     for (const named of questions) {
       const question = { ...ANYTHING, limit: 20, ...named };
-      const fresh = atOnce(recentChanges(harness.store.tables, question));
+      const fresh = runToCompletion(recentChanges(harness.store.tables, question));
       const { index, value } = harness.read(historyList, question);
       expect({ i, named, value }).toEqual({ i, named, value: fresh.value });
       expect(index).toBe(fresh.indexOf(harness.store.tables));
@@ -234,11 +233,11 @@ it('filters entries by ACL and shows authors only to callers who can read tokens
   registerWeb('passing');
   harness.by = 'a-token';
   for (let i = 0; i < 1200; i++) harness.write(kvApply, kvWrite('set', `key/${i}`, 'v'));
-  const seenWith = (rules: string, question: Partial<HistoryQuestion> = {}) => {
+  const seenWith = (rules: string, question: Partial<HistoryQuery> = {}) => {
     const authorizer = createAuthorizer([{ name: 'p', rules: parseRules(rules) }], 'deny');
     const view = viewOf(historyList.name, { accessor: '', authorizer });
     const args = { ...ANYTHING, ...question };
-    const { value } = here(harness.answers.current(readHandler(historyList), args, view)).found;
+    const { value } = expectSync(harness.answers.current(readHandler(historyList), args, view)).found;
     return value as HistoryEntry[];
   };
   expect(seenWith('')).toEqual([]);

@@ -1,6 +1,6 @@
 /** `History.*`: recent changes. */
 
-import { type HistoryQuestion, MOST_HISTORY } from '../../../shared/model/history.ts';
+import { type HistoryQuery, MAX_HISTORY_SCAN } from '../../../shared/model/history.ts';
 import { historyList } from '../../rpc/endpoints.ts';
 import { recordLeader } from '../../state/history.ts';
 import { recentChanges } from '../../state/history-queries.ts';
@@ -24,7 +24,7 @@ export const historyHandlers = [
   summedUp(
     list,
     list,
-    (asked) => (asked.limit === MOST_HISTORY ? undefined : { ...asked, limit: MOST_HISTORY }),
-    (entries, { limit }: HistoryQuestion) => entries.slice(0, limit),
+    (asked) => (asked.limit === MAX_HISTORY_SCAN ? undefined : { ...asked, limit: MAX_HISTORY_SCAN }),
+    (entries, { limit }: HistoryQuery) => entries.slice(0, limit),
   ),
 ];

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { realEnv } from '../../../shared/env.ts';
 import type { RegisterRequest } from '../../../shared/model/catalog.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../../shared/simulated-env.ts';
-import { atOnce, isSteps } from '../../../shared/steps.ts';
+import { isSteps, runToCompletion } from '../../../shared/steps.ts';
 import type { GossipMember, MemberStatus } from '../../gossip/types.ts';
 import type { LogIndex, StateMachine, Term } from '../../raft/types.ts';
 import {
@@ -40,7 +40,7 @@ class Catalog implements LocalState {
 
   read: LocalState['read'] = (endpoint, args) => {
     const asked = readHandler(endpoint).ask(this.store.tables, args as never);
-    return (isSteps(asked) ? atOnce(asked) : asked).value as never;
+    return (isSteps(asked) ? runToCompletion(asked) : asked).value as never;
   };
 
   write: LocalState['write'] = async (endpoint, args) => {

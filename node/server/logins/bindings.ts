@@ -2,7 +2,7 @@
 
 import { messageOf, refused } from '../../../shared/errors.ts';
 import { compileFilter } from '../../../shared/filter/apply.ts';
-import { piecesOf } from '../../../shared/interpolation.ts';
+import { splitTemplate } from '../../../shared/interpolation.ts';
 import type { AclToken, BindingRule, TemplatedPolicy } from '../../../shared/model/acl.ts';
 import { IDENTITY_NAME, templateProblem } from '../../acl/templates.ts';
 import { POLICIES, ROLES, rulesOfMethod, withName } from '../../state/acl.ts';
@@ -106,7 +106,7 @@ function templated(TemplateName: string, name: string): TemplatedPolicy {
  * @throws Error for an unknown variable
  */
 function filledIn(text: string, variables: Readonly<Record<string, string>>): string {
-  const parts = piecesOf(text).map((piece) => {
+  const parts = splitTemplate(text).map((piece) => {
     if (typeof piece === 'string') return piece;
     const value = Object.hasOwn(variables, piece.code) ? variables[piece.code] : undefined;
     if (value === undefined) throw new Error(`unknown variable accessed: ${piece.code}`);

@@ -5,7 +5,7 @@ import { type Env, randomUuid } from '../../../shared/env.ts';
 import { ConsulError, messageOf, permissionDenied, refused } from '../../../shared/errors.ts';
 import { LruCache } from '../../../shared/lru-cache.ts';
 import { type AclToken, AuthMethod, type AuthMethodRequest } from '../../../shared/model/acl.ts';
-import { inShape } from '../../../shared/model/shape.ts';
+import { pickSchemaFields } from '../../../shared/model/shape.ts';
 import { nameKey } from '../../state/byte-text.ts';
 import type { Tables } from '../../state/tables.ts';
 import { endOf, tokenOf } from '../endpoints/acl-token.ts';
@@ -76,7 +76,7 @@ export function storedMethod(
     throw invalid("TokenLocality should be one of 'local' or 'global'");
   if (TokenLocality === 'global' && datacenter !== primaryDatacenter)
     throw invalid("TokenLocality 'global' can only be used in the primary datacenter");
-  return inShape(AuthMethod, {
+  return pickSchemaFields(AuthMethod, {
     ...(ttlNs !== 0 && { MaxTokenTTL: formatDurationNs(ttlNs) }),
     Name,
     Type,

@@ -1,8 +1,8 @@
 /** The interface through which auth methods authenticate credentials. */
 
 import { refused } from '../../../shared/errors.ts';
-import { fromTree, readTree, ShapeError } from '../../../shared/model/read-tree.ts';
-import type { Shape, StructShape } from '../../../shared/model/shape.ts';
+import { fromTree, readTree, SchemaError } from '../../../shared/model/read-tree.ts';
+import type { Schema, StructSchema } from '../../../shared/model/shape.ts';
 
 /** An authenticated identity. */
 export interface Identity {
@@ -15,7 +15,7 @@ export interface Identity {
 /** An auth method with its parsed configuration. */
 export interface Validator {
   /** The schema of the fields available to binding rule selectors. */
-  readonly selectable: Shape;
+  readonly selectable: Schema;
   /** Names of the variables that every identity has. */
   readonly variables: readonly string[];
   /** Checks that the identity provider is reachable, and rejects with the reason if not. */
@@ -25,7 +25,7 @@ export interface Validator {
 }
 
 /** @throws ConsulError 500 for unknown keys and invalid values */
-export function readConfig<T>(shape: StructShape<T>, config: Readonly<Record<string, unknown>>): T {
+export function readConfig<T>(shape: StructSchema<T>, config: Readonly<Record<string, unknown>>): T {
   const bad = (text: string) => refused(`Invalid Auth Method: error decoding config: ${text}`);
   try {
     const { tree, unknownKeys } = readTree(shape, config, { isBody: true });
@@ -33,6 +33,6 @@ export function readConfig<T>(shape: StructShape<T>, config: Readonly<Record<str
       throw bad(`1 error(s) decoding:\n\n* '' has invalid keys: ${unknownKeys.join(', ')}`);
     return fromTree(shape, tree);
   } catch (error) {
-    throw error instanceof ShapeError ? bad(error.message) : error;
+    throw error instanceof SchemaError ? bad(error.message) : error;
   }
 }

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { refused } from '../../../shared/errors.ts';
 import { simulatedEnv } from '../../../shared/simulated-env.ts';
-import { here } from '../../../shared/testing/here.ts';
+import { expectSync } from '../../../shared/testing/here.ts';
 import { wholeText } from '../../rpc/testing.ts';
 import type { Answer } from '../../state/answer.ts';
 import { Refusal } from '../../state/change.ts';
@@ -53,7 +53,7 @@ class Cells {
   }
 
   current(cell: string): SharedAnswer {
-    return here(this.answers.current(this.handler, { cell }));
+    return expectSync(this.answers.current(this.handler, { cell }));
   }
 }
 

@@ -5,7 +5,7 @@
 
 import type { Clock, Env } from '../../../shared/env.ts';
 import { ConsulError, toConsulError } from '../../../shared/errors.ts';
-import { whole } from '../../../shared/lazy-list.ts';
+import { materialize } from '../../../shared/lazy-list.ts';
 import { chain, type MaybePromise } from '../../../shared/maybe-promise.ts';
 import type { View } from '../../rpc/access.ts';
 import type { Standing } from '../../rpc/standing.ts';
@@ -120,7 +120,7 @@ export class Answers {
    * @throws ConsulError
    */
   value(handler: AnyReadHandler, args: unknown): unknown {
-    return whole(this.#searches.findNow({ handler, args, view: undefined }).value);
+    return materialize(this.#searches.findNow({ handler, args, view: undefined }).value);
   }
 
   /** Wraps a value that does not depend on the state. */

@@ -2,7 +2,7 @@ import { deflateRawSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 import type { Clock } from '../../../shared/env.ts';
 import { simulatedEnv } from '../../../shared/simulated-env.ts';
-import { atOnce } from '../../../shared/steps.ts';
+import { runToCompletion } from '../../../shared/steps.ts';
 import { createAuthorizer } from '../../acl/authorizer.ts';
 import { seen, type View } from '../../rpc/access.ts';
 import { deleteKey, deleteTree, setKey } from '../../state/kv.ts';
@@ -28,9 +28,9 @@ const LIST: AnyReadHandler = {
 /** The expected result of each query, evaluated synchronously on the current state. */
 function expected(store: Store): { readonly index: number; readonly text: string }[] {
   return QUESTIONS.map(({ prefix, view }) => {
-    const found = atOnce(entriesUnder(store.tables, prefix));
+    const found = runToCompletion(entriesUnder(store.tables, prefix));
     const index = Math.max(1, store.lowestIndex, found.indexOf(store.tables));
-    const { value } = view ? atOnce(seen('KVS.List', found.value, { prefix }, view)) : found;
+    const { value } = view ? runToCompletion(seen('KVS.List', found.value, { prefix }, view)) : found;
     return { index, text: JSON.stringify(value) };
   });
 }
@@ -66,11 +66,11 @@ test.each([1, 2, 4, 29])(
       const key = `${'abc'[below(3)]}/${below(400)}`;
       if (kind < 80) set(key, String(below(3)));
       else if (kind < 97) store.change(++log, 0, (made) => deleteKey(made, key));
-      else if (kind < 99) store.change(++log, 0, (made) => atOnce(deleteTree(made, 'a/2')));
+      else if (kind < 99) store.change(++log, 0, (made) => runToCompletion(deleteTree(made, 'a/2')));
       else {
         store.beginRestore('r');
-        for (const [i, piece] of saved.entries()) atOnce(store.addRestorePiece('r', i, piece));
-        atOnce(store.finishRestore('r', saved.length, savedIndex, ++log));
+        for (const [i, piece] of saved.entries()) runToCompletion(store.addRestorePiece('r', i, piece));
+        runToCompletion(store.finishRestore('r', saved.length, savedIndex, ++log));
       }
       history.push(expected(store));
     };

@@ -5,7 +5,7 @@
 
 import { refused } from '../../../shared/errors.ts';
 import type { MaybePromise } from '../../../shared/maybe-promise.ts';
-import { atOnce, isSteps, type Steps } from '../../../shared/steps.ts';
+import { isSteps, runToCompletion, type Steps } from '../../../shared/steps.ts';
 import { seen, type View } from '../../rpc/access.ts';
 import type { Answer } from '../../state/answer.ts';
 import { Refusal } from '../../state/change.ts';
@@ -83,7 +83,7 @@ export class Searches {
    * @throws ConsulError
    */
   findNow(question: Question): Answer<unknown> {
-    return atOnce(this.#part(question, this.#now()));
+    return runToCompletion(this.#part(question, this.#now()));
   }
 
   #now(): Moment {

@@ -2,8 +2,8 @@
 
 import { isEmptyJson } from '../../../shared/json.ts';
 import { type RenderedPart, renderInParts } from '../../../shared/json-parts.ts';
-import { LazyList, whole } from '../../../shared/lazy-list.ts';
-import { atOnce, type Steps } from '../../../shared/steps.ts';
+import { LazyList, materialize } from '../../../shared/lazy-list.ts';
+import { runToCompletion, type Steps } from '../../../shared/steps.ts';
 import type { JsonReply, ReadMeta, ReadReply } from '../../rpc/backend.ts';
 import { LongText, PIECE_LENGTH, type Text } from '../../rpc/long-text.ts';
 import type { Answer } from '../../state/answer.ts';
@@ -71,7 +71,7 @@ export class SharedAnswer {
   }
 
   read(meta: ReadMeta): ReadReply<unknown> {
-    return { meta, value: whole(this.found.value) };
+    return { meta, value: materialize(this.found.value) };
   }
 
   json(meta: ReadMeta, pretty: boolean): JsonReply {
@@ -117,7 +117,7 @@ export class SharedAnswer {
     let isWhole = slices.brief(steps) !== undefined;
     // A short body exceeds its time slice only under CPU starvation, so finish it anyway.
     if (!isWhole && begun.text.length + begun.lengthLeft <= PIECE_LENGTH) {
-      atOnce(steps);
+      runToCompletion(steps);
       isWhole = true;
     }
     const bytes = Buffer.from(begun.text);

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { simulatedEnv } from '../../../shared/simulated-env.ts';
-import { here } from '../../../shared/testing/here.ts';
+import { expectSync } from '../../../shared/testing/here.ts';
 import {
   catalogDeregister,
   catalogListNodes,
@@ -141,7 +141,7 @@ test.each([
     for (const [which, [endpoint, args]] of QUESTIONS.entries()) {
       const known = told.get(which);
       if (known?.stands()) {
-        const now = await shown(here(fresh().current(readHandler(endpoint), args)));
+        const now = await shown(expectSync(fresh().current(readHandler(endpoint), args)));
         if (now.text !== known.text) throw new Error(`${endpoint.name} ${JSON.stringify(args)} after ${i}`);
         counts.stood++;
         continue;
@@ -149,7 +149,7 @@ test.each([
       if (known !== undefined) counts.ended++;
       told.delete(which);
       const take = view.ask(isValueAlone);
-      const { terms, text } = await shown(here(answers.current(readHandler(endpoint), args)));
+      const { terms, text } = await shown(expectSync(answers.current(readHandler(endpoint), args)));
       if (terms === undefined) continue;
       told.set(which, { stands: take(terms), text });
       shared.add(which);

@@ -6,7 +6,7 @@ import { Metrics } from '../../../shared/metrics.ts';
 import { DEFAULT_AUTOPILOT } from '../../../shared/model/autopilot.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { freePorts } from '../../../shared/testing/ports.ts';
-import { unhurriedEnv } from '../../../shared/testing/unhurried-env.ts';
+import { stallTolerantEnv } from '../../../shared/testing/unhurried-env.ts';
 import { DEFAULT_CONFIG } from '../../config/testing.ts';
 import { type ClientBackend, createClientBackend } from '../../rpc/client-backend.ts';
 import type { Server, ServerOptions } from '../options.ts';
@@ -26,7 +26,7 @@ const TIMING = { heartbeatMs: 30, electionMs: 500, voteHoldMs: 150, leaseMs: 100
 export class TestCluster {
   readonly lan = new FakeLan();
   readonly servers: TestServer[] = [];
-  readonly env = unhurriedEnv();
+  readonly env = stallTolerantEnv();
   readonly #clients: ClientBackend[] = [];
   /** Everything that was logged, formatted without time. */
   readonly lines: string[] = [];

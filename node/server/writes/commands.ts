@@ -2,7 +2,7 @@
 
 import { Packr } from 'msgpackr';
 import { refused } from '../../../shared/errors.ts';
-import { atOnce, inSteps, type Steps } from '../../../shared/steps.ts';
+import { inSteps, runToCompletion, type Steps } from '../../../shared/steps.ts';
 import type { ProtocolLevel } from '../../../shared/wire/protocol-level.ts';
 import type { Change } from '../../state/change.ts';
 import type { Store } from '../../state/store.ts';
@@ -134,7 +134,7 @@ export function logCommand<Fields extends object, Result>(
   return storeCommand(type, level, (store, fields: Fields & Stamp, index) => {
     const { by, nowMs = 0 } = fields;
     if (isLong?.(store.tables, fields) !== true)
-      return store.change(index, nowMs, (change) => atOnce(apply(change, fields)), by);
+      return store.change(index, nowMs, (change) => runToCompletion(apply(change, fields)), by);
     return store.changeInSteps(index, nowMs, (change) => inSteps(apply(change, fields)), by);
   });
 }

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { RegisterRequest } from '../../../shared/model/catalog.ts';
-import { atOnce, type Steps } from '../../../shared/steps.ts';
+import { runToCompletion, type Steps } from '../../../shared/steps.ts';
 import type { LogIndex, Term } from '../../raft/types.ts';
 import {
   catalogDeregister,
@@ -109,7 +109,7 @@ describe.each<
     const { env, store } = other.harness;
     const command = decodeCommand(one.harness.log.at(-1) as Uint8Array);
     store.change(one.harness.index, env.clock.nowMs(), (change) =>
-      atOnce(inPlace(change, other.session, command)),
+      runToCompletion(inPlace(change, other.session, command)),
     );
     expect(await other.harness.snapshot()).toEqual(await one.harness.snapshot());
   });
@@ -175,7 +175,7 @@ it.each<[string, (harness: Harness) => unknown, (change: Change, command: Comman
   expect((await other.snapshot()).equals(after)).toBe(true);
   const third = crowded();
   third.store.change(one.index, third.env.clock.nowMs(), (change) =>
-    atOnce(inPlace(change, decodeCommand(command))),
+    runToCompletion(inPlace(change, decodeCommand(command))),
   );
   expect((await third.snapshot()).equals(after)).toBe(true);
 });

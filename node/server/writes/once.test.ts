@@ -9,7 +9,7 @@ import { randomInt } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import {
   FORGOTTEN_REQUEST_ID,
-  RESULT_NOT_KEPT,
+  RESULT_NOT_STORED,
   type RequestId,
   UNKNOWN_WRITE_SESSION,
 } from '../../../shared/request-id.ts';
@@ -117,7 +117,7 @@ describe('a write with a request ID', () => {
     const id = { session, sequence: 6, settledBelow: 4 };
     harness.apply(set('big', 'x'.repeat(MAX_RESULT_BYTES + 1)));
     once(harness, id, { type: 'txn', ops: [txnKv('set', 'c'), txnKv('get', 'big')], nowMs: NOW });
-    expect(refusalOf(() => recalled(harness.store, id))).toBe(`409 ${RESULT_NOT_KEPT} no`);
+    expect(refusalOf(() => recalled(harness.store, id))).toBe(`409 ${RESULT_NOT_STORED} no`);
   });
 
   test.each([

@@ -5,7 +5,7 @@ import {
   FORGOTTEN_REQUEST_ID,
   parseRequestId,
   REQUEST_ID_HEADER,
-  RESULT_NOT_KEPT,
+  RESULT_NOT_STORED,
   type RequestId,
   UNKNOWN_WRITE_SESSION,
 } from '../../../shared/request-id.ts';
@@ -90,6 +90,6 @@ function refusal(kind: NotAgain['notAgain']): ConsulError {
     case 'forgotten':
       return new ConsulError('conflict', 409, FORGOTTEN_REQUEST_ID);
     case 'result-not-kept':
-      return new ConsulError('conflict', 409, RESULT_NOT_KEPT);
+      return new ConsulError('conflict', 409, RESULT_NOT_STORED);
   }
 }

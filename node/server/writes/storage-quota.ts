@@ -7,7 +7,7 @@ import { ConsulError } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { defineMetric, type Metrics } from '../../../shared/metrics.ts';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
-import { atOnce } from '../../../shared/steps.ts';
+import { runToCompletion } from '../../../shared/steps.ts';
 import { checkDefinitionSize, recordSize } from '../../state/record-size.ts';
 import type { FloatingRecord } from '../../state/records.ts';
 import { Store } from '../../state/store.ts';
@@ -92,7 +92,7 @@ export class StorageQuota {
     const trial = new Store({ ...snapshotOf(store.tables), checks, floating });
     // The history appends to arrays that the copy shares with the real state.
     trial.tables.historyLimit.clear();
-    atOnce(applyCommand(trial, { nowMs: clock.nowMs(), ...command }, TRIAL_INDEX));
+    runToCompletion(applyCommand(trial, { nowMs: clock.nowMs(), ...command }, TRIAL_INDEX));
     return stateBytes(trial.tables);
   }
 

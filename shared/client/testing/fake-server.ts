@@ -1,6 +1,6 @@
 /** A fake `fetch` that records requests and returns scripted responses. */
 
-export interface Asked {
+export interface RecordedRequest {
   readonly method: string;
   /** Path and query, still escaped. */
   readonly target: string;
@@ -8,7 +8,7 @@ export interface Asked {
   readonly body: string;
 }
 
-export interface ScriptedAnswer {
+export interface ScriptedResponse {
   readonly status?: number;
   readonly index?: string;
   readonly body?: unknown;
@@ -17,23 +17,23 @@ export interface ScriptedAnswer {
 }
 
 export interface FakeServer {
-  readonly asked: Asked[];
+  readonly requests: RecordedRequest[];
   readonly fetch: typeof fetch;
 }
 
 /** Returns the scripted responses in order and repeats the last one. */
-export function fakeServer(...answers: readonly (ScriptedAnswer | Error)[]): FakeServer {
-  const asked: Asked[] = [];
-  const answer: typeof fetch = async (input, init = {}) => {
+export function fakeServer(...responses: readonly (ScriptedResponse | Error)[]): FakeServer {
+  const requests: RecordedRequest[] = [];
+  const respond: typeof fetch = async (input, init = {}) => {
     const { pathname, search } = new URL(String(input));
     const { method = 'GET', headers, body, signal } = init;
-    asked.push({
+    requests.push({
       method,
       target: pathname + search,
       headers: new Headers(headers),
       body: await new Response(body ?? null).text(),
     });
-    const scripted = answers[Math.min(asked.length, answers.length) - 1] ?? {};
+    const scripted = responses[Math.min(requests.length, responses.length) - 1] ?? {};
     if (scripted instanceof Error) throw scripted;
     if (scripted.hangs === true) return whenAborted(signal);
     const responseHeaders = new Headers({ 'X-Consul-Knownleader': 'true', 'X-Consul-Lastcontact': '7' });
@@ -41,7 +41,7 @@ export function fakeServer(...answers: readonly (ScriptedAnswer | Error)[]): Fak
     const text = typeof scripted.body === 'string' ? scripted.body : JSON.stringify(scripted.body ?? null);
     return new Response(text, { status: scripted.status ?? 200, headers: responseHeaders });
   };
-  return { asked, fetch: answer };
+  return { requests, fetch: respond };
 }
 
 function whenAborted(signal: AbortSignal | null | undefined): Promise<Response> {

@@ -11,9 +11,9 @@ import {
   AuthMethod,
   AuthMethodListItem,
   AuthMethodRequest,
-  AuthorizationAnswer,
   AuthorizationExplanation,
-  AuthorizationQuestion,
+  AuthorizationRequest,
+  AuthorizationResponse,
   BindingRule,
   BindingRuleRequest,
   BootstrapRequest,
@@ -25,11 +25,11 @@ import {
   TemplateVariables,
 } from '../acl.ts';
 import { bool, listOf, mapOf } from '../shape.ts';
-import { get, post, put, READ, remove, TOKEN_NEEDED } from './operation.ts';
+import { ACLS_DISABLED, get, post, put, READ, remove } from './operation.ts';
 
-const otherwise = { ...TOKEN_NEEDED, 403: 'The token is invalid or lacks the permission.' };
-const PERHAPS = { otherwise: { ...otherwise, 404: 'Not found.' } };
-const ALWAYS = { otherwise };
+const otherwise = { ...ACLS_DISABLED, 403: 'The token is invalid or lacks the permission.' };
+const ACL_ERRORS_WITH_404 = { otherwise: { ...otherwise, 404: 'Not found.' } };
+const ACL_ERRORS = { otherwise };
 const DONE = bool('True.');
 const DC = ['dc'] as const;
 
@@ -39,7 +39,7 @@ export const ACL_OPERATIONS = {
     otherwise,
   }),
   aclReplication: get('/v1/acl/replication', 'The ACL replication status.', ReplicationStatus, DC, {
-    otherwise: TOKEN_NEEDED,
+    otherwise: ACLS_DISABLED,
   }),
 
   aclTokens: get(
@@ -47,14 +47,14 @@ export const ACL_OPERATIONS = {
     'All tokens.',
     listOf(AclToken),
     [...READ, 'policy', 'role', 'authmethod', 'servicename'],
-    ALWAYS,
+    ACL_ERRORS,
   ),
   aclTokenCreate: put('/v1/acl/token', 'Creates a token.', AclToken, DC, {
     body: AclTokenRequest,
     otherwise,
   }),
-  aclTokenSelf: get('/v1/acl/token/self', "The request's own token.", AclToken, READ, ALWAYS),
-  aclToken: get('/v1/acl/token/{accessor}', 'One token.', ExpandedToken, [...READ, 'expanded'], ALWAYS),
+  aclTokenSelf: get('/v1/acl/token/self', "The request's own token.", AclToken, READ, ACL_ERRORS),
+  aclToken: get('/v1/acl/token/{accessor}', 'One token.', ExpandedToken, [...READ, 'expanded'], ACL_ERRORS),
   aclTokenUpdate: put('/v1/acl/token/{accessor}', 'Updates a token.', AclToken, DC, {
     body: AclTokenRequest,
     otherwise,
@@ -63,21 +63,21 @@ export const ACL_OPERATIONS = {
     body: AclTokenRequest,
     otherwise,
   }),
-  aclTokenDelete: remove('/v1/acl/token/{accessor}', 'Deletes a token.', DONE, DC, PERHAPS),
+  aclTokenDelete: remove('/v1/acl/token/{accessor}', 'Deletes a token.', DONE, DC, ACL_ERRORS_WITH_404),
 
   aclTemplatedPolicies: get(
     '/v1/acl/templated-policies',
     'All policy templates, by name.',
     mapOf(PolicyTemplate),
     [],
-    ALWAYS,
+    ACL_ERRORS,
   ),
   aclTemplatedPolicy: get(
     '/v1/acl/templated-policy/name/{name}',
     'One policy template.',
     PolicyTemplate,
     [],
-    ALWAYS,
+    ACL_ERRORS,
   ),
   aclTemplatedPolicyPreview: post(
     '/v1/acl/templated-policy/preview/{name}',
@@ -87,38 +87,50 @@ export const ACL_OPERATIONS = {
     { body: TemplateVariables, otherwise },
   ),
 
-  aclPolicies: get('/v1/acl/policies', 'All policies.', listOf(AclPolicyListItem), READ, ALWAYS),
+  aclPolicies: get('/v1/acl/policies', 'All policies.', listOf(AclPolicyListItem), READ, ACL_ERRORS),
   aclPolicyCreate: put('/v1/acl/policy', 'Creates a policy.', AclPolicy, [...DC, 'keep-id'], {
     body: AclPolicyRequest,
     otherwise,
   }),
-  aclPolicyByName: get('/v1/acl/policy/name/{name}', 'One policy by name.', AclPolicy, READ, PERHAPS),
-  aclPolicy: get('/v1/acl/policy/{id}', 'One policy.', AclPolicy, READ, PERHAPS),
+  aclPolicyByName: get(
+    '/v1/acl/policy/name/{name}',
+    'One policy by name.',
+    AclPolicy,
+    READ,
+    ACL_ERRORS_WITH_404,
+  ),
+  aclPolicy: get('/v1/acl/policy/{id}', 'One policy.', AclPolicy, READ, ACL_ERRORS_WITH_404),
   aclPolicyUpdate: put('/v1/acl/policy/{id}', 'Updates a policy.', AclPolicy, DC, {
     body: AclPolicyRequest,
     otherwise,
   }),
-  aclPolicyDelete: remove('/v1/acl/policy/{id}', 'Deletes a policy.', DONE, DC, PERHAPS),
+  aclPolicyDelete: remove('/v1/acl/policy/{id}', 'Deletes a policy.', DONE, DC, ACL_ERRORS_WITH_404),
 
-  aclRoles: get('/v1/acl/roles', 'All roles.', listOf(AclRole), [...READ, 'policy'], ALWAYS),
+  aclRoles: get('/v1/acl/roles', 'All roles.', listOf(AclRole), [...READ, 'policy'], ACL_ERRORS),
   aclRoleCreate: put('/v1/acl/role', 'Creates a role.', AclRole, [...DC, 'keep-id'], {
     body: AclRoleRequest,
     otherwise,
   }),
-  aclRoleByName: get('/v1/acl/role/name/{name}', 'One role by name.', AclRole, READ, PERHAPS),
-  aclRole: get('/v1/acl/role/{id}', 'One role.', AclRole, READ, PERHAPS),
+  aclRoleByName: get('/v1/acl/role/name/{name}', 'One role by name.', AclRole, READ, ACL_ERRORS_WITH_404),
+  aclRole: get('/v1/acl/role/{id}', 'One role.', AclRole, READ, ACL_ERRORS_WITH_404),
   aclRoleUpdate: put('/v1/acl/role/{id}', 'Updates a role.', AclRole, DC, {
     body: AclRoleRequest,
     otherwise,
   }),
-  aclRoleDelete: remove('/v1/acl/role/{id}', 'Deletes a role.', DONE, DC, PERHAPS),
+  aclRoleDelete: remove('/v1/acl/role/{id}', 'Deletes a role.', DONE, DC, ACL_ERRORS_WITH_404),
 
-  aclAuthMethods: get('/v1/acl/auth-methods', 'All auth methods.', listOf(AuthMethodListItem), READ, ALWAYS),
+  aclAuthMethods: get(
+    '/v1/acl/auth-methods',
+    'All auth methods.',
+    listOf(AuthMethodListItem),
+    READ,
+    ACL_ERRORS,
+  ),
   aclAuthMethodCreate: put('/v1/acl/auth-method', 'Creates an auth method.', AuthMethod, DC, {
     body: AuthMethodRequest,
     otherwise,
   }),
-  aclAuthMethod: get('/v1/acl/auth-method/{name}', 'One auth method.', AuthMethod, READ, PERHAPS),
+  aclAuthMethod: get('/v1/acl/auth-method/{name}', 'One auth method.', AuthMethod, READ, ACL_ERRORS_WITH_404),
   aclAuthMethodUpdate: put('/v1/acl/auth-method/{name}', 'Updates an auth method.', AuthMethod, DC, {
     body: AuthMethodRequest,
     otherwise,
@@ -128,14 +140,14 @@ export const ACL_OPERATIONS = {
     'Deletes an auth method, its binding rules and its tokens.',
     DONE,
     DC,
-    PERHAPS,
+    ACL_ERRORS_WITH_404,
   ),
   aclBindingRules: get(
     '/v1/acl/binding-rules',
     'All binding rules.',
     listOf(BindingRule),
     [...READ, 'authmethod'],
-    ALWAYS,
+    ACL_ERRORS,
   ),
   aclBindingRuleCreate: put(
     '/v1/acl/binding-rule',
@@ -147,30 +159,42 @@ export const ACL_OPERATIONS = {
       otherwise,
     },
   ),
-  aclBindingRule: get('/v1/acl/binding-rule/{id}', 'One binding rule.', BindingRule, READ, PERHAPS),
+  aclBindingRule: get(
+    '/v1/acl/binding-rule/{id}',
+    'One binding rule.',
+    BindingRule,
+    READ,
+    ACL_ERRORS_WITH_404,
+  ),
   aclBindingRuleUpdate: put('/v1/acl/binding-rule/{id}', 'Updates a binding rule.', BindingRule, DC, {
     body: BindingRuleRequest,
     otherwise,
   }),
-  aclBindingRuleDelete: remove('/v1/acl/binding-rule/{id}', 'Deletes a binding rule.', DONE, DC, PERHAPS),
+  aclBindingRuleDelete: remove(
+    '/v1/acl/binding-rule/{id}',
+    'Deletes a binding rule.',
+    DONE,
+    DC,
+    ACL_ERRORS_WITH_404,
+  ),
 
   aclLogin: post('/v1/acl/login', 'Exchanges a credential for a token.', AclToken, DC, {
     body: LoginRequest,
     otherwise,
   }),
-  aclLogout: post('/v1/acl/logout', 'Revokes a token created by a login.', DONE, DC, ALWAYS),
+  aclLogout: post('/v1/acl/logout', 'Revokes a token created by a login.', DONE, DC, ACL_ERRORS),
   aclAuthorize: post(
     '/v1/internal/acl/authorize',
     "Checks the permissions of the request's token.",
-    listOf(AuthorizationAnswer),
+    listOf(AuthorizationResponse),
     DC,
-    { body: listOf(AuthorizationQuestion), otherwise },
+    { body: listOf(AuthorizationRequest), otherwise },
   ),
   aclExplain: post(
     '/v1/internal/acl/explain',
     "Explains which rules grant or deny a token's permissions.",
     listOf(AuthorizationExplanation),
     [...DC, 'accessor'],
-    { body: listOf(AuthorizationQuestion), otherwise },
+    { body: listOf(AuthorizationRequest), otherwise },
   ),
 };

@@ -13,7 +13,7 @@ import { HealthCheck } from '../catalog.ts';
 import { CheckRegistration, CheckUpdate, ServiceDefinition } from '../definitions.ts';
 import { InstanceDefinition } from '../instance-definition.ts';
 import { anything, listOf, mapOf, orNull } from '../shape.ts';
-import { get, MISSING, put, TOKEN_NEEDED, WORDS } from './operation.ts';
+import { ACLS_DISABLED, get, MISSING, PLAIN_TEXT, put } from './operation.ts';
 
 const HEALTH = { otherwise: { 429: 'Warning.', 503: 'Critical, or in maintenance.', ...MISSING } };
 
@@ -34,7 +34,7 @@ export const AGENT_OPERATIONS = {
     "Streams the agent's metrics every ten seconds.",
     AgentMetrics,
   ),
-  agentMonitor: get('/v1/agent/monitor', "Streams the agent's log.", WORDS, ['loglevel', 'logjson']),
+  agentMonitor: get('/v1/agent/monitor', "Streams the agent's log.", PLAIN_TEXT, ['loglevel', 'logjson']),
   agentMaintenance: put(
     '/v1/agent/maintenance',
     'Enables or disables maintenance mode for the node.',
@@ -50,7 +50,7 @@ export const AGENT_OPERATIONS = {
   ]),
   agentToken: put('/v1/agent/token/{kind}', 'Sets a token that the agent uses.', undefined, [], {
     body: AgentTokenRequest,
-    otherwise: TOKEN_NEEDED,
+    otherwise: ACLS_DISABLED,
   }),
   agentServices: get('/v1/agent/services', 'Services of the agent by ID.', mapOf(AgentService), ['filter']),
   agentDefinitions: get(

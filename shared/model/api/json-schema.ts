@@ -1,6 +1,6 @@
 /** Converts model schemas to the subset of JSON Schema 2020-12 that the API description needs. */
 
-import { isList, isMap, isStruct, isUnion, type Shape, type StructShape } from '../shape.ts';
+import { isList, isMap, isStruct, isUnion, type Schema, type StructSchema } from '../shape.ts';
 
 export type JsonType = 'string' | 'number' | 'integer' | 'boolean' | 'object' | 'array' | 'null';
 
@@ -33,7 +33,7 @@ export type Direction = 'answer' | 'request';
 export class SchemaCollection {
   readonly schemas: Record<string, JsonSchema> = {};
 
-  schemaOf(shape: Shape, direction: Direction): JsonSchema {
+  schemaOf(shape: Schema, direction: Direction): JsonSchema {
     const schema = { ...this.#plain(shape, direction), ...(shape.doc !== '' && { description: shape.doc }) };
     if (isStruct(shape) && shape.notes.name !== undefined)
       return orNull(shape, this.#reference(shape.notes.name, schema));
@@ -48,7 +48,7 @@ export class SchemaCollection {
     return { $ref: `#/components/schemas/${name}` };
   }
 
-  #plain(shape: Shape, direction: Direction): JsonSchema {
+  #plain(shape: Schema, direction: Direction): JsonSchema {
     if (isStruct(shape)) return this.#object(shape, direction);
     if (isList(shape)) return { type: 'array', items: this.schemaOf(shape.of, direction) };
     if (isMap(shape)) return { type: 'object', additionalProperties: this.schemaOf(shape.of, direction) };
@@ -56,9 +56,9 @@ export class SchemaCollection {
     return scalar(shape, direction);
   }
 
-  #object({ fields }: StructShape, direction: Direction): JsonSchema {
+  #object({ fields }: StructSchema, direction: Direction): JsonSchema {
     const entries = Object.entries(fields);
-    const isRequired = (field: Shape) =>
+    const isRequired = (field: Schema) =>
       direction === 'answer' ? field.isOptional !== true : field.isNeeded === true;
     return {
       type: 'object',
@@ -68,7 +68,7 @@ export class SchemaCollection {
   }
 }
 
-function scalar({ is, notes }: Shape, direction: Direction): JsonSchema {
+function scalar({ is, notes }: Schema, direction: Direction): JsonSchema {
   const { format, min, known, oneOf = direction === 'request' ? known : undefined } = notes;
   switch (is) {
     case 'text':
@@ -94,7 +94,7 @@ function scalar({ is, notes }: Shape, direction: Direction): JsonSchema {
   }
 }
 
-function orNull({ isNullable }: Shape, schema: JsonSchema): JsonSchema {
+function orNull({ isNullable }: Schema, schema: JsonSchema): JsonSchema {
   if (isNullable !== true) return schema;
   if (typeof schema.type === 'string') return { ...schema, type: [schema.type, 'null'] };
   return { anyOf: [schema, { type: 'null' }] };

@@ -20,7 +20,7 @@ const MESH = { otherwise: { 500: 'The service mesh is disabled.' } };
 const MESH_WITH_BODY = { ...MESH, body: ANY };
 
 const INTENTION = { body: IntentionDefinition };
-const ENDS = ['source', 'destination', ...CONSISTENCY] as const;
+const SOURCE_AND_DESTINATION = ['source', 'destination', ...CONSISTENCY] as const;
 
 export const MESH_OPERATIONS = {
   meshAgentRoots: get(
@@ -77,13 +77,13 @@ export const MESH_OPERATIONS = {
     '/v1/connect/intentions/check',
     'Checks whether one service may connect to another.',
     struct('', { Allowed: bool() }),
-    ENDS,
+    SOURCE_AND_DESTINATION,
   ),
   meshExactIntention: get(
     '/v1/connect/intentions/exact',
     'One intention by source and destination.',
     Intention,
-    ENDS,
+    SOURCE_AND_DESTINATION,
     {
       otherwise: MISSING,
     },
@@ -92,14 +92,14 @@ export const MESH_OPERATIONS = {
     '/v1/connect/intentions/exact',
     'Creates or updates an intention by source and destination.',
     bool(),
-    ENDS,
+    SOURCE_AND_DESTINATION,
     INTENTION,
   ),
   meshDeleteExactIntention: remove(
     '/v1/connect/intentions/exact',
     'Deletes an intention by source and destination.',
     undefined,
-    ENDS,
+    SOURCE_AND_DESTINATION,
   ),
   meshIntention: get('/v1/connect/intentions/{id}', 'One intention.', Intention, READ, {
     otherwise: MISSING,

@@ -1,7 +1,7 @@
 /** The OpenAPI 3.1 document of a table of operations. */
 
 import { CONSUL_API_VERSION } from '../agent.ts';
-import type { Shape } from '../shape.ts';
+import type { Schema } from '../shape.ts';
 import { type Direction, SchemaCollection } from './json-schema.ts';
 import type { Content, Operation, Operations } from './operation.ts';
 import operationIds from './operation-ids.json' with { type: 'json' };
@@ -22,7 +22,7 @@ const DESCRIPTION = [
 /** @throws Error if a path parameter is undocumented */
 export function openApiDocument(operations: Operations): object {
   const collection = new SchemaCollection();
-  for (const { answer } of Object.values(operations)) contentObject(collection, answer, 'answer');
+  for (const { response } of Object.values(operations)) contentObject(collection, response, 'answer');
   const paths: Record<string, Record<string, object>> = {};
   for (const [id, operation] of Object.entries(operations)) {
     paths[operation.path] ??= {};
@@ -47,8 +47,8 @@ export function openApiDocument(operations: Operations): object {
 }
 
 function operationObject(collection: SchemaCollection, id: string, operation: Operation): object {
-  const { summary, body, answer, query, otherwise = {} } = operation;
-  const isJson = answer !== undefined && !('bytes' in answer);
+  const { summary, body, response, query, otherwise = {} } = operation;
+  const isJson = response !== undefined && !('bytes' in response);
   const names = isJson ? [...query, 'pretty'] : query;
   const parameters = [
     ...pathParameters(operation),
@@ -64,7 +64,7 @@ function operationObject(collection: SchemaCollection, id: string, operation: Op
       200: {
         description: 'Success.',
         ...(query.includes('index') && { headers: META_HEADERS }),
-        ...(answer !== undefined && { content: contentObject(collection, answer, 'answer') }),
+        ...(response !== undefined && { content: contentObject(collection, response, 'answer') }),
       },
       ...Object.fromEntries(
         Object.entries(otherwise).map(([status, description]) => [status, { description }]),
@@ -109,7 +109,7 @@ const META_HEADERS = Object.fromEntries(
 const COMPONENTS = {
   parameters: {
     ...Object.fromEntries(
-      Object.entries<Shape>(QUERY_PARAMETERS).map(([name, shape]) => [name, parameterObject(name, shape)]),
+      Object.entries<Schema>(QUERY_PARAMETERS).map(([name, shape]) => [name, parameterObject(name, shape)]),
     ),
     pretty: parameterObject('pretty', { is: 'anything', doc: 'Indents the JSON response.', notes: {} }),
   },
@@ -134,7 +134,7 @@ const COMPONENTS = {
   },
 };
 
-function parameterObject(name: string, shape: Shape): object {
+function parameterObject(name: string, shape: Schema): object {
   const isPresence = shape.is === 'anything';
   return {
     name: shape.notes.json ?? name,

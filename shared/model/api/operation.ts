@@ -1,12 +1,12 @@
 /** The description of an HTTP API operation, and helpers to declare one. */
 
-import type { Shape } from '../shape.ts';
+import type { Schema } from '../shape.ts';
 import type { QueryParameter } from './parameters.ts';
 
 export type HttpMethod = 'GET' | 'PUT' | 'POST' | 'DELETE';
 
 /** A JSON body with a schema, or raw bytes of a media type. */
-export type Content = Shape | { readonly bytes: string };
+export type Content = Schema | { readonly bytes: string };
 
 export interface Operation {
   readonly method: HttpMethod;
@@ -14,7 +14,7 @@ export interface Operation {
   readonly path: string;
   readonly summary: string;
   /** The response body. Undefined means 200 without a body. */
-  readonly answer: Content | undefined;
+  readonly response: Content | undefined;
   readonly query: readonly QueryParameter[];
   readonly body?: Content;
   /** Descriptions of other statuses that occur in normal use. */
@@ -33,19 +33,19 @@ export const LISTING = [...DISCOVERY, 'near', 'node-meta'] as const;
 export const INSTANCES = [...LISTING, 'cached', 'passing'] as const;
 
 export const BYTES = { bytes: 'application/octet-stream' };
-export const WORDS = { bytes: 'text/plain' };
+export const PLAIN_TEXT = { bytes: 'text/plain' };
 export const MISSING = { 404: 'Not found.' };
-export const TOKEN_NEEDED = { 401: 'ACLs are disabled.' };
+export const ACLS_DISABLED = { 401: 'ACLs are disabled.' };
 
 const operation =
   (method: HttpMethod) =>
   (
     path: string,
     summary: string,
-    answer?: Content,
+    response?: Content,
     query: readonly QueryParameter[] = [],
     extra: Pick<Operation, 'body' | 'otherwise'> = {},
-  ): Operation => ({ method, path, summary, answer, query, ...extra });
+  ): Operation => ({ method, path, summary, response, query, ...extra });
 
 export const get = operation('GET');
 export const put = operation('PUT');

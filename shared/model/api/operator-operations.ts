@@ -3,7 +3,7 @@
 import { KeyringEntry, KeyringRequest, RaftConfiguration } from '../agent.ts';
 import { AutopilotConfiguration, AutopilotHealth, AutopilotSettings } from '../autopilot.ts';
 import { anything, bool, int, listOf, mapOf, struct, text, uint64 } from '../shape.ts';
-import { get, post, put, READ, remove, WORDS } from './operation.ts';
+import { get, PLAIN_TEXT, post, put, READ, remove } from './operation.ts';
 
 const ARCHIVE = { bytes: 'application/x-gzip' };
 
@@ -11,10 +11,10 @@ const ARCHIVE = { bytes: 'application/x-gzip' };
 const PROFILES = { otherwise: { 401: 'Profiling is disabled.' } };
 
 export const DEBUG_OPERATIONS = {
-  debugGetIndex: get('/debug/pprof/', 'Names of the profiles.', WORDS, [], PROFILES),
-  debugPostIndex: post('/debug/pprof/', 'Names of the profiles.', WORDS, [], PROFILES),
-  debugGetCmdline: get('/debug/pprof/cmdline', "The agent's command line.", WORDS, [], PROFILES),
-  debugPostCmdline: post('/debug/pprof/cmdline', "The agent's command line.", WORDS, [], PROFILES),
+  debugGetIndex: get('/debug/pprof/', 'Names of the profiles.', PLAIN_TEXT, [], PROFILES),
+  debugPostIndex: post('/debug/pprof/', 'Names of the profiles.', PLAIN_TEXT, [], PROFILES),
+  debugGetCmdline: get('/debug/pprof/cmdline', "The agent's command line.", PLAIN_TEXT, [], PROFILES),
+  debugPostCmdline: post('/debug/pprof/cmdline', "The agent's command line.", PLAIN_TEXT, [], PROFILES),
   debugGetProfile: get(
     '/debug/pprof/profile',
     "Records a CPU profile in V8's format.",
@@ -29,8 +29,8 @@ export const DEBUG_OPERATIONS = {
     ['seconds'],
     PROFILES,
   ),
-  debugGetSymbol: get('/debug/pprof/symbol', 'Not supported: responds with 404.', WORDS, [], PROFILES),
-  debugPostSymbol: post('/debug/pprof/symbol', 'Not supported: responds with 404.', WORDS, [], PROFILES),
+  debugGetSymbol: get('/debug/pprof/symbol', 'Not supported: responds with 404.', PLAIN_TEXT, [], PROFILES),
+  debugPostSymbol: post('/debug/pprof/symbol', 'Not supported: responds with 404.', PLAIN_TEXT, [], PROFILES),
   debugGetTrace: get(
     '/debug/pprof/trace',
     'Records an execution trace for chrome://tracing.',

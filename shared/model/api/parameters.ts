@@ -1,9 +1,9 @@
 /** The types and descriptions of the API's query and path parameters. */
 
-import { anything, bool, int, listOf, type Notes, type Shape, text, uint64 } from '../shape.ts';
+import { type Annotations, anything, bool, int, listOf, type Schema, text, uint64 } from '../shape.ts';
 
 /** A repeatable parameter. */
-const several = (doc: string, notes: Notes = {}) => listOf(text(), doc, notes);
+const several = (doc: string, notes: Annotations = {}) => listOf(text(), doc, notes);
 /** A flag that is enabled by its presence. Its value is ignored. */
 const presence = anything;
 
@@ -102,7 +102,7 @@ export const QUERY_PARAMETERS = {
   version: int('The version to restore. Default: the previous one.'),
   wait: text('Maximum duration of a blocking query. Default: 5 minutes. Limit: 10 minutes.'),
   wan: text('Any non-empty value selects the WAN gossip pool.'),
-} satisfies Record<string, Shape>;
+} satisfies Record<string, Schema>;
 
 export type QueryParameter = keyof typeof QUERY_PARAMETERS;
 
@@ -111,7 +111,7 @@ export type QueryParameter = keyof typeof QUERY_PARAMETERS;
  * it would return or change more than intended. `node-meta` is exempt, because Consul's CLI also sends it
  * with single-node requests.
  */
-export const LIMITING: readonly QueryParameter[] = [
+export const RESTRICTING_PARAMETERS: readonly QueryParameter[] = [
   'acquire',
   'cas',
   'filter',

@@ -44,7 +44,7 @@ const CreatedId = struct(
 );
 const texts = listOf(text());
 /** Clients send `tag` with every instance query, so these operations must accept it. */
-const OF_ANY_TAG = '`tag` is accepted and ignored.';
+const TAG_IS_IGNORED = '`tag` is accepted and ignored.';
 
 export const SERVER_OPERATIONS = {
   catalogRegister: put('/v1/catalog/register', 'Registers a node, a service and checks.', bool(), [], {
@@ -69,7 +69,7 @@ export const SERVER_OPERATIONS = {
   ]),
   catalogConnect: get(
     '/v1/catalog/connect/{service}',
-    `Mesh proxies of a service. ${OF_ANY_TAG}`,
+    `Mesh proxies of a service. ${TAG_IS_IGNORED}`,
     listOf(ServiceNode),
     [...LISTING, 'cached', 'tag'],
   ),
@@ -111,13 +111,13 @@ export const SERVER_OPERATIONS = {
   ),
   healthConnect: get(
     '/v1/health/connect/{service}',
-    `Mesh proxies of a service with their checks. ${OF_ANY_TAG}`,
+    `Mesh proxies of a service with their checks. ${TAG_IS_IGNORED}`,
     listOf(HealthEntry),
     [...INSTANCES, 'tag'],
   ),
   healthIngress: get(
     '/v1/health/ingress/{service}',
-    `Ingress gateways of a service with their checks. ${OF_ANY_TAG}`,
+    `Ingress gateways of a service with their checks. ${TAG_IS_IGNORED}`,
     listOf(HealthEntry),
     [...INSTANCES, 'tag'],
   ),

@@ -42,7 +42,7 @@ async function start(options: Partial<DnsServerOptions> = {}): Promise<DnsServer
   return { ...server, port: server.addresses[0]?.port ?? 0 };
 }
 
-function askUdp(port: number, ...queries: Uint8Array[]): Promise<Uint8Array[]> {
+function queryUdp(port: number, ...queries: Uint8Array[]): Promise<Uint8Array[]> {
   return new Promise((resolve) => {
     const socket = dgram.createSocket('udp4');
     const replies: Uint8Array[] = [];
@@ -104,7 +104,7 @@ describe('the DNS server', () => {
     const server = await start({ addresses: ['127.0.0.1', '127.0.0.2'] });
     expect(server.addresses.map(({ address }) => address)).toEqual(['127.0.0.1', '127.0.0.2']);
     const query = buildQuery('web.service.consul', 'A');
-    const [udp] = await askUdp(server.port, query);
+    const [udp] = await queryUdp(server.port, query);
     expect(plainAnswer(udp ?? new Uint8Array(0)).answers.length).toBe(3);
     const client = await connect(server.port);
     client.send(query);
@@ -115,7 +115,7 @@ describe('the DNS server', () => {
     const server = await start({ resolver: resolverOf(promised(catalog())) });
     const query = buildQuery('web.service.consul', 'A');
     const ids = Array.from({ length: 50 }, (_, i) => i);
-    const replies = await askUdp(server.port, ...ids.map((id) => withId(query, id)));
+    const replies = await queryUdp(server.port, ...ids.map((id) => withId(query, id)));
     expect(replies.map((reply) => reply[1]).sort((a = 0, b = 0) => a - b)).toEqual(ids);
     const client = await connect(server.port);
     client.send(query);
@@ -159,7 +159,7 @@ describe('the DNS server', () => {
     const client = await connect(server.port);
     client.socket.write(random.bytes(100_000));
     client.socket.write(framePrefix(0));
-    const [reply] = await askUdp(server.port, buildQuery('n1.node.consul', 'A'));
+    const [reply] = await queryUdp(server.port, buildQuery('n1.node.consul', 'A'));
     expect(plainAnswer(reply ?? new Uint8Array(0)).answers).toEqual(['n1.node.consul. 0 A 10.0.0.1']);
     const other = await connect(server.port);
     other.send(buildQuery('n1.node.consul', 'A'));
@@ -204,8 +204,8 @@ describe('the DNS server', () => {
     };
     const server = await start({ resolver: resolverOf(slow), limits: { maxPending: 2 } });
     const query = buildQuery('n1.node.consul', 'A');
-    const first = askUdp(server.port, query);
-    const second = askUdp(server.port, query);
+    const first = queryUdp(server.port, query);
+    const second = queryUdp(server.port, query);
     while (asked < 2) await new Promise((resolve) => setImmediate(resolve));
     const socket = dgram.createSocket('udp4');
     open.push(socket);
@@ -214,7 +214,7 @@ describe('the DNS server', () => {
     expect(asked).toBe(2);
     release();
     expect([(await first).length, (await second).length]).toEqual([1, 1]);
-    expect((await askUdp(server.port, query)).length).toBe(1);
+    expect((await queryUdp(server.port, query)).length).toBe(1);
   });
 
   it('names the address that failed to bind and releases the others', async () => {

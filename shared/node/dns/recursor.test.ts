@@ -3,7 +3,7 @@ import net from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { DEFAULT_DNS_CONFIG } from '../../dns/config.ts';
 import { createResolver } from '../../dns/resolver.ts';
-import { ask, buildQuery, FakeCatalog } from '../../dns/testing.ts';
+import { buildQuery, FakeCatalog, sendQuery } from '../../dns/testing.ts';
 import { realEnv } from '../../env.ts';
 import { silentLogger } from '../../log.ts';
 import { simulatedEnv } from '../../simulated-env.ts';
@@ -101,13 +101,13 @@ describe('the recursor', () => {
       { ...deps, recursor: createRecursor(deps) },
     );
     for (const transport of ['udp', 'tcp'] as const) {
-      const answer = await ask(resolver, 'x.node.other', 'A', { transport });
+      const answer = await sendQuery(resolver, 'x.node.other', 'A', { transport });
       expect([answer.answers, answer.additional]).toEqual([
         ['x.node.other. 0 A 192.0.2.9'],
         ['x.node.other. 0 TXT "a=b"'],
       ]);
     }
-    const chained = await ask(resolver, 'h.node.consul', 'A');
+    const chained = await sendQuery(resolver, 'h.node.consul', 'A');
     expect(chained.answers).toEqual(['h.node.consul. 0 CNAME x.node.other.', 'x.node.other. 0 A 192.0.2.9']);
   });
 });

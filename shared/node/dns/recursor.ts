@@ -23,14 +23,14 @@ const MAX_CONCURRENT = 1024;
 
 /** Errors name the server and the cause, using the messages of Go's resolver where they exist. */
 export function createRecursor({ env, log, maxConcurrent = MAX_CONCURRENT }: RecursorDeps): Recursor {
-  let underWay = 0;
+  let inFlight = 0;
   return {
     async exchange(server, query, transport, timeoutMs) {
       const address = parseServerAddress(server);
       if (address === undefined) throw new Error(`"${server}" is not an IP address with an optional port`);
-      if (underWay >= maxConcurrent)
+      if (inFlight >= maxConcurrent)
         throw new Error(`${maxConcurrent} recursive queries are already in flight`);
-      underWay++;
+      inFlight++;
       try {
         const attempt = transport === 'udp' ? exchangeUdp : exchangeTcp;
         return await attempt(address.host, address.port, query, timeoutMs, env);
@@ -38,7 +38,7 @@ export function createRecursor({ env, log, maxConcurrent = MAX_CONCURRENT }: Rec
         log.trace('upstream exchange failed', { server, transport, error: String(thrown) });
         throw thrown;
       } finally {
-        underWay--;
+        inFlight--;
       }
     },
   };

@@ -7,7 +7,7 @@ import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { type LocalProcess, startProcess } from '../../../launch/process.ts';
-import { eventually, Hopeless } from '../../../shared/testing/eventually.ts';
+import { AbortPolling, eventually } from '../../../shared/testing/eventually.ts';
 import { CURRENT, type Machine, ReleaseCluster } from '../release-cluster.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
@@ -78,7 +78,7 @@ export async function runScenario(
     api: async <T>(path: string, body?: unknown) => (await cluster.call(gateway, path, body)) as T,
     until: (probe) =>
       eventually(() => {
-        if (exitedProgram !== undefined) throw new Hopeless(`exited: ${exitedProgram}`);
+        if (exitedProgram !== undefined) throw new AbortPolling(`exited: ${exitedProgram}`);
         return probe();
       }, String(probe)),
   };

@@ -7,7 +7,7 @@ import { DEFAULT_CONFIG } from '../../../node/config/testing.ts';
 import type { GossipEvent, GossipPool } from '../../../node/gossip/types.ts';
 import type { Server } from '../../../node/server/options.ts';
 import { clientTags, serverTags } from '../../../node/server/testing/fake-gossip.ts';
-import { ask } from '../../../shared/dns/testing.ts';
+import { sendQuery } from '../../../shared/dns/testing.ts';
 import { randomUuid, sleep } from '../../../shared/env.ts';
 import { SeededRandom, SimulatedClock } from '../../../shared/simulated-env.ts';
 import { endProcess, type Surroundings } from '../world/agents.ts';
@@ -135,7 +135,7 @@ export class SecuredCluster {
 
   /** The sorted addresses of a service in DNS. */
   async resolve(service: string): Promise<string[]> {
-    const { answers } = await ask(this.agent('server1').dns, `${service}.service.consul.`, 'A', {
+    const { answers } = await sendQuery(this.agent('server1').dns, `${service}.service.consul.`, 'A', {
       transport: 'tcp',
     });
     return answers.map((record) => record.split(' ').at(-1) ?? '').sort();

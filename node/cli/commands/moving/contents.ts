@@ -13,7 +13,7 @@ import {
 } from '../../../../shared/model/acl.ts';
 import { AutopilotSettings } from '../../../../shared/model/autopilot.ts';
 import { CatalogRegistration } from '../../../../shared/model/catalog.ts';
-import { configEntryShape, isConfigEntryKind } from '../../../../shared/model/config-entry.ts';
+import { configEntrySchema, isConfigEntryKind } from '../../../../shared/model/config-entry.ts';
 import { byPrecedence, INTENTIONS_KIND } from '../../../../shared/model/intention.ts';
 import { PreparedQueryDefinition } from '../../../../shared/model/prepared-query.ts';
 import {
@@ -21,7 +21,7 @@ import {
   isMap,
   isPlainObject,
   isStruct,
-  type Shape,
+  type Schema,
   struct,
   text,
   uint64,
@@ -102,7 +102,7 @@ export function itemsOf(contents: Contents, nowMs: number): Items {
   };
   const add = (
     kind: Kind,
-    shape: Shape,
+    shape: Schema,
     shown: Fields,
     given: Fields,
     nameOf: (value: Fields) => unknown,
@@ -152,7 +152,7 @@ export function itemsOf(contents: Contents, nowMs: number): Items {
   for (const entry of contents.configEntries) {
     const { Kind, Name } = entry;
     if (typeof Kind === 'string' && isConfigEntryKind(Kind))
-      add('config entries', configEntryShape(Kind), entry, withoutHistory(entry), () => `${Kind}/${Name}`);
+      add('config entries', configEntrySchema(Kind), entry, withoutHistory(entry), () => `${Kind}/${Name}`);
     else unsupported('config entries', `${Kind}/${Name}`, 'unsupported config entry kind');
     const metadata = list(entry.Sources).flatMap(({ LegacyMeta = null }, i) =>
       isEmptyJson(LegacyMeta) ? [] : `Sources[${i}].LegacyMeta`,
@@ -236,7 +236,7 @@ export function list(value: unknown): readonly Fields[] {
 }
 
 /** Drops empty fields and fields unknown to this API version. */
-function shaped(shape: Shape, value: Fields): Fields {
+function shaped(shape: Schema, value: Fields): Fields {
   const whole = readJson(Buffer.from(renderJson(value, false)), shape, { isLenient: true });
   const said = bare(whole, shape);
   return isPlainObject(said) ? said : {};
@@ -247,7 +247,7 @@ function shaped(shape: Shape, value: Fields): Fields {
  *
  * @param schema preserves empty map entries, whose keys are data
  */
-function bare(value: unknown, schema?: Shape): unknown {
+function bare(value: unknown, schema?: Schema): unknown {
   const itemSchema = schema && (isList(schema) || isMap(schema)) ? schema.of : schema;
   if (Array.isArray(value)) return value.map((item) => bare(item, itemSchema));
   if (!isPlainObject(value)) return value;

@@ -1,7 +1,7 @@
 /** Finds the fields of a source object that this API version cannot store. */
 
 import { keyOf } from '../../../../shared/model/read-tree.ts';
-import { isList, isMap, isPlainObject, isStruct, type Shape } from '../../../../shared/model/shape.ts';
+import { isList, isMap, isPlainObject, isStruct, type Schema } from '../../../../shared/model/shape.ts';
 
 /** Fields that each cluster computes for itself. */
 const COMPUTED = new Set([
@@ -16,7 +16,7 @@ const COMPUTED = new Set([
 const TENANCY = new Set(['Namespace', 'Partition']);
 
 /** @returns the paths, such as `Sources[0].Weight`, of fields that have a value and that `schema` lacks */
-export function droppedFields(schema: Shape, value: unknown, path = ''): string[] {
+export function droppedFields(schema: Schema, value: unknown, path = ''): string[] {
   if (isList(schema) && Array.isArray(value))
     return value.flatMap((item, i) => droppedFields(schema.of, item, `${path}[${i}]`));
   if (!isPlainObject(value) || !(isStruct(schema) || isMap(schema))) return [];
@@ -30,7 +30,7 @@ export function droppedFields(schema: Shape, value: unknown, path = ''): string[
 }
 
 /** Accepts the same spellings as the JSON decoder. */
-function fieldOf(schema: Shape, given: string): Shape | undefined {
+function fieldOf(schema: Schema, given: string): Schema | undefined {
   if (!isStruct(schema)) return isMap(schema) ? schema.of : undefined;
   if (Object.hasOwn(schema.fields, given)) return schema.fields[given];
   return Object.entries(schema.fields).find(([name, field]) => {

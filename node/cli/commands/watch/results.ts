@@ -1,6 +1,6 @@
 /** Streams watch results from blocking queries with retries, and runs handler programs. */
 
-import { jsonAnswer } from '../../../../shared/client/transport.ts';
+import { decodeJsonResponse } from '../../../../shared/client/transport.ts';
 import { formatDurationMs } from '../../../../shared/durations.ts';
 import { pause } from '../../../../shared/env.ts';
 import { messageOf } from '../../../../shared/errors.ts';
@@ -36,7 +36,9 @@ export async function* watchResults(
       const options = { index, signal: interrupted };
       const raw = await client.send({ method: 'GET', path, query, options, accept: [404] });
       failures = 0;
-      const answer = jsonAnswer<unknown>(raw.status === 404 ? { ...raw, bytes: new Uint8Array() } : raw);
+      const answer = decodeJsonResponse<unknown>(
+        raw.status === 404 ? { ...raw, bytes: new Uint8Array() } : raw,
+      );
       // A query blocks only with an index above 0.
       const newIndex = answer.index || 1n;
       if (newIndex === index) continue;
