@@ -18,7 +18,7 @@ export class ByteWriter {
   #length = 0;
 
   constructor(capacity = 256) {
-    this.#bytes = unfilled(capacity);
+    this.#bytes = allocUninitialized(capacity);
     this.#view = new DataView(this.#bytes.buffer);
   }
 
@@ -73,7 +73,7 @@ export class ByteWriter {
   #grow(more: number): void {
     const needed = this.#length + more;
     if (needed <= this.#bytes.length) return;
-    const next = unfilled(Math.max(needed, this.#bytes.length * 2));
+    const next = allocUninitialized(Math.max(needed, this.#bytes.length * 2));
     next.set(this.#bytes.subarray(0, this.#length));
     this.#bytes = next;
     this.#view = new DataView(next.buffer);
@@ -81,7 +81,7 @@ export class ByteWriter {
 }
 
 /** Allocates uninitialized memory. This is safe because only written ranges are exposed. */
-function unfilled(bytes: number): Uint8Array {
+function allocUninitialized(bytes: number): Uint8Array {
   return new Uint8Array(Buffer.allocUnsafeSlow(bytes).buffer);
 }
 

@@ -4,10 +4,10 @@
  * - `repairable`: the next startup repairs the file without losing acknowledged data.
  * - `damaged`: durable data is missing or corrupt.
  */
-export type Soundness = 'sound' | 'repairable' | 'damaged';
+export type Integrity = 'sound' | 'repairable' | 'damaged';
 
 export interface Defect {
-  readonly severity: Exclude<Soundness, 'sound'>;
+  readonly severity: Exclude<Integrity, 'sound'>;
   /** Byte offset of the defect, or undefined if it concerns the whole file. */
   readonly offset: number | undefined;
   readonly what: string;
@@ -25,7 +25,7 @@ export interface FileReport {
 }
 
 /** Returns the highest severity among the defects. */
-export function soundnessOf(defects: readonly Defect[]): Soundness {
+export function integrityOf(defects: readonly Defect[]): Integrity {
   if (defects.some(({ severity }) => severity === 'damaged')) return 'damaged';
   return defects.length > 0 ? 'repairable' : 'sound';
 }

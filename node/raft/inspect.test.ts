@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { encodePeers } from './core/configuration.ts';
 import { asIndex, asNodeId, asTerm, type LogEntry } from './core/entry.ts';
 import { inspectRaft } from './inspect.ts';
-import { soundnessOf } from './inspect-report.ts';
+import { integrityOf } from './inspect-report.ts';
 import { createSnapshotStore } from './snapshots/snapshot-store.ts';
 import type { Disk } from './wal/disk.ts';
 import { createMemoryDisk } from './wal/memory-disk.ts';
@@ -62,7 +62,7 @@ async function write(
   return disk;
 }
 
-async function look(disk: Disk) {
+async function inspect(disk: Disk) {
   const checkState = async (chunks: AsyncIterable<Uint8Array>) => {
     let bytes = 0;
     for await (const chunk of chunks) bytes += chunk.length;
@@ -127,7 +127,7 @@ describe('inspectRaft', () => {
     ],
   ])('%s', async (_, items, snapshots) => {
     const disk = await write(items, snapshots);
-    const { defects, outline } = await look(disk);
+    const { defects, outline } = await inspect(disk);
     const { commitIndex, configurations, log } = await restored(disk);
     expect(defects).toEqual([]);
     expect(outline).toMatchObject({
@@ -148,14 +148,14 @@ describe('inspectRaft', () => {
     );
     const newest = (await snapshotsOf(disk).list())[0]?.path ?? '';
     await disk.remove(`${newest}/meta.json`);
-    const { defects, outline } = await look(disk);
+    const { defects, outline } = await inspect(disk);
     expect(defects).toMatchObject([{ path: `${newest}/meta.json`, severity: 'damaged', what: 'is missing' }]);
     expect([outline.snapshot?.meta.index, outline.lastIndex]).toEqual([4, 9]);
   });
 
   it('reports a gap between snapshot and log', async () => {
-    const { defects } = await look(await write([range(7, 9, 1)], [[4, 1]]));
-    expect(soundnessOf(defects)).toBe('damaged');
+    const { defects } = await inspect(await write([range(7, 9, 1)], [[4, 1]]));
+    expect(integrityOf(defects)).toBe('damaged');
     expect(defects[0]?.what).toContain('raft log begins at entry 7, but the newest valid snapshot ends at 4');
   });
 });

@@ -5,7 +5,7 @@
 import { messageOf } from '../../shared/errors.ts';
 import { decodeText } from '../../shared/node/text-file.ts';
 import type { Configuration } from './core/configuration.ts';
-import { type Defect, type FileReport, soundnessOf } from './inspect-report.ts';
+import { type Defect, type FileReport, integrityOf } from './inspect-report.ts';
 import { parsePeersFile } from './recovery.ts';
 import { inspectSnapshots, type StateCheck } from './snapshots/inspect.ts';
 import type { StoredSnapshot } from './snapshots/snapshot-store.ts';
@@ -15,7 +15,7 @@ import { EMPTY_LOG, type StoredLog } from './wal/log-storage.ts';
 import type { WalItem } from './wal/record.ts';
 import { Replay } from './wal/replay.ts';
 import { LogGapError, restoreState } from './wal/restore.ts';
-import { listSegments, piecesOf, type SegmentFile } from './wal/segments.ts';
+import { listSegments, parseSegment, type SegmentFile } from './wal/segments.ts';
 
 /** The state that the server would start from. */
 export interface RaftOutline {
@@ -46,9 +46,9 @@ export async function inspectRaft(options: RaftInspectionOptions): Promise<RaftI
   const log = await inspectLog(disk, directory, (report) => onBytes?.(report.bytes));
   const snapshots = await inspectSnapshots(disk, `${directory}/snapshots`, checkState, onBytes);
   const files = [...log.segments, ...snapshots.reports];
-  const isLogWhole = log.segments.every(({ defects }) => soundnessOf(defects) !== 'damaged');
-  const { gap, outline } = outlineOf(log.stored, snapshots.sound[0]);
-  if (gap !== undefined && isLogWhole) files.push(gapReport(directory, gap));
+  const isLogIntact = log.segments.every(({ defects }) => integrityOf(defects) !== 'damaged');
+  const { gap, outline } = outlineOf(log.stored, snapshots.valid[0]);
+  if (gap !== undefined && isLogIntact) files.push(gapReport(directory, gap));
   const peersFile = await inspectPeersFile(disk, directory, outline);
   if (peersFile !== undefined) files.push(peersFile);
   return { files, outline };
@@ -76,7 +76,7 @@ function gapReport(directory: string, gap: LogGapError): FileReport {
 }
 
 /** Keeps a file of garbage from flooding the report. */
-const MAX_DEFECTS_A_FILE = 16;
+const MAX_DEFECTS_PER_FILE = 16;
 
 export interface LogInspection {
   readonly segments: readonly FileReport[];
@@ -93,12 +93,12 @@ export async function inspectLog(
   const replay = new Replay();
   const segments: FileReport[] = [];
   const files = await listSegments(disk, directory);
-  let isWhole = true;
+  let isIntact = true;
   for (const file of files) {
     const bytes = (await disk.read(file.path)) ?? new Uint8Array(0);
     // Replay is meaningless after a defect, so later segments get only a checksum check.
-    const report = inspectSegment(file, bytes, file === files.at(-1), isWhole ? replay : undefined);
-    isWhole &&= report.defects.length === 0;
+    const report = inspectSegment(file, bytes, file === files.at(-1), isIntact ? replay : undefined);
+    isIntact &&= report.defects.length === 0;
     segments.push(report);
     onFile(report);
   }
@@ -115,8 +115,8 @@ function inspectSegment(
   let batches = 0;
   let lowest = Number.POSITIVE_INFINITY;
   let highest = 0;
-  for (const piece of piecesOf(bytes, sequence, isNewest)) {
-    if (defects.length >= MAX_DEFECTS_A_FILE) break;
+  for (const piece of parseSegment(bytes, sequence, isNewest)) {
+    if (defects.length >= MAX_DEFECTS_PER_FILE) break;
     const { kind, offset } = piece;
     if (kind === 'batch') {
       batches++;

@@ -31,14 +31,14 @@ async function failureOf(promise: Promise<unknown>): Promise<ConsulError> {
 
 it('reports disk writes, entries sent and reply latencies to the observer', async () => {
   const entries = new Map<string, number>();
-  const answers = new Set<string>();
+  const replies = new Set<string>();
   const stored: number[] = [];
   const replication = {
     stored: (elapsedMs: number) => void stored.push(elapsedMs),
     sent: (peer: string, count: number) => void entries.set(peer, (entries.get(peer) ?? 0) + count),
     answered(answer: string, peer: string, elapsedMs: number) {
       expect(elapsedMs).toBeGreaterThanOrEqual(0);
-      answers.add(`${answer} ${peer}`);
+      replies.add(`${answer} ${peer}`);
     },
   };
   const three = await cluster({ node: { replication } });
@@ -50,7 +50,7 @@ it('reports disk writes, entries sent and reply latencies to the observer', asyn
   for (const count of entries.values()) expect(count).toBeGreaterThanOrEqual(2);
   expect(stored.length).toBeGreaterThanOrEqual(2);
   expect(Math.min(...stored)).toBeGreaterThanOrEqual(0);
-  expect([...answers].sort()).toEqual(others.flatMap((id) => [`append ${id}`, `heartbeat ${id}`]).sort());
+  expect([...replies].sort()).toEqual(others.flatMap((id) => [`append ${id}`, `heartbeat ${id}`]).sort());
 });
 
 describe('a single server', () => {
@@ -111,11 +111,11 @@ describe('a single server', () => {
     const one = await cluster({ size: 1 });
     const { server, node } = await one.elected();
     const before = server.recorder.journal.length;
-    const answers = Array.from({ length: 1000 }, async (_, i) => {
+    const replies = Array.from({ length: 1000 }, async (_, i) => {
       const { result } = await node.propose(bytes(`c${i}`));
       return { result, applied: server.recorder.journal.length - before };
     });
-    expect(await one.settled(Promise.all(answers))).toEqual(
+    expect(await one.settled(Promise.all(replies))).toEqual(
       Array.from({ length: 1000 }, (_, i) => ({ result: `done c${i}`, applied: 1000 })),
     );
   });
@@ -397,11 +397,11 @@ describe('over time', () => {
         leader,
       });
     expect(server.events[0]).toMatchObject({ kind: 'configuration' });
-    let heard = 0;
-    const leave = node.subscribe(() => heard++);
+    let received = 0;
+    const leave = node.subscribe(() => received++);
     leave();
     await three.settled(node.transferLeadership());
-    expect(heard).toBe(0);
+    expect(received).toBe(0);
     expect(server.events.filter((event) => event.kind === 'leadership').length).toBeGreaterThan(1);
   });
 });

@@ -54,7 +54,7 @@ export interface PeerLink {
 }
 
 /** An inbound connection from another server. */
-export interface Speaker {
+export interface InboundPeer {
   readonly id: NodeId;
   /** The address that the peer advertises. */
   readonly address: string;
@@ -62,15 +62,18 @@ export interface Speaker {
 }
 
 /** Receives the messages of an inbound connection. */
-export interface Hearer {
+export interface PeerReceiver {
   message(bytes: Uint8Array): void;
   closed(): void;
 }
 
 /** How the Raft driver reaches its peers. Implemented over the RPC port; in the simulator over a simulated network. */
 export interface PeerNetwork {
-  /** Enables outbound and inbound connections. `hear` throws to reject a peer. */
-  join(self: { readonly from: NodeId; readonly address: string }, hear: (speaker: Speaker) => Hearer): void;
+  /** Enables outbound and inbound connections. `accept` throws to reject a peer. */
+  join(
+    self: { readonly from: NodeId; readonly address: string },
+    accept: (inbound: InboundPeer) => PeerReceiver,
+  ): void;
   /** Opens a link. `closed` is called once, asynchronously, even if the connection attempt fails. */
   connect(peer: RaftPeer, closed: () => void): PeerLink;
 }

@@ -191,7 +191,7 @@ export function replicationMetrics(metrics: Metrics): ReplicationObserver {
   return {
     stored: (elapsedMs) => storeTime.add(elapsedMs),
     sent: (peer, entries) => of(peer).logs.add(entries),
-    answered: (answer, peer, elapsedMs) => of(peer)[answer].add(elapsedMs),
+    replied: (answer, peer, elapsedMs) => of(peer)[answer].add(elapsedMs),
   };
 }
 

@@ -1,7 +1,7 @@
 /** Simulates a Raft cluster under random faults. The seed determines the history. */
 
 import { Cluster, coreOf, type Server } from '../../node/raft/testing/cluster.ts';
-import { CALM, type NetworkFaults } from '../../node/raft/testing/simulated-network.ts';
+import { type NetworkFaults, NO_FAULTS } from '../../node/raft/testing/simulated-network.ts';
 import type { RaftEvent, RaftPeer } from '../../node/raft/types.ts';
 import { randomInt } from '../../shared/env.ts';
 import { SeededRandom } from '../../shared/simulated-env.ts';
@@ -140,10 +140,10 @@ class World {
 
   #launch(server: Server): void {
     const node = this.#cluster.launch(server);
-    const { life } = server;
-    node.subscribe((event) => this.#observe(server, life, event));
+    const { incarnation } = server;
+    node.subscribe((event) => this.#observe(server, incarnation, event));
     node.start().catch((error: unknown) => {
-      if (server.life !== life) return;
+      if (server.incarnation !== incarnation) return;
       this.#violation ??= new Violation(`${server.peer.id} cannot start: ${String(error)}`);
     });
   }
@@ -151,7 +151,7 @@ class World {
   /** Waits for a leader, lets it send for a moment over a slow network, and kills it. */
   async #hunt(): Promise<void> {
     const { network } = this.#cluster;
-    network.faults = { ...CALM, maxDelayMs: 40, reordering: this.#random.next() < 0.5 };
+    network.faults = { ...NO_FAULTS, maxDelayMs: 40, reordering: this.#random.next() < 0.5 };
     for (let i = 0; i < 100 && this.#cluster.leader() === undefined; i++) await this.#pass(4);
     await this.#pass(this.#random.next() * 50);
     const leader = this.#cluster.leader();
@@ -161,7 +161,7 @@ class World {
   }
 
   #observe(server: Server, life: number, event: RaftEvent): void {
-    if (event.kind !== 'fatal' || server.life !== life) return;
+    if (event.kind !== 'fatal' || server.incarnation !== life) return;
     if (this.#expectFatal.has(server)) {
       this.#crash(server);
       return;
@@ -366,7 +366,7 @@ class World {
     this.#trace('recovery');
     const { network, servers } = this.#cluster;
     network.heal();
-    network.faults = CALM;
+    network.faults = NO_FAULTS;
     for (const server of [...this.#expectFatal]) this.#crash(server);
     for (const server of servers) if (server.node === undefined) this.#launch(server);
     const before = this.#acknowledged;

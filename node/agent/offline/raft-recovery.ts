@@ -7,7 +7,7 @@ import { chown, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { asNodeId } from '../../raft/core/entry.ts';
 import { inspectRaft, type RaftOutline } from '../../raft/inspect.ts';
-import { type FileReport, soundnessOf } from '../../raft/inspect-report.ts';
+import { type FileReport, integrityOf } from '../../raft/inspect-report.ts';
 import { PeersFileError, parsePeersFile, writePeersFile } from '../../raft/recovery.ts';
 import type { NodeId, RaftPeer } from '../../raft/types.ts';
 import { createNodeDisk } from '../../raft/wal/node-disk.ts';
@@ -71,7 +71,7 @@ export async function recoverRaft(options: RecoveryOptions): Promise<RecoveryOut
   const disk = createNodeDisk();
   const { files, outline } = await inspectRaft({ disk, directory, checkState: describeState });
   const needed = files.filter((file) => file.path !== `${directory}/peers.json`);
-  const damaged = needed.filter(({ defects }) => soundnessOf(defects) === 'damaged');
+  const damaged = needed.filter(({ defects }) => integrityOf(defects) === 'damaged');
   if (damaged.length > 0) throw new DamagedDataError(damaged);
   const self = await ownId(dataDir);
   const plan = planRecovery(outline, wantedPeers(wanted, self, outline), self);

@@ -4,7 +4,7 @@ import { stat } from 'node:fs/promises';
 import { relative } from 'node:path';
 import { messageOf } from '../../../shared/errors.ts';
 import { inspectRaft } from '../../raft/inspect.ts';
-import { type FileReport, type Soundness, soundnessOf } from '../../raft/inspect-report.ts';
+import { type FileReport, type Integrity, integrityOf } from '../../raft/inspect-report.ts';
 import { createNodeDisk } from '../../raft/wal/node-disk.ts';
 import { SnapshotSums } from '../../state/snapshot-sums.ts';
 import { isInUse } from '../data-dir-lock.ts';
@@ -12,7 +12,7 @@ import { checkAgentFiles, type DirectoryEntry, listFiles } from './agent-files.t
 
 export interface StorageCheck {
   readonly path: string;
-  readonly soundness: Soundness;
+  readonly soundness: Integrity;
   /** A running agent holds the directory, so in-progress writes may appear torn. */
   readonly isInUse: boolean;
   readonly files: readonly FileReport[];
@@ -54,7 +54,7 @@ export async function checkStorage({ dataDir, onProgress }: StorageCheckOptions)
   const all = [...files, ...unknownFiles(present, files)].sort((a, b) => (a.path < b.path ? -1 : 1));
   return {
     path: dataDir,
-    soundness: soundnessOf(all.flatMap(({ defects }) => defects)),
+    soundness: integrityOf(all.flatMap(({ defects }) => defects)),
     isInUse: await isInUse(dataDir),
     files: all,
   };

@@ -24,7 +24,7 @@ export function appendOwn(state: CoreState, kind: EntryKind, data: Uint8Array): 
 /** Activates a configuration entry. Leaders and followers both do so on append, before it commits. */
 export function adoptConfiguration(state: CoreState, entry: LogEntry): void {
   state.configurations.append({ index: entry.index, peers: decodePeers(entry.data) });
-  state.hasSaidIdle = false;
+  state.hasLoggedIneligible = false;
   state.outbox.notice({ kind: 'configuration', index: entry.index });
   if (state.leadership !== undefined) followConfiguration(state);
 }

@@ -12,13 +12,13 @@ import { changedPeers, encodePeers } from './configuration.ts';
 import { campaign, countOwnVote, onVoteReply, onVoteRequest } from './election.ts';
 import { asIndex, asTerm, ENTRY_OVERHEAD_BYTES, type LogEntry, type SnapshotMeta } from './entry.ts';
 import {
-  hearLeader,
   onAppend,
   onHeartbeat,
   onInstallSnapshot,
   onLeaderStreamClosed,
   onSnapshotInstalled,
   onTimeoutNow,
+  recordLeaderContact,
   rejectOldTerm,
 } from './follower.ts';
 import type { Input, Outcome, Ready } from './input.ts';
@@ -33,7 +33,7 @@ import {
 } from './leader.ts';
 import { type Message, NO_STAMP } from './messages.ts';
 import { type CoreOptions, checkTiming } from './options.ts';
-import { askForReadIndex, onReadIndex, onReadIndexReply } from './read-index.ts';
+import { onReadIndex, onReadIndexReply, requestReadIndex } from './read-index.ts';
 import { flushLeader } from './replicate.ts';
 import { becomeFollower, restartElectionTimer } from './roles.ts';
 import { type CoreState, createState, hasCommittedInTerm, isSoleVoter, type RestoredState } from './state.ts';
@@ -150,7 +150,7 @@ export class RaftCore {
     const state = this.#state;
     state.nowMs = Math.max(state.nowMs, nowMs);
     if (state.leadership !== undefined) flushLeader(state, state.leadership);
-    else askForReadIndex(state);
+    else requestReadIndex(state);
     const hardState = { term: state.term, vote: state.vote };
     return {
       write: state.outbox.takeWrite(state.log, hardState, state.commitIndex),
@@ -163,14 +163,15 @@ export class RaftCore {
   #tick(): void {
     const state = this.#state;
     if (state.leadership !== undefined) tickLeader(state, state.leadership);
-    else if (state.nowMs >= state.electionDeadlineMs && !this.#stoodStill()) campaign(state, false);
+    else if (state.nowMs >= state.electionDeadlineMs && !this.#deferElectionAfterPause())
+      campaign(state, false);
   }
 
   /**
    * A late tick means that the process was paused and messages from the leader may be unread. In that case
    * the election is postponed once, by one heartbeat interval.
    */
-  #stoodStill(): boolean {
+  #deferElectionAfterPause(): boolean {
     const state = this.#state;
     const { heartbeatMs } = state.options.timing;
     if (state.leader === undefined || state.nowMs - state.electionDeadlineMs < heartbeatMs / 10) return false;
@@ -213,15 +214,15 @@ export class RaftCore {
         onVoteReply(state, from, message);
         return;
       case 'append':
-        hearLeader(state, from, message.stamp.round);
+        recordLeaderContact(state, from, message.stamp.round);
         onAppend(state, from, message);
         return;
       case 'heartbeat':
-        hearLeader(state, from, message.stamp.round);
+        recordLeaderContact(state, from, message.stamp.round);
         onHeartbeat(state, from, message);
         return;
       case 'install-snapshot':
-        hearLeader(state, from, 0);
+        recordLeaderContact(state, from, 0);
         onInstallSnapshot(state, from, message);
         return;
       case 'timeout-now':

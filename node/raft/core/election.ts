@@ -23,14 +23,14 @@ export function campaign(state: CoreState, isForced: boolean): void {
     return;
   }
   if (isSoleVoter(state) || isForced) startElection(state, isForced);
-  else askForPreVotes(state);
+  else requestPreVotes(state);
 }
 
 function refuseToCampaign(state: CoreState): void {
   const hadLeader = state.leader !== undefined;
   const { peers } = state.configurations.current;
-  if (state.installing === undefined && !mayCampaign(state) && !state.hasSaidIdle) {
-    state.hasSaidIdle = true;
+  if (state.installing === undefined && !mayCampaign(state) && !state.hasLoggedIneligible) {
+    state.hasLoggedIneligible = true;
     state.outbox.notice({ kind: peers.length === 0 ? 'no-known-peers' : 'not-a-voter' });
   }
   if (hadLeader || state.role !== 'follower') becomeFollower(state, state.term, undefined);
@@ -41,7 +41,7 @@ function refuseToCampaign(state: CoreState): void {
  * Starts a pre-vote, which does not increment the term, so that a partitioned server causes no disruption
  * when it rejoins.
  */
-function askForPreVotes(state: CoreState): void {
+function requestPreVotes(state: CoreState): void {
   becomePreCandidate(state);
   // Retry soon: pre-votes are cheap, and a voter with slightly more recent leader contact rejects them only
   // briefly.
@@ -71,7 +71,7 @@ function requestVotes(state: CoreState, isPreVote: boolean): void {
 }
 
 export function onVoteRequest(state: CoreState, from: NodeId, request: VoteRequest): void {
-  if (!request.isForced && hearsLeader(state)) {
+  if (!request.isForced && hasRecentLeaderContact(state)) {
     refuse(state, from, request);
     return;
   }
@@ -87,7 +87,7 @@ export function onVoteRequest(state: CoreState, from: NodeId, request: VoteReque
     if (state.vote === undefined) state.outbox.hardStateChanged();
     state.vote = from;
     restartElectionTimer(state);
-  } else giveWay(state, from, request);
+  } else yieldToCandidate(state, from, request);
   const reply: VoteReply = {
     kind: 'vote-reply',
     term: request.term,
@@ -102,12 +102,12 @@ export function onVoteRequest(state: CoreState, from: NodeId, request: VoteReque
  * vote. Of two simultaneous pre-candidates, the one with the shorter log yields, or on a tie the one with the
  * greater ID. A server yields once per term, so a peer that cannot win does not block the election.
  */
-function giveWay(state: CoreState, to: NodeId, request: VoteRequest): void {
-  if (state.gaveWayInTerm === state.term || state.role === 'leader' || state.role === 'candidate') return;
+function yieldToCandidate(state: CoreState, to: NodeId, request: VoteRequest): void {
+  if (state.yieldedInTerm === state.term || state.role === 'leader' || state.role === 'candidate') return;
   const { log, options } = state;
   const isTie = request.lastTerm === log.lastTerm && request.lastIndex === log.lastIndex;
   if (state.role === 'pre-candidate' && isTie && options.id < to) return;
-  state.gaveWayInTerm = state.term;
+  state.yieldedInTerm = state.term;
   if (state.role === 'pre-candidate') becomeFollower(state, state.term, undefined);
   const earliestMs = state.nowMs + options.timing.heartbeatMs * (1 + options.random());
   state.electionDeadlineMs =
@@ -122,7 +122,7 @@ function refuse(state: CoreState, to: NodeId, request: VoteRequest): void {
  * Whether a leader was active recently. If so, votes are withheld regardless of term. The leader lease
  * depends on this, and it keeps a server that cannot reach the leader from disrupting a healthy cluster.
  */
-function hearsLeader(state: CoreState): boolean {
+function hasRecentLeaderContact(state: CoreState): boolean {
   return state.role === 'leader' || state.nowMs - state.lastContactMs < voteHoldMs(state.options.timing);
 }
 

@@ -14,20 +14,20 @@ import {
   type TimeoutNow,
 } from './messages.ts';
 import { voteHoldMs } from './options.ts';
-import { giveUpOverdueReads } from './read-index.ts';
+import { failOverdueReads } from './read-index.ts';
 import { becomeFollower, restartElectionTimer } from './roles.ts';
 import { type CoreState, send } from './state.ts';
 
 /** Records contact with the current term's leader and resets the election timer. */
-export function hearLeader(state: CoreState, from: NodeId, round: number): void {
+export function recordLeaderContact(state: CoreState, from: NodeId, round: number): void {
   if (state.role === 'leader')
     throw new RaftInvariantError(`two leaders in term ${state.term}: ${state.options.id} and ${from}`);
   if (state.role !== 'follower' || state.leader !== from) becomeFollower(state, state.term, from);
   state.lastContactMs = state.nowMs;
-  state.heardLeaderAtMs = state.nowMs;
+  state.lastLeaderContactMs = state.nowMs;
   state.leaderRound = Math.max(state.leaderRound, round);
   restartElectionTimer(state);
-  giveUpOverdueReads(state);
+  failOverdueReads(state);
 }
 
 export function onHeartbeat(state: CoreState, from: NodeId, heartbeat: Heartbeat): void {

@@ -9,7 +9,7 @@ import { broadcastHeartbeat } from './replicate.ts';
 import { becomeFollower } from './roles.ts';
 import type { CoreState, Leadership } from './state.ts';
 import { stepDownIfStuck } from './storage-health.ts';
-import { abortTransfer, askToTakeOver, bestSuccessor, transferIfCaughtUp } from './transfer.ts';
+import { abortTransfer, bestSuccessor, sendTimeoutNow, transferIfCaughtUp } from './transfer.ts';
 
 export function onAppendReply(state: CoreState, from: NodeId, reply: AppendReply): void {
   const { leadership } = state;
@@ -27,12 +27,12 @@ function onAccepted(
   progress: Progress,
   index: LogIndex,
 ): void {
-  const isNews = progress.accepted(index, state.nowMs);
+  const hasAdvanced = progress.accepted(index, state.nowMs);
   progress.isCheckDue = false;
   if (progress.state === 'probe') progress.becomeReplicate();
   else if (progress.state === 'snapshot' && progress.match >= progress.snapshotIndex)
     progress.becomeReplicate();
-  if (isNews && progress.departing === undefined) advanceLeaderCommit(state);
+  if (hasAdvanced && progress.departing === undefined) advanceLeaderCommit(state);
   dismissDeparted(state, leadership, from, progress);
   transferIfCaughtUp(state);
 }
@@ -52,7 +52,7 @@ export function onHeartbeatReply(state: CoreState, from: NodeId, reply: Heartbea
   const progress = leadership?.progress.get(from);
   if (leadership === undefined || progress === undefined) return;
   acknowledge(state, progress, reply.stamp);
-  progress.isProbeOut = false;
+  progress.isProbeInFlight = false;
   const isOverdue = state.nowMs - progress.lastProgressAtMs >= state.options.timing.heartbeatMs;
   if (progress.state === 'replicate' && progress.inflightCount > 0 && isOverdue) progress.isCheckDue = true;
   dismissDeparted(state, leadership, from, progress);
@@ -63,7 +63,7 @@ export function onUnreachable(state: CoreState, id: NodeId): void {
   const progress = state.leadership?.progress.get(id);
   if (progress === undefined || progress.state !== 'replicate') return;
   progress.becomeProbe(progress.match + 1);
-  progress.isProbeOut = true;
+  progress.isProbeInFlight = true;
 }
 
 export function onSnapshotSent(state: CoreState, to: NodeId, ok: boolean): void {
@@ -71,7 +71,7 @@ export function onSnapshotSent(state: CoreState, to: NodeId, ok: boolean): void 
   if (progress === undefined || progress.state !== 'snapshot') return;
   progress.becomeProbe(ok ? progress.snapshotIndex + 1 : progress.match + 1);
   // The follower replies once the snapshot is installed. Otherwise the next heartbeat reply resumes probing.
-  progress.isProbeOut = true;
+  progress.isProbeInFlight = true;
 }
 
 function acknowledge(state: CoreState, progress: Progress, stamp: Stamp): void {
@@ -85,8 +85,8 @@ function acknowledge(state: CoreState, progress: Progress, stamp: Stamp): void {
 function dismissDeparted(state: CoreState, leadership: Leadership, id: NodeId, progress: Progress): void {
   const { departing } = progress;
   if (departing === undefined) return;
-  const knows = progress.match >= departing.index && progress.toldCommit >= departing.index;
-  if (knows || state.nowMs >= departing.deadlineMs) leadership.progress.delete(id);
+  const hasSeenCommit = progress.match >= departing.index && progress.sentCommitIndex >= departing.index;
+  if (hasSeenCommit || state.nowMs >= departing.deadlineMs) leadership.progress.delete(id);
 }
 
 /** Commits the highest index persisted by a quorum, if that entry is from the current term (Raft, §5.4.2). */
@@ -114,7 +114,7 @@ function stepDownIfRemoved(state: CoreState, leadership: Leadership): void {
   if (index > state.commitIndex || isVoterIn(peers, state.options.id)) return;
   broadcastHeartbeat(state, leadership);
   const successor = bestSuccessor(state, leadership);
-  if (successor !== undefined) askToTakeOver(state, leadership, successor);
+  if (successor !== undefined) sendTimeoutNow(state, leadership, successor);
   becomeFollower(state, state.term, undefined);
 }
 
@@ -132,8 +132,8 @@ export function tickLeader(state: CoreState, leadership: Leadership): void {
   const { timing } = state.options;
   const contact = Math.max(quorumContactMs(state, leadership), leadership.electedAtMs);
   // After a process pause, replies may be unread. Send another heartbeat before stepping down.
-  const stoodStill = state.nowMs - leadership.nextHeartbeatMs >= timing.electionMs / 2;
-  if (!stoodStill && state.nowMs - contact >= timing.electionMs) {
+  const wasPaused = state.nowMs - leadership.nextHeartbeatMs >= timing.electionMs / 2;
+  if (!wasPaused && state.nowMs - contact >= timing.electionMs) {
     state.outbox.notice({ kind: 'lost-quorum', term: state.term });
     becomeFollower(state, state.term, undefined);
     return;

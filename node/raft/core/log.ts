@@ -93,11 +93,11 @@ export class RaftLog {
     const term = this.termAt(index);
     if (term === undefined) throw new RaftInvariantError(`compaction to ${index}, which is not in the log`);
     const removed = index - this.#baseIndex;
-    const kept = this.#entries.slice(removed);
+    const retained = this.#entries.slice(removed);
     // Compaction can discard hundreds of thousands of entries and keep few, so sum the smaller side.
-    if (kept.length < removed) this.#bytes = bytesOf(kept);
+    if (retained.length < removed) this.#bytes = bytesOf(retained);
     else this.#bytes -= bytesOf(this.#entries.slice(0, removed));
-    this.#entries = kept;
+    this.#entries = retained;
     this.#baseIndex = index;
     this.#baseTerm = term;
   }

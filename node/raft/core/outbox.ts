@@ -119,8 +119,8 @@ export class Outbox {
     while (this.#issued[0] !== undefined && this.#issued[0].sequence <= sequence) {
       const write = this.#issued.shift() as IssuedWrite;
       // A different term means that the entry was replaced after this write, so the copy on disk is obsolete.
-      const isStillThere = write.lastTerm !== undefined && log.termAt(write.lastIndex) === write.lastTerm;
-      if (isStillThere && write.lastIndex > this.#durableIndex) this.#durableIndex = write.lastIndex;
+      const isStillInLog = write.lastTerm !== undefined && log.termAt(write.lastIndex) === write.lastTerm;
+      if (isStillInLog && write.lastIndex > this.#durableIndex) this.#durableIndex = write.lastIndex;
     }
     const held = this.#deferred;
     this.#deferred = [];

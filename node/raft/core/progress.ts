@@ -25,13 +25,13 @@ export class Progress {
   match: LogIndex = ZERO_INDEX;
   next: LogIndex;
   /** A probe is in flight. The next one waits for an append or heartbeat reply. */
-  isProbeOut = false;
+  isProbeInFlight = false;
   /** A reply is overdue, so an empty append should check the peer's position. */
   isCheckDue = false;
   /** Index of the snapshot being sent while `state` is `snapshot`. */
   snapshotIndex: LogIndex = ZERO_INDEX;
   /** The highest commit index sent to the peer. */
-  toldCommit: LogIndex = ZERO_INDEX;
+  sentCommitIndex: LogIndex = ZERO_INDEX;
   ackedRound = 0;
   /** Local send time of the latest message that the peer acknowledged. */
   ackedSentAtMs = Number.NEGATIVE_INFINITY;
@@ -91,7 +91,7 @@ export class Progress {
   becomeProbe(next: number): void {
     this.state = 'probe';
     this.next = asIndex(Math.max(next, this.match + 1));
-    this.isProbeOut = false;
+    this.isProbeInFlight = false;
     this.isCheckDue = false;
     this.#clearInflight();
   }
@@ -99,7 +99,7 @@ export class Progress {
   becomeReplicate(): void {
     this.state = 'replicate';
     this.next = asIndex(this.match + 1);
-    this.isProbeOut = false;
+    this.isProbeInFlight = false;
     this.isCheckDue = false;
     this.#clearInflight();
   }
@@ -107,7 +107,7 @@ export class Progress {
   becomeSnapshot(index: LogIndex): void {
     this.state = 'snapshot';
     this.snapshotIndex = index;
-    this.isProbeOut = false;
+    this.isProbeInFlight = false;
     this.isCheckDue = false;
     this.#clearInflight();
   }

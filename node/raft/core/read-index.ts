@@ -27,10 +27,10 @@ export function confirmReads(state: CoreState): void {
   const done = leadership.confirmingReads.filter((read) => read.round <= round);
   if (done.length === 0) return;
   leadership.confirmingReads = leadership.confirmingReads.filter((read) => read.round > round);
-  for (const read of done) answerReads(state, read);
+  for (const read of done) completeReads(state, read);
 }
 
-function answerReads(state: CoreState, { index, reads }: ReadRound): void {
+function completeReads(state: CoreState, { index, reads }: ReadRound): void {
   const contexts: number[] = [];
   for (const { from, context } of reads)
     if (from === undefined) contexts.push(context);
@@ -49,7 +49,7 @@ export function onReadIndex(state: CoreState, from: NodeId, message: ReadIndex):
 const MAX_WAITING_READS = 100_000;
 
 /** Sends one ReadIndex request for all reads of this turn. */
-export function askForReadIndex(state: CoreState): void {
+export function requestReadIndex(state: CoreState): void {
   if (state.leader === undefined || state.role !== 'follower') return;
   const batch = state.remoteReads.takeBatch(state.nowMs);
   if (batch !== undefined) send(state, state.leader, { kind: 'read-index', term: state.term, batch });
@@ -61,7 +61,7 @@ export function onReadIndexReply(state: CoreState, message: ReadIndexReply): voi
 }
 
 /** Fails reads whose request or reply was lost although the leader is reachable. */
-export function giveUpOverdueReads(state: CoreState): void {
+export function failOverdueReads(state: CoreState): void {
   if (state.remoteReads.isEmpty) return;
   const overdue = state.remoteReads.takeOverdue(state.nowMs - state.options.timing.electionMs);
   if (overdue.length > 0) state.outbox.notice({ kind: 'reads-failed', contexts: overdue });

@@ -5,7 +5,7 @@ import { asIndex, entryBytes } from './entry.ts';
 import type { Append, Stamp } from './messages.ts';
 import type { Progress } from './progress.ts';
 import { confirmReads, openReadRound } from './read-index.ts';
-import { type CoreState, type Leadership, type MadeAppend, send } from './state.ts';
+import { type CachedAppend, type CoreState, type Leadership, send } from './state.ts';
 
 /** Sends a heartbeat round if one is due, and appends to each peer with room in its window. */
 export function flushLeader(state: CoreState, leadership: Leadership): void {
@@ -14,17 +14,17 @@ export function flushLeader(state: CoreState, leadership: Leadership): void {
   for (const [id, progress] of leadership.progress) {
     sendAppends(state, leadership, id, progress);
   }
-  tellCommitIndex(state, leadership);
+  sendCommitIndex(state, leadership);
   confirmReads(state);
 }
 
 /** Sends the commit index in a heartbeat unless an append carries it within `commitNoticeMs`. */
-function tellCommitIndex(state: CoreState, leadership: Leadership): void {
+function sendCommitIndex(state: CoreState, leadership: Leadership): void {
   const delayMs = state.options.timing.commitNoticeMs ?? 0;
   let waits = false;
   for (const [id, progress] of leadership.progress) {
     const known = Math.min(state.commitIndex, progress.match);
-    if (known <= progress.toldCommit) continue;
+    if (known <= progress.sentCommitIndex) continue;
     const isDue = delayMs === 0 || state.nowMs >= (leadership.commitNoticeAtMs ?? Number.POSITIVE_INFINITY);
     // Notify a removed peer immediately, since it may be about to shut down.
     if (isDue || progress.departing !== undefined) sendHeartbeat(state, leadership, id, progress);
@@ -42,7 +42,7 @@ export function broadcastHeartbeat(state: CoreState, leadership: Leadership): vo
 
 function sendHeartbeat(state: CoreState, leadership: Leadership, id: NodeId, progress: Progress): void {
   const commitIndex = asIndex(Math.min(state.commitIndex, progress.match));
-  progress.toldCommit = commitIndex;
+  progress.sentCommitIndex = commitIndex;
   send(state, id, { kind: 'heartbeat', term: state.term, commitIndex, stamp: stampOf(state, leadership) });
 }
 
@@ -50,7 +50,7 @@ function sendAppends(state: CoreState, leadership: Leadership, id: NodeId, progr
   const { limits } = state.options;
   if (progress.state === 'snapshot') return;
   if (progress.state === 'probe') {
-    if (!progress.isProbeOut) sendAppend(state, leadership, id, progress, limits.maxEntriesPerAppend);
+    if (!progress.isProbeInFlight) sendAppend(state, leadership, id, progress, limits.maxEntriesPerAppend);
     return;
   }
   if (progress.isCheckDue) {
@@ -76,9 +76,11 @@ function sendAppend(
   }
   const { message, bytes } = append;
   const last = message.entries[message.entries.length - 1];
-  if (progress.state === 'probe') progress.isProbeOut = true;
+  if (progress.state === 'probe') progress.isProbeInFlight = true;
   else if (last !== undefined) progress.sent(last.index, bytes, state.nowMs);
-  progress.toldCommit = asIndex(Math.max(progress.toldCommit, Math.min(state.commitIndex, progress.match)));
+  progress.sentCommitIndex = asIndex(
+    Math.max(progress.sentCommitIndex, Math.min(state.commitIndex, progress.match)),
+  );
   send(state, id, message);
 }
 
@@ -91,7 +93,7 @@ function appendAfter(
   leadership: Leadership,
   prevIndex: LogIndex,
   maxEntries: number,
-): MadeAppend | undefined {
+): CachedAppend | undefined {
   const { log, commitIndex, nowMs } = state;
   const before = leadership.lastAppend;
   const isSame =

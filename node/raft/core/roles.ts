@@ -13,47 +13,47 @@ import type { CoreState } from './state.ts';
  */
 export function restartElectionTimer(state: CoreState): void {
   const { electionMs } = state.options.timing;
-  const patience = state.nowMs < state.storage.ailingUntilMs ? AILING_PATIENCE : 1;
-  state.electionDeadlineMs = state.nowMs + electionMs * (patience + state.options.random());
+  const factor = state.nowMs < state.storage.degradedUntilMs ? DEGRADED_TIMEOUT_FACTOR : 1;
+  state.electionDeadlineMs = state.nowMs + electionMs * (factor + state.options.random());
 }
 
 /** Election timeout multiplier after a storage stall, which lets healthy servers campaign first. */
-const AILING_PATIENCE = 3;
+const DEGRADED_TIMEOUT_FACTOR = 3;
 
 /** Follows `leader`. A higher `term` replaces the current one and clears the vote. */
 export function becomeFollower(state: CoreState, term: Term, leader: NodeId | undefined): void {
   const wasFollower = state.role === 'follower';
-  const isNews = !wasFollower || state.term !== term || state.leader !== leader;
+  const hasChanged = !wasFollower || state.term !== term || state.leader !== leader;
   if (term > state.term) {
     state.term = term;
     state.vote = undefined;
     state.outbox.hardStateChanged();
   }
-  if (isNews) {
+  if (hasChanged) {
     state.leaderRound = 0;
     failRemoteReads(state);
   }
   // A leader's last leader contact is the moment it steps down.
-  if (state.role === 'leader') state.heardLeaderAtMs = state.nowMs;
+  if (state.role === 'leader') state.lastLeaderContactMs = state.nowMs;
   endLeadership(state);
   state.role = 'follower';
   state.leader = leader;
   state.isForcedElection = false;
   if (!wasFollower) restartElectionTimer(state);
-  if (isNews && (!wasFollower || leader !== undefined))
+  if (hasChanged && (!wasFollower || leader !== undefined))
     state.outbox.notice({ kind: 'became-follower', term, leader });
 }
 
 export function becomePreCandidate(state: CoreState): void {
-  const isNews = state.role === 'follower';
-  if (isNews) state.outbox.notice({ kind: 'heartbeat-timeout', lastLeader: state.leader });
+  const hasChanged = state.role === 'follower';
+  if (hasChanged) state.outbox.notice({ kind: 'heartbeat-timeout', lastLeader: state.leader });
   state.role = 'pre-candidate';
   state.leader = undefined;
   state.leaderRound = 0;
   failRemoteReads(state);
   state.votes.clear();
   state.votes.set(state.options.id, true);
-  if (isNews)
+  if (hasChanged)
     state.outbox.notice({ kind: 'became-candidate', term: asTerm(state.term + 1), isPreVote: true });
 }
 

@@ -26,7 +26,7 @@ export interface ReadRound {
 }
 
 /** The most recently built append and its inputs, cached for reuse across peers. */
-export interface MadeAppend {
+export interface CachedAppend {
   readonly message: Append;
   readonly bytes: number;
   readonly maxEntries: number;
@@ -50,8 +50,8 @@ export interface Leadership {
   waitingReads: WaitingRead[];
   confirmingReads: ReadRound[];
   uncommittedBytes: number;
-  lastAppend: MadeAppend | undefined;
-  transfer: { readonly to: NodeId; readonly deadlineMs: number; isAsked: boolean } | undefined;
+  lastAppend: CachedAppend | undefined;
+  transfer: { readonly to: NodeId; readonly deadlineMs: number; isTimeoutNowSent: boolean } | undefined;
   /**
    * After an aborted transfer, suspends the lease until this peer acknowledges this round (see transfer.ts).
    */
@@ -76,19 +76,19 @@ export interface CoreState {
   /** Time of the last leader contact, or −Infinity if no lease can depend on this server. */
   lastContactMs: number;
   /** The last leader contact for status reports. Undefined if there has been none since startup. */
-  heardLeaderAtMs: number | undefined;
+  lastLeaderContactMs: number | undefined;
   electionDeadlineMs: number;
   /** The highest round seen from the current leader. */
   leaderRound: number;
   readonly votes: Map<NodeId, boolean>;
   /** The last term in which this server yielded to another candidate. */
-  gaveWayInTerm: Term | undefined;
+  yieldedInTerm: Term | undefined;
   /** Whether the current election is part of a leadership transfer. */
   isForcedElection: boolean;
   /** Whether ineligibility to campaign has been logged since the last membership change. */
-  hasSaidIdle: boolean;
+  hasLoggedIneligible: boolean;
   /** Whether log writes are stuck, and until when this server delays its campaigns because of a stall. */
-  readonly storage: { isStuck: boolean; ailingUntilMs: number };
+  readonly storage: { isStuck: boolean; degradedUntilMs: number };
   /** Follower reads awaiting the leader's confirmation. */
   readonly remoteReads: RemoteReads;
   leadership: Leadership | undefined;
@@ -121,14 +121,14 @@ export function createState(options: CoreOptions, restored: RestoredState, nowMs
     // A leader's lease may depend on a reply sent before the restart. Leader terms start at 2, so no lease
     // exists in earlier terms.
     lastContactMs: restored.hardState.term > 1 ? nowMs : Number.NEGATIVE_INFINITY,
-    heardLeaderAtMs: undefined,
+    lastLeaderContactMs: undefined,
     electionDeadlineMs: nowMs,
     leaderRound: 0,
     votes: new Map(),
-    gaveWayInTerm: undefined,
+    yieldedInTerm: undefined,
     isForcedElection: false,
-    hasSaidIdle: false,
-    storage: { isStuck: false, ailingUntilMs: Number.NEGATIVE_INFINITY },
+    hasLoggedIneligible: false,
+    storage: { isStuck: false, degradedUntilMs: Number.NEGATIVE_INFINITY },
     remoteReads: new RemoteReads(),
     leadership: undefined,
     outbox: new Outbox(restored.log.lastIndex),

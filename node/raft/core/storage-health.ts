@@ -5,7 +5,7 @@ import { type CoreState, isSoleVoter } from './state.ts';
 import { startTransfer } from './transfer.ts';
 
 /** How long a server delays its campaigns after its disk recovers, in election timeouts. */
-const AILING_ELECTIONS = 20;
+const DEGRADED_ELECTION_TIMEOUTS = 20;
 
 /**
  * Handles storage becoming stuck (full disk or stalled write) or recovering.
@@ -17,13 +17,13 @@ export function onStorage(state: CoreState, isStuck: boolean): void {
   const { storage } = state;
   if (storage.isStuck === isStuck) return;
   storage.isStuck = isStuck;
-  storage.ailingUntilMs = state.nowMs + AILING_ELECTIONS * state.options.timing.electionMs;
-  if (isStuck) giveUpLead(state);
+  storage.degradedUntilMs = state.nowMs + DEGRADED_ELECTION_TIMEOUTS * state.options.timing.electionMs;
+  if (isStuck) relinquishLeadership(state);
   else if (state.role === 'follower') restartElectionTimer(state);
 }
 
 /** A sole voter remains leader, since no other server could take over. */
-function giveUpLead(state: CoreState): void {
+function relinquishLeadership(state: CoreState): void {
   const { leadership } = state;
   if (leadership === undefined) {
     if (state.role !== 'follower') becomeFollower(state, state.term, undefined);

@@ -25,7 +25,7 @@ export function startTransfer(
   leadership.transfer = {
     to: target,
     deadlineMs: state.nowMs + state.options.timing.electionMs,
-    isAsked: false,
+    isTimeoutNowSent: false,
   };
   transferIfCaughtUp(state);
   return undefined;
@@ -34,13 +34,13 @@ export function startTransfer(
 export function transferIfCaughtUp(state: CoreState): void {
   const { leadership } = state;
   const transfer = leadership?.transfer;
-  if (leadership === undefined || transfer === undefined || transfer.isAsked) return;
+  if (leadership === undefined || transfer === undefined || transfer.isTimeoutNowSent) return;
   if (leadership.progress.get(transfer.to)?.match !== state.log.lastIndex) return;
-  transfer.isAsked = true;
-  askToTakeOver(state, leadership, transfer.to);
+  transfer.isTimeoutNowSent = true;
+  sendTimeoutNow(state, leadership, transfer.to);
 }
 
-export function askToTakeOver(state: CoreState, leadership: Leadership, to: NodeId): void {
+export function sendTimeoutNow(state: CoreState, leadership: Leadership, to: NodeId): void {
   send(state, to, { kind: 'timeout-now', term: state.term, round: leadership.round });
 }
 
@@ -53,7 +53,7 @@ export function abortTransfer(state: CoreState, leadership: Leadership): void {
   const { transfer } = leadership;
   if (transfer === undefined) return;
   leadership.transfer = undefined;
-  if (transfer.isAsked) {
+  if (transfer.isTimeoutNowSent) {
     leadership.transferFence = { to: transfer.to, round: leadership.round + 1 };
     leadership.isHeartbeatDue = true;
   }

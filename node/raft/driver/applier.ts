@@ -22,7 +22,7 @@ export class Applier {
   #appliedIndex: LogIndex;
   #isReplacing = false;
   /** The remaining steps of a partly applied entry at `appliedIndex + 1`. */
-  #begun: Steps<unknown> | undefined;
+  #inProgress: Steps<unknown> | undefined;
 
   constructor(
     stateMachine: StateMachine,
@@ -64,7 +64,7 @@ export class Applier {
     this.#isReplacing = true;
     try {
       await this.#stateMachine.restore(chunks);
-      this.#begun = undefined;
+      this.#inProgress = undefined;
       this.#appliedIndex = index;
       this.#pending.skippedTo(index);
     } finally {
@@ -74,16 +74,16 @@ export class Applier {
 
   /** @returns false if the time slice ends before the entry is fully applied */
   #apply(entry: LogEntry, endMs: number): boolean {
-    let result = this.#begun ?? this.#begin(entry);
+    let result = this.#inProgress ?? this.#begin(entry);
     while (isSteps(result)) {
       const step = result.next();
       if (step.done === true) result = step.value;
       else if (this.#clock.monotonicMs() >= endMs) {
-        this.#begun = result;
+        this.#inProgress = result;
         return false;
       }
     }
-    this.#begun = undefined;
+    this.#inProgress = undefined;
     this.#appliedIndex = entry.index;
     this.#pending.applied(entry.index, entry.term, result);
     return true;

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { asIndex, asTerm } from '../core/entry.ts';
 import { NO_STAMP } from '../core/messages.ts';
 import type { WireMessage } from '../transport/codec.ts';
-import { untruthOf } from './credible.ts';
+import { validateMessage } from './credible.ts';
 
 const heartbeat = (term: number): WireMessage => ({
   kind: 'heartbeat',
@@ -19,6 +19,6 @@ test.each<[role: 'leader' | 'follower', own: number, said: number, untruth: stri
   ['follower', 7, Number.MAX_SAFE_INTEGER, 'term 9007199254740991 is too far ahead of 7'],
   // A new server accepts any term.
   ['follower', 0, 100_000_000, undefined],
-])('a %s in term %i receives term %i: %s', (role, own, said, untruth) => {
-  expect(untruthOf({ role, term: asTerm(own) }, heartbeat(said))).toBe(untruth);
+])('a %s in term %i receives term %i: %s', (role, own, received, problem) => {
+  expect(validateMessage({ role, term: asTerm(own) }, heartbeat(received))).toBe(problem);
 });

@@ -10,15 +10,15 @@ import type { WireMessage } from '../transport/codec.ts';
 const MAX_TERMS_AHEAD = 2 ** 24;
 
 /** @returns the reason why the message is invalid, or undefined if it is valid */
-export function untruthOf(
+export function validateMessage(
   { role, term }: Pick<CoreState, 'role' | 'term'>,
   message: WireMessage,
 ): string | undefined {
   if (term > 0 && message.term - term > MAX_TERMS_AHEAD)
     return `term ${message.term} is too far ahead of ${term}`;
-  const isLeaders =
+  const isLeaderMessage =
     message.kind === 'append' || message.kind === 'heartbeat' || message.kind === 'snapshot-chunk';
-  if (isLeaders && role === 'leader' && message.term === term)
+  if (isLeaderMessage && role === 'leader' && message.term === term)
     return `a peer claims to lead term ${term}, which this server leads`;
   return undefined;
 }

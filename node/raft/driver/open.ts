@@ -14,7 +14,7 @@ import { LogGapError, type Restored, restoreState } from '../wal/restore.ts';
 import { Wal } from '../wal/wal.ts';
 import type { ResolvedOptions } from './options.ts';
 
-export interface Opened {
+export interface OpenedStorage {
   readonly storage: LogStorage;
   readonly snapshots: SnapshotStore;
   readonly restored: Restored;
@@ -25,7 +25,7 @@ export interface Opened {
  *
  * @throws LogDamagedError, LogGapError, PeersFileError or an I/O error
  */
-export async function openStorage(options: ResolvedOptions): Promise<Opened> {
+export async function openStorage(options: ResolvedOptions): Promise<OpenedStorage> {
   const { directory, env, log } = options;
   const nowMs = () => env.clock.nowMs();
   if (directory === undefined) {

@@ -7,7 +7,7 @@ import type { NodeId, PeerNetwork, StateMachine } from '../types.ts';
 import type { Disk } from '../wal/disk.ts';
 
 /** Below this value, ordinary process pauses would cause elections even on a fast network. */
-const LEAST_VOTE_HOLD_MS = 250;
+const MIN_VOTE_HOLD_MS = 250;
 
 /**
  * Derives the timing from Consul's `performance.raft_multiplier` (default 5).
@@ -22,7 +22,7 @@ const LEAST_VOTE_HOLD_MS = 250;
  * @param multiplier 1–10
  */
 export function raftTiming(multiplier: number): CoreTiming {
-  const holdMs = Math.max(LEAST_VOTE_HOLD_MS, 100 * multiplier);
+  const holdMs = Math.max(MIN_VOTE_HOLD_MS, 100 * multiplier);
   return {
     heartbeatMs: holdMs / 5,
     electionMs: 1.5 * holdMs,
@@ -79,17 +79,17 @@ export interface ReplicationObserver {
   /** @param entries number of entries in the message, ≥ 1 */
   sent(peer: NodeId, entries: number): void;
   /** @param elapsedMs round-trip time, ≥ 0 */
-  answered(answer: 'append' | 'heartbeat', peer: NodeId, elapsedMs: number): void;
+  replied(kind: 'append' | 'heartbeat', peer: NodeId, elapsedMs: number): void;
 }
 
 const MIB = 1024 * 1024;
 /** The in-memory log size that triggers a snapshot. */
-export const USUAL_THRESHOLD_BYTES = 64 * MIB;
+export const DEFAULT_THRESHOLD_BYTES = 64 * MIB;
 /** A command must fit in one peer protocol message. */
 export const MAX_COMMAND_BYTES = 16 * MIB;
 
 export const DEFAULTS = {
-  snapshotThresholdBytes: USUAL_THRESHOLD_BYTES,
+  snapshotThresholdBytes: DEFAULT_THRESHOLD_BYTES,
   maxEntriesPerAppend: 512,
   segmentBytes: 16 * MIB,
   endOfTurn: (run: () => void): void => void setImmediate(run),

@@ -3,7 +3,7 @@
 import type { Env } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { decodeMessages, encodeMessages, type WireMessage } from '../transport/codec.ts';
-import type { Hearer, NodeId, PeerLink, PeerNetwork, RaftPeer, Speaker } from '../types.ts';
+import type { InboundPeer, NodeId, PeerLink, PeerNetwork, PeerReceiver, RaftPeer } from '../types.ts';
 
 export interface PeersOptions {
   readonly id: NodeId;
@@ -15,13 +15,13 @@ export interface PeersOptions {
   readonly peerById: (id: NodeId) => RaftPeer | undefined;
   readonly onMessage: (from: NodeId, message: WireMessage) => void;
   /** Called when the peer's inbound stream closes. */
-  readonly onSpeakerGone: (from: NodeId) => void;
+  readonly onInboundClosed: (from: NodeId) => void;
   /** Called when messages to the peer may have been lost. */
   readonly onLost: (id: NodeId) => void;
 }
 
 /** Far above any real cluster size. Bounds the memory that unknown peers can occupy. */
-const MAX_SPEAKERS = 1024;
+const MAX_INBOUND_PEERS = 1024;
 /** Reconnect delay. Messages sent during it are dropped, since they would be stale by the next attempt. */
 const RETRY_MS = 50;
 
@@ -30,13 +30,13 @@ export class Peers {
   /** The value is undefined during the reconnect delay. */
   readonly #links = new Map<NodeId, PeerLink | undefined>();
   /** Each peer's latest inbound stream, retained after it closes for the address that it advertised. */
-  readonly #speakers = new Map<NodeId, Speaker>();
+  readonly #inbound = new Map<NodeId, InboundPeer>();
   #isClosed = false;
 
   constructor(options: PeersOptions) {
     this.#options = options;
     const { address, id, network } = options;
-    network.join({ from: id, address }, (speaker) => this.#greet(speaker));
+    network.join({ from: id, address }, (inbound) => this.#accept(inbound));
   }
 
   /** Sends batches, silently dropping those for unreachable peers. Identical batches are encoded once. */
@@ -52,7 +52,7 @@ export class Peers {
 
   /** The address that the peer advertised when it last connected. */
   addressOf(id: NodeId): string | undefined {
-    return this.#speakers.get(id)?.address;
+    return this.#inbound.get(id)?.address;
   }
 
   /** Closes the links that are no longer needed. */
@@ -67,7 +67,7 @@ export class Peers {
   close(): void {
     this.#isClosed = true;
     this.retain(() => false);
-    for (const speaker of this.#speakers.values()) speaker.close();
+    for (const inbound of this.#inbound.values()) inbound.close();
   }
 
   #send(to: NodeId, parts: readonly Uint8Array[]): void {
@@ -93,30 +93,30 @@ export class Peers {
     this.#links.set(id, link);
   }
 
-  #greet(speaker: Speaker): Hearer {
-    const { id } = speaker;
-    const before = this.#speakers.get(id);
-    if (this.#isClosed || (before === undefined && this.#speakers.size >= MAX_SPEAKERS))
+  #accept(inbound: InboundPeer): PeerReceiver {
+    const { id } = inbound;
+    const before = this.#inbound.get(id);
+    if (this.#isClosed || (before === undefined && this.#inbound.size >= MAX_INBOUND_PEERS))
       throw new Error('not accepting more Raft peers');
-    this.#speakers.set(id, speaker);
+    this.#inbound.set(id, inbound);
     before?.close();
     return {
-      message: (bytes) => this.#receive(speaker, bytes),
+      message: (bytes) => this.#receive(inbound, bytes),
       closed: () => {
-        if (!this.#isClosed && this.#speakers.get(id) === speaker) this.#options.onSpeakerGone(id);
+        if (!this.#isClosed && this.#inbound.get(id) === inbound) this.#options.onInboundClosed(id);
       },
     };
   }
 
-  #receive(speaker: Speaker, bytes: Uint8Array): void {
+  #receive(inbound: InboundPeer, bytes: Uint8Array): void {
     const { log, onMessage } = this.#options;
     try {
-      for (const message of decodeMessages(bytes)) onMessage(speaker.id, message);
+      for (const message of decodeMessages(bytes)) onMessage(inbound.id, message);
     } catch (error) {
       // The stream is unusable after a decoding error. Raft retransmits the lost messages.
       const text = error instanceof Error ? error.message : String(error);
-      log.warn('failed to decode incoming command', { from: speaker.id, error: text });
-      speaker.close();
+      log.warn('failed to decode incoming command', { from: inbound.id, error: text });
+      inbound.close();
     }
   }
 }

@@ -18,11 +18,11 @@ import type {
   Term,
 } from '../types.ts';
 import { Applier } from './applier.ts';
-import { untruthOf } from './credible.ts';
+import { validateMessage } from './credible.ts';
 import { leadershipLost, notLeader, shuttingDown, tooLarge } from './errors.ts';
 import { logFollower, logInitialConfiguration, logNotice } from './log-lines.ts';
 import { LogWriter } from './log-writer.ts';
-import { type Opened, openStorage } from './open.ts';
+import { type OpenedStorage, openStorage } from './open.ts';
 import {
   coreLimits,
   DEFAULTS,
@@ -32,21 +32,21 @@ import {
 } from './options.ts';
 import { Peers } from './peers.ts';
 import { Requests } from './requests.ts';
-import { SnapshotWork } from './snapshot-work.ts';
+import { SnapshotCoordinator } from './snapshot-work.ts';
 import { NOT_STARTED, raftStatus } from './status.ts';
-import { Turns } from './turns.ts';
+import { FlushScheduler } from './turns.ts';
 
 /** Minimum stall before storage counts as stuck. Healthy disks occasionally come close to it. */
-const LEAST_STUCK_MS = 1000;
+const MIN_STUCK_MS = 1000;
 
 /** The components that exist between `start` and `stop`. */
 interface Running {
   readonly core: RaftCore;
-  readonly storage: Opened['storage'];
+  readonly storage: OpenedStorage['storage'];
   readonly writer: LogWriter;
   readonly applier: Applier;
   readonly peers: Peers;
-  readonly snapshots: SnapshotWork;
+  readonly snapshots: SnapshotCoordinator;
 }
 
 /**
@@ -56,7 +56,7 @@ interface Running {
 export class RaftDriver implements RaftNode {
   readonly #options: ResolvedOptions;
   readonly #requests = new Requests();
-  readonly #turns: Turns;
+  readonly #turns: FlushScheduler;
   readonly #listeners = new Set<(event: RaftEvent) => void>();
   #running: Running | undefined;
   #isEnded = false;
@@ -64,12 +64,14 @@ export class RaftDriver implements RaftNode {
   #stopping: Promise<void> | undefined;
   /** The batch that was overdue at the previous storage check. */
   #lateBatch: number | undefined;
-  #told: { readonly role: string; readonly term: number; readonly leader: string | undefined } | undefined;
+  #lastAnnounced:
+    | { readonly role: string; readonly term: number; readonly leader: string | undefined }
+    | undefined;
 
   /** Nothing runs before `start`. */
   constructor(options: RaftNodeOptions) {
     this.#options = { ...DEFAULTS, ...options };
-    this.#turns = new Turns({
+    this.#turns = new FlushScheduler({
       clock: options.env.clock,
       endOfTurn: this.#options.endOfTurn,
       flush: () => this.#pass(),
@@ -182,7 +184,7 @@ export class RaftDriver implements RaftNode {
     return this.#running;
   }
 
-  #assemble({ storage, snapshots: store, restored }: Opened): Running {
+  #assemble({ storage, snapshots: store, restored }: OpenedStorage): Running {
     const { address, env, id, log, network, stateMachine, timing } = this.#options;
     const random = () => env.random.next();
     const core = new RaftCore(
@@ -209,7 +211,7 @@ export class RaftDriver implements RaftNode {
       log,
       peerById: (peer) => core.state.configurations.current.peers.find((known) => known.id === peer),
       onMessage: (from, message) => this.#receive(from, message),
-      onSpeakerGone: (from) => void this.#step({ kind: 'stream-closed', id: from }),
+      onInboundClosed: (from) => void this.#step({ kind: 'stream-closed', id: from }),
       onLost: (peer) => this.#lost(peer),
     });
     const applier = new Applier(
@@ -218,7 +220,7 @@ export class RaftDriver implements RaftNode {
       env.clock,
       restored.snapshot?.index ?? asIndex(0),
     );
-    const snapshots = new SnapshotWork({
+    const snapshots = new SnapshotCoordinator({
       options: this.#options,
       core,
       applier,
@@ -255,16 +257,16 @@ export class RaftDriver implements RaftNode {
     if (running === undefined || this.#isEnded) return;
     try {
       this.#requests.submit(running.core, this.#nowMs());
-      this.#carryOut(running, running.core.ready(this.#nowMs()));
+      this.#processReady(running, running.core.ready(this.#nowMs()));
     } catch (error) {
       this.#fail(error);
     }
   }
 
-  #carryOut(running: Running, ready: Ready): void {
+  #processReady(running: Running, ready: Ready): void {
     if (ready.write !== undefined) running.writer.write(ready.write);
     this.#send(running, ready.messages);
-    for (const notice of ready.notices) this.#tell(running, notice);
+    for (const notice of ready.notices) this.#dispatchNotice(running, notice);
     this.#announceLeadership(running);
     if (ready.installSnapshot !== undefined) void running.snapshots.install(ready.installSnapshot);
     if (running.applier.run(running.core)) this.#turns.schedule();
@@ -291,26 +293,26 @@ export class RaftDriver implements RaftNode {
   }
 
   #receive(from: NodeId, message: WireMessage): void {
-    const untruth = this.#running && untruthOf(this.#running.core.state, message);
-    if (untruth !== undefined) {
-      this.#options.log.error('refused a message', { from, kind: message.kind, reason: untruth });
+    const problem = this.#running && validateMessage(this.#running.core.state, message);
+    if (problem !== undefined) {
+      this.#options.log.error('refused a message', { from, kind: message.kind, reason: problem });
       return;
     }
     if (message.kind === 'snapshot-chunk') this.#running?.snapshots.chunkArrived(from, message);
     else if (message.kind === 'snapshot-chunk-reply') this.#running?.snapshots.replyArrived(from, message);
     else {
-      this.#observeAnswer(from, message);
+      this.#observeReply(from, message);
       this.#step({ kind: 'message', from, message: message satisfies Message });
     }
   }
 
-  #observeAnswer(from: NodeId, message: Message): void {
+  #observeReply(from: NodeId, message: Message): void {
     const { replication } = this.#options;
-    const isAnswer = message.kind === 'append-reply' || message.kind === 'heartbeat-reply';
+    const isReply = message.kind === 'append-reply' || message.kind === 'heartbeat-reply';
     // Round 0 marks a reply without a stamp. Other stamps carry this server's own clock.
-    if (replication === undefined || !isAnswer || message.stamp.round === 0) return;
+    if (replication === undefined || !isReply || message.stamp.round === 0) return;
     const elapsedMs = Math.max(0, this.#nowMs() - message.stamp.sentAtMs);
-    replication.answered(message.kind === 'append-reply' ? 'append' : 'heartbeat', from, elapsedMs);
+    replication.replied(message.kind === 'append-reply' ? 'append' : 'heartbeat', from, elapsedMs);
   }
 
   #lost(peer: NodeId): void {
@@ -337,13 +339,13 @@ export class RaftDriver implements RaftNode {
    * during which the write completed unnoticed. The delay is harmless while the other servers form a quorum.
    */
   #isWriteStuck(writer: LogWriter): boolean {
-    const isLate = writer.behindMs() >= Math.max(2 * this.#options.timing.electionMs, LEAST_STUCK_MS);
+    const isLate = writer.behindMs() >= Math.max(2 * this.#options.timing.electionMs, MIN_STUCK_MS);
     const isLateStill = isLate && this.#lateBatch === writer.batch;
     this.#lateBatch = isLate ? writer.batch : undefined;
     return isLateStill;
   }
 
-  #tell(running: Running, notice: Notice): void {
+  #dispatchNotice(running: Running, notice: Notice): void {
     logNotice(this.#options.log, notice, this.#options.address, (id) => this.#addressOf(running, id));
     switch (notice.kind) {
       case 'reads-confirmed':
@@ -371,9 +373,9 @@ export class RaftDriver implements RaftNode {
 
   #announceLeadership(running: Running): void {
     const { state } = running.core;
-    const before = this.#told;
+    const before = this.#lastAnnounced;
     if (before?.role === state.role && before.term === state.term && before.leader === state.leader) return;
-    this.#told = { role: state.role, term: state.term, leader: state.leader };
+    this.#lastAnnounced = { role: state.role, term: state.term, leader: state.leader };
     if (state.role !== 'leader') {
       this.#requests.leadershipEnded(state.commitIndex);
       running.snapshots.leadershipEnded();

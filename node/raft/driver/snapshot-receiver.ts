@@ -45,7 +45,7 @@ export class SnapshotReceiver {
     const current = this.#incoming;
     const identity = identityOf(chunk);
     if (current?.identity === identity) {
-      if (isOffer(chunk)) this.#takeUp(current, from, chunk);
+      if (isOffer(chunk)) this.#resume(current, from, chunk);
       else if (current.from === from && current.transfer === chunk.transfer) this.#take(current, chunk);
       return;
     }
@@ -65,12 +65,12 @@ export class SnapshotReceiver {
       // Reported where the first chunk is written.
     });
     this.#incoming = incoming;
-    if (isOffer(chunk)) this.#takeUp(incoming, from, chunk);
+    if (isOffer(chunk)) this.#resume(incoming, from, chunk);
     else this.#take(incoming, chunk);
   }
 
   /** Resumes the partial snapshot under a new transfer. */
-  #takeUp(incoming: Incoming, from: NodeId, chunk: SnapshotChunk): void {
+  #resume(incoming: Incoming, from: NodeId, chunk: SnapshotChunk): void {
     incoming.from = from;
     incoming.transfer = chunk.transfer;
     this.#options.reply(from, chunk.transfer, incoming.isDone ? chunk.size + 1 : incoming.written);

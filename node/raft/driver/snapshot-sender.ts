@@ -40,8 +40,8 @@ export class SnapshotSender {
   #isOver = false;
   #retries = 0;
   #timer: Timer | undefined;
-  #isOfferAnswered = false;
-  readonly #memory = new ChunkMemory();
+  #isOfferAcknowledged = false;
+  readonly #memory = new ChunkBufferPool();
 
   constructor(options: SnapshotSenderOptions) {
     this.#options = options;
@@ -70,7 +70,7 @@ export class SnapshotSender {
       this.#end(false);
       return;
     }
-    this.#isOfferAnswered = true;
+    this.#isOfferAcknowledged = true;
     if (reply.offset > this.#acknowledged) {
       this.#acknowledged = Math.min(reply.offset, this.#options.snapshot.size);
       this.#next = Math.max(this.#next, this.#acknowledged);
@@ -89,7 +89,7 @@ export class SnapshotSender {
     try {
       while (
         !this.#isOver &&
-        this.#isOfferAnswered &&
+        this.#isOfferAcknowledged &&
         this.#next < snapshot.size &&
         this.#next < this.#acknowledged + WINDOW_CHUNKS * CHUNK_BYTES
       )
@@ -139,10 +139,10 @@ export class SnapshotSender {
         return;
       }
       this.#next = this.#acknowledged;
-      this.#memory.keepAll();
+      this.#memory.disableReuse();
       this.#armTimer();
       // The final acknowledgement may have been lost. An offer always gets a reply.
-      if (!this.#isOfferAnswered || this.#next === this.#options.snapshot.size) this.#offer();
+      if (!this.#isOfferAcknowledged || this.#next === this.#options.snapshot.size) this.#offer();
       else void this.#pump();
     });
   }
@@ -158,7 +158,7 @@ export class SnapshotSender {
  * Reuses the buffers of acknowledged chunks. V8 tracks external memory, so allocating a buffer per chunk
  * would trigger several full GCs per transfer. Invariant: `#out` is sorted by end offset.
  */
-class ChunkMemory {
+class ChunkBufferPool {
   readonly #free: Uint8Array[] = [];
   readonly #out: { readonly end: number; readonly bytes: Uint8Array }[] = [];
   #isReused = true;
@@ -182,7 +182,7 @@ class ChunkMemory {
    * Disables reuse after a retransmission: one copy of a chunk may be acknowledged while another is still
    * queued.
    */
-  keepAll(): void {
+  disableReuse(): void {
     this.#isReused = false;
     this.#out.length = 0;
     this.#free.length = 0;

@@ -12,12 +12,12 @@ import type { LogStorage } from '../wal/log-storage.ts';
 import type { Applier } from './applier.ts';
 import { shuttingDown } from './errors.ts';
 import type { LogWriter } from './log-writer.ts';
-import { type ResolvedOptions, USUAL_THRESHOLD_BYTES } from './options.ts';
+import { DEFAULT_THRESHOLD_BYTES, type ResolvedOptions } from './options.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotSender } from './snapshot-sender.ts';
 import { compactionIndex, writeSnapshot } from './snapshot-taker.ts';
 
-export interface SnapshotWorkContext {
+export interface SnapshotCoordinatorContext {
   readonly options: ResolvedOptions;
   readonly core: RaftCore;
   readonly applier: Applier;
@@ -42,8 +42,8 @@ const MAX_HELD_BACK = 2;
 const RETRY_AFTER_FAILURE_MS = 10_000;
 
 /** Invariant: at most one local snapshot is in progress, and at most one transfer per peer. */
-export class SnapshotWork {
-  readonly #context: SnapshotWorkContext;
+export class SnapshotCoordinator {
+  readonly #context: SnapshotCoordinatorContext;
   readonly #receiver: SnapshotReceiver;
   readonly #senders = new Map<NodeId, SnapshotSender>();
   /** A fully received snapshot, held until the core decides whether to install it. */
@@ -55,7 +55,7 @@ export class SnapshotWork {
   #lastBytes = 0;
   #notBeforeMs = Number.NEGATIVE_INFINITY;
 
-  constructor(context: SnapshotWorkContext) {
+  constructor(context: SnapshotCoordinatorContext) {
     this.#context = context;
     this.#receiver = new SnapshotReceiver({
       store: context.store,
@@ -125,7 +125,7 @@ export class SnapshotWork {
    */
   #sizeLimitBytes(): number {
     const { snapshotThresholdBytes } = this.#context.options;
-    return Math.max(snapshotThresholdBytes, Math.min(this.#lastBytes, USUAL_THRESHOLD_BYTES));
+    return Math.max(snapshotThresholdBytes, Math.min(this.#lastBytes, DEFAULT_THRESHOLD_BYTES));
   }
 
   /** Streams the latest snapshot to a peer. */

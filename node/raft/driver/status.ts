@@ -61,9 +61,9 @@ function leaderOf(core: RaftCore, addressOf: (id: NodeId) => string | undefined)
 }
 
 function lastContactMs(core: RaftCore, nowMs: number): number | undefined {
-  const { role, heardLeaderAtMs } = core.state;
+  const { role, lastLeaderContactMs } = core.state;
   if (role === 'leader') return 0;
-  return heardLeaderAtMs === undefined ? undefined : Math.max(0, nowMs - heardLeaderAtMs);
+  return lastLeaderContactMs === undefined ? undefined : Math.max(0, nowMs - lastLeaderContactMs);
 }
 
 function progressOf(core: RaftCore, nowMs: number): RaftStatus['progress'] {

@@ -5,7 +5,7 @@
 
 import type { Clock, Timer } from '../../../shared/env.ts';
 
-export interface TurnsOptions {
+export interface FlushSchedulerOptions {
   readonly clock: Clock;
   readonly endOfTurn: (run: () => void) => void;
   /** Runs one pass. Repeated if another flush is requested during it. */
@@ -16,14 +16,14 @@ export interface TurnsOptions {
 }
 
 /** Invariant: at most one end-of-turn callback and one timer are pending, and flushes never nest. */
-export class Turns {
-  readonly #options: TurnsOptions;
+export class FlushScheduler {
+  readonly #options: FlushSchedulerOptions;
   #isScheduled = false;
   #isFlushing = false;
   #isAgain = false;
   #deadline: { readonly atMs: number; readonly timer: Timer } | undefined;
 
-  constructor(options: TurnsOptions) {
+  constructor(options: FlushSchedulerOptions) {
     this.#options = options;
   }
 

@@ -18,7 +18,7 @@ export type StateCheck = (chunks: AsyncIterable<Uint8Array>) => Promise<string>;
 export interface SnapshotsInspection {
   readonly reports: readonly FileReport[];
   /** The valid snapshots, newest first. */
-  readonly sound: readonly StoredSnapshot[];
+  readonly valid: readonly StoredSnapshot[];
 }
 
 /** @param onBytes reports the size of each chunk read, for a progress display */
@@ -30,17 +30,17 @@ export async function inspectSnapshots(
 ): Promise<SnapshotsInspection> {
   const store = createSnapshotStore({ disk, directory, nowMs: () => 0 });
   const reports: FileReport[] = [];
-  const sound: StoredSnapshot[] = [];
+  const valid: StoredSnapshot[] = [];
   for (const name of await disk.list(directory)) {
     const path = `${directory}/${name}`;
     if (name.endsWith(TEMPORARY_SUFFIX)) reports.push(leftOver(path));
     if (!SNAPSHOT_NAME.test(name)) continue;
-    const look = await inspectSnapshot(disk, store, path, checkState, onBytes);
-    reports.push(...look.reports);
-    if (look.sound !== undefined) sound.push(look.sound);
+    const inspection = await inspectSnapshot(disk, store, path, checkState, onBytes);
+    reports.push(...inspection.reports);
+    if (inspection.valid !== undefined) valid.push(inspection.valid);
   }
-  sound.sort((a, b) => b.meta.index - a.meta.index || b.meta.term - a.meta.term);
-  return { reports, sound };
+  valid.sort((a, b) => b.meta.index - a.meta.index || b.meta.term - a.meta.term);
+  return { reports, valid };
 }
 
 function leftOver(path: string): FileReport {
@@ -60,7 +60,7 @@ async function inspectSnapshot(
   path: string,
   checkState: StateCheck,
   onBytes: (bytes: number) => void,
-): Promise<{ readonly reports: readonly FileReport[]; readonly sound: StoredSnapshot | undefined }> {
+): Promise<{ readonly reports: readonly FileReport[]; readonly valid: StoredSnapshot | undefined }> {
   const metaBytes = await disk.read(`${path}/meta.json`);
   const metaReport = { path: `${path}/meta.json`, kind: 'raft snapshot metadata' };
   let snapshot: StoredSnapshot;
@@ -69,13 +69,13 @@ async function inspectSnapshot(
     snapshot = decodeMeta(path, metaBytes);
   } catch (error) {
     const report = { ...metaReport, bytes: metaBytes?.length ?? 0, detail: '', defects: [damage(error)] };
-    return { reports: [report], sound: undefined };
+    return { reports: [report], valid: undefined };
   }
   const { index, term, peers } = snapshot.meta;
   const detail = `index ${index}, term ${term}, ${peers.length} servers`;
   const meta: FileReport = { ...metaReport, bytes: metaBytes?.length ?? 0, detail, defects: [] };
   const state = await inspectState(store, snapshot, checkState, onBytes);
-  return { reports: [meta, state], sound: state.defects.length === 0 ? snapshot : undefined };
+  return { reports: [meta, state], valid: state.defects.length === 0 ? snapshot : undefined };
 }
 
 async function inspectState(

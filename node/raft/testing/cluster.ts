@@ -35,7 +35,7 @@ export interface Server {
   node: RaftNode | undefined;
   recorder: Recorder;
   events: RaftEvent[];
-  life: number;
+  incarnation: number;
   /** The process is paused until this time. */
   pausedUntilMs: number;
 }
@@ -77,7 +77,7 @@ export class Cluster {
       node: undefined,
       recorder: createRecorder(),
       events: [],
-      life: 0,
+      incarnation: 0,
       pausedUntilMs: 0,
     };
     this.servers.push(server);
@@ -115,7 +115,7 @@ export class Cluster {
 
   /** Creates a new incarnation of the server without starting it. */
   launch(server: Server): RaftNode {
-    server.life++;
+    server.incarnation++;
     server.recorder = createRecorder((applied) => this.#options.onApply?.(server, applied));
     server.events = [];
     const node = new RaftDriver({
@@ -132,9 +132,9 @@ export class Cluster {
       snapshotIntervalMs: 30_000,
       trailingLogs: 10_240,
       endOfTurn: (run) => {
-        const { life } = server;
+        const { incarnation } = server;
         this.clock.setTimer(0, () => {
-          if (server.life === life) run();
+          if (server.incarnation === incarnation) run();
         });
       },
       ...this.#options.node,
@@ -146,7 +146,7 @@ export class Cluster {
 
   /** Kills the process. Unsynced writes are lost or torn. */
   crash(server: Server): void {
-    server.life++;
+    server.incarnation++;
     server.node = undefined;
     this.network.leave(server.peer.address);
     server.disk.crash();
@@ -163,7 +163,7 @@ export class Cluster {
     const stopped = server.node?.stop();
     await this.advance(200);
     await stopped;
-    server.life++;
+    server.incarnation++;
     server.node = undefined;
     this.network.leave(server.peer.address);
   }
@@ -177,10 +177,10 @@ export class Cluster {
    *
    * @throws Error after `limitMs`
    */
-  async until(what: string, condition: () => boolean, limitMs = 20_000): Promise<void> {
+  async until(description: string, condition: () => boolean, limitMs = 20_000): Promise<void> {
     const end = this.clock.monotonicMs() + limitMs;
     while (!condition()) {
-      if (this.clock.monotonicMs() >= end) throw new Error(`not within ${limitMs} ms: ${what}`);
+      if (this.clock.monotonicMs() >= end) throw new Error(`not within ${limitMs} ms: ${description}`);
       await this.advance(5);
     }
   }
@@ -228,7 +228,7 @@ export class Cluster {
   }
 
   #envOf(server: Server): Env {
-    const { life } = server;
+    const { incarnation } = server;
     const { clock } = this;
     const rate = 1 + (this.#options.clockError ?? 0) * (2 * this.random.next() - 1);
     const random = new SeededRandom(this.random.nextUint32());
@@ -241,7 +241,7 @@ export class Cluster {
           clock.setTimer(delayMs / rate, () => {
             const leftMs = server.pausedUntilMs - clock.monotonicMs();
             const fireIfAlive = () => {
-              if (server.life === life) fire();
+              if (server.incarnation === incarnation) fire();
             };
             if (leftMs > 0) clock.setTimer(leftMs, fireIfAlive);
             else fireIfAlive();

@@ -1,7 +1,7 @@
 /** A simulated network with delay, loss, duplication, reordering and one-way partitions. */
 
 import type { Clock, Random } from '../../../shared/env.ts';
-import type { Hearer, PeerLink, PeerNetwork, RaftPeer } from '../types.ts';
+import type { PeerLink, PeerNetwork, PeerReceiver, RaftPeer } from '../types.ts';
 
 export interface NetworkFaults {
   readonly minDelayMs: number;
@@ -13,7 +13,7 @@ export interface NetworkFaults {
   readonly reordering: boolean;
 }
 
-export const CALM: NetworkFaults = {
+export const NO_FAULTS: NetworkFaults = {
   minDelayMs: 0.5,
   maxDelayMs: 1,
   loss: 0,
@@ -30,7 +30,7 @@ interface Host {
 export class SimulatedNetwork {
   readonly clock: Clock;
   readonly random: Random;
-  faults: NetworkFaults = CALM;
+  faults: NetworkFaults = NO_FAULTS;
   readonly #hosts = new Map<string, Host>();
   readonly #cuts = new Set<string>();
   readonly #pausedUntilMs = new Map<string, number>();
@@ -93,14 +93,14 @@ export class SimulatedNetwork {
     const link = new Link(this, from, peer.address, closed);
     this.clock.setTimer(this.delayMs(), () => {
       const target = this.#hosts.get(peer.address);
-      const isWhole = !this.isCut(from, peer.address) && !this.isCut(peer.address, from);
-      const [, hear] = target?.joined ?? [];
+      const isConnected = !this.isCut(from, peer.address) && !this.isCut(peer.address, from);
+      const [, accept] = target?.joined ?? [];
       const [self] = host.joined ?? [];
       try {
-        if (target === undefined || hear === undefined || self === undefined || !isWhole)
+        if (target === undefined || accept === undefined || self === undefined || !isConnected)
           throw new Error('peer is unreachable');
-        const speaker = { id: self.from, address: self.address, close: () => link.close() };
-        link.open(hear(speaker), [host.links, target.links]);
+        const inbound = { id: self.from, address: self.address, close: () => link.close() };
+        link.open(accept(inbound), [host.links, target.links]);
       } catch {
         link.end();
       }
@@ -115,7 +115,7 @@ class Link implements PeerLink {
   readonly #from: string;
   readonly #to: string;
   readonly #closed: () => void;
-  #hearer: Hearer | undefined;
+  #receiver: PeerReceiver | undefined;
   #waiting: Uint8Array[] = [];
   #holders: readonly Set<Link>[] = [];
   #isOver = false;
@@ -128,9 +128,9 @@ class Link implements PeerLink {
     this.#closed = closed;
   }
 
-  open(hearer: Hearer, holders: readonly Set<Link>[]): void {
+  open(receiver: PeerReceiver, holders: readonly Set<Link>[]): void {
     if (this.#isOver) return;
-    this.#hearer = hearer;
+    this.#receiver = receiver;
     this.#holders = holders;
     for (const links of holders) links.add(this);
     for (const message of this.#waiting.splice(0)) this.send(message);
@@ -140,7 +140,7 @@ class Link implements PeerLink {
     if (this.#isOver) return false;
     const message = new Uint8Array(Buffer.concat(parts));
     const { faults, random } = this.#network;
-    if (this.#hearer === undefined) this.#waiting.push(message);
+    if (this.#receiver === undefined) this.#waiting.push(message);
     else if (random.next() >= faults.loss) {
       this.#deliverLater(message);
       if (random.next() < faults.duplication) this.#deliverLater(message);
@@ -158,7 +158,7 @@ class Link implements PeerLink {
     if (this.#isOver) return;
     this.#isOver = true;
     for (const links of this.#holders) links.delete(this);
-    this.#hearer?.closed();
+    this.#receiver?.closed();
     this.#closed();
   }
 
@@ -170,7 +170,7 @@ class Link implements PeerLink {
     clock.setTimer(atMs - now, () => {
       if (this.#network.isCut(this.#from, this.#to)) return;
       this.#network.whenAwake(this.#to, () => {
-        if (!this.#isOver) this.#hearer?.message(message);
+        if (!this.#isOver) this.#receiver?.message(message);
       });
     });
   }

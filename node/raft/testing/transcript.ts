@@ -105,7 +105,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   /** Prints the leader's replication state for each peer. */
   progress: (t, [id = '']) => t.progress(t.actor(id)),
   lease: (t, [id = '']) =>
-    t.say(`${id} ${t.actor(id).core.leaseLeftMs(t.nowMs) > 0 ? 'holds' : 'has no'} lease`),
+    t.print(`${id} ${t.actor(id).core.leaseLeftMs(t.nowMs) > 0 ? 'holds' : 'has no'} lease`),
 };
 
 /** Runs the commands of one file and returns it with the traces that they gave. */
@@ -136,7 +136,7 @@ class Transcript {
   timing = TIMING;
   readonly isCut = new Set<NodeId>();
   readonly #actors = new Map<NodeId, Actor>();
-  #underWay: Sent[] = [];
+  #inFlight: Sent[] = [];
   #output: string[] = [];
   #peers: readonly RaftPeer[] = [];
 
@@ -146,7 +146,7 @@ class Transcript {
     return taken;
   }
 
-  say(line: string): void {
+  print(line: string): void {
     this.#output.push(line);
   }
 
@@ -189,9 +189,9 @@ class Transcript {
 
   step(id: string, input: Input): void {
     const outcome = this.actor(id).core.step(input, this.nowMs);
-    if (outcome.kind === 'refused') this.say(`${id} refuses, ${outcome.reason}: ${outcome.text}`);
+    if (outcome.kind === 'refused') this.print(`${id} refuses, ${outcome.reason}: ${outcome.text}`);
     if (outcome.kind === 'appended')
-      this.say(`${id} appends at ${outcome.firstIndex} in term ${outcome.term}`);
+      this.print(`${id} appends at ${outcome.firstIndex} in term ${outcome.term}`);
   }
 
   advance(ms: number): void {
@@ -227,19 +227,21 @@ class Transcript {
   /** @returns whether there was anything to do */
   ready(actor: Actor): boolean {
     const ready = actor.core.ready(this.nowMs);
-    for (const notice of ready.notices) this.say(`${actor.id} ${formatNotice(notice)}`);
+    for (const notice of ready.notices) this.print(`${actor.id} ${formatNotice(notice)}`);
     if (ready.write !== undefined) {
       actor.unsaved.push(ready.write);
-      this.say(`${actor.id} writes ${formatWrite(ready.write)}`);
+      this.print(`${actor.id} writes ${formatWrite(ready.write)}`);
     }
     if (ready.installSnapshot !== undefined) {
       actor.installing = ready.installSnapshot;
-      this.say(`${actor.id} installs snapshot ${ready.installSnapshot.index}/${ready.installSnapshot.term}`);
+      this.print(
+        `${actor.id} installs snapshot ${ready.installSnapshot.index}/${ready.installSnapshot.term}`,
+      );
     }
     for (const { to, message } of ready.messages) {
-      this.say(`${actor.id}->${to} ${formatMessage(message)}`);
+      this.print(`${actor.id}->${to} ${formatMessage(message)}`);
       if (!this.isCut.has(actor.id) && !this.isCut.has(to))
-        this.#underWay.push({ from: actor.id, to, message });
+        this.#inFlight.push({ from: actor.id, to, message });
     }
     return ready.messages.length > 0 || ready.notices.length > 0 || ready.write !== undefined;
   }
@@ -253,16 +255,16 @@ class Transcript {
   }
 
   deliver(actor: Actor): boolean {
-    const arriving = this.#underWay.filter((sent) => sent.to === actor.id);
-    this.#underWay = this.#underWay.filter((sent) => sent.to !== actor.id);
+    const arriving = this.#inFlight.filter((sent) => sent.to === actor.id);
+    this.#inFlight = this.#inFlight.filter((sent) => sent.to !== actor.id);
     for (const { from, message } of arriving) this.step(actor.id, { kind: 'message', from, message });
     return arriving.length > 0;
   }
 
   drop(id: NodeId): void {
-    for (const { from, to, message } of this.#underWay)
-      if (to === id) this.say(`lost: ${from}->${to} ${formatMessage(message)}`);
-    this.#underWay = this.#underWay.filter((sent) => sent.to !== id);
+    for (const { from, to, message } of this.#inFlight)
+      if (to === id) this.print(`lost: ${from}->${to} ${formatMessage(message)}`);
+    this.#inFlight = this.#inFlight.filter((sent) => sent.to !== id);
   }
 
   stabilize(ids: readonly NodeId[]): void {
@@ -283,7 +285,7 @@ class Transcript {
       const entries = log.between(log.firstIndex, log.lastIndex).map(formatEntry).join(' ');
       const base = log.baseIndex === 0 ? '' : `(${log.baseIndex}/${log.baseTerm}) `;
       const members = formatPeers(configurations.current.peers);
-      this.say(
+      this.print(
         `${id} ${role} term=${term} vote=${vote ?? '-'} leader=${leader ?? '-'} commit=${commitIndex} members=${members} log=${base}${entries}`,
       );
     }
@@ -292,7 +294,7 @@ class Transcript {
   progress(actor: Actor): void {
     for (const [id, peer] of actor.core.state.leadership?.progress ?? []) {
       const departing = peer.departing === undefined ? '' : ' departing';
-      this.say(
+      this.print(
         `${id} ${peer.state} match=${peer.match} next=${peer.next} inflight=${peer.inflightCount}${departing}`,
       );
     }

@@ -48,7 +48,7 @@ interface Field<T> {
 }
 
 /** The field codecs of a message, excluding `kind`. */
-type Form<M> = { readonly [Name in Exclude<keyof M, 'kind'>]: Field<M[Name]> };
+type Layout<M> = { readonly [Name in Exclude<keyof M, 'kind'>]: Field<M[Name]> };
 
 const natural: Field<number> = {
   write: (writer, value) => writer.number(value),
@@ -57,7 +57,7 @@ const natural: Field<number> = {
 /** The casts are safe because `natural` validates the range. */
 const term = natural as Field<Term>;
 const index = natural as Field<LogIndex>;
-const truth: Field<boolean> = {
+const bool: Field<boolean> = {
   write: (writer, value) => writer.u8(Number(value)),
   read: (reader) => reader.bool(),
 };
@@ -114,11 +114,11 @@ const bytes: Field<Uint8Array> = {
 };
 
 /** The kinds are numbered from 1 in this order. */
-const FORMS: { readonly [Kind in WireMessage['kind']]: Form<Extract<WireMessage, { kind: Kind }>> } = {
-  'vote-request': { term, isPreVote: truth, isForced: truth, lastIndex: index, lastTerm: term },
-  'vote-reply': { term, isPreVote: truth, granted: truth },
+const LAYOUTS: { readonly [Kind in WireMessage['kind']]: Layout<Extract<WireMessage, { kind: Kind }>> } = {
+  'vote-request': { term, isPreVote: bool, isForced: bool, lastIndex: index, lastTerm: term },
+  'vote-reply': { term, isPreVote: bool, granted: bool },
   append: { term, prevIndex: index, prevTerm: term, commitIndex: index, stamp, entries },
-  'append-reply': { term, accepted: truth, index, hintIndex: index, hintTerm: term, stamp },
+  'append-reply': { term, accepted: bool, index, hintIndex: index, hintTerm: term, stamp },
   heartbeat: { term, commitIndex: index, stamp },
   'heartbeat-reply': { term, stamp },
   'timeout-now': { term, round: natural },
@@ -136,9 +136,9 @@ const FORMS: { readonly [Kind in WireMessage['kind']]: Form<Extract<WireMessage,
   'read-index-reply': { term, batch: natural, index },
 };
 
-const KINDS = Object.keys(FORMS) as readonly WireMessage['kind'][];
+const KINDS = Object.keys(LAYOUTS) as readonly WireMessage['kind'][];
 /** A type-erased view of the table for iteration. Each codec only receives the value of its own field. */
-const FIELDS = KINDS.map((kind) => Object.entries(FORMS[kind]) as [string, Field<unknown>][]);
+const FIELDS = KINDS.map((kind) => Object.entries(LAYOUTS[kind]) as [string, Field<unknown>][]);
 
 /** @returns the buffers of one batch; the payload of a lone snapshot chunk is not copied */
 export function encodeMessages(messages: readonly WireMessage[]): readonly Uint8Array[] {

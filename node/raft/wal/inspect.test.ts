@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { encodePeers } from '../core/configuration.ts';
 import { asIndex, asNodeId, asTerm, type EntryKind, type LogEntry } from '../core/entry.ts';
 import { inspectLog } from '../inspect.ts';
-import { type Soundness, soundnessOf } from '../inspect-report.ts';
+import { type Integrity, integrityOf } from '../inspect-report.ts';
 import type { Disk } from './disk.ts';
 import { createMemoryDisk } from './memory-disk.ts';
 import type { WalItem } from './record.ts';
@@ -54,11 +54,11 @@ async function writeLog(segmentBytes = 150): Promise<Files> {
 async function inspected(files: Files) {
   const { segments, stored } = await inspectLog(await diskOf(files), 'raft');
   const defects = segments.flatMap((file) => file.defects.map((defect) => ({ path: file.path, ...defect })));
-  return { soundness: soundnessOf(defects), defects, stored };
+  return { soundness: integrityOf(defects), defects, stored };
 }
 
 /** Classifies the files by opening the log, which truncates a torn tail and rejects corruption. */
-async function opened(files: Files): Promise<Soundness> {
+async function opened(files: Files): Promise<Integrity> {
   const disk = await diskOf(files);
   try {
     await new Wal(disk, 'raft', 150).load();
@@ -120,7 +120,7 @@ describe('an undamaged log', () => {
 describe('damage', () => {
   it('is classified as on load, for every bit flip in every segment', async () => {
     const files = await writeLog();
-    const seen = new Set<Soundness>();
+    const seen = new Set<Integrity>();
     for (const [path, bytes] of files) {
       for (let offset = 0; offset < bytes.length; offset++) {
         const damaged = changed(files, path, flip(offset, offset % 8));

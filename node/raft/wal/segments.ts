@@ -50,28 +50,28 @@ function gapText(from: number, to: number): string | undefined {
     : `segments ${from} to ${to} before it are missing`;
 }
 
-export type Piece =
+export type SegmentPart =
   | { readonly kind: 'batch'; readonly end: number; readonly items: readonly WalItem[] }
   /** A torn write from a crash. It is always last and was never durable. */
   | { readonly kind: 'torn'; readonly what: string }
   | { readonly kind: 'damaged'; readonly what: string };
 
 /** Parses a segment. After corruption, resumes at the next valid batch. */
-export function* piecesOf(
+export function* parseSegment(
   bytes: Uint8Array,
   sequence: number,
   isNewest: boolean,
-): Generator<Piece & { readonly offset: number }> {
+): Generator<SegmentPart & { readonly offset: number }> {
   try {
     checkSegmentHeader(bytes, sequence);
   } catch (error) {
-    const isBegun = isNewest && bytes.length <= SEGMENT_HEADER_BYTES;
-    yield isBegun
+    const isHeaderOnly = isNewest && bytes.length <= SEGMENT_HEADER_BYTES;
+    yield isHeaderOnly
       ? { kind: 'torn', offset: 0, what: 'incomplete header, no entries' }
       : { kind: 'damaged', offset: 0, what: messageOf(error) };
     return;
   }
-  let isSound = true;
+  let isIntact = true;
   for (let offset = SEGMENT_HEADER_BYTES; offset < bytes.length; ) {
     const payload = framePayload(bytes, offset);
     if (payload !== undefined) {
@@ -81,7 +81,7 @@ export function* piecesOf(
       continue;
     }
     const next = nextFrame(bytes, offset + 1);
-    if (isNewest && isSound && next === undefined && mayBeTorn(bytes, offset)) {
+    if (isNewest && isIntact && next === undefined && mayBeTorn(bytes, offset)) {
       yield {
         kind: 'torn',
         offset,
@@ -89,14 +89,14 @@ export function* piecesOf(
       };
       return;
     }
-    isSound = false;
+    isIntact = false;
     const end = next ?? bytes.length;
     yield { kind: 'damaged', offset, what: `checksum does not match (${end - offset} bytes)` };
     offset = end;
   }
 }
 
-function batchOf(payload: Uint8Array, end: number): Piece {
+function batchOf(payload: Uint8Array, end: number): SegmentPart {
   try {
     return { kind: 'batch', end, items: decodeItems(payload) };
   } catch (error) {

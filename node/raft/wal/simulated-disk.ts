@@ -95,8 +95,8 @@ export class SimulatedDisk {
     this.#isStuck = false;
     this.#stuck.length = 0;
     // Directories are journaled, so a prefix of their changes survives.
-    const kept = randomInt(random, this.#changes.length + 1);
-    for (const change of this.#changes.slice(0, kept)) change(this.#durableNames);
+    const retained = randomInt(random, this.#changes.length + 1);
+    for (const change of this.#changes.slice(0, retained)) change(this.#durableNames);
     this.#changes = [];
     this.#names = new Map(this.#durableNames);
     for (const file of new Set(this.#names.values())) {
@@ -178,11 +178,11 @@ export class SimulatedDisk {
       const synced = file.current;
       return this.#call(epoch, () => {
         this.#countSync(path);
-        const reachPlatter = () => {
+        const makeDurable = () => {
           if (synced.length > file.durable.length) file.durable = synced;
         };
-        if (!this.#isStuck) return reachPlatter();
-        return new Promise<void>((resolve) => this.#stuck.push(resolve)).then(reachPlatter);
+        if (!this.#isStuck) return makeDurable();
+        return new Promise<void>((resolve) => this.#stuck.push(resolve)).then(makeDurable);
       });
     };
     return {
@@ -229,10 +229,10 @@ function afterCrash(file: SimulatedFile, random: Random): Uint8Array {
   const extra = file.current.length - file.durable.length;
   if (extra <= 0) return file.durable;
   const choice = random.next();
-  const kept = choice < 0.3 ? 0 : choice < 0.5 ? extra : randomInt(random, extra + 1);
-  const bytes = file.current.slice(0, file.durable.length + kept);
-  if (kept > 0 && random.next() < 0.3) {
-    const at = file.durable.length + randomInt(random, kept);
+  const retained = choice < 0.3 ? 0 : choice < 0.5 ? extra : randomInt(random, extra + 1);
+  const bytes = file.current.slice(0, file.durable.length + retained);
+  if (retained > 0 && random.next() < 0.3) {
+    const at = file.durable.length + randomInt(random, retained);
     const sector = Math.floor(at / SECTOR_BYTES) * SECTOR_BYTES;
     bytes.fill(0, Math.max(sector, file.durable.length), Math.min(bytes.length, sector + SECTOR_BYTES));
   }

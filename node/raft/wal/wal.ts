@@ -10,7 +10,7 @@ import { type AppendFile, type Disk, isDiskFull, writeFile } from './disk.ts';
 import type { LogStorage, StoredLog } from './log-storage.ts';
 import { encodeFrame, encodeSegmentHeader, SEGMENT_HEADER_BYTES, type WalItem } from './record.ts';
 import { Replay } from './replay.ts';
-import { listSegments, piecesOf, type SegmentFile, segmentPath } from './segments.ts';
+import { listSegments, parseSegment, type SegmentFile, segmentPath } from './segments.ts';
 
 /** A log file is corrupt. `message` names the file, offset and remedy. */
 export class LogDamagedError extends Error {
@@ -111,7 +111,7 @@ export class Wal implements LogStorage {
     const bytes = (await this.#disk.read(path)) ?? new Uint8Array(0);
     const segment: Segment = { sequence, path, maxIndex: ZERO_INDEX };
     let end = SEGMENT_HEADER_BYTES;
-    for (const piece of piecesOf(bytes, sequence, isNewest)) {
+    for (const piece of parseSegment(bytes, sequence, isNewest)) {
       if (piece.kind === 'damaged') throw new LogDamagedError(path, piece.offset, piece.what);
       end = piece.kind === 'torn' ? piece.offset : piece.end;
       if (piece.kind === 'batch') replayBatch(replay, segment, piece);
