@@ -11,7 +11,7 @@ import { OWN_VERSIONS } from './codec/messages.ts';
 import { encodeSerfMessage, encodeTags, keyRequest } from './codec/serf-messages.ts';
 import { Keyring, readKeyringFile, writeKeyringFile } from './keyring.ts';
 import { PoolDriver } from './pool-driver.ts';
-import { KEY_QUERY, summariseKeyAnswers } from './serf/key-queries.ts';
+import { KEY_QUERY, summarizeKeyResponses } from './serf/key-queries.ts';
 import { USER_EVENT_SIZE_LIMIT } from './serf/serf.ts';
 import { originCoordinate } from './serf/vivaldi.ts';
 import { SnapshotFile } from './snapshot-file.ts';
@@ -205,10 +205,10 @@ class Pool implements GossipPool {
     const driver = this.#running();
     const token = driver.nextToken();
     const numNodes = this.members().filter((member) => member.status === 'alive').length;
-    const answers = driver.waitFor(`query ${token}`, KEY_OPERATION_TIMEOUT_MS);
+    const responses = driver.waitFor(`query ${token}`, KEY_OPERATION_TIMEOUT_MS);
     const payload = keyRequest.encode({ key });
     driver.feedSerf({ kind: 'query', name: KEY_QUERY[operation], payload, relayFactor, token });
-    return summariseKeyAnswers(await answers, numNodes);
+    return summarizeKeyResponses(await responses, numNodes);
   }
 
   subscribe(listener: (event: GossipEvent) => void): () => void {
@@ -379,20 +379,20 @@ interface JoinAddress {
 function parseJoinAddress(text: string, defaultPort: number): JoinAddress {
   const slash = text.indexOf('/');
   const name = slash < 0 ? '' : text.slice(0, slash);
-  const place = text.slice(slash + 1);
-  const { host, portText } = splitPort(place);
+  const hostPort = text.slice(slash + 1);
+  const { host, portText } = splitPort(hostPort);
   const port = portText === undefined ? defaultPort : Number(portText);
   const isPort = Number.isInteger(port) && port >= 1 && port <= 65_535;
   if (host === '' || !isPort) throw new Error(`invalid address ${JSON.stringify(text)}`);
   return { name, host, port };
 }
 
-function splitPort(place: string): { host: string; portText: string | undefined } {
-  const bracketed = /^\[([^\]]*)\](?::(.*))?$/.exec(place);
+function splitPort(hostPort: string): { host: string; portText: string | undefined } {
+  const bracketed = /^\[([^\]]*)\](?::(.*))?$/.exec(hostPort);
   if (bracketed !== null) return { host: bracketed[1] ?? '', portText: bracketed[2] };
   // A bare IPv6 address has colons of its own.
-  if (isIP(place) === 6) return { host: place, portText: undefined };
-  const colon = place.lastIndexOf(':');
-  if (colon < 0) return { host: place, portText: undefined };
-  return { host: place.slice(0, colon), portText: place.slice(colon + 1) };
+  if (isIP(hostPort) === 6) return { host: hostPort, portText: undefined };
+  const colon = hostPort.lastIndexOf(':');
+  if (colon < 0) return { host: hostPort, portText: undefined };
+  return { host: hostPort.slice(0, colon), portText: hostPort.slice(colon + 1) };
 }

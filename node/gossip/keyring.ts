@@ -98,7 +98,7 @@ export async function writeKeyringFile(
 ): Promise<void> {
   await mkdir(dirname(path), { recursive: true });
   const text = JSON.stringify(keys.map(toBase64), null, layout === 'indented' ? 2 : undefined);
-  const beside = `${path}.new`;
-  await writeFile(beside, text, { mode: MODE });
-  await rename(beside, path);
+  const temporaryPath = `${path}.new`;
+  await writeFile(temporaryPath, text, { mode: MODE });
+  await rename(temporaryPath, path);
 }

@@ -48,9 +48,9 @@ export interface DriverSetup {
 }
 
 /** A one-shot completion callback. Only queries pass responses to it. */
-type Waiter = (answers: ReadonlyMap<string, Uint8Array>) => void;
+type Waiter = (responses: ReadonlyMap<string, Uint8Array>) => void;
 
-const NO_ANSWERS: ReadonlyMap<string, Uint8Array> = new Map();
+const NO_RESPONSES: ReadonlyMap<string, Uint8Array> = new Map();
 
 /** Invariant: while running, `#timer` fires no later than the earlier `nextDueMs` of both cores. */
 export class PoolDriver {
@@ -92,7 +92,7 @@ export class PoolDriver {
   stop(): void {
     this.#isRunning = false;
     this.#timer?.cancel();
-    for (const waiter of this.#waiters.values()) waiter(NO_ANSWERS);
+    for (const waiter of this.#waiters.values()) waiter(NO_RESPONSES);
     this.#waiters.clear();
   }
 
@@ -135,18 +135,18 @@ export class PoolDriver {
   /** Resolves when the operation `key` completes, or with no responses after `timeoutMs`. */
   waitFor(key: string, timeoutMs: number): Promise<ReadonlyMap<string, Uint8Array>> {
     return new Promise((resolve) => {
-      const timer = this.#setup.env.clock.setTimer(timeoutMs, () => this.#fulfil(key, NO_ANSWERS));
-      this.#waiters.set(key, (answers) => {
+      const timer = this.#setup.env.clock.setTimer(timeoutMs, () => this.#fulfil(key, NO_RESPONSES));
+      this.#waiters.set(key, (responses) => {
         timer.cancel();
-        resolve(answers);
+        resolve(responses);
       });
     });
   }
 
-  #fulfil(key: string, answers: ReadonlyMap<string, Uint8Array>): void {
+  #fulfil(key: string, responses: ReadonlyMap<string, Uint8Array>): void {
     const waiter = this.#waiters.get(key);
     this.#waiters.delete(key);
-    waiter?.(answers);
+    waiter?.(responses);
   }
 
   #onMessage(message: Uint8Array, from: Endpoint): void {
@@ -187,7 +187,7 @@ export class PoolDriver {
         this.feedSerf(effect);
         return;
       case 'leave-announced':
-        this.#fulfil(effect.kind, NO_ANSWERS);
+        this.#fulfil(effect.kind, NO_RESPONSES);
         return;
       case 'log':
         this.#swimLog.write(effect.level, `memberlist: ${effect.message}`);
@@ -210,13 +210,13 @@ export class PoolDriver {
         hooks.reconnect(effect);
         return;
       case 'leave-sent':
-        this.#fulfil(effect.kind, NO_ANSWERS);
+        this.#fulfil(effect.kind, NO_RESPONSES);
         return;
       case 'force-leave-sent':
-        this.#fulfil(`force-leave ${effect.token}`, NO_ANSWERS);
+        this.#fulfil(`force-leave ${effect.token}`, NO_RESPONSES);
         return;
       case 'query-done':
-        this.#fulfil(`query ${effect.token}`, effect.answers);
+        this.#fulfil(`query ${effect.token}`, effect.responses);
         return;
       case 'query-seen':
         hooks.onQuerySeen(effect.lTime);

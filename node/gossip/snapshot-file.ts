@@ -18,7 +18,7 @@ import type { GossipEvent } from './types.ts';
 
 const FLUSH_INTERVAL_MS = 500;
 const MIN_COMPACT_BYTES = 128 * 1024;
-const BYTES_A_NODE = 128;
+const BYTES_PER_NODE = 128;
 const COMPACT_FACTOR = 2;
 /** Limit on lines buffered for a slow disk. Beyond it, the file is rewritten from memory. */
 const MAX_PENDING_BYTES = 1024 * 1024;
@@ -47,13 +47,13 @@ export class SnapshotFile {
     path: string,
     content: SnapshotContent,
     bytes: number,
-    surroundings: { clock: Clock; log: Logger; memberClock: () => bigint },
+    deps: { clock: Clock; log: Logger; memberClock: () => bigint },
   ) {
     this.#path = path;
     this.#bytes = bytes;
-    this.#clock = surroundings.clock;
-    this.#log = surroundings.log;
-    this.#memberClock = surroundings.memberClock;
+    this.#clock = deps.clock;
+    this.#log = deps.log;
+    this.#memberClock = deps.memberClock;
     this.#content = content;
     this.previous = { alive: new Map(content.alive), clocks: { ...content.clocks } };
   }
@@ -62,12 +62,12 @@ export class SnapshotFile {
   static async open(
     path: string,
     rejoinAfterLeave: boolean,
-    surroundings: { clock: Clock; log: Logger; memberClock: () => bigint },
+    deps: { clock: Clock; log: Logger; memberClock: () => bigint },
   ): Promise<SnapshotFile> {
     await mkdir(dirname(path), { recursive: true });
-    const text = await readIfThere(path);
+    const text = await readIfExists(path);
     const content = replaySnapshot(text, rejoinAfterLeave);
-    const file = new SnapshotFile(path, content, Buffer.byteLength(text), surroundings);
+    const file = new SnapshotFile(path, content, Buffer.byteLength(text), deps);
     file.#handle = await open(path, 'a', 0o600);
     file.#scheduleFlush();
     return file;
@@ -155,19 +155,19 @@ export class SnapshotFile {
     if (this.#handle === undefined) return;
     if (text !== '') await this.#handle.appendFile(text);
     this.#bytes += Buffer.byteLength(text);
-    const limit = Math.max(MIN_COMPACT_BYTES, this.#content.alive.size * BYTES_A_NODE * COMPACT_FACTOR);
+    const limit = Math.max(MIN_COMPACT_BYTES, this.#content.alive.size * BYTES_PER_NODE * COMPACT_FACTOR);
     if (this.#bytes > limit) await this.#compact();
     if (durably) await this.#handle.sync();
   }
 
   async #compact(): Promise<void> {
     const text = compactSnapshot(this.#content) + (this.#isLeaving ? snapshotLine.leave() : '');
-    const beside = `${this.#path}.compact`;
-    await writeFile(beside, text, { mode: 0o600, flush: true });
+    const temporaryPath = `${this.#path}.compact`;
+    await writeFile(temporaryPath, text, { mode: 0o600, flush: true });
     // Windows cannot replace an open file.
     await this.#handle?.close();
     try {
-      await rename(beside, this.#path);
+      await rename(temporaryPath, this.#path);
     } finally {
       this.#handle = await open(this.#path, 'a', 0o600);
     }
@@ -175,7 +175,7 @@ export class SnapshotFile {
   }
 }
 
-async function readIfThere(path: string): Promise<string> {
+async function readIfExists(path: string): Promise<string> {
   try {
     const { size } = await stat(path);
     if (size > MAX_FILE_BYTES)

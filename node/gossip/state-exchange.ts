@@ -71,8 +71,8 @@ export class StateExchange {
   async tcpPing(effect: Extract<SwimEffect, { kind: 'tcp-ping' }>): Promise<void> {
     let isReached = false;
     try {
-      const answer = decodeMessage(await this.#request(effect, effect.message, effect.timeoutMs));
-      isReached = answer?.type === 'ack' && answer.seqNo === effect.seqNo;
+      const response = decodeMessage(await this.#request(effect, effect.message, effect.timeoutMs));
+      isReached = response?.type === 'ack' && response.seqNo === effect.seqNo;
     } catch (thrown) {
       this.#log.debug(`memberlist: Failed fallback ping: ${messageOf(thrown)}`);
     }
@@ -95,7 +95,7 @@ export class StateExchange {
       return;
     }
     const opened = openStream(sealed, this.#driver.security);
-    if (opened.kind === 'message') this.#answer(stream, opened.message, from);
+    if (opened.kind === 'message') this.#respond(stream, opened.message, from);
     else {
       this.#log.error(`memberlist: failed to receive: ${opened.problem} ${from}`);
       stream.write(this.#sealed(errorMessage.encode({ text: opened.problem })));
@@ -113,13 +113,13 @@ export class StateExchange {
     }
   }
 
-  #answer(stream: GossipStream, message: Uint8Array, from: string): void {
+  #respond(stream: GossipStream, message: Uint8Array, from: string): void {
     switch (message[0]) {
       case MessageType.ping:
-        this.#answerPing(stream, message, from);
+        this.#respondToPing(stream, message, from);
         return;
       case MessageType.pushPull:
-        this.#answerPushPull(stream, message, from);
+        this.#respondToPushPull(stream, message, from);
         return;
       case MessageType.user:
         this.#takeUserMessage(message, from);
@@ -129,7 +129,7 @@ export class StateExchange {
     }
   }
 
-  #answerPing(stream: GossipStream, message: Uint8Array, from: string): void {
+  #respondToPing(stream: GossipStream, message: Uint8Array, from: string): void {
     const ping = decodeMessage(message);
     if (ping?.type !== 'ping') {
       this.#log.error(`memberlist: Failed to decode ping ${from}`);
@@ -143,7 +143,7 @@ export class StateExchange {
     stream.write(this.#sealed(encodeMessage(ack)));
   }
 
-  #answerPushPull(stream: GossipStream, message: Uint8Array, from: string): void {
+  #respondToPushPull(stream: GossipStream, message: Uint8Array, from: string): void {
     const exchange = decodePushPull(message);
     if (exchange === undefined) {
       this.#log.error(`memberlist: Failed to read remote state: malformed ${from}`);
@@ -198,9 +198,9 @@ export class StateExchange {
     const stream = await this.#transport.connect(to, timeoutMs);
     try {
       const leftMs = Math.max(0, timeoutMs - (clock.monotonicMs() - startedAtMs));
-      const answer = receiveSealed(stream, clock, leftMs);
+      const response = receiveSealed(stream, clock, leftMs);
       stream.write(this.#sealed(message));
-      const opened = openStream(await answer, this.#driver.security);
+      const opened = openStream(await response, this.#driver.security);
       if (opened.kind === 'refused') throw new Error(opened.problem);
       return opened.message;
     } finally {

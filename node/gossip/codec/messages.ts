@@ -5,7 +5,7 @@ import { encodeWith } from './msgpack-writer.ts';
 import {
   bool,
   bytes,
-  type Kind,
+  type Codec,
   message,
   oneOf,
   record,
@@ -43,7 +43,7 @@ export type Versions = readonly [number, number, number, number, number, number]
 export const OWN_VERSIONS: Versions = [1, 5, 2, 2, 5, 4];
 
 /** Undefined when the sender gave fewer than six. */
-const versions: Kind<Versions | undefined> = {
+const versions: Codec<Versions | undefined> = {
   zero: undefined,
   write: (out, value) => out.bytes(Uint8Array.from(value ?? [])),
   read(reader) {
@@ -121,7 +121,7 @@ export type RemoteState = 'alive' | 'suspect' | 'dead' | 'left';
 /** Numbered as on the wire. */
 const STATES: readonly RemoteState[] = ['alive', 'suspect', 'dead', 'left'];
 
-const remoteState: Kind<RemoteState> = {
+const remoteState: Codec<RemoteState> = {
   zero: 'alive',
   write: (out, value) => out.uint(STATES.indexOf(value)),
   read(reader) {

@@ -2,7 +2,7 @@
 
 const INITIAL_CAPACITY = 1024;
 /** A scratch buffer larger than this is released after use. */
-const KEPT_CAPACITY = 1 << 16;
+const MAX_RETAINED_CAPACITY = 1 << 16;
 
 /**
  * Appends values to one growing buffer.
@@ -24,7 +24,7 @@ export class MsgpackWriter {
   /** Discards the output. */
   reset(): void {
     this.#length = 0;
-    if (this.#bytes.length > KEPT_CAPACITY) this.#replace(Buffer.allocUnsafe(INITIAL_CAPACITY));
+    if (this.#bytes.length > MAX_RETAINED_CAPACITY) this.#replace(Buffer.allocUnsafe(INITIAL_CAPACITY));
   }
 
   /** Writes a raw byte, such as a message type or version. */
@@ -164,7 +164,7 @@ let isSharedBusy = false;
 
 /** Runs `write` and returns a copy of its output. Reentrant. */
 export function encodeWith(write: (out: MsgpackWriter) => void): Uint8Array {
-  if (isSharedBusy) return encodeAlone(write);
+  if (isSharedBusy) return encodeStandalone(write);
   isSharedBusy = true;
   try {
     write(shared);
@@ -175,7 +175,7 @@ export function encodeWith(write: (out: MsgpackWriter) => void): Uint8Array {
   }
 }
 
-function encodeAlone(write: (out: MsgpackWriter) => void): Uint8Array {
+function encodeStandalone(write: (out: MsgpackWriter) => void): Uint8Array {
   const own = new MsgpackWriter();
   write(own);
   return own.finish();

@@ -4,7 +4,7 @@ import { DecodeError, MsgpackReader, tryDecode } from './msgpack-reader.ts';
 import { encodeWith, type MsgpackWriter } from './msgpack-writer.ts';
 
 /** Encodes and decodes one type of value. */
-export interface Kind<T> {
+export interface Codec<T> {
   /** The value of a missing field. */
   readonly zero: T;
   write(out: MsgpackWriter, value: T): void;
@@ -12,50 +12,50 @@ export interface Kind<T> {
   read(reader: MsgpackReader): T;
 }
 
-type Valued<K> = K extends Kind<infer T> ? T : never;
+type ValueOf<K> = K extends Codec<infer T> ? T : never;
 
-export const text: Kind<string> = {
+export const text: Codec<string> = {
   zero: '',
   write: (out, value) => out.string(value),
   read: (reader) => reader.string(),
 };
 
-export const bool: Kind<boolean> = {
+export const bool: Codec<boolean> = {
   zero: false,
   write: (out, value) => out.bool(value),
   read: (reader) => reader.bool(),
 };
 
 /** Decodes to a view of the packet, for values that are not retained. */
-export const view: Kind<Uint8Array> = {
+export const view: Codec<Uint8Array> = {
   zero: new Uint8Array(0),
   write: (out, value) => out.bytes(value),
   read: (reader) => reader.bytes(),
 };
 
 /** Read as a copy, which does not keep the packet alive. */
-export const bytes: Kind<Uint8Array> = { ...view, read: (reader) => new Uint8Array(reader.bytes()) };
+export const bytes: Codec<Uint8Array> = { ...view, read: (reader) => new Uint8Array(reader.bytes()) };
 
-export const float64: Kind<number> = {
+export const float64: Codec<number> = {
   zero: 0,
   write: (out, value) => out.float64(value),
   read: (reader) => reader.float64(),
 };
 
-export const uint64: Kind<bigint> = {
+export const uint64: Codec<bigint> = {
   zero: 0n,
   write: (out, value) => out.uint(value),
   read: (reader) => reader.uint64(),
 };
 
-export const int64: Kind<bigint> = {
+export const int64: Codec<bigint> = {
   zero: 0n,
   write: (out, value) => out.int(value),
   read: (reader) => reader.int64(),
 };
 
 /** An integer, 0 ≤ n ≤ `max`. */
-export function uint(max: number): Kind<number> {
+export function uint(max: number): Codec<number> {
   return { zero: 0, write: (out, value) => out.uint(value), read: (reader) => reader.uint(max) };
 }
 
@@ -63,7 +63,7 @@ export const uint16 = uint(0xffff);
 export const uint32 = uint(0xffff_ffff);
 
 /** @param max maximum length accepted when decoding */
-export function list<T>(item: Kind<T>, max = Number.POSITIVE_INFINITY): Kind<readonly T[]> {
+export function list<T>(item: Codec<T>, max = Number.POSITIVE_INFINITY): Codec<readonly T[]> {
   return {
     zero: [],
     write(out, items) {
@@ -81,12 +81,12 @@ export function list<T>(item: Kind<T>, max = Number.POSITIVE_INFINITY): Kind<rea
 }
 
 /** Encodes an empty list as nil, as peers do for some fields. */
-export function nilWhenEmpty<T>(items: Kind<readonly T[]>): Kind<readonly T[]> {
+export function nilWhenEmpty<T>(items: Codec<readonly T[]>): Codec<readonly T[]> {
   return { ...items, write: (out, value) => (value.length === 0 ? out.nil() : items.write(out, value)) };
 }
 
 /** Maps nil to undefined. */
-export function optional<T>(kind: Kind<T>): Kind<T | undefined> {
+export function optional<T>(kind: Codec<T>): Codec<T | undefined> {
   return {
     zero: undefined,
     write: (out, value) => (value === undefined ? out.nil() : kind.write(out, value)),
@@ -95,7 +95,7 @@ export function optional<T>(kind: Kind<T>): Kind<T | undefined> {
 }
 
 /** A map with arbitrary string keys. */
-export function dictionary<T>(kind: Kind<T>): Kind<ReadonlyMap<string, T>> {
+export function dictionary<T>(kind: Codec<T>): Codec<ReadonlyMap<string, T>> {
   return {
     zero: new Map(),
     write(out, entries) {
@@ -114,11 +114,11 @@ export function dictionary<T>(kind: Kind<T>): Kind<ReadonlyMap<string, T>> {
 }
 
 /** Maps property names to their wire key and codec. `omitted` skips an empty value when encoding. */
-type Fields = Readonly<Record<string, readonly [key: string, kind: Kind<unknown>, whenEmpty?: 'omitted']>>;
-type MapOf<F extends Fields> = { readonly [Name in keyof F]: Valued<F[Name][1]> };
+type Fields = Readonly<Record<string, readonly [key: string, kind: Codec<unknown>, whenEmpty?: 'omitted']>>;
+type MapOf<F extends Fields> = { readonly [Name in keyof F]: ValueOf<F[Name][1]> };
 
 /** A map with fixed fields, listed in the order that peers write them. Decoding skips unknown fields. */
-export function record<const F extends Fields>(fields: F): Kind<MapOf<F>> {
+export function record<const F extends Fields>(fields: F): Codec<MapOf<F>> {
   const entries = Object.entries(fields).map(([name, [key, kind, whenEmpty]]) => ({
     name,
     key,
@@ -162,7 +162,7 @@ export interface Message<T> {
   decode(bytes: Uint8Array): T | undefined;
 }
 
-export function message<T>(type: number, body: Kind<T>): Message<T> {
+export function message<T>(type: number, body: Codec<T>): Message<T> {
   return {
     encode: (value) =>
       encodeWith((out) => {
@@ -174,9 +174,9 @@ export function message<T>(type: number, body: Kind<T>): Message<T> {
   };
 }
 
-type Choices = Readonly<Record<string, readonly [type: number, body: Kind<object>]>>;
+type Choices = Readonly<Record<string, readonly [type: number, body: Codec<object>]>>;
 type ChoiceOf<C extends Choices> = {
-  [Name in keyof C]: { readonly type: Name } & Valued<C[Name][1]>;
+  [Name in keyof C]: { readonly type: Name } & ValueOf<C[Name][1]>;
 }[keyof C];
 
 /** A union of messages, discriminated by `type`. */

@@ -4,10 +4,10 @@ import type { MsgpackReader } from './msgpack-reader.ts';
 import {
   bool,
   bytes,
+  type Codec,
   dictionary,
   float64,
   int64,
-  type Kind,
   list,
   message,
   nilWhenEmpty,
@@ -53,7 +53,7 @@ interface Relayed {
   readonly inner: Uint8Array;
 }
 
-const relayed: Kind<Relayed> = {
+const relayed: Codec<Relayed> = {
   zero: { address: bytes.zero, port: 0, name: '', inner: bytes.zero },
   write(out, { address, port, name, inner }) {
     relayHeader.write(out, { to: { address, port, zone: '' }, name });
@@ -153,12 +153,12 @@ export const coordinatePayload = message(
     Error: ['Error', float64],
     Height: ['Height', float64],
     // More components than any peer uses; the coordinate client checks the exact number.
-    Vec: ['Vec', list(float64, 64) as Kind<number[]>],
+    Vec: ['Vec', list(float64, 64) as Codec<number[]>],
   }),
 );
 
 const names = list(text);
-const nodeNames: Kind<{ readonly names: readonly string[] }> = {
+const nodeNames: Codec<{ readonly names: readonly string[] }> = {
   zero: { names: [] },
   write: (out, value) => names.write(out, value.names),
   read: (reader) => ({ names: names.read(reader) }),

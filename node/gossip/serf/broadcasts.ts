@@ -24,7 +24,7 @@ export class SerfBroadcasts {
    * @param onFinished called once, when the message reaches its retransmit limit or is evicted
    * @returns whether other messages were evicted
    */
-  spread(kind: BroadcastKind, bytes: Uint8Array, members: number, onFinished?: () => void): boolean {
+  enqueue(kind: BroadcastKind, bytes: Uint8Array, members: number, onFinished?: () => void): boolean {
     const queue = this.#queues[kind];
     queue.queue({ bytes, subject: undefined, onFinished });
     const depth = Math.max(2 * members, MIN_QUEUE_DEPTH);

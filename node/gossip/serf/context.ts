@@ -79,7 +79,7 @@ export type SerfEffect =
       readonly kind: 'query-done';
       readonly token: number;
       /** Response payloads by member name. */
-      readonly answers: ReadonlyMap<string, Uint8Array>;
+      readonly responses: ReadonlyMap<string, Uint8Array>;
     }
   | { readonly kind: 'keyring-changed' };
 
@@ -110,14 +110,14 @@ export function log(context: SerfContext, level: LogLevel, message: string): voi
  *
  * @param onFinished called once, when the message reaches its retransmit limit or is evicted
  */
-export function spread(
+export function queueBroadcast(
   context: SerfContext,
   kind: BroadcastKind,
   bytes: Uint8Array,
   onFinished?: () => void,
 ): void {
   // Copy the message, because a view would retain the whole packet.
-  const isFull = context.broadcasts.spread(kind, new Uint8Array(bytes), context.members.size, onFinished);
+  const isFull = context.broadcasts.enqueue(kind, new Uint8Array(bytes), context.members.size, onFinished);
   if (isFull) log(context, 'WARN', `${kind} queue is full, dropping the oldest broadcasts`);
 }
 

@@ -2,7 +2,7 @@
 
 import { LruCache } from '../../../shared/lru-cache.ts';
 import { encodeSerfMessage, type JoinIntent, type LeaveIntent } from '../codec/serf-messages.ts';
-import { erase, log, report, type SerfContext, spread } from './context.ts';
+import { erase, log, queueBroadcast, report, type SerfContext } from './context.ts';
 import { LamportClock } from './lamport-clock.ts';
 import type { SerfMember } from './member-table.ts';
 
@@ -19,7 +19,7 @@ export class Intents {
   }
 
   /** @returns whether the intent is new and should be rebroadcast */
-  hearJoin({ lTime, node }: Omit<JoinIntent, 'type'>): boolean {
+  receiveJoin({ lTime, node }: Omit<JoinIntent, 'type'>): boolean {
     const { members, nowMs } = this.#context;
     this.clock.witness(lTime);
     const member = members.get(node);
@@ -35,15 +35,15 @@ export class Intents {
   }
 
   /** @returns whether the intent is new and should be rebroadcast */
-  hearLeave({ lTime, node, prune }: Omit<LeaveIntent, 'type'>): boolean {
+  receiveLeave({ lTime, node, prune }: Omit<LeaveIntent, 'type'>): boolean {
     const { config, members, nowMs, state } = this.#context;
     this.clock.witness(lTime);
     const member = members.get(node);
     if (member === undefined) return this.recent.remember(node, 'leave', lTime, nowMs);
-    const isOfUs = node === config.nodeName && state === 'alive';
+    const isSelf = node === config.nodeName && state === 'alive';
     // Refute on a tie too: peers that received the leave before the join keep it until a newer join arrives.
-    if (isOfUs ? lTime < member.statusLTime : lTime <= member.statusLTime) return false;
-    if (isOfUs) {
+    if (isSelf ? lTime < member.statusLTime : lTime <= member.statusLTime) return false;
+    if (isSelf) {
       log(this.#context, 'DEBUG', 'Refuting an older leave intent');
       this.announceJoin();
       return false;
@@ -66,18 +66,18 @@ export class Intents {
 
   announceJoin(): void {
     const intent = { type: 'join', lTime: this.clock.time, node: this.#context.config.nodeName } as const;
-    this.hearJoin(intent);
-    spread(this.#context, 'intent', encodeSerfMessage(intent));
+    this.receiveJoin(intent);
+    queueBroadcast(this.#context, 'intent', encodeSerfMessage(intent));
   }
 
   /** Applies a leave intent locally and broadcasts it. Without live peers, `onSent` is called immediately. */
   announceLeave(node: string, prune: boolean, onSent: () => void): void {
     const intent = { type: 'leave', lTime: this.clock.time, node, prune } as const;
     this.clock.increment();
-    this.hearLeave(intent);
+    this.receiveLeave(intent);
     const { config, members } = this.#context;
-    const isHeard = members.withStatus('alive').some((member) => member.name !== config.nodeName);
-    if (isHeard) spread(this.#context, 'intent', encodeSerfMessage(intent), onSent);
+    const hasLivePeers = members.withStatus('alive').some((member) => member.name !== config.nodeName);
+    if (hasLivePeers) queueBroadcast(this.#context, 'intent', encodeSerfMessage(intent), onSent);
     else onSent();
   }
 
@@ -111,7 +111,7 @@ const MAX_NAMES = 16_384;
 interface Intent {
   readonly type: 'join' | 'leave';
   readonly lTime: bigint;
-  readonly heardAtMs: number;
+  readonly receivedAtMs: number;
 }
 
 /**
@@ -126,7 +126,7 @@ class RecentIntents {
   remember(name: string, type: 'join' | 'leave', lTime: bigint, nowMs: number): boolean {
     const known = this.#byName.peek(name);
     if (known !== undefined && lTime <= known.lTime) return false;
-    this.#byName.set(name, { type, lTime, heardAtMs: nowMs });
+    this.#byName.set(name, { type, lTime, receivedAtMs: nowMs });
     return true;
   }
 
@@ -136,7 +136,7 @@ class RecentIntents {
 
   expire(nowMs: number): void {
     for (const [name, intent] of [...this.#byName]) {
-      if (nowMs - intent.heardAtMs > EXPIRY_MS) this.#byName.delete(name);
+      if (nowMs - intent.receivedAtMs > EXPIRY_MS) this.#byName.delete(name);
     }
   }
 }

@@ -19,14 +19,18 @@ const MAX_KEY_LIST_BYTES = 700;
 
 const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64');
 
-export interface KeyAnswer {
+export interface KeyQueryResult {
   readonly payload: Uint8Array;
   /** The keyring differs from before and should be saved. */
   readonly isChanged: boolean;
 }
 
 /** Returns undefined if `name` is not a keyring query. */
-export function answerKeyQuery(name: string, payload: Uint8Array, keyring: Keyring): KeyAnswer | undefined {
+export function handleKeyQuery(
+  name: string,
+  payload: Uint8Array,
+  keyring: Keyring,
+): KeyQueryResult | undefined {
   switch (name) {
     case KEY_QUERY.list:
       return { payload: keyResponse.encode(listKeys(keyring)), isChanged: false };
@@ -45,7 +49,7 @@ function modify(
   payload: Uint8Array,
   keyring: Keyring,
   change: (key: Uint8Array) => string | undefined,
-): KeyAnswer {
+): KeyQueryResult {
   const before = keyring.keys;
   const problem = keyring.isEmpty
     ? 'No keyring to modify (encryption not enabled)'
@@ -76,35 +80,36 @@ function listKeys(keyring: Keyring): KeyResponse {
     if (bytes > MAX_KEY_LIST_BYTES) break;
     shown.push(key);
   }
-  const isWhole = shown.length === all.length;
-  const message = isWhole
+  const isComplete = shown.length === all.length;
+  const message = isComplete
     ? ''
     : `truncated key list response, showing first ${shown.length} of ${all.length} keys`;
   return { isDone: true, message, keys: shown, primaryKey: base64(primary) };
 }
 
 /** Aggregates the responses. A malformed one counts as a failure of its sender. */
-export function summariseKeyAnswers(
-  answers: ReadonlyMap<string, Uint8Array>,
+export function summarizeKeyResponses(
+  responses: ReadonlyMap<string, Uint8Array>,
   numNodes: number,
 ): KeyOperationResult {
   const messages: Record<string, string> = {};
   const keys: Record<string, number> = {};
   const primaryKeys: Record<string, number> = {};
   let numErrors = 0;
-  for (const [from, payload] of answers) {
-    const answer = keyResponse.decode(payload);
-    if (answer === undefined) {
+  for (const [from, payload] of responses) {
+    const decoded = keyResponse.decode(payload);
+    if (decoded === undefined) {
       numErrors += 1;
       messages[from] = 'Invalid key query response';
       continue;
     }
-    if (!answer.isDone) numErrors += 1;
-    if (answer.message !== '') messages[from] = answer.message;
-    for (const key of answer.keys) keys[key] = (keys[key] ?? 0) + 1;
-    if (answer.primaryKey !== '') primaryKeys[answer.primaryKey] = (primaryKeys[answer.primaryKey] ?? 0) + 1;
+    if (!decoded.isDone) numErrors += 1;
+    if (decoded.message !== '') messages[from] = decoded.message;
+    for (const key of decoded.keys) keys[key] = (keys[key] ?? 0) + 1;
+    if (decoded.primaryKey !== '')
+      primaryKeys[decoded.primaryKey] = (primaryKeys[decoded.primaryKey] ?? 0) + 1;
   }
-  const numResponses = answers.size;
+  const numResponses = responses.size;
   const error =
     numErrors > 0
       ? `${numErrors}/${numNodes} nodes reported failure`

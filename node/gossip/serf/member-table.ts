@@ -71,7 +71,7 @@ export function publicMember(member: SerfMember): GossipMember {
 }
 
 /** Copies the address, tags and versions from the SWIM node. */
-export function takeOver(member: SerfMember, node: NodeSnapshot): void {
+export function updateFromNode(member: SerfMember, node: NodeSnapshot): void {
   member.address = node.address;
   member.host = node.host;
   member.port = node.port;

@@ -14,15 +14,15 @@ import {
   type Tags,
 } from '../codec/serf-messages.ts';
 import { MEMBER_STATUS_NUMBER } from '../types.ts';
-import { log, type SerfContext, spread } from './context.ts';
-import { answerKeyQuery } from './key-queries.ts';
+import { log, queueBroadcast, type SerfContext } from './context.ts';
+import { handleKeyQuery } from './key-queries.ts';
 import { LamportClock } from './lamport-clock.ts';
 import type { SerfMember } from './member-table.ts';
 import { isOlderThanRing } from './user-events.ts';
 
 const SLOTS = 512;
 /** Maximum query IDs tracked per Lamport time. */
-const MAX_IDS_A_SLOT = 256;
+const MAX_IDS_PER_SLOT = 256;
 const MAX_QUERY_BYTES = 1024;
 const MAX_RESPONSE_BYTES = 1024;
 /** Maximum local queries awaiting responses. */
@@ -34,7 +34,7 @@ const NS_PER_MS = 1_000_000;
 interface Pending {
   readonly id: number;
   readonly token: number;
-  readonly answers: Map<string, Uint8Array>;
+  readonly responses: Map<string, Uint8Array>;
 }
 
 interface Slot {
@@ -61,7 +61,7 @@ export class Queries {
    * Queries all members. Emits a `query-done` effect when every live member has responded or the query times
    * out.
    */
-  ask(name: string, payload: Uint8Array, relayFactor: number, token: number): void {
+  start(name: string, payload: Uint8Array, relayFactor: number, token: number): void {
     const { config, deadlines, effects, nowMs, random } = this.#context;
     const timeoutMs = this.#timeoutMs();
     const query: Query = {
@@ -80,36 +80,36 @@ export class Queries {
     };
     const bytes = encodeSerfMessage(query);
     if (bytes.length > MAX_QUERY_BYTES || this.#pending.size >= MAX_PENDING) {
-      effects.push({ kind: 'query-done', token, answers: new Map() });
+      effects.push({ kind: 'query-done', token, responses: new Map() });
       return;
     }
     this.clock.increment();
-    this.#pending.set(query.lTime, { id: query.id, token, answers: new Map() });
+    this.#pending.set(query.lTime, { id: query.id, token, responses: new Map() });
     deadlines.set(nowMs + timeoutMs, { kind: 'query-end', lTime: query.lTime });
-    this.hear(query, bytes);
+    this.receive(query, bytes);
   }
 
   /** Rebroadcasts a new local or remote query, and responds if its filters match this node. */
-  hear(query: Query, bytes: Uint8Array): void {
+  receive(query: Query, bytes: Uint8Array): void {
     this.clock.witness(query.lTime);
     if (!this.#isNew(query)) return;
-    if ((query.flags & QUERY_FLAG_NO_BROADCAST) === 0) spread(this.#context, 'query', bytes);
+    if ((query.flags & QUERY_FLAG_NO_BROADCAST) === 0) queueBroadcast(this.#context, 'query', bytes);
     this.#context.effects.push({ kind: 'query-seen', lTime: query.lTime });
     const { nodeName } = this.#context.config;
     const tags = this.#context.members.get(nodeName)?.tags ?? {};
     if (!matchesFilters(query.filters, nodeName, tags)) return;
     if ((query.flags & QUERY_FLAG_ACK) !== 0) this.#respond(query, QUERY_FLAG_ACK, NO_BYTES);
-    this.#answer(query);
+    this.#handleInternalQuery(query);
   }
 
-  hearResponse(response: QueryResponse): void {
+  receiveResponse(response: QueryResponse): void {
     const pending = this.#pending.get(response.lTime);
     if (pending?.id !== response.id) return;
-    if ((response.flags & QUERY_FLAG_ACK) !== 0 || pending.answers.has(response.from)) return;
+    if ((response.flags & QUERY_FLAG_ACK) !== 0 || pending.responses.has(response.from)) return;
     if (this.#context.members.get(response.from) === undefined) return;
-    pending.answers.set(response.from, response.payload);
+    pending.responses.set(response.from, response.payload);
     const alive = this.#context.members.withStatus('alive').length;
-    if (pending.answers.size >= alive) this.finish(response.lTime);
+    if (pending.responses.size >= alive) this.finish(response.lTime);
   }
 
   /** Completes a query after the last response or the timeout. */
@@ -117,7 +117,7 @@ export class Queries {
     const pending = this.#pending.get(lTime);
     if (pending === undefined) return;
     this.#pending.delete(lTime);
-    this.#context.effects.push({ kind: 'query-done', token: pending.token, answers: pending.answers });
+    this.#context.effects.push({ kind: 'query-done', token: pending.token, responses: pending.responses });
   }
 
   #isNew(query: Query): boolean {
@@ -137,29 +137,29 @@ export class Queries {
       this.#slots[at] = { lTime: query.lTime, ids: new Set([query.id]) };
       return true;
     }
-    if (slot.ids.has(query.id) || slot.ids.size >= MAX_IDS_A_SLOT) return false;
+    if (slot.ids.has(query.id) || slot.ids.size >= MAX_IDS_PER_SLOT) return false;
     slot.ids.add(query.id);
     return true;
   }
 
-  #answer(query: Query): void {
+  #handleInternalQuery(query: Query): void {
     if (!query.name.startsWith('_serf_')) return;
     if (query.name === '_serf_ping') return;
     if (query.name === '_serf_conflict') {
-      this.#answerConflict(query);
+      this.#respondToConflict(query);
       return;
     }
-    const answer = answerKeyQuery(query.name, query.payload, this.#context.config.keyring);
-    if (answer === undefined) {
+    const result = handleKeyQuery(query.name, query.payload, this.#context.config.keyring);
+    if (result === undefined) {
       log(this.#context, 'WARN', `Unhandled internal query '${query.name.slice(6)}'`);
       return;
     }
-    if (answer.isChanged) this.#context.effects.push({ kind: 'keyring-changed' });
-    this.#respond(query, 0, answer.payload);
+    if (result.isChanged) this.#context.effects.push({ kind: 'keyring-changed' });
+    this.#respond(query, 0, result.payload);
   }
 
   /** Responds with the local record of the conflicting name, unless the name is this node's own. */
-  #answerConflict(query: Query): void {
+  #respondToConflict(query: Query): void {
     const name = Buffer.from(query.payload).toString('utf8');
     if (name === this.#context.config.nodeName) return;
     const member = this.#context.members.get(name);

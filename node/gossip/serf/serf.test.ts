@@ -48,19 +48,19 @@ class Bench {
     this.step({ kind: 'start' });
     this.step({ kind: 'joined', node: nodeOf('me', 1) });
     this.step({ kind: 'joined', node: nodeOf('n2') });
-    this.spread();
+    this.broadcastTypes();
   }
 
   step(input: SerfInput): SerfEffect[] {
     return this.serf.step(input, this.nowMs);
   }
 
-  hear(message: SerfMessage): SerfEffect[] {
+  receive(message: SerfMessage): SerfEffect[] {
     return this.step({ kind: 'user-message', bytes: encodeSerfMessage(message) });
   }
 
   /** Returns the types of the messages that would be gossiped next. */
-  spread(): (string | undefined)[] {
+  broadcastTypes(): (string | undefined)[] {
     return this.serf.takeBroadcasts(3, 100_000).map((bytes) => decodeSerfMessage(bytes)?.type);
   }
 
@@ -82,9 +82,9 @@ const eventsOf = (effects: SerfEffect[]) =>
 describe('intents', () => {
   it('a departed member is left after a leave intent and failed without one', () => {
     const bench = new Bench();
-    bench.hear(leave('n2', 5n));
+    bench.receive(leave('n2', 5n));
     expect(bench.status('n2')).toBe('leaving');
-    expect(bench.spread()).toContain('leave');
+    expect(bench.broadcastTypes()).toContain('leave');
     expect(eventsOf(bench.step({ kind: 'gone', node: nodeOf('n2') }))).toEqual(['member-leave']);
     expect(bench.status('n2')).toBe('left');
     bench.step({ kind: 'joined', node: nodeOf('n3', 3) });
@@ -94,23 +94,23 @@ describe('intents', () => {
 
   it('stale intents are dropped and not rebroadcast', () => {
     const bench = new Bench();
-    bench.hear(leave('n2', 5n));
-    bench.hear(join('n2', 5n));
+    bench.receive(leave('n2', 5n));
+    bench.receive(join('n2', 5n));
     expect(bench.status('n2')).toBe('leaving');
-    bench.hear(join('n2', 6n));
+    bench.receive(join('n2', 6n));
     expect(bench.status('n2')).toBe('alive');
-    bench.hear(leave('n2', 6n));
+    bench.receive(leave('n2', 6n));
     expect(bench.status('n2')).toBe('alive');
-    expect(bench.spread()).toEqual(['leave', 'join']);
+    expect(bench.broadcastTypes()).toEqual(['leave', 'join']);
     expect(bench.serf.memberClock).toBe(7n);
   });
 
   it('a leave intent for an unknown member is buffered for five minutes', () => {
     const bench = new Bench();
-    bench.hear(leave('late', 9n));
+    bench.receive(leave('late', 9n));
     bench.step({ kind: 'joined', node: nodeOf('late', 4) });
     expect(bench.status('late')).toBe('leaving');
-    bench.hear(leave('later', 10n));
+    bench.receive(leave('later', 10n));
     bench.nowMs += 6 * 60_000;
     bench.step({ kind: 'tick' });
     bench.step({ kind: 'joined', node: nodeOf('later', 5) });
@@ -120,7 +120,7 @@ describe('intents', () => {
   it('a leave intent moves a failed member to left', () => {
     const bench = new Bench();
     bench.step({ kind: 'gone', node: nodeOf('n2') });
-    const effects = bench.hear(leave('n2', 5n));
+    const effects = bench.receive(leave('n2', 5n));
     expect(bench.status('n2')).toBe('left');
     expect(effects).toContainEqual({
       kind: 'log',
@@ -131,29 +131,29 @@ describe('intents', () => {
 
   it('a leave intent for the local node is refuted by a newer join', () => {
     const bench = new Bench();
-    bench.hear(leave('me', 5n));
+    bench.receive(leave('me', 5n));
     expect(bench.status('me')).toBe('alive');
-    expect(bench.spread()).toEqual(['join']);
+    expect(bench.broadcastTypes()).toEqual(['join']);
   });
 
   it('a leave intent with the same time as the last join is also refuted', () => {
     const bench = new Bench();
-    bench.hear(join('me', 5n));
-    bench.hear(leave('me', 4n));
-    expect(bench.spread()).toEqual(['join']);
-    bench.hear(leave('me', 5n));
-    expect(bench.spread()).toEqual(['join', 'join']);
-    bench.hear(leave('me', 5n));
-    expect(bench.spread()).toEqual(['join', 'join']);
+    bench.receive(join('me', 5n));
+    bench.receive(leave('me', 4n));
+    expect(bench.broadcastTypes()).toEqual(['join']);
+    bench.receive(leave('me', 5n));
+    expect(bench.broadcastTypes()).toEqual(['join', 'join']);
+    bench.receive(leave('me', 5n));
+    expect(bench.broadcastTypes()).toEqual(['join', 'join']);
   });
 
   it('prune erases a failed member immediately and a leaving one after a delay', () => {
     const bench = new Bench();
     bench.step({ kind: 'joined', node: nodeOf('n3', 3) });
     bench.step({ kind: 'gone', node: nodeOf('n2') });
-    expect(eventsOf(bench.hear(leave('n2', 5n, true)))).toEqual(['member-leave', 'member-reap']);
+    expect(eventsOf(bench.receive(leave('n2', 5n, true)))).toEqual(['member-leave', 'member-reap']);
     expect(bench.status('n2')).toBeUndefined();
-    bench.hear(leave('n3', 6n, true));
+    bench.receive(leave('n3', 6n, true));
     expect(bench.status('n3')).toBe('leaving');
     bench.step({ kind: 'gone', node: nodeOf('n3', 3) });
     bench.nowMs += 8001;
@@ -168,7 +168,7 @@ describe('reaping and reconnecting', () => {
     const brief = { ...nodeOf('brief', 6), meta: encodeTags({ rc_tm: '1h' }) };
     bench.step({ kind: 'joined', node: brief });
     bench.step({ kind: 'joined', node: nodeOf('n3', 3) });
-    bench.hear(leave('n3', 5n));
+    bench.receive(leave('n3', 5n));
     for (const node of [nodeOf('n2'), nodeOf('n3', 3), brief]) bench.step({ kind: 'gone', node });
     const at = (hours: number): string[] => {
       bench.nowMs = hours * 3_600_000 + 60_000;
@@ -205,26 +205,26 @@ describe('user events', () => {
 
   it('delivers and rebroadcasts each event once', () => {
     const bench = new Bench();
-    expect(eventsOf(bench.hear(event(3n)))).toEqual(['user']);
-    expect(eventsOf(bench.hear(event(3n)))).toEqual([]);
-    expect(eventsOf(bench.hear(event(3n, 'e', 'y')))).toEqual(['user']);
-    expect(bench.spread()).toEqual(['user-event', 'user-event']);
+    expect(eventsOf(bench.receive(event(3n)))).toEqual(['user']);
+    expect(eventsOf(bench.receive(event(3n)))).toEqual([]);
+    expect(eventsOf(bench.receive(event(3n, 'e', 'y')))).toEqual(['user']);
+    expect(bench.broadcastTypes()).toEqual(['user-event', 'user-event']);
     expect(bench.serf.eventClock).toBe(4n);
   });
 
   it('drops events older than the ring or the snapshot clock', () => {
     const bench = new Bench({ member: 0n, event: 10n, query: 0n });
-    expect(eventsOf(bench.hear(event(10n)))).toEqual([]);
-    expect(eventsOf(bench.hear(event(11n)))).toEqual(['user']);
-    bench.hear(event(1000n));
-    const late = bench.hear(event(400n));
+    expect(eventsOf(bench.receive(event(10n)))).toEqual([]);
+    expect(eventsOf(bench.receive(event(11n)))).toEqual(['user']);
+    bench.receive(event(1000n));
+    const late = bench.receive(event(400n));
     expect(eventsOf(late)).toEqual([]);
     expect(late).toContainEqual({
       kind: 'log',
       level: 'WARN',
       message: 'received old event e from time 400 (current: 1001)',
     });
-    expect(eventsOf(bench.hear(event(489n)))).toEqual(['user']);
+    expect(eventsOf(bench.receive(event(489n)))).toEqual(['user']);
   });
 
   it('local events use the current clock and increment it', () => {
@@ -235,7 +235,7 @@ describe('user events', () => {
       event: { kind: 'user', lTime: 1n, name: 'mine', payload: NO_BYTES },
     });
     expect(bench.serf.eventClock).toBe(2n);
-    expect(bench.spread()).toEqual(['user-event']);
+    expect(bench.broadcastTypes()).toEqual(['user-event']);
   });
 });
 
@@ -271,16 +271,16 @@ describe('push/pull state', () => {
     expect(eventsOf(merge(bench, bytes))).toEqual(['user']);
     expect(bench.status('n2')).toBe('leaving');
     expect([bench.serf.memberClock, bench.serf.eventClock, bench.serf.queryClock]).toEqual([30n, 8n, 5n]);
-    expect(bench.spread()).toEqual([]);
+    expect(bench.broadcastTypes()).toEqual([]);
   });
 
   it('merging a state with a leaving member does not suppress its leave intent', () => {
     const knowing = new Bench();
-    knowing.hear(leave('n2', 5n));
+    knowing.receive(leave('n2', 5n));
     expect(knowing.status('n2')).toBe('leaving');
     const hearing = new Bench();
     merge(hearing, knowing.serf.localState());
-    hearing.hear(leave('n2', 5n));
+    hearing.receive(leave('n2', 5n));
     expect(hearing.status('n2')).toBe('leaving');
     expect(eventsOf(hearing.step({ kind: 'gone', node: nodeOf('n2') }))).toEqual(['member-leave']);
   });
@@ -296,12 +296,12 @@ describe('push/pull state', () => {
       payload: NO_BYTES,
       coalesce: false,
     };
-    expect(eventsOf(bench.hear(next))).toEqual(['user']);
+    expect(eventsOf(bench.receive(next))).toEqual(['user']);
   });
 
   it('includes all members, left members and the whole event ring', () => {
     const bench = new Bench();
-    bench.hear(leave('n2', 5n));
+    bench.receive(leave('n2', 5n));
     bench.step({ kind: 'gone', node: nodeOf('n2') });
     bench.step({ kind: 'fire-event', name: 'e', payload: ascii('x'), coalesce: false });
     const local = bench.serf.localState();
@@ -356,11 +356,11 @@ describe('queries', () => {
       flags: 1,
       payload: NO_BYTES,
     };
-    expect(answers(bench.hear(query({})))).toEqual([ack]);
-    expect(answers(bench.hear(query({})))).toEqual([]);
-    expect(bench.spread()).toEqual(['query']);
-    bench.hear(query({ id: 78, flags: 3 }));
-    expect(bench.spread()).toEqual(['query']);
+    expect(answers(bench.receive(query({})))).toEqual([ack]);
+    expect(answers(bench.receive(query({})))).toEqual([]);
+    expect(bench.broadcastTypes()).toEqual(['query']);
+    bench.receive(query({ id: 78, flags: 3 }));
+    expect(bench.broadcastTypes()).toEqual(['query']);
   });
 
   it('rebroadcasts a query for other nodes without responding', () => {
@@ -374,7 +374,7 @@ describe('queries', () => {
       ['unknown filter', Uint8Array.of(9), 0],
     ];
     tries.forEach(([what, filter, count], i) => {
-      expect(answers(bench.hear(query({ id: i, filters: [filter] }))), what).toHaveLength(count);
+      expect(answers(bench.receive(query({ id: i, filters: [filter] }))), what).toHaveLength(count);
     });
     expect(bench.serf.stats().query_queue).toBe(String(tries.length));
   });
@@ -382,7 +382,7 @@ describe('queries', () => {
   it('relays its response through other members on request', () => {
     const bench = new Bench();
     bench.step({ kind: 'joined', node: nodeOf('n3', 3) });
-    const effects = bench.hear(query({ relayFactor: 1 }));
+    const effects = bench.receive(query({ relayFactor: 1 }));
     const [direct, relayed] = effects.filter((effect) => effect.kind === 'send-user');
     expect(direct).toMatchObject({ host: '10.0.0.2' });
     expect(relayed).toMatchObject({ host: '10.0.0.3' });
@@ -393,7 +393,7 @@ describe('queries', () => {
   it('forwards a relayed message to its destination', () => {
     const bench = new Bench();
     const inner = ascii('inner');
-    const effects = bench.hear({
+    const effects = bench.receive({
       type: 'relay',
       address: Uint8Array.of(10, 0, 0, 9),
       port: 9,
@@ -408,7 +408,7 @@ describe('queries', () => {
     const second = new Uint8Array(16).fill(2);
     const bench = new Bench(undefined, new Keyring([first]));
     const ask = (id: number, name: string, key: Uint8Array) => {
-      const effects = bench.hear(query({ id, flags: 0, name, payload: keyRequest.encode({ key }) }));
+      const effects = bench.receive(query({ id, flags: 0, name, payload: keyRequest.encode({ key }) }));
       const [answer] = answers(effects);
       const isChanged = effects.some((effect) => effect.kind === 'keyring-changed');
       return { ...(answer && keyResponse.decode(answer.payload)), isChanged };
@@ -426,7 +426,7 @@ describe('queries', () => {
     });
     expect(ask(4, '_serf_use-key', second)).toMatchObject({ isDone: true, isChanged: true });
     const open = new Bench();
-    const [answer] = answers(open.hear(query({ name: '_serf_list-keys', flags: 0 })));
+    const [answer] = answers(open.receive(query({ name: '_serf_list-keys', flags: 0 })));
     expect(answer && keyResponse.decode(answer.payload)).toMatchObject({
       isDone: false,
       message: 'Keyring is empty (encryption not enabled)',
@@ -448,14 +448,14 @@ describe('queries', () => {
     const message = bytes && decodeSerfMessage(bytes);
     if (message?.type !== 'query') throw new Error('a query was to be spread');
     const sent = message;
-    expect(bench.hear(reply('n2'))).toEqual([]);
-    expect(bench.hear(reply('n2'))).toEqual([]);
-    expect(bench.hear(reply('nobody'))).toEqual([]);
+    expect(bench.receive(reply('n2'))).toEqual([]);
+    expect(bench.receive(reply('n2'))).toEqual([]);
+    expect(bench.receive(reply('nobody'))).toEqual([]);
     const answered = new Map([
       ['n2', ascii('n2')],
       ['me', ascii('me')],
     ]);
-    expect(bench.hear(reply('me'))).toEqual([{ kind: 'query-done', token: 5, answers: answered }]);
+    expect(bench.receive(reply('me'))).toEqual([{ kind: 'query-done', token: 5, answers: answered }]);
     bench.step({ kind: 'query', name: '_serf_list-keys', payload: NO_BYTES, relayFactor: 0, token: 6 });
     bench.nowMs += 3201;
     expect(bench.step({ kind: 'tick' })).toContainEqual({ kind: 'query-done', token: 6, answers: new Map() });

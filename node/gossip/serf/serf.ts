@@ -13,13 +13,13 @@ import { SerfBroadcasts } from './broadcasts.ts';
 import {
   erase,
   log,
+  queueBroadcast,
   report,
   type SerfConfig,
   type SerfContext,
   type SerfDeadline,
   type SerfEffect,
   type SerfInput,
-  spread,
 } from './context.ts';
 import { Intents } from './intents.ts';
 import {
@@ -28,7 +28,7 @@ import {
   publicMember,
   reconnectCandidate,
   type SerfMember,
-  takeOver,
+  updateFromNode,
 } from './member-table.ts';
 import { Queries } from './queries.ts';
 import { UserEvents } from './user-events.ts';
@@ -134,7 +134,7 @@ export class Serf {
     const members = [...this.#context.members.values()];
     return serfState.encode({
       lTime: this.memberClock,
-      statusLTimes: new Map(members.map((member) => [member.name, statedLTime(member)])),
+      statusLTimes: new Map(members.map((member) => [member.name, advertisedLTime(member)])),
       leftMembers: members.filter((member) => member.status === 'left').map((member) => member.name),
       eventLTime: this.eventClock,
       events: this.#events.slots(),
@@ -172,7 +172,7 @@ export class Serf {
         this.#onRoundTrip(input.node.name, input.elapsedMs, input.payload);
         return;
       case 'user-message':
-        this.#hear(input.bytes);
+        this.#receive(input.bytes);
         return;
       case 'merge':
         this.#merge(input.bytes, input.isJoin && input.ignoreOldEvents);
@@ -195,7 +195,7 @@ export class Serf {
         this.#events.fire(input.name, input.payload, input.coalesce);
         return;
       case 'query':
-        this.#queries.ask(input.name, input.payload, input.relayFactor, input.token);
+        this.#queries.start(input.name, input.payload, input.relayFactor, input.token);
         return;
       default:
         input satisfies never;
@@ -248,7 +248,7 @@ export class Serf {
       };
       members.add(member);
     } else member.status = 'alive';
-    takeOver(member, node);
+    updateFromNode(member, node);
     members.changed();
     report(this.#context, 'member-join', `EventMemberJoin: ${member.name} ${member.host}`, member);
   }
@@ -256,7 +256,7 @@ export class Serf {
   #onUpdated(node: NodeSnapshot): void {
     const member = this.#context.members.get(node.name);
     if (member === undefined) return;
-    takeOver(member, node);
+    updateFromNode(member, node);
     this.#context.members.changed();
     report(this.#context, 'member-update', `EventMemberUpdate: ${member.name}`, member);
   }
@@ -264,11 +264,11 @@ export class Serf {
   #onGone(node: NodeSnapshot): void {
     const member = this.#context.members.get(node.name);
     if (member === undefined || (member.status !== 'alive' && member.status !== 'leaving')) return;
-    const meantTo = member.status === 'leaving';
-    member.status = meantTo ? 'left' : 'failed';
+    const isGraceful = member.status === 'leaving';
+    member.status = isGraceful ? 'left' : 'failed';
     member.goneAtMs = this.#context.nowMs;
     this.#context.members.changed();
-    if (meantTo)
+    if (isGraceful)
       report(this.#context, 'member-leave', `EventMemberLeave: ${member.name} ${member.host}`, member);
     else report(this.#context, 'member-failed', `EventMemberFailed: ${member.name} ${member.host}`, member);
   }
@@ -287,7 +287,7 @@ export class Serf {
     this.#context.coordinates.update(name, coordinate, elapsedMs / 1000);
   }
 
-  #hear(bytes: Uint8Array): void {
+  #receive(bytes: Uint8Array): void {
     const message = decodeSerfMessage(bytes);
     if (message === undefined) {
       log(this.#context, 'WARN', `Received message of unknown type or form: ${bytes[0] ?? 'empty'}`);
@@ -295,19 +295,19 @@ export class Serf {
     }
     switch (message.type) {
       case 'join':
-        if (this.#intents.hearJoin(message)) spread(this.#context, 'intent', bytes);
+        if (this.#intents.receiveJoin(message)) queueBroadcast(this.#context, 'intent', bytes);
         return;
       case 'leave':
-        if (this.#intents.hearLeave(message)) spread(this.#context, 'intent', bytes);
+        if (this.#intents.receiveLeave(message)) queueBroadcast(this.#context, 'intent', bytes);
         return;
       case 'user-event':
-        if (this.#events.hear(message)) spread(this.#context, 'event', bytes);
+        if (this.#events.receive(message)) queueBroadcast(this.#context, 'event', bytes);
         return;
       case 'query':
-        this.#queries.hear(message, new Uint8Array(bytes));
+        this.#queries.receive(message, new Uint8Array(bytes));
         return;
       case 'query-response':
-        this.#queries.hearResponse(message);
+        this.#queries.receiveResponse(message);
         return;
       case 'relay': {
         const { inner: payload, port } = message;
@@ -332,10 +332,10 @@ export class Serf {
     const left = new Set(state.leftMembers);
     for (const node of left) {
       const lTime = (state.statusLTimes.get(node) ?? 0n) + 1n;
-      this.#intents.hearLeave({ lTime, node, prune: false });
+      this.#intents.receiveLeave({ lTime, node, prune: false });
     }
     for (const [node, lTime] of state.statusLTimes)
-      if (!left.has(node)) this.#intents.hearJoin({ lTime, node });
+      if (!left.has(node)) this.#intents.receiveJoin({ lTime, node });
     this.#events.merge(state.events, state.eventLTime, ignoreOldEvents);
   }
 
@@ -373,7 +373,7 @@ export class Serf {
  * The status time sent in a push/pull. Peers treat it as a join time, so a leaving member's is reduced by
  * one. Otherwise they would drop the leave intent as stale and record the departure as a failure.
  */
-function statedLTime(member: SerfMember): bigint {
+function advertisedLTime(member: SerfMember): bigint {
   const isLeaving = member.status === 'leaving' && member.statusLTime > 0n;
   return isLeaving ? member.statusLTime - 1n : member.statusLTime;
 }

@@ -2,7 +2,7 @@
 
 import type { RecentEvents } from '../codec/serf-messages.ts';
 import { encodeSerfMessage, type UserEvent } from '../codec/serf-messages.ts';
-import { log, type SerfContext, spread } from './context.ts';
+import { log, queueBroadcast, type SerfContext } from './context.ts';
 import { LamportClock } from './lamport-clock.ts';
 
 /** Invariant: nothing before `#minTime` is delivered, and nothing twice while the ring remembers it. */
@@ -25,7 +25,7 @@ export class UserEvents {
   }
 
   /** @returns whether the event is new and should be rebroadcast */
-  hear(event: UserEvent): boolean {
+  receive(event: UserEvent): boolean {
     this.clock.witness(event.lTime);
     if (event.lTime < this.#minTime) return false;
     const { lTime, name, payload } = event;
@@ -43,8 +43,8 @@ export class UserEvents {
   fire(name: string, payload: Uint8Array, coalesce: boolean): void {
     const event: UserEvent = { type: 'user-event', lTime: this.clock.time, name, payload, coalesce };
     this.clock.increment();
-    this.hear(event);
-    spread(this.#context, 'event', encodeSerfMessage(event));
+    this.receive(event);
+    queueBroadcast(this.#context, 'event', encodeSerfMessage(event));
   }
 
   /**
@@ -55,7 +55,7 @@ export class UserEvents {
     for (const slot of recent) {
       if (slot === undefined) continue;
       for (const { name, payload } of slot.events)
-        this.hear({ type: 'user-event', lTime: slot.lTime, name, payload, coalesce: false });
+        this.receive({ type: 'user-event', lTime: slot.lTime, name, payload, coalesce: false });
     }
   }
 }

@@ -98,9 +98,9 @@ export class CoordinateClient {
     const own = this.#coordinate;
     const distance = distanceSeconds(own, other);
     const rtt = Math.max(rttSeconds, ZERO);
-    const wrongness = Math.abs(distance - rtt) / rtt;
+    const relativeError = Math.abs(distance - rtt) / rtt;
     const weight = own.Error / Math.max(own.Error + other.Error, ZERO);
-    const error = Math.min(ERROR_MAX, CE * weight * wrongness + own.Error * (1 - CE * weight));
+    const error = Math.min(ERROR_MAX, CE * weight * relativeError + own.Error * (1 - CE * weight));
     const force = CC * weight * (rtt - distance);
     this.#coordinate = this.#pushed({ ...own, Error: error }, force, other);
   }

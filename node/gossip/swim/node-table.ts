@@ -90,11 +90,11 @@ export class NodeTable {
 
   #endRound(isForgotten: (node: SwimNode) => boolean): void {
     this.#next = 0;
-    const kept: SwimNode[] = [];
+    const retained: SwimNode[] = [];
     for (const node of this.#order) {
       if (isForgotten(node)) this.#byName.delete(node.name);
-      else kept.push(node);
+      else retained.push(node);
     }
-    this.#order = shuffle(this.#random, kept);
+    this.#order = shuffle(this.#random, retained);
   }
 }

@@ -5,7 +5,7 @@ import { type Ack, encodeMessage, type IndirectPing, type Ping } from '../codec/
 import { log, type SwimContext, snapshotOf } from './context.ts';
 import { isDeadOrLeft, type SwimNode } from './node-table.ts';
 import { sendWithBroadcasts } from './packet-fill.ts';
-import { hearSuspect } from './rules.ts';
+import { receiveSuspect } from './rules.ts';
 
 const INDIRECT_CHECKS = 3;
 /** Maximum concurrent relayed pings. Bounds memory under a flood of indirect pings. */
@@ -161,8 +161,8 @@ export class Prober {
     const relay = this.#relays.get(ack.seqNo);
     if (relay === undefined) return;
     this.#relays.delete(ack.seqNo);
-    const answer = { type: 'ack', seqNo: relay.requesterSeqNo, payload: NO_BYTES } as const;
-    sendWithBroadcasts(this.#context, relay.host, relay.port, answer);
+    const relayedAck = { type: 'ack', seqNo: relay.requesterSeqNo, payload: NO_BYTES } as const;
+    sendWithBroadcasts(this.#context, relay.host, relay.port, relayedAck);
   }
 
   onNack(seqNo: number): void {
@@ -185,7 +185,7 @@ export class Prober {
     }
     log(this.#context, 'INFO', `Suspect ${node.name} has failed, no acks received`);
     const from = this.#context.config.nodeName;
-    hearSuspect(this.#context, { type: 'suspect', incarnation, node: node.name, from });
+    receiveSuspect(this.#context, { type: 'suspect', incarnation, node: node.name, from });
     // Missing nacks mean that the relays are unreachable too, which suggests a local problem.
     this.#finish(expectedNacks > 0 ? Math.max(0, expectedNacks - nacks) : 1);
   }

@@ -36,13 +36,13 @@ export function announceSelf(context: SwimContext, meta: Uint8Array): void {
   acceptAlive(context, context.nodes.get(nodeName) ?? addUnknown(context, alive), alive);
 }
 
-export function hearAlive(context: SwimContext, heard: Alive): void {
-  const isSelf = heard.node === context.config.nodeName;
+export function receiveAlive(context: SwimContext, received: Alive): void {
+  const isSelf = received.node === context.config.nodeName;
   if (isSelf && context.isLeaving) return;
-  const alive = heard.port === 0 ? { ...heard, port: context.config.bindPort } : heard;
+  const alive = received.port === 0 ? { ...received, port: context.config.bindPort } : received;
   const known = context.nodes.get(alive.node);
   // Drop duplicates before the costlier checks.
-  if (known !== undefined && isOldNews(known, alive, isSelf)) return;
+  if (known !== undefined && isStale(known, alive, isSelf)) return;
   if (!isAcceptable(context, alive)) return;
   if (known === undefined) {
     if (context.nodes.size < MAX_NODES) acceptAlive(context, addUnknown(context, alive), alive);
@@ -63,7 +63,7 @@ export function hearAlive(context: SwimContext, heard: Alive): void {
   );
 }
 
-export function hearSuspect(context: SwimContext, suspect: Suspect): void {
+export function receiveSuspect(context: SwimContext, suspect: Suspect): void {
   const node = context.nodes.get(suspect.node);
   if (node === undefined || suspect.incarnation < node.incarnation) return;
   if (node.suspicion !== undefined) {
@@ -104,10 +104,10 @@ export function endSuspicion(context: SwimContext, name: string): void {
     `Marking ${name} as failed, suspect timeout reached (${confirmations} peer confirmations)`,
   );
   const { incarnation } = node;
-  hearDead(context, { type: 'dead', incarnation, node: name, from: context.config.nodeName });
+  receiveDead(context, { type: 'dead', incarnation, node: name, from: context.config.nodeName });
 }
 
-export function hearDead(context: SwimContext, dead: Dead, onBroadcast?: () => void): void {
+export function receiveDead(context: SwimContext, dead: Dead, onBroadcast?: () => void): void {
   const node = context.nodes.get(dead.node);
   if (node === undefined || dead.incarnation < node.incarnation) return;
   if (isDeadOrLeft(node)) {
@@ -186,7 +186,7 @@ function acceptAlive(context: SwimContext, node: SwimNode, alive: Alive): void {
   else if (isMetaChanged) context.effects.push({ kind: 'updated', node: snapshotOf(node) });
 }
 
-function isOldNews(known: SwimNode, alive: Alive, isSelf: boolean): boolean {
+function isStale(known: SwimNode, alive: Alive, isSelf: boolean): boolean {
   if (!isSameAddress(known, alive)) return false;
   return isSelf ? alive.incarnation < known.incarnation : alive.incarnation <= known.incarnation;
 }

@@ -24,7 +24,7 @@ import { Awareness } from './lifeguard.ts';
 import { NodeTable, type SwimNode } from './node-table.ts';
 import { sendWithBroadcasts, takeBroadcasts } from './packet-fill.ts';
 import { CRC_PROTOCOL, Prober } from './prober.ts';
-import { announceSelf, endSuspicion, hearAlive, hearDead, hearSuspect } from './rules.ts';
+import { announceSelf, endSuspicion, receiveAlive, receiveDead, receiveSuspect } from './rules.ts';
 
 /**
  * The caller supplies non-decreasing time, executes the effects in order and sends `tick` at `nextDueMs`.
@@ -119,7 +119,7 @@ export class Swim {
         this.#tick();
         return;
       case 'message':
-        this.#hear(input.message, input.host, input.port);
+        this.#receive(input.message, input.host, input.port);
         return;
       case 'tcp-ping-result':
         this.#prober.onTcpResult(input.seqNo, input.isReached);
@@ -215,10 +215,10 @@ export class Swim {
     this.#context.effects.push({ kind: 'push-pull', name, host, port });
   }
 
-  #hear(message: SwimMessage, host: string, port: number): void {
+  #receive(message: SwimMessage, host: string, port: number): void {
     switch (message.type) {
       case 'ping':
-        this.#answer(message, host, port);
+        this.#ackPing(message, host, port);
         return;
       case 'indirect-ping':
         this.#prober.relay(message, host, port);
@@ -230,20 +230,20 @@ export class Swim {
         this.#prober.onNack(message.seqNo);
         return;
       case 'alive':
-        hearAlive(this.#context, message);
+        receiveAlive(this.#context, message);
         return;
       case 'suspect':
-        hearSuspect(this.#context, message);
+        receiveSuspect(this.#context, message);
         return;
       case 'dead':
-        hearDead(this.#context, message);
+        receiveDead(this.#context, message);
         return;
       default:
         message satisfies never;
     }
   }
 
-  #answer(ping: Ping, fromHost: string, fromPort: number): void {
+  #ackPing(ping: Ping, fromHost: string, fromPort: number): void {
     const { config, delegate } = this.#context;
     if (ping.node !== '' && ping.node !== config.nodeName) {
       log(this.#context, 'WARN', `Got ping for unexpected node '${ping.node}' from=${fromHost}:${fromPort}`);
@@ -262,15 +262,15 @@ export class Swim {
     switch (remote.state) {
       case 'alive': {
         const { address, port, meta, versions } = remote;
-        hearAlive(this.#context, { type: 'alive', incarnation, node, address, port, meta, versions });
+        receiveAlive(this.#context, { type: 'alive', incarnation, node, address, port, meta, versions });
         return;
       }
       case 'left':
-        hearDead(this.#context, { type: 'dead', incarnation, node, from: node });
+        receiveDead(this.#context, { type: 'dead', incarnation, node, from: node });
         return;
       case 'dead':
       case 'suspect':
-        hearSuspect(this.#context, {
+        receiveSuspect(this.#context, {
           type: 'suspect',
           incarnation,
           node,
@@ -287,14 +287,14 @@ export class Swim {
     if (this.#context.isLeaving) return;
     this.#context.isLeaving = true;
     const self = nodes.get(config.nodeName);
-    const isHeard = Array.from(nodes.all()).some((node) => this.#isAlivePeer(node));
+    const hasLivePeers = Array.from(nodes.all()).some((node) => this.#isAlivePeer(node));
     const announced = () => effects.push({ kind: 'leave-announced' });
     if (self !== undefined) {
       const { name, incarnation } = self;
       const dead: Dead = { type: 'dead', incarnation, node: name, from: name };
-      hearDead(this.#context, dead, isHeard ? announced : undefined);
+      receiveDead(this.#context, dead, hasLivePeers ? announced : undefined);
     }
-    if (!isHeard) announced();
+    if (!hasLivePeers) announced();
   }
 
   #pickAlive(count: number): SwimNode[] {

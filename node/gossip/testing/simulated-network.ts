@@ -106,14 +106,14 @@ export class SimulatedNetwork {
     const near = new SimulatedStream(b);
     const far = new SimulatedStream(a);
     const isUp = () => this.#isUp(a.host, b.host);
-    const carry = (act: () => void) => {
+    const schedule = (act: () => void) => {
       // One fixed delay keeps the bytes of a stream in order.
       this.#clock.setTimer(this.conditions.delayMs, () => {
         if (isUp()) act();
       });
     };
-    near.attach(far, carry);
-    far.attach(near, carry);
+    near.attach(far, schedule);
+    far.attach(near, schedule);
     return [near, far];
   }
 }
@@ -121,7 +121,7 @@ export class SimulatedNetwork {
 class SimulatedStream implements GossipStream {
   readonly remote: Endpoint;
   #peer: SimulatedStream | undefined;
-  #carry: (act: () => void) => void = () => undefined;
+  #schedule: (act: () => void) => void = () => undefined;
   #onBytes: ((chunk: Uint8Array) => void) | undefined;
   #onClose: ((error: Error | undefined) => void) | undefined;
 
@@ -129,9 +129,9 @@ class SimulatedStream implements GossipStream {
     this.remote = remote;
   }
 
-  attach(peer: SimulatedStream, carry: (act: () => void) => void): void {
+  attach(peer: SimulatedStream, schedule: (act: () => void) => void): void {
     this.#peer = peer;
-    this.#carry = carry;
+    this.#schedule = schedule;
   }
 
   listen(onBytes: (chunk: Uint8Array) => void, onClose: (error: Error | undefined) => void): void {
@@ -142,12 +142,12 @@ class SimulatedStream implements GossipStream {
   write(bytes: Uint8Array): void {
     const peer = this.#peer;
     const copy = new Uint8Array(bytes);
-    this.#carry(() => peer?.receive(copy));
+    this.#schedule(() => peer?.receive(copy));
   }
 
   end(): void {
     const peer = this.#peer;
-    this.#carry(() => peer?.closed());
+    this.#schedule(() => peer?.closed());
   }
 
   destroy(): void {

@@ -48,7 +48,7 @@ class TranscriptRun {
       case 'advance':
         return this.#advance(Number(words[0]));
       case 'hear':
-        return this.#hear(messageOf(words[0] ?? '', fields), fields);
+        return this.#receiveMessage(messageOf(words[0] ?? '', fields), fields);
       case 'merge':
         return this.#step({ kind: 'merge', nodes: words.map(stateOf) });
       case 'tcp':
@@ -84,7 +84,7 @@ class TranscriptRun {
     return this.#swim;
   }
 
-  #hear(message: SwimMessage, fields: Record<string, string>): string[] {
+  #receiveMessage(message: SwimMessage, fields: Record<string, string>): string[] {
     return this.#step({ kind: 'message', message, ...endpointOf(fields.at ?? '10.0.0.9:8301') });
   }
 
