@@ -3,13 +3,13 @@ import { createLogger, type LogRecord } from '../../shared/log.ts';
 import { Metrics } from '../../shared/metrics.ts';
 import { simulatedEnv } from '../../shared/simulated-env.ts';
 import type { AgentTls } from '../tls/agent-tls.ts';
-import { createAuthority } from '../tls/certificate.ts';
+import { createCaCertificate } from '../tls/certificate.ts';
 import { certificatesIn } from '../tls/credentials.ts';
 import { watchExpiry } from './certificate-expiry.ts';
 
 test('warns daily in the last 30 days and logs an error after expiry', () => {
   const { clock } = simulatedEnv(1);
-  const { cert } = createAuthority({ days: 32, nowMs: clock.nowMs(), permittedDomains: [] });
+  const { cert } = createCaCertificate({ days: 32, nowMs: clock.nowMs(), permittedDomains: [] });
   const certificates = certificatesIn(cert).map((certificate) => ({
     setting: 'tls.https.ca_file',
     certificate,

@@ -7,10 +7,10 @@ import { text } from 'node:stream/consumers';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { sendRequest } from '../../shared/node/http-client.ts';
 import { simulatedEnv } from '../../shared/simulated-env.ts';
-import { testAuthority } from '../tls/testing/certificates.ts';
+import { testCa } from '../tls/testing/certificates.ts';
 import { closed, listenOnLoopback } from './testing/loopback.ts';
 
-const authority = testAuthority();
+const authority = testCa();
 const identity = await authority.issue('service.invalid');
 const tls = { ca: authority.cert };
 afterEach(() => vi.unstubAllEnvs());

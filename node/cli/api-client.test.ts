@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { testAuthority } from '../tls/testing/certificates.ts';
+import { testCa } from '../tls/testing/certificates.ts';
 import { encodePath } from './api-client.ts';
 import { type FakeAgent, startFakeAgent } from './testing/fake-agent.ts';
 import { runCli } from './testing/run-cli.ts';
@@ -98,7 +98,7 @@ test('uses the path of the address as a prefix', async () => {
 });
 
 describe('over TLS', async () => {
-  const ca = testAuthority();
+  const ca = testCa();
   const file = (name: string, content: string) => {
     writeFileSync(join(folder, name), content);
     return join(folder, name);

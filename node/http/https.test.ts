@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import type { TlsOptions } from 'node:tls';
 import { connect, type TLSSocket } from 'node:tls';
 import { afterEach, expect, test } from 'vitest';
-import { testAuthority } from '../tls/testing/certificates.ts';
+import { testCa } from '../tls/testing/certificates.ts';
 import { startTestServer, type TestServer } from './testing.ts';
 
 const started: TestServer[] = [];
@@ -22,7 +22,7 @@ function fileOf(name: string, content: string): string {
   return path;
 }
 
-const ca = testAuthority();
+const ca = testCa();
 const [ofServer, ofServerLater, ofClient] = [
   await ca.issue('localhost'),
   await ca.issue('localhost'),

@@ -14,7 +14,7 @@ import {
 import type { Clock } from '../../shared/env.ts';
 import { joinHostPort } from '../../shared/go-errors.ts';
 import { acceptSecurely } from '../tls/accept.ts';
-import type { RpcTlsManner } from '../tls/agent-tls.ts';
+import type { RpcTlsProfile } from '../tls/agent-tls.ts';
 import { gossipIdentity, isHolder } from '../tls/gossip-identity.ts';
 import { isServiceCertificate } from '../tls/spiffe.ts';
 import { clientTrustAnchors } from '../tls/trust-anchors.ts';
@@ -23,7 +23,7 @@ import { KEEP_ALIVE_MS, type PeerProof, type RpcNetwork, tcpNetwork } from './ne
 export interface RpcSecurity {
   readonly clock: Clock;
   /** The current TLS profile. Returns a new object after each reload. */
-  readonly manner: () => RpcTlsManner;
+  readonly manner: () => RpcTlsProfile;
   /**
    * The gossip keys shared with a datacenter's servers, primary first. Without an argument, the keys of all
    * pools.
@@ -113,7 +113,7 @@ function secured(options: ConnectionOptions): TLSSocket {
 
 /** Memoizes the options until a reload or a change of the primary gossip key. */
 function serverOptions({ gossipKeys, manner }: RpcSecurity): () => TlsOptions | undefined {
-  let before: { readonly manner: RpcTlsManner; readonly key: Uint8Array | undefined } | undefined;
+  let before: { readonly manner: RpcTlsProfile; readonly key: Uint8Array | undefined } | undefined;
   let options: TlsOptions | undefined;
   return () => {
     const now = { manner: manner(), key: gossipKeys()[0] };
@@ -141,7 +141,7 @@ function serverOptions({ gossipKeys, manner }: RpcSecurity): () => TlsOptions | 
 
 function proofOf(
   socket: TLSSocket,
-  { authorities }: RpcTlsManner,
+  { authorities }: RpcTlsProfile,
   gossipKeys: readonly Uint8Array[],
 ): PeerProof {
   const certificate = socket.getPeerX509Certificate();

@@ -9,9 +9,9 @@ import { DEFAULT_CONFIG } from '../config/testing.ts';
 import { ConnectionPool } from '../rpc/connection-pool.ts';
 import { listenForRpc } from '../rpc/listener.ts';
 import { type RpcSecurity, secureNetwork } from '../rpc/secure-network.ts';
-import type { RpcTlsManner } from '../tls/agent-tls.ts';
+import type { RpcTlsProfile } from '../tls/agent-tls.ts';
 import type { CertifiedKey } from '../tls/credentials.ts';
-import { testAuthority } from '../tls/testing/certificates.ts';
+import { testCa } from '../tls/testing/certificates.ts';
 import { createAdmission } from './admission.ts';
 
 const cleanups: (() => unknown)[] = [];
@@ -29,7 +29,7 @@ interface Party {
 }
 
 function securityOf({ ca = [], keys = [], own, verifies = '' }: Party): RpcSecurity {
-  const manner: RpcTlsManner = {
+  const manner: RpcTlsProfile = {
     own,
     authorities: ca.map(({ cert }) => cert),
     serverAuthorities: ca.map(({ cert }) => cert),
@@ -105,8 +105,8 @@ function speakRaft(address: string, party: Party, from: string): Promise<boolean
 }
 
 const KEYS = [1, 2, 3].map((fill) => new Uint8Array(32).fill(fill)) as [Uint8Array, Uint8Array, Uint8Array];
-const ca = testAuthority();
-const otherCa = testAuthority();
+const ca = testCa();
+const otherCa = testCa();
 const ofServer = await ca.issue('server.dc1.consul');
 const ofServerElsewhere = await ca.issue('server.dc2.consul');
 const ofClient = await ca.issue('client.dc1.consul');

@@ -7,11 +7,11 @@ import { DEFAULT_CONFIG } from '../config/testing.ts';
 import type { SigningRequest } from '../rpc/endpoints.ts';
 import { storeAuthority } from '../state/authority.ts';
 import { Store } from '../state/store.ts';
-import { newAuthority } from '../tls/authority.ts';
+import { newBuiltInCa } from '../tls/authority.ts';
 import { signAgent } from './agent-certificates.ts';
 
 const { clock } = realEnv;
-const authority = newAuthority({ clusterId: 'cluster', nowMs: clock.nowMs(), config: {} });
+const authority = newBuiltInCa({ clusterId: 'cluster', nowMs: clock.nowMs(), config: {} });
 const { tables } = new Store();
 storeAuthority(tables, authority);
 const manner = {

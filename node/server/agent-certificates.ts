@@ -7,14 +7,14 @@ import type { Config } from '../config/config.ts';
 import type { SignedAgent, SigningRequest } from '../rpc/endpoints.ts';
 import { authorityOf, trustDomain } from '../state/authority.ts';
 import type { Tables } from '../state/tables.ts';
-import type { RpcTlsManner } from '../tls/agent-tls.ts';
+import type { RpcTlsProfile } from '../tls/agent-tls.ts';
 
 export interface SigningOptions {
   readonly config: Pick<Config, 'autoEncrypt' | 'datacenter' | 'domain'>;
   readonly clock: Clock;
   readonly tables: () => Tables;
   /** The servers' trusted CAs and verification settings, which are passed on to the agent. */
-  readonly manner: () => RpcTlsManner;
+  readonly manner: () => RpcTlsProfile;
 }
 
 const VALID_DAYS = 3;

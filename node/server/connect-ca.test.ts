@@ -3,7 +3,7 @@ import { beforeEach, expect, test } from 'vitest';
 import { silentLogger } from '../../shared/log.ts';
 import { leafQuery, readRoots } from '../rpc/connect-certificates.ts';
 import { connectCaConfiguration, connectCaRoots } from '../rpc/endpoints.ts';
-import { newAuthority } from '../tls/authority.ts';
+import { newBuiltInCa } from '../tls/authority.ts';
 import { certificatesIn } from '../tls/credentials.ts';
 import { isServiceCertificate, serviceOfUri } from '../tls/spiffe.ts';
 import { configureCa, maintainCa, signServiceLeaf } from './connect-ca.ts';
@@ -19,7 +19,7 @@ const ca = {
   caConfig: { ClusterID: 'one', LeafCertTTL: '2h' },
   datacenter: 'dc1',
   log: silentLogger,
-  newAuthority: async (spec) => newAuthority(spec),
+  newAuthority: async (spec) => newBuiltInCa(spec),
   tables: () => harness.store.tables,
   propose: async (command) => harness.apply(command),
 };
@@ -44,7 +44,7 @@ beforeEach(async () => {
 });
 
 test('a cluster keeps its first CA', async () => {
-  harness.apply(authorityMade({ authority: newAuthority({ clusterId: 'two', nowMs, config: {} }) }));
+  harness.apply(authorityMade({ authority: newBuiltInCa({ clusterId: 'two', nowMs, config: {} }) }));
   await restore();
   const { ActiveRootID, Roots, TrustDomain } = roots();
   const root = new X509Certificate(Roots[0].RootCert);

@@ -8,7 +8,7 @@ import { isServiceCertificate } from './spiffe.ts';
 /** The handshake record type in every TLS version. No other agent protocol starts with this byte. */
 const HANDSHAKE = 22;
 
-export interface SecureListening {
+export interface TlsAcceptOptions {
   /** The current TLS options, or undefined if TLS is disabled. Changes affect only new connections. */
   readonly options: () => TlsOptions | undefined;
   /** Timeout for the first byte, and again for the TLS handshake. */
@@ -21,31 +21,31 @@ export interface SecureListening {
 }
 
 /** @returns a handler for new sockets that have not been read from */
-export function acceptSecurely(listening: SecureListening): (socket: Socket) => void {
+export function acceptSecurely(listening: TlsAcceptOptions): (socket: Socket) => void {
   const { clock, handshakeTimeoutMs, onFailed, onPlain, onSecure } = listening;
   /** A TLS server that never listens. It is recreated when the options change. */
-  let server: { readonly options: TlsOptions; readonly speaks: Server } | undefined;
+  let server: { readonly options: TlsOptions; readonly tlsServer: Server } | undefined;
   const serverFor = (options: TlsOptions): Server => {
-    if (server?.options === options) return server.speaks;
-    const speaks = createServer({ ...options, handshakeTimeout: handshakeTimeoutMs }, (socket) => {
+    if (server?.options === options) return server.tlsServer;
+    const tlsServer = createServer({ ...options, handshakeTimeout: handshakeTimeoutMs }, (socket) => {
       if (!isServiceCertificate(socket.getPeerCertificate()?.subjectaltname)) return onSecure(socket);
       onFailed?.(socket, new Error('a service certificate cannot authenticate to an agent'));
       socket.destroy();
     });
-    speaks.on('tlsClientError', (error, socket) => {
+    tlsServer.on('tlsClientError', (error, socket) => {
       onFailed?.(socket, error);
       socket.destroy();
     });
-    server = { options, speaks };
-    return speaks;
+    server = { options, tlsServer };
+    return tlsServer;
   };
   return (socket) => {
-    const silence = clock.setTimer(handshakeTimeoutMs, () => socket.destroy());
-    socket.on('close', () => silence.cancel());
+    const firstByteTimer = clock.setTimer(handshakeTimeoutMs, () => socket.destroy());
+    socket.on('close', () => firstByteTimer.cancel());
     // The socket's next owner attaches its own error listener.
     socket.on('error', () => undefined);
     socket.once('data', (first: Buffer) => {
-      silence.cancel();
+      firstByteTimer.cancel();
       socket.pause();
       socket.unshift(first);
       const options = first[0] === HANDSHAKE ? listening.options() : undefined;

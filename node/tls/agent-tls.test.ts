@@ -7,14 +7,14 @@ import { expect, test } from 'vitest';
 import type { Config } from '../config/config.ts';
 import { DEFAULT_CONFIG } from '../config/testing.ts';
 import { AgentTls } from './agent-tls.ts';
-import { testAuthority } from './testing/certificates.ts';
+import { testCa } from './testing/certificates.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'agent-tls-test-'));
 const file = (name: string, content: string) => {
   writeFileSync(join(folder, name), content);
   return join(folder, name);
 };
-const ca = testAuthority();
+const ca = testCa();
 const [first, second] = [await ca.issue('server.dc1.consul'), await ca.issue('server.dc1.consul')];
 const caFile = file('ca.pem', ca.cert);
 const certFile = file('cert.pem', first.cert);

@@ -21,14 +21,14 @@ export interface AutomaticCredentials {
 }
 
 /** The TLS profile of one protocol. */
-export interface TlsManner extends Credentials {
+export interface TlsProfile extends Credentials {
   readonly verifyIncoming: boolean;
   readonly verifyOutgoing: boolean;
   /** Allowed TLS versions and cipher suites. */
   readonly limits: SecureContextOptions;
 }
 
-export interface RpcTlsManner extends TlsManner {
+export interface RpcTlsProfile extends TlsProfile {
   /** The subset of `authorities` trusted to issue server certificates. */
   readonly serverAuthorities: readonly string[];
   readonly verifyServerHostname: boolean;
@@ -53,7 +53,7 @@ interface Loaded {
 
 /** Invariant: `rpc`, `https` and `checks` are derived from `#loaded` and `#automatic`. */
 export class AgentTls {
-  rpc: RpcTlsManner;
+  rpc: RpcTlsProfile;
   /** Options for the HTTPS listeners. Undefined without a certificate. */
   https: TlsOptions | undefined;
   /** Options for health checks, with `enable_agent_tls_for_checks`. */
@@ -64,7 +64,7 @@ export class AgentTls {
   /** @throws Error if a file is invalid or a required certificate is missing */
   constructor(config: TlsConfig) {
     this.#loaded = load(config);
-    this.rpc = this.#rpcManner();
+    this.rpc = this.#rpcProfile();
     this.https = this.#httpsOptions();
     this.checks = this.#checkTls();
   }
@@ -84,12 +84,12 @@ export class AgentTls {
   prepare(config: TlsConfig, keepsVerifying = false): () => void {
     const before = verifying(this.#loaded.config);
     const { https, internalRpc } = config.tls;
-    const kept = {
+    const retained = {
       ...config.tls,
       https: { ...https, ...before.https },
       internalRpc: { ...internalRpc, ...before.internalRpc },
     };
-    const loaded = load(keepsVerifying ? { ...config, tls: kept } : config);
+    const loaded = load(keepsVerifying ? { ...config, tls: retained } : config);
     return () => {
       this.#loaded = loaded;
       this.#renew();
@@ -118,7 +118,7 @@ export class AgentTls {
   }
 
   #renew(): void {
-    this.rpc = this.#rpcManner();
+    this.rpc = this.#rpcProfile();
     this.https = this.#httpsOptions();
     this.checks = this.#checkTls();
   }
@@ -130,7 +130,7 @@ export class AgentTls {
     return { ...own, ca: [...serverAuthorities], serverName: serverName || nodeName };
   }
 
-  #rpcManner(): RpcTlsManner {
+  #rpcProfile(): RpcTlsProfile {
     const { config, rpc } = this.#loaded;
     const { authorities = [], clientAuthorities = [], own, verifyServerHostname = false } = this.#automatic;
     const settings = config.tls.internalRpc;
@@ -172,11 +172,11 @@ function verifying({ tls: { https, internalRpc } }: TlsConfig) {
 
 function load(config: TlsConfig): Loaded {
   const { tls } = config;
-  const gets = isAutomatic(config);
-  const https = loadCredentials(tls.https, gets);
+  const usesAutoEncrypt = isAutomatic(config);
+  const https = loadCredentials(tls.https, usesAutoEncrypt);
   const { internalRpc } = tls;
-  const rpc = { ...internalRpc, verifyOutgoing: internalRpc.verifyOutgoing || gets };
-  return { config, https, rpc: loadCredentials(rpc, gets) };
+  const rpc = { ...internalRpc, verifyOutgoing: internalRpc.verifyOutgoing || usesAutoEncrypt };
+  return { config, https, rpc: loadCredentials(rpc, usesAutoEncrypt) };
 }
 
 /** Whether the agent obtains its certificate through auto-encrypt. */

@@ -2,6 +2,6 @@
 
 import { parentPort, workerData } from 'node:worker_threads';
 import type { CaSpec } from '../../shared/model/connect.ts';
-import { newAuthority } from './authority.ts';
+import { newBuiltInCa } from './authority.ts';
 
-parentPort?.postMessage(newAuthority(workerData as CaSpec));
+parentPort?.postMessage(newBuiltInCa(workerData as CaSpec));

@@ -3,7 +3,7 @@
 import { hash, X509Certificate } from 'node:crypto';
 import type { CaSpec, CertificateAuthority, SignedLeaf } from '../../shared/model/connect.ts';
 import { caSettings, DEFAULT_KEY, leafTtlOf } from '../config/ca-settings.ts';
-import { createAuthority, crossSign, signLeaf } from './certificate.ts';
+import { createCaCertificate, crossSign, signLeaf } from './certificate.ts';
 import type { CertifiedKey } from './credentials.ts';
 import { serviceUri } from './spiffe.ts';
 
@@ -13,11 +13,11 @@ const CLOCK_SKEW_MS = 60_000;
 const CONFIGURATION = { IntermediateCertTTL: '8760h', LeafCertTTL: '72h', RootCertTTL: '87600h' };
 const NO_INDEXES = { CreateIndex: 0, ModifyIndex: 0 };
 
-export function newAuthority({ clusterId, config, nowMs, previous }: CaSpec): CertificateAuthority {
+export function newBuiltInCa({ clusterId, config, nowMs, previous }: CaSpec): CertificateAuthority {
   const uri = `spiffe://${clusterId}.consul`;
   const { key: algorithm = DEFAULT_KEY, rootTtlMs } = caSettings(config);
   const validity = validFor(rootTtlMs, nowMs);
-  const { cert, key } = createAuthority({ ...validity, permittedDomains: [], uri, key: algorithm });
+  const { cert, key } = createCaCertificate({ ...validity, permittedDomains: [], uri, key: algorithm });
   const { fingerprint, publicKey, serialNumber, validFromDate, validToDate } = new X509Certificate(cert);
   const keyId = hash('sha256', publicKey.export({ type: 'spki', format: 'der' }), 'hex');
   return {

@@ -49,7 +49,7 @@ export interface LeafSpec extends ValiditySpec {
   readonly uri?: string;
 }
 
-export function createAuthority(spec: AuthoritySpec): CertifiedKey {
+export function createCaCertificate(spec: AuthoritySpec): CertifiedKey {
   // The API exposes the serial as a JSON number, so it must be a safe integer.
   const serial = randomSerial(6);
   const number = BigInt(`0x${serial.toString('hex')}`);

@@ -28,10 +28,10 @@ const ED25519 = Buffer.from('300506032b6570', 'hex');
 const NO_NAME = Buffer.from('3000', 'hex');
 const SERIAL = Buffer.from('020101', 'hex');
 
-const known = new WeakMap<Uint8Array, GossipIdentity>();
+const cache = new WeakMap<Uint8Array, GossipIdentity>();
 
 export function gossipIdentity(gossipKey: Uint8Array): GossipIdentity {
-  const before = known.get(gossipKey);
+  const before = cache.get(gossipKey);
   if (before !== undefined) return before;
   const seed = Buffer.from(hkdfSync('sha256', gossipKey, '', 'proconsul rpc identity', 32));
   const key = createPrivateKey({ key: Buffer.concat([PKCS8_PREFIX, seed]), format: 'der', type: 'pkcs8' });
@@ -42,7 +42,7 @@ export function gossipIdentity(gossipKey: Uint8Array): GossipIdentity {
     publicKey,
     serverName: `${createHash('sha256').update(publicKey).digest('hex').slice(0, 32)}.gossip-key`,
   };
-  known.set(gossipKey, identity);
+  cache.set(gossipKey, identity);
   return identity;
 }
 
@@ -51,8 +51,8 @@ export function isHolder(
   gossipKeys: readonly Uint8Array[],
 ): boolean {
   if (certificate === undefined) return false;
-  const shown = publicKeyOf(certificate.publicKey);
-  return gossipKeys.some((key) => gossipIdentity(key).publicKey.equals(shown));
+  const presented = publicKeyOf(certificate.publicKey);
+  return gossipKeys.some((key) => gossipIdentity(key).publicKey.equals(presented));
 }
 
 const publicKeyOf = (key: KeyObject) => key.export({ type: 'spki', format: 'der' });

@@ -3,14 +3,14 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { testAuthority } from './testing/certificates.ts';
+import { testCa } from './testing/certificates.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'proconsul-trust-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 /** A process's trust store is fixed at startup. */
 test.skipIf(process.platform !== 'linux')('trusts a private CA in the system store', () => {
-  const own = testAuthority().cert.trim();
+  const own = testCa().cert.trim();
   const file = join(folder, 'authorities.pem');
   writeFileSync(file, own);
   const module = JSON.stringify(join(import.meta.dirname, '../../shared/node/system-trust.ts'));

@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from 'node:tls';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { testAuthority } from '../../node/tls/testing/certificates.ts';
+import { testCa } from '../../node/tls/testing/certificates.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
 import { startAgent, type TestAgent, temporaryFolder } from '../e2e/agent-process.ts';
@@ -16,7 +16,7 @@ import { startTraceCollector } from '../e2e/trace-collector.ts';
 const TOKEN = '0b7c9d1e-3f52-4a68-8c04-6e1a2b3c4d5f';
 const headers = { 'X-Consul-Token': TOKEN };
 const folder = temporaryFolder();
-const ca = testAuthority();
+const ca = testCa();
 let agent: TestAgent;
 let httpsUrl: string;
 
@@ -92,7 +92,7 @@ test('SIGHUP reloads the certificate and the CA, and keeps them if a file is bro
     return { GATEWAY_TLS_CERT: file('gateway.pem', cert), GATEWAY_TLS_KEY: file('gateway.key', key) };
   };
   const gateway = await start(
-    { ...(await install('old')), GATEWAY_NODES_CA: file('ca.pem', testAuthority().cert) },
+    { ...(await install('old')), GATEWAY_NODES_CA: file('ca.pem', testCa().cert) },
     httpsUrl,
   );
   const probe = async () => {

@@ -20,7 +20,7 @@ import { startProcess } from '../../launch/process.ts';
 import { ConnectionPool } from '../../node/rpc/connection-pool.ts';
 import { secureNetwork } from '../../node/rpc/secure-network.ts';
 import type { CertifiedKey } from '../../node/tls/credentials.ts';
-import { testAuthority } from '../../node/tls/testing/certificates.ts';
+import { testCa } from '../../node/tls/testing/certificates.ts';
 import { realEnv } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
@@ -34,7 +34,7 @@ afterAll(async () => {
   for (const cleanup of cleanups.reverse()) await cleanup();
 });
 
-const ca = testAuthority();
+const ca = testCa();
 const certified = {
   server: await ca.issue('server.dc1.consul', 'localhost'),
   client: await ca.issue('client.dc1.consul', 'localhost'),

@@ -15,7 +15,7 @@ import { nameFromText } from '../../../shared/dns/name.ts';
 import { realEnv } from '../../../shared/env.ts';
 import { sendRequest } from '../../../shared/node/http-client.ts';
 import { readDiscovery } from '../../config/discovery.ts';
-import { testAuthority } from '../../tls/testing/certificates.ts';
+import { testCa } from '../../tls/testing/certificates.ts';
 import type { Cloud } from './ask.ts';
 import { findAgents } from './cloud-join.ts';
 
@@ -337,7 +337,7 @@ test.each(['consul.hashicorp.com/auto-join-port', 'hashicorp/consul-auto-join-po
         conditions: [{ type: 'Ready', status: ready }],
       },
     });
-    const authority = testAuthority();
+    const authority = testCa();
     const asked: string[] = [];
     const server = createTlsServer(await authority.issue('localhost'), ({ url = '', headers }, response) => {
       asked.push(`${headers.authorization} ${url}`);

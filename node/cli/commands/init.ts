@@ -80,7 +80,7 @@ function check(
  */
 async function filesOf(cluster: Cluster): Promise<ReadonlyMap<string, string>> {
   const { addresses, dataDir, datacenter, names, out, validity } = cluster;
-  const { createAuthority, createLeaf } = await import('../../tls/certificate.ts');
+  const { createCaCertificate: createAuthority, createLeaf } = await import('../../tls/certificate.ts');
   // The CA must outlive the leaf certificates in order to sign their renewals.
   const authority = createAuthority({ ...validity, days: 2 * validity.days, permittedDomains: [] });
   const [management, agent, gateway, discovery] = Array.from({ length: 4 }, () => randomUUID());

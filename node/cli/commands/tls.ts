@@ -49,7 +49,7 @@ const createCa = defineCommand({
     const { 'cluster-id': clusterId, 'common-name': commonName } = flags;
     checkArguments(args, days, { domain, 'cluster-id': clusterId });
     const isConstrained = flags['name-constraint'] || additional.length > 0;
-    const { createAuthority } = await import('../../tls/certificate.ts');
+    const { createCaCertificate: createAuthority } = await import('../../tls/certificate.ts');
     const authority = createAuthority({
       days,
       permittedDomains: isConstrained ? [...additional, 'localhost', domain] : [],

@@ -7,7 +7,7 @@ import { Metrics } from '../../../shared/metrics.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import type { ReadOptions } from '../../rpc/backend.ts';
 import { Standing } from '../../rpc/standing.ts';
-import { testAuthority } from '../../tls/testing/certificates.ts';
+import { testCa } from '../../tls/testing/certificates.ts';
 import { send, startTestServer, type TestServer } from '../testing.ts';
 import { COUNTS_BYTES, forgetCounts, sharedCounts } from './shared-counts.ts';
 
@@ -191,7 +191,7 @@ describe('HTTP worker threads', () => {
   });
 
   test('use reloaded certificates immediately', async () => {
-    const authority = testAuthority();
+    const authority = testCa();
     const [before, after] = [await authority.issue('before'), await authority.issue('after')];
     let tls = { ...before };
     const server = await start({}, {}, { tls: () => tls });

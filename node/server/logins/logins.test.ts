@@ -7,14 +7,14 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { emptyJson } from '../../../shared/go-json.ts';
 import { AclRoleRequest, AuthMethodRequest, BindingRuleRequest } from '../../../shared/model/acl.ts';
 import { aclAuthMethodDelete, aclBindingRuleSet, aclLogout, aclRoleSet } from '../../rpc/endpoints.ts';
-import { testAuthority } from '../../tls/testing/certificates.ts';
+import { testCa } from '../../tls/testing/certificates.ts';
 import { Harness } from '../endpoints/harness.ts';
 import { Logins, storedMethod } from './logins.ts';
 
 const keys = await generateKeyPair('RS256');
 const strangers = await generateKeyPair('RS256');
 const PUBLIC_KEY = await exportSPKI(keys.publicKey);
-const authority = testAuthority();
+const authority = testCa();
 
 let server: Server;
 let url: string;

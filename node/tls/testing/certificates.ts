@@ -1,16 +1,16 @@
 /** A test CA that issues certificates. */
 
 import { realEnv } from '../../../shared/env.ts';
-import { createAuthority, createLeaf } from '../certificate.ts';
+import { createCaCertificate, createLeaf } from '../certificate.ts';
 import type { CertifiedKey } from '../credentials.ts';
 
-export interface TestAuthority extends CertifiedKey {
+export interface TestCa extends CertifiedKey {
   issue(...dnsNames: readonly string[]): Promise<CertifiedKey>;
 }
 
-export function testAuthority(): TestAuthority {
+export function testCa(): TestCa {
   const nowMs = realEnv.clock.nowMs();
-  const authority = createAuthority({ days: 1, nowMs, permittedDomains: [] });
+  const authority = createCaCertificate({ days: 1, nowMs, permittedDomains: [] });
   return {
     ...authority,
     issue: (...dnsNames) =>
