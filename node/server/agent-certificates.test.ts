@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { realEnv } from '../../shared/env.ts';
 import { DEFAULT_CONFIG } from '../config/testing.ts';
 import type { SigningRequest } from '../rpc/endpoints.ts';
-import { storeAuthority } from '../state/authority.ts';
+import { storeCa } from '../state/authority.ts';
 import { Store } from '../state/store.ts';
 import { newBuiltInCa } from '../tls/authority.ts';
 import { signAgent } from './agent-certificates.ts';
@@ -13,7 +13,7 @@ import { signAgent } from './agent-certificates.ts';
 const { clock } = realEnv;
 const authority = newBuiltInCa({ clusterId: 'cluster', nowMs: clock.nowMs(), config: {} });
 const { tables } = new Store();
-storeAuthority(tables, authority);
+storeCa(tables, authority);
 const manner = {
   own: undefined,
   authorities: ['CA', 'CA of clients'],

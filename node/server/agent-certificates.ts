@@ -5,7 +5,7 @@ import type { Clock } from '../../shared/env.ts';
 import { badRequest, messageOf, refused } from '../../shared/errors.ts';
 import type { Config } from '../config/config.ts';
 import type { SignedAgent, SigningRequest } from '../rpc/endpoints.ts';
-import { authorityOf, trustDomain } from '../state/authority.ts';
+import { builtInCa, trustDomain } from '../state/authority.ts';
 import type { Tables } from '../state/tables.ts';
 import type { RpcTlsProfile } from '../tls/agent-tls.ts';
 
@@ -33,7 +33,7 @@ export async function signAgent(options: SigningOptions, request: SigningRequest
       `mismatched datacenter (client_dc='${datacenter}' server_dc='${config.datacenter}'); check client has same datacenter set as servers`,
     );
   requireHarmless(request, config.domain);
-  const authority = authorityOf(tables());
+  const authority = builtInCa(tables());
   if (authority === undefined) throw refused('CA is uninitialized and unable to sign certificates yet');
   const { signLeaf } = await import('../tls/certificate.ts');
   const path = `agent/client/dc/${datacenter}/id/${encodeURIComponent(node)}`;

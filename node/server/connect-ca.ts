@@ -7,7 +7,7 @@ import type { CaConfigurationUpdate, CertificateAuthority, SignedLeaf } from '..
 import { isTree } from '../../shared/model/read-tree.ts';
 import { caSettings, leafTtlOf, requireValidTtls } from '../config/ca-settings.ts';
 import { connectCaConfigure, connectCaSign } from '../rpc/endpoints.ts';
-import { authorityOf } from '../state/authority.ts';
+import { builtInCa } from '../state/authority.ts';
 import type { Tables } from '../state/tables.ts';
 import { authorityConfigured, authorityMade, rootRotated, rootsPruned } from './endpoints/connect.ts';
 import { operation, type ServerOperation } from './local-endpoints.ts';
@@ -40,7 +40,7 @@ export async function maintainCa({
   propose,
   tables,
 }: ConnectCa): Promise<void> {
-  const authority = authorityOf(tables());
+  const authority = builtInCa(tables());
   const nowMs = env.clock.nowMs();
   try {
     if (authority?.retired?.some(({ untilMs }) => untilMs <= nowMs)) await propose(rootsPruned({ nowMs }));
@@ -121,7 +121,7 @@ async function rotationCommand(
 }
 
 function requireAuthority({ tables }: ConnectCa): CertificateAuthority {
-  const authority = authorityOf(tables());
+  const authority = builtInCa(tables());
   if (authority === undefined) throw refused('CA has not finished initializing');
   return authority;
 }

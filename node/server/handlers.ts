@@ -4,7 +4,7 @@ import type { Env } from '../../shared/env.ts';
 import type { LazyList } from '../../shared/lazy-list.ts';
 import type { Steps } from '../../shared/steps.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../rpc/endpoint.ts';
-import type { Answer } from '../state/answer.ts';
+import type { QueryResult } from '../state/answer.ts';
 import type { Tables } from '../state/tables.ts';
 import type { AnyLogCommand, Command } from './writes/commands.ts';
 
@@ -31,7 +31,7 @@ export interface ReadHandler<Args, Result> {
 }
 
 /** A list result may be a `LazyList`, which builds its items during rendering. */
-type Asked<Result> = Answer<Result | (Result extends readonly (infer Item)[] ? LazyList<Item> : never)>;
+type Asked<Result> = QueryResult<Result | (Result extends readonly (infer Item)[] ? LazyList<Item> : never)>;
 
 export interface AnswerParts<Result> {
   readonly handler: AnyReadHandler;

@@ -8,7 +8,7 @@ import type { NodeId, Term } from '../raft/types.ts';
 import { ConnectionPool } from '../rpc/connection-pool.ts';
 import type { RpcRequest } from '../rpc/messages.ts';
 import { Store } from '../state/store.ts';
-import { rememberWrite } from '../state/write-sessions.ts';
+import { recordWrite } from '../state/write-sessions.ts';
 import { Datacenters } from './datacenters.ts';
 import type { AnyReadHandler, AnyWriteHandler } from './handlers.ts';
 import { Leadership } from './leader/leadership.ts';
@@ -155,7 +155,7 @@ describe('writes', () => {
     await expect(settled).rejects.toMatchObject({ status: 409, message: FORGOTTEN_REQUEST_ID });
     const bad = writes.apply({ ...WRITE_CALL, requestId: 'x' });
     await expect(bad).rejects.toMatchObject({ status: 400 });
-    rememberWrite(store.tables, { session: SESSION, sequence: 3, settledBelow: 2 }, true, 9, 0);
+    recordWrite(store.tables, { session: SESSION, sequence: 3, settledBelow: 2 }, true, 9, 0);
     expect(await writes.apply({ ...WRITE_CALL, requestId: `${SESSION}.3.2` })).toBe(true);
     expect(raft.calls).toHaveLength(3);
   });

@@ -10,9 +10,9 @@ import type {
 } from '../../shared/model/acl.ts';
 import { inSteps, type Steps } from '../../shared/steps.ts';
 import { compoundKey, exactKey, keysUnder, nameKey } from './byte-text.ts';
-import { type Change, MANY, Refusal } from './change.ts';
-import { briefly, record } from './history.ts';
-import { own, ownData } from './interning.ts';
+import { BULK_THRESHOLD, type Change, Refusal } from './change.ts';
+import { firstLineOf, record } from './history.ts';
+import { intern, internDeep } from './interning.ts';
 import type { OrderedMap } from './ordered-map.ts';
 import { raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
@@ -42,7 +42,7 @@ export function setToken(change: Change, given: Unindexed<AclToken>): AclToken {
   const stored = indexed<AclToken>(change, given, existing);
   storeToken(tables, stored);
   touch(change, 'acl-tokens', given.AccessorID, existing, stored);
-  return shown(tables, stored);
+  return withResolvedLinks(tables, stored);
 }
 
 /** Removes a token if it exists. */
@@ -70,7 +70,8 @@ function tokenKeys(tables: Tables, token: AclToken): (readonly [OrderedMap<AclTo
     [tables.aclTokensBySecret, exactKey(token.SecretID)],
   ];
   if (method !== undefined) keys.push([tables.aclTokensByMethod, compoundKey(nameKey(method), accessor)]);
-  if (end !== undefined) keys.push([tables.aclTokensByEnd, compoundKey(timeKey(Date.parse(end)), accessor)]);
+  if (end !== undefined)
+    keys.push([tables.aclTokensByExpiration, compoundKey(timeKey(Date.parse(end)), accessor)]);
   return keys;
 }
 
@@ -78,28 +79,31 @@ export function tokenByAccessor(tables: Tables, accessor: string): AclToken | un
   return tables.aclTokens.get(idKey(accessor));
 }
 
-/** Also returns expired tokens that have not been reaped yet; see `hasEnded`. */
+/** Also returns expired tokens that have not been reaped yet; see `hasExpired`. */
 export function tokenBySecret(tables: Tables, secret: string): AclToken | undefined {
   return tables.aclTokensBySecret.get(exactKey(secret));
 }
 
-export function hasEnded({ ExpirationTime: end }: Pick<AclToken, 'ExpirationTime'>, nowMs: number): boolean {
+export function hasExpired(
+  { ExpirationTime: end }: Pick<AclToken, 'ExpirationTime'>,
+  nowMs: number,
+): boolean {
   return end !== undefined && Date.parse(end) <= nowMs;
 }
 
 /** Expired tokens, in order of expiration. */
-export function endedTokens(
+export function expiredTokens(
   tables: Tables,
   nowMs: number,
-  atMost: number,
-  isMeant: (token: AclToken) => boolean = () => true,
+  limit: number,
+  matches: (token: AclToken) => boolean = () => true,
 ): AclToken[] {
-  const ended: AclToken[] = [];
-  tables.aclTokensByEnd.scan({ from: '', to: timeKey(nowMs + 1) }, (token) => {
-    if (isMeant(token)) ended.push(token);
-    return ended.length < atMost;
+  const expired: AclToken[] = [];
+  tables.aclTokensByExpiration.scan({ from: '', to: timeKey(nowMs + 1) }, (token) => {
+    if (matches(token)) expired.push(token);
+    return expired.length < limit;
   });
-  return ended;
+  return expired;
 }
 
 /** Describes the policy or role table, whose objects have an ID and a unique case-insensitive name. */
@@ -150,7 +154,7 @@ export function setNamed<T extends Named>(change: Change, kind: NamedKind<T>, gi
   const stored = indexed<T>(change, given, existing);
   storeNamed(tables, kind, stored);
   touch(change, kind.table, given.ID, existing, stored);
-  return shown(tables, stored);
+  return withResolvedLinks(tables, stored);
 }
 
 /** Removes a policy or role if it exists. Links to it are left dangling; see `linked`. */
@@ -172,7 +176,7 @@ export function linked<T>(tables: Tables, kind: NamedKind<T>, links: readonly Ac
 }
 
 /** The response form of a token or role: links carry current names, and dangling ones are omitted. */
-export function shown<T extends AclToken | AclRole>(tables: Tables, stored: T): T {
+export function withResolvedLinks<T extends AclToken | AclRole>(tables: Tables, stored: T): T {
   const links = (kind: NamedKind<Named>, given: readonly AclLink[]) =>
     linked(tables, kind, given).map(({ ID, Name }) => ({ ID, Name }));
   const entries = Object.entries(stored).flatMap(([key, value]: [string, unknown]) => {
@@ -293,7 +297,10 @@ export function deleteAclObject(change: Change, table: AclTable, id: string): St
 
 /** Whether the deletion is large enough to need incremental apply. */
 export function hasManyTokens(tables: Tables, table: AclTable, id: string): boolean {
-  return table === 'acl-auth-methods' && tables.aclTokensByMethod.hasMoreThan(MANY, keysUnder(nameKey(id)));
+  return (
+    table === 'acl-auth-methods' &&
+    tables.aclTokensByMethod.hasMoreThan(BULK_THRESHOLD, keysUnder(nameKey(id)))
+  );
 }
 
 /**
@@ -324,7 +331,7 @@ function indexed<T extends { readonly CreateIndex: number }>(
   existing: T | undefined,
 ): T {
   const indexes = { CreateIndex: existing?.CreateIndex ?? index, ModifyIndex: index };
-  return { ...ownData(given), ...indexes } as unknown as T;
+  return { ...internDeep(given), ...indexes } as unknown as T;
 }
 
 /** @param after undefined for a deletion */
@@ -342,8 +349,8 @@ function touch(
   const object = after ?? before;
   const name = object !== undefined && 'Name' in object ? object.Name : id;
   record(change, 'acl', before === undefined ? 'created' : after === undefined ? 'deleted' : 'changed', {
-    Key: own(`${WORDS[table]}/${name}`),
-    Detail: briefly(object?.Description ?? ''),
+    Key: intern(`${WORDS[table]}/${name}`),
+    Detail: firstLineOf(object?.Description ?? ''),
   });
 }
 

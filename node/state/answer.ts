@@ -4,7 +4,7 @@ import { type TableName, tableIndex, tableTopics } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import type { Topic } from './topics.ts';
 
-export interface Answer<T> {
+export interface QueryResult<T> {
   /** Must not be mutated. */
   readonly value: T;
   /** Computes the current index, which can increase without the value changing. */
@@ -22,12 +22,12 @@ export interface Answer<T> {
 }
 
 /** Builds a result whose index is the highest index of the named tables. */
-export function answerFrom<T>(
+export function resultFrom<T>(
   names: readonly TableName[],
   topics: readonly Topic[],
   value: T,
   weightBytes?: number,
-): Answer<T> {
+): QueryResult<T> {
   const weight = weightBytes === undefined ? undefined : { weightBytes };
   return {
     value,

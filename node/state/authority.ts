@@ -1,10 +1,10 @@
 /** The built-in CA: one replicated record, created by the first leader. */
 
 import type { CaConfiguration, CaRoots, CertificateAuthority } from '../../shared/model/connect.ts';
-import { type Answer, answerFrom } from './answer.ts';
+import { type QueryResult, resultFrom } from './answer.ts';
 import type { Change } from './change.ts';
 import { changedFields, record } from './history.ts';
-import { ownData } from './interning.ts';
+import { internDeep } from './interning.ts';
 import { raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
@@ -12,16 +12,16 @@ import { topic } from './topics.ts';
 const KEY = 'authority';
 
 /** Returns the CA with its private key, or undefined until the first leader has created it. */
-export function authorityOf(tables: Tables): CertificateAuthority | undefined {
+export function builtInCa(tables: Tables): CertificateAuthority | undefined {
   return tables.authority.get(KEY);
 }
 
 /** Stores the CA unless one exists. */
-export function keepAuthority(change: Change, authority: CertificateAuthority): void {
+export function initializeCa(change: Change, authority: CertificateAuthority): void {
   const { index, tables } = change;
-  if (authorityOf(tables) !== undefined) return;
+  if (builtInCa(tables) !== undefined) return;
   const indexes = { CreateIndex: index, ModifyIndex: index };
-  storeAuthority(tables, {
+  storeCa(tables, {
     ...authority,
     root: { ...authority.root, ...indexes },
     configuration: { ...authority.configuration, ...indexes },
@@ -30,17 +30,17 @@ export function keepAuthority(change: Change, authority: CertificateAuthority): 
 }
 
 /** @returns false if the CA does not exist yet */
-export function configureAuthority(
+export function configureCa(
   change: Change,
   configuration: Omit<CaConfiguration, 'CreateIndex' | 'ModifyIndex'>,
 ): boolean {
   const { index, tables } = change;
-  const authority = authorityOf(tables);
+  const authority = builtInCa(tables);
   if (authority === undefined) return false;
   const { CreateIndex } = authority.configuration;
   const Detail = changedFields(authority.configuration.Config, configuration.Config);
   record(change, 'config', 'changed', { Key: 'connect-ca', Detail });
-  storeAuthority(tables, {
+  storeCa(tables, {
     ...authority,
     configuration: { ...configuration, CreateIndex, ModifyIndex: index },
   });
@@ -57,10 +57,10 @@ export interface RootRotation extends Pick<CertificateAuthority, 'privateKey' | 
 /** @returns false if `previousId` is no longer the active root */
 export function rotateRoot(change: Change, { previousId, privateKey, root, untilMs }: RootRotation): boolean {
   const { index, tables } = change;
-  const authority = authorityOf(tables);
+  const authority = builtInCa(tables);
   if (authority?.root.ID !== previousId) return false;
   const previous = { ...authority.root, Active: false, ModifyIndex: index };
-  storeAuthority(tables, {
+  storeCa(tables, {
     ...authority,
     privateKey,
     root: { ...root, CreateIndex: index, ModifyIndex: index },
@@ -71,22 +71,22 @@ export function rotateRoot(change: Change, { previousId, privateKey, root, until
 }
 
 export function pruneRoots(change: Change, nowMs: number): void {
-  const authority = authorityOf(change.tables);
+  const authority = builtInCa(change.tables);
   if (authority?.retired === undefined) return;
-  storeAuthority(change.tables, {
+  storeCa(change.tables, {
     ...authority,
     retired: authority.retired.filter(({ untilMs }) => untilMs > nowMs),
   });
   touch(change);
 }
 
-export function storeAuthority(tables: Tables, authority: CertificateAuthority): void {
-  tables.authority.set(KEY, ownData(authority));
+export function storeCa(tables: Tables, authority: CertificateAuthority): void {
+  tables.authority.set(KEY, internDeep(authority));
 }
 
 /** The root list is empty until the CA exists. */
-export function caRoots(tables: Tables): Answer<CaRoots> {
-  const authority = authorityOf(tables);
+export function caRoots(tables: Tables): QueryResult<CaRoots> {
+  const authority = builtInCa(tables);
   const found =
     authority === undefined
       ? { ActiveRootID: '', TrustDomain: '', Roots: [] }
@@ -95,11 +95,11 @@ export function caRoots(tables: Tables): Answer<CaRoots> {
           TrustDomain: trustDomain(authority.clusterId),
           Roots: [authority.root, ...(authority.retired ?? []).map(({ root }) => root)],
         };
-  return answerFrom(['authority'], [topic.authority], found);
+  return resultFrom(['authority'], [topic.authority], found);
 }
 
-export function caConfiguration(tables: Tables): Answer<CaConfiguration | null> {
-  return answerFrom(['authority'], [topic.authority], authorityOf(tables)?.configuration ?? null);
+export function caConfiguration(tables: Tables): QueryResult<CaConfiguration | null> {
+  return resultFrom(['authority'], [topic.authority], builtInCa(tables)?.configuration ?? null);
 }
 
 /** The SPIFFE trust domain of issued certificates. */

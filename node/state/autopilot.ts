@@ -1,7 +1,7 @@
 /** The autopilot configuration, one replicated record. */
 
 import type { AutopilotConfig, AutopilotSettings } from '../../shared/model/autopilot.ts';
-import type { Answer } from './answer.ts';
+import type { QueryResult } from './answer.ts';
 import type { Change } from './change.ts';
 import { changedFields, record } from './history.ts';
 import type { Tables } from './tables.ts';
@@ -10,7 +10,7 @@ import { topic } from './topics.ts';
 const KEY = 'config';
 
 /** The stored configuration; undefined until one was set: the leader's start-up sets the defaults. */
-export function autopilotConfig(tables: Tables): Answer<AutopilotConfig | undefined> {
+export function autopilotConfig(tables: Tables): QueryResult<AutopilotConfig | undefined> {
   const config = tables.autopilot.get(KEY);
   return {
     value: config,

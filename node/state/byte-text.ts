@@ -9,10 +9,10 @@ let scratch = Buffer.allocUnsafe(4096);
  * string, so it does not retain a larger parent such as a decoded command.
  */
 export function byteText(text: string): string {
-  const most = text.length * 3;
-  if (most > scratch.length) {
-    if (most > MAX_SCRATCH) return Buffer.from(text, 'utf8').toString('latin1');
-    scratch = Buffer.allocUnsafe(most);
+  const maxBytes = text.length * 3;
+  if (maxBytes > scratch.length) {
+    if (maxBytes > MAX_SCRATCH) return Buffer.from(text, 'utf8').toString('latin1');
+    scratch = Buffer.allocUnsafe(maxBytes);
   }
   return scratch.toString('latin1', 0, scratch.write(text, 'utf8'));
 }

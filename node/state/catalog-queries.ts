@@ -2,7 +2,7 @@
 
 import type { Node, Service, ServiceNode } from '../../shared/model/catalog.ts';
 import type { Steps } from '../../shared/steps.ts';
-import { type Answer, answerFrom } from './answer.ts';
+import { type QueryResult, resultFrom } from './answer.ts';
 import { keysUnder, nameKey } from './byte-text.ts';
 import { instancesOn } from './instances.ts';
 import { ALL } from './ordered-map.ts';
@@ -24,31 +24,31 @@ export type NodeMeta = Readonly<Record<string, string>>;
 export type ServiceKind = 'service' | 'connect';
 
 /** Lists the nodes matching `nodeMeta`, ordered by name. */
-export function* listNodes(tables: Tables, nodeMeta: NodeMeta): Steps<Answer<Node[]>> {
+export function* listNodes(tables: Tables, nodeMeta: NodeMeta): Steps<QueryResult<Node[]>> {
   const value: Node[] = [];
   yield* tables.nodes.scanInSteps(ALL, ({ node }) => {
     if (hasMeta(node, nodeMeta)) value.push(node);
   });
-  return answerFrom(['nodes', 'services'], [topic.nodes], value, 8 * value.length);
+  return resultFrom(['nodes', 'services'], [topic.nodes], value, 8 * value.length);
 }
 
 /**
  * Lists service names with the union of their instances' tags.
  *
  * @param nodeMeta includes only instances on matching nodes
- * @param counts includes only instances that satisfy this predicate
+ * @param matches includes only instances that satisfy this predicate
  */
 export function* listServices(
   tables: Tables,
   nodeMeta: NodeMeta,
-  counts?: (instance: ServiceNode) => boolean,
-): Steps<Answer<Record<string, string[]>>> {
-  if (Object.keys(nodeMeta).length === 0 && counts === undefined) {
+  matches?: (instance: ServiceNode) => boolean,
+): Steps<QueryResult<Record<string, string[]>>> {
+  if (Object.keys(nodeMeta).length === 0 && matches === undefined) {
     const names = allNames(tables);
-    return answerFrom(['services'], [topic.services], Object.fromEntries(names), 200 * names.size);
+    return resultFrom(['services'], [topic.services], Object.fromEntries(names), 200 * names.size);
   }
-  const names = Object.fromEntries(yield* namesOnNodes(tables, nodeMeta, counts));
-  return answerFrom(['nodes', 'services'], [topic.nodes, topic.services], names);
+  const names = Object.fromEntries(yield* namesOnNodes(tables, nodeMeta, matches));
+  return resultFrom(['nodes', 'services'], [topic.nodes, topic.services], names);
 }
 
 function allNames(tables: Tables): Map<string, string[]> {
@@ -63,12 +63,12 @@ function allNames(tables: Tables): Map<string, string[]> {
 function* namesOnNodes(
   tables: Tables,
   nodeMeta: NodeMeta,
-  counts: (instance: ServiceNode) => boolean = () => true,
+  matches: (instance: ServiceNode) => boolean = () => true,
 ): Steps<Map<string, string[]>> {
   const names = new Map<string, Set<string>>();
   yield* tables.instances.scanInSteps(ALL, ({ nodeKey, service }) => {
     const node = nodeOf(tables, nodeKey);
-    if (!hasMeta(node.node, nodeMeta) || !counts(flatService(node.node, service))) return;
+    if (!hasMeta(node.node, nodeMeta) || !matches(flatService(node.node, service))) return;
     const tags = names.get(service.Service) ?? new Set();
     for (const tag of service.Tags ?? []) tags.add(tag);
     names.set(service.Service, tags);
@@ -86,7 +86,7 @@ export function* serviceNodes(
   kind: ServiceKind,
   tags: readonly string[],
   nodeMeta: NodeMeta,
-): Steps<Answer<ServiceNode[]>> {
+): Steps<QueryResult<ServiceNode[]>> {
   const value = yield* instancesOf(tables, service, kind, tags, nodeMeta, ({ node }, instance) =>
     flatService(node, instance.service),
   );
@@ -158,7 +158,7 @@ export function instancesIndexTopics(tables: Tables, service: string, kind: Serv
 }
 
 /** A node with its services; null when it is unknown. */
-export function nodeServices(tables: Tables, nameOrId: string): Answer<NodeWithServices | null> {
+export function nodeServices(tables: Tables, nameOrId: string): QueryResult<NodeWithServices | null> {
   const record = nodeByNameOrIdPrefix(tables, nameOrId);
   const value =
     record === undefined

@@ -12,7 +12,7 @@ import type {
 import { EMPTY_PROXY, Locality, ServicePort, ServiceProxy } from '../../shared/model/catalog.ts';
 import { listOf } from '../../shared/model/shape.ts';
 import { defaultPort } from '../../shared/service-ports.ts';
-import { isSameData, own, ownData, ownMap, ownShape, ownTexts } from './interning.ts';
+import { intern, internBySchema, internDeep, internMap, internStrings, isSameData } from './interning.ts';
 
 export type ServiceRegistration = NonNullable<RegisterRequest['Service']>;
 export type CheckRegistration = NonNullable<RegisterRequest['Check']>;
@@ -39,16 +39,16 @@ const NEEDED: ReadonlySet<string> = new Set(['Definition', 'ID', 'Meta']);
  * Omits the empty fields of a service or check, which halves its size in the log and snapshots. The record
  * builders in this file restore them.
  */
-export function terse<T extends object>(registration: T): T {
-  const said: Partial<T> = {};
+export function withoutEmptyFields<T extends object>(registration: T): T {
+  const compact: Partial<T> = {};
   for (const name in registration) {
     const value = registration[name];
-    if (saysAnything(value) || NEEDED.has(name)) said[name] = value;
+    if (isNonEmpty(value) || NEEDED.has(name)) compact[name] = value;
   }
-  return said as T;
+  return compact as T;
 }
 
-function saysAnything(value: unknown): boolean {
+function isNonEmpty(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return Boolean(value);
   if (Array.isArray(value)) return value.length > 0;
   for (const item of Object.values(value)) if (item !== '' && !isEmptyJson(item)) return true;
@@ -57,32 +57,32 @@ function saysAnything(value: unknown): boolean {
 
 export function nodeRecord(request: RegisterRequest, indexes: Indexes): Node {
   return {
-    ID: own(request.ID ?? ''),
-    Node: own(request.Node),
-    Address: own(request.Address ?? ''),
-    Datacenter: own(request.Datacenter ?? ''),
-    TaggedAddresses: ownMap(request.TaggedAddresses),
-    Meta: ownMap(request.NodeMeta),
+    ID: intern(request.ID ?? ''),
+    Node: intern(request.Node),
+    Address: intern(request.Address ?? ''),
+    Datacenter: intern(request.Datacenter ?? ''),
+    TaggedAddresses: internMap(request.TaggedAddresses),
+    Meta: internMap(request.NodeMeta),
     ...localityOf(request),
     ...indexes,
   };
 }
 
 export function serviceRecord(service: ServiceRegistration, indexes: Indexes): Service {
-  const taggedAddresses = ownMap(service.TaggedAddresses);
+  const taggedAddresses = internMap(service.TaggedAddresses);
   const hasTaggedAddresses = taggedAddresses !== null && Object.keys(taggedAddresses).length > 0;
   const port = defaultPort(service);
   return {
-    ...(isFilled(service.Kind) ? { Kind: own(service.Kind) } : {}),
-    ID: own(service.ID),
-    Service: own(service.Service),
-    Tags: isFilled(service.Tags) ? ownTexts(service.Tags) : NO_TAGS,
-    Address: own(service.Address ?? ''),
+    ...(isFilled(service.Kind) ? { Kind: intern(service.Kind) } : {}),
+    ID: intern(service.ID),
+    Service: intern(service.Service),
+    Tags: isFilled(service.Tags) ? internStrings(service.Tags) : NO_TAGS,
+    Address: intern(service.Address ?? ''),
     ...(hasTaggedAddresses ? { TaggedAddresses: taggedAddresses } : {}),
-    Meta: ownMap(service.Meta),
+    Meta: internMap(service.Meta),
     ...(port === 0 ? {} : { Port: port }),
-    ...(isFilled(service.Ports) ? { Ports: ownShape(ServicePorts, service.Ports) } : {}),
-    ...(isFilled(service.SocketPath) ? { SocketPath: own(service.SocketPath) } : {}),
+    ...(isFilled(service.Ports) ? { Ports: internBySchema(ServicePorts, service.Ports) } : {}),
+    ...(isFilled(service.SocketPath) ? { SocketPath: intern(service.SocketPath) } : {}),
     Weights: weightsRecord(service.Weights),
     EnableTagOverride: service.EnableTagOverride ?? false,
     ...localityOf(service),
@@ -103,19 +103,19 @@ export function checkRecord(
   const definition = check.Definition ?? NO_DEFINITION;
   return {
     Node: nodeName,
-    CheckID: own(check.CheckID),
-    Name: own(check.Name ?? ''),
-    Status: own(isFilled(check.Status) ? check.Status : 'critical'),
-    Notes: own(check.Notes ?? ''),
-    Output: own(check.Output ?? ''),
+    CheckID: intern(check.CheckID),
+    Name: intern(check.Name ?? ''),
+    Status: intern(isFilled(check.Status) ? check.Status : 'critical'),
+    Notes: intern(check.Notes ?? ''),
+    Output: intern(check.Output ?? ''),
     ServiceID: service === undefined ? '' : service.ID,
     ServiceName: service === undefined ? '' : service.Service,
     ServiceTags: service === undefined ? NO_TAGS : (service.Tags ?? NO_TAGS),
-    Type: own(check.Type ?? ''),
-    Interval: own(check.Interval ?? ''),
-    Timeout: own(check.Timeout ?? ''),
+    Type: intern(check.Type ?? ''),
+    Interval: intern(check.Interval ?? ''),
+    Timeout: intern(check.Timeout ?? ''),
     ExposedPort: check.ExposedPort ?? 0,
-    Definition: Object.keys(definition).length === 0 ? NO_DEFINITION : ownData(definition),
+    Definition: Object.keys(definition).length === 0 ? NO_DEFINITION : internDeep(definition),
     // With a spread, V8 would store these properties out of line, which uses 25% more memory.
     CreateIndex: indexes.CreateIndex,
     ModifyIndex: indexes.ModifyIndex,
@@ -134,12 +134,12 @@ function weightsRecord(weights: Weights | null | undefined): Weights {
 
 function proxyRecord(proxy: ServiceProxy | null | undefined): ServiceProxy {
   if (proxy === null || proxy === undefined || isSameData(proxy, EMPTY_PROXY)) return EMPTY_PROXY;
-  const record = ownShape(ServiceProxy, proxy);
+  const record = internBySchema(ServiceProxy, proxy);
   return isSameData(record, EMPTY_PROXY) ? EMPTY_PROXY : record;
 }
 
 function localityOf({ Locality: given }: { readonly Locality?: Locality }): { Locality?: Locality } {
-  const locality = given && ownShape(Locality, given);
+  const locality = given && internBySchema(Locality, given);
   return locality === undefined || Object.keys(locality).length === 0 ? {} : { Locality: locality };
 }
 
@@ -171,11 +171,11 @@ export function restoredCheck(
   check: HealthCheck,
   near: { readonly node: Node; readonly service: Service | undefined },
 ): HealthCheck {
-  const once = (text: string, known: string | undefined) => (text === known ? known : own(text));
+  const once = (text: string, known: string | undefined) => (text === known ? known : intern(text));
   const service = isFilled(check.ServiceID) && {
     ID: once(check.ServiceID, near.service?.ID),
     Service: once(check.ServiceName, near.service?.Service),
-    Tags: isFilled(check.ServiceTags) ? ownTexts(check.ServiceTags) : NO_TAGS,
+    Tags: isFilled(check.ServiceTags) ? internStrings(check.ServiceTags) : NO_TAGS,
   };
   return checkRecord(check, service || undefined, once(check.Node, near.node.Node), indexesOf(check));
 }

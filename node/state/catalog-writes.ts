@@ -8,8 +8,8 @@ import type { CheckRegistration, ServiceRegistration } from './catalog-records.t
 import { nodeRecord, serviceRecord } from './catalog-records.ts';
 import type { Change } from './change.ts';
 import {
-  MANY,
-  MANY_TOUCHED,
+  BULK_THRESHOLD,
+  BULK_TOUCH_THRESHOLD,
   MISSING_NODE,
   MISSING_SERVICE,
   prefixed,
@@ -30,7 +30,13 @@ import { changedFields, record } from './history.ts';
 import { removeInstance, storeInstance, touchInstance } from './instances.ts';
 import { isSameData } from './interning.ts';
 import type { NodeRecord } from './records.ts';
-import { CLUSTER, endSession, endSessionsOfCheck, holdMuch, sessionsOfCheck } from './sessions.ts';
+import {
+  CLUSTER,
+  invalidateSession,
+  invalidateSessionsOfCheck,
+  isBulkInvalidation,
+  sessionsOfCheck,
+} from './sessions.ts';
 import { markRemoved, raiseNode, raiseService, raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
@@ -59,14 +65,14 @@ function checksIn(request: RegisterRequest): CheckRegistration[] {
 }
 
 /** Whether the registration is large enough to need incremental apply. */
-export function changesMuch(tables: Tables, request: RegisterRequest): boolean {
+export function isBulkChange(tables: Tables, request: RegisterRequest): boolean {
   const nodeKey = nameKey(request.Node);
   // Renaming a node first removes it under its old name.
   const known = request.ID ? tables.nodesById.get(request.ID.toLowerCase()) : undefined;
   return (
     (changesNode(tables, request) && hasManyInstances(tables, nodeKey)) ||
-    (known !== undefined && known.key !== nodeKey && hasMuch(tables, known.node.Node)) ||
-    checksIn(request).some((check) => concernsMuch(tables, nodeKey, check, check.Status === 'critical'))
+    (known !== undefined && known.key !== nodeKey && isLargeNode(tables, known.node.Node)) ||
+    checksIn(request).some((check) => isBulkCheckChange(tables, nodeKey, check, check.Status === 'critical'))
   );
 }
 
@@ -75,7 +81,7 @@ export function changesMuch(tables: Tables, request: RegisterRequest): boolean {
  *
  * @param endsSessions whether the change invalidates dependent sessions
  */
-export function concernsMuch(
+export function isBulkCheckChange(
   tables: Tables,
   nodeKey: string,
   { CheckID, ServiceID }: Pick<CheckRegistration, 'CheckID' | 'ServiceID'>,
@@ -83,13 +89,13 @@ export function concernsMuch(
 ): boolean {
   return (
     (!ServiceID && hasManyInstances(tables, nodeKey)) ||
-    (endsSessions && holdMuch(tables, sessionsOfCheck(tables, nodeKey, CheckID)))
+    (endsSessions && isBulkInvalidation(tables, sessionsOfCheck(tables, nodeKey, CheckID)))
   );
 }
 
 /** A node change touches every instance on the node. */
 function hasManyInstances(tables: Tables, nodeKey: string): boolean {
-  return tables.instances.hasMoreThan(MANY_TOUCHED, keysUnder(nodeKey));
+  return tables.instances.hasMoreThan(BULK_TOUCH_THRESHOLD, keysUnder(nodeKey));
 }
 
 /**
@@ -117,7 +123,7 @@ export function* deregister(change: Change, request: Omit<DeregisterRequest, 'Da
     const isPlaced = isPlacedCheck(tables, nodeKey, request.CheckID);
     if (keeps && isPlaced) return;
     yield* deleteCheck(change, nodeKey, request.CheckID);
-    if (isPlaced) yield* endSessionsOfCheck(change, CLUSTER, request.CheckID);
+    if (isPlaced) yield* invalidateSessionsOfCheck(change, CLUSTER, request.CheckID);
   } else {
     if (keeps) requireNothingPlaced(tables, request.Node);
     yield* deleteNode(change, nodeKey);
@@ -125,16 +131,18 @@ export function* deregister(change: Change, request: Omit<DeregisterRequest, 'Da
 }
 
 /** Whether the deregistration is large enough to need incremental apply. */
-export function removesMuch(
+export function isBulkRemoval(
   tables: Tables,
   { CheckID, Node: node, ServiceID }: Omit<DeregisterRequest, 'Datacenter'>,
 ): boolean {
-  if (!ServiceID && !CheckID) return hasMuch(tables, node);
+  if (!ServiceID && !CheckID) return isLargeNode(tables, node);
   const nodeKey = nameKey(node);
   const checks = ServiceID
     ? (tables.instances.get(compoundKey(nodeKey, nameKey(ServiceID)))?.checks ?? [])
     : [tables.checks.get(compoundKey(nodeKey, nameKey(CheckID)))].filter((check) => check !== undefined);
-  return checks.length > MANY || checks.some((check) => concernsMuch(tables, nodeKey, check, true));
+  return (
+    checks.length > BULK_THRESHOLD || checks.some((check) => isBulkCheckChange(tables, nodeKey, check, true))
+  );
 }
 
 /** @throws Refusal if the node hosts floating services */
@@ -229,7 +237,7 @@ export function changesNode(tables: Tables, request: RegisterRequest): boolean {
   return !isSameNode(known, request.Datacenter ? request : { ...request, Datacenter: known.Datacenter });
 }
 
-const NOWHERE = {};
+const NO_LOCALITY = {};
 
 function isSameNode(node: Node, request: RegisterRequest): boolean {
   return (
@@ -239,7 +247,7 @@ function isSameNode(node: Node, request: RegisterRequest): boolean {
     node.Datacenter === (request.Datacenter ?? '') &&
     isSameData(node.TaggedAddresses, request.TaggedAddresses ?? null) &&
     isSameData(node.Meta, request.NodeMeta ?? null) &&
-    isSameData(node.Locality ?? NOWHERE, request.Locality ?? NOWHERE)
+    isSameData(node.Locality ?? NO_LOCALITY, request.Locality ?? NO_LOCALITY)
   );
 }
 
@@ -314,12 +322,12 @@ export function* removeEntry(change: Change, nodeKey: string, serviceId: string)
 }
 
 /** Whether removing the node needs incremental apply. */
-function hasMuch(tables: Tables, node: string): boolean {
+function isLargeNode(tables: Tables, node: string): boolean {
   const range = keysUnder(nameKey(node));
   return (
-    tables.instances.hasMoreThan(MANY, range) ||
-    tables.checks.hasMoreThan(MANY, range) ||
-    holdMuch(tables, tables.sessionsByNode.values(range))
+    tables.instances.hasMoreThan(BULK_THRESHOLD, range) ||
+    tables.checks.hasMoreThan(BULK_THRESHOLD, range) ||
+    isBulkInvalidation(tables, tables.sessionsByNode.values(range))
   );
 }
 
@@ -343,7 +351,7 @@ export function* deleteNode(change: Change, nodeKey: string): Steps<void> {
     yield* removeCheck(change, nodeKey, check);
     yield;
   }
-  for (const { ID } of tables.sessionsByNode.values(keysUnder(nodeKey))) yield* endSession(change, ID);
+  for (const { ID } of tables.sessionsByNode.values(keysUnder(nodeKey))) yield* invalidateSession(change, ID);
   if (tables.coordinates.delete(nodeKey) !== undefined) {
     raiseTable(tables, 'coordinates', index);
     watches.touch(topic.coordinates);

@@ -21,7 +21,7 @@ export class Refusal extends Error {
 }
 
 /** Rolls the command back but still returns a result to the caller. */
-export class Undone extends Error {
+export class RolledBack extends Error {
   override readonly name = 'Undone';
   readonly result: unknown;
 
@@ -32,9 +32,9 @@ export class Undone extends Error {
 }
 
 /** Changing this many records takes a few milliseconds. Larger changes are applied incrementally. */
-export const MANY = 256;
+export const BULK_THRESHOLD = 256;
 /** The same threshold for records that are only touched. */
-export const MANY_TOUCHED = 2048;
+export const BULK_TOUCH_THRESHOLD = 2048;
 
 /** Runs a step and prefixes the message of any `Refusal` it throws. */
 export function prefixed<Result>(prefix: string, step: () => Result): Result {

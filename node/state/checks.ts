@@ -10,11 +10,11 @@ import type { CheckRegistration } from './catalog-records.ts';
 import { checkRecord } from './catalog-records.ts';
 import type { Change } from './change.ts';
 import { MISSING_NODE, MISSING_SERVICE, Refusal } from './change.ts';
-import { briefly, record } from './history.ts';
+import { firstLineOf, record } from './history.ts';
 import { replaceInstance, touchHealth } from './instances.ts';
 import { isSameData } from './interning.ts';
 import type { InstanceRecord } from './records.ts';
-import { CLUSTER, endSessionsOfCheck } from './sessions.ts';
+import { CLUSTER, invalidateSessionsOfCheck } from './sessions.ts';
 import { raiseService, raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
@@ -42,10 +42,10 @@ export function* ensureCheck(change: Change, registration: CheckRegistration): S
   const isUnchanged =
     existing !== undefined && isSameData({ ...existing, ModifyIndex: 0 }, { ...check, ModifyIndex: 0 });
   if (check.Status === CRITICAL) {
-    yield* endSessionsOfCheck(change, nodeKey, check.CheckID);
+    yield* invalidateSessionsOfCheck(change, nodeKey, check.CheckID);
     const placed = tables.floatingByCheck.get(nameKey(check.CheckID));
     if (placed !== undefined && nameKey(placed.node) === nodeKey)
-      yield* endSessionsOfCheck(change, CLUSTER, check.CheckID);
+      yield* invalidateSessionsOfCheck(change, CLUSTER, check.CheckID);
   }
   if (isUnchanged) return;
   if (existing !== undefined) {
@@ -56,7 +56,7 @@ export function* ensureCheck(change: Change, registration: CheckRegistration): S
   indexCheck(tables, nodeKey, check);
   raiseTable(tables, 'checks', index);
   yield* touchCheck(change, nodeKey, check);
-  if (existing?.Status !== check.Status) remember(change, existing, check);
+  if (existing?.Status !== check.Status) recordHistory(change, existing, check);
 }
 
 /** Removes a check, if it exists, and invalidates its dependent sessions. */
@@ -64,10 +64,14 @@ export function* deleteCheck(change: Change, nodeKey: string, checkId: string): 
   const existing = change.tables.checks.get(compoundKey(nodeKey, nameKey(checkId)));
   if (existing === undefined) return;
   yield* removeCheck(change, nodeKey, existing);
-  remember(change, existing, undefined);
+  recordHistory(change, existing, undefined);
 }
 
-function remember(change: Change, before: HealthCheck | undefined, after: HealthCheck | undefined): void {
+function recordHistory(
+  change: Change,
+  before: HealthCheck | undefined,
+  after: HealthCheck | undefined,
+): void {
   const check = after ?? before;
   if (check === undefined) return;
   record(change, 'health', before === undefined ? 'created' : after === undefined ? 'deleted' : 'changed', {
@@ -77,7 +81,7 @@ function remember(change: Change, before: HealthCheck | undefined, after: Health
     CheckID: check.CheckID,
     From: before?.Status ?? '',
     To: after?.Status ?? '',
-    Detail: briefly(after?.Output ?? ''),
+    Detail: firstLineOf(after?.Output ?? ''),
   });
 }
 
@@ -89,7 +93,7 @@ export function* removeCheck(change: Change, nodeKey: string, existing: HealthCh
   raiseTable(tables, 'checks', index);
   if (existing.ServiceID === '') raiseTable(tables, 'services', index);
   yield* touchCheck(change, nodeKey, existing);
-  yield* endSessionsOfCheck(change, nodeKey, existing.CheckID);
+  yield* invalidateSessionsOfCheck(change, nodeKey, existing.CheckID);
 }
 
 /** All checks on a node, ordered by check ID. */

@@ -5,11 +5,11 @@ import { asUint64 } from '../../shared/go-json.ts';
 import type { ConfigEntry, ConfigEntryDefinition } from '../../shared/model/config-entry.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import type { Uint64 } from '../../shared/model/shape.ts';
-import { type Answer, answerFrom } from './answer.ts';
+import { type QueryResult, resultFrom } from './answer.ts';
 import { compoundKey, exactKey, keysUnder, nameKey } from './byte-text.ts';
 import type { Change } from './change.ts';
 import { record } from './history.ts';
-import { own, ownData } from './interning.ts';
+import { intern, internDeep } from './interning.ts';
 import { raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
@@ -25,13 +25,14 @@ export function setConfigEntry(
   if (ifModifyIndex !== undefined && Number(ifModifyIndex) !== (existing?.ModifyIndex ?? 0)) return false;
   const Hash = hashOf(definition);
   storeConfigEntry(tables, {
-    ...ownData(definition),
+    ...internDeep(definition),
     Hash,
     CreateIndex: existing?.CreateIndex ?? index,
     ModifyIndex: index,
   });
   touchEntries(change);
-  if (existing?.Hash !== Hash) remember(change, existing === undefined ? 'created' : 'changed', definition);
+  if (existing?.Hash !== Hash)
+    recordHistory(change, existing === undefined ? 'created' : 'changed', definition);
   return true;
 }
 
@@ -58,18 +59,18 @@ export function deleteConfigEntry(
   if (ifModifyIndex !== undefined && Number(ifModifyIndex) !== existing.ModifyIndex) return false;
   configEntries.delete(entryKey(kind, name));
   touchEntries(change);
-  remember(change, 'deleted', existing);
+  recordHistory(change, 'deleted', existing);
   return true;
 }
 
 /** Records history. Entries about a service can also be found by the service's name. */
-function remember(
+function recordHistory(
   change: Change,
   action: HistoryEntry['Action'],
   { Kind: kind, Name: name }: ConfigEntryDefinition,
 ): void {
-  const Service = kind.startsWith('service-') || kind.endsWith('-gateway') ? own(name) : '';
-  record(change, 'config', action, { Key: own(`${kind}/${name}`), Service });
+  const Service = kind.startsWith('service-') || kind.endsWith('-gateway') ? intern(name) : '';
+  record(change, 'config', action, { Key: intern(`${kind}/${name}`), Service });
 }
 
 /** Gives an entry from a 0.1.0 snapshot the `Hash` that replaying its log command would give it. */
@@ -83,15 +84,15 @@ export function storeConfigEntry(tables: Tables, entry: ConfigEntry): void {
 }
 
 /** The value is null if the entry does not exist. */
-export function configEntry(tables: Tables, kind: string, name: string): Answer<ConfigEntry | null> {
+export function configEntry(tables: Tables, kind: string, name: string): QueryResult<ConfigEntry | null> {
   const found = tables.configEntries.get(entryKey(kind, name)) ?? null;
-  return answerFrom(['config-entries'], [topic.configEntries], found);
+  return resultFrom(['config-entries'], [topic.configEntries], found);
 }
 
 /** All entries of a kind, ordered by name. */
-export function configEntriesOfKind(tables: Tables, kind: string): Answer<ConfigEntry[]> {
+export function configEntriesOfKind(tables: Tables, kind: string): QueryResult<ConfigEntry[]> {
   const found = tables.configEntries.values(keysUnder(exactKey(kind)));
-  return answerFrom(['config-entries'], [topic.configEntries], found);
+  return resultFrom(['config-entries'], [topic.configEntries], found);
 }
 
 function touchEntries({ tables, watches, index }: Change): void {

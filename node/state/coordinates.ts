@@ -3,7 +3,7 @@
 import { distanceSeconds } from '../../shared/distance.ts';
 import type { Coordinate } from '../../shared/model/coordinate.ts';
 import { mapInChunks, type Steps, sorted } from '../../shared/steps.ts';
-import { type Answer, answerFrom } from './answer.ts';
+import { type QueryResult, resultFrom } from './answer.ts';
 import { nameKey } from './byte-text.ts';
 import type { Change } from './change.ts';
 import { isSameData } from './interning.ts';
@@ -41,9 +41,9 @@ export function updateCoordinates(change: Change, updates: readonly CoordinateUp
 }
 
 /** The coordinates of all nodes, ordered by node. */
-export function allCoordinates(tables: Tables): Answer<CoordinateRecord[]> {
+export function allCoordinates(tables: Tables): QueryResult<CoordinateRecord[]> {
   const value = tables.coordinates.values();
-  return answerFrom(['coordinates'], [topic.coordinates], value, 8 * value.length);
+  return resultFrom(['coordinates'], [topic.coordinates], value, 8 * value.length);
 }
 
 /**

@@ -5,7 +5,7 @@ import { checkAsStored, serviceAsStored } from '../../shared/model/as-stored.ts'
 import type { HealthCheck, HealthEntry, Node } from '../../shared/model/catalog.ts';
 import type { NodeInfo } from '../../shared/model/ui.ts';
 import type { Steps } from '../../shared/steps.ts';
-import { type Answer, answerFrom } from './answer.ts';
+import { type QueryResult, resultFrom } from './answer.ts';
 import { nameKey } from './byte-text.ts';
 import { nodeOf } from './catalog-queries.ts';
 import { checksOn } from './checks.ts';
@@ -21,7 +21,7 @@ const CATALOG = ['nodes', 'services', 'checks'] as const;
 const EVERYTHING = [topic.nodes, topic.services, topic.checksInState('any')];
 
 /** Every instance with node and checks, those of the node first; ordered by node and service ID. */
-export function* serviceDump(tables: Tables): Steps<Answer<LazyList<HealthEntry>>> {
+export function* serviceDump(tables: Tables): Steps<QueryResult<LazyList<HealthEntry>>> {
   const instances: InstanceRecord[] = [];
   const nodes = new Map<string, NodeRecord>();
   yield* tables.instances.scanInSteps(ALL, (instance) => {
@@ -32,24 +32,24 @@ export function* serviceDump(tables: Tables): Steps<Answer<LazyList<HealthEntry>
   const value = LazyList.of(instances, (instance) =>
     healthEntry(nodes.get(instance.nodeKey) as NodeRecord, instance),
   );
-  return answerFrom(CATALOG, EVERYTHING, value, 8 * value.length);
+  return resultFrom(CATALOG, EVERYTHING, value, 8 * value.length);
 }
 
 /** Every node with its services and checks, ordered by name. */
-export function* nodeDump(tables: Tables): Steps<Answer<LazyList<NodeInfo>>> {
+export function* nodeDump(tables: Tables): Steps<QueryResult<LazyList<NodeInfo>>> {
   const nodes: WholeNode[] = [];
   for (const record of tables.nodes.values()) {
     nodes.push(wholeNode(tables, record));
     yield;
   }
-  return answerFrom(CATALOG, EVERYTHING, LazyList.of(nodes, nodeInfoOf), 320 * nodes.length);
+  return resultFrom(CATALOG, EVERYTHING, LazyList.of(nodes, nodeInfoOf), 320 * nodes.length);
 }
 
 /** One node, by name, in a list; `[]` when it is unknown. */
-export function nodeInfo(tables: Tables, node: string): Answer<NodeInfo[]> {
+export function nodeInfo(tables: Tables, node: string): QueryResult<NodeInfo[]> {
   const record = tables.nodes.get(nameKey(node));
   const value = record === undefined ? [] : [nodeInfoOf(wholeNode(tables, record))];
-  return answerFrom(CATALOG, [topic.node(node), topic.nodeChecks(node)], value);
+  return resultFrom(CATALOG, [topic.node(node), topic.nodeChecks(node)], value);
 }
 
 interface WholeNode {
@@ -78,9 +78,9 @@ function nodeInfoOf({ checks, instances, node }: WholeNode): NodeInfo {
  * The service name of the first instance (by node and service ID) with this address, or ''. The address index
  * is rebuilt lazily after any service changes.
  */
-export function serviceAtAddress(tables: Tables, address: string): Answer<string> {
+export function serviceAtAddress(tables: Tables, address: string): QueryResult<string> {
   const name = address === '' ? undefined : namesByAddress(tables).get(address);
-  return answerFrom(['services'], [topic.services], name ?? '');
+  return resultFrom(['services'], [topic.services], name ?? '');
 }
 
 interface AddressIndex {

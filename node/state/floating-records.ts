@@ -10,14 +10,14 @@ import {
 import type { FloatingPart, FloatingPlace, Holders, PlacedService } from '../../shared/model/floating.ts';
 import { NOT_PLACED } from '../../shared/model/floating.ts';
 import { runToCompletion } from '../../shared/steps.ts';
-import { type Answer, answerFrom } from './answer.ts';
+import { type QueryResult, resultFrom } from './answer.ts';
 import { compoundKey, keysUnder, nameKey } from './byte-text.ts';
 import { serviceRecord } from './catalog-records.ts';
 import type { Change } from './change.ts';
 import { Refusal } from './change.ts';
 import { isSameData } from './interning.ts';
 import type { FloatingRecord } from './records.ts';
-import { CLUSTER, endSessionsOfCheck } from './sessions.ts';
+import { CLUSTER, invalidateSessionsOfCheck } from './sessions.ts';
 import { raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
@@ -46,7 +46,7 @@ function removeFloating(change: Change, record: FloatingRecord): void {
 function endSessionsOfGone(change: Change, { parts }: FloatingRecord): void {
   for (const { check } of parts.flatMap((part) => part.checks))
     if (!change.tables.floatingByCheck.get(nameKey(check.CheckID)))
-      runToCompletion(endSessionsOfCheck(change, CLUSTER, check.CheckID));
+      runToCompletion(invalidateSessionsOfCheck(change, CLUSTER, check.CheckID));
 }
 
 function unindexFloating(tables: Tables, record: FloatingRecord): void {
@@ -150,13 +150,13 @@ export function floatingOn(tables: Tables, nodeKey: string): FloatingRecord[] {
 }
 
 /** All placements. */
-export function floatingPlaces(tables: Tables): Answer<FloatingPlace[]> {
+export function floatingPlaces(tables: Tables): QueryResult<FloatingPlace[]> {
   const value = tables.floating.values().map(placeOf);
-  return answerFrom(['floating'], [topic.floating], value, 100 * value.length);
+  return resultFrom(['floating'], [topic.floating], value, 100 * value.length);
 }
 
 /** Finds the nodes that have a service or check with this ID, using one lookup per node. */
-export function holders(tables: Tables, kind: 'service' | 'check', id: string): Answer<Holders> {
+export function holders(tables: Tables, kind: 'service' | 'check', id: string): QueryResult<Holders> {
   const key = nameKey(id);
   const isService = kind === 'service';
   const nameOn = (node: string) =>
@@ -174,7 +174,7 @@ export function holders(tables: Tables, kind: 'service' | 'check', id: string): 
     Carrier: placed?.node ?? null,
   };
   const changing = isService ? topic.services : topic.checksInState('any');
-  return answerFrom(
+  return resultFrom(
     ['nodes', isService ? 'services' : 'checks', 'floating'],
     [topic.nodes, changing, topic.floating],
     value,
@@ -186,9 +186,9 @@ function placeOf({ id, node, generation }: FloatingRecord): FloatingPlace {
 }
 
 /** The placements assigned to a node, ordered by service ID. */
-export function placedOn(tables: Tables, node: string): Answer<FloatingPlace[]> {
+export function placedOn(tables: Tables, node: string): QueryResult<FloatingPlace[]> {
   const value = floatingOn(tables, nameKey(node)).map(placeOf);
-  return answerFrom(['floating'], [topic.floatingOn(node)], value, 100 * value.length);
+  return resultFrom(['floating'], [topic.floatingOn(node)], value, 100 * value.length);
 }
 
 /**
@@ -199,13 +199,13 @@ export function placedServices(
   tables: Tables,
   node: string,
   ids: readonly string[],
-): Answer<PlacedService[]> {
+): QueryResult<PlacedService[]> {
   const value = ids.flatMap((id) => {
     const record = placedHere(tables, nameKey(node), id);
     return record === undefined ? [] : [placedService(tables, record)];
   });
-  const answer = answerFrom(['floating'], [topic.floatingOn(node)], value, 2000 * value.length);
-  return { ...answer, unwatched: [topic.nodeChecks(node), topic.node(node)] };
+  const result = resultFrom(['floating'], [topic.floatingOn(node)], value, 2000 * value.length);
+  return { ...result, unwatched: [topic.nodeChecks(node), topic.node(node)] };
 }
 
 /** Adds the catalog's current check statuses, and its tags if `EnableTagOverride` is set. */

@@ -25,7 +25,7 @@ import {
   storeFloating,
   withoutService,
 } from './floating-records.ts';
-import { ownData } from './interning.ts';
+import { internDeep } from './interning.ts';
 import type { FloatingRecord } from './records.ts';
 import type { Tables } from './tables.ts';
 
@@ -37,7 +37,7 @@ import type { Tables } from './tables.ts';
  */
 export function registerFloating(change: Change, registration: FloatingRegistration): PlacedService {
   const { tables, index } = change;
-  const parts = ownData(registration.parts);
+  const parts = internDeep(registration.parts);
   const id = parts[0]?.service.ID;
   if (id === undefined || id === '') throw new Refusal('a floating service needs an ID');
   const before = tables.floating.get(nameKey(id));
@@ -46,7 +46,7 @@ export function registerFloating(change: Change, registration: FloatingRegistrat
   runToCompletion(registerNode(change, registration.node));
   for (const part of parts) requireUnclaimed(tables, registration.node.Node, part, before);
   const node = nodeName(tables, registration.node.Node);
-  if (isTakenForDead(tables, node)) throw new Refusal(AGENT_NOT_ALIVE);
+  if (isNodeFailed(tables, node)) throw new Refusal(AGENT_NOT_ALIVE);
   const isSameNode = before !== undefined && nameKey(before.node) === nameKey(node);
   const record: FloatingRecord = {
     id,
@@ -68,12 +68,12 @@ export function changeFloatingChecks(change: Change, wanted: FloatingCheckChange
   const { tables, index } = change;
   const before = placedHere(tables, nameKey(wanted.node), wanted.id);
   if (before === undefined) throw new Refusal(`${NOT_PLACED}: ${quoted(wanted.id)} on ${wanted.node}`);
-  const set = ownData(wanted.set);
+  const set = internDeep(wanted.set);
   const gone = new Set([...wanted.remove, ...set.map(({ check }) => check.CheckID)].map(nameKey));
   const parts = currentParts(tables, before).map((part) => {
-    const kept = part.checks.filter(({ check }) => !gone.has(nameKey(check.CheckID)));
-    const isMeant = nameKey(part.service.ID) === nameKey(wanted.id);
-    return { ...part, checks: isMeant ? [...kept, ...set] : kept };
+    const retained = part.checks.filter(({ check }) => !gone.has(nameKey(check.CheckID)));
+    const isTarget = nameKey(part.service.ID) === nameKey(wanted.id);
+    return { ...part, checks: isTarget ? [...retained, ...set] : retained };
   });
   const record: FloatingRecord = { ...before, generation: index, parts };
   place(change, record, before);
@@ -93,7 +93,7 @@ export function assignFloating(change: Change, moves: readonly FloatingMove[]): 
     const before = tables.floating.get(nameKey(move.id));
     const nodeKey = nameKey(move.node);
     if (before?.generation !== move.generation || nameKey(before.node) === nodeKey) continue;
-    if (!tables.nodes.get(nodeKey) || isTakenForDead(tables, move.node)) continue;
+    if (!tables.nodes.get(nodeKey) || isNodeFailed(tables, move.node)) continue;
     const parts = currentParts(tables, before);
     if (parts.some((part) => isTaken(tables, nodeKey, part))) continue;
     const node = nodeName(tables, move.node);
@@ -163,7 +163,7 @@ function mergedParts(
     const old = known.find(({ service }) => nameKey(service.ID) === nameKey(part.service.ID))?.checks ?? [];
     const named = new Set(part.checks.map(({ check }) => nameKey(check.CheckID)));
     const isReplacing = replaceChecks || part.isSidecar;
-    const kept = old.filter(
+    const retained = old.filter(
       ({ check, definition }) =>
         !named.has(nameKey(check.CheckID)) && (!isReplacing || (cas !== undefined && definition === null)),
     );
@@ -171,7 +171,7 @@ function mergedParts(
       const same = old.find(({ check }) => nameKey(check.CheckID) === nameKey(wanted.check.CheckID))?.check;
       return same === undefined ? wanted : { ...wanted, check: withStatus(wanted.check, same) };
     });
-    return { ...part, checks: [...checks, ...kept] };
+    return { ...part, checks: [...checks, ...retained] };
   });
 }
 
@@ -204,7 +204,7 @@ function isTaken(tables: Tables, nodeKey: string, { service, checks }: FloatingP
   return checks.some(({ check }) => tables.checks.get(compoundKey(nodeKey, nameKey(check.CheckID))));
 }
 
-function isTakenForDead(tables: Tables, node: string): boolean {
+function isNodeFailed(tables: Tables, node: string): boolean {
   return tables.checks.get(compoundKey(nameKey(node), SERF_HEALTH))?.Status === 'critical';
 }
 

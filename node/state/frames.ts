@@ -6,7 +6,7 @@ const CHUNK_BYTES = 64 << 10;
 const LENGTH_BYTES = 4;
 
 /** A greater length indicates corruption. */
-const LONGEST_FRAME_BYTES = 1 << 30;
+const MAX_FRAME_BYTES = 1 << 30;
 
 /**
  * Each frame is copied before yielding, so sources may share a buffer. All chunks share one buffer, so copy a
@@ -17,15 +17,15 @@ export function* writeFrames(frames: Iterable<Uint8Array>): Generator<Uint8Array
   const chunk = Buffer.allocUnsafeSlow(CHUNK_BYTES);
   let filled = 0;
   const header = Buffer.allocUnsafe(LENGTH_BYTES);
-  let aside = Buffer.alloc(0);
+  let scratch = Buffer.alloc(0);
   for (const frame of frames) {
     header.writeUInt32BE(frame.length);
     const fits = filled + LENGTH_BYTES + frame.length <= CHUNK_BYTES;
     if (!fits) {
-      if (aside.length < frame.length) aside = Buffer.allocUnsafeSlow(frame.length);
-      aside.set(frame);
+      if (scratch.length < frame.length) scratch = Buffer.allocUnsafeSlow(frame.length);
+      scratch.set(frame);
     }
-    for (const bytes of [header, fits ? frame : aside.subarray(0, frame.length)]) {
+    for (const bytes of [header, fits ? frame : scratch.subarray(0, frame.length)]) {
       for (let at = 0; at < bytes.length; ) {
         const count = Math.min(CHUNK_BYTES - filled, bytes.length - at);
         chunk.set(bytes.subarray(at, at + count), filled);
@@ -84,7 +84,7 @@ export class FrameReader {
         if (pending.size < LENGTH_BYTES) return;
         const at = pending.take(LENGTH_BYTES);
         this.#length = pending.bytes.readUInt32BE(at);
-        if (this.#length > LONGEST_FRAME_BYTES) throw new Error(`frame of ${this.#length} bytes is too long`);
+        if (this.#length > MAX_FRAME_BYTES) throw new Error(`frame of ${this.#length} bytes is too long`);
       }
       if (pending.size < this.#length) return;
       const start = pending.take(this.#length);

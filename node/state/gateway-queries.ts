@@ -3,7 +3,7 @@
 import type { HealthEntry } from '../../shared/model/catalog.ts';
 import type { ConfigEntry, GatewayService } from '../../shared/model/config-entry.ts';
 import type { Steps } from '../../shared/steps.ts';
-import { type Answer, answerFrom } from './answer.ts';
+import { type QueryResult, resultFrom } from './answer.ts';
 import { nameKey } from './byte-text.ts';
 import { instancesOf, type NodeMeta } from './catalog-queries.ts';
 import { configEntriesOfKind, configEntry } from './config-entries.ts';
@@ -15,14 +15,14 @@ const WILDCARD = '*';
 const SERVERS = 'consul';
 
 /** Ordered by service name; null when there are none. */
-export function gatewayServices(tables: Tables, gateway: string): Answer<GatewayService[] | null> {
+export function gatewayServices(tables: Tables, gateway: string): QueryResult<GatewayService[] | null> {
   const found = servicesOf(tables, gateway);
   const value = found.length === 0 ? null : found;
-  return answerFrom(['config-entries', 'services'], [topic.configEntries, topic.services], value);
+  return resultFrom(['config-entries', 'services'], [topic.configEntries, topic.services], value);
 }
 
 /** Instances of the services that a gateway exposes. */
-export function gatewayInstances(tables: Tables, gateway: string): Steps<Answer<HealthEntry[]>> {
+export function gatewayInstances(tables: Tables, gateway: string): Steps<QueryResult<HealthEntry[]>> {
   const names = new Set(servicesOf(tables, gateway).map(({ Service: { Name: name } }) => name));
   return instancesOfAll(tables, [...names], {});
 }
@@ -32,7 +32,7 @@ export function exposingGateways(
   tables: Tables,
   service: string,
   nodeMeta: NodeMeta,
-): Steps<Answer<HealthEntry[]>> {
+): Steps<QueryResult<HealthEntry[]>> {
   const exposes = (gateway: string) =>
     servicesOf(tables, gateway).some(({ Service }) => nameKey(Service.Name) === nameKey(service));
   const gateways = configEntriesOfKind(tables, 'ingress-gateway').value.map(({ Name }) => Name);
@@ -43,12 +43,12 @@ function* instancesOfAll(
   tables: Tables,
   names: readonly string[],
   nodeMeta: NodeMeta,
-): Steps<Answer<HealthEntry[]>> {
+): Steps<QueryResult<HealthEntry[]>> {
   const found: HealthEntry[] = [];
   for (const name of names)
     for (const entry of yield* instancesOf(tables, name, 'service', [], nodeMeta, healthEntry))
       found.push(entry);
-  return answerFrom(
+  return resultFrom(
     ['nodes', 'services', 'checks', 'config-entries'],
     [topic.configEntries, topic.nodes, topic.services, topic.checksInState('any')],
     found,

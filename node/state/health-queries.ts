@@ -2,7 +2,7 @@
 
 import type { HealthCheck, HealthEntry } from '../../shared/model/catalog.ts';
 import type { Steps } from '../../shared/steps.ts';
-import { type Answer, answerFrom } from './answer.ts';
+import { type QueryResult, resultFrom } from './answer.ts';
 import { keysUnder, nameKey } from './byte-text.ts';
 import type { NodeMeta, ServiceKind } from './catalog-queries.ts';
 import {
@@ -19,9 +19,9 @@ import type { Tables } from './tables.ts';
 import { type Topic, topic } from './topics.ts';
 
 /** All checks on a node, ordered by check ID. */
-export function nodeChecks(tables: Tables, node: string): Answer<HealthCheck[]> {
+export function nodeChecks(tables: Tables, node: string): QueryResult<HealthCheck[]> {
   const checks = checksOn(tables, nameKey(node));
-  return answerFrom(['checks'], [topic.nodeChecks(node)], checks, 8 * checks.length);
+  return resultFrom(['checks'], [topic.nodeChecks(node)], checks, 8 * checks.length);
 }
 
 /** Checks of a service's instances, those of their nodes not included, ordered by node and check ID. */
@@ -29,9 +29,9 @@ export function serviceChecks(
   tables: Tables,
   service: string,
   nodeMeta: NodeMeta,
-): Steps<Answer<HealthCheck[]>> {
+): Steps<QueryResult<HealthCheck[]>> {
   const range = keysUnder(nameKey(service));
-  return checksAnswer(tables, tables.checksByService, range, topic.serviceChecks(service), nodeMeta);
+  return scanChecks(tables, tables.checksByService, range, topic.serviceChecks(service), nodeMeta);
 }
 
 /** Checks in a state (case-insensitive), or all checks for `any`, ordered by node and check ID. */
@@ -39,13 +39,13 @@ export function checksInState(
   tables: Tables,
   state: string,
   nodeMeta: NodeMeta,
-): Steps<Answer<HealthCheck[]>> {
-  const looksAt = topic.checksInState(state);
-  if (state === 'any') return checksAnswer(tables, tables.checks, ALL, looksAt, nodeMeta);
+): Steps<QueryResult<HealthCheck[]>> {
+  const stateTopic = topic.checksInState(state);
+  if (state === 'any') return scanChecks(tables, tables.checks, ALL, stateTopic, nodeMeta);
   const key = nameKey(state);
   return key === PASSING
-    ? checksAnswer(tables, tables.checks, ALL, looksAt, nodeMeta, passes)
-    : checksAnswer(tables, tables.checksNotPassing, keysUnder(key), looksAt, nodeMeta);
+    ? scanChecks(tables, tables.checks, ALL, stateTopic, nodeMeta, passes)
+    : scanChecks(tables, tables.checksNotPassing, keysUnder(key), stateTopic, nodeMeta);
 }
 
 /**
@@ -59,7 +59,7 @@ export function* serviceHealth(
   kind: ServiceKind,
   tags: readonly string[],
   nodeMeta: NodeMeta,
-): Steps<Answer<HealthEntry[]>> {
+): Steps<QueryResult<HealthEntry[]>> {
   const value = yield* instancesOf(tables, service, kind, tags, nodeMeta, healthEntry);
   return {
     value,
@@ -91,22 +91,22 @@ export function isPassing(entry: HealthEntry): boolean {
 /**
  * Scans checks on nodes matching `nodeMeta`. With a meta filter, the result also depends on the nodes table.
  */
-function* checksAnswer(
+function* scanChecks(
   tables: Tables,
   table: OrderedMap<HealthCheck>,
   range: KeyRange,
   watched: Topic,
   nodeMeta: NodeMeta,
-  counts: (check: HealthCheck) => boolean = () => true,
-): Steps<Answer<HealthCheck[]>> {
+  matches: (check: HealthCheck) => boolean = () => true,
+): Steps<QueryResult<HealthCheck[]>> {
   const found: HealthCheck[] = [];
   const isAny = Object.keys(nodeMeta).length === 0;
   yield* table.scanInSteps(range, (check) => {
-    if (!counts(check)) return;
+    if (!matches(check)) return;
     const node = isAny ? undefined : tables.nodes.get(nameKey(check.Node))?.node;
     if (isAny || (node !== undefined && hasMeta(node, nodeMeta))) found.push(check);
   });
   return isAny
-    ? answerFrom(['checks'], [watched], found, 8 * found.length)
-    : answerFrom(['nodes', 'checks'], [watched, topic.nodes], found, 8 * found.length);
+    ? resultFrom(['checks'], [watched], found, 8 * found.length)
+    : resultFrom(['nodes', 'checks'], [watched, topic.nodes], found, 8 * found.length);
 }

@@ -7,22 +7,22 @@ import {
   type HistoryQuery,
 } from '../../shared/model/history.ts';
 import type { Steps } from '../../shared/steps.ts';
-import type { Answer } from './answer.ts';
+import type { QueryResult } from './answer.ts';
 import { nameKey } from './byte-text.ts';
-import { entriesOf, recentEntries, WITH_ALL_BELOW } from './history.ts';
-import type { HistoryRecord, Remembered } from './records.ts';
+import { entriesOf, RECURSIVE_DELETE, recentEntries } from './history.ts';
+import type { HistoryRecord, StoredHistoryEntry } from './records.ts';
 import type { Tables } from './tables.ts';
 import { type Topic, topic } from './topics.ts';
 
 /** Returns matching entries, newest first. Entries of one command are ordered by kind. */
-export function* recentChanges(tables: Tables, question: HistoryQuery): Steps<Answer<HistoryEntry[]>> {
-  const kinds = HISTORY_KINDS.filter((kind) => isAskedFor(kind, question));
+export function* recentChanges(tables: Tables, query: HistoryQuery): Steps<QueryResult<HistoryEntry[]>> {
+  const kinds = HISTORY_KINDS.filter((kind) => isRequested(kind, query));
   const sources = kinds.flatMap((kind) => {
     const record = tables.history.get(kind);
-    return record === undefined ? [] : [new Source(kind, record, question)];
+    return record === undefined ? [] : [new Source(kind, record, query)];
   });
   const value: HistoryEntry[] = [];
-  while (value.length < question.limit) {
+  while (value.length < query.limit) {
     for (const source of sources) if (source.index === 0) yield* source.fill();
     const newest = sources.reduce<Source | undefined>(
       (best, source) => (source.index > (best?.index ?? 0) ? source : best),
@@ -36,7 +36,7 @@ export function* recentChanges(tables: Tables, question: HistoryQuery): Steps<An
     value,
     indexOf: (now) => Math.max(newestIndex, ...kinds.map((kind) => now.history.get(kind)?.droppedIndex ?? 0)),
     // A blocking query needs at least one topic, even if no kind can match.
-    topics: [topic.leader, ...kinds.flatMap((kind) => topicsOf(kind, question))],
+    topics: [topic.leader, ...kinds.flatMap((kind) => topicsOf(kind, query))],
     unwatched: [topic.history],
     weightBytes: 512 + value.length * 400,
   };
@@ -44,7 +44,7 @@ export function* recentChanges(tables: Tables, question: HistoryQuery): Steps<An
 
 /** In schema order. */
 const OPTIONAL = Object.keys(HistoryEntry.fields).slice(4) as Exclude<
-  keyof Remembered,
+  keyof StoredHistoryEntry,
   'Action' | 'Index' | 'TimeMs'
 >[];
 
@@ -68,10 +68,10 @@ const NAMED_BY: Readonly<Record<HistoryKind, readonly ('key' | 'node' | 'service
   acl: ['key'],
 };
 
-function isAskedFor(kind: HistoryKind, question: HistoryQuery): boolean {
-  const { kinds } = question;
+function isRequested(kind: HistoryKind, query: HistoryQuery): boolean {
+  const { kinds } = query;
   const isNamed = (['key', 'node', 'service'] as const).every(
-    (name) => question[name] === '' || NAMED_BY[kind].includes(name),
+    (name) => query[name] === '' || NAMED_BY[kind].includes(name),
   );
   return isNamed && (kinds.length === 0 || kinds.includes(kind));
 }
@@ -109,16 +109,16 @@ function topicsOf(kind: HistoryKind, { key, node, service }: HistoryQuery): read
 class Source {
   readonly #kind: HistoryKind;
   readonly #record: HistoryRecord;
-  readonly #question: HistoryQuery;
+  readonly #query: HistoryQuery;
   #chunksLeft: number;
-  #found: Remembered[];
+  #found: StoredHistoryEntry[];
 
-  constructor(kind: HistoryKind, record: HistoryRecord, question: HistoryQuery) {
+  constructor(kind: HistoryKind, record: HistoryRecord, query: HistoryQuery) {
     this.#kind = kind;
     this.#record = record;
-    this.#question = question;
+    this.#query = query;
     this.#chunksLeft = record.chunks.length;
-    this.#found = recentEntries(record).filter(this.#fits);
+    this.#found = recentEntries(record).filter(this.#matches);
   }
 
   /** The next entry's index, or 0 if there is none. */
@@ -128,29 +128,29 @@ class Source {
 
   /** Decodes older chunks until a matching entry is found. */
   *fill(): Steps<void> {
-    const { key, sinceMs } = this.#question;
-    const untilMs = this.#question.untilMs || Number.POSITIVE_INFINITY;
+    const { key, sinceMs } = this.#query;
+    const untilMs = this.#query.untilMs || Number.POSITIVE_INFINITY;
     const named = JSON.stringify(key).slice(1, -1);
     while (this.#found.length === 0 && this.#chunksLeft > 0) {
       const chunk = this.#record.chunks[--this.#chunksLeft];
       if (chunk === undefined || chunk.untilMs < sinceMs || chunk.sinceMs > untilMs) continue;
       // A substring test is much faster than parsing a chunk without matches.
-      if (!chunk.json.includes(named) && !chunk.json.includes(WITH_ALL_BELOW)) continue;
-      this.#found = entriesOf(chunk).filter(this.#fits);
+      if (!chunk.json.includes(named) && !chunk.json.includes(RECURSIVE_DELETE)) continue;
+      this.#found = entriesOf(chunk).filter(this.#matches);
       yield;
     }
   }
 
   take(): HistoryEntry {
-    const found = this.#found.pop() as Remembered;
+    const found = this.#found.pop() as StoredHistoryEntry;
     const { Action, Index, TimeMs } = found;
     const entry = { Index, Time: new Date(TimeMs).toISOString(), Kind: this.#kind, Action };
     for (const name of OPTIONAL) if (found[name]) Object.assign(entry, { [name]: found[name] });
     return entry;
   }
 
-  readonly #fits = (entry: Remembered): boolean => {
-    const { key, node, service, sinceMs, untilMs } = this.#question;
+  readonly #matches = (entry: StoredHistoryEntry): boolean => {
+    const { key, node, service, sinceMs, untilMs } = this.#query;
     return (
       entry.TimeMs >= sinceMs &&
       (untilMs === 0 || entry.TimeMs <= untilMs) &&
@@ -165,7 +165,7 @@ function isSameName(a: string, b: string): boolean {
   return a === b || (a.length === b.length && nameKey(a) === nameKey(b));
 }
 
-function isOfKey({ Detail, Key }: Remembered, key: string): boolean {
+function isOfKey({ Detail, Key }: StoredHistoryEntry, key: string): boolean {
   if (Key === key || (key.endsWith('/') && Key.startsWith(key))) return true;
-  return Detail === WITH_ALL_BELOW && key.startsWith(Key);
+  return Detail === RECURSIVE_DELETE && key.startsWith(Key);
 }

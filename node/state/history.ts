@@ -5,16 +5,18 @@
 
 import { HISTORY_KINDS, type HistoryEntry, type HistoryKind } from '../../shared/model/history.ts';
 import type { Change } from './change.ts';
-import { isSameData, own, ownData } from './interning.ts';
+import { intern, internDeep, isSameData } from './interning.ts';
 import type { MapSnapshot } from './ordered-map.ts';
-import type { HistoryChunk, HistoryRecord, Remembered } from './records.ts';
+import type { HistoryChunk, HistoryRecord, StoredHistoryEntry } from './records.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
 
 /** The entry fields supplied by the caller of `record`. */
-export type HistoryFields = Partial<Omit<Remembered, 'Accessor' | 'Action' | 'By' | 'Index' | 'TimeMs'>>;
+export type HistoryFields = Partial<
+  Omit<StoredHistoryEntry, 'Accessor' | 'Action' | 'By' | 'Index' | 'TimeMs'>
+>;
 
-const NOTHING: HistoryRecord = {
+const EMPTY_HISTORY: HistoryRecord = {
   chunks: [],
   chunkBytes: 0,
   recent: [],
@@ -27,12 +29,12 @@ const MAX_RECENT = 256;
 const MAX_RECENT_BYTES = 64 * 1024;
 /** Estimated size of an entry, excluding its variable-length strings. */
 const ENTRY_BYTES = 200;
-const LONGEST_DETAIL = 200;
+const MAX_DETAIL_LENGTH = 200;
 /** Changes to one key within the same window are merged into one entry. */
 const MERGED_MS = 60_000;
 
 /** Marks a recursive delete of the prefix `Key`. */
-export const WITH_ALL_BELOW = 'with all below';
+export const RECURSIVE_DELETE = 'with all below';
 
 const LIMIT = 'bytes';
 
@@ -71,7 +73,7 @@ export function record(
 ): void {
   const { by, index, nowMs, tables } = change;
   if (historyLimit(tables) === 0) return;
-  const entry: Remembered = {
+  const entry: StoredHistoryEntry = {
     Index: index,
     TimeMs: nowMs,
     Action: action,
@@ -88,7 +90,7 @@ export function record(
     Accessor: by,
     By: by === '' ? '' : descriptionOf(tables, by),
   };
-  const before = tables.history.get(kind) ?? { ...NOTHING, recent: [] };
+  const before = tables.history.get(kind) ?? { ...EMPTY_HISTORY, recent: [] };
   before.recent[before.count] = entry;
   const after: HistoryRecord = {
     chunks: before.chunks,
@@ -100,19 +102,21 @@ export function record(
     droppedIndex: before.droppedIndex,
   };
   const isFull = after.count >= MAX_RECENT || after.recentBytes >= recentLimit(tables);
-  tables.history.set(kind, isFull ? settled(after, recentLimit(tables)) : after);
+  tables.history.set(kind, isFull ? compacted(after, recentLimit(tables)) : after);
   if (isFull) dropOldest(change);
 }
 
 function descriptionOf({ aclTokens }: Tables, accessor: string): string {
   const { Description = '' } = aclTokens.get(accessor.toLowerCase()) ?? {};
-  return Description.length > LONGEST_DETAIL ? briefly(Description) : Description;
+  return Description.length > MAX_DETAIL_LENGTH ? firstLineOf(Description) : Description;
 }
 
 /** Returns a copy of the first line, truncated if it is long. */
-export function briefly(text: string): string {
+export function firstLineOf(text: string): string {
   const line = text.trimStart().split('\n', 1)[0]?.trimEnd() ?? '';
-  return own(line.length > LONGEST_DETAIL ? `${line.slice(0, LONGEST_DETAIL - 1).toWellFormed()}…` : line);
+  return intern(
+    line.length > MAX_DETAIL_LENGTH ? `${line.slice(0, MAX_DETAIL_LENGTH - 1).toWellFormed()}…` : line,
+  );
 }
 
 /** Lists the names of the changed fields, or '' for a new object. */
@@ -120,7 +124,7 @@ export function changedFields<T extends object>(before: T | undefined, after: T)
   if (before === undefined) return '';
   const names = new Set([...Object.keys(before), ...Object.keys(after)]) as Set<keyof T & string>;
   names.delete('ModifyIndex' as keyof T & string);
-  return briefly([...names].filter((name) => !isSameData(before[name], after[name])).join(', '));
+  return firstLineOf([...names].filter((name) => !isSameData(before[name], after[name])).join(', '));
 }
 
 /**
@@ -131,13 +135,13 @@ function recentLimit(tables: Tables): number {
   return Math.min(MAX_RECENT_BYTES, historyLimit(tables) / (2 * HISTORY_KINDS.length));
 }
 
-function bytesOf({ By, CheckID, Detail, Key, Node, Service, ServiceID }: Remembered): number {
+function bytesOf({ By, CheckID, Detail, Key, Node, Service, ServiceID }: StoredHistoryEntry): number {
   const names = Key.length + Node.length + Service.length + ServiceID.length + CheckID.length;
   return ENTRY_BYTES + names + Detail.length + By.length;
 }
 
 /** Makes a chunk of the recent entries, unless merging them is enough. */
-function settled(full: HistoryRecord, limitBytes: number): HistoryRecord {
+function compacted(full: HistoryRecord, limitBytes: number): HistoryRecord {
   const entries = recentEntries(full);
   const recentBytes = entries.reduce((sum, entry) => sum + bytesOf(entry), 0);
   if (entries.length <= MAX_RECENT / 2 && recentBytes <= limitBytes / 2)
@@ -149,7 +153,7 @@ function settled(full: HistoryRecord, limitBytes: number): HistoryRecord {
     untilMs: Math.max(...entries.map(({ TimeMs }) => TimeMs)),
   };
   return {
-    ...NOTHING,
+    ...EMPTY_HISTORY,
     recent: [],
     chunks: [...full.chunks, chunk],
     chunkBytes: full.chunkBytes + sizeOf(chunk),
@@ -161,12 +165,12 @@ function settled(full: HistoryRecord, limitBytes: number): HistoryRecord {
  * Returns the entries oldest first, merging repeats so that a counter or busy lock does not evict the history
  * of other keys.
  */
-export function recentEntries({ count, hasRepeats, recent }: HistoryRecord): Remembered[] {
+export function recentEntries({ count, hasRepeats, recent }: HistoryRecord): StoredHistoryEntry[] {
   if (!hasRepeats) return recent.slice(0, count);
-  const newestFirst: Remembered[] = [];
+  const newestFirst: StoredHistoryEntry[] = [];
   const places = { created: new Map<string, number>(), changed: new Map(), deleted: new Map() };
   for (let i = count - 1; i >= 0; i--) {
-    const entry = recent[i] as Remembered;
+    const entry = recent[i] as StoredHistoryEntry;
     const place = places[entry.Action].get(entry.Key) ?? -1;
     const newer = newestFirst[place];
     if (newer !== undefined && isRepeat(entry, newer))
@@ -176,11 +180,11 @@ export function recentEntries({ count, hasRepeats, recent }: HistoryRecord): Rem
   return newestFirst.reverse();
 }
 
-function isRepeat(entry: Remembered, newer: Remembered): boolean {
+function isRepeat(entry: StoredHistoryEntry, newer: StoredHistoryEntry): boolean {
   return (
     Math.floor(entry.TimeMs / MERGED_MS) === Math.floor(newer.TimeMs / MERGED_MS) &&
     entry.Accessor === newer.Accessor &&
-    (entry.Detail === WITH_ALL_BELOW) === (newer.Detail === WITH_ALL_BELOW)
+    (entry.Detail === RECURSIVE_DELETE) === (newer.Detail === RECURSIVE_DELETE)
   );
 }
 
@@ -217,7 +221,7 @@ function sizeOf({ json }: HistoryChunk): number {
 export function keepHistory(from: Tables, to: Tables): void {
   to.history.clear();
   to.historyLimit.set(LIMIT, historyLimit(from));
-  for (const [kind, kept] of from.history.entries()) to.history.set(kind, kept);
+  for (const [kind, retained] of from.history.entries()) to.history.set(kind, retained);
 }
 
 /** Snapshot rows: one per chunk of a kind, then one with its remaining fields. */
@@ -225,14 +229,14 @@ export function* historyRows(
   history: MapSnapshot<HistoryRecord>,
 ): Generator<readonly [string, HistoryRecord]> {
   for (const [kind, record] of history.entries()) {
-    for (const chunk of record.chunks) yield [kind, { ...NOTHING, chunks: [chunk] }];
+    for (const chunk of record.chunks) yield [kind, { ...EMPTY_HISTORY, chunks: [chunk] }];
     yield [kind, { ...record, chunks: [], recent: record.recent.slice(0, record.count) }];
   }
 }
 
 export function loadHistory({ history }: Tables, [kind, row]: readonly [string, HistoryRecord]): void {
-  const more = ownData(row);
-  history.set(own(kind), { ...more, chunks: [...(history.get(kind)?.chunks ?? []), ...more.chunks] });
+  const more = internDeep(row);
+  history.set(intern(kind), { ...more, chunks: [...(history.get(kind)?.chunks ?? []), ...more.chunks] });
 }
 
 const FIELDS = {
@@ -251,13 +255,13 @@ const FIELDS = {
   Count: 0,
   Accessor: '',
   By: '',
-} as const satisfies Remembered;
-const NAMES = Object.keys(FIELDS) as (keyof Remembered)[];
+} as const satisfies StoredHistoryEntry;
+const NAMES = Object.keys(FIELDS) as (keyof StoredHistoryEntry)[];
 
 /** Columnar layout: each field is one shared value or a list, and is omitted if empty in all entries. */
-type Columns = { readonly length: number } & Partial<Record<keyof Remembered, unknown>>;
+type Columns = { readonly length: number } & Partial<Record<keyof StoredHistoryEntry, unknown>>;
 
-function jsonOf(entries: readonly Remembered[]): string {
+function jsonOf(entries: readonly StoredHistoryEntry[]): string {
   const columns: Record<string, unknown> = { length: entries.length };
   for (const name of NAMES) {
     const first = entries[0]?.[name];
@@ -268,13 +272,13 @@ function jsonOf(entries: readonly Remembered[]): string {
 }
 
 /** Decodes a chunk's entries, oldest first. */
-export function entriesOf({ json }: HistoryChunk): Remembered[] {
+export function entriesOf({ json }: HistoryChunk): StoredHistoryEntry[] {
   // The JSON was produced by `jsonOf`.
   const { length, ...columns } = JSON.parse(json) as Columns;
   const given = Object.entries(columns);
   return Array.from({ length }, (_, i) => {
     const entry: Record<string, unknown> = { ...FIELDS };
     for (const [name, values] of given) entry[name] = Array.isArray(values) ? values[i] : values;
-    return entry as unknown as Remembered;
+    return entry as unknown as StoredHistoryEntry;
   });
 }

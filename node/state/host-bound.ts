@@ -2,7 +2,7 @@
 
 import type { CheckDefinition } from '../../shared/model/definitions.ts';
 import type { HostBoundService } from '../../shared/model/floating.ts';
-import { type Answer, answerFrom } from './answer.ts';
+import { type QueryResult, resultFrom } from './answer.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
 
@@ -10,7 +10,7 @@ import { topic } from './topics.ts';
 const LOCAL_TARGET =
   /^(?:https?:\/\/(?:[^/@]*@)?)?(?:(?:[\w.-]+\.)?localhost\.?|127(?:\.\d+){1,3}|0\.0\.0\.0|\[::1?\]|(?=:\d))(?:[:/?#]|$)/i;
 
-export function hostBoundServices(tables: Tables): Answer<HostBoundService[]> {
+export function hostBoundServices(tables: Tables): QueryResult<HostBoundService[]> {
   const value = tables.floating
     .values()
     .flatMap(({ parts }) => parts)
@@ -22,7 +22,7 @@ export function hostBoundServices(tables: Tables): Answer<HostBoundService[]> {
         .map(({ check }) => check.CheckID),
     }))
     .filter(({ HasAddress, LocalChecks }) => !HasAddress || LocalChecks.length > 0);
-  return answerFrom(['floating'], [topic.floating], value, 200 * value.length);
+  return resultFrom(['floating'], [topic.floating], value, 200 * value.length);
 }
 
 export function probesLocalhost({ GRPC, H2PING, HTTP, TCP, UDP }: CheckDefinition): boolean {

@@ -3,7 +3,7 @@
 import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import { mapInChunks, type Steps } from '../../shared/steps.ts';
 import { healthSummary, storedDefinition } from '../../shared/targets/stored.ts';
-import { type Answer, answerFrom } from './answer.ts';
+import { type QueryResult, resultFrom } from './answer.ts';
 import { nameKey } from './byte-text.ts';
 import { SERF_HEALTH } from './catalog-writes.ts';
 import { currentParts, placedHere } from './floating-records.ts';
@@ -15,7 +15,7 @@ import { topic } from './topics.ts';
 export function* instanceDefinitions(
   tables: Tables,
   { id, name }: { readonly id: string; readonly name: string },
-): Steps<Answer<InstanceDefinition[]>> {
+): Steps<QueryResult<InstanceDefinition[]>> {
   const matches = (wanted: string, actual: string): boolean =>
     wanted === '' || nameKey(wanted) === nameKey(actual);
   const value = yield* mapInChunks(tables.instances.values(), (records) =>
@@ -23,7 +23,7 @@ export function* instanceDefinitions(
       .filter(({ service }) => matches(id, service.ID) && matches(name, service.Service))
       .flatMap((record) => describe(tables, record) ?? []),
   );
-  return answerFrom(
+  return resultFrom(
     ['nodes', 'services', 'checks', 'floating'],
     [topic.nodes, topic.services, topic.checksInState('any'), topic.floating],
     value,

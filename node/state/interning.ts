@@ -5,8 +5,8 @@ import { isEmptyJson } from '../../shared/json.ts';
 import { isList, isMap, isOmitted, isPlainObject, isStruct, type Schema } from '../../shared/model/shape.ts';
 import { byteText } from './byte-text.ts';
 
-const LONGEST_SHARED = 64;
-const MOST_SHARED = 65_536;
+const MAX_INTERNED_LENGTH = 64;
+const MAX_INTERNED = 65_536;
 
 let shared = new Map<string, string>();
 
@@ -14,13 +14,13 @@ let shared = new Map<string, string>();
  * Copies a string, because decoders return slices that retain their parent. Short strings are interned in a
  * bounded table, purely to save memory.
  */
-export function own(text: string): string {
+export function intern(text: string): string {
   if (text === '') return '';
-  if (text.length <= LONGEST_SHARED) {
+  if (text.length <= MAX_INTERNED_LENGTH) {
     const known = shared.get(text);
     if (known !== undefined) return known;
     const copy = flatCopy(text);
-    if (shared.size >= MOST_SHARED) shared = new Map();
+    if (shared.size >= MAX_INTERNED) shared = new Map();
     shared.set(copy, copy);
     return copy;
   }
@@ -32,53 +32,53 @@ function flatCopy(text: string): string {
   return bytes.length === text.length ? bytes : Buffer.from(bytes, 'latin1').toString('utf8');
 }
 
-const MOST_SHARED_LISTS = 4096;
+const MAX_INTERNED_LISTS = 4096;
 let sharedLists = new Map<string, string[]>();
 
-/** Interns a string list, such as tags, as `own` does for strings. */
-export function ownTexts(texts: readonly string[]): string[] {
+/** Interns a string list, such as tags, as `intern` does for strings. */
+export function internStrings(texts: readonly string[]): string[] {
   const json = JSON.stringify(texts);
   const known = sharedLists.get(json);
   if (known !== undefined) return known;
-  const copy = texts.map(own);
-  if (json.length > LONGEST_SHARED) return copy;
-  if (sharedLists.size >= MOST_SHARED_LISTS) sharedLists = new Map();
+  const copy = texts.map(intern);
+  if (json.length > MAX_INTERNED_LENGTH) return copy;
+  if (sharedLists.size >= MAX_INTERNED_LISTS) sharedLists = new Map();
   sharedLists.set(json, copy);
   return copy;
 }
 
 /** Deep-copies JSON-like data and interns its strings. `__proto__` remains an ordinary key. */
-export function ownData<T>(value: T): T;
-export function ownData(value: unknown): unknown {
-  if (typeof value === 'string') return own(value);
-  if (Array.isArray(value)) return value.map((item: unknown) => ownData(item));
+export function internDeep<T>(value: T): T;
+export function internDeep(value: unknown): unknown {
+  if (typeof value === 'string') return intern(value);
+  if (Array.isArray(value)) return value.map((item: unknown) => internDeep(item));
   if (typeof value === 'object' && value !== null) {
-    return Object.fromEntries(Object.entries(value).map(([key, item]) => [own(key), ownData(item)]));
+    return Object.fromEntries(Object.entries(value).map(([key, item]) => [intern(key), internDeep(item)]));
   }
   return value;
 }
 
-/** Like `ownData`, but with all schema fields in schema order, except empty optional ones. */
-export function ownShape<T>(shape: Schema<T>, value: T): T;
-export function ownShape(shape: Schema, value: unknown): unknown {
-  if (isList(shape) && Array.isArray(value)) return value.map((item) => ownShape(shape.of, item));
-  if (isMap(shape) && isPlainObject(value)) return ownMap(value);
-  if (!isStruct(shape) || !isPlainObject(value)) return ownData(value);
+/** Like `internDeep`, but with all schema fields in schema order, except empty optional ones. */
+export function internBySchema<T>(shape: Schema<T>, value: T): T;
+export function internBySchema(shape: Schema, value: unknown): unknown {
+  if (isList(shape) && Array.isArray(value)) return value.map((item) => internBySchema(shape.of, item));
+  if (isMap(shape) && isPlainObject(value)) return internMap(value);
+  if (!isStruct(shape) || !isPlainObject(value)) return internDeep(value);
   const fields = Object.entries(shape.fields).map(([name, field]) => {
     const given = value[name] ?? (field.isOptional === true ? undefined : emptyJson(field));
-    return [name, ownShape(field, given)];
+    return [name, internBySchema(field, given)];
   });
-  const said = fields.filter(([name, item]) => {
+  const present = fields.filter(([name, item]) => {
     const field = shape.fields[name as string] as Schema;
     return !isOmitted(field, item) && !(field.isOptional === true && isEmptyJson(item));
   });
-  return Object.fromEntries(said);
+  return Object.fromEntries(present);
 }
 
-/** Like `ownData`, but with sorted keys, as Go renders a map. Preserves null. */
-export function ownMap<V>(map: Readonly<Record<string, V>> | null | undefined): Record<string, V> | null {
+/** Like `internDeep`, but with sorted keys, as Go renders a map. Preserves null. */
+export function internMap<V>(map: Readonly<Record<string, V>> | null | undefined): Record<string, V> | null {
   if (map === null || map === undefined) return null;
-  const entries = Object.entries(map).map(([key, item]): [string, V] => [own(key), ownData(item)]);
+  const entries = Object.entries(map).map(([key, item]): [string, V] => [intern(key), internDeep(item)]);
   entries.sort(([a], [b]) => (a < b ? -1 : 1));
   return Object.fromEntries(entries);
 }

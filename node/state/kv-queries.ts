@@ -4,7 +4,7 @@ import { LazyList } from '../../shared/lazy-list.ts';
 import type { KvEntry } from '../../shared/model/kv.ts';
 import type { Lock } from '../../shared/model/ui.ts';
 import type { Steps } from '../../shared/steps.ts';
-import { type Answer, answerFrom } from './answer.ts';
+import { type QueryResult, resultFrom } from './answer.ts';
 import { byteText, fromByteText, keysFrom } from './byte-text.ts';
 import { packedLength, packedToBase64 } from './packed-bytes.ts';
 import type { KvRecord } from './records.ts';
@@ -13,7 +13,7 @@ import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
 
 /** The entry in a list of one; `[]` when the key is missing. */
-export function keyEntry(tables: Tables, key: string): Answer<KvEntry[]> {
+export function keyEntry(tables: Tables, key: string): QueryResult<KvEntry[]> {
   const bytes = byteText(key);
   const record = tables.kv.get(bytes);
   return {
@@ -26,7 +26,7 @@ export function keyEntry(tables: Tables, key: string): Answer<KvEntry[]> {
 }
 
 /** All entries whose keys start with the prefix, ascending by bytes. */
-export function* entriesUnder(tables: Tables, prefix: string): Steps<Answer<LazyList<KvEntry>>> {
+export function* entriesUnder(tables: Tables, prefix: string): Steps<QueryResult<LazyList<KvEntry>>> {
   const records: KvRecord[] = [];
   let newest = 0;
   yield* tables.kv.scanInSteps(keysFrom(byteText(prefix)), (record) => {
@@ -44,7 +44,11 @@ export function* entriesUnder(tables: Tables, prefix: string): Steps<Answer<Lazy
  * Lists the keys with the prefix in byte order. With a separator, keys are truncated after its first
  * occurrence past the prefix and deduplicated.
  */
-export function* keysStarting(tables: Tables, prefix: string, separator: string): Steps<Answer<string[]>> {
+export function* keysStarting(
+  tables: Tables,
+  prefix: string,
+  separator: string,
+): Steps<QueryResult<string[]>> {
   const value: string[] = [];
   let newest = 0;
   let weightBytes = ENTRY_WEIGHT_BYTES;
@@ -68,9 +72,9 @@ export function* keysStarting(tables: Tables, prefix: string, separator: string)
 }
 
 /** All keys that sessions hold, by session. */
-export function heldKeys(tables: Tables): Answer<Lock[]> {
+export function heldKeys(tables: Tables): QueryResult<Lock[]> {
   const held = tables.kvBySession.values().map(({ key, session }) => ({ Key: key, Session: session }));
-  return answerFrom(['kvs'], [topic.kvTree('')], held);
+  return resultFrom(['kvs'], [topic.kvTree('')], held);
 }
 
 /** A key's stored record, or undefined if it is missing. */
@@ -88,7 +92,7 @@ function* changesUnder(
   tables: Tables,
   prefix: string,
   newestEntry: number,
-): Steps<Pick<Answer<unknown>, 'indexOf' | 'indexTopics' | 'topics'>> {
+): Steps<Pick<QueryResult<unknown>, 'indexOf' | 'indexTopics' | 'topics'>> {
   const ofTable = { indexOf: (now: Tables) => tableIndex(now, 'kvs'), indexTopics: tableTopics('kvs') };
   if (prefix === '') return { ...ofTable, topics: [topic.kvTree(prefix)] };
   let newest = newestEntry;
@@ -104,12 +108,12 @@ function* changesUnder(
       };
 }
 
-const MOST_FOLDERS_UP = 8;
+const MAX_PARENT_DEPTH = 8;
 
 /** The nearest non-empty parent folder, or '' for the root. */
 function nearestFolder(tables: Tables, prefix: string): string {
   let folder = prefix;
-  for (let up = 0; up < MOST_FOLDERS_UP && folder !== ''; up++) {
+  for (let up = 0; up < MAX_PARENT_DEPTH && folder !== ''; up++) {
     folder = folder.slice(0, folder.lastIndexOf('/', folder.length - 2) + 1);
     let isEmpty = true;
     tables.kv.scanPrefix(byteText(folder), () => {

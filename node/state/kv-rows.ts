@@ -4,7 +4,7 @@
  */
 
 import { fromByteText } from './byte-text.ts';
-import { ownData } from './interning.ts';
+import { internDeep } from './interning.ts';
 import { LARGEST_STRING, type PackedBytes, packBytes } from './packed-bytes.ts';
 import type { KvRecord } from './records.ts';
 
@@ -27,7 +27,7 @@ const DOUBLE = 0xcb;
 const LONGEST_KEY = 0xffff;
 const LARGEST_BIN_16 = 0xffff;
 /** Maximum overhead: the headers of the array, two strings and the value, plus four doubles. */
-const MOST_BESIDE_CONTENT = 1 + 3 + 3 + 3 + 4 * 9;
+const MAX_ROW_OVERHEAD = 1 + 3 + 3 + 3 + 4 * 9;
 
 let scratch = Buffer.allocUnsafeSlow(64 << 10);
 
@@ -39,7 +39,7 @@ export function encodeKvRow(key: string, record: KvRecord): Uint8Array | undefin
   const { value, flags, session } = record;
   if (typeof flags === 'bigint' || key.length > LONGEST_KEY || session.length > LONGEST_KEY) return undefined;
   if (value.length > LARGEST_BIN_16) return undefined;
-  reserve(key.length + value.length + session.length * 3 + MOST_BESIDE_CONTENT);
+  reserve(key.length + value.length + session.length * 3 + MAX_ROW_OVERHEAD);
   scratch[0] = ARRAY_OF_SEVEN;
   let at = putTextHeader(1, key.length);
   at += scratch.write(key, at, 'latin1');
@@ -75,7 +75,7 @@ export function decodeKvRow(bytes: Buffer, start: number, end: number): KvRow | 
     value,
     flags,
     lockIndex,
-    session: session === '' ? '' : ownData(fromByteText(session)),
+    session: session === '' ? '' : internDeep(fromByteText(session)),
     createIndex,
     modifyIndex,
   };

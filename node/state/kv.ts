@@ -4,9 +4,9 @@ import type { Uint64 } from '../../shared/model/shape.ts';
 import type { Steps } from '../../shared/steps.ts';
 import { byteText, compoundKey, fromByteText, keysFrom, keysUnder } from './byte-text.ts';
 import type { Change } from './change.ts';
-import { MANY, Refusal } from './change.ts';
-import { record, WITH_ALL_BELOW } from './history.ts';
-import { own } from './interning.ts';
+import { BULK_THRESHOLD, Refusal } from './change.ts';
+import { RECURSIVE_DELETE, record } from './history.ts';
+import { intern } from './interning.ts';
 import { overlapping, retainTree, retainValue } from './kv-versions.ts';
 import { ALL, type KeyRange, type MapSnapshot } from './ordered-map.ts';
 import type { PackedBytes } from './packed-bytes.ts';
@@ -97,7 +97,7 @@ export function deleteKey(change: Change, key: string): true {
     retainValue(change, bytes, existing, true);
     remove(change, bytes, existing);
     record(change, 'key', 'deleted', { Key: existing.key }, existing.modifyIndex);
-    entomb(change, bytes);
+    addTombstone(change, bytes);
   }
   return true;
 }
@@ -112,7 +112,7 @@ export function deleteKeyIfUnchanged(change: Change, key: string, modifyIndex: n
 /** Whether deleting the prefix has to retain so many versions that it should run in steps. */
 export function isLongTreeDelete(tables: Tables, prefix: string): boolean {
   const bytes = byteText(prefix);
-  return overlapping(tables, bytes).length > 0 && tables.kv.hasMoreThan(MANY, keysFrom(bytes));
+  return overlapping(tables, bytes).length > 0 && tables.kv.hasMoreThan(BULK_THRESHOLD, keysFrom(bytes));
 }
 
 /** Deletes all keys with the prefix. '' deletes every key. */
@@ -127,13 +127,13 @@ export function* deleteTree(change: Change, prefix: string): Steps<true> {
   forgetHolders(tables, bytes, before, Count);
   raiseTable(tables, 'kvs', index);
   watches.touchRange(tree, before, Count, 'changed');
-  record(change, 'key', 'deleted', { Key: own(prefix), Detail: WITH_ALL_BELOW, Count });
+  record(change, 'key', 'deleted', { Key: intern(prefix), Detail: RECURSIVE_DELETE, Count });
   // The entry also appears in the history of keys under the prefix that did not exist.
   watches.touch(topic.history);
   // One tombstone covers the tree. Older ones under it must be removed: a list that found only such a
   // tombstone would report its index and go backwards, whereas an empty list reports the table index.
-  unearth(change, tree);
-  if (prefix !== '') entomb(change, bytes);
+  removeTombstones(change, tree);
+  if (prefix !== '') addTombstone(change, bytes);
   return true;
 }
 
@@ -165,13 +165,13 @@ export function delayLock({ tables, nowMs }: Change, key: string, delayMs: numbe
 }
 
 /** A longer remaining delay means that the clock was set back, and is ignored. */
-const LONGEST_LOCK_DELAY_MS = 60_000;
+const MAX_LOCK_DELAY_MS = 60_000;
 
 function isLockDelayed(tables: Tables, key: string, nowMs: number): boolean {
   const delay = tables.lockDelays.get(key);
   if (delay === undefined) return false;
   const leftMs = delay.untilMs - nowMs;
-  return leftMs > 0 && leftMs <= LONGEST_LOCK_DELAY_MS;
+  return leftMs > 0 && leftMs <= MAX_LOCK_DELAY_MS;
 }
 
 /** Removes tombstones up to an index, and expired lock delays. */
@@ -179,24 +179,24 @@ export function reapTombstones(change: Change, upToIndex: number): void {
   const { tables, nowMs } = change;
   let newest = 0;
   let from: string | undefined;
-  const unearthUpTo = (to: string | undefined) => {
-    if (from !== undefined) unearth(change, { from, to });
+  const removeUpTo = (to: string | undefined) => {
+    if (from !== undefined) removeTombstones(change, { from, to });
     from = undefined;
   };
   tables.tombstones.snapshot().scan(ALL, (deletedAt, key) => {
-    if (deletedAt > upToIndex) unearthUpTo(key);
+    if (deletedAt > upToIndex) removeUpTo(key);
     else {
       from ??= key;
       newest = Math.max(newest, deletedAt);
     }
   });
-  unearthUpTo(undefined);
+  removeUpTo(undefined);
   if (newest > 0) {
     raiseReaped(tables, newest);
     change.watches.touch(topic.reaped);
   }
   for (const [key, { untilMs }] of tables.lockDelays.snapshot().entries())
-    if (untilMs <= nowMs || untilMs - nowMs > LONGEST_LOCK_DELAY_MS) tables.lockDelays.delete(key);
+    if (untilMs <= nowMs || untilMs - nowMs > MAX_LOCK_DELAY_MS) tables.lockDelays.delete(key);
 }
 
 /** Puts a record into its table and index. */
@@ -253,12 +253,12 @@ function remove({ tables, watches, index }: Change, key: string, record: KvRecor
 }
 
 /** Removes tombstones and invalidates cached lists, whose index must equal that of a fresh read. */
-function unearth({ tables, watches }: Change, range: KeyRange): void {
+function removeTombstones({ tables, watches }: Change, range: KeyRange): void {
   const before = tables.tombstones.snapshot();
   const count = tables.tombstones.deleteRange(range);
   watches.touchRange(range, before, count, 'forgotten');
 }
 
-function entomb({ tables, index }: Change, key: string): void {
+function addTombstone({ tables, index }: Change, key: string): void {
   tables.tombstones.set(key, index);
 }

@@ -7,6 +7,7 @@ import {
   insertAt,
   Leaf,
   lowerBound,
+  rebalance,
   type Split,
   scanNode,
   splitInner,
@@ -14,7 +15,6 @@ import {
   type TreeNode,
   type Visit,
   walk,
-  widen,
   without,
 } from './tree-nodes.ts';
 
@@ -29,7 +29,7 @@ export const ALL: KeyRange = { from: '', to: undefined };
 /** A read-only, point-in-time view. */
 export type MapSnapshot<V> = Omit<OrderedMap<V>, 'set' | 'delete' | 'deleteRange' | 'clear'>;
 
-interface Replaced {
+interface UndoEntry {
   readonly map: OrderedMap<unknown>;
   readonly key: string;
   /** Undefined if the key was absent. */
@@ -40,7 +40,7 @@ interface Replaced {
  * The current transaction's undo log, shared by all maps since transactions are synchronous. A function entry
  * restores a whole map.
  */
-let replaced: (Replaced | (() => void))[] | undefined;
+let undoLog: (UndoEntry | (() => void))[] | undefined;
 /** Incremented when a transaction, nested or not, starts or ends. */
 let changes = 0;
 
@@ -49,23 +49,23 @@ let changes = 0;
  * would make each transaction copy a path in every tree it touches.
  */
 export function transact<T>(change: () => T): T {
-  const outer = replaced;
-  const own: (Replaced | (() => void))[] = [];
-  replaced = own;
+  const outer = undoLog;
+  const own: (UndoEntry | (() => void))[] = [];
+  undoLog = own;
   changes++;
   try {
     const made = change();
     if (outer !== undefined) for (const each of own) outer.push(each);
     return made;
   } catch (thrown) {
-    replaced = undefined;
+    undoLog = undefined;
     for (const each of own.reverse())
       if (typeof each === 'function') each();
       else if (each.previous === undefined) each.map.delete(each.key);
       else each.map.set(each.key, each.previous);
     throw thrown;
   } finally {
-    replaced = outer;
+    undoLog = outer;
     changes++;
   }
 }
@@ -115,7 +115,7 @@ export class OrderedMap<V> {
     const { split, previous } = this.#insert(this.#root, key, value);
     if (split !== undefined) this.#root = new Inner<V>(this.#version, [split.key], [this.#root, split.right]);
     this.#bytes += this.#entryBytes(value, key) - this.#entryBytes(previous, key);
-    this.#note(key, previous);
+    this.#logUndo(key, previous);
     return previous;
   }
 
@@ -125,10 +125,10 @@ export class OrderedMap<V> {
     if (value === undefined) return undefined;
     this.#root = this.#editable(this.#root);
     this.#remove(this.#root, key);
-    this.#lower();
+    this.#collapseRoot();
     this.#size--;
     this.#bytes -= this.#entryBytes(value, key);
-    this.#note(key, value);
+    this.#logUndo(key, value);
     return value;
   }
 
@@ -150,9 +150,9 @@ export class OrderedMap<V> {
       this.#bytes = this.#rangeBytes({ from: '', to: range.from }) + after;
     }
     this.#root = left.node ?? new Leaf<V>(this.#version, [], []);
-    this.#lower();
+    this.#collapseRoot();
     this.#size -= left.removed;
-    replaced?.push(() => {
+    undoLog?.push(() => {
       this.#root = root;
       this.#size = size;
       this.#bytes = bytes;
@@ -174,11 +174,11 @@ export class OrderedMap<V> {
     scanNode(this.#root, prefix, (key) => key.startsWith(prefix), visit);
   }
 
-  /** Whether the range has more than `most` keys. */
-  hasMoreThan(most: number, range: KeyRange): boolean {
+  /** Whether the range has more than `limit` keys. */
+  hasMoreThan(limit: number, range: KeyRange): boolean {
     let count = 0;
-    this.scan(range, () => ++count <= most);
-    return count > most;
+    this.scan(range, () => ++count <= limit);
+    return count > limit;
   }
 
   /** The values in the range, in key order. */
@@ -247,16 +247,16 @@ export class OrderedMap<V> {
   }
 
   /** Collapses root nodes that have a single child. */
-  #lower(): void {
+  #collapseRoot(): void {
     while (this.#root instanceof Inner && this.#root.children.length === 1) {
       this.#root = this.#root.children[0] as TreeNode<V>;
     }
   }
 
   /** Adds to the undo log. Consecutive writes to one key need only the first previous value. */
-  #note(key: string, previous: V | undefined): void {
-    if (replaced === undefined || (this.#notedIn === changes && this.#notedKey === key)) return;
-    replaced.push({ map: this, key, previous });
+  #logUndo(key: string, previous: V | undefined): void {
+    if (undoLog === undefined || (this.#notedIn === changes && this.#notedKey === key)) return;
+    undoLog.push({ map: this, key, previous });
     this.#notedIn = changes;
     this.#notedKey = key;
   }
@@ -309,6 +309,6 @@ export class OrderedMap<V> {
     const child = this.#editable(node.children[at] as TreeNode<V>);
     node.children[at] = child;
     this.#remove(child, key);
-    widen(node, at);
+    rebalance(node, at);
   }
 }

@@ -2,12 +2,12 @@
 
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import { PreparedQuery, type PreparedQueryDefinition } from '../../shared/model/prepared-query.ts';
-import { type Answer, answerFrom } from './answer.ts';
+import { type QueryResult, resultFrom } from './answer.ts';
 import { byteText, compoundKey, keysUnder, nameKey } from './byte-text.ts';
 import type { Change } from './change.ts';
 import { Refusal } from './change.ts';
 import { record } from './history.ts';
-import { own, ownShape } from './interning.ts';
+import { intern, internBySchema } from './interning.ts';
 import { compileTemplate, renderedQuery } from './query-template.ts';
 import type { PreparedQueryRecord, RenderTemplate } from './records.ts';
 import { raiseTable } from './table-indexes.ts';
@@ -37,7 +37,7 @@ export function setQuery(change: Change, definition: PreparedQueryDefinition): v
   if (existing !== undefined) unindex(tables, existing.query);
   storeQuery(tables, made);
   touchQuery(change, key);
-  remember(change, existing === undefined ? 'created' : 'changed', made.query);
+  recordHistory(change, existing === undefined ? 'created' : 'changed', made.query);
 }
 
 /** Removes a query if it exists. */
@@ -48,12 +48,12 @@ export function deleteQuery(change: Change, id: string): void {
   if (deleted === undefined) return;
   unindex(tables, deleted.query);
   touchQuery(change, key);
-  remember(change, 'deleted', deleted.query);
+  recordHistory(change, 'deleted', deleted.query);
 }
 
 /** Unnamed queries are private to their creator, so they are left out of the history. */
-function remember(change: Change, action: HistoryEntry['Action'], { Name }: PreparedQuery): void {
-  if (Name !== '') record(change, 'config', action, { Key: own(`prepared-query/${Name}`) });
+function recordHistory(change: Change, action: HistoryEntry['Action'], { Name }: PreparedQuery): void {
+  if (Name !== '') record(change, 'config', action, { Key: intern(`prepared-query/${Name}`) });
 }
 
 /** Deletes the queries bound to an invalidated session. */
@@ -80,7 +80,7 @@ export function storeQuery(tables: Tables, record: PreparedQueryRecord): void {
  * @throws Refusal if the template is invalid
  */
 export function recordOf(query: PreparedQuery): PreparedQueryRecord {
-  const owned = ownShape(PreparedQuery, query);
+  const owned = internBySchema(PreparedQuery, query);
   return { query: owned, render: isTemplate(owned) ? compiled(owned) : undefined };
 }
 
@@ -118,8 +118,8 @@ function refuseAlias(tables: Tables, definition: PreparedQueryDefinition, key: s
 
 /** Returns an error message if the session to bind to does not exist. */
 export function sessionProblem({ sessions }: Tables, session: string): string | undefined {
-  const isFine = session === '' || sessions.get(session.toLowerCase()) !== undefined;
-  return isFine ? undefined : `invalid session ${JSON.stringify(session)}`;
+  const isValid = session === '' || sessions.get(session.toLowerCase()) !== undefined;
+  return isValid ? undefined : `invalid session ${JSON.stringify(session)}`;
 }
 
 function unindex(tables: Tables, query: PreparedQuery): void {
@@ -146,9 +146,9 @@ export function findQuery(tables: Tables, id: string): PreparedQuery | undefined
 }
 
 /** All queries, ordered by ID. */
-export function allQueries(tables: Tables): Answer<PreparedQuery[]> {
+export function allQueries(tables: Tables): QueryResult<PreparedQuery[]> {
   const value = tables.preparedQueries.values().map(({ query }) => query);
-  return answerFrom(['prepared-queries'], [topic.queries], value, 8 * value.length);
+  return resultFrom(['prepared-queries'], [topic.queries], value, 8 * value.length);
 }
 
 /**

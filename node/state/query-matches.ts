@@ -3,7 +3,7 @@
 import type { HealthEntry, Service } from '../../shared/model/catalog.ts';
 import type { PreparedQuery, QueryMatches, QueryService } from '../../shared/model/prepared-query.ts';
 import type { Steps } from '../../shared/steps.ts';
-import type { Answer } from './answer.ts';
+import type { QueryResult } from './answer.ts';
 import { hasMeta } from './catalog-queries.ts';
 import { distancesFrom } from './coordinates.ts';
 import { serviceHealth } from './health-queries.ts';
@@ -29,7 +29,7 @@ export function* queryMatches(
   dns: PreparedQuery['DNS'],
   isConnect: boolean,
   nearTo: NearTo,
-): Steps<Answer<QueryMatches>> {
+): Steps<QueryResult<QueryMatches>> {
   const kind = service.Connect || isConnect ? 'connect' : 'service';
   const health = yield* serviceHealth(tables, service.Service, kind, [], service.NodeMeta ?? {});
   const nodes = health.value.filter(
@@ -37,15 +37,15 @@ export function* queryMatches(
       !service.Peer &&
       isHealthyEnough(entry, service) &&
       hasServiceMeta(entry.Service, service) &&
-      fitsTags(entry.Service, service),
+      matchesTags(entry.Service, service),
   );
   const wanted = nearTo.near === '' ? service.Near : nearTo.near;
   const near = nearNode(tables, wanted, nearTo);
   const distances =
     near === '' ? undefined : yield* distancesFrom(tables, near, nodes, (entry) => entry.Node.Node);
-  const looksAt: Topic[] = [topic.queries, ...health.topics];
-  if (near !== '') looksAt.push(topic.coordinates);
-  if (wanted === '_ip') looksAt.push(topic.nodes);
+  const topics: Topic[] = [topic.queries, ...health.topics];
+  if (near !== '') topics.push(topic.coordinates);
+  if (wanted === '_ip') topics.push(topic.nodes);
   return {
     value: {
       service,
@@ -56,7 +56,7 @@ export function* queryMatches(
       wantsSource: wanted === '_ip' && nearTo.sourceAddress === '',
     },
     indexOf: () => 1,
-    topics: looksAt,
+    topics,
     weightBytes: 512 + 128 * nodes.length,
   };
 }
@@ -74,7 +74,7 @@ function hasServiceMeta({ Meta: meta }: Service, { ServiceMeta: wanted }: QueryS
   return wanted === null || hasMeta({ Meta: meta }, wanted);
 }
 
-function fitsTags({ Tags: tags }: Service, { Tags: wanted }: QueryService): boolean {
+function matchesTags({ Tags: tags }: Service, { Tags: wanted }: QueryService): boolean {
   if (wanted === null || wanted.length === 0) return true;
   const present = new Set(tags?.map((tag) => tag.toLowerCase()));
   return wanted.every((tag) =>

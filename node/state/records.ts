@@ -107,13 +107,13 @@ export interface WriteSession {
 }
 
 /** A write's result: booleans and strings verbatim, other values as msgpack, or undefined if too large. */
-export interface RememberedWrite {
+export interface StoredWriteResult {
   readonly result: boolean | string | Uint8Array | undefined;
   readonly bytes: number;
 }
 
 /** A stored history entry. '' and 0 mean that a field is absent. */
-export interface Remembered extends Required<Omit<HistoryEntry, 'Kind' | 'Time'>> {
+export interface StoredHistoryEntry extends Required<Omit<HistoryEntry, 'Kind' | 'Time'>> {
   readonly TimeMs: number;
 }
 
@@ -133,7 +133,7 @@ export interface HistoryChunk {
 export interface HistoryRecord {
   readonly chunks: readonly HistoryChunk[];
   readonly chunkBytes: number;
-  readonly recent: Remembered[];
+  readonly recent: StoredHistoryEntry[];
   readonly count: number;
   readonly recentBytes: number;
   /** Whether some recent entries may be mergeable. */

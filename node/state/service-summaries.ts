@@ -6,15 +6,15 @@ import type { ServiceSummary } from '../../shared/model/ui.ts';
 import { type Steps, sorted } from '../../shared/steps.ts';
 
 /** Instances processed between yields. */
-const A_STEP = 256;
+const BATCH_SIZE = 256;
 
 /** Aggregates instances by service, ordered by name. */
 export function* summarizeServices(entries: Sliceable<HealthEntry>): Steps<ServiceSummary[]> {
   const byName = new Map<string, ServiceSum>();
   const proxied = new Set<string | undefined>();
-  for (let at = 0; at < entries.length; at += A_STEP) {
+  for (let at = 0; at < entries.length; at += BATCH_SIZE) {
     // Entries are not retained, so a large catalog is never materialized at once.
-    for (const entry of entries.slice(at, at + A_STEP)) {
+    for (const entry of entries.slice(at, at + BATCH_SIZE)) {
       const { Proxy: proxy, Service: name } = entry.Service;
       const sum = byName.get(name) ?? new ServiceSum(entry);
       byName.set(name, sum);
@@ -47,7 +47,7 @@ class ServiceSum {
    * The check reported for each status. Service checks are preferred to node checks as the more specific
    * cause.
    */
-  readonly #told: { [status in 'warning' | 'critical']?: HealthCheck } = {};
+  readonly #reported: { [status in 'warning' | 'critical']?: HealthCheck } = {};
   #kind: Service['Kind'];
   #isTransparent = false;
   #isNative = false;
@@ -76,15 +76,16 @@ class ServiceSum {
       if (status !== 'warning' && status !== 'critical') continue;
       this.#checks[status] += count;
       if (worst !== 'critical') worst = status;
-      const told = this.#told[status];
-      if (told === undefined || (told.ServiceID === '' && serviceId !== '')) this.#told[status] = check;
+      const reported = this.#reported[status];
+      if (reported === undefined || (reported.ServiceID === '' && serviceId !== ''))
+        this.#reported[status] = check;
     }
     if (worst !== undefined) this.#instances[worst]++;
   }
 
   summary(isProxied: boolean): ServiceSummary {
     const first = this.#first;
-    const told = this.#told.critical ?? this.#told.warning;
+    const reported = this.#reported.critical ?? this.#reported.warning;
     const proxyFor = first.Kind === 'connect-proxy' && first.Proxy.DestinationServiceName;
     return {
       ...(this.#kind === undefined ? {} : { Kind: this.#kind }),
@@ -104,7 +105,7 @@ class ServiceSum {
       ConnectedWithGateway: false,
       InstancesWarning: this.#instances.warning,
       InstancesCritical: this.#instances.critical,
-      ...(told && { FailingCheck: told.Name, FailingOutput: firstLine(told.Output) }),
+      ...(reported && { FailingCheck: reported.Name, FailingOutput: firstLine(reported.Output) }),
       ...(proxyFor && { ProxyFor: proxyFor }),
     };
   }

@@ -1,12 +1,12 @@
 /** Owners of sessions created through a gateway, which share one ACL name and so cannot be told apart by policy. */
 
 import { tokenByAccessor } from './acl.ts';
-import { ownData } from './interning.ts';
+import { internDeep } from './interning.ts';
 import type { SessionOwner } from './records.ts';
 import type { Tables } from './tables.ts';
 
 export function sessionOwner(tables: Tables, accessor: string): SessionOwner {
-  return ownData({ accessor, grants: grantsOf(tables, accessor) });
+  return internDeep({ accessor, grants: grantsOf(tables, accessor) });
 }
 
 /** Whether a token is the owner, or has all of the owner's grants, as its successor does after a rotation. */

@@ -3,12 +3,12 @@
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import type { Session } from '../../shared/model/session.ts';
 import type { Steps } from '../../shared/steps.ts';
-import { type Answer, answerFrom } from './answer.ts';
+import { type QueryResult, resultFrom } from './answer.ts';
 import { compoundKey, keysUnder, nameKey } from './byte-text.ts';
 import type { Change } from './change.ts';
-import { MANY, MISSING_NODE, Refusal } from './change.ts';
-import { briefly, type HistoryFields, record } from './history.ts';
-import { own } from './interning.ts';
+import { BULK_THRESHOLD, MISSING_NODE, Refusal } from './change.ts';
+import { firstLineOf, type HistoryFields, record } from './history.ts';
+import { intern } from './interning.ts';
 import { delayLock, deleteKey, lockedKeys, releaseKey } from './kv.ts';
 import { deleteQueriesOfSession } from './prepared-queries.ts';
 import type { SessionOwner, SessionRecord } from './records.ts';
@@ -25,16 +25,16 @@ export type NewSession = Omit<Session, 'CreateIndex' | 'ModifyIndex'>;
  */
 export const CLUSTER = '';
 
-const LONGEST_LOCK_DELAY_MS = 60_000;
+const MAX_LOCK_DELAY_MS = 60_000;
 
 /** @throws Refusal when its node or a check is missing or critical */
 export function createSession(change: Change, created: NewSession, owner?: SessionOwner): void {
   const { tables, index } = change;
-  const isClusters = created.Node === CLUSTER;
+  const isClusterScoped = created.Node === CLUSTER;
   const nodeKey = nameKey(created.Node);
-  if (!isClusters && tables.nodes.get(nodeKey) === undefined) throw new Refusal(MISSING_NODE);
+  if (!isClusterScoped && tables.nodes.get(nodeKey) === undefined) throw new Refusal(MISSING_NODE);
   for (const checkId of checkIdsOf(created)) {
-    const check = isClusters
+    const check = isClusterScoped
       ? floatingCheck(tables, nameKey(checkId))
       : tables.checks.get(compoundKey(nodeKey, nameKey(checkId)));
     if (check === undefined) throw new Refusal(`Missing check '${checkId}' registration`);
@@ -48,7 +48,7 @@ export function createSession(change: Change, created: NewSession, owner?: Sessi
 }
 
 /** Invalidates a session, if it exists: releases or deletes its keys and deletes its prepared queries. */
-export function* endSession(change: Change, id: string): Steps<void> {
+export function* invalidateSession(change: Change, id: string): Steps<void> {
   const { tables, index } = change;
   const key = id.toLowerCase();
   const session = tables.sessions.delete(key);
@@ -67,9 +67,9 @@ export function* endSession(change: Change, id: string): Steps<void> {
 }
 
 /** Whether invalidating these sessions needs incremental apply. */
-export function holdMuch(tables: Tables, sessions: readonly Pick<SessionRecord, 'ID'>[]): boolean {
-  const hasMany = (id: string) => tables.kvBySession.hasMoreThan(MANY, keysUnder(id.toLowerCase()));
-  return sessions.length > MANY || sessions.some(({ ID }) => hasMany(ID));
+export function isBulkInvalidation(tables: Tables, sessions: readonly Pick<SessionRecord, 'ID'>[]): boolean {
+  const hasMany = (id: string) => tables.kvBySession.hasMoreThan(BULK_THRESHOLD, keysUnder(id.toLowerCase()));
+  return sessions.length > BULK_THRESHOLD || sessions.some(({ ID }) => hasMany(ID));
 }
 
 /**
@@ -86,8 +86,8 @@ export function sessionsOfCheck(tables: Tables, nodeKey: string, checkId: string
  *
  * @param nodeKey `CLUSTER` for cluster-scoped sessions
  */
-export function* endSessionsOfCheck(change: Change, nodeKey: string, checkId: string): Steps<void> {
-  for (const { ID } of sessionsOfCheck(change.tables, nodeKey, checkId)) yield* endSession(change, ID);
+export function* invalidateSessionsOfCheck(change: Change, nodeKey: string, checkId: string): Steps<void> {
+  for (const { ID } of sessionsOfCheck(change.tables, nodeKey, checkId)) yield* invalidateSession(change, ID);
 }
 
 /** Puts a session into its table and indexes. */
@@ -101,20 +101,20 @@ export function storeSession(tables: Tables, session: SessionRecord): void {
   }
 }
 
-export function sessionById(tables: Tables, id: string): Answer<Session[]> {
+export function sessionById(tables: Tables, id: string): QueryResult<Session[]> {
   const session = tables.sessions.get(id.toLowerCase());
-  return answerFrom(['sessions'], [topic.session(id)], session === undefined ? [] : [withoutOwner(session)]);
+  return resultFrom(['sessions'], [topic.session(id)], session === undefined ? [] : [withoutOwner(session)]);
 }
 
 /** All sessions, ordered by ID. */
-export function allSessions(tables: Tables): Answer<Session[]> {
-  return answerFrom(['sessions'], [topic.sessions], tables.sessions.values().map(withoutOwner));
+export function allSessions(tables: Tables): QueryResult<Session[]> {
+  return resultFrom(['sessions'], [topic.sessions], tables.sessions.values().map(withoutOwner));
 }
 
 /** Sessions of a node, ordered by ID. */
-export function sessionsOfNode(tables: Tables, node: string): Answer<Session[]> {
+export function sessionsOfNode(tables: Tables, node: string): QueryResult<Session[]> {
   const found = tables.sessionsByNode.values(keysUnder(nameKey(node)));
-  return answerFrom(['sessions'], [topic.nodeSessions(node)], found.map(withoutOwner));
+  return resultFrom(['sessions'], [topic.nodeSessions(node)], found.map(withoutOwner));
 }
 
 function withoutOwner(record: SessionRecord): Session {
@@ -124,11 +124,11 @@ function withoutOwner(record: SessionRecord): Session {
 }
 
 function entryOf({ ID, Name, Node }: SessionRecord): HistoryFields {
-  return { Node, Session: ID, Detail: briefly(Name) };
+  return { Node, Session: ID, Detail: firstLineOf(Name) };
 }
 
 function* freeLocks(change: Change, session: SessionRecord): Steps<void> {
-  const delayMs = Math.min(session.LockDelay / 1e6, LONGEST_LOCK_DELAY_MS);
+  const delayMs = Math.min(session.LockDelay / 1e6, MAX_LOCK_DELAY_MS);
   for (const record of lockedKeys(change.tables, session.ID)) {
     if (session.Behavior === 'delete') deleteKey(change, record.key);
     else releaseKey(change, record);
@@ -145,16 +145,17 @@ function touchSession({ watches }: Change, session: NewSession): void {
 
 function sessionRecord(created: NewSession, index: number): SessionRecord {
   return {
-    ID: own(created.ID),
-    Name: own(created.Name),
-    Node: own(created.Node),
+    ID: intern(created.ID),
+    Name: intern(created.Name),
+    Node: intern(created.Node),
     LockDelay: created.LockDelay,
-    Behavior: own(created.Behavior),
-    TTL: own(created.TTL),
-    NodeChecks: created.NodeChecks?.map(own) ?? null,
+    Behavior: intern(created.Behavior),
+    TTL: intern(created.TTL),
+    NodeChecks: created.NodeChecks?.map(intern) ?? null,
     ServiceChecks:
-      created.ServiceChecks?.map((check) => ({ ID: own(check.ID), Namespace: own(check.Namespace) })) ?? null,
-    ...(created.Checks === undefined ? {} : { Checks: created.Checks.map(own) }),
+      created.ServiceChecks?.map((check) => ({ ID: intern(check.ID), Namespace: intern(check.Namespace) })) ??
+      null,
+    ...(created.Checks === undefined ? {} : { Checks: created.Checks.map(intern) }),
     CreateIndex: index,
     ModifyIndex: index,
   };
@@ -164,10 +165,10 @@ function sessionRecord(created: NewSession, index: number): SessionRecord {
 function floatingCheck(tables: Tables, checkKey: string): HealthCheck | undefined {
   const placed = tables.floatingByCheck.get(checkKey);
   if (placed === undefined) return undefined;
-  const kept = placed.parts.flatMap((part) => part.checks.map(({ check }) => check));
+  const stored = placed.parts.flatMap((part) => part.checks.map(({ check }) => check));
   return (
     tables.checks.get(compoundKey(nameKey(placed.node), checkKey)) ??
-    kept.find(({ CheckID }) => nameKey(CheckID) === checkKey)
+    stored.find(({ CheckID }) => nameKey(CheckID) === checkKey)
   );
 }
 

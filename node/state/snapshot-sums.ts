@@ -3,7 +3,7 @@
 import { checkedSection, checkRow, SnapshotReader } from './snapshot.ts';
 
 /** A row count and its encoded size. */
-export interface RowSum {
+export interface RowStats {
   readonly rows: number;
   readonly bytes: number;
 }
@@ -12,11 +12,11 @@ export interface RowSum {
  * Decodes a snapshot without retaining it. Call `push` for each chunk, then `finish`. They throw if the
  * stream is truncated, corrupt or from a newer version.
  */
-export class SnapshotSums {
+export class SnapshotStats {
   /** Empty tables are left out. */
-  readonly tables = new Map<string, RowSum>();
+  readonly tables = new Map<string, RowStats>();
   /** KV statistics grouped by `partOf(key)`. Keys for which it returns undefined are skipped. */
-  readonly keys = new Map<string, RowSum>();
+  readonly keys = new Map<string, RowStats>();
   readonly #reader: SnapshotReader;
 
   constructor(partOf: (key: string) => string | undefined = () => undefined) {
@@ -47,7 +47,7 @@ export class SnapshotSums {
   }
 }
 
-function addRow(sums: Map<string, RowSum>, name: string, bytes: number): void {
+function addRow(sums: Map<string, RowStats>, name: string, bytes: number): void {
   const { rows, bytes: before } = sums.get(name) ?? { rows: 0, bytes: 0 };
   sums.set(name, { rows: rows + 1, bytes: before + bytes });
 }

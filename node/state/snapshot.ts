@@ -13,10 +13,10 @@ import type { PreparedQuery } from '../../shared/model/prepared-query.ts';
 import type { Uint64 } from '../../shared/model/shape.ts';
 import { BASE_LEVEL, type ProtocolLevel } from '../../shared/wire/protocol-level.ts';
 import { POLICIES, ROLES, storeNamed, storeToken } from './acl.ts';
-import { storeAuthority } from './authority.ts';
+import { storeCa } from './authority.ts';
 import { byteText, compoundKey, nameKey } from './byte-text.ts';
 import { nodeOf } from './catalog-queries.ts';
-import { restoredCheck, restoredNode, restoredService, terse } from './catalog-records.ts';
+import { restoredCheck, restoredNode, restoredService, withoutEmptyFields } from './catalog-records.ts';
 import { storeNode } from './catalog-writes.ts';
 import { indexCheck } from './checks.ts';
 import { clusterLevel, raiseClusterLevel } from './cluster-level.ts';
@@ -25,7 +25,7 @@ import { indexFloating } from './floating-records.ts';
 import { FrameReader, writeFrames } from './frames.ts';
 import { historyRows, loadHistory } from './history.ts';
 import { countTags, replaceInstance } from './instances.ts';
-import { ownData } from './interning.ts';
+import { internDeep } from './interning.ts';
 import { storeKey } from './kv.ts';
 import { decodeKvRow, encodeKvRow } from './kv-rows.ts';
 import { storeVersions } from './kv-versions.ts';
@@ -36,9 +36,9 @@ import type {
   FloatingRecord,
   KvRecord,
   KvVersionRecord,
-  RememberedWrite,
   RestorePiece,
   SessionRecord,
+  StoredWriteResult,
   WriteSession,
 } from './records.ts';
 import { storeSession } from './sessions.ts';
@@ -115,7 +115,7 @@ export const SECTIONS: readonly Section[] = [
     name: 'services',
     level: 2,
     rows: (tables) =>
-      valuesOf(tables.instances.snapshot(), ({ nodeKey, service }) => [nodeKey, terse(service)]),
+      valuesOf(tables.instances.snapshot(), ({ nodeKey, service }) => [nodeKey, withoutEmptyFields(service)]),
     load: (tables, [nodeKey, row]: readonly [string, Service]) => {
       const service = restoredService(row);
       replaceInstance(tables, { nodeKey: nodeOf(tables, nodeKey).key, service, checks: [] });
@@ -125,7 +125,7 @@ export const SECTIONS: readonly Section[] = [
   {
     name: 'checks',
     level: 2,
-    rows: (tables) => valuesOf(tables.checks.snapshot(), terse),
+    rows: (tables) => valuesOf(tables.checks.snapshot(), withoutEmptyFields),
     load: (tables, row: HealthCheck) => {
       const { key, node } = nodeOf(tables, nameKey(row.Node));
       const instance = tables.instances.get(compoundKey(key, nameKey(row.ServiceID ?? '')));
@@ -136,13 +136,13 @@ export const SECTIONS: readonly Section[] = [
     name: 'floating',
     level: 2,
     rows: (tables) => valuesOf(tables.floating.snapshot(), (record) => record),
-    load: (tables, row: FloatingRecord) => indexFloating(tables, ownData(row)),
+    load: (tables, row: FloatingRecord) => indexFloating(tables, internDeep(row)),
   },
   {
     name: 'sessions',
     level: 2,
     rows: (tables) => valuesOf(tables.sessions.snapshot(), (session) => session),
-    load: (tables, row: SessionRecord) => storeSession(tables, ownData(row)),
+    load: (tables, row: SessionRecord) => storeSession(tables, internDeep(row)),
   },
   {
     name: 'prepared-queries',
@@ -154,43 +154,43 @@ export const SECTIONS: readonly Section[] = [
     name: 'config-entries',
     level: 2,
     rows: (tables) => valuesOf(tables.configEntries.snapshot(), (entry) => entry),
-    load: (tables, row: ConfigEntry) => storeConfigEntry(tables, withHash(ownData(row))),
+    load: (tables, row: ConfigEntry) => storeConfigEntry(tables, withHash(internDeep(row))),
   },
   {
     name: 'authority',
     level: 2,
     rows: (tables) => valuesOf(tables.authority.snapshot(), (authority) => authority),
-    load: (tables, row: CertificateAuthority) => storeAuthority(tables, row),
+    load: (tables, row: CertificateAuthority) => storeCa(tables, row),
   },
   {
     name: 'acl-tokens',
     level: 2,
     rows: (tables) => valuesOf(tables.aclTokens.snapshot(), (token) => token),
-    load: (tables, row: AclToken) => storeToken(tables, ownData(row)),
+    load: (tables, row: AclToken) => storeToken(tables, internDeep(row)),
   },
   {
     name: 'acl-policies',
     level: 2,
     rows: (tables) => valuesOf(tables.aclPolicies.snapshot(), (policy) => policy),
-    load: (tables, row: AclPolicy) => storeNamed(tables, POLICIES, ownData(row)),
+    load: (tables, row: AclPolicy) => storeNamed(tables, POLICIES, internDeep(row)),
   },
   {
     name: 'acl-roles',
     level: 2,
     rows: (tables) => valuesOf(tables.aclRoles.snapshot(), (role) => role),
-    load: (tables, row: AclRole) => storeNamed(tables, ROLES, ownData(row)),
+    load: (tables, row: AclRole) => storeNamed(tables, ROLES, internDeep(row)),
   },
   {
     name: 'acl-auth-methods',
     level: 2,
     rows: (tables) => valuesOf(tables.authMethods.snapshot(), (method) => method),
-    load: (tables, row: AuthMethod) => void tables.authMethods.set(nameKey(row.Name), ownData(row)),
+    load: (tables, row: AuthMethod) => void tables.authMethods.set(nameKey(row.Name), internDeep(row)),
   },
   {
     name: 'acl-binding-rules',
     level: 2,
     rows: (tables) => valuesOf(tables.bindingRules.snapshot(), (rule) => rule),
-    load: (tables, row: BindingRule) => void tables.bindingRules.set(row.ID.toLowerCase(), ownData(row)),
+    load: (tables, row: BindingRule) => void tables.bindingRules.set(row.ID.toLowerCase(), internDeep(row)),
   },
   {
     name: 'kv',
@@ -201,11 +201,11 @@ export const SECTIONS: readonly Section[] = [
     load: (tables, [text, value, flags, lockIndex, session, createIndex, modifyIndex]: GeneralKvRow) => {
       const key = byteText(text);
       storeKey(tables, key, {
-        key: key === text ? key : ownData(text),
+        key: key === text ? key : internDeep(text),
         value: packBytes(value),
         flags,
         lockIndex,
-        session: session === '' ? '' : (tables.sessions.get(session)?.ID ?? ownData(session)),
+        session: session === '' ? '' : (tables.sessions.get(session)?.ID ?? internDeep(session)),
         createIndex,
         modifyIndex,
       });
@@ -223,7 +223,7 @@ export const SECTIONS: readonly Section[] = [
     rows: (tables) =>
       valuesOf(tables.kvVersioning.snapshot(), ({ Prefix, MaxBytes }) => ({ Prefix, MaxBytes })),
     load: (tables, row: Omit<KvVersioning, 'Bytes'>) =>
-      void tables.kvVersioning.set(byteText(row.Prefix), { ...ownData(row), Bytes: 0 }),
+      void tables.kvVersioning.set(byteText(row.Prefix), { ...internDeep(row), Bytes: 0 }),
   },
   {
     name: 'kv-versions',
@@ -252,29 +252,29 @@ export const SECTIONS: readonly Section[] = [
     name: 'coordinates',
     level: 2,
     rows: (tables) => valuesOf(tables.coordinates.snapshot(), (record) => record),
-    load: (tables, row: CoordinateRecord) => void tables.coordinates.set(nameKey(row.Node), ownData(row)),
+    load: (tables, row: CoordinateRecord) => void tables.coordinates.set(nameKey(row.Node), internDeep(row)),
   },
   {
     name: 'autopilot',
     level: 2,
     rows: (tables) => entriesOf(tables.autopilot.snapshot()),
     load: (tables, [key, config]: readonly [string, AutopilotConfig]) =>
-      void tables.autopilot.set(byteCopy(key), ownData(config)),
+      void tables.autopilot.set(byteCopy(key), internDeep(config)),
   },
   {
     name: 'write-sessions',
     level: 2,
     rows: (tables) => valuesOf(tables.writeSessions.snapshot(), (session) => session),
-    load: (tables, row: WriteSession) => void tables.writeSessions.set(byteCopy(row.id), ownData(row)),
+    load: (tables, row: WriteSession) => void tables.writeSessions.set(byteCopy(row.id), internDeep(row)),
   },
   {
     name: 'remembered-writes',
     level: 2,
     rows: (tables) => entriesOf(tables.rememberedWrites.snapshot()),
-    load: (tables, [key, write]: readonly [string, RememberedWrite]) => {
+    load: (tables, [key, write]: readonly [string, StoredWriteResult]) => {
       const { bytes, result } = write;
-      const kept = result instanceof Uint8Array ? Uint8Array.from(result) : result;
-      tables.rememberedWrites.set(byteCopy(key), { result: kept, bytes });
+      const retained = result instanceof Uint8Array ? Uint8Array.from(result) : result;
+      tables.rememberedWrites.set(byteCopy(key), { result: retained, bytes });
     },
   },
   {

@@ -18,9 +18,9 @@ import type {
   LockDelay,
   NodeRecord,
   PreparedQueryRecord,
-  RememberedWrite,
   RestorePiece,
   SessionRecord,
+  StoredWriteResult,
   TagRecord,
   WriteSession,
 } from './records.ts';
@@ -97,7 +97,7 @@ export class Tables {
   /** (auth method, accessor), for login tokens. */
   readonly aclTokensByMethod = new OrderedMap<AclToken>();
   /** (expiration time in milliseconds, accessor), for tokens that expire. */
-  readonly aclTokensByEnd = new OrderedMap<AclToken>();
+  readonly aclTokensByExpiration = new OrderedMap<AclToken>();
   /** (policy ID) */
   readonly aclPolicies = new OrderedMap<AclPolicy>(recordSize);
   /** (policy name) */
@@ -140,7 +140,7 @@ export class Tables {
   /** (write session ID) */
   readonly writeSessions = new OrderedMap<WriteSession>();
   /** (write session ID, sequence number), the results of writes that may be retried. */
-  readonly rememberedWrites = new OrderedMap<RememberedWrite>();
+  readonly rememberedWrites = new OrderedMap<StoredWriteResult>();
 
   /** Highest change index per table and per service name; names are made by `table-indexes`. */
   readonly indexes = new OrderedMap<number>();

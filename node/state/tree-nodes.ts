@@ -66,7 +66,7 @@ export function splitInner<V>(node: Inner<V>): Split<V> | undefined {
 /**
  * If child `at` of an editable node is underfull, merges it with a sibling or redistributes their entries.
  */
-export function widen<V>(node: Inner<V>, at: number): void {
+export function rebalance<V>(node: Inner<V>, at: number): void {
   const child = node.children[at];
   if (child === undefined || widthOf(child) >= MIN_WIDTH || node.children.length === 1) return;
   const first = at === 0 ? 0 : at - 1;
@@ -115,7 +115,7 @@ export function without<V>(
     if (left.children.length > 0) left.keys.push(node.keys[at - 1] as string);
     left.children.push(part.node);
   }
-  for (const at of [first + 1, first]) widen(left, at);
+  for (const at of [first + 1, first]) rebalance(left, at);
   return { node: left.children.length === 0 ? undefined : left, removed };
 }
 

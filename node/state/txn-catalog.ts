@@ -6,14 +6,14 @@ import type { TxnCheckOp, TxnNodeOp, TxnResult, TxnServiceOp } from '../../share
 import { inSteps, type Steps } from '../../shared/steps.ts';
 import { compoundKey, nameKey } from './byte-text.ts';
 import {
-  changesMuch,
-  concernsMuch,
   deleteNode,
   deleteService,
   ensureNode,
   ensureService,
+  isBulkChange,
+  isBulkCheckChange,
+  isBulkRemoval,
   quoted,
-  removesMuch,
 } from './catalog-writes.ts';
 import type { Change } from './change.ts';
 import { Refusal } from './change.ts';
@@ -70,18 +70,18 @@ export function* applyCatalogOp(change: Change, op: CatalogOp): Steps<readonly T
 }
 
 /** Whether a catalog operation is large enough to need incremental apply. */
-export function changesMuchAsOp(tables: Tables, op: CatalogOp): boolean {
+export function isBulkCatalogOp(tables: Tables, op: CatalogOp): boolean {
   const removes = op.verb.startsWith('delete');
   const removal = { Node: '', ServiceID: '', CheckID: '' };
   switch (op.kind) {
     case 'node':
       return removes
-        ? removesMuch(tables, { ...removal, Node: op.node.Node })
-        : changesMuch(tables, nodeRequest(op.node));
+        ? isBulkRemoval(tables, { ...removal, Node: op.node.Node })
+        : isBulkChange(tables, nodeRequest(op.node));
     case 'service':
-      return removes && removesMuch(tables, { ...removal, Node: op.node, ServiceID: op.service.ID });
+      return removes && isBulkRemoval(tables, { ...removal, Node: op.node, ServiceID: op.service.ID });
     case 'check':
-      return concernsMuch(
+      return isBulkCheckChange(
         tables,
         nameKey(op.check.Node),
         op.check,

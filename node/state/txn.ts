@@ -3,11 +3,11 @@
 import type { KvEntry } from '../../shared/model/kv.ts';
 import type { TxnError, TxnKvOp, TxnOp, TxnOutcome, TxnResult } from '../../shared/model/txn.ts';
 import { inSteps, mapInChunks, type Steps } from '../../shared/steps.ts';
-import type { Answer } from './answer.ts';
+import type { QueryResult } from './answer.ts';
 import { byteText, keysFrom } from './byte-text.ts';
 import { quoted } from './catalog-writes.ts';
 import type { Change } from './change.ts';
-import { MANY, Refusal, Undone } from './change.ts';
+import { BULK_THRESHOLD, Refusal, RolledBack } from './change.ts';
 import {
   deleteKey,
   deleteKeyIfUnchanged,
@@ -24,7 +24,7 @@ import { packBytes } from './packed-bytes.ts';
 import type { KvRecord } from './records.ts';
 import type { Tables } from './tables.ts';
 import { type Topic, topic } from './topics.ts';
-import { applyCatalogOp, changesMuchAsOp, readCatalogOp } from './txn-catalog.ts';
+import { applyCatalogOp, isBulkCatalogOp, readCatalogOp } from './txn-catalog.ts';
 
 /**
  * Applies all operations.
@@ -33,25 +33,25 @@ import { applyCatalogOp, changesMuchAsOp, readCatalogOp } from './txn-catalog.ts
  */
 export function* applyTransaction(change: Change, ops: readonly TxnOp[]): Steps<TxnOutcome> {
   const { outcome } = yield* outcomeOf(ops, (op) => applyOp(change, op));
-  if (outcome.Errors !== null) throw new Undone(outcome);
+  if (outcome.Errors !== null) throw new RolledBack(outcome);
   return outcome;
 }
 
 /** Whether any operation reads or changes enough to need incremental apply. */
-export function takesLong(tables: Tables, ops: readonly TxnOp[]): boolean {
+export function isBulkTransaction(tables: Tables, ops: readonly TxnOp[]): boolean {
   return ops.some((op) => {
-    if (op.kind !== 'kv') return op.verb !== 'get' && changesMuchAsOp(tables, op);
+    if (op.kind !== 'kv') return op.verb !== 'get' && isBulkCatalogOp(tables, op);
     if (op.verb === 'delete-tree') return isLongTreeDelete(tables, op.key);
-    return op.verb === 'get-tree' && tables.kv.hasMoreThan(MANY, keysFrom(byteText(op.key)));
+    return op.verb === 'get-tree' && tables.kv.hasMoreThan(BULK_THRESHOLD, keysFrom(byteText(op.key)));
   });
 }
 
 /** Limit on the total size of the results, since a transaction can read the same tree many times. */
 const MAX_RESULT_BYTES = 256 * 1024 * 1024;
-const RESULTS_A_STEP = 1024;
+const RESULTS_PER_STEP = 1024;
 
 /** Runs a read-only transaction. */
-export function* readTransaction(tables: Tables, ops: readonly TxnOp[]): Steps<Answer<TxnOutcome>> {
+export function* readTransaction(tables: Tables, ops: readonly TxnOp[]): Steps<QueryResult<TxnOutcome>> {
   const { bytes, outcome } = yield* outcomeOf(ops, (op) => readOp(tables, op) ?? unknownVerb(op));
   return {
     value: outcome,
@@ -75,7 +75,7 @@ function* outcomeOf(
       const made = run(op);
       for (const result of yield* inSteps(made)) {
         bytes += weightOf(result);
-        if (results.push(result) % RESULTS_A_STEP === 0) yield;
+        if (results.push(result) % RESULTS_PER_STEP === 0) yield;
       }
       if (bytes > MAX_RESULT_BYTES) throw new Refusal('the results of the transaction are too large');
     } catch (thrown) {

@@ -2,10 +2,10 @@ import { describe, expect, it } from 'vitest';
 import { byteText, keysFrom } from './byte-text.ts';
 import { OrderedMap } from './ordered-map.ts';
 import { topic } from './topics.ts';
-import { type News, WatchRegistry } from './watch-registry.ts';
+import { type ChangeKind, WatchRegistry } from './watch-registry.ts';
 
 function watching(registry: WatchRegistry, topics: readonly string[]) {
-  const news: News[] = [];
+  const news: ChangeKind[] = [];
   return { news, stop: registry.watch(topics, (told) => news.push(told)) };
 }
 
@@ -80,7 +80,7 @@ describe('WatchRegistry', () => {
     const watched = ['', 'a', 'a/b', 'a/b/', 'a/b/0', 'a/b/none', 'a/c', 'b'];
     const ofKey = watched.map((key) => watching(registry, [topic.kvKey(key)]));
     const ofTree = watched.map((prefix) => watching(registry, [topic.kvTree(prefix)]));
-    registry.remember();
+    registry.trackTouches();
     const touches = registry.touches;
     const told = () => [ofKey, ofTree].map((all) => watched.filter((_, i) => all[i]?.news.length));
     registry.touchRange(keysFrom('a/b/'), keys, count, 'forgotten');
@@ -98,7 +98,7 @@ describe('WatchRegistry', () => {
       );
     const before = registry.touches;
     registry.touch('b');
-    const forget = registry.remember();
+    const forget = registry.trackTouches();
     const during = registry.touches;
     expect(since(during)).toEqual([false, false, false, false]);
     registry.touchKey('k/1');

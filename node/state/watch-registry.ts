@@ -9,12 +9,12 @@ import { KV_KEY_PREFIX, KV_TREE_PREFIX, type Topic } from './topics.ts';
  * - `replaced`: the whole state was replaced.
  * - `forgotten`: a tombstone was removed. This may change a result's index but must not wake queries.
  */
-export type News = 'changed' | 'replaced' | 'forgotten';
+export type ChangeKind = 'changed' | 'replaced' | 'forgotten';
 
-type Watcher = (news: News) => void;
+type Watcher = (kind: ChangeKind) => void;
 
 /** Maximum topics tracked for `touchedSince`. */
-const MAX_REMEMBERED = 16_384;
+const MAX_TRACKED = 16_384;
 
 /** From this range size on, `touchRange` iterates over watchers instead of keys. */
 const MANY_KEYS = 1024;
@@ -28,7 +28,7 @@ interface Slot {
 /**
  * Invariants: a slot is registered exactly while it has watchers. `#treeLengths` counts the watched prefixes
  * by length, so matching a key takes one lookup per distinct length. While tracking is enabled,
- * `#lastTouched` holds the latest touch of each topic and key since `#rememberedSince`.
+ * `#lastTouched` holds the latest touch of each topic and key since `#trackedSince`.
  */
 export class WatchRegistry {
   readonly #slots = new Map<Topic, Slot>();
@@ -38,8 +38,8 @@ export class WatchRegistry {
   #sortedTreeLengths: number[] = [];
   readonly #lastTouched = new Map<string, number>();
   #touches = 0;
-  #rememberedSince = 0;
-  #rememberers = 0;
+  #trackedSince = 0;
+  #trackers = 0;
 
   /** A monotonic touch counter. */
   get touches(): number {
@@ -50,10 +50,10 @@ export class WatchRegistry {
    * Enables tracking for `touchedSince` until the returned function is called. Tracking dominates the cost of
    * a touch.
    */
-  remember(): () => void {
-    if (this.#rememberers++ === 0) this.#forgetTouches();
+  trackTouches(): () => void {
+    if (this.#trackers++ === 0) this.#forgetTouches();
     return () => {
-      this.#rememberers--;
+      this.#trackers--;
     };
   }
 
@@ -63,7 +63,7 @@ export class WatchRegistry {
    */
   touchedSince(touches: number, topics: readonly Topic[]): boolean {
     if (touches === this.#touches) return false;
-    if (this.#rememberers === 0 || touches < this.#rememberedSince) return true;
+    if (this.#trackers === 0 || touches < this.#trackedSince) return true;
     return topics.some((topic) => {
       if (!topic.startsWith(KV_TREE_PREFIX)) return (this.#lastTouched.get(topic) ?? 0) > touches;
       const start = KV_KEY_PREFIX + topic.slice(KV_TREE_PREFIX.length);
@@ -73,17 +73,17 @@ export class WatchRegistry {
   }
 
   /**
-   * Calls `told` synchronously whenever a topic is touched, so it may see a partly applied change. It may
+   * Calls `watcher` synchronously whenever a topic is touched, so it may see a partly applied change. It may
    * cancel the watch but must not start one.
    *
    * @returns a function that cancels the watch
    */
-  watch(topics: readonly Topic[], told: Watcher): () => void {
+  watch(topics: readonly Topic[], watcher: Watcher): () => void {
     const slots = topics.map((topic) => this.#slotOf(topic));
-    for (const slot of slots) slot.watchers.add(told);
+    for (const slot of slots) slot.watchers.add(watcher);
     return () => {
       for (const slot of slots) {
-        slot.watchers.delete(told);
+        slot.watchers.delete(watcher);
         if (slot.watchers.size === 0) slot.remove();
       }
     };
@@ -92,20 +92,20 @@ export class WatchRegistry {
   /** Notifies the watchers of a topic. For KV keys, use `touchKey`. */
   touch(topic: Topic): void {
     this.#note('', topic);
-    tell(this.#slots.get(topic), 'changed');
+    notify(this.#slots.get(topic), 'changed');
   }
 
   /** A key has changed; `key` is its byteText. */
   touchKey(key: string): void {
     this.#note(KV_KEY_PREFIX, key);
-    if (this.#kvKeys.size > 0) tell(this.#kvKeys.get(key), 'changed');
-    this.#tellTrees(key, 'changed');
+    if (this.#kvKeys.size > 0) notify(this.#kvKeys.get(key), 'changed');
+    this.#notifyTrees(key, 'changed');
   }
 
   /** Reports the removal of a key's tombstone. */
   forgetKey(key: string): void {
     this.#note(KV_KEY_PREFIX, key);
-    this.#tellTrees(key, 'forgotten');
+    this.#notifyTrees(key, 'forgotten');
   }
 
   /**
@@ -113,45 +113,45 @@ export class WatchRegistry {
    *
    * @param count the number of keys in the range
    */
-  touchRange(range: KeyRange, keys: MapSnapshot<unknown>, count: number, news: News): void {
+  touchRange(range: KeyRange, keys: MapSnapshot<unknown>, count: number, kind: ChangeKind): void {
     if (count < MANY_KEYS) {
       keys.scan(range, (_, key) => {
-        if (news === 'forgotten') this.forgetKey(key);
+        if (kind === 'forgotten') this.forgetKey(key);
         else this.touchKey(key);
       });
       return;
     }
     this.#forgetTouches();
-    if (news !== 'forgotten')
+    if (kind !== 'forgotten')
       for (const [key, slot] of this.#kvKeys)
-        if (hasAny(keys, range, { from: key, to: `${key}\0` })) tell(slot, news);
-    for (const [prefix, slot] of this.#kvTrees) if (hasAny(keys, range, keysFrom(prefix))) tell(slot, news);
+        if (hasAny(keys, range, { from: key, to: `${key}\0` })) notify(slot, kind);
+    for (const [prefix, slot] of this.#kvTrees) if (hasAny(keys, range, keysFrom(prefix))) notify(slot, kind);
   }
 
   /** Notifies all watchers. */
-  touchAll(news: 'changed' | 'replaced'): void {
+  touchAll(kind: 'changed' | 'replaced'): void {
     this.#forgetTouches();
     for (const slots of [this.#slots, this.#kvKeys, this.#kvTrees]) {
-      for (const slot of [...slots.values()]) tell(slot, news);
+      for (const slot of [...slots.values()]) notify(slot, kind);
     }
   }
 
   #note(prefix: string, name: string): void {
     this.#touches++;
-    if (this.#rememberers === 0) return;
-    if (this.#lastTouched.size >= MAX_REMEMBERED) this.#forgetTouches();
+    if (this.#trackers === 0) return;
+    if (this.#lastTouched.size >= MAX_TRACKED) this.#forgetTouches();
     this.#lastTouched.set(prefix + name, this.#touches);
   }
 
   #forgetTouches(): void {
     this.#lastTouched.clear();
-    this.#rememberedSince = ++this.#touches;
+    this.#trackedSince = ++this.#touches;
   }
 
-  #tellTrees(key: string, news: News): void {
+  #notifyTrees(key: string, kind: ChangeKind): void {
     for (const length of this.#sortedTreeLengths) {
       if (length > key.length) return;
-      tell(this.#kvTrees.get(key.slice(0, length)), news);
+      notify(this.#kvTrees.get(key.slice(0, length)), kind);
     }
   }
 
@@ -178,8 +178,8 @@ export class WatchRegistry {
   }
 }
 
-function tell(slot: Slot | undefined, news: News): void {
-  if (slot !== undefined) for (const told of slot.watchers) told(news);
+function notify(slot: Slot | undefined, kind: ChangeKind): void {
+  if (slot !== undefined) for (const watcher of slot.watchers) watcher(kind);
 }
 
 /** Whether there is a key in both ranges. */

@@ -6,7 +6,7 @@
 
 import { Packr } from 'msgpackr';
 import type { RequestId } from '../../shared/request-id.ts';
-import type { RememberedWrite, WriteSession } from './records.ts';
+import type { StoredWriteResult, WriteSession } from './records.ts';
 import type { Tables } from './tables.ts';
 
 /** Beyond this, the least recently used session is evicted. */
@@ -20,7 +20,7 @@ export const MAX_RESULT_BYTES = 64 * 1024;
 /** Sessions idle for this long, by the leaders' clocks, are evicted when the next one is opened. */
 export const IDLE_MS = 3_600_000;
 
-export type WriteMemory =
+export type WriteLookup =
   | { readonly kind: 'new' }
   | { readonly kind: 'known'; readonly result: unknown }
   | { readonly kind: 'result-not-kept' }
@@ -30,11 +30,11 @@ export type WriteMemory =
 /** @param id a unique ID of 16 hex digits */
 export function openWriteSession(tables: Tables, id: string, index: number, nowMs: number): void {
   if (tables.writeSessions.get(id) !== undefined) return;
-  for (const session of expendable(tables, nowMs)) forgetSession(tables, session);
+  for (const session of evictable(tables, nowMs)) forgetSession(tables, session);
   tables.writeSessions.set(id, { id, floor: 1, count: 0, bytes: 0, index, usedMs: nowMs });
 }
 
-export function recallWrite(tables: Tables, { session, sequence }: RequestId): WriteMemory {
+export function lookUpWrite(tables: Tables, { session, sequence }: RequestId): WriteLookup {
   const record = tables.writeSessions.get(session);
   if (record === undefined) return { kind: 'unknown-session' };
   if (sequence < record.floor) return { kind: 'forgotten' };
@@ -45,11 +45,11 @@ export function recallWrite(tables: Tables, { session, sequence }: RequestId): W
 }
 
 /**
- * Stores the result of a write that `recallWrite` reported as new.
+ * Stores the result of a write that `lookUpWrite` reported as new.
  *
  * @param nowMs the proposer's clock
  */
-export function rememberWrite(
+export function recordWrite(
   tables: Tables,
   { session, sequence, settledBelow }: RequestId,
   result: unknown,
@@ -58,12 +58,12 @@ export function rememberWrite(
 ): void {
   const record = tables.writeSessions.get(session);
   if (record === undefined) return;
-  const kept = packed(result);
-  tables.rememberedWrites.set(keyOf(session, sequence), kept);
+  const stored = packed(result);
+  tables.rememberedWrites.set(keyOf(session, sequence), stored);
   const grown: WriteSession = {
     ...record,
     count: record.count + 1,
-    bytes: record.bytes + kept.bytes,
+    bytes: record.bytes + stored.bytes,
     index,
     usedMs: Math.max(nowMs, record.usedMs),
   };
@@ -84,13 +84,13 @@ export function keepWriteSessions(from: Tables, to: Tables): void {
 /** Evicts acknowledged writes, then the oldest ones until the session is within its limits. */
 function withinBounds(tables: Tables, session: WriteSession, settledBelow: number): WriteSession {
   let { floor, count, bytes } = session;
-  const isTooMuch = () => count > MAX_REMEMBERED_WRITES || bytes > MAX_SESSION_BYTES;
-  if (settledBelow <= floor && !isTooMuch()) return session;
+  const isOverLimit = () => count > MAX_REMEMBERED_WRITES || bytes > MAX_SESSION_BYTES;
+  if (settledBelow <= floor && !isOverLimit()) return session;
   const gone: string[] = [];
   floor = Math.max(floor, settledBelow);
-  const firstKept = keyOf(session.id, floor);
+  const firstRetained = keyOf(session.id, floor);
   tables.rememberedWrites.scanPrefix(`${session.id}/`, (write, key) => {
-    if (key >= firstKept && !isTooMuch()) return false;
+    if (key >= firstRetained && !isOverLimit()) return false;
     gone.push(key);
     count--;
     bytes -= write.bytes;
@@ -102,7 +102,7 @@ function withinBounds(tables: Tables, session: WriteSession, settledBelow: numbe
 }
 
 /** Idle sessions, and as many of the least recently used as leave room for one more. */
-function expendable(tables: Tables, nowMs: number): readonly WriteSession[] {
+function evictable(tables: Tables, nowMs: number): readonly WriteSession[] {
   const oldestFirst = tables.writeSessions.values().sort((a, b) => a.index - b.index);
   const surplus = Math.max(0, oldestFirst.length - MAX_WRITE_SESSIONS + 1);
   return oldestFirst.filter(({ usedMs }, at) => at < surplus || nowMs - usedMs > IDLE_MS);
@@ -124,7 +124,7 @@ const AUTO_INT64: object = { int64AsType: 'auto' };
 
 const packr = new Packr({ useRecords: false, ...AUTO_INT64 });
 
-function packed(result: unknown): RememberedWrite {
+function packed(result: unknown): StoredWriteResult {
   if (typeof result === 'boolean') return { result, bytes: 1 };
   if (typeof result === 'string' && result.length <= MAX_RESULT_BYTES)
     return { result, bytes: result.length };

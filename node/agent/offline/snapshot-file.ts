@@ -4,7 +4,7 @@ import { open } from 'node:fs/promises';
 import { messageOf } from '../../../shared/errors.ts';
 import { type ArchiveMeta, readArchive } from '../../server/snapshot/archive-reader.ts';
 import { SnapshotReader } from '../../state/snapshot.ts';
-import { SnapshotSums } from '../../state/snapshot-sums.ts';
+import { SnapshotStats } from '../../state/snapshot-sums.ts';
 
 /** Reads the file in one pass. @throws the errors of `readArchive`, or a file system error */
 export async function verifySnapshot(path: string): Promise<ArchiveMeta> {
@@ -42,7 +42,7 @@ export async function rehearseRestore(
 
 export interface SnapshotContents {
   readonly meta: ArchiveMeta;
-  readonly sums: SnapshotSums;
+  readonly sums: SnapshotStats;
   /** The error that stopped decoding, for example because another program wrote the state. */
   readonly problem: string | undefined;
 }
@@ -50,14 +50,14 @@ export interface SnapshotContents {
 /**
  * Verifies the archive and summarizes its state in one pass.
  *
- * @param partOf see `SnapshotSums`
+ * @param partOf see `SnapshotStats`
  * @throws like `verifySnapshot`
  */
 export async function inspectSnapshot(
   path: string,
   partOf?: (key: string) => string | undefined,
 ): Promise<SnapshotContents> {
-  const sums = new SnapshotSums(partOf);
+  const sums = new SnapshotStats(partOf);
   let problem: string | undefined;
   const take = (step: () => void) => {
     try {

@@ -6,7 +6,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import { inspectRaft } from '../../raft/inspect.ts';
 import { type FileReport, type Integrity, integrityOf } from '../../raft/inspect-report.ts';
 import { createNodeDisk } from '../../raft/wal/node-disk.ts';
-import { SnapshotSums } from '../../state/snapshot-sums.ts';
+import { SnapshotStats } from '../../state/snapshot-sums.ts';
 import { isInUse } from '../data-dir-lock.ts';
 import { checkAgentFiles, type DirectoryEntry, listFiles } from './agent-files.ts';
 
@@ -62,7 +62,7 @@ export async function checkStorage({ dataDir, onProgress }: StorageCheckOptions)
 
 /** Rows by table, such as `kv 1200, nodes 3`. */
 export async function describeState(chunks: AsyncIterable<Uint8Array>): Promise<string> {
-  const sums = new SnapshotSums();
+  const sums = new SnapshotStats();
   for await (const chunk of chunks) sums.push(chunk);
   sums.finish();
   return [...sums.tables].map(([table, { rows }]) => `${table} ${rows}`).join(', ') || 'empty';

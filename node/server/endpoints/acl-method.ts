@@ -17,7 +17,7 @@ import {
   aclLogout,
 } from '../../rpc/endpoints.ts';
 import { bindingRule, rulesOfMethod, tokenBySecret } from '../../state/acl.ts';
-import { answerFrom } from '../../state/answer.ts';
+import { resultFrom } from '../../state/answer.ts';
 import { nameKey } from '../../state/byte-text.ts';
 import { clusterLevel } from '../../state/cluster-level.ts';
 import type { Tables } from '../../state/tables.ts';
@@ -34,10 +34,10 @@ import { freeId } from './free-id.ts';
 export const aclMethodHandlers = [
   readFromTables(aclAuthMethodList, (tables) => {
     const value = tables.authMethods.values().map(({ Config: _config, ...item }) => item);
-    return answerFrom(['acl-auth-methods'], [topic.acl('acl-auth-methods')], value);
+    return resultFrom(['acl-auth-methods'], [topic.acl('acl-auth-methods')], value);
   }),
   readFromTables(aclAuthMethodRead, (tables, { name }) =>
-    answerFrom(
+    resultFrom(
       ['acl-auth-methods'],
       [topic.acl('acl-auth-methods')],
       tables.authMethods.get(nameKey(name)) ?? null,
@@ -49,14 +49,14 @@ export const aclMethodHandlers = [
     return deleteObjects('acl-auth-methods', name);
   }),
   readFromTables(aclBindingRuleList, (tables, { authMethod }) =>
-    answerFrom(
+    resultFrom(
       ['acl-binding-rules'],
       [topic.acl('acl-binding-rules')],
       authMethod === '' ? tables.bindingRules.values() : rulesOfMethod(tables, authMethod),
     ),
   ),
   readFromTables(aclBindingRuleRead, (tables, { id }) =>
-    answerFrom(
+    resultFrom(
       ['acl-binding-rules'],
       [topic.acl('acl-binding-rules')],
       bindingRule(tables, checkedId(id, '', 'binding rule')) ?? null,

@@ -15,8 +15,8 @@ import {
   aclRoleRead,
   aclRoleSet,
 } from '../../rpc/acl-endpoints.ts';
-import { type NamedKind, POLICIES, ROLES, shown, withId, withName } from '../../state/acl.ts';
-import { answerFrom } from '../../state/answer.ts';
+import { type NamedKind, POLICIES, ROLES, withId, withName, withResolvedLinks } from '../../state/acl.ts';
+import { resultFrom } from '../../state/answer.ts';
 import type { Tables } from '../../state/tables.ts';
 import { topic } from '../../state/topics.ts';
 import type { HandlerContext } from '../handlers.ts';
@@ -41,10 +41,10 @@ export const aclPolicyHandlers = [
       const { ID, Name, Description, Datacenters = null, Hash, CreateIndex, ModifyIndex } = policy;
       return { ID, Name, Description, Datacenters, Hash, CreateIndex, ModifyIndex };
     });
-    return answerFrom(['acl-policies'], [topic.acl('acl-policies')], value);
+    return resultFrom(['acl-policies'], [topic.acl('acl-policies')], value);
   }),
   readFromTables(aclPolicyRead, (tables, args) =>
-    answerFrom(['acl-policies'], [topic.acl('acl-policies')], found(tables, POLICIES, args) ?? null),
+    resultFrom(['acl-policies'], [topic.acl('acl-policies')], found(tables, POLICIES, args) ?? null),
   ),
   writeByCommand(aclPolicySet, ACL_COMMANDS, ({ policy, isNew }, context, tables) =>
     storedPolicy(policy, isNew, context, tables),
@@ -59,15 +59,17 @@ export const aclPolicyHandlers = [
     const wanted = policy.toLowerCase();
     const links = ({ Policies = [] }: AclRole) => Policies.some(({ ID }) => ID.toLowerCase() === wanted);
     const roles = tables.aclRoles.values();
-    const value = (policy === '' ? roles : roles.filter(links)).map((role) => shown(tables, role));
-    return answerFrom(ROLE_TABLES, ROLE_TABLES.map(topic.acl), value);
+    const value = (policy === '' ? roles : roles.filter(links)).map((role) =>
+      withResolvedLinks(tables, role),
+    );
+    return resultFrom(ROLE_TABLES, ROLE_TABLES.map(topic.acl), value);
   }),
   readFromTables(aclRoleRead, (tables, args) => {
     const role = found(tables, ROLES, args);
-    return answerFrom(
+    return resultFrom(
       ROLE_TABLES,
       ROLE_TABLES.map(topic.acl),
-      role === undefined ? null : shown(tables, role),
+      role === undefined ? null : withResolvedLinks(tables, role),
     );
   }),
   writeByCommand(aclRoleSet, ACL_COMMANDS, ({ role, isNew }, context, tables) =>

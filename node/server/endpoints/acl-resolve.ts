@@ -1,7 +1,7 @@
 /** `ACL.TokenResolve`, which other agents call to resolve a token secret to its policies. */
 
 import { aclTokenResolve } from '../../rpc/endpoints.ts';
-import { answerFrom } from '../../state/answer.ts';
+import { resultFrom } from '../../state/answer.ts';
 import { topic } from '../../state/topics.ts';
 import { storedToken } from '../access/stored-tokens.ts';
 import { readFromTables } from './define.ts';
@@ -9,5 +9,5 @@ import { readFromTables } from './define.ts';
 const TABLES = ['acl-tokens', 'acl-policies', 'acl-roles'] as const;
 
 export const aclResolveHandler = readFromTables(aclTokenResolve, (tables, { secret }) =>
-  answerFrom(TABLES, TABLES.map(topic.acl), storedToken(tables, secret) ?? null),
+  resultFrom(TABLES, TABLES.map(topic.acl), storedToken(tables, secret) ?? null),
 );

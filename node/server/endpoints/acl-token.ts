@@ -14,16 +14,16 @@ import {
   aclTokenSet,
 } from '../../rpc/acl-endpoints.ts';
 import {
-  hasEnded,
+  hasExpired,
   linked,
   POLICIES,
   ROLES,
-  shown,
   tokenByAccessor,
   tokenBySecret,
   type Unindexed,
+  withResolvedLinks,
 } from '../../state/acl.ts';
-import { type Answer, answerFrom } from '../../state/answer.ts';
+import { type QueryResult, resultFrom } from '../../state/answer.ts';
 import type { Tables } from '../../state/tables.ts';
 import { topic } from '../../state/topics.ts';
 import type { HandlerContext } from '../handlers.ts';
@@ -52,7 +52,7 @@ export const aclTokenHandlers = [
   readFromTables(aclTokenSelf, (tables, { secret }) => answerOn(tokenBySecret(tables, secret), tables)),
   readFromTables(aclTokenExpanded, (tables, { accessor }) => {
     const token = tokenByAccessor(tables, checkedId(accessor, '', 'token'));
-    return answerFrom(TABLES, TABLES.map(topic.acl), token === undefined ? null : expanded(tables, token));
+    return resultFrom(TABLES, TABLES.map(topic.acl), token === undefined ? null : expanded(tables, token));
   }),
   writeByCommand(aclTokenSet, ACL_COMMANDS, ({ token, isNew }, context, tables) =>
     isNew ? created(token, context, tables) : changed(token, context, tables),
@@ -65,27 +65,27 @@ function expanded(tables: Tables, token: AclToken) {
   const roles = linked(tables, ROLES, token.Roles);
   const links = [token, ...roles].flatMap(({ Policies = [] }) => Policies);
   return {
-    token: shown(tables, token),
+    token: withResolvedLinks(tables, token),
     policies: [...new Set(linked(tables, POLICIES, links))],
-    roles: roles.map((role) => shown(tables, role)),
+    roles: roles.map((role) => withResolvedLinks(tables, role)),
   };
 }
 
 /** Token responses include the current names of linked policies and roles. */
 const TABLES = ['acl-tokens', 'acl-policies', 'acl-roles'] as const;
 
-function answerOn(tokens: AclToken[], tables: Tables): Answer<AclToken[]>;
-function answerOn(token: AclToken | undefined, tables: Tables): Answer<AclToken | null>;
+function answerOn(tokens: AclToken[], tables: Tables): QueryResult<AclToken[]>;
+function answerOn(token: AclToken | undefined, tables: Tables): QueryResult<AclToken | null>;
 function answerOn(
   found: AclToken | AclToken[] | undefined,
   tables: Tables,
-): Answer<AclToken | AclToken[] | null> {
+): QueryResult<AclToken | AclToken[] | null> {
   const value = Array.isArray(found)
-    ? found.map((token) => shown(tables, token))
+    ? found.map((token) => withResolvedLinks(tables, token))
     : found === undefined
       ? null
-      : shown(tables, found);
-  return answerFrom(TABLES, TABLES.map(topic.acl), value);
+      : withResolvedLinks(tables, found);
+  return resultFrom(TABLES, TABLES.map(topic.acl), value);
 }
 
 /** @throws ConsulError 500 for several filters at once */
@@ -158,7 +158,7 @@ function changed(given: AclTokenRequest, { env }: HandlerContext, tables: Tables
   const { AccessorID: accessor } = given;
   if (!UUID.test(accessor)) throw refused('AccessorID is not a valid UUID');
   const before = tokenByAccessor(tables, accessor);
-  if (before === undefined || hasEnded(before, env.clock.nowMs()))
+  if (before === undefined || hasExpired(before, env.clock.nowMs()))
     throw refused(`Cannot find token ${JSON.stringify(accessor)}`);
   const { AccessorID, AuthMethod, CreateTime, ExpirationTime, Local, SecretID } = before;
   if (given.SecretID !== '' && given.SecretID !== SecretID)
@@ -240,7 +240,7 @@ function cloned(
 ): Command<AclToken> {
   const original = tokenByAccessor(tables, checkedId(accessor, '', 'token'));
   const nowMs = env.clock.nowMs();
-  if (original === undefined || hasEnded(original, nowMs)) throw noSuchToken();
+  if (original === undefined || hasExpired(original, nowMs)) throw noSuchToken();
   if (original.AuthMethod !== undefined) throw refused('Cannot clone a token created from an auth method');
   const {
     ExpirationTime,

@@ -21,8 +21,8 @@ import {
   catalogServiceNodes,
 } from '../../rpc/endpoints.ts';
 import { listNodes, listServices, nodeServices, serviceNodes } from '../../state/catalog-queries.ts';
-import { terse } from '../../state/catalog-records.ts';
-import { changesMuch, deregister, register, removesMuch } from '../../state/catalog-writes.ts';
+import { withoutEmptyFields } from '../../state/catalog-records.ts';
+import { deregister, isBulkChange, isBulkRemoval, register } from '../../state/catalog-writes.ts';
 import { logCommand } from '../writes/commands.ts';
 import { checkTypeOf } from './check-type.ts';
 import { narrowed, readFromTables, writeByCommand } from './define.ts';
@@ -34,7 +34,7 @@ const registered = logCommand(
     yield* register(change, request);
     return true;
   },
-  (tables, { request }) => changesMuch(tables, request),
+  (tables, { request }) => isBulkChange(tables, request),
 );
 
 const deregistered = logCommand(
@@ -47,7 +47,7 @@ const deregistered = logCommand(
     yield* deregister(change, request);
     return true;
   },
-  (tables, { request }) => removesMuch(tables, request),
+  (tables, { request }) => isBulkRemoval(tables, request),
 );
 
 export const catalogHandlers = [
@@ -121,10 +121,10 @@ function registration(args: RegisterRequest, datacenter: string): RegisterReques
     Address: args.Address ?? '',
     TaggedAddresses: args.TaggedAddresses ?? null,
     NodeMeta: args.NodeMeta ?? null,
-    Service: args.Service ? terse(namedService(args.Service)) : null,
+    Service: args.Service ? withoutEmptyFields(namedService(args.Service)) : null,
     Check: null,
     Checks: checks.map((check) =>
-      terse({
+      withoutEmptyFields({
         ...check,
         Node: check.Node || args.Node,
         CheckID: check.CheckID || check.Name,

@@ -7,8 +7,8 @@ import { sortedIntentions } from '../../rpc/intentions.ts';
 import {
   caConfiguration,
   caRoots,
-  configureAuthority,
-  keepAuthority,
+  configureCa,
+  initializeCa,
   pruneRoots,
   type RootRotation,
   rotateRoot,
@@ -21,7 +21,7 @@ export const authorityMade = logCommand(
   'authority-made',
   2,
   (change, { authority }: { authority: CertificateAuthority }): true => {
-    keepAuthority(change, authority);
+    initializeCa(change, authority);
     return true;
   },
 );
@@ -29,15 +29,14 @@ export const authorityMade = logCommand(
 export const authorityConfigured = logCommand(
   'authority-configured',
   2,
-  (change, { configuration }: { configuration: CaConfigurationUpdate }) =>
-    configureAuthority(change, configuration),
+  (change, { configuration }: { configuration: CaConfigurationUpdate }) => configureCa(change, configuration),
 );
 
 export const rootRotated = logCommand(
   'ca-root-rotated',
   3,
   (change, { configuration, rotation }: { configuration: CaConfigurationUpdate; rotation: RootRotation }) =>
-    rotateRoot(change, rotation) && configureAuthority(change, configuration),
+    rotateRoot(change, rotation) && configureCa(change, configuration),
 );
 
 export const rootsPruned = logCommand('ca-roots-pruned', 3, (change, { nowMs }: { nowMs: number }) =>

@@ -5,7 +5,7 @@ import type { Schema } from '../../../shared/model/shape.ts';
 import { isSteps, type Steps } from '../../../shared/steps.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../../rpc/endpoint.ts';
 import type { ListModifiers } from '../../rpc/endpoints.ts';
-import type { Answer } from '../../state/answer.ts';
+import type { QueryResult } from '../../state/answer.ts';
 import { sortedByDistance } from '../../state/coordinates.ts';
 import type { Tables } from '../../state/tables.ts';
 import { topic } from '../../state/topics.ts';
@@ -56,11 +56,11 @@ export function writeByCommand<Args, Result>(
  */
 export function* narrowed<T>(
   tables: Tables,
-  asked: Answer<T[]> | Steps<Answer<T[]>>,
+  asked: QueryResult<T[]> | Steps<QueryResult<T[]>>,
   shape: Schema<T>,
   { filter, near }: Pick<ListModifiers, 'filter' | 'near'>,
   nodeOf: (item: T) => string,
-): Steps<Answer<T[]>> {
+): Steps<QueryResult<T[]>> {
   const answer = isSteps(asked) ? yield* asked : asked;
   if (filter === '' && near === '') return answer;
   const kept = yield* filterInSteps(shape, filter, answer.value);

@@ -14,7 +14,7 @@ import {
   internalServiceSummary,
   operatorUsage,
 } from '../../rpc/endpoints.ts';
-import type { Answer } from '../../state/answer.ts';
+import type { QueryResult } from '../../state/answer.ts';
 import { nodeDump, nodeInfo, serviceAtAddress, serviceDump } from '../../state/dump-queries.ts';
 import { summarizeServices } from '../../state/service-summaries.ts';
 import type { Tables } from '../../state/tables.ts';
@@ -48,8 +48,8 @@ export const dumpHandlers = [
 function* filtered<T, List extends Sliceable<T>>(
   shape: Schema<T>,
   filter: string,
-  asked: Steps<Answer<List>>,
-): Steps<Answer<List | T[]>> {
+  asked: Steps<QueryResult<List>>,
+): Steps<QueryResult<List | T[]>> {
   const answer = yield* asked;
   return { ...answer, value: yield* filterInSteps(shape, filter, answer.value) };
 }

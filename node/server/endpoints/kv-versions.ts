@@ -17,9 +17,9 @@ import {
   kvVersionsGet,
   kvVersionsPurge,
 } from '../../rpc/endpoints.ts';
-import { type Answer, answerFrom } from '../../state/answer.ts';
+import { type QueryResult, resultFrom } from '../../state/answer.ts';
 import { byteText, fromByteText, keysFrom } from '../../state/byte-text.ts';
-import { MANY } from '../../state/change.ts';
+import { BULK_THRESHOLD } from '../../state/change.ts';
 import { setKey } from '../../state/kv.ts';
 import {
   disableVersioning,
@@ -58,7 +58,7 @@ const purge = logCommand(
   'kv-versions-purge',
   3,
   (change, keys: KeySelection) => purgeVersions(change, rangeOf(keys)),
-  (tables, keys) => tables.kvVersions.hasMoreThan(MANY, rangeOf(keys)),
+  (tables, keys) => tables.kvVersions.hasMoreThan(BULK_THRESHOLD, rangeOf(keys)),
 );
 
 const rollback = logCommand(
@@ -82,7 +82,7 @@ export const kvVersionHandlers = [
   readFromTables(kvVersionsGet, (tables, { key }) => versionsOf(tables, key)),
   readFromTables(kvDeletedKeys, (tables, { prefix }) => deletedKeys(tables, prefix)),
   readFromTables(kvVersioningList, (tables) =>
-    answerFrom(['kvs', 'kv-versions'], [topic.kvTree(''), topic.kvVersions], tables.kvVersioning.values()),
+    resultFrom(['kvs', 'kv-versions'], [topic.kvTree(''), topic.kvVersions], tables.kvVersioning.values()),
   ),
   writeByCommand(kvVersioningEnable, [enable], ({ prefix, maxBytes: requested }, _, tables) => {
     const maxBytes = requested ?? tables.kvVersioning.get(byteText(prefix))?.MaxBytes ?? DEFAULT_BUDGET_BYTES;
@@ -102,7 +102,7 @@ function rangeOf({ key, isPrefix }: KeySelection): KeyRange {
   return isPrefix ? keysFrom(from) : { from, to: `${from}\0` };
 }
 
-function versionsOf(tables: Tables, key: string): Answer<KvVersions> {
+function versionsOf(tables: Tables, key: string): QueryResult<KvVersions> {
   const bytes = byteText(key);
   const versions = tables.kvVersions.get(bytes) ?? [];
   return {
@@ -124,7 +124,7 @@ function versionsOf(tables: Tables, key: string): Answer<KvVersions> {
   };
 }
 
-function* deletedKeys(tables: Tables, prefix: string): Steps<Answer<string[]>> {
+function* deletedKeys(tables: Tables, prefix: string): Steps<QueryResult<string[]>> {
   const keys: string[] = [];
   let weightBytes = 0;
   yield* tables.kvVersions.scanInSteps(keysFrom(byteText(prefix)), (_, key) => {
@@ -132,5 +132,5 @@ function* deletedKeys(tables: Tables, prefix: string): Steps<Answer<string[]>> {
     keys.push(fromByteText(key));
     weightBytes += 24 + key.length;
   });
-  return answerFrom(['kvs', 'kv-versions'], [topic.kvTree(prefix), topic.kvVersions], keys, weightBytes);
+  return resultFrom(['kvs', 'kv-versions'], [topic.kvTree(prefix), topic.kvVersions], keys, weightBytes);
 }

@@ -13,7 +13,7 @@ import {
   preparedQueryList,
   type QueryApplyArgs,
 } from '../../rpc/endpoints.ts';
-import { answerFrom } from '../../state/answer.ts';
+import { resultFrom } from '../../state/answer.ts';
 import { prefixed, Refusal } from '../../state/change.ts';
 import {
   allQueries,
@@ -50,7 +50,7 @@ export const preparedQueryHandlers = [
   readFromTables(preparedQueryGet, (tables, args) => {
     const query = findQuery(tables, args.id);
     if (query === undefined) throw notFound(UNKNOWN);
-    return answerFrom(['prepared-queries'], [topic.query(args.id)], [query]);
+    return resultFrom(['prepared-queries'], [topic.query(args.id)], [query]);
   }),
   readFromTables(preparedQueryList, allQueries),
   readFromTables(preparedQueryExplain, (tables, args) => ({

@@ -27,8 +27,8 @@ import {
   CLUSTER,
   checkIdsOf,
   createSession,
-  endSession,
-  holdMuch,
+  invalidateSession,
+  isBulkInvalidation,
   sessionById,
   sessionsOfNode,
 } from '../../state/sessions.ts';
@@ -78,10 +78,10 @@ export const sessionEnded = logCommand(
   'session-destroy',
   2,
   function* (change, { id }: { id: string; nowMs: number }): Steps<true> {
-    yield* endSession(change, id);
+    yield* invalidateSession(change, id);
     return true;
   },
-  (tables, { id }) => holdMuch(tables, [{ ID: id }]),
+  (tables, { id }) => isBulkInvalidation(tables, [{ ID: id }]),
 );
 
 export const sessionHandlers = [

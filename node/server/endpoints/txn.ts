@@ -5,7 +5,7 @@ import type { TxnError, TxnKvOp, TxnOp, TxnOutcome } from '../../../shared/model
 import { txnApply, txnRead } from '../../rpc/endpoints.ts';
 import { hasLockDelay } from '../../state/kv.ts';
 import type { Tables } from '../../state/tables.ts';
-import { applyTransaction, lockProblem, readTransaction, takesLong } from '../../state/txn.ts';
+import { applyTransaction, isBulkTransaction, lockProblem, readTransaction } from '../../state/txn.ts';
 import { logCommand } from '../writes/commands.ts';
 import { checkNodeId, namedService } from './catalog.ts';
 import { readFromTables, writeByCommand } from './define.ts';
@@ -14,7 +14,7 @@ const transaction = logCommand(
   'txn',
   2,
   (change, { ops }: { ops: readonly TxnOp[]; nowMs: number }) => applyTransaction(change, ops),
-  (tables, { ops }) => takesLong(tables, ops),
+  (tables, { ops }) => isBulkTransaction(tables, ops),
 );
 
 export const txnHandlers = [

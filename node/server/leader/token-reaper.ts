@@ -2,7 +2,7 @@
 
 import { repeat, type Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
-import { endedTokens } from '../../state/acl.ts';
+import { expiredTokens } from '../../state/acl.ts';
 import { deleteObjects } from '../writes/acl-commands.ts';
 import type { LeaderParts } from './parts.ts';
 
@@ -29,11 +29,11 @@ export class TokenReaper {
 
   async #step(): Promise<void> {
     const { datacenter, env, log, primaryDatacenter, propose, tables } = this.#parts;
-    if (this.#isRemoving || tables().aclTokensByEnd.size === 0) return;
+    if (this.#isRemoving || tables().aclTokensByExpiration.size === 0) return;
     const isPrimary = datacenter === primaryDatacenter;
     // Global tokens are replicated, so only the primary datacenter deletes them.
     const isOurs = ({ Local }: { readonly Local: boolean }) => isPrimary || Local;
-    const ended = endedTokens(tables(), env.clock.nowMs(), MOST_AT_A_TIME, isOurs);
+    const ended = expiredTokens(tables(), env.clock.nowMs(), MOST_AT_A_TIME, isOurs);
     if (ended.length === 0) return;
     this.#isRemoving = true;
     try {

@@ -3,7 +3,7 @@ import { refused } from '../../../shared/errors.ts';
 import { simulatedEnv } from '../../../shared/simulated-env.ts';
 import { expectSync } from '../../../shared/testing/here.ts';
 import { wholeText } from '../../rpc/testing.ts';
-import type { Answer } from '../../state/answer.ts';
+import type { QueryResult } from '../../state/answer.ts';
 import { Refusal } from '../../state/change.ts';
 import { Store } from '../../state/store.ts';
 import type { AnyReadHandler } from '../handlers.ts';
@@ -13,7 +13,7 @@ import type { BlockOptions } from './waits.ts';
 
 /** A test state with one topic per cell, which counts evaluations. */
 class Cells {
-  readonly cells = new Map<string, Answer<unknown>>();
+  readonly cells = new Map<string, QueryResult<unknown>>();
   readonly store = new Store();
   readonly env = simulatedEnv(1);
   readonly answers: Answers;
@@ -27,7 +27,7 @@ class Cells {
     this.answers = new Answers(this.store, this.env, limits);
   }
 
-  ask(args: unknown): Answer<unknown> {
+  ask(args: unknown): QueryResult<unknown> {
     this.asked++;
     const { cell } = args as { cell: string };
     const found = this.cells.get(cell);
@@ -36,7 +36,7 @@ class Cells {
   }
 
   /** A command that changes the cell. */
-  set(cell: string, value: unknown, index: number, rest: Partial<Answer<unknown>> = {}): void {
+  set(cell: string, value: unknown, index: number, rest: Partial<QueryResult<unknown>> = {}): void {
     this.store.change(index, 0, ({ watches }) => {
       this.cells.set(cell, { value, indexOf: () => index, topics: [cell], ...rest });
       watches.touch(cell);

@@ -9,10 +9,10 @@ import { materialize } from '../../../shared/lazy-list.ts';
 import { chain, type MaybePromise } from '../../../shared/maybe-promise.ts';
 import type { View } from '../../rpc/access.ts';
 import type { Standing } from '../../rpc/standing.ts';
-import type { Answer } from '../../state/answer.ts';
+import type { QueryResult } from '../../state/answer.ts';
 import type { Store } from '../../state/store.ts';
 import type { Topic } from '../../state/topics.ts';
-import type { News } from '../../state/watch-registry.ts';
+import type { ChangeKind } from '../../state/watch-registry.ts';
 import type { AnyReadHandler } from '../handlers.ts';
 import { IdleEntries, type IdleLimits } from './idle-entries.ts';
 import { type Found, indexAt, keyOf, type Moment, type Question, Searches } from './searches.ts';
@@ -230,7 +230,7 @@ export class Answers {
   }
 
   /** Returns the cached result if it is unchanged since `moment`, and therefore valid for it. */
-  #knownAt(moment: Moment, key: string): Answer<unknown> | undefined {
+  #knownAt(moment: Moment, key: string): QueryResult<unknown> | undefined {
     const known = this.#entries.get(key);
     if (known === undefined || known.isOutdated || !this.#holdsSince(moment, known.answer.found))
       return undefined;
@@ -239,7 +239,7 @@ export class Answers {
   }
 
   /** Whether the result is unchanged since the given moment, apart from its index. */
-  #holdsSince({ touches }: Found['moment'], { topics, unwatched = [] }: Answer<unknown>): boolean {
+  #holdsSince({ touches }: Found['moment'], { topics, unwatched = [] }: QueryResult<unknown>): boolean {
     const { watches } = this.#store;
     return !watches.touchedSince(touches, topics) && !watches.touchedSince(touches, unwatched);
   }
@@ -307,7 +307,7 @@ export class Answers {
   }
 
   /** Called in the middle of a change, so re-evaluation is deferred until the turn's changes are complete. */
-  #touched(entry: Entry, news: News): void {
+  #touched(entry: Entry, news: ChangeKind): void {
     endShared(entry);
     if (entry.waiters.size === 0) {
       this.#forget(entry);
@@ -405,6 +405,6 @@ function endShared({ shared }: Entry): void {
   shared.value?.end();
 }
 
-function weightOf(key: string, found: Answer<unknown>): number {
+function weightOf(key: string, found: QueryResult<unknown>): number {
   return 2 * key.length + (found.weightBytes ?? USUAL_WEIGHT_BYTES);
 }

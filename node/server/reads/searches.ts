@@ -7,7 +7,7 @@ import { refused } from '../../../shared/errors.ts';
 import type { MaybePromise } from '../../../shared/maybe-promise.ts';
 import { isSteps, runToCompletion, type Steps } from '../../../shared/steps.ts';
 import { seen, type View } from '../../rpc/access.ts';
-import type { Answer } from '../../state/answer.ts';
+import type { QueryResult } from '../../state/answer.ts';
 import { Refusal } from '../../state/change.ts';
 import type { Store } from '../../state/store.ts';
 import { snapshotOf, type Tables } from '../../state/tables.ts';
@@ -31,7 +31,7 @@ export interface Moment {
 }
 
 export interface Found {
-  readonly answer: Answer<unknown>;
+  readonly answer: QueryResult<unknown>;
   readonly index: number;
   /** Identifies the state that was queried. */
   readonly moment: Pick<Moment, 'touches' | 'version'>;
@@ -40,7 +40,7 @@ export interface Found {
 /** A cache of unfiltered results, from which the ACL-filtered ones are derived. */
 export interface KnownAnswers {
   /** Returns a cached result that was valid at that moment. */
-  knownAt(moment: Moment, key: string): Answer<unknown> | undefined;
+  knownAt(moment: Moment, key: string): QueryResult<unknown> | undefined;
   learn(question: Question, key: string, found: Found): void;
 }
 
@@ -82,7 +82,7 @@ export class Searches {
    *
    * @throws ConsulError
    */
-  findNow(question: Question): Answer<unknown> {
+  findNow(question: Question): QueryResult<unknown> {
     return runToCompletion(this.#part(question, this.#now()));
   }
 
@@ -92,7 +92,7 @@ export class Searches {
   }
 
   #search(question: Question, key: string): Promise<Found> {
-    const forget = this.#store.watches.remember();
+    const forget = this.#store.watches.trackTouches();
     const moment = { ...this.#now(), tables: snapshotOf(this.#store.tables) };
     const found = this.#slices.run(this.#ask(question, moment)).then((answer) => foundAt(moment, answer));
     const search: Search = { version: moment.version, found, next: undefined };
@@ -106,7 +106,7 @@ export class Searches {
     return found;
   }
 
-  *#ask({ args, handler, view }: Question, moment: Moment): Steps<Answer<unknown>> {
+  *#ask({ args, handler, view }: Question, moment: Moment): Steps<QueryResult<unknown>> {
     if (view !== undefined) return yield* this.#askFor(handler, args, view, moment);
     try {
       // The endpoint's name fixes the type of its arguments.
@@ -118,7 +118,7 @@ export class Searches {
   }
 
   /** Derives a view's filtered result from the shared unfiltered one. */
-  *#askFor(handler: AnyReadHandler, args: unknown, view: View, moment: Moment): Steps<Answer<unknown>> {
+  *#askFor(handler: AnyReadHandler, args: unknown, view: View, moment: Moment): Steps<QueryResult<unknown>> {
     const parts = handler.parts?.(args as never);
     if (parts !== undefined) {
       const found = yield* this.#part({ ...parts, view }, moment);
@@ -129,7 +129,7 @@ export class Searches {
     return { ...found, ...(yield* seen(handler.endpoint.name, found.value, args, view)) };
   }
 
-  *#part(question: Question, moment: Moment): Steps<Answer<unknown>> {
+  *#part(question: Question, moment: Moment): Steps<QueryResult<unknown>> {
     const key = keyOf(question);
     const known = this.#known.knownAt(moment, key);
     if (known !== undefined) return known;
@@ -140,14 +140,14 @@ export class Searches {
 }
 
 /** Omits the tables, so that the result does not retain them. */
-function foundAt(moment: Moment, answer: Answer<unknown>): Found {
+function foundAt(moment: Moment, answer: QueryResult<unknown>): Found {
   const { touches, version } = moment;
   return { answer, index: indexAt(moment, answer), moment: { touches, version } };
 }
 
 export function indexAt(
   { lowestIndex, tables }: Pick<Moment, 'lowestIndex' | 'tables'>,
-  answer: Answer<unknown>,
+  answer: QueryResult<unknown>,
 ): number {
   return Math.max(1, lowestIndex, answer.indexOf(tables));
 }

@@ -6,7 +6,7 @@ import { LazyList, materialize } from '../../../shared/lazy-list.ts';
 import { runToCompletion, type Steps } from '../../../shared/steps.ts';
 import type { JsonReply, ReadMeta, ReadReply } from '../../rpc/backend.ts';
 import { LongText, PIECE_LENGTH, type Text } from '../../rpc/long-text.ts';
-import type { Answer } from '../../state/answer.ts';
+import type { QueryResult } from '../../state/answer.ts';
 import type { Slices } from './slices.ts';
 
 type Parts = Generator<RenderedPart, undefined>;
@@ -36,7 +36,7 @@ export interface Keeper {
  * the most common read allocates nothing.
  */
 export class SharedAnswer {
-  readonly found: Answer<unknown>;
+  readonly found: QueryResult<unknown>;
   readonly #texts: Texts;
   readonly #keeper: Keeper;
   readonly #leaderMeta: ReadMeta;
@@ -48,7 +48,7 @@ export class SharedAnswer {
   #isEmpty: boolean | undefined;
 
   constructor(
-    found: Answer<unknown>,
+    found: QueryResult<unknown>,
     index: number,
     keeper: Keeper,
     texts: Texts = { compact: undefined, pretty: undefined, isAskedAgain: false },

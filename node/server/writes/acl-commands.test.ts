@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import {
-  endedTokens,
+  expiredTokens,
   linked,
   POLICIES,
   tokenByAccessor,
@@ -59,7 +59,7 @@ describe('tokens', () => {
     harness.apply(setObjects('acl-tokens', ...ends));
     const at = Date.parse('2026-12-17T21:00:00Z');
     const ended = (nowMs: number, most = 9) =>
-      endedTokens(tables(), nowMs, most).map(({ AccessorID }) => AccessorID);
+      expiredTokens(tables(), nowMs, most).map(({ AccessorID }) => AccessorID);
     expect([ended(at - 1), ended(at), ended(at + 1000), ended(at + 1000, 1)]).toEqual([
       [],
       [id(2)],

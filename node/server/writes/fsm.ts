@@ -4,7 +4,7 @@ import type { Clock } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { inSteps, type Steps } from '../../../shared/steps.ts';
 import type { StateMachine } from '../../raft/types.ts';
-import { Refusal, Undone } from '../../state/change.ts';
+import { Refusal, RolledBack } from '../../state/change.ts';
 import { UnsupportedLevel } from '../../state/cluster-level.ts';
 import type { Store } from '../../state/store.ts';
 import { WRITE_HANDLERS } from '../endpoints/all.ts';
@@ -51,7 +51,7 @@ function* runCommand(store: Store, command: Command, index: number, log?: Logger
     return yield* inSteps(known.run(store, command as never, index));
   } catch (thrown) {
     if (thrown instanceof UnsupportedLevel) throw thrown;
-    if (thrown instanceof Undone) return thrown.result;
+    if (thrown instanceof RolledBack) return thrown.result;
     if (thrown instanceof Refusal) return { refused: thrown.message } satisfies Refused;
     const error = thrown instanceof Error ? thrown.message : String(thrown);
     log?.error('a log command failed and was rolled back', { type: command.type, index, error });

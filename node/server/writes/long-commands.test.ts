@@ -16,7 +16,7 @@ import {
 import { deleteAclObject } from '../../state/acl.ts';
 import { deregister, register } from '../../state/catalog-writes.ts';
 import type { Change } from '../../state/change.ts';
-import { endSession } from '../../state/sessions.ts';
+import { invalidateSession } from '../../state/sessions.ts';
 import { Harness, readHandler } from '../endpoints/harness.ts';
 import {
   check,
@@ -72,7 +72,7 @@ describe.each<
   [
     'the removal of a session with many locks',
     (harness, id) => harness.write(sessionDestroy, { id }),
-    endSession,
+    invalidateSession,
   ],
   [
     'the failure of a check on which a session with many locks depends',

@@ -11,7 +11,7 @@ import {
 } from '../../../shared/request-id.ts';
 import type { Steps } from '../../../shared/steps.ts';
 import type { Store } from '../../state/store.ts';
-import { recallWrite, rememberWrite, type WriteMemory } from '../../state/write-sessions.ts';
+import { lookUpWrite, recordWrite, type WriteLookup } from '../../state/write-sessions.ts';
 import type { Command } from './commands.ts';
 
 /** The request ID as stored in a command, with the proposer's clock. */
@@ -19,7 +19,7 @@ export type OnceField = readonly [session: string, sequence: number, settledBelo
 
 /** The result of `apply` for a command that was skipped and has no stored result. Plain data. */
 interface NotAgain {
-  readonly notAgain: Exclude<WriteMemory['kind'], 'new' | 'known'>;
+  readonly notAgain: Exclude<WriteLookup['kind'], 'new' | 'known'>;
 }
 
 /** @throws ConsulError 400 if the request ID is malformed */
@@ -52,11 +52,11 @@ export function* applyOnce(
   // The cast is safe: `onceCommand` wrote the field, and the log is checksummed.
   const [session, sequence, settledBelow, nowMs] = command.once as OnceField;
   const id = { session, sequence, settledBelow };
-  const memory = recallWrite(store.tables, id);
+  const memory = lookUpWrite(store.tables, id);
   if (memory.kind === 'known') return memory.result;
   if (memory.kind !== 'new') return { notAgain: memory.kind } satisfies NotAgain;
   const result = yield* apply();
-  rememberWrite(store.tables, id, result, index, nowMs);
+  recordWrite(store.tables, id, result, index, nowMs);
   return result;
 }
 
@@ -67,7 +67,7 @@ export function* applyOnce(
  * @throws ConsulError 409
  */
 export function recalled(store: Store, id: RequestId): { readonly applied: unknown } | undefined {
-  const memory = recallWrite(store.tables, id);
+  const memory = lookUpWrite(store.tables, id);
   if (memory.kind === 'new') return undefined;
   if (memory.kind === 'known') return { applied: memory.result };
   throw refusal(memory.kind);
