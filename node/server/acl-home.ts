@@ -50,15 +50,15 @@ const LOGINS = named(
  * @returns the datacenter that handles the request
  * @throws ConsulError 500 if the request needs local tokens and token replication is disabled
  */
-export type AclHome = (name: string, args: unknown) => string;
+export type AclRouter = (name: string, args: unknown) => string;
 
 type Datacenters = Pick<Config, 'acl' | 'datacenter' | 'primaryDatacenter'>;
 
 /** @returns undefined if ACLs are disabled or this is the primary datacenter */
-export function aclHomes(
+export function createAclRouter(
   { acl, datacenter, primaryDatacenter }: Datacenters,
   tables: () => Tables,
-): AclHome | undefined {
+): AclRouter | undefined {
   if (!acl.enabled || datacenter === primaryDatacenter) return undefined;
   const homeOf = (isLocal: boolean | undefined) => (isLocal === true ? datacenter : primaryDatacenter);
   return (name, args) => {

@@ -29,7 +29,7 @@ interface Party {
 }
 
 function securityOf({ ca = [], keys = [], own, verifies = '' }: Party): RpcSecurity {
-  const manner: RpcTlsProfile = {
+  const tlsPolicy: RpcTlsProfile = {
     own,
     authorities: ca.map(({ cert }) => cert),
     serverAuthorities: ca.map(({ cert }) => cert),
@@ -40,7 +40,7 @@ function securityOf({ ca = [], keys = [], own, verifies = '' }: Party): RpcSecur
   };
   return {
     clock: realEnv.clock,
-    manner: () => manner,
+    manner: () => tlsPolicy,
     gossipKeys: () => keys,
     usesGossipKey: true,
     datacenterOf: () => 'dc1',

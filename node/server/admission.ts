@@ -23,7 +23,7 @@ export interface AdmissionOptions {
   /** Whether gossip or Raft's configuration knows a server with this node ID. */
   readonly isServer: (id: string) => boolean;
   readonly raft: RaftNetwork;
-  readonly calls: (caller: Caller) => Service;
+  readonly calls: (caller: PeerRole) => Service;
 }
 
 /**
@@ -31,26 +31,26 @@ export interface AdmissionOptions {
  * - `client`: may call all but the server-only endpoints.
  * - `newcomer`: has no certificate and may only request one.
  */
-export type Caller = 'server' | 'client' | 'newcomer';
+export type PeerRole = 'server' | 'client' | 'newcomer';
 
-const NEWCOMER_CONNECTION_MS = 5000;
+const JOINER_CONNECTION_MS = 5000;
 
 export function createAdmission(options: AdmissionOptions): RpcListenerOptions['admit'] {
   const { calls, config, datacenters, isServer, raft, security } = options;
   const isNamed = (proof: PeerProof, names: readonly string[]) =>
     names.some((datacenter) => proof.hasName(serverNameIn(datacenter, config.domain)));
   return (peer: Hello, connection: Connection, proof: PeerProof) => {
-    const problem = security && strangeness(proof, security, config.encryptVerifyIncoming);
+    const problem = security && authenticationProblem(proof, security, config.encryptVerifyIncoming);
     if (problem !== undefined) {
-      if (peer.service !== 'rpc' || !mayAskForCertificate(proof, security, config))
+      if (peer.service !== 'rpc' || !mayRequestCertificate(proof, security, config))
         throw new PeerRefused(problem);
       // A client whose certificate a restore invalidated must reconnect with its next one.
-      security?.clock.setTimer(NEWCOMER_CONNECTION_MS, () => connection.leave());
+      security?.clock.setTimer(JOINER_CONNECTION_MS, () => connection.leave());
       return calls('newcomer');
     }
-    const manner = security?.manner();
+    const tlsPolicy = security?.manner();
     // Certificates distinguish servers from clients only with both settings.
-    const isStrict = manner?.verifyIncoming === true && manner.verifyServerHostname;
+    const isStrict = tlsPolicy?.verifyIncoming === true && tlsPolicy.verifyServerHostname;
     switch (peer.service) {
       case 'rpc':
         return calls(!isStrict || isNamed(proof, datacenters()) ? 'server' : 'client');
@@ -69,7 +69,7 @@ export function createAdmission(options: AdmissionOptions): RpcListenerOptions['
 }
 
 /** @returns the reason if authentication fails, otherwise undefined */
-function strangeness(
+function authenticationProblem(
   proof: PeerProof,
   { gossipKeys, manner }: RpcSecurity,
   verifiesKey: boolean,
@@ -85,7 +85,7 @@ function strangeness(
 }
 
 /** Requires encryption, because the request carries a token, and the gossip key if one is configured. */
-function mayAskForCertificate(
+function mayRequestCertificate(
   { isEncrypted, knowsGossipKey }: PeerProof,
   security: RpcSecurity | undefined,
   { autoEncrypt, encryptVerifyIncoming }: AdmissionOptions['config'],
@@ -98,7 +98,7 @@ function mayAskForCertificate(
 const SERVERS_ONLY: ReadonlySet<string> = new Set([internalKeyringOperation.name]);
 
 /** Restricts a service to the endpoints allowed for a role. */
-export function callsFor(caller: Caller, calls: RpcService): RpcService {
+export function callsFor(caller: PeerRole, calls: RpcService): RpcService {
   if (caller === 'server') return calls;
   return {
     answer: async (request, signal) => {

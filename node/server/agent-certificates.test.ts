@@ -14,7 +14,7 @@ const { clock } = realEnv;
 const authority = newBuiltInCa({ clusterId: 'cluster', nowMs: clock.nowMs(), config: {} });
 const { tables } = new Store();
 storeCa(tables, authority);
-const manner = {
+const tlsPolicy = {
   own: undefined,
   authorities: ['CA', 'CA of clients'],
   serverAuthorities: ['CA'],
@@ -34,7 +34,7 @@ const sign = (request: Partial<SigningRequest>, allowTls = true) =>
       config: { ...DEFAULT_CONFIG, autoEncrypt: { ...DEFAULT_CONFIG.autoEncrypt, allowTls } },
       clock,
       tables: () => tables,
-      manner: () => manner,
+      tlsProfile: () => tlsPolicy,
     },
     { node: 'c1', datacenter: 'dc1', publicKey, dnsNames: [], ipAddresses: [], ...request },
   );

@@ -14,17 +14,17 @@ export interface SigningOptions {
   readonly clock: Clock;
   readonly tables: () => Tables;
   /** The servers' trusted CAs and verification settings, which are passed on to the agent. */
-  readonly manner: () => RpcTlsProfile;
+  readonly tlsProfile: () => RpcTlsProfile;
 }
 
 const VALID_DAYS = 3;
 /** Certificates are backdated by this much to allow for clock skew. */
-const EARLIER_MS = 60_000;
+const BACKDATE_MS = 60_000;
 const MAX_NAMES = 64;
 
 /** @throws ConsulError */
 export async function signAgent(options: SigningOptions, request: SigningRequest): Promise<SignedAgent> {
-  const { clock, config, manner, tables } = options;
+  const { clock, config, tlsProfile, tables } = options;
   if (!config.autoEncrypt.allowTls)
     throw refused('AutoEncrypt.AllowTLS must be enabled in order to use this endpoint');
   const { datacenter, node } = request;
@@ -32,7 +32,7 @@ export async function signAgent(options: SigningOptions, request: SigningRequest
     throw refused(
       `mismatched datacenter (client_dc='${datacenter}' server_dc='${config.datacenter}'); check client has same datacenter set as servers`,
     );
-  requireHarmless(request, config.domain);
+  validateNames(request, config.domain);
   const authority = builtInCa(tables());
   if (authority === undefined) throw refused('CA is uninitialized and unable to sign certificates yet');
   const { signLeaf } = await import('../tls/certificate.ts');
@@ -44,12 +44,12 @@ export async function signAgent(options: SigningOptions, request: SigningRequest
     isForTls: true,
     uri: `spiffe://${trustDomain(authority.clusterId)}/${path}`,
     days: VALID_DAYS,
-    nowMs: clock.nowMs() - EARLIER_MS,
+    nowMs: clock.nowMs() - BACKDATE_MS,
   };
   const signer = { cert: authority.root.RootCert, key: authority.privateKey };
   try {
     const cert = signLeaf(signer, spec, Buffer.from(request.publicKey));
-    const { serverAuthorities, verifyServerHostname } = manner();
+    const { serverAuthorities, verifyServerHostname } = tlsProfile();
     return { cert, authorities: [...serverAuthorities], verifyServerHostname };
   } catch (error) {
     throw badRequest(`failed to sign the certificate: ${messageOf(error)}`);
@@ -61,7 +61,7 @@ export async function signAgent(options: SigningOptions, request: SigningRequest
  *
  * @throws ConsulError 400
  */
-function requireHarmless({ dnsNames, ipAddresses }: SigningRequest, domain: string): void {
+function validateNames({ dnsNames, ipAddresses }: SigningRequest, domain: string): void {
   const own = `.${domain.replace(/\.$/, '')}`;
   if (dnsNames.length + ipAddresses.length > MAX_NAMES) throw badRequest(`more than ${MAX_NAMES} names`);
   for (const name of dnsNames) {

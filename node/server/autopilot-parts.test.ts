@@ -4,11 +4,11 @@ import { type AutopilotSettings, DEFAULT_AUTOPILOT } from '../../shared/model/au
 import { type SimulatedEnv, simulatedEnv } from '../../shared/simulated-env.ts';
 import type { LogIndex, NodeId } from '../raft/types.ts';
 import { DeadServers, removalRefusal } from './leader/dead-servers.ts';
-import type { LeaderParts } from './leader/parts.ts';
+import type { LeaderContext } from './leader/parts.ts';
 import { ServerHealthMonitor } from './leader/server-health.ts';
 import { clientTags, FakeLan, fakeMember, serverTags } from './testing/fake-gossip.ts';
 import { FakeRaft } from './testing/fake-raft.ts';
-import { leaderParts } from './testing/leader-parts.ts';
+import { fakeLeaderContext } from './testing/leader-parts.ts';
 
 let env: SimulatedEnv;
 let raft: FakeRaft;
@@ -67,7 +67,7 @@ describe('DeadServers', () => {
   let lines: string[];
   let removed: string[];
   let deadServers: DeadServers;
-  let parts: LeaderParts;
+  let parts: LeaderContext;
   beforeEach(() => {
     lines = [];
     removed = [];
@@ -76,7 +76,7 @@ describe('DeadServers', () => {
       write: (record: Parameters<typeof formatLogLine>[0]) =>
         void lines.push(formatLogLine(record).slice(25)),
     };
-    parts = leaderParts({
+    parts = fakeLeaderContext({
       raft,
       env,
       log: createLogger('agent.server', [sink], () => 0),
@@ -181,7 +181,9 @@ describe('DeadServers', () => {
 
 describe('ServerHealthMonitor', () => {
   function monitor(): ServerHealthMonitor {
-    return new ServerHealthMonitor(leaderParts({ raft, env, lan: lan.pool('n1'), settings: () => settings }));
+    return new ServerHealthMonitor(
+      fakeLeaderContext({ raft, env, lan: lan.pool('n1'), settings: () => settings }),
+    );
   }
 
   test('reports every server in the configuration and marks the leader', () => {
@@ -228,9 +230,9 @@ describe('ServerHealthMonitor', () => {
     [3, 2, 0],
     [5, 0, 2],
     [5, 1, 1],
-  ])('%i voters with %i unhealthy tolerate %i more failures', (voters, ill, tolerance) => {
+  ])('%i voters with %i unhealthy tolerate %i more failures', (voters, unhealthy, tolerance) => {
     startServers(voters);
-    for (let i = 0; i < ill; i++) lan.setStatus(`n${voters - i}`, 'failed');
+    for (let i = 0; i < unhealthy; i++) lan.setStatus(`n${voters - i}`, 'failed');
     expect(monitor().report().FailureTolerance).toBe(tolerance);
   });
 

@@ -7,7 +7,7 @@ import { newBuiltInCa } from '../tls/authority.ts';
 import { certificatesIn } from '../tls/credentials.ts';
 import { isServiceCertificate, serviceOfUri } from '../tls/spiffe.ts';
 import { configureCa, maintainCa, signServiceLeaf } from './connect-ca.ts';
-import { authorityMade } from './endpoints/connect.ts';
+import { caCreated } from './endpoints/connect.ts';
 import { Harness, streamOf } from './endpoints/harness.ts';
 
 const HOUR_MS = 3_600_000;
@@ -44,7 +44,7 @@ beforeEach(async () => {
 });
 
 test('a cluster keeps its first CA', async () => {
-  harness.apply(authorityMade({ authority: newBuiltInCa({ clusterId: 'two', nowMs, config: {} }) }));
+  harness.apply(caCreated({ authority: newBuiltInCa({ clusterId: 'two', nowMs, config: {} }) }));
   await restore();
   const { ActiveRootID, Roots, TrustDomain } = roots();
   const root = new X509Certificate(Roots[0].RootCert);

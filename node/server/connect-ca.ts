@@ -9,7 +9,7 @@ import { caSettings, leafTtlOf, requireValidTtls } from '../config/ca-settings.t
 import { connectCaConfigure, connectCaSign } from '../rpc/endpoints.ts';
 import { builtInCa } from '../state/authority.ts';
 import type { Tables } from '../state/tables.ts';
-import { authorityConfigured, authorityMade, rootRotated, rootsPruned } from './endpoints/connect.ts';
+import { caConfigured, caCreated, rootRotated, rootsPruned } from './endpoints/connect.ts';
 import { operation, type ServerOperation } from './local-endpoints.ts';
 import type { ServerOptions } from './options.ts';
 import { type Command, resultOf } from './writes/commands.ts';
@@ -47,7 +47,7 @@ export async function maintainCa({
     if (authority !== undefined || newAuthority === undefined) return;
     const { ClusterID, ...config } = caConfig;
     const clusterId = typeof ClusterID === 'string' && ClusterID !== '' ? ClusterID : randomUuid(env.random);
-    await propose(authorityMade({ authority: await newAuthority({ clusterId, config, nowMs }) }));
+    await propose(caCreated({ authority: await newAuthority({ clusterId, config, nowMs }) }));
     log.named('connect').info('initialized primary datacenter CA with provider', { provider: 'consul' });
   } catch (error) {
     log.named('connect').error('Failed to update the Connect CA', { error: messageOf(error) });
@@ -70,7 +70,7 @@ export async function configureCa(ca: ConnectCa, given: CaConfigurationUpdate, b
   const { PrivateKeyBits: bits, PrivateKeyType: type } = authority.root;
   const command =
     settings.key === undefined || isDeepStrictEqual(settings.key, { bits, type })
-      ? authorityConfigured({ configuration })
+      ? caConfigured({ configuration })
       : await rotationCommand(ca, authority, configuration);
   if (resultOf(await ca.propose(command, by)) !== true)
     throw refused('the CA changed during the update; try again');

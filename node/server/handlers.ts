@@ -25,15 +25,17 @@ export interface ReadHandler<Args, Result> {
    *
    * @throws ConsulError or Refusal
    */
-  ask(tables: Tables, args: Args): Asked<Result> | Steps<Asked<Result>>;
+  ask(tables: Tables, args: Args): HandlerResult<Result> | Steps<HandlerResult<Result>>;
   /** For ACL-filtered callers: the underlying query, and how to aggregate its filtered result. */
-  parts?(args: Args): AnswerParts<Result> | undefined;
+  parts?(args: Args): Aggregation<Result> | undefined;
 }
 
 /** A list result may be a `LazyList`, which builds its items during rendering. */
-type Asked<Result> = QueryResult<Result | (Result extends readonly (infer Item)[] ? LazyList<Item> : never)>;
+type HandlerResult<Result> = QueryResult<
+  Result | (Result extends readonly (infer Item)[] ? LazyList<Item> : never)
+>;
 
-export interface AnswerParts<Result> {
+export interface Aggregation<Result> {
   readonly handler: AnyReadHandler;
   readonly args: unknown;
   sum(parts: unknown): Result | Steps<Result>;

@@ -40,10 +40,10 @@ import {
 } from './endpoints/samples.ts';
 
 type Act = (harness: Harness) => unknown;
-type Ask = (harness: Harness) => { index: number; topics: readonly string[] };
+type Read = (harness: Harness) => { index: number; topics: readonly string[] };
 
 const ask =
-  <Args, Result>(endpoint: ReadEndpoint<Args, Result>, args: Args): Ask =>
+  <Args, Result>(endpoint: ReadEndpoint<Args, Result>, args: Args): Read =>
   (harness) =>
     harness.read(endpoint, args);
 
@@ -131,14 +131,14 @@ const keys = ask(kvListKeys, { prefix: 'a/', separator: '/' });
 const emptyTree = ask(kvList, { prefix: 'a/none/' });
 const wholeTree = ask(kvList, { prefix: '' });
 const sessions = ask(sessionList, {});
-const thisSession: Ask = (harness) => harness.read(sessionGet, { id: session });
+const thisSession: Read = (harness) => harness.read(sessionGet, { id: session });
 const sessionsOfNode = ask(sessionNodeSessions, { node: 'n1' });
 const allCoordinates = ask(coordinateListNodes, {});
 
 /** The effect on a blocking query: it wakes with a higher index, only its index increases, or neither. */
 type Effect = 'wakes' | 'raises' | 'nothing';
 
-const ROWS: readonly (readonly [string, Ask, readonly (readonly [Effect, string, Act])[]])[] = [
+const ROWS: readonly (readonly [string, Read, readonly (readonly [Effect, string, Act])[]])[] = [
   [
     'catalog/service/web',
     catalogWeb,

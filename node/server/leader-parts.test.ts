@@ -12,7 +12,7 @@ import { TombstoneReaper } from './leader/tombstone-reaper.ts';
 import { missingInWan } from './leader/wan-flood.ts';
 import { FakeLan, fakeMember, serverTags } from './testing/fake-gossip.ts';
 import { FakeRaft } from './testing/fake-raft.ts';
-import { leaderParts } from './testing/leader-parts.ts';
+import { fakeLeaderContext } from './testing/leader-parts.ts';
 
 let env: SimulatedEnv;
 let raft: FakeRaft;
@@ -37,7 +37,7 @@ describe('SessionTimers', () => {
     destroyed = [];
     failures = 0;
     living.clear();
-    const parts = leaderParts({
+    const parts = fakeLeaderContext({
       env,
       state: {
         read: (_, args) => (living.has((args as { id: string }).id) ? [args] : []) as never,
@@ -110,7 +110,7 @@ describe('TombstoneReaper', () => {
     let index = 100;
     const reaped: unknown[] = [];
     const reaper = new TombstoneReaper(
-      leaderParts({
+      fakeLeaderContext({
         env,
         newestIndex: () => index,
         propose: async ({ type, upToIndex }) => void reaped.push(type === 'tombstone-reap' && upToIndex),
@@ -142,7 +142,7 @@ describe('RaftMembership', () => {
     servers = [server('n1', 1), server('n2', 2)];
     raft.peers = [{ id: 'id-n1' as NodeId, address: '127.0.0.1:1', isVoter: true }];
     membership = new RaftMembership(
-      leaderParts({ raft, env, servers: () => servers, isLeaving: (id) => id === 'id-leaving' }),
+      fakeLeaderContext({ raft, env, servers: () => servers, isLeaving: (id) => id === 'id-leaving' }),
     );
   });
 

@@ -18,14 +18,14 @@ import { Harness, streamOf } from './endpoints/harness.ts';
 import { RaftMembership } from './leader/raft-membership.ts';
 import { LevelGate, levelRaised } from './level-gate.ts';
 import { FakeLan, fakeMember, serverTags } from './testing/fake-gossip.ts';
-import { leaderParts } from './testing/leader-parts.ts';
+import { fakeLeaderContext } from './testing/leader-parts.ts';
 import { COMMANDS } from './writes/fsm.ts';
 
 /** A leader n1 with the Raft members n2 and n3, of which gossip knows n2. */
 function cluster() {
   const [lan, harness] = [new FakeLan(), new Harness()];
   const peers = [1, 2, 3].map((n) => ({ id: `id-n${n}`, address: `127.0.0.1:${n}`, isVoter: n < 3 }));
-  const parts = leaderParts({
+  const parts = fakeLeaderContext({
     lan: lan.pool('n1'),
     raft: { status: () => ({ peers }), changeMembership: async ({ peer }) => void peers.push(peer) },
     tables: () => harness.store.tables,

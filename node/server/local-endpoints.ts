@@ -57,9 +57,9 @@ export interface LocalEndpointsOptions {
   readonly duties: () => LeaderDuties | undefined;
 }
 
-const BY_ANYONE = { needsLeader: false, isPerDatacenter: true };
-const BY_THE_LEADER = { needsLeader: true, isPerDatacenter: true };
-const THE_SAME_EVERYWHERE = { needsLeader: false, isPerDatacenter: false };
+const ANY_SERVER = { needsLeader: false, isPerDatacenter: true };
+const LEADER_ONLY = { needsLeader: true, isPerDatacenter: true };
+const ANY_DATACENTER = { needsLeader: false, isPerDatacenter: false };
 const NO_HEALTH = { Healthy: false, FailureTolerance: 0, Servers: [] };
 
 function live<Result>(
@@ -73,13 +73,13 @@ function live<Result>(
 export function localReads(options: LocalEndpointsOptions): readonly LiveRead[] {
   const { datacenters, duties, raft, wan } = options;
   return [
-    live(statusLeader, BY_ANYONE, () => raft.status().leader?.address ?? ''),
-    live(statusPeers, BY_ANYONE, () => raft.status().peers.map(({ address }) => address)),
-    live(catalogListDatacenters, THE_SAME_EVERYWHERE, () => datacenters.names()),
-    live(coordinateListDatacenters, THE_SAME_EVERYWHERE, () => datacenterCoordinates(wan)),
-    live(operatorRaftConfiguration, BY_THE_LEADER, () => raftConfiguration(options)),
-    live(aclReplicationStatus, BY_THE_LEADER, () => duties()?.replication ?? NO_REPLICATION),
-    live(operatorServerHealth, BY_THE_LEADER, () => duties()?.health() ?? NO_HEALTH),
+    live(statusLeader, ANY_SERVER, () => raft.status().leader?.address ?? ''),
+    live(statusPeers, ANY_SERVER, () => raft.status().peers.map(({ address }) => address)),
+    live(catalogListDatacenters, ANY_DATACENTER, () => datacenters.names()),
+    live(coordinateListDatacenters, ANY_DATACENTER, () => datacenterCoordinates(wan)),
+    live(operatorRaftConfiguration, LEADER_ONLY, () => raftConfiguration(options)),
+    live(aclReplicationStatus, LEADER_ONLY, () => duties()?.replication ?? NO_REPLICATION),
+    live(operatorServerHealth, LEADER_ONLY, () => duties()?.health() ?? NO_HEALTH),
   ];
 }
 

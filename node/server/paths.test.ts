@@ -13,7 +13,7 @@ import { Datacenters } from './datacenters.ts';
 import type { AnyReadHandler, AnyWriteHandler } from './handlers.ts';
 import { Leadership } from './leader/leadership.ts';
 import { LevelGate } from './level-gate.ts';
-import { Answers } from './reads/answers.ts';
+import { ReadCache } from './reads/answers.ts';
 import { type ReadCall, ReadPath } from './reads/read-path.ts';
 import { Routing } from './routing.ts';
 import { createServerMetrics } from './server-metrics.ts';
@@ -92,10 +92,10 @@ beforeEach(() => {
     operations: new Map(),
     onApplied: (name) => void applied.push(name),
   });
-  const answers = new Answers(store, env);
+  const queryCache = new ReadCache(store, env);
   reads = new ReadPath({
     ...shared,
-    answers,
+    readCache: queryCache,
     isShared: false,
     handlers: new Map([['Test.Read', READ]]),
     liveReads: new Map(),
@@ -196,7 +196,7 @@ describe('writes', () => {
     await expect(writes.apply({ ...WRITE_CALL, name: 'No.Such' })).rejects.toThrow(
       "rpc: can't find method No.Such",
     );
-    await expect(reads.answer({ ...READ_CALL, name: 'No.Such' })).rejects.toThrow(
+    await expect(reads.serve({ ...READ_CALL, name: 'No.Such' })).rejects.toThrow(
       "rpc: can't find method No.Such",
     );
   });
@@ -219,16 +219,16 @@ describe('reads', () => {
   test('consistent ones, and those without the lease, take a quorum round first', async () => {
     become('leader');
     leadership.markReady();
-    await reads.answer({ ...READ_CALL, consistency: 'consistent' });
+    await reads.serve({ ...READ_CALL, consistency: 'consistent' });
     raft.lease = false;
-    await reads.answer(READ_CALL);
+    await reads.serve(READ_CALL);
     expect(raft.calls).toEqual(['barrier', 'barrier']);
   });
 
   test('consistent reads are served by a follower after the leader confirms the read index', async () => {
     become('follower', 'h1:8300');
     raft.failures.push(notLeader());
-    const read = reads.answer({ ...READ_CALL, consistency: 'consistent' });
+    const read = reads.serve({ ...READ_CALL, consistency: 'consistent' });
     await env.clock.advanceAsync(2000);
     expect((await read).reply.meta).toEqual({ index: 7, knownLeader: true, lastContactMs: 0 });
     expect(raft.calls).toEqual(['barrier', 'barrier']);
@@ -237,7 +237,7 @@ describe('reads', () => {
   test('are retried after any leadership error', async () => {
     become('leader');
     raft.failures.push(notLeader(), lost());
-    const read = reads.answer(READ_CALL);
+    const read = reads.serve(READ_CALL);
     await env.clock.advanceAsync(2000);
     expect(await read).toMatchObject({
       kind: 'read',
@@ -250,7 +250,7 @@ describe('reads', () => {
     expect(reads.local('Test.Read', {}, '')).toBeUndefined();
     raft.lastContactMs = 30_000.7;
     env.clock.advance(11);
-    const { reply } = await reads.answer({ ...READ_CALL, consistency: 'stale' });
+    const { reply } = await reads.serve({ ...READ_CALL, consistency: 'stale' });
     expect(reply.meta).toEqual({ index: 7, knownLeader: false, lastContactMs: 30_000 });
     expect(reads.local('Test.Read', {}, '')?.meta.lastContactMs).toBe(30_000);
   });
@@ -259,7 +259,7 @@ describe('reads', () => {
     become('follower');
     raft.lastContactMs = 30_000;
     const read = reads
-      .answer({ ...READ_CALL, consistency: 'stale', maxStaleMs: 1000 })
+      .serve({ ...READ_CALL, consistency: 'stale', maxStaleMs: 1000 })
       .catch((error: Error) => error);
     await env.clock.advanceAsync(8000);
     expect(await read).toMatchObject({ message: 'No cluster leader' });
@@ -267,7 +267,7 @@ describe('reads', () => {
 
   test('an abort ends the hold', async () => {
     const controller = new AbortController();
-    const read = reads.answer({ ...READ_CALL, signal: controller.signal });
+    const read = reads.serve({ ...READ_CALL, signal: controller.signal });
     controller.abort(new Error('left'));
     await expect(read).rejects.toThrow('left');
   });
@@ -275,7 +275,7 @@ describe('reads', () => {
   test('a blocking query on a deposed leader continues elsewhere with its remaining wait', async () => {
     become('leader');
     leadership.markReady();
-    const read = reads.answer({ ...READ_CALL, minIndex: 7, waitMs: 60_000 }).catch((error: Error) => error);
+    const read = reads.serve({ ...READ_CALL, minIndex: 7, waitMs: 60_000 }).catch((error: Error) => error);
     await env.clock.advanceAsync(1000);
     become('follower');
     become('leader');

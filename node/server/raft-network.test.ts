@@ -73,13 +73,13 @@ test('accepts only connections addressed to this server, and only once Raft is o
   const admit = (to: string) =>
     network.admit({ service: 'raft', from: 'b', to, address: '10.0.0.2:8300' }, connection);
   expect(() => admit('a')).toThrow('raft is not open yet');
-  const heard: string[] = [];
+  const received: string[] = [];
   network.join({ from: 'a' as NodeId, address: '10.0.0.1:8300' }, ({ address, id }) => {
-    heard.push(`${id} at ${address}`);
+    received.push(`${id} at ${address}`);
     return { message: () => undefined, closed: () => undefined };
   });
   expect(() => admit('c')).toThrow('message for server c reached a');
   admit('a');
-  expect(heard).toEqual(['b at 10.0.0.2:8300']);
+  expect(received).toEqual(['b at 10.0.0.2:8300']);
   connection.close();
 });

@@ -39,7 +39,7 @@ export function createRaftNetwork(options: RaftNetworkOptions): RaftNetwork {
   const { addressOf, env, network = tcpNetwork, silenceMs } = options;
   let joined: Parameters<PeerNetwork['join']> | undefined;
   /** Gossip addresses that did not respond and may be stale. */
-  const deserted = new Map<NodeId, string>();
+  const unreachable = new Map<NodeId, string>();
   const verifyLevel = (id: string, level: number): void => {
     const refusal = options.refusalOf?.(id, level);
     if (refusal !== undefined) throw new PeerRefused(refusal);
@@ -50,7 +50,7 @@ export function createRaftNetwork(options: RaftNetworkOptions): RaftNetwork {
     },
     connect(peer, closed) {
       const live = addressOf(peer.id);
-      const address = live !== undefined && deserted.get(peer.id) !== live ? live : peer.address;
+      const address = live !== undefined && unreachable.get(peer.id) !== live ? live : peer.address;
       const [self] = joined ?? [];
       const connection: Connection = new Connection({
         clock: env.clock,
@@ -59,8 +59,8 @@ export function createRaftNetwork(options: RaftNetworkOptions): RaftNetwork {
         helloLimitMs: silenceMs,
         silenceMs,
         closed() {
-          if (connection.isHandshakeComplete) deserted.delete(peer.id);
-          else deserted.set(peer.id, address);
+          if (connection.isHandshakeComplete) unreachable.delete(peer.id);
+          else unreachable.set(peer.id, address);
           closed();
         },
       });
@@ -72,12 +72,12 @@ export function createRaftNetwork(options: RaftNetworkOptions): RaftNetwork {
     },
     admit({ address, from, level = BASE_LEVEL, to }, connection) {
       if (joined === undefined) throw new Error('raft is not open yet');
-      const [self, hear] = joined;
+      const [self, accept] = joined;
       if (to !== self.from) throw new Error(`message for server ${to} reached ${self.from}`);
       if (from === undefined || address === undefined)
         throw new Error('the peer sent no server ID or address');
       verifyLevel(from, level);
-      return hear({ id: from as NodeId, address, close: () => connection.close() });
+      return accept({ id: from as NodeId, address, close: () => connection.close() });
     },
   };
 }

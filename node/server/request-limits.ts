@@ -10,7 +10,7 @@ import { RateLimiter } from '../rpc/rate-limiter.ts';
 /** The burst size, in seconds at the configured rate. */
 const BURST_S = 10;
 /** Exempt, so that operators can repair an overloaded cluster. */
-const FREE = /^(?:Status|Operator)\./;
+const EXEMPT = /^(?:Status|Operator)\./;
 
 export interface RequestLimitsOptions extends Pick<Config, 'requestLimits'> {
   readonly env: Env;
@@ -42,7 +42,7 @@ export function createRequestLimits(
   const exceeded = options.metrics.counter(EXCEEDED);
   const log = options.log.named('rpc-rate-limit');
   return (kind, name) => {
-    if (FREE.test(name) || limiters[kind].allows()) return;
+    if (EXEMPT.test(name) || limiters[kind].allows()) return;
     exceeded.add();
     const isEnforced = mode === 'enforcing';
     log.debug('RPC exceeded allowed rate limit', {

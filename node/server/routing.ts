@@ -7,7 +7,7 @@ import type { ConnectionPool } from '../rpc/connection-pool.ts';
 import { Hold } from '../rpc/hold.ts';
 import type { RpcReply, RpcRequest } from '../rpc/messages.ts';
 import { isTransportFailure, mayRetry } from '../rpc/rpc-errors.ts';
-import type { AclHome } from './acl-home.ts';
+import type { AclRouter } from './acl-home.ts';
 import type { Datacenters } from './datacenters.ts';
 import { type Leadership, notLeader } from './leader/leadership.ts';
 
@@ -25,7 +25,7 @@ export interface RoutingOptions {
 }
 
 /** A request's retry policy. */
-export interface Repetition {
+export interface RetryPolicy {
   readonly as: 'read' | 'write';
   /** Whether an attempt may legitimately exceed the hold timeout. */
   readonly isBlocking?: boolean;
@@ -44,7 +44,10 @@ export class Routing {
   }
 
   /** Redirects a local ACL request to the datacenter that owns the object. */
-  atHome<C extends Pick<RpcRequest, 'args' | 'datacenter' | 'name'>>(call: C, home: AclHome | undefined): C {
+  routeAcl<C extends Pick<RpcRequest, 'args' | 'datacenter' | 'name'>>(
+    call: C,
+    home: AclRouter | undefined,
+  ): C {
     if (home === undefined || !this.isOwn(call.datacenter)) return call;
     return { ...call, datacenter: home(call.name, call.args) };
   }
@@ -53,12 +56,12 @@ export class Routing {
    * Retries until a leader responds or the hold timeout expires.
    *
    * @param here handles the request if this server is the leader
-   * @param there sends the request to the leader's address
+   * @param forward sends the request to the leader's address
    */
   async viaLeader<T>(
     here: () => Promise<T>,
-    there: (address: string) => Promise<T>,
-    { as, isBlocking = false, signal }: Repetition,
+    forward: (address: string) => Promise<T>,
+    { as, isBlocking = false, signal }: RetryPolicy,
   ): Promise<T> {
     const { env, holdMs, leadership } = this.#o;
     const hold = new Hold(env, holdMs, isBlocking);
@@ -67,7 +70,7 @@ export class Routing {
       try {
         if (leadership.isLeader) return await here();
         if (leadership.leaderAddress === '') throw notLeader();
-        return await there(leadership.leaderAddress);
+        return await forward(leadership.leaderAddress);
       } catch (thrown) {
         hold.checkRetry(failureOf(thrown, signal), as);
       }
@@ -78,12 +81,12 @@ export class Routing {
   /** Tries the servers of another datacenter until one is reached. */
   async viaDatacenter<T>(
     datacenter: string,
-    ask: (address: string) => Promise<T>,
-    { as, signal }: Repetition,
+    send: (address: string) => Promise<T>,
+    { as, signal }: RetryPolicy,
   ): Promise<T> {
     for (const address of this.#o.datacenters.remoteAddresses(datacenter).slice(0, MAX_REMOTE_ATTEMPTS)) {
       try {
-        return await ask(address);
+        return await send(address);
       } catch (thrown) {
         const error = failureOf(thrown, signal);
         if (!isTransportFailure(error) || !mayRetry(error, as)) throw error;

@@ -14,7 +14,7 @@ export function createRpcService(
   metrics: Pick<ServerMetrics, 'rpcQuery' | 'rpcRequest' | 'rpcRequestError'>,
   count: (kind: 'read' | 'write', name: string) => void = () => undefined,
 ): RpcService {
-  const answer: RpcService['answer'] = async (request, signal) => {
+  const dispatch: RpcService['answer'] = async (request, signal) => {
     const { kind } = request;
     metrics.rpcRequest.add();
     const endpoint = ENDPOINTS.get(request.name);
@@ -23,12 +23,12 @@ export function createRpcService(
     count(kind === 'write' ? 'write' : 'read', request.name);
     if (kind === 'write') return { kind, result: await writes.apply(request) };
     metrics.rpcQuery.add();
-    return reads.answer({ ...request, kind, signal });
+    return reads.serve({ ...request, kind, signal });
   };
   return {
     async answer(request, signal) {
       const attributes = { 'rpc.method': request.name };
-      const work = () => answer(request, signal);
+      const work = () => dispatch(request, signal);
       try {
         return await traced('rpc.server', 'server', attributes, work, request.traceparent);
       } catch (error) {

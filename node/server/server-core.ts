@@ -16,8 +16,8 @@ import { tokenLookup } from '../rpc/token-lookup.ts';
 import { autopilotConfig } from '../state/autopilot.ts';
 import { Store } from '../state/store.ts';
 import { Guard } from './access/guard.ts';
-import { RIGHTS_TOPICS, StoredTokens } from './access/stored-tokens.ts';
-import { aclHomes } from './acl-home.ts';
+import { PERMISSION_TOPICS, StoredTokens } from './access/stored-tokens.ts';
+import { createAclRouter } from './acl-home.ts';
 import { aclOperations } from './acl-operations.ts';
 import { signAgent } from './agent-certificates.ts';
 import { type ConnectCa, caOperations, maintainCa } from './connect-ca.ts';
@@ -28,11 +28,11 @@ import type { AnyReadHandler } from './handlers.ts';
 import { DepartedLeader } from './leader/departed-leader.ts';
 import { LeaderDuties } from './leader/leader-duties.ts';
 import { Leadership } from './leader/leadership.ts';
-import type { LeaderParts, LocalState } from './leader/parts.ts';
+import type { LeaderContext, LocalState } from './leader/parts.ts';
 import { LevelGate } from './level-gate.ts';
 import { localOperations, localReads, operation, type ServerOperation } from './local-endpoints.ts';
 import type { ServerOptions } from './options.ts';
-import { Answers } from './reads/answers.ts';
+import { ReadCache } from './reads/answers.ts';
 import { ReadPath } from './reads/read-path.ts';
 import { Routing } from './routing.ts';
 import { collectServerGauges, createServerMetrics, type ServerMetrics } from './server-metrics.ts';
@@ -57,7 +57,7 @@ export class ServerCore {
   readonly snapshots: SnapshotPath;
   readonly metrics: ServerMetrics;
   readonly #store = new Store();
-  readonly #answers: Answers;
+  readonly #readCache: ReadCache;
   readonly #restoreRun: RestoreRun;
   readonly #options: ServerOptions;
   readonly #tokens: AgentTokens;
@@ -81,8 +81,8 @@ export class ServerCore {
     const store = this.#store;
     const metrics = createServerMetrics(options.metrics);
     this.metrics = metrics;
-    const answers = new Answers(store, env, undefined, options.standing);
-    this.#answers = answers;
+    const readCache = new ReadCache(store, env, undefined, options.standing);
+    this.#readCache = readCache;
     const raft = createRaft(createStateMachine(store, { clock: env.clock, log: options.log, metrics }));
     this.raft = raft;
     const leadership = new Leadership(raft, env, options.standing);
@@ -107,12 +107,12 @@ export class ServerCore {
     );
     const guard = options.acl.enabled ? this.#createGuard() : undefined;
     this.#guard = guard;
-    const home = aclHomes(options, () => store.tables);
+    const home = createAclRouter(options, () => store.tables);
     const shared = { routing, leadership, raft, env, metrics, guard, home };
     const { standing } = options;
     const isShared = standing !== undefined;
-    this.reads = new ReadPath({ ...shared, answers, handlers: this.#readHandlers, liveReads, isShared });
-    if (isShared) store.watches.watch(RIGHTS_TOPICS, () => standing.endAll());
+    this.reads = new ReadPath({ ...shared, readCache, handlers: this.#readHandlers, liveReads, isShared });
+    if (isShared) store.watches.watch(PERMISSION_TOPICS, () => standing.endAll());
     const quota = new StorageQuota({
       ...options,
       store,
@@ -160,7 +160,7 @@ export class ServerCore {
     this.snapshots = new SnapshotPath({ ...shared, pool, store, restoreRun: this.#restoreRun });
     collectServerGauges(options.metrics, {
       raft,
-      answers,
+      readCache,
       store,
       lan,
       duties: () => this.#duties,
@@ -181,34 +181,34 @@ export class ServerCore {
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
     this.#endDuties();
     this.leadership.close();
-    this.#answers.close();
+    this.#readCache.close();
   }
 
   #createGuard(): Guard {
     const { acl, datacenter, env, log, nodeName, primaryDatacenter } = this.#options;
-    const judges = new AuthorizerCache(datacenter, acl.defaultPolicy);
+    const authorizers = new AuthorizerCache(datacenter, acl.defaultPolicy);
     const fromPrimary = acl.enableTokenReplication ? createUnreplicatedTokens : createRemoteTokens;
-    const ask = tokenLookup({ read: this.#read }, { datacenter, primaryDatacenter, log });
+    const fetchToken = tokenLookup({ read: this.#read }, { datacenter, primaryDatacenter, log });
     return new Guard({
       store: this.#store,
-      tokens: new StoredTokens(this.#store, judges, env.clock),
+      tokens: new StoredTokens(this.#store, authorizers, env.clock),
       nodeName,
       recoveryToken: () => this.#tokens.agentRecovery,
       isBootstrapConfigured: acl.tokens.initialManagement !== '' && datacenter === primaryDatacenter,
-      elsewhere:
+      resolveRemote:
         datacenter === primaryDatacenter
           ? undefined
-          : fromPrimary({ ...acl, fetchToken: ask, authorizers: judges, clock: env.clock, log }),
-      listsKeysByRight: acl.enableKeyListPolicy,
+          : fromPrimary({ ...acl, fetchToken, authorizers, clock: env.clock, log }),
+      enableKeyListPolicy: acl.enableKeyListPolicy,
     });
   }
 
   /** The regular read path, which can reach other datacenters. */
   readonly #read: Backend['read'] = async ({ name }, args, options) => {
     const request = requestOf('read', name, args, options);
-    const answered = await this.reads.answer({ ...request, signal: options.signal });
+    const response = await this.reads.serve({ ...request, signal: options.signal });
     // The endpoint's name fixes the type of its result.
-    return answered.reply as never;
+    return response.reply as never;
   };
 
   #onRaft(event: RaftEvent): void {
@@ -234,7 +234,7 @@ export class ServerCore {
     // Probe the previous leader, since requests forwarded to it would hang if it does.
     if (before !== '' && before !== this.leadership.leaderAddress) this.#pool.probe(before);
     if (hasLost || this.#dutiesTerm !== event.term) this.#endDuties();
-    if (hasLost) this.#answers.leadershipLost();
+    if (hasLost) this.#readCache.leadershipLost();
     if (event.role !== 'leader' || this.#duties !== undefined) return;
     this.#dutiesTerm = event.term;
     this.#duties = new LeaderDuties(this.#leaderParts(), this.leadership, () => this.#settle());
@@ -262,7 +262,7 @@ export class ServerCore {
     this.#duties = undefined;
   }
 
-  #leaderParts(): LeaderParts {
+  #leaderParts(): LeaderContext {
     const { raft } = this;
     return {
       ...this.#options,
@@ -288,7 +288,7 @@ export class ServerCore {
         const handler = this.#readHandlers.get(name);
         if (handler === undefined) throw new Error(`no handler for ${name}`);
         // The endpoint's name fixes the type of its result.
-        return this.#answers.value(handler, args) as never;
+        return this.#readCache.value(handler, args) as never;
       },
       write: async ({ name }, args) => (await this.writes.asLeader({ name, args })) as never,
     };

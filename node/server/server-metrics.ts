@@ -23,7 +23,7 @@ import {
 } from '../rpc/endpoints.ts';
 import type { Store } from '../state/store.ts';
 import type { LeaderDuties } from './leader/leader-duties.ts';
-import type { Answers } from './reads/answers.ts';
+import type { ReadCache } from './reads/answers.ts';
 
 /** Handles are looked up once: nothing here allocates per request. */
 export interface ServerMetrics {
@@ -191,14 +191,14 @@ export function replicationMetrics(metrics: Metrics): ReplicationObserver {
   return {
     stored: (elapsedMs) => storeTime.add(elapsedMs),
     sent: (peer, entries) => of(peer).logs.add(entries),
-    replied: (answer, peer, elapsedMs) => of(peer)[answer].add(elapsedMs),
+    replied: (kind, peer, elapsedMs) => of(peer)[kind].add(elapsedMs),
   };
 }
 
 /** The data sources of a server's gauges. */
 export interface ServerGaugeSources {
   readonly raft: RaftNode;
-  readonly answers: Answers;
+  readonly readCache: ReadCache;
   readonly store: Store;
   readonly lan: GossipPool;
   /** undefined on followers. */
@@ -231,7 +231,7 @@ const CLIENTS = gauge('members.clients', 'agents', 'Live client agents in the LA
 
 /** Updates the gauges before every report. */
 export function collectServerGauges(registry: Metrics, sources: ServerGaugeSources): void {
-  const { answers, duties, lan, raft, store } = sources;
+  const { readCache, duties, lan, raft, store } = sources;
   const [applied, last] = [registry.gauge(APPLIED_INDEX), registry.gauge(LAST_INDEX)];
   const [waiting, sessions] = [registry.gauge(WAITING), registry.gauge(TIMED_SESSIONS)];
   const [healthy, tolerance] = [registry.gauge(HEALTHY), registry.gauge(TOLERANCE)];
@@ -241,7 +241,7 @@ export function collectServerGauges(registry: Metrics, sources: ServerGaugeSourc
     const { appliedIndex, lastLogIndex } = raft.status();
     applied.set(appliedIndex);
     last.set(lastLogIndex);
-    waiting.set(answers.waiting);
+    waiting.set(readCache.waiting);
     nodes.set(store.tables.nodes.size);
     instances.set(store.tables.instances.size);
     const alive = lan.members().filter((member) => member.status === 'alive');

@@ -42,7 +42,7 @@ function put(backend: Backend, key: string, value: string): Promise<boolean> {
 }
 
 /** Retries a write whose outcome is unknown. Setting a key is idempotent. */
-async function putForSure(backend: Backend, key: string, value: string): Promise<boolean> {
+async function putWithRetry(backend: Backend, key: string, value: string): Promise<boolean> {
   return eventually(() =>
     put(backend, key, value).catch((error: unknown) => {
       expect(error).toMatchObject({ code: 'outcome-unknown', applied: 'unknown' });
@@ -290,8 +290,8 @@ describe('three servers', () => {
     // A member that fails before it is registered never appears in the catalog.
     await eventually(async () => (await checksOfLeader()).length > 0);
     await cluster.kill(leader);
-    expect(await putForSure(survivor.server, 'b', '2')).toBe(true);
-    expect(await putForSure(client, 'a', '3')).toBe(true);
+    expect(await putWithRetry(survivor.server, 'b', '2')).toBe(true);
+    expect(await putWithRetry(client, 'a', '3')).toBe(true);
     expect(await watch).toBe('3');
     expect(await get(survivor.server, 'a')).toBe('3');
     const checks = await eventually(async () =>
@@ -303,10 +303,10 @@ describe('three servers', () => {
   test('all have the same history, including changes before the leader failed', async () => {
     await cluster.startThree();
     const dead = await cluster.leader();
-    await putForSure(dead.server, 'before', '1');
+    await putWithRetry(dead.server, 'before', '1');
     await cluster.kill(dead);
     const heir = await cluster.leader();
-    await putForSure(heir.server, 'after', '2');
+    await putWithRetry(heir.server, 'after', '2');
     const question = {
       service: '',
       node: '',
@@ -459,7 +459,9 @@ describe('client agents', () => {
     expect(client.knownServers()).toBe(3);
     const follower = await cluster.follower();
     await follower.server.stop();
-    const results = await Promise.all(Array.from({ length: 20 }, (_, n) => putForSure(client, `k${n}`, 'v')));
+    const results = await Promise.all(
+      Array.from({ length: 20 }, (_, n) => putWithRetry(client, `k${n}`, 'v')),
+    );
     expect(results.every(Boolean)).toBe(true);
     await cluster.kill(follower);
   });

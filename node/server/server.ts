@@ -22,9 +22,9 @@ import { secureNetwork } from '../rpc/secure-network.ts';
 import { serveRpc } from '../rpc/serve.ts';
 import { describeServer, type MemberView, type ServerMember, serverMember } from '../rpc/server-members.ts';
 import type { SavedSnapshot, SnapshotOptions } from '../rpc/snapshots.ts';
-import { type Caller, callsFor, createAdmission, NO_SNAPSHOTS } from './admission.ts';
+import { callsFor, createAdmission, NO_SNAPSHOTS, type PeerRole } from './admission.ts';
 import { leaveCluster } from './graceful-leave.ts';
-import { bootstrapAlone, ExpectBootstrap } from './leader/bootstrap.ts';
+import { bootstrapSingleServer, ExpectBootstrap } from './leader/bootstrap.ts';
 import { WanFlood } from './leader/wan-flood.ts';
 import type { Server, ServerOptions, ServerStats } from './options.ts';
 import { createRaftNetwork, type RaftNetwork } from './raft-network.ts';
@@ -48,7 +48,7 @@ export function createServer(options: ServerOptions): Server {
 interface Running {
   readonly core: ServerCore;
   readonly listener: RpcListener;
-  readonly services: Readonly<Record<Caller, Service>>;
+  readonly services: Readonly<Record<PeerRole, Service>>;
   readonly address: string;
 }
 
@@ -107,7 +107,7 @@ class RunningServer implements Server {
       this.#createRaft(machine, network, address),
     );
     const calls = createRpcService(core.reads, core.writes, core.metrics, this.#count);
-    const serve = (caller: Caller) =>
+    const serve = (caller: PeerRole) =>
       serveRpc(callsFor(caller, calls), caller === 'newcomer' ? NO_SNAPSHOTS : core.snapshots, env.clock);
     const services = { server: serve('server'), client: serve('client'), newcomer: serve('newcomer') };
     this.#running = { core, listener, address, services };
@@ -194,12 +194,12 @@ class RunningServer implements Server {
     try {
       this.#count('read', endpoint.name);
       const { reads } = this.#core();
-      const answer = reads.fast(endpoint.name, args, options);
+      const cached = reads.fast(endpoint.name, args, options);
       const reply =
-        (answer && chain(answer, (known) => known.leaderRead())) ??
+        (cached && chain(cached, (known) => known.leaderRead())) ??
         reads
-          .answer({ ...requestOf('read', endpoint.name, args, options), signal: options.signal })
-          .then((answered) => answered.reply);
+          .serve({ ...requestOf('read', endpoint.name, args, options), signal: options.signal })
+          .then((response) => response.reply);
       // The endpoint's name fixes the type of its result.
       return reply as Promise<ReadReply<Result>>;
     } catch (error) {
@@ -215,13 +215,13 @@ class RunningServer implements Server {
     try {
       this.#count('read', endpoint.name);
       const { reads } = this.#core();
-      const answer = reads.fast(endpoint.name, args, options);
-      if (answer instanceof Promise) return answer.then((known) => known.leaderJson(options.pretty));
-      if (answer !== undefined) return answer.leaderJson(options.pretty);
+      const cached = reads.fast(endpoint.name, args, options);
+      if (cached instanceof Promise) return cached.then((known) => known.leaderJson(options.pretty));
+      if (cached !== undefined) return cached.leaderJson(options.pretty);
       const request = requestOf('json', endpoint.name, args, options, options.pretty);
       return reads
-        .answer({ ...request, signal: options.signal })
-        .then((answered) => answered.reply as JsonReply);
+        .serve({ ...request, signal: options.signal })
+        .then((response) => response.reply as JsonReply);
     } catch (error) {
       return Promise.reject(toConsulError(error));
     }
@@ -287,7 +287,7 @@ class RunningServer implements Server {
 
   async #startBootstrap(raft: RaftNode, address: string): Promise<void> {
     const { bootstrap, bootstrapExpect, env, isDev, log, nodeId, readReplica } = this.#o;
-    if (bootstrap || isDev || bootstrapExpect === 1) return bootstrapAlone(raft, nodeId, address);
+    if (bootstrap || isDev || bootstrapExpect === 1) return bootstrapSingleServer(raft, nodeId, address);
     if (bootstrapExpect < 2 || readReplica || raft.hasState()) return;
     this.#bootstrap = new ExpectBootstrap({
       ownId: nodeId,

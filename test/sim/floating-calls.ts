@@ -6,7 +6,7 @@ import { catalogDeregister, catalogRegister } from '../../node/rpc/endpoints.ts'
 import { WRITE_HANDLERS } from '../../node/server/endpoints/all.ts';
 import { readHandler } from '../../node/server/endpoints/harness.ts';
 import type { HandlerContext, WriteHandler } from '../../node/server/handlers.ts';
-import type { Answers } from '../../node/server/reads/answers.ts';
+import type { ReadCache } from '../../node/server/reads/answers.ts';
 import { resultOf } from '../../node/server/writes/commands.ts';
 import { type Env, randomInt, sleep } from '../../shared/env.ts';
 import { ConsulError, noClusterLeader, toConsulError } from '../../shared/errors.ts';
@@ -68,7 +68,7 @@ export function createCalls(options: CallsOptions): Backend {
     }
   };
 
-  const answersOf = async (isStale: boolean): Promise<Answers> => {
+  const answersOf = async (isStale: boolean): Promise<ReadCache> => {
     const endMs = clock.monotonicMs() + HOLD_MS;
     for (;;) {
       const server = isStale ? randomInt(random, log.replicas.length) : log.leader;

@@ -3,17 +3,17 @@
 import type { NodeId, Term } from '../../node/raft/types.ts';
 import { LeaderDuties } from '../../node/server/leader/leader-duties.ts';
 import { Leadership } from '../../node/server/leader/leadership.ts';
-import type { LeaderParts } from '../../node/server/leader/parts.ts';
+import type { LeaderContext } from '../../node/server/leader/parts.ts';
 import { FakeRaft } from '../../node/server/testing/fake-raft.ts';
-import { leaderParts } from '../../node/server/testing/leader-parts.ts';
+import { fakeLeaderContext } from '../../node/server/testing/leader-parts.ts';
 import { DEFAULT_AUTOPILOT } from '../../shared/model/autopilot.ts';
 
-type Given = Pick<LeaderParts, 'env' | 'lan' | 'log' | 'nodeId' | 'nodeName' | 'state'>;
+type Given = Pick<LeaderContext, 'env' | 'lan' | 'log' | 'nodeId' | 'nodeName' | 'state'>;
 
 /** The caller must start the tasks. Session, tombstone and dead-server cleanup also run, but have no work. */
 export function createLeaderDuties(term: number, given: Given): LeaderDuties {
   const raft = new FakeRaft();
-  const parts = leaderParts({
+  const parts = fakeLeaderContext({
     ...given,
     raft,
     settings: () => ({ ...DEFAULT_AUTOPILOT, CleanupDeadServers: false }),

@@ -1,7 +1,7 @@
 /** A simulated replicated log with the real state machine on each server, leader changes and follower lag. */
 
 import type { LogIndex, StateMachine, Term } from '../../node/raft/types.ts';
-import { Answers } from '../../node/server/reads/answers.ts';
+import { ReadCache } from '../../node/server/reads/answers.ts';
 import { type Command, encodeCommand } from '../../node/server/writes/commands.ts';
 import { createStateMachine } from '../../node/server/writes/fsm.ts';
 import { Store } from '../../node/state/store.ts';
@@ -14,7 +14,7 @@ const MAX_LAG_MS = 200;
 
 export interface Replica {
   readonly store: Store;
-  readonly answers: Answers;
+  readonly answers: ReadCache;
   readonly machine: StateMachine;
   applied: number;
 }
@@ -46,7 +46,7 @@ export class ReplicatedLog {
     this.#onCommit = onCommit;
     this.replicas = Array.from({ length: servers }, () => {
       const store = new Store();
-      return { store, answers: new Answers(store, env), machine: createStateMachine(store), applied: 0 };
+      return { store, answers: new ReadCache(store, env), machine: createStateMachine(store), applied: 0 };
     });
   }
 

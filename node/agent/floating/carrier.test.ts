@@ -39,7 +39,7 @@ const backend: Backend = {
   async read<Args, Result>(endpoint: ReadEndpoint<Args, Result>, args: Args, options: ReadOptions) {
     const { minIndex = 0, waitMs = 0, signal } = options;
     const block = { minIndex, waitMs: minIndex > 0 ? waitMs : 0, needsLeader: false, signal };
-    const answer = await harness.answers.block(readHandler(endpoint), args, block);
+    const answer = await harness.readCache.block(readHandler(endpoint), args, block);
     return (await answer.leaderRead()) as ReadReply<Result>;
   },
   readJson: () => Promise.reject(new Error('not used')),

@@ -10,13 +10,13 @@ import { resolveQuery } from '../../state/prepared-queries.ts';
 import { actsForOwner } from '../../state/session-owners.ts';
 import type { Tables } from '../../state/tables.ts';
 
-export function factsOf(tables: Tables, listsKeysByRight: boolean): Facts {
+export function factsOf(tables: Tables, enableKeyListPolicy: boolean): Facts {
   const onNode = (node: string, id: string) => compoundKey(nameKey(node), nameKey(id));
   // A placement outlives the catalog entries of its node.
   const serviceName = (node: string, id: string): string | undefined =>
     (tables.instances.get(onNode(node, id)) ?? placedPart(tables, node, id))?.service.Service;
   return {
-    listsKeysByRight,
+    listsKeysByRight: enableKeyListPolicy,
     nodeName: (node) => tables.nodes.get(nameKey(node))?.node.Node,
     changesNode: (request) => changesNode(tables, request),
     serviceName,

@@ -17,8 +17,8 @@ export interface GuardOptions {
   /** Whether `initial_management` is set, so that the first leader bootstraps ACLs. */
   readonly isBootstrapConfigured: boolean;
   /** Resolves tokens stored only in the primary datacenter. Undefined if all tokens are stored locally. */
-  readonly elsewhere: CallerResolver | undefined;
-  readonly listsKeysByRight: boolean;
+  readonly resolveRemote: CallerResolver | undefined;
+  readonly enableKeyListPolicy: boolean;
 }
 
 /** The result of authorizing a request. */
@@ -33,7 +33,7 @@ export interface Admission {
 export class Guard {
   readonly #o: GuardOptions;
   /** Cached per `Tables` instance. The lookups read the tables on each call. */
-  #known: { readonly tables: Tables; readonly facts: Facts } | undefined;
+  #cachedFacts: { readonly tables: Tables; readonly facts: Facts } | undefined;
   /**
    * @throws ConsulError, synchronously or as a rejection: 403 `ACL not found`, or 500 before the first leader
    * has stored tokens
@@ -42,14 +42,14 @@ export class Guard {
 
   constructor(options: GuardOptions) {
     this.#o = options;
-    const { elsewhere, isBootstrapConfigured, nodeName, recoveryToken, store, tokens } = options;
+    const { resolveRemote, isBootstrapConfigured, nodeName, recoveryToken, store, tokens } = options;
     this.callers = createCallerResolver({
       nodeName,
       recoveryToken,
       stored(secret) {
         const caller = tokens.callerOf(secret);
         if (caller !== undefined) return caller;
-        if (elsewhere !== undefined) return elsewhere(secret);
+        if (resolveRemote !== undefined) return resolveRemote(secret);
         throw unknownToken(store.tables, isBootstrapConfigured);
       },
     });
@@ -63,12 +63,12 @@ export class Guard {
     if (isOpen(name)) return undefined;
     const caller = this.callers(actingToken(name, args, token, () => this.#facts()));
     return caller instanceof Promise
-      ? caller.then((known) => this.judge(name, args, known))
-      : this.judge(name, args, caller);
+      ? caller.then((known) => this.authorize(name, args, known))
+      : this.authorize(name, args, caller);
   }
 
   /** @throws ConsulError 403 */
-  judge(name: string, args: unknown, caller: Caller): Admission {
+  authorize(name: string, args: unknown, caller: Caller): Admission {
     return { caller, answer: admit(name, args, caller, this.#facts()), view: viewOf(name, caller) };
   }
 
@@ -79,14 +79,15 @@ export class Guard {
   }
 
   #facts(): Facts {
-    const { listsKeysByRight, store } = this.#o;
+    const { enableKeyListPolicy, store } = this.#o;
     const { tables } = store;
-    if (this.#known?.tables !== tables) this.#known = { tables, facts: factsOf(tables, listsKeysByRight) };
-    return this.#known.facts;
+    if (this.#cachedFacts?.tables !== tables)
+      this.#cachedFacts = { tables, facts: factsOf(tables, enableKeyListPolicy) };
+    return this.#cachedFacts.facts;
   }
 
   /** Returns a signal that aborts when the token's permissions change. */
-  lapse(token: string, caller: Caller): AbortSignal {
-    return this.#o.tokens.lapse(token, caller);
+  permissionChangeSignal(token: string, caller: Caller): AbortSignal {
+    return this.#o.tokens.permissionChangeSignal(token, caller);
   }
 }

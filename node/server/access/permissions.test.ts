@@ -135,16 +135,16 @@ describe('required permissions', () => {
 
   test.each(guarded)('%s', (_, each) => {
     const needs = needsOf(each);
-    const ask = (rules: readonly Rule[]) => () =>
+    const authorize = (rules: readonly Rule[]) => () =>
       admit(each.endpoint.name, each.args, callerWith(rules), facts);
-    expect(ask([])).toThrow(authorizationError(callerWith([]), needs)?.message);
+    expect(authorize([])).toThrow(authorizationError(callerWith([]), needs)?.message);
     const exact = needs.map((need) => ruleFor(need));
-    expect(ask(exact)).not.toThrow();
+    expect(authorize(exact)).not.toThrow();
     for (const need of needs) {
       const others = exact.filter((rule) => rule.resource !== need.resource || rule.name !== need.name);
-      expect(ask(others)).toThrow();
-      if (need.access !== 'read') expect(ask([...others, ruleFor(need, 'read')])).toThrow();
-      if (need.or !== undefined) expect(ask([...others, ruleFor(need.or)])).not.toThrow();
+      expect(authorize(others)).toThrow();
+      if (need.access !== 'read') expect(authorize([...others, ruleFor(need, 'read')])).toThrow();
+      if (need.or !== undefined) expect(authorize([...others, ruleFor(need.or)])).not.toThrow();
     }
   });
 });
@@ -190,14 +190,14 @@ test('a caller without permissions can neither change state nor grow the log', (
 describe('response filtering', () => {
   const stored = new Set(localReads({} as never).map(({ name }) => name));
   const everythingOf = ({ args, endpoint }: Case) =>
-    renderJson(expectSync(harness.answers.current(readHandler(endpoint), args)).found.value, false);
+    renderJson(expectSync(harness.readCache.current(readHandler(endpoint), args)).found.value, false);
   const filtered = CASES.filter(
     ({ endpoint, row }) => endpoint.kind === 'read' && row.filter !== undefined && !stored.has(endpoint.name),
   ).map((each) => [title(each), each] as const);
 
   test('most unfiltered responses contain stored data', () => {
-    const telling = filtered.filter(([, each]) => everythingOf(each).includes(MARK));
-    expect(new Set(telling.map(([, { endpoint }]) => endpoint.name)).size).toBeGreaterThan(20);
+    const exposing = filtered.filter(([, each]) => everythingOf(each).includes(MARK));
+    expect(new Set(exposing.map(([, { endpoint }]) => endpoint.name)).size).toBeGreaterThan(20);
   });
 
   test.each(filtered)('%s', (_, each) => {
@@ -209,7 +209,7 @@ describe('response filtering', () => {
       try {
         admit(endpoint.name, args, caller, facts);
         return renderJson(
-          expectSync(harness.answers.current(readHandler(endpoint), args, view)).found.value,
+          expectSync(harness.readCache.current(readHandler(endpoint), args, view)).found.value,
           false,
         );
       } catch (error) {

@@ -6,13 +6,13 @@ import { unknownToken } from './stored-tokens.ts';
 
 test('a token is not denied before the first leader has stored the configured tokens', () => {
   const harness = new Harness();
-  const answers = () =>
+  const results = () =>
     [true, false].map((isConfigured) => unknownToken(harness.store.tables, isConfigured).message);
-  expect(answers()).toEqual([
+  expect(results()).toEqual([
     'No cluster leader',
     'ACL system must be bootstrapped before making any requests that require authorization: ACL not found',
   ]);
   const token = newToken(harness.env, 'm', '', []);
   harness.apply(bootstrapped({ token, resetIndex: 0 }));
-  expect(answers()).toEqual(['ACL not found', 'ACL not found']);
+  expect(results()).toEqual(['ACL not found', 'ACL not found']);
 });

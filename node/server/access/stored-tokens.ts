@@ -16,35 +16,42 @@ import type { Tables } from '../../state/tables.ts';
 import { topic } from '../../state/topics.ts';
 
 /** Aborts a blocking query whose caller's permissions changed, so that it is authorized again. */
-export const LAPSED = new ConsulError('permission-denied', 403, 'the permissions of the token have changed');
+export const PERMISSIONS_CHANGED = new ConsulError(
+  'permission-denied',
+  403,
+  'the permissions of the token have changed',
+);
 
-const MAX_KEPT = 16_384;
+const MAX_CACHED = 16_384;
 /** The topics that affect permissions. */
-export const RIGHTS_TOPICS = [topic.acl('acl-tokens'), topic.acl('acl-policies'), topic.acl('acl-roles')];
+export const PERMISSION_TOPICS = [topic.acl('acl-tokens'), topic.acl('acl-policies'), topic.acl('acl-roles')];
 
-interface Known {
+interface CacheEntry {
   readonly caller: Caller;
   readonly endsMs: number | undefined;
 }
 
 /**
- * Invariant: `#known` is consistent with the current state. `#lapses` holds the secrets used by current or
+ * Invariant: `#cache` is consistent with the current state. `#changeSignals` holds the secrets used by current or
  * past blocking queries.
  */
 export class StoredTokens {
   readonly #store: Store;
-  readonly #judges: AuthorizerCache;
+  readonly #authorizers: AuthorizerCache;
   readonly #clock: Clock;
-  readonly #known = new LruCache<string, Known>(MAX_KEPT);
-  readonly #lapses = new Map<string, { readonly caller: Caller; readonly controller: AbortController }>();
+  readonly #cache = new LruCache<string, CacheEntry>(MAX_CACHED);
+  readonly #changeSignals = new Map<
+    string,
+    { readonly caller: Caller; readonly controller: AbortController }
+  >();
   readonly #stopWatching: () => void;
   #isChanged = false;
 
-  constructor(store: Store, judges: AuthorizerCache, clock: Clock) {
+  constructor(store: Store, authorizers: AuthorizerCache, clock: Clock) {
     this.#store = store;
-    this.#judges = judges;
+    this.#authorizers = authorizers;
     this.#clock = clock;
-    this.#stopWatching = store.watches.watch(RIGHTS_TOPICS, () => this.#changed());
+    this.#stopWatching = store.watches.watch(PERMISSION_TOPICS, () => this.#changed());
   }
 
   close(): void {
@@ -53,47 +60,50 @@ export class StoredTokens {
 
   /** Returns undefined if the token is not stored locally or has expired. */
   callerOf(secret: string): Caller | undefined {
-    const known = this.#known.get(secret) ?? this.#lookUp(secret);
-    if (known === undefined) return undefined;
-    return known.endsMs !== undefined && known.endsMs <= this.#clock.nowMs() ? undefined : known.caller;
+    const cached = this.#cache.get(secret) ?? this.#lookUp(secret);
+    if (cached === undefined) return undefined;
+    return cached.endsMs !== undefined && cached.endsMs <= this.#clock.nowMs() ? undefined : cached.caller;
   }
 
-  /** Returns a signal that aborts with `LAPSED` when the secret's permissions differ from the caller's. */
-  lapse(secret: string, caller: Caller): AbortSignal {
-    const known = this.#lapses.get(secret);
-    if (known?.caller.authorizer === caller.authorizer) return known.controller.signal;
-    known?.controller.abort(LAPSED);
+  /** Returns a signal that aborts with `PERMISSIONS_CHANGED` when the secret's permissions differ from the caller's. */
+  permissionChangeSignal(secret: string, caller: Caller): AbortSignal {
+    const cached = this.#changeSignals.get(secret);
+    if (cached?.caller.authorizer === caller.authorizer) return cached.controller.signal;
+    cached?.controller.abort(PERMISSIONS_CHANGED);
     const controller = new AbortController();
-    this.#lapses.delete(secret);
-    this.#lapses.set(secret, { caller, controller });
-    for (const [oldest, lapse] of this.#lapses) {
-      if (this.#lapses.size <= MAX_KEPT) break;
-      this.#lapses.delete(oldest);
-      lapse.controller.abort(LAPSED);
+    this.#changeSignals.delete(secret);
+    this.#changeSignals.set(secret, { caller, controller });
+    for (const [oldest, lapse] of this.#changeSignals) {
+      if (this.#changeSignals.size <= MAX_CACHED) break;
+      this.#changeSignals.delete(oldest);
+      lapse.controller.abort(PERMISSIONS_CHANGED);
     }
     return controller.signal;
   }
 
-  #lookUp(secret: string): Known | undefined {
+  #lookUp(secret: string): CacheEntry | undefined {
     const found = storedToken(this.#store.tables, secret);
     if (found === undefined) return undefined;
     const { endsMs } = found;
-    const known = { caller: { ...this.#judges.callerOf(found), isLasting: endsMs === undefined }, endsMs };
-    this.#known.set(secret, known);
-    return known;
+    const cached = {
+      caller: { ...this.#authorizers.callerOf(found), isLasting: endsMs === undefined },
+      endsMs,
+    };
+    this.#cache.set(secret, cached);
+    return cached;
   }
 
   /** Called in the middle of a change, so blocking queries are rechecked in a microtask afterwards. */
   #changed(): void {
-    this.#known.clear();
+    this.#cache.clear();
     if (this.#isChanged) return;
     this.#isChanged = true;
     queueMicrotask(() => {
       this.#isChanged = false;
-      for (const [secret, { caller, controller }] of this.#lapses) {
+      for (const [secret, { caller, controller }] of this.#changeSignals) {
         if (this.callerOf(secret)?.authorizer === caller.authorizer) continue;
-        this.#lapses.delete(secret);
-        controller.abort(LAPSED);
+        this.#changeSignals.delete(secret);
+        controller.abort(PERMISSIONS_CHANGED);
       }
     });
   }

@@ -94,6 +94,6 @@ export function storedTemplates(given: readonly TemplatedPolicy[], of: 'token' |
 
 /** Returns a copy without its empty lists. */
 export function withoutEmpty<T extends object>(given: T): T {
-  const kept = Object.entries(given).filter(([, value]) => !Array.isArray(value) || value.length > 0);
-  return Object.fromEntries(kept) as T;
+  const retained = Object.entries(given).filter(([, value]) => !Array.isArray(value) || value.length > 0);
+  return Object.fromEntries(retained) as T;
 }

@@ -107,7 +107,7 @@ function storedPolicy(
   const { Datacenters, Description, Name, Rules } = given;
   const problem = policyNameProblem(Name);
   if (problem !== undefined) throw refused(`Invalid Policy: ${problem}`);
-  const { ID, before } = placeOf(tables, POLICIES, given, isNew, context);
+  const { ID, before } = writeTarget(tables, POLICIES, given, isNew, context);
   const builtIn = BUILT_IN_POLICIES.find((each) => each.ID === ID);
   if (builtIn !== undefined && Datacenters.length > 0)
     throw refused(`Changing the Datacenters of the ${builtIn.Name} policy is not permitted`);
@@ -137,7 +137,7 @@ function storedRole(
   if (Name === '') throw refused('Invalid Role: no Name is set');
   if (!ROLE_NAME.test(Name))
     throw refused("Invalid Role: invalid Name. Only alphanumeric characters, '-' and '_' are allowed");
-  const { ID } = placeOf(tables, ROLES, given, isNew, context);
+  const { ID } = writeTarget(tables, ROLES, given, isNew, context);
   const grants = {
     Policies: storedLinks(tables, POLICIES, given.Policies),
     ServiceIdentities: storedServices(given.ServiceIdentities, 'role'),
@@ -153,7 +153,7 @@ function storedRole(
  *
  * @throws ConsulError 500 if the object to update is missing or the name is taken
  */
-function placeOf<T extends { readonly Name: string }>(
+function writeTarget<T extends { readonly Name: string }>(
   tables: Tables,
   kind: NamedKind<T>,
   { ID, Name }: { readonly ID: string; readonly Name: string },

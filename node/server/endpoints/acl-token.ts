@@ -40,16 +40,16 @@ import {
 import { readFromTables, writeByCommand } from './define.ts';
 import { freeId, UUID } from './free-id.ts';
 
-const SHORTEST_LIFE_MS = 60_000;
+const MIN_TTL_MS = 60_000;
 
 export const aclTokenHandlers = [
   readFromTables(aclTokenList, (tables, args) =>
-    answerOn(tables.aclTokens.values().filter(filterOf(args)), tables),
+    tokenResult(tables.aclTokens.values().filter(filterOf(args)), tables),
   ),
   readFromTables(aclTokenRead, (tables, { accessor }) =>
-    answerOn(tokenByAccessor(tables, checkedId(accessor, '', 'token')), tables),
+    tokenResult(tokenByAccessor(tables, checkedId(accessor, '', 'token')), tables),
   ),
-  readFromTables(aclTokenSelf, (tables, { secret }) => answerOn(tokenBySecret(tables, secret), tables)),
+  readFromTables(aclTokenSelf, (tables, { secret }) => tokenResult(tokenBySecret(tables, secret), tables)),
   readFromTables(aclTokenExpanded, (tables, { accessor }) => {
     const token = tokenByAccessor(tables, checkedId(accessor, '', 'token'));
     return resultFrom(TABLES, TABLES.map(topic.acl), token === undefined ? null : expanded(tables, token));
@@ -74,9 +74,9 @@ function expanded(tables: Tables, token: AclToken) {
 /** Token responses include the current names of linked policies and roles. */
 const TABLES = ['acl-tokens', 'acl-policies', 'acl-roles'] as const;
 
-function answerOn(tokens: AclToken[], tables: Tables): QueryResult<AclToken[]>;
-function answerOn(token: AclToken | undefined, tables: Tables): QueryResult<AclToken | null>;
-function answerOn(
+function tokenResult(tokens: AclToken[], tables: Tables): QueryResult<AclToken[]>;
+function tokenResult(token: AclToken | undefined, tables: Tables): QueryResult<AclToken | null>;
+function tokenResult(
   found: AclToken | AclToken[] | undefined,
   tables: Tables,
 ): QueryResult<AclToken | AclToken[] | null> {
@@ -116,7 +116,7 @@ function created(given: AclTokenRequest, { env }: HandlerContext, tables: Tables
   const AccessorID = freeId(given.AccessorID, 'Token: AccessorID', isTaken(tables), env.random);
   const SecretID = freeId(given.SecretID, 'Token: SecretID', isTaken(tables), env.random);
   const nowMs = env.clock.nowMs();
-  const ExpirationTime = endOf(given, nowMs);
+  const ExpirationTime = expirationOf(given, nowMs);
   if (given.AuthMethod !== '') throw refused('AuthMethod field is disallowed outside of login');
   return storedToken(given, tables, {
     AccessorID,
@@ -134,21 +134,21 @@ const isTaken = (tables: Tables) => (id: string) =>
  *
  * @throws ConsulError 500
  */
-export function endOf(
+export function expirationOf(
   { ExpirationTime: end, ExpirationTTL: ttlNs }: Pick<AclTokenRequest, 'ExpirationTime' | 'ExpirationTTL'>,
   nowMs: number,
 ): string | undefined {
   if (ttlNs < 0) throw refused(`Token Expiration TTL '${formatDurationNs(ttlNs)}' should be > 0`);
   if (ttlNs > 0 && end !== '') throw refused('Token Expiration TTL and Expiration Time cannot both be set');
   if (ttlNs === 0 && end === '') return undefined;
-  const endMs = ttlNs > 0 ? nowMs + ttlNs / NS_PER_MS : Date.parse(end);
-  if (Number.isNaN(endMs)) throw refused(`ExpirationTime is not a valid time: ${end}`);
-  if (endMs < nowMs) throw refused('ExpirationTime cannot be before CreateTime');
-  if (endMs - nowMs < SHORTEST_LIFE_MS) {
-    const [least, given] = [SHORTEST_LIFE_MS, endMs - nowMs].map(formatDurationMs);
+  const expiresMs = ttlNs > 0 ? nowMs + ttlNs / NS_PER_MS : Date.parse(end);
+  if (Number.isNaN(expiresMs)) throw refused(`ExpirationTime is not a valid time: ${end}`);
+  if (expiresMs < nowMs) throw refused('ExpirationTime cannot be before CreateTime');
+  if (expiresMs - nowMs < MIN_TTL_MS) {
+    const [least, given] = [MIN_TTL_MS, expiresMs - nowMs].map(formatDurationMs);
     throw refused(`ExpirationTime cannot be less than ${least} in the future (was ${given})`);
   }
-  return new Date(Math.min(endMs, LATEST_MS)).toISOString();
+  return new Date(Math.min(expiresMs, LATEST_MS)).toISOString();
 }
 
 /** RFC 3339 timestamps end with the year 9999. */
@@ -166,9 +166,10 @@ function changed(given: AclTokenRequest, { env }: HandlerContext, tables: Tables
   if (given.Local !== Local) throw refused(`Cannot toggle local mode of ${accessor}`);
   if (given.AuthMethod !== '' && given.AuthMethod !== AuthMethod)
     throw refused(`Cannot change AuthMethod of ${accessor}`);
-  const isSameEnd =
+  const isSameExpiration =
     given.ExpirationTime === '' || Date.parse(given.ExpirationTime) === Date.parse(ExpirationTime ?? '');
-  if (given.ExpirationTTL !== 0 || !isSameEnd) throw refused(`Cannot change expiration time of ${accessor}`);
+  if (given.ExpirationTTL !== 0 || !isSameExpiration)
+    throw refused(`Cannot change expiration time of ${accessor}`);
   return storedToken(given, tables, {
     AccessorID,
     SecretID,

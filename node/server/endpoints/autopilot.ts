@@ -24,8 +24,8 @@ export const setAutopilot = logCommand(
 
 export const autopilotHandlers = [
   readFromTables(operatorAutopilotGet, (tables) => {
-    const answer = autopilotConfig(tables);
-    return { ...answer, value: answer.value ?? NOT_STORED };
+    const result = autopilotConfig(tables);
+    return { ...result, value: result.value ?? NOT_STORED };
   }),
   writeByCommand(operatorAutopilotSet, [setAutopilot], ({ settings, cas }) =>
     setAutopilot({ config: settings, ...(cas !== undefined && { ifModifyIndex: cas }) }),

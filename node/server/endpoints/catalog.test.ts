@@ -117,8 +117,8 @@ describe('wire form', () => {
       () => harness.value(catalogListServices, { nodeMeta: {}, filter: '' }),
       '{"db":["main","v9"]}',
     ],
-  ])('of %s', (_, ask, expected) => {
-    expect(JSON.stringify(ask())).toBe(expected);
+  ])('of %s', (_, read, expected) => {
+    expect(JSON.stringify(read())).toBe(expected);
   });
 
   it('of instances, flat', () => {
@@ -224,7 +224,7 @@ describe('registration', () => {
   });
 
   it('stores every supplied field', async () => {
-    const told = {
+    const supplied = {
       SocketPath: '/run/web.sock',
       Locality: { Region: 'eu', Zone: 'a' },
       Ports: [
@@ -236,20 +236,20 @@ describe('registration', () => {
     const probe = { Type: 'http', Interval: '10s', Timeout: '1s', ExposedPort: 21_500 };
     register('n1', {
       Locality: { Region: 'eu' },
-      Service: service('', 'web', told),
+      Service: service('', 'web', supplied),
       Checks: [check('c', 'passing', probe)],
     });
     const expected = [
-      { Node: { Locality: { Region: 'eu' } }, Service: { ...told, Port: 8080 }, Checks: [probe] },
+      { Node: { Locality: { Region: 'eu' } }, Service: { ...supplied, Port: 8080 }, Checks: [probe] },
     ];
     expect(harness.value(healthServiceNodes, healthArgs('web'))).toMatchObject(expected);
     expect(harness.value(catalogServiceNodes, serviceArgs('web'))).toMatchObject([
-      { ServicePort: 8080, ServicePorts: told.Ports, ServiceSocketPath: told.SocketPath },
+      { ServicePort: 8080, ServicePorts: supplied.Ports, ServiceSocketPath: supplied.SocketPath },
     ]);
     const index = harness.index;
     await harness.machine.restore(streamOf(await harness.snapshot()));
     expect(harness.value(healthServiceNodes, healthArgs('web'))).toMatchObject(expected);
-    register('n1', { Locality: { Region: 'eu' }, Service: service('', 'web', told) });
+    register('n1', { Locality: { Region: 'eu' }, Service: service('', 'web', supplied) });
     expect(harness.value(healthServiceNodes, healthArgs('web'))[0]?.Service.ModifyIndex).toBe(index);
   });
 

@@ -25,7 +25,7 @@ import { withoutEmptyFields } from '../../state/catalog-records.ts';
 import { deregister, isBulkChange, isBulkRemoval, register } from '../../state/catalog-writes.ts';
 import { logCommand } from '../writes/commands.ts';
 import { checkTypeOf } from './check-type.ts';
-import { narrowed, readFromTables, writeByCommand } from './define.ts';
+import { filteredAndSorted, readFromTables, writeByCommand } from './define.ts';
 
 const registered = logCommand(
   'register',
@@ -52,32 +52,32 @@ const deregistered = logCommand(
 
 export const catalogHandlers = [
   readFromTables(catalogListNodes, (tables, args) =>
-    narrowed(tables, listNodes(tables, args.nodeMeta), Node, args, (node) => node.Node),
+    filteredAndSorted(tables, listNodes(tables, args.nodeMeta), Node, args, (node) => node.Node),
   ),
   readFromTables(catalogListServices, (tables, { nodeMeta, filter }) =>
     listServices(tables, nodeMeta, filter ? compileFilter(ServiceNode, filter) : undefined),
   ),
   readFromTables(catalogServiceNodes, (tables, args) => {
-    const answer = serviceNodes(tables, args.service, args.kind, args.tags, args.nodeMeta);
-    return narrowed(tables, answer, ServiceNode, args, (instance) => instance.Node);
+    const result = serviceNodes(tables, args.service, args.kind, args.tags, args.nodeMeta);
+    return filteredAndSorted(tables, result, ServiceNode, args, (instance) => instance.Node);
   }),
   readFromTables(catalogNodeServices, (tables, args) => {
-    const answer = nodeServices(tables, args.node);
-    const found = answer.value;
+    const result = nodeServices(tables, args.node);
+    const found = result.value;
     // A bad filter is refused even when there is nothing to apply it to.
     const services = applyFilter(Service, args.filter, found?.Services ?? []);
-    if (found === null) return { ...answer, value: null };
+    if (found === null) return { ...result, value: null };
     const byId = Object.fromEntries(services.map((service): [string, Service] => [service.ID, service]));
-    return { ...answer, value: { Node: found.Node, Services: byId } };
+    return { ...result, value: { Node: found.Node, Services: byId } };
   }),
   // Consul shows null, not an empty list, when the node has no services at all.
   readFromTables(catalogNodeServiceList, (tables, args) => {
-    const answer = nodeServices(tables, args.node);
-    const found = answer.value;
+    const result = nodeServices(tables, args.node);
+    const found = result.value;
     const services = applyFilter(Service, args.filter, found?.Services ?? []);
-    if (found === null) return { ...answer, value: { Node: null, Services: null } };
+    if (found === null) return { ...result, value: { Node: null, Services: null } };
     return {
-      ...answer,
+      ...result,
       value: { Node: found.Node, Services: found.Services.length === 0 ? null : services },
     };
   }),

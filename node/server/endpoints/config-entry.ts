@@ -27,7 +27,7 @@ import {
 import { gatewayInstances, gatewayServices } from '../../state/gateway-queries.ts';
 import { summarizeServices } from '../../state/service-summaries.ts';
 import { type Command, logCommand } from '../writes/commands.ts';
-import { readFromTables, summedUp, writeByCommand } from './define.ts';
+import { aggregated, readFromTables, writeByCommand } from './define.ts';
 
 const setEntry = logCommand(
   'config-entry-set',
@@ -69,19 +69,19 @@ export const configEntryHandlers = [
     const { kind, filter } = args;
     if (kind === '') return configEntriesOfKind(tables, kind);
     refuseUnknownKind(kind);
-    const answer = configEntriesOfKind(tables, kind);
+    const result = configEntriesOfKind(tables, kind);
     return {
-      ...answer,
-      value: filter ? answer.value.filter(compileFilter(configEntrySchema(kind), filter)) : answer.value,
+      ...result,
+      value: filter ? result.value.filter(compileFilter(configEntrySchema(kind), filter)) : result.value,
     };
   }),
   writeByCommand(configEntryApply, [setEntry, deleteEntry, deleteUnchangedEntry], applyCommand),
   readFromTables(catalogGatewayServices, (tables, args) => gatewayServices(tables, args.gateway)),
   behindGateway,
-  summedUp(
+  aggregated(
     readFromTables(internalGatewayServiceSummary, function* (tables, args) {
-      const answer = yield* gatewayInstances(tables, args.gateway);
-      return { ...answer, value: yield* summarizeServices(answer.value) };
+      const result = yield* gatewayInstances(tables, args.gateway);
+      return { ...result, value: yield* summarizeServices(result.value) };
     }),
     behindGateway,
     (args) => args,

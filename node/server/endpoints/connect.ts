@@ -17,7 +17,7 @@ import { configEntry } from '../../state/config-entries.ts';
 import { logCommand } from '../writes/commands.ts';
 import { readFromTables } from './define.ts';
 
-export const authorityMade = logCommand(
+export const caCreated = logCommand(
   'authority-made',
   2,
   (change, { authority }: { authority: CertificateAuthority }): true => {
@@ -26,7 +26,7 @@ export const authorityMade = logCommand(
   },
 );
 
-export const authorityConfigured = logCommand(
+export const caConfigured = logCommand(
   'authority-configured',
   2,
   (change, { configuration }: { configuration: CaConfigurationUpdate }) => configureCa(change, configuration),
@@ -43,7 +43,7 @@ export const rootsPruned = logCommand('ca-roots-pruned', 3, (change, { nowMs }: 
   pruneRoots(change, nowMs),
 );
 
-export const CA_COMMANDS = [authorityMade, authorityConfigured, rootRotated, rootsPruned];
+export const CA_COMMANDS = [caCreated, caConfigured, rootRotated, rootsPruned];
 
 export const connectHandlers = [
   readFromTables(connectCaRoots, (tables) => caRoots(tables)),

@@ -22,9 +22,9 @@ export const updated = logCommand(
 export const coordinateHandlers = [
   readFromTables(coordinateListNodes, allCoordinates),
   readFromTables(coordinateNode, (tables, { node }) => {
-    const answer = allCoordinates(tables);
+    const result = allCoordinates(tables);
     const name = node.toLowerCase();
-    return { ...answer, value: answer.value.filter((each) => each.Node.toLowerCase() === name) };
+    return { ...result, value: result.value.filter((each) => each.Node.toLowerCase() === name) };
   }),
   writeByCommand(coordinateUpdate, [updated], (args) => {
     checkCoordinate(args.coordinate);
@@ -35,7 +35,7 @@ export const coordinateHandlers = [
 /** @throws ConsulError if the coordinate has the wrong dimensions or is not finite */
 function checkCoordinate(coordinate: Coordinate): void {
   const { Vec, Adjustment, Height } = coordinate;
-  const isSound = [...Vec, coordinate.Error, Adjustment, Height].every(Number.isFinite);
-  if (!isSound) throw refused('invalid coordinate');
+  const isValid = [...Vec, coordinate.Error, Adjustment, Height].every(Number.isFinite);
+  if (!isValid) throw refused('invalid coordinate');
   if (Vec.length !== DIMENSIONS) throw refused('incompatible coordinate');
 }

@@ -24,7 +24,7 @@ export function readFromTables<Args, Result>(
  *
  * @param argsFor returns undefined if the request needs no aggregation
  */
-export function summedUp<Args, Result, PartArgs, Parts>(
+export function aggregated<Args, Result, PartArgs, Parts>(
   handler: ReadHandler<Args, Result>,
   parts: ReadHandler<PartArgs, Parts>,
   argsFor: (args: Args) => PartArgs | undefined,
@@ -33,8 +33,8 @@ export function summedUp<Args, Result, PartArgs, Parts>(
   return {
     ...handler,
     parts(args) {
-      const asked = argsFor(args);
-      return asked && { handler: parts, args: asked, sum: (found) => sum(found as Parts, args) };
+      const source = argsFor(args);
+      return source && { handler: parts, args: source, sum: (found) => sum(found as Parts, args) };
     },
   };
 }
@@ -54,19 +54,19 @@ export function writeByCommand<Args, Result>(
  *
  * @throws ConsulError for an invalid filter
  */
-export function* narrowed<T>(
+export function* filteredAndSorted<T>(
   tables: Tables,
-  asked: QueryResult<T[]> | Steps<QueryResult<T[]>>,
+  source: QueryResult<T[]> | Steps<QueryResult<T[]>>,
   shape: Schema<T>,
   { filter, near }: Pick<ListModifiers, 'filter' | 'near'>,
   nodeOf: (item: T) => string,
 ): Steps<QueryResult<T[]>> {
-  const answer = isSteps(asked) ? yield* asked : asked;
-  if (filter === '' && near === '') return answer;
-  const kept = yield* filterInSteps(shape, filter, answer.value);
+  const result = isSteps(source) ? yield* source : source;
+  if (filter === '' && near === '') return result;
+  const matching = yield* filterInSteps(shape, filter, result.value);
   return {
-    ...answer,
-    value: yield* sortedByDistance(tables, near, kept, nodeOf),
+    ...result,
+    value: yield* sortedByDistance(tables, near, matching, nodeOf),
     unwatched: near === '' ? [] : [topic.coordinates],
   };
 }

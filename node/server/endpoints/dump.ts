@@ -18,7 +18,7 @@ import type { QueryResult } from '../../state/answer.ts';
 import { nodeDump, nodeInfo, serviceAtAddress, serviceDump } from '../../state/dump-queries.ts';
 import { summarizeServices } from '../../state/service-summaries.ts';
 import type { Tables } from '../../state/tables.ts';
-import { readFromTables, summedUp } from './define.ts';
+import { aggregated, readFromTables } from './define.ts';
 
 const dump = (tables: Tables, { filter }: { readonly filter: string }) =>
   filtered(HealthEntry, filter, serviceDump(tables));
@@ -26,19 +26,19 @@ const dumped = readFromTables(internalServiceDump, dump);
 
 export const dumpHandlers = [
   dumped,
-  summedUp(
+  aggregated(
     readFromTables(internalServiceSummary, function* (tables, args) {
-      const answer = yield* dump(tables, args);
-      return { ...answer, value: yield* summarizeServices(answer.value) };
+      const result = yield* dump(tables, args);
+      return { ...result, value: yield* summarizeServices(result.value) };
     }),
     dumped,
     (args) => args,
     summarizeServices,
   ),
   readFromTables(operatorUsage, function* (tables) {
-    const answer = yield* serviceDump(tables);
-    const services = yield* mapInChunks(answer.value, (piece) => piece.map((entry) => entry.Service));
-    return { ...answer, value: { ...usageOf(services), Nodes: tables.nodes.size } };
+    const result = yield* serviceDump(tables);
+    const services = yield* mapInChunks(result.value, (piece) => piece.map((entry) => entry.Service));
+    return { ...result, value: { ...usageOf(services), Nodes: tables.nodes.size } };
   }),
   readFromTables(internalNodeDump, (tables, args) => filtered(NodeInfo, args.filter, nodeDump(tables))),
   readFromTables(internalNodeInfo, (tables, args) => nodeInfo(tables, args.node)),
@@ -48,16 +48,16 @@ export const dumpHandlers = [
 function* filtered<T, List extends Sliceable<T>>(
   shape: Schema<T>,
   filter: string,
-  asked: Steps<QueryResult<List>>,
+  source: Steps<QueryResult<List>>,
 ): Steps<QueryResult<List | T[]>> {
-  const answer = yield* asked;
-  return { ...answer, value: yield* filterInSteps(shape, filter, answer.value) };
+  const result = yield* source;
+  return { ...result, value: yield* filterInSteps(shape, filter, result.value) };
 }
 
 const MESH_KINDS = ['api-gateway', 'connect-proxy', 'ingress-gateway', 'mesh-gateway', 'terminating-gateway'];
 
 function usageOf(services: readonly Service[]) {
-  const count = (fits: (service: Service) => boolean) => services.filter(fits).length;
+  const count = (matches: (service: Service) => boolean) => services.filter(matches).length;
   return {
     Services: new Set(services.map((service) => service.Service)).size,
     ServiceInstances: services.length,

@@ -14,7 +14,7 @@ import { Store } from '../../state/store.ts';
 import type { Topic } from '../../state/topics.ts';
 import type { AnyReadHandler, HandlerContext, WriteHandler } from '../handlers.ts';
 import { levelRaised } from '../level-gate.ts';
-import { Answers } from '../reads/answers.ts';
+import { ReadCache } from '../reads/answers.ts';
 import { type Command, encodeCommand, resultOf } from '../writes/commands.ts';
 import { createStateMachine } from '../writes/fsm.ts';
 import { READ_HANDLERS, WRITE_HANDLERS } from './all.ts';
@@ -37,13 +37,13 @@ export class Harness {
   /** The encoded commands applied so far, for replay on a second state machine. */
   readonly log: Uint8Array[] = [];
   readonly context: HandlerContext;
-  readonly answers: Answers;
+  readonly readCache: ReadCache;
   /** The accessor ID attributed to writes. */
   by = '';
 
   constructor(seed = 1) {
     this.env = simulatedEnv(seed);
-    this.answers = new Answers(this.store, this.env);
+    this.readCache = new ReadCache(this.store, this.env);
     this.context = { env: this.env, datacenter: 'dc1', nodeName: 'n1', sessionTtlMinMs: 10_000 };
   }
 
@@ -59,8 +59,8 @@ export class Harness {
 
   /** @throws ConsulError */
   read<Args, Result>(endpoint: ReadEndpoint<Args, Result>, args: Args): Found<Result> {
-    const { found, index } = expectSync(this.answers.current(readHandler(endpoint), args));
-    return { value: described(endpoint, materialize(found.value)), index, topics: found.topics };
+    const { found, index } = expectSync(this.readCache.current(readHandler(endpoint), args));
+    return { value: validated(endpoint, materialize(found.value)), index, topics: found.topics };
   }
 
   value<Args, Result>(endpoint: ReadEndpoint<Args, Result>, args: Args): Result {
@@ -74,7 +74,7 @@ export class Harness {
     const handler = found as WriteHandler<Args, Result>;
     const settled = handler.settled?.(args, this.context, this.store.tables);
     if (settled !== undefined) return settled;
-    return described(endpoint, resultOf(this.apply(handler.command(args, this.context, this.store.tables))));
+    return validated(endpoint, resultOf(this.apply(handler.command(args, this.context, this.store.tables))));
   }
 
   /** Like `write`, but returns the error as a string. */
@@ -107,7 +107,7 @@ export class Harness {
 }
 
 /** @throws Error if the value does not match the endpoint's result schema */
-function described<Result>({ name, result }: Pick<AnyEndpoint, 'name' | 'result'>, value: unknown): Result {
+function validated<Result>({ name, result }: Pick<AnyEndpoint, 'name' | 'result'>, value: unknown): Result {
   const problem = validationError(result, value);
   if (problem !== undefined)
     throw new Error(`${name} returned a value that does not match its schema: ${problem}`);

@@ -15,27 +15,33 @@ import {
   serviceChecks,
   serviceHealth,
 } from '../../state/health-queries.ts';
-import { narrowed, readFromTables } from './define.ts';
+import { filteredAndSorted, readFromTables } from './define.ts';
 
 export const healthHandlers = [
   readFromTables(healthNodeChecks, (tables, { node, filter }) =>
-    narrowed(tables, nodeChecks(tables, node), HealthCheck, { filter, near: '' }, (check) => check.Node),
+    filteredAndSorted(
+      tables,
+      nodeChecks(tables, node),
+      HealthCheck,
+      { filter, near: '' },
+      (check) => check.Node,
+    ),
   ),
   readFromTables(healthServiceChecks, (tables, args) => {
-    const answer = serviceChecks(tables, args.service, args.nodeMeta);
-    return narrowed(tables, answer, HealthCheck, args, (check) => check.Node);
+    const result = serviceChecks(tables, args.service, args.nodeMeta);
+    return filteredAndSorted(tables, result, HealthCheck, args, (check) => check.Node);
   }),
   readFromTables(healthChecksInState, (tables, args) => {
-    const answer = checksInState(tables, args.state, args.nodeMeta);
-    return narrowed(tables, answer, HealthCheck, args, (check) => check.Node);
+    const result = checksInState(tables, args.state, args.nodeMeta);
+    return filteredAndSorted(tables, result, HealthCheck, args, (check) => check.Node);
   }),
   readFromTables(healthServiceNodes, function* (tables, args) {
     const { kind, nodeMeta, service, tags } = args;
-    const answer =
+    const result =
       kind === 'ingress'
         ? exposingGateways(tables, service, nodeMeta)
         : serviceHealth(tables, service, kind, tags, nodeMeta);
-    const narrow = yield* narrowed(tables, answer, HealthEntry, args, (entry) => entry.Node.Node);
+    const narrow = yield* filteredAndSorted(tables, result, HealthEntry, args, (entry) => entry.Node.Node);
     return args.passingOnly ? { ...narrow, value: narrow.value.filter(isPassing) } : narrow;
   }),
 ];

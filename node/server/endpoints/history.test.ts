@@ -40,8 +40,9 @@ beforeEach(() => {
   harness.apply(leaderRecorded({ node: 'n1', historyBytes: LIMIT_BYTES }));
 });
 
-const ask = (question: Partial<HistoryQuery> = {}) => harness.read(historyList, { ...ANYTHING, ...question });
-const found = (question: Partial<HistoryQuery> = {}) => ask(question).value;
+const readHistory = (question: Partial<HistoryQuery> = {}) =>
+  harness.read(historyList, { ...ANYTHING, ...question });
+const found = (question: Partial<HistoryQuery> = {}) => readHistory(question).value;
 const inWords = ({ Action, CheckID, Count, Detail, From, Key, Kind, Node, ServiceID, To }: HistoryEntry) =>
   [Kind, Key, Node, ServiceID, CheckID, Action, From, To, Detail, Count].filter(Boolean).join(' ');
 const words = (question: Partial<HistoryQuery> = {}) => found(question).map(inWords);
@@ -141,11 +142,11 @@ describe('a history query', () => {
 
   it('has the index of the newest matching entry, which never decreases', () => {
     harness.write(kvApply, kvWrite('set', 'mine', 'v'));
-    const { index } = ask({ key: 'mine' });
+    const { index } = readHistory({ key: 'mine' });
     expect(index).toBe(harness.index);
     for (let i = 0; i < 10_000; i++) harness.write(kvApply, kvWrite('set', `others/${i}`, 'v'));
     expect(found({ key: 'mine' })).toEqual([]);
-    expect(ask({ key: 'mine' }).index).toBeGreaterThanOrEqual(index);
+    expect(readHistory({ key: 'mine' }).index).toBeGreaterThanOrEqual(index);
   });
 });
 
@@ -237,7 +238,7 @@ it('filters entries by ACL and shows authors only to callers who can read tokens
     const authorizer = createAuthorizer([{ name: 'p', rules: parseRules(rules) }], 'deny');
     const view = viewOf(historyList.name, { accessor: '', authorizer });
     const args = { ...ANYTHING, ...question };
-    const { value } = expectSync(harness.answers.current(readHandler(historyList), args, view)).found;
+    const { value } = expectSync(harness.readCache.current(readHandler(historyList), args, view)).found;
     return value as HistoryEntry[];
   };
   expect(seenWith('')).toEqual([]);

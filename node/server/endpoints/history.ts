@@ -5,7 +5,7 @@ import { historyList } from '../../rpc/endpoints.ts';
 import { recordLeader } from '../../state/history.ts';
 import { recentChanges } from '../../state/history-queries.ts';
 import { logCommand } from '../writes/commands.ts';
-import { readFromTables, summedUp } from './define.ts';
+import { aggregated, readFromTables } from './define.ts';
 
 /** Records a new leader and sets the history's size limit. */
 export const leaderRecorded = logCommand(
@@ -21,10 +21,10 @@ const list = readFromTables(historyList, recentChanges);
 
 export const historyHandlers = [
   // Apply the limit after ACL filtering, since the newest entries may not be visible to the caller.
-  summedUp(
+  aggregated(
     list,
     list,
-    (asked) => (asked.limit === MAX_HISTORY_SCAN ? undefined : { ...asked, limit: MAX_HISTORY_SCAN }),
+    (query) => (query.limit === MAX_HISTORY_SCAN ? undefined : { ...query, limit: MAX_HISTORY_SCAN }),
     (entries, { limit }: HistoryQuery) => entries.slice(0, limit),
   ),
 ];

@@ -17,7 +17,7 @@ import {
 import { entriesUnder, heldKeys, keyEntry, keysStarting } from '../../state/kv-queries.ts';
 import { packBytes } from '../../state/packed-bytes.ts';
 import { logCommand } from '../writes/commands.ts';
-import { readFromTables, summedUp, writeByCommand } from './define.ts';
+import { aggregated, readFromTables, writeByCommand } from './define.ts';
 
 /** Carries only the fields that the verb needs, since this is the most frequent log entry. */
 type KvFields = Pick<KvApplyArgs, 'verb' | 'key'> & Partial<KvApplyArgs> & { readonly nowMs?: number };
@@ -37,7 +37,7 @@ export const kvHandlers = [
   readFromTables(kvGet, (tables, args) => keyEntry(tables, args.key)),
   readFromTables(kvList, (tables, args) => entriesUnder(tables, args.prefix)),
   readFromTables(internalLocks, heldKeys),
-  summedUp(
+  aggregated(
     keyList,
     keyList,
     ({ prefix, separator }) => (separator === '' ? undefined : { prefix, separator: '' }),

@@ -78,9 +78,9 @@ describe('a prepared query', () => {
       "raft apply failed: failed compiling template: Bad Template.Type 'zz'",
     ],
     [{ Name: 'TAKEN' }, {}, "raft apply failed: name 'TAKEN' aliases an existing query name"],
-  ])('is rejected with %j %j: %s', (rest, looksFor, text) => {
+  ])('is rejected with %j %j: %s', (rest, criteria, text) => {
     create(preparedQuery('taken'));
-    expect(refusal(preparedQuery('q', rest, looksFor))).toBe(`500 ${text}`);
+    expect(refusal(preparedQuery('q', rest, criteria))).toBe(`500 ${text}`);
     expect(harness.value(preparedQueryList, {})).toHaveLength(1);
   });
 
@@ -171,8 +171,8 @@ describe('an execution', () => {
   const ASK = { query: 'q', connect: false, near: '', agentNode: 'b', sourceAddress: '' };
   const execute = (rest: Partial<typeof ASK> = {}) =>
     harness.value(preparedQueryExecute, { ...ASK, ...rest });
-  const found = (looksFor: Partial<QueryService>) => {
-    const id = create(preparedQuery('q', {}, looksFor));
+  const found = (criteria: Partial<QueryService>) => {
+    const id = create(preparedQuery('q', {}, criteria));
     const names = execute().nodes.map((entry) => entry.Node.Node);
     harness.write(preparedQueryApply, { op: 'delete', id });
     return names.join('');

@@ -129,7 +129,7 @@ export const NO_TEMPLATE: PreparedQueryDefinition['Template'] = {
 export function preparedQuery(
   name: string,
   rest: Partial<Omit<PreparedQueryDefinition, 'Service'>> = {},
-  looksFor: Partial<QueryService> = {},
+  criteria: Partial<QueryService> = {},
 ): PreparedQueryDefinition {
   return {
     ID: '',
@@ -149,7 +149,7 @@ export function preparedQuery(
       ServiceMeta: null,
       Connect: false,
       Peer: '',
-      ...looksFor,
+      ...criteria,
     },
     DNS: { TTL: '' },
     ...rest,

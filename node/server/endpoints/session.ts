@@ -38,9 +38,9 @@ import { logCommand } from '../writes/commands.ts';
 import { readFromTables, writeByCommand } from './define.ts';
 import { freeId } from './free-id.ts';
 
-type SessionWish = Omit<SessionCreateArgs, 'Floating'>;
+type SessionRequest = Omit<SessionCreateArgs, 'Floating'>;
 
-const LONGEST_TTL_MS = 24 * 3600_000;
+const MAX_TTL_MS = 24 * 3600_000;
 
 const sessionCreated = logCommand(
   'session-create',
@@ -94,7 +94,11 @@ export const sessionHandlers = [
     (args, context, tables) => {
       const { Floating, ...given } = args;
       if (Floating !== true && given.Node === '') throw refused('Must provide Node');
-      const session = newSession(Floating === true ? settled(given, tables) : given, context, tables);
+      const session = newSession(
+        Floating === true ? withResolvedNode(given, tables) : given,
+        context,
+        tables,
+      );
       if (Floating === true && clusterLevel(tables) >= 3) return ownedSessionCreated({ session });
       return session.Node === CLUSTER ? clusterSessionCreated({ session }) : sessionCreated({ session });
     },
@@ -109,22 +113,22 @@ export const sessionHandlers = [
  * Picks the node for a session created without one. It is cluster-scoped unless it names an agent's own
  * check; then it belongs to that agent, which alone knows the check's status.
  */
-function settled(args: SessionWish, tables: Tables): SessionWish {
+function withResolvedNode(args: SessionRequest, tables: Tables): SessionRequest {
   const wanted = checkIdsOf(args).map(nameKey);
   const named = wanted.filter((id) => id !== SERF_HEALTH);
   if (!named.every((id) => tables.floatingByCheck.get(id))) {
     const has = (nodeKey: string, id: string) => tables.checks.get(compoundKey(nodeKey, id)) !== undefined;
-    const home = tables.nodes.values().find(({ key }) => named.every((id) => has(key, id)));
-    if (home !== undefined) return { ...args, Node: home.node.Node };
+    const ownerNode = tables.nodes.values().find(({ key }) => named.every((id) => has(key, id)));
+    if (ownerNode !== undefined) return { ...args, Node: ownerNode.node.Node };
   }
   // Drop `serfHealth`: the health of an arbitrary agent says nothing about the client's machine.
-  const kept = (ids: readonly string[]) => ids.filter((id) => nameKey(id) !== SERF_HEALTH);
+  const withoutSerfHealth = (ids: readonly string[]) => ids.filter((id) => nameKey(id) !== SERF_HEALTH);
   const { NodeChecks, Checks } = args;
   return {
     ...args,
     Node: CLUSTER,
-    NodeChecks: kept(NodeChecks ?? []),
-    ...(Checks && { Checks: kept(Checks) }),
+    NodeChecks: withoutSerfHealth(NodeChecks ?? []),
+    ...(Checks && { Checks: withoutSerfHealth(Checks) }),
   };
 }
 
@@ -133,7 +137,7 @@ function settled(args: SessionWish, tables: Tables): SessionWish {
  *
  * @throws ConsulError with Consul's messages and validation order
  */
-function newSession(args: SessionWish, context: HandlerContext, tables: Tables): NewSession {
+function newSession(args: SessionRequest, context: HandlerContext, tables: Tables): NewSession {
   const Behavior = args.Behavior || 'release';
   if (Behavior !== 'release' && Behavior !== 'delete')
     throw refused(`Invalid Behavior setting '${Behavior}'`);
@@ -154,8 +158,8 @@ function checkTtl(text: string, shortestMs: number): void {
   }
   // A TTL of zero is no TTL.
   if (ttlNs === 0) return;
-  if (ttlNs < shortestMs * NS_PER_MS || ttlNs > LONGEST_TTL_MS * NS_PER_MS) {
-    const bounds = `[${formatDurationMs(shortestMs)}=${formatDurationMs(LONGEST_TTL_MS)}]`;
+  if (ttlNs < shortestMs * NS_PER_MS || ttlNs > MAX_TTL_MS * NS_PER_MS) {
+    const bounds = `[${formatDurationMs(shortestMs)}=${formatDurationMs(MAX_TTL_MS)}]`;
     throw refused(`Invalid Session TTL '${ttlNs}', must be between ${bounds}`);
   }
 }

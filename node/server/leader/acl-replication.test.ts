@@ -9,7 +9,7 @@ import { DEFAULT_CONFIG } from '../../config/testing.ts';
 import type { ReadOptions } from '../../rpc/backend.ts';
 import { aclPolicyDelete, aclPolicySet, aclRoleSet, aclTokenSet } from '../../rpc/endpoints.ts';
 import { Harness } from '../endpoints/harness.ts';
-import { leaderParts } from '../testing/leader-parts.ts';
+import { fakeLeaderContext } from '../testing/leader-parts.ts';
 import { setObjects } from '../writes/acl-commands.ts';
 import { AclReplication } from './acl-replication.ts';
 
@@ -18,23 +18,23 @@ let secondary: Harness;
 let tokens: AgentTokens;
 let replication: AclReplication;
 /** The options of each read from the primary. If `failure` is set, reads throw it. */
-let asked: ReadOptions[];
+let requests: ReadOptions[];
 let failure: Error | undefined;
 
 beforeEach(() => {
   primary = new Harness(1);
   secondary = new Harness(2);
   tokens = new AgentTokens(DEFAULT_CONFIG.acl.tokens);
-  asked = [];
+  requests = [];
   failure = undefined;
   replication = new AclReplication({
-    ...leaderParts({ datacenter: 'dc2', primaryDatacenter: 'dc1', env: secondary.env }),
+    ...fakeLeaderContext({ datacenter: 'dc2', primaryDatacenter: 'dc1', env: secondary.env }),
     acl: { ...DEFAULT_CONFIG.acl, enabled: true, enableTokenReplication: true },
     tables: () => secondary.store.tables,
     propose: async (command) => secondary.apply(command),
     agentTokens: tokens,
     read: async (endpoint, args, options) => {
-      asked.push(options);
+      requests.push(options);
       if (failure !== undefined) throw failure;
       // Time is simulated, so blocking queries return immediately.
       const { index, value } = primary.read(endpoint, args);
@@ -65,12 +65,12 @@ test('requires a replication token, then keeps global objects in sync', async ()
   primary.write(aclRoleSet, { role: { ...emptyJson(AclRoleRequest), Name: 'ops', Policies }, isNew: true });
   primary.write(aclTokenSet, { token: { ...emptyJson(AclTokenRequest), Policies }, isNew: true });
   secondary.env.clock.advance(10_000);
-  expect(asked).toEqual([]);
+  expect(requests).toEqual([]);
   expect(replication.status).toMatchObject({ Running: true, ReplicationType: 'tokens', ReplicatedIndex: 0 });
 
   tokens.set('replication', 'secret');
   await settle();
-  expect(asked[0]).toMatchObject({ datacenter: 'dc1', token: 'secret' });
+  expect(requests[0]).toMatchObject({ datacenter: 'dc1', token: 'secret' });
   await eventually(() => replication.status.ReplicatedTokenIndex === primary.index);
   primary.write(aclPolicySet, policy('other', { ID }));
   primary.write(aclPolicySet, policy('web'));

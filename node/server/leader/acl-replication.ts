@@ -12,7 +12,7 @@ import { type Blocking, follow } from '../../rpc/follow.ts';
 import { type AclObjects, POLICIES, ROLES, type Unindexed, withId } from '../../state/acl.ts';
 import { deleteObjects, setObjects } from '../writes/acl-commands.ts';
 import { isRefused, resultOf } from '../writes/commands.ts';
-import type { LeaderParts } from './parts.ts';
+import type { LeaderContext } from './parts.ts';
 
 type Replicated = 'acl-policies' | 'acl-roles' | 'acl-tokens';
 
@@ -49,12 +49,12 @@ const INDEXES = {
 
 /** Invariant: while a replication token is set, one loop runs per table. Without a token, none does. */
 export class AclReplication {
-  readonly #parts: LeaderParts;
+  readonly #parts: LeaderContext;
   readonly #unsubscribe: () => void;
   #run: AbortController | undefined;
   #status: ReplicationStatus;
 
-  constructor(parts: LeaderParts) {
+  constructor(parts: LeaderContext) {
     this.#parts = parts;
     const { acl, agentTokens, primaryDatacenter } = parts;
     this.#status = {
@@ -102,7 +102,7 @@ export class AclReplication {
   #follow<T extends Replicated>(
     table: T,
     signal: AbortSignal,
-    ask: (options: ReadOptions) => Promise<ReadReply<AclObjects[T][]>>,
+    fetchObjects: (options: ReadOptions) => Promise<ReadReply<AclObjects[T][]>>,
   ): void {
     const { agentTokens, env, log, primaryDatacenter } = this.#parts;
     const nowText = () => new Date(env.clock.nowMs()).toISOString();
@@ -110,14 +110,14 @@ export class AclReplication {
       waitMs: WAIT_MS,
       gatherMs: GATHER_MS,
       ask: (blocking: Blocking) =>
-        ask({
+        fetchObjects({
           ...blocking,
           datacenter: primaryDatacenter,
           token: agentTokens.replication,
           consistency: 'default',
         }),
       learn: async ({ meta, value }) => {
-        await this.#take(table, value, signal);
+        await this.#sync(table, value, signal);
         this.#status = { ...this.#status, [INDEXES[table]]: meta.index, LastSuccess: nowText() };
       },
       failed: (error) => {
@@ -145,7 +145,7 @@ export class AclReplication {
   }
 
   /** Updates the local table to match the primary's. */
-  async #take<T extends Replicated>(
+  async #sync<T extends Replicated>(
     table: T,
     wanted: readonly AclObjects[T][],
     signal: AbortSignal,
@@ -180,7 +180,7 @@ export class AclReplication {
   }
 }
 
-type Tables = ReturnType<LeaderParts['tables']>;
+type Tables = ReturnType<LeaderContext['tables']>;
 interface Stored {
   readonly AccessorID?: string;
   readonly ID?: string;

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { DEFAULT_CONFIG } from '../../config/testing.ts';
 import { linked, POLICIES, tokenBySecret } from '../../state/acl.ts';
 import { Harness } from '../endpoints/harness.ts';
-import { leaderParts } from '../testing/leader-parts.ts';
+import { fakeLeaderContext } from '../testing/leader-parts.ts';
 import { deleteObjects } from '../writes/acl-commands.ts';
 import { initializeAcls } from './acl-start.ts';
 
@@ -16,7 +16,7 @@ test('configured tokens work from the first start and are not recreated after de
     initialGateway: 'g',
   };
   const parts = {
-    ...leaderParts({ datacenter: 'dc1', primaryDatacenter: 'dc1', env: harness.env }),
+    ...fakeLeaderContext({ datacenter: 'dc1', primaryDatacenter: 'dc1', env: harness.env }),
     acl: { ...DEFAULT_CONFIG.acl, enabled: true, tokens },
     tables: () => tables,
     propose: async (command: Parameters<typeof harness.apply>[0]) => harness.apply(command),

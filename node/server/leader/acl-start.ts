@@ -19,16 +19,16 @@ import {
 } from '../../state/acl.ts';
 import { bootstrapped, setObjects } from '../writes/acl-commands.ts';
 import { resultOf } from '../writes/commands.ts';
-import type { LeaderParts } from './parts.ts';
+import type { LeaderContext } from './parts.ts';
 
 /** Proposes nothing if everything exists. A failure is logged and left to the next leader. */
-export async function initializeAcls(parts: LeaderParts): Promise<void> {
+export async function initializeAcls(parts: LeaderContext): Promise<void> {
   const { acl, datacenter, log, primaryDatacenter } = parts;
   if (!acl.enabled || datacenter !== primaryDatacenter) return;
   log.info('initializing acls');
   try {
-    await keepBuiltInPolicies(parts);
-    await makeLesserTokens(parts);
+    await ensureBuiltInPolicies(parts);
+    await makeScopedTokens(parts);
     await makeManagementToken(parts);
     await makeAnonymousToken(parts);
   } catch (error) {
@@ -37,13 +37,13 @@ export async function initializeAcls(parts: LeaderParts): Promise<void> {
 }
 
 /** Updates the built-in rules while preserving names and descriptions set by operators. */
-async function keepBuiltInPolicies({ log, propose, tables }: LeaderParts): Promise<void> {
+async function ensureBuiltInPolicies({ log, propose, tables }: LeaderContext): Promise<void> {
   for (const policy of BUILT_IN_POLICIES) {
     const stored = withId(tables(), POLICIES, policy.ID);
     if (stored?.Rules === policy.Rules) continue;
     const { Name, Description } = stored ?? policy;
-    const kept = { ...policy, Name, Description };
-    resultOf(await propose(setObjects('acl-policies', { ...kept, Hash: policyHash(kept) })));
+    const updated = { ...policy, Name, Description };
+    resultOf(await propose(setObjects('acl-policies', { ...updated, Hash: policyHash(updated) })));
     log.info(`Created ACL '${Name}' policy`);
   }
 }
@@ -52,7 +52,13 @@ async function keepBuiltInPolicies({ log, propose, tables }: LeaderParts): Promi
  * Creates the initial agent, gateway and discovery tokens with their policies. Runs only before bootstrap,
  * which follows it, so tokens that an operator deletes later are not recreated.
  */
-async function makeLesserTokens({ acl: { tokens }, env, log, propose, tables }: LeaderParts): Promise<void> {
+async function makeScopedTokens({
+  acl: { tokens },
+  env,
+  log,
+  propose,
+  tables,
+}: LeaderContext): Promise<void> {
   if (bootstrapIndex(tables()) !== 0) return;
   const readsNodes = 'node_prefix "" { policy = "read" }';
   const readsServices = 'service_prefix "" { policy = "read" }';
@@ -71,7 +77,7 @@ async function makeLesserTokens({ acl: { tokens }, env, log, propose, tables }: 
   }
 }
 
-async function makeManagementToken({ acl, env, log, propose, tables }: LeaderParts): Promise<void> {
+async function makeManagementToken({ acl, env, log, propose, tables }: LeaderContext): Promise<void> {
   const secret = acl.tokens.initialManagement;
   if (secret === '' || tokenBySecret(tables(), secret) !== undefined) return;
   const token = newToken(env, secret, 'Initial Management Token', [MANAGEMENT_POLICY]);
@@ -80,7 +86,7 @@ async function makeManagementToken({ acl, env, log, propose, tables }: LeaderPar
   log.info('Bootstrapped ACL token from configuration', { description: token.Description });
 }
 
-async function makeAnonymousToken({ env, log, propose, tables }: LeaderParts): Promise<void> {
+async function makeAnonymousToken({ env, log, propose, tables }: LeaderContext): Promise<void> {
   if (tokenByAccessor(tables(), ANONYMOUS_ACCESSOR) !== undefined) return;
   const token = newToken(env, ANONYMOUS_SECRET, 'Anonymous Token', [], ANONYMOUS_ACCESSOR);
   resultOf(await propose(setObjects('acl-tokens', token)));

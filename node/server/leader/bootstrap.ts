@@ -22,7 +22,7 @@ export interface BootstrapOptions {
 }
 
 /** Writes a configuration of this server alone unless there is state already. Rejects with Raft's error. */
-export async function bootstrapAlone(raft: RaftNode, id: string, address: string): Promise<void> {
+export async function bootstrapSingleServer(raft: RaftNode, id: string, address: string): Promise<void> {
   if (!raft.hasState()) await raft.bootstrap([{ id: id as NodeId, address, isVoter: true }]);
 }
 
@@ -36,7 +36,7 @@ export class ExpectBootstrap {
   #timer: Timer | undefined;
   #isChecking = false;
   #isDone = false;
-  #lastComplaint = '';
+  #lastLogged = '';
 
   constructor(options: BootstrapOptions) {
     this.#o = options;
@@ -93,14 +93,14 @@ export class ExpectBootstrap {
       .filter((server) => server.status === 'alive' && server.id !== '' && !server.isNonVoter);
     for (const server of alive) {
       if (server.expect !== 0 && server.expect !== this.#o.expect) {
-        this.#complain(
+        this.#logOnce(
           'Member has a conflicting expect value. All nodes should expect the same number.',
           server.name,
         );
         return undefined;
       }
       if (server.bootstrap) {
-        this.#complain('Member has bootstrap mode. Expect disabled.', server.name);
+        this.#logOnce('Member has bootstrap mode. Expect disabled.', server.name);
         return undefined;
       }
     }
@@ -131,10 +131,10 @@ export class ExpectBootstrap {
     return true;
   }
 
-  #complain(text: string, member: string): void {
-    const complaint = `${text} ${member}`;
-    if (complaint === this.#lastComplaint) return;
-    this.#lastComplaint = complaint;
+  #logOnce(text: string, member: string): void {
+    const logKey = `${text} ${member}`;
+    if (logKey === this.#lastLogged) return;
+    this.#lastLogged = logKey;
     this.#o.log.error(text, { member });
   }
 }

@@ -18,7 +18,7 @@ import { WRITE_HANDLERS } from '../endpoints/all.ts';
 import { readHandler } from '../endpoints/harness.ts';
 import { floatingCheck, floatingPart, registration, service } from '../endpoints/samples.ts';
 import { clientTags, FakeLan, fakeMember, serverTags } from '../testing/fake-gossip.ts';
-import { leaderParts } from '../testing/leader-parts.ts';
+import { fakeLeaderContext } from '../testing/leader-parts.ts';
 import { encodeCommand, resultOf } from '../writes/commands.ts';
 import { createStateMachine } from '../writes/fsm.ts';
 import { CatalogReconciler, type ServerRoster } from './catalog-reconciler.ts';
@@ -74,7 +74,7 @@ let due: number;
 
 function reconcilerWith(moveAfterMs: number): void {
   due = 0;
-  const parts = leaderParts({
+  const parts = fakeLeaderContext({
     env,
     state: catalog,
     tables: () => catalog.store.tables,
@@ -194,12 +194,12 @@ describe('reconcile', () => {
   });
 });
 
-describe('reapStrangers', () => {
+describe('reapUnknownNodes', () => {
   test('deregisters only agents that are no longer in the pool', async () => {
     for (const member of [client('alive'), server('alive'), fakeMember('n1', serverTags(ID_N1, 8300))])
       await reconciler.reconcile(member);
     await catalog.write(catalogRegister, external('by-api'));
-    await reconciler.reapStrangers([client('failed')]);
+    await reconciler.reapUnknownNodes([client('failed')]);
     expect(catalog.node('n2')).toBeNull();
     expect(catalog.node('c1')).not.toBeNull();
     expect(catalog.node('by-api')).not.toBeNull();
@@ -274,7 +274,7 @@ describe('floating services', () => {
     expect(catalog.node('c1')).toBeNull();
     const [home = ''] = places().map((text) => text.slice('web@'.length));
     members = members.filter(({ name }) => name !== home && name !== 'c1');
-    await reconciler.reapStrangers(members);
+    await reconciler.reapUnknownNodes(members);
     expect(catalog.node(home)).toBeNull();
     expect(places()).toHaveLength(1);
     expect(places()).not.toEqual([`web@${home}`]);

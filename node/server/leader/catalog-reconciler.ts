@@ -19,8 +19,8 @@ import {
 } from '../../rpc/endpoints.ts';
 import { type ServerMember, serverMember } from '../../rpc/server-members.ts';
 import { nameKey } from '../../state/byte-text.ts';
-import type { Clearance, FloatingMover } from './floating-mover.ts';
-import type { LeaderParts } from './parts.ts';
+import type { DrainResult, FloatingMover } from './floating-mover.ts';
+import type { LeaderContext } from './parts.ts';
 
 export const SERF_CHECK_ID = 'serfHealth';
 const SERF_CHECK_NAME = 'Serf Health Status';
@@ -32,7 +32,7 @@ const CONSUL_SERVICE = 'consul';
  * A node can receive another floating service while being drained, so draining is retried up to this many
  * times.
  */
-const MAX_CLEARINGS = 4;
+const MAX_DRAIN_ATTEMPTS = 4;
 
 /** Adds and removes Raft peers. */
 export interface ServerRoster {
@@ -41,11 +41,11 @@ export interface ServerRoster {
 }
 
 export class CatalogReconciler {
-  readonly #o: LeaderParts;
+  readonly #o: LeaderContext;
   readonly #roster: ServerRoster;
   readonly #floating: FloatingMover;
 
-  constructor(parts: LeaderParts, roster: ServerRoster, floating: FloatingMover) {
+  constructor(parts: LeaderContext, roster: ServerRoster, floating: FloatingMover) {
     this.#o = parts;
     this.#roster = roster;
     this.#floating = floating;
@@ -74,13 +74,13 @@ export class CatalogReconciler {
   }
 
   /** Deregisters nodes that have a `serfHealth` check but are no longer in the pool. */
-  async reapStrangers(members: readonly GossipMember[]): Promise<void> {
+  async reapUnknownNodes(members: readonly GossipMember[]): Promise<void> {
     const known = new Set(members.map((member) => member.name.toLowerCase()));
-    const strangers = this.#o
+    const unknownNodes = this.#o
       .tables()
       .nodes.values()
       .filter(({ checks, node }) => !known.has(node.Node.toLowerCase()) && checks.some(isSerfCheck));
-    for (const { node } of strangers) {
+    for (const { node } of unknownNodes) {
       const { Node } = node;
       const found = this.#o.state.read(catalogNodeServices, { node: Node, filter: '' });
       const isServer = found !== null && Object.hasOwn(found.Services, CONSUL_SERVICE);
@@ -128,7 +128,7 @@ export class CatalogReconciler {
     const found = this.#o.state.read(catalogNodeServices, { node: member.name, filter: '' });
     if (found === null) return;
     if (this.#serfCheck(member.name)?.Status === 'critical') return;
-    await this.#afterClearing(
+    await this.#afterDraining(
       () => this.#floating.clearFailed(member.name),
       async (isCleared) => {
         const registration = this.#registration(member, 'critical', FAILED_OUTPUT);
@@ -142,8 +142,8 @@ export class CatalogReconciler {
    * Moves floating services before the write, so that they never appear critical or missing because of their
    * node. The write is rejected if the node has received another one, which is then moved too.
    */
-  async #afterClearing(
-    clear: () => Promise<Clearance>,
+  async #afterDraining(
+    clear: () => Promise<DrainResult>,
     write: (isCleared: boolean) => Promise<void>,
   ): Promise<void> {
     for (let round = 1; ; round++) {
@@ -151,10 +151,10 @@ export class CatalogReconciler {
       if (clearance === 'wait') return;
       if (clearance === 'stuck' && round === 1) {
         // A possible target may have recovered so recently that the catalog still marks it as failed.
-        for (const member of this.#floating.able()) await this.#alive(member);
+        for (const member of this.#floating.eligibleOwners()) await this.#alive(member);
         continue;
       }
-      const isCleared = clearance === 'clear' && round < MAX_CLEARINGS;
+      const isCleared = clearance === 'clear' && round < MAX_DRAIN_ATTEMPTS;
       try {
         return await write(isCleared);
       } catch (error) {
@@ -177,7 +177,7 @@ export class CatalogReconciler {
     if (isServer && id !== undefined && id !== '') await this.#roster.remove(id);
     if (this.#o.state.read(catalogNodeServices, { node: name, filter: '' }) === null) return;
     this.#o.log.info('deregistering member', { member: name, reason });
-    await this.#afterClearing(
+    await this.#afterDraining(
       () => this.#floating.clear(name),
       async (isCleared) => {
         const all = { Datacenter: this.#o.datacenter, Node: name, ServiceID: '', CheckID: '' };

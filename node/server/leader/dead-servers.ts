@@ -7,20 +7,20 @@ import { repeat, type Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
 import type { RaftPeer } from '../../raft/types.ts';
 import { serverMember } from '../../rpc/server-members.ts';
-import type { LeaderParts } from './parts.ts';
+import type { LeaderContext } from './parts.ts';
 import type { RaftMembership } from './raft-membership.ts';
 
 const CHECK_INTERVAL_MS = 10_000;
 
 /** Invariant: at most one check runs at a time. */
 export class DeadServers {
-  readonly #parts: LeaderParts;
+  readonly #parts: LeaderContext;
   readonly #membership: Pick<RaftMembership, 'remove'>;
   #isChecking = false;
   #isStopped = false;
   #timer: Timer | undefined;
 
-  constructor(parts: LeaderParts, membership: Pick<RaftMembership, 'remove'>) {
+  constructor(parts: LeaderContext, membership: Pick<RaftMembership, 'remove'>) {
     this.#parts = { ...parts, log: parts.log.named('autopilot') };
     this.#membership = membership;
   }

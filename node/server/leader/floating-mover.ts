@@ -7,7 +7,7 @@ import type { GossipMember } from '../../gossip/types.ts';
 import { floatingAssign, floatingList } from '../../rpc/endpoints.ts';
 import { hasHttpApi } from '../../rpc/server-members.ts';
 import { MAX_MOVES } from '../endpoints/floating.ts';
-import type { LeaderParts } from './parts.ts';
+import type { LeaderContext } from './parts.ts';
 
 /** Maximum owners tried per service. ID conflicts on more agents than this are implausible. */
 const MAX_TRIES = 8;
@@ -17,21 +17,21 @@ const MAX_TRIES = 8;
  * - `wait`: its grace period is running; `onDue` fires when it ends.
  * - `stuck`: no agent can take the services.
  */
-export type Clearance = 'clear' | 'wait' | 'stuck';
+export type DrainResult = 'clear' | 'wait' | 'stuck';
 
 /**
  * Invariant: `#failedSince` holds only failed members that hosted floating services when the failure was
  * observed.
  */
 export class FloatingMover {
-  readonly #o: LeaderParts;
+  readonly #o: LeaderContext;
   readonly #onDue: () => void;
   readonly #failedSince = new Map<string, number>();
   #timer: Timer | undefined;
   #isStranded = false;
 
   /** @param onDue triggers reconciliation when a failed agent's grace period ends */
-  constructor(parts: LeaderParts, onDue: () => void) {
+  constructor(parts: LeaderContext, onDue: () => void) {
     this.#o = parts;
     this.#onDue = onDue;
   }
@@ -52,19 +52,19 @@ export class FloatingMover {
   }
 
   /** Drains a failed agent once its grace period has ended. Rejects with a `ConsulError`. */
-  async clearFailed(node: string): Promise<Clearance> {
-    if (this.#carriedBy(node).length === 0) return 'clear';
+  async clearFailed(node: string): Promise<DrainResult> {
+    if (this.#hostedBy(node).length === 0) return 'clear';
     if (this.#leftMs(node) <= 0) return this.clear(node);
     this.#arm();
     return 'wait';
   }
 
   /** Drains an agent immediately. Rejects with a `ConsulError`. */
-  async clear(node: string): Promise<Clearance> {
+  async clear(node: string): Promise<DrainResult> {
     this.#failedSince.delete(keyOf(node));
-    const carried = this.#carriedBy(node);
-    if (carried.length === 0) return 'clear';
-    const left = await this.#move(carried);
+    const hosted = this.#hostedBy(node);
+    if (hosted.length === 0) return 'clear';
+    const left = await this.#move(hosted);
     if (left.length === 0) return 'clear';
     this.#isStranded = true;
     return 'stuck';
@@ -72,14 +72,14 @@ export class FloatingMover {
 
   /** Moves all services without a live owner. Rejects with a `ConsulError`. */
   async sweep(): Promise<void> {
-    const carriers = new Set(
+    const liveNodes = new Set(
       this.#o.lan
         .members()
         .filter((member) => member.status !== 'left' && member.status !== 'failed')
         .map(({ name }) => keyOf(name)),
     );
     const waiting = (node: string) => this.#isFailed(node) && this.#leftMs(node) > 0;
-    const orphans = this.#places().filter(({ node }) => !carriers.has(keyOf(node)) && !waiting(node));
+    const orphans = this.#places().filter(({ node }) => !liveNodes.has(keyOf(node)) && !waiting(node));
     const left = orphans.length === 0 ? [] : await this.#move(orphans);
     this.#isStranded = left.length > 0;
   }
@@ -119,7 +119,7 @@ export class FloatingMover {
   }
 
   /** The live agents that can host floating services. */
-  able(): readonly GossipMember[] {
+  eligibleOwners(): readonly GossipMember[] {
     const { datacenter, lan } = this.#o;
     return lan.members().filter(
       (member) =>
@@ -130,17 +130,17 @@ export class FloatingMover {
 
   /** Candidate owners in rendezvous-hash order: client agents first, then servers. */
   #ownersFor({ id, node }: FloatingPlace): readonly string[] {
-    const able = this.able().filter(({ name }) => keyOf(name) !== keyOf(node));
+    const eligible = this.eligibleOwners().filter(({ name }) => keyOf(name) !== keyOf(node));
     const ranked = (role: string) =>
       byRendezvous(
         id,
-        able.filter(({ tags }) => tags.role === role),
+        eligible.filter(({ tags }) => tags.role === role),
         ({ name }) => name,
       );
     return [...ranked('node'), ...ranked('consul')].map(({ name }) => name);
   }
 
-  #carriedBy(node: string): readonly FloatingPlace[] {
+  #hostedBy(node: string): readonly FloatingPlace[] {
     return this.#places().filter((place) => keyOf(place.node) === keyOf(node));
   }
 

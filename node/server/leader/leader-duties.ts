@@ -24,8 +24,8 @@ import { initializeAcls } from './acl-start.ts';
 import { DeadServers } from './dead-servers.ts';
 import { recordLeadership } from './leader-record.ts';
 import type { Leadership } from './leadership.ts';
-import { MemberWork } from './member-work.ts';
-import type { LeaderParts } from './parts.ts';
+import { ReconcileQueue } from './member-work.ts';
+import type { LeaderContext } from './parts.ts';
 import { RaftMembership } from './raft-membership.ts';
 import { ScheduledSnapshots } from './scheduled-snapshots.ts';
 import { ServerHealthMonitor } from './server-health.ts';
@@ -55,11 +55,11 @@ const MAY_DELETE_KEYS: ReadonlySet<string> = new Set(
 
 /** The tasks of one leadership term. Invariant: no new work starts after `stop`. */
 export class LeaderDuties {
-  readonly #o: LeaderParts;
+  readonly #o: LeaderContext;
   readonly #leadership: Leadership;
   readonly #settle: () => Promise<void>;
   readonly #membership: RaftMembership;
-  readonly #members: MemberWork;
+  readonly #members: ReconcileQueue;
   readonly #sessions: SessionTimers;
   readonly #tombstones: TombstoneReaper;
   readonly #tokens: TokenReaper;
@@ -70,13 +70,13 @@ export class LeaderDuties {
   #isStopped = false;
 
   /** @param settle finishes an earlier leader's work, such as missing settings or an interrupted restore */
-  constructor(parts: LeaderParts, leadership: Leadership, settle: () => Promise<void>) {
+  constructor(parts: LeaderContext, leadership: Leadership, settle: () => Promise<void>) {
     this.#o = parts;
     this.#leadership = leadership;
     this.#settle = settle;
     this.#membership = new RaftMembership(parts);
     this.#deadServers = new DeadServers(parts, this.#membership);
-    this.#members = new MemberWork(parts, this.#membership, () => void this.#deadServers.check());
+    this.#members = new ReconcileQueue(parts, this.#membership, () => void this.#deadServers.check());
     this.#tombstones = new TombstoneReaper(parts);
     this.#tokens = new TokenReaper(parts);
     this.#sessions = new SessionTimers(parts, () => this.#tombstones.noteDeletion());

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { simulatedEnv } from '../../../shared/simulated-env.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
-import { leaderParts } from '../testing/leader-parts.ts';
+import { fakeLeaderContext } from '../testing/leader-parts.ts';
 import type { Command } from '../writes/commands.ts';
 import { recordLeadership } from './leader-record.ts';
 
@@ -13,7 +13,7 @@ test('a leader retries until it has recorded itself', async () => {
     if (++attempts < 3) throw new Error('disk full');
     proposed.push(command);
   };
-  const parts = leaderParts({ env, propose, historyBytes: 7 });
+  const parts = fakeLeaderContext({ env, propose, historyBytes: 7 });
   const recorded = recordLeadership(parts, () => false);
   await eventually(() => {
     env.clock.advance(10_000);

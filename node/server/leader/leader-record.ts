@@ -3,12 +3,12 @@
 import { sleep } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
 import { leaderRecorded } from '../endpoints/history.ts';
-import type { LeaderParts } from './parts.ts';
+import type { LeaderContext } from './parts.ts';
 
 const RETRY_MS = 10_000;
 
 /** The history starts with the first such entry. Retries until the term is over. */
-export async function recordLeadership(parts: LeaderParts, isOver: () => boolean): Promise<void> {
+export async function recordLeadership(parts: LeaderContext, isOver: () => boolean): Promise<void> {
   const { env, historyBytes, log, nodeName: node, propose } = parts;
   while (!isOver()) {
     try {

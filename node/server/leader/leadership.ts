@@ -8,7 +8,7 @@ import type { Standing } from '../../rpc/standing.ts';
 /** How long the last-contact time is cached, to avoid computing the Raft status for every stale read. */
 const CONTACT_CACHE_MS = 10;
 /** How often the last contact is published to worker threads. */
-const CONTACT_TOLD_MS = 100;
+const CONTACT_PUBLISH_MS = 100;
 
 export interface LastContact {
   /**
@@ -26,7 +26,7 @@ export interface LastContact {
 export class Leadership {
   readonly #raft: RaftNode;
   readonly #env: Env;
-  readonly #standing: Standing | undefined;
+  readonly #validity: Standing | undefined;
   #isLeader = false;
   #isReady = false;
   #leaderAddress = '';
@@ -34,14 +34,14 @@ export class Leadership {
   #contactAtMs = Number.NEGATIVE_INFINITY;
   readonly #waiters = new Set<() => void>();
   #isClosed = false;
-  readonly #telling: Timer | undefined;
+  readonly #publishTimer: Timer | undefined;
 
-  /** @param standing receives the lease whenever it is checked, and the last contact periodically */
-  constructor(raft: RaftNode, env: Env, standing?: Standing) {
-    this.#standing = standing;
+  /** @param validity receives the lease whenever it is checked, and the last contact periodically */
+  constructor(raft: RaftNode, env: Env, validity?: Standing) {
+    this.#validity = validity;
     this.#raft = raft;
     this.#env = env;
-    this.#telling = standing && repeat(env.clock, CONTACT_TOLD_MS, () => this.contact());
+    this.#publishTimer = validity && repeat(env.clock, CONTACT_PUBLISH_MS, () => this.contact());
   }
 
   get isLeader(): boolean {
@@ -66,7 +66,7 @@ export class Leadership {
     const wasLeader = this.#isLeader;
     this.#isLeader = event.role === 'leader';
     if (!this.#isLeader) this.#isReady = false;
-    if (!this.#isReady) this.#standing?.setLease(0);
+    if (!this.#isReady) this.#validity?.setLease(0);
     this.#leaderAddress = event.leader?.address ?? '';
     this.#contactAtMs = Number.NEGATIVE_INFINITY;
     this.#wake();
@@ -83,13 +83,13 @@ export class Leadership {
   canReadUnderLease(): boolean {
     if (!this.#isReady) return false;
     const leftMs = this.#raft.leaseLeftMs();
-    if (leftMs > 0) this.#standing?.setLease(leftMs);
+    if (leftMs > 0) this.#validity?.setLease(leftMs);
     return leftMs > 0;
   }
 
   contact(): LastContact {
     if (this.#isLeader) {
-      this.#standing?.setLastContact(0);
+      this.#validity?.setLastContact(0);
       return { ms: 0, knownLeader: true };
     }
     const nowMs = this.#env.clock.monotonicMs();
@@ -103,28 +103,28 @@ export class Leadership {
     const ms = status.appliedIndex === 0 ? undefined : status.lastContactMs;
     this.#contact = { ms, knownLeader: status.leader !== undefined };
     this.#contactAtMs = nowMs;
-    if (ms !== undefined) this.#standing?.setLastContact(ms);
+    if (ms !== undefined) this.#validity?.setLastContact(ms);
     return this.#contact;
   }
 
   /**
-   * Resolves on a leadership change, or after a random delay of up to `atMostMs`. Rejects on abort or
+   * Resolves on a leadership change, or after a random delay of up to `timeoutMs`. Rejects on abort or
    * shutdown.
    */
-  async changed(atMostMs: number, signal?: AbortSignal): Promise<void> {
+  async changed(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const { clock, random } = this.#env;
     const listen = (wake: () => void) => {
       this.#waiters.add(wake);
       return () => this.#waiters.delete(wake);
     };
-    if (!this.#isClosed) await until(clock, 1 + randomInt(random, Math.max(1, atMostMs)), listen, signal);
+    if (!this.#isClosed) await until(clock, 1 + randomInt(random, Math.max(1, timeoutMs)), listen, signal);
     if (this.#isClosed) throw new ConsulError('shutting-down', 500, 'agent is shutting down');
   }
 
   /** Rejects all waiters. */
   close(): void {
     this.#isClosed = true;
-    this.#telling?.cancel();
+    this.#publishTimer?.cancel();
     this.#wake();
   }
 

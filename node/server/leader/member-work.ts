@@ -6,7 +6,7 @@ import type { GossipEvent, GossipMember } from '../../gossip/types.ts';
 import { serverMember } from '../../rpc/server-members.ts';
 import { CatalogReconciler, type ServerRoster } from './catalog-reconciler.ts';
 import { FloatingMover } from './floating-mover.ts';
-import type { LeaderParts } from './parts.ts';
+import type { LeaderContext } from './parts.ts';
 
 /** More events than that are replaced by one full reconciliation. */
 const MAX_QUEUED_EVENTS = 1024;
@@ -17,8 +17,8 @@ interface Task {
 }
 
 /** Invariant: one member is reconciled at a time, and no work starts after `stop`. */
-export class MemberWork {
-  readonly #o: LeaderParts;
+export class ReconcileQueue {
+  readonly #o: LeaderContext;
   readonly #reconciler: CatalogReconciler;
   readonly #floating: FloatingMover;
   readonly #serverJoined: () => void;
@@ -30,7 +30,7 @@ export class MemberWork {
   #isStopped = false;
 
   /** @param serverJoined called when a server joins, since it may replace a dead one */
-  constructor(parts: LeaderParts, roster: ServerRoster, serverJoined: () => void) {
+  constructor(parts: LeaderContext, roster: ServerRoster, serverJoined: () => void) {
     this.#o = parts;
     this.#serverJoined = serverJoined;
     this.#floating = new FloatingMover(parts, () => this.reconcileAll());
@@ -89,7 +89,7 @@ export class MemberWork {
   async #runFull(): Promise<void> {
     const members = this.#o.lan.members();
     for (const member of members) await this.#runTask({ member, isReaped: false });
-    await this.#attempt('failed to reconcile', {}, () => this.#reconciler.reapStrangers(members));
+    await this.#attempt('failed to reconcile', {}, () => this.#reconciler.reapUnknownNodes(members));
     await this.#sweep();
   }
 

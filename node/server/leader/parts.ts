@@ -17,7 +17,7 @@ export interface LocalState {
   write<Args, Result>(endpoint: WriteEndpoint<Args, Result>, args: Args): Promise<Result>;
 }
 
-export interface LeaderParts extends Omit<ServerOptions, 'raftTiming' | 'onFatal' | 'agentTokens'> {
+export interface LeaderContext extends Omit<ServerOptions, 'raftTiming' | 'onFatal' | 'agentTokens'> {
   readonly raft: RaftNode;
   readonly state: LocalState;
   /** The replicated state as it is now. */

@@ -8,7 +8,7 @@ import { quorumOf } from '../../raft/core/configuration.ts';
 import type { MembershipChange, NodeId, RaftPeer } from '../../raft/types.ts';
 import type { ServerMember } from '../../rpc/server-members.ts';
 import { LevelGate, levelRaised } from '../level-gate.ts';
-import type { LeaderParts } from './parts.ts';
+import type { LeaderContext } from './parts.ts';
 
 const PROMOTION_CHECK_MS = 1000;
 /** A learner that was silent for longer is not stable. */
@@ -16,14 +16,14 @@ const MAX_SILENCE_MS = 2000;
 
 /** Invariant: at most one change is in progress, and `#caughtUpSinceMs` holds only learners. */
 export class RaftMembership {
-  readonly #o: LeaderParts;
+  readonly #o: LeaderContext;
   readonly #levels: LevelGate;
   readonly #caughtUpSinceMs = new Map<NodeId, number>();
   #last: Promise<void> = Promise.resolve();
   #isStopped = false;
   #timer: Timer | undefined;
 
-  constructor(parts: LeaderParts) {
+  constructor(parts: LeaderContext) {
     this.#o = parts;
     this.#levels = new LevelGate(parts);
   }

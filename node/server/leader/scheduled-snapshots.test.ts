@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { type SimulatedEnv, simulatedEnv } from '../../../shared/simulated-env.ts';
 import { DEFAULT_CONFIG } from '../../config/testing.ts';
-import { leaderParts } from '../testing/leader-parts.ts';
+import { fakeLeaderContext } from '../testing/leader-parts.ts';
 import { ScheduledSnapshots } from './scheduled-snapshots.ts';
 
 const HOUR_MS = 3_600_000;
@@ -20,7 +20,7 @@ beforeEach(() => {
 function duty(retain = 2): ScheduledSnapshots {
   const { snapshot, ...agent } = DEFAULT_CONFIG.snapshotAgent;
   const started = new ScheduledSnapshots(
-    leaderParts({
+    fakeLeaderContext({
       env,
       snapshotAgent: { ...agent, snapshot: { ...snapshot, retain } },
       snapshotStores: [

@@ -7,7 +7,7 @@ import { sleep } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { defineMetric } from '../../../shared/metrics.ts';
 import type { SnapshotStore } from '../snapshot/snapshot-store.ts';
-import type { LeaderParts } from './parts.ts';
+import type { LeaderContext } from './parts.ts';
 
 const SAVED = defineMetric('sample', 'snapshot_agent.save', 'ms', 'Time to save a scheduled snapshot.');
 const FAILED = defineMetric(
@@ -17,7 +17,7 @@ const FAILED = defineMetric(
   'Failed attempts to save a scheduled snapshot. Each is retried.',
 );
 const FIRST_RETRY_MS = 10_000;
-const MOST_RETRY_MS = 3_600_000;
+const MAX_RETRY_MS = 3_600_000;
 
 interface Destination {
   readonly open: () => Promise<SnapshotStore>;
@@ -27,10 +27,10 @@ interface Destination {
 
 /** The schedule is derived from the stored snapshots, so leader changes do not affect it. */
 export class ScheduledSnapshots {
-  readonly #o: LeaderParts;
+  readonly #o: LeaderContext;
   readonly #stopped = new AbortController();
 
-  constructor(parts: LeaderParts) {
+  constructor(parts: LeaderContext) {
     this.#o = { ...parts, log: parts.log.named('snapshot') };
   }
 
@@ -55,7 +55,7 @@ export class ScheduledSnapshots {
     const { intervalMs } = snapshotAgent.snapshot;
     try {
       const store = await destination.open();
-      const newestMs = (await this.#kept(store)).at(-1)?.savedMs;
+      const newestMs = (await this.#listStored(store)).at(-1)?.savedMs;
       const leftMs = newestMs === undefined ? 0 : newestMs + intervalMs - env.clock.nowMs();
       // Cap the delay, in case a wrong clock produced a timestamp far in the future.
       if (leftMs > 0) return Math.min(leftMs, intervalMs);
@@ -70,7 +70,7 @@ export class ScheduledSnapshots {
     } catch (error) {
       if (this.#stopped.signal.aborted) return 0;
       metrics.counter(FAILED).add();
-      const retryMs = Math.min(intervalMs, MOST_RETRY_MS, FIRST_RETRY_MS * 2 ** destination.failures++);
+      const retryMs = Math.min(intervalMs, MAX_RETRY_MS, FIRST_RETRY_MS * 2 ** destination.failures++);
       log.error('failed to save snapshot', { error: messageOf(error), retry_in: `${retryMs / 1000}s` });
       return retryMs;
     }
@@ -79,11 +79,11 @@ export class ScheduledSnapshots {
   async #dropOldest(store: SnapshotStore): Promise<void> {
     const { retain } = this.#o.snapshotAgent.snapshot;
     if (retain > 0)
-      for (const { name } of (await this.#kept(store)).slice(0, -retain)) await store.remove(name);
+      for (const { name } of (await this.#listStored(store)).slice(0, -retain)) await store.remove(name);
   }
 
   /** Lists the stored snapshots oldest first, ignoring unrelated files. */
-  async #kept(store: SnapshotStore): Promise<{ name: string; savedMs: number }[]> {
+  async #listStored(store: SnapshotStore): Promise<{ name: string; savedMs: number }[]> {
     return (await store.names())
       .flatMap((name) => {
         const savedMs = savedAt(name);

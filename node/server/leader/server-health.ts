@@ -5,7 +5,7 @@ import { repeat, type Timer } from '../../../shared/env.ts';
 import type { ServerHealth, ServerHealthReport } from '../../../shared/model/autopilot.ts';
 import type { RaftPeer, RaftStatus } from '../../raft/types.ts';
 import type { ServerMember } from '../../rpc/server-members.ts';
-import type { LeaderParts } from './parts.ts';
+import type { LeaderContext } from './parts.ts';
 
 const CHECK_INTERVAL_MS = 2000;
 
@@ -16,11 +16,11 @@ interface Verdict {
 
 /** Invariant: `#verdicts` holds the servers of the last report, with the moment when their verdict last changed. */
 export class ServerHealthMonitor {
-  readonly #o: LeaderParts;
+  readonly #o: LeaderContext;
   #verdicts: ReadonlyMap<string, Verdict> = new Map();
   #timer: Timer | undefined;
 
-  constructor(parts: LeaderParts) {
+  constructor(parts: LeaderContext) {
     this.#o = parts;
   }
 

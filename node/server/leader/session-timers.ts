@@ -6,7 +6,7 @@ import { toConsulError } from '../../../shared/errors.ts';
 import type { Session } from '../../../shared/model/session.ts';
 import { sessionGet } from '../../rpc/endpoints.ts';
 import { sessionEnded } from '../endpoints/session.ts';
-import type { LeaderParts } from './parts.ts';
+import type { LeaderContext } from './parts.ts';
 
 /** A session lives at least this many TTLs after its last renewal: covers clock skew, slow networks, elections. */
 const TTL_MULTIPLIER = 2;
@@ -15,15 +15,15 @@ const RETRY_BASE_MS = 10_000;
 
 /** Invariant: at most one timer per session; none after `stop`. */
 export class SessionTimers {
-  readonly #parts: LeaderParts;
-  readonly #ended: () => void;
+  readonly #parts: LeaderContext;
+  readonly #onExpired: () => void;
   readonly #timers = new Map<string, Timer>();
   #isStopped = false;
 
-  /** @param ended called after a session expires, which may have deleted its keys */
-  constructor(parts: LeaderParts, ended: () => void) {
+  /** @param onExpired called after a session expires, which may have deleted its keys */
+  constructor(parts: LeaderContext, onExpired: () => void) {
     this.#parts = { ...parts, log: parts.log.named('session') };
-    this.#ended = ended;
+    this.#onExpired = onExpired;
   }
 
   get size(): number {
@@ -67,7 +67,7 @@ export class SessionTimers {
       // The session may already have been invalidated.
       if (state.read(sessionGet, { id }).length === 0) return;
       await propose(sessionEnded({ id, nowMs: env.clock.nowMs() }));
-      this.#ended();
+      this.#onExpired();
       log.debug('Session TTL expired', { session: id });
     } catch (error) {
       if (this.#isStopped || this.#timers.has(id)) return;

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { DEFAULT_CONFIG } from '../../config/testing.ts';
 import { Harness } from '../endpoints/harness.ts';
-import { leaderParts } from '../testing/leader-parts.ts';
+import { fakeLeaderContext } from '../testing/leader-parts.ts';
 import { setObjects } from '../writes/acl-commands.ts';
 import { TokenReaper } from './token-reaper.ts';
 
@@ -28,7 +28,7 @@ test.each([
   );
   const before = harness.index;
   const reaper = new TokenReaper({
-    ...leaderParts({ datacenter, primaryDatacenter: 'dc1', env: harness.env }),
+    ...fakeLeaderContext({ datacenter, primaryDatacenter: 'dc1', env: harness.env }),
     acl: { ...DEFAULT_CONFIG.acl, enabled: true },
     tables: () => harness.store.tables,
     propose: async (command) => harness.apply(command),

@@ -4,17 +4,17 @@ import { repeat, type Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
 import { expiredTokens } from '../../state/acl.ts';
 import { deleteObjects } from '../writes/acl-commands.ts';
-import type { LeaderParts } from './parts.ts';
+import type { LeaderContext } from './parts.ts';
 
 const STEP_MS = 1000;
-const MOST_AT_A_TIME = 256;
+const BATCH_SIZE = 256;
 
 export class TokenReaper {
-  readonly #parts: LeaderParts;
+  readonly #parts: LeaderContext;
   #timer: Timer | undefined;
   #isRemoving = false;
 
-  constructor(parts: LeaderParts) {
+  constructor(parts: LeaderContext) {
     this.#parts = parts;
   }
 
@@ -33,11 +33,11 @@ export class TokenReaper {
     const isPrimary = datacenter === primaryDatacenter;
     // Global tokens are replicated, so only the primary datacenter deletes them.
     const isOurs = ({ Local }: { readonly Local: boolean }) => isPrimary || Local;
-    const ended = expiredTokens(tables(), env.clock.nowMs(), MOST_AT_A_TIME, isOurs);
-    if (ended.length === 0) return;
+    const expired = expiredTokens(tables(), env.clock.nowMs(), BATCH_SIZE, isOurs);
+    if (expired.length === 0) return;
     this.#isRemoving = true;
     try {
-      await propose(deleteObjects('acl-tokens', ...ended.map(({ AccessorID }) => AccessorID)));
+      await propose(deleteObjects('acl-tokens', ...expired.map(({ AccessorID }) => AccessorID)));
     } catch (error) {
       log.error('error reaping expired ACL tokens', { error: toConsulError(error).message });
     }

@@ -4,7 +4,7 @@ import { repeat, type Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
 import { reapTombstones } from '../../state/kv.ts';
 import { logCommand } from '../writes/commands.ts';
-import type { LeaderParts } from './parts.ts';
+import type { LeaderContext } from './parts.ts';
 
 const STEP_MS = 30_000;
 /** Tombstones are retained so that blocking queries on a prefix observe the deletion. */
@@ -22,12 +22,12 @@ export const tombstonesReaped = logCommand(
 
 /** Invariant: `#due` is ordered by time and by index, and holds at most one entry per step. */
 export class TombstoneReaper {
-  readonly #parts: LeaderParts;
+  readonly #parts: LeaderContext;
   readonly #due: { readonly atMs: number; readonly index: number }[] = [];
   #hasNewDeletions = true;
   #timer: Timer | undefined;
 
-  constructor(parts: LeaderParts) {
+  constructor(parts: LeaderContext) {
     this.#parts = parts;
   }
 

@@ -36,19 +36,19 @@ export function checkRule(
       `invalid Binding Rule: Selector is invalid: ${messageOf(error).replace(/^Failed to [^:]+: /, '')}`,
     );
   }
-  const invalid = (why: string) => refused(`Invalid Binding Rule: ${why}`);
+  const invalid = (reason: string) => refused(`Invalid Binding Rule: ${reason}`);
   if (BindType === '') throw invalid('no BindType is set');
   if (BindName === '') throw invalid('no BindName is set');
-  const fits = BIND_TYPES.get(BindType);
-  if (fits === undefined) throw invalid(`unknown BindType ${JSON.stringify(BindType)}`);
+  const pattern = BIND_TYPES.get(BindType);
+  if (pattern === undefined) throw invalid(`unknown BindType ${JSON.stringify(BindType)}`);
   const example = (field: string, text: string): string => {
     try {
-      return filledIn(text, Object.fromEntries(variables.map((name) => [name, 'fake'])));
+      return interpolate(text, Object.fromEntries(variables.map((name) => [name, 'fake'])));
     } catch (error) {
       throw invalid(`invalid ${field}: ${messageOf(error)}`);
     }
   };
-  if (!fits.test(example('BindName', BindName))) throw invalid('invalid BindName');
+  if (!pattern.test(example('BindName', BindName))) throw invalid('invalid BindName');
   if (BindType === 'templated-policy') {
     const problem = templateProblem(templated(BindName, example('BindVars', BindVars?.name ?? '')));
     if (problem !== undefined) throw invalid(problem);
@@ -76,7 +76,7 @@ export function bindingsOf(
   };
   for (const { BindName, BindType, BindVars, Selector } of rulesOfMethod(tables, method)) {
     if (!compileFilter(selectable, Selector)(identity.selectable)) continue;
-    const name = filledIn(BindName, identity.variables);
+    const name = interpolate(BindName, identity.variables);
     if (BIND_TYPES.get(BindType)?.test(name) !== true)
       throw refused(
         `computed ${JSON.stringify(BindType)} bind name for bind target is invalid: ${JSON.stringify(name)}`,
@@ -84,7 +84,7 @@ export function bindingsOf(
     if (BindType === 'service') bindings.ServiceIdentities.push({ ServiceName: name });
     else if (BindType === 'node') bindings.NodeIdentities.push({ NodeName: name, Datacenter: datacenter });
     else if (BindType === 'templated-policy')
-      bindings.TemplatedPolicies.push(templated(name, filledIn(BindVars?.name ?? '', identity.variables)));
+      bindings.TemplatedPolicies.push(templated(name, interpolate(BindVars?.name ?? '', identity.variables)));
     else if (BindType === 'policy') {
       const policy = withName(tables, POLICIES, name);
       if (policy !== undefined) bindings.Policies.push({ ID: policy.ID, Name: '' });
@@ -105,7 +105,7 @@ function templated(TemplateName: string, name: string): TemplatedPolicy {
  *
  * @throws Error for an unknown variable
  */
-function filledIn(text: string, variables: Readonly<Record<string, string>>): string {
+function interpolate(text: string, variables: Readonly<Record<string, string>>): string {
   const parts = splitTemplate(text).map((piece) => {
     if (typeof piece === 'string') return piece;
     const value = Object.hasOwn(variables, piece.code) ? variables[piece.code] : undefined;

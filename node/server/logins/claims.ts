@@ -23,16 +23,17 @@ const DEFAULT_SKEW_MS = 60_000;
 
 /** Returns Consul's error message if the claims are invalid at `nowMs`. */
 export function claimsProblem(claims: JwtClaims, rules: ClaimRules, nowMs: number): string | undefined {
-  const [issued, begins, ends] = [claims.iat, claims.nbf, claims.exp].map(secondsOf);
-  if (issued === undefined || begins === undefined || ends === undefined)
+  const [issued, notBefore, expires] = [claims.iat, claims.nbf, claims.exp].map(secondsOf);
+  if (issued === undefined || notBefore === undefined || expires === undefined)
     return 'failed to unmarshal claims: a time is not a number';
-  if (issued === 0 && begins === 0 && ends === 0)
+  if (issued === 0 && notBefore === 0 && expires === 0)
     return 'no issue time, notbefore, or expiration time encoded in token';
-  const end = ends || Math.max(issued, begins) + leewayMs(rules.ExpirationLeeway, DEFAULT_LEEWAY_MS) / 1000;
-  const begin = begins || issued || end - leewayMs(rules.NotBeforeLeeway, DEFAULT_LEEWAY_MS) / 1000;
+  const end =
+    expires || Math.max(issued, notBefore) + leewayMs(rules.ExpirationLeeway, DEFAULT_LEEWAY_MS) / 1000;
+  const begin = notBefore || issued || end - leewayMs(rules.NotBeforeLeeway, DEFAULT_LEEWAY_MS) / 1000;
   const skew = leewayMs(rules.ClockSkewLeeway, DEFAULT_SKEW_MS) / 1000;
   const now = nowMs / 1000;
-  const failed = (why: string) => `error validating claims: ${why}`;
+  const failed = (reason: string) => `error validating claims: ${reason}`;
   if (rules.BoundIssuer !== '' && claims.iss !== rules.BoundIssuer)
     return failed('validation failed, invalid issuer claim (iss)');
   if (now + skew < begin) return failed('validation failed, token not valid yet (nbf)');
@@ -46,7 +47,7 @@ export function claimsProblem(claims: JwtClaims, rules: ClaimRules, nowMs: numbe
 function audienceProblem(
   given: unknown,
   bound: readonly string[],
-  failed: (why: string) => string,
+  failed: (reason: string) => string,
 ): string | undefined {
   const audiences = given === undefined ? [] : [given].flat();
   if (bound.length === 0)

@@ -105,7 +105,7 @@ function keySource(config: JwtConfig, clock: Clock): KeySource {
     const ca = JWKSCACert || undefined;
     const published = new RemoteKeySet(JWKSURL, ca, clock);
     return {
-      probe: () => asking('JWKSURL', () => fetchKeys(JWKSURL, ca)),
+      probe: () => probeSetting('JWKSURL', () => fetchKeys(JWKSURL, ca)),
       verified: (token) => signedClaims(token, published, algorithms),
     };
   }
@@ -122,7 +122,7 @@ function keySource(config: JwtConfig, clock: Clock): KeySource {
     };
     const allowed = JWTSupportedAlgs.length > 0 ? JWTSupportedAlgs : ['RS256'];
     return {
-      probe: () => asking('OIDCDiscoveryURL', keys),
+      probe: () => probeSetting('OIDCDiscoveryURL', keys),
       async verified(token) {
         const claims = await signedClaims(token, await keys(), allowed);
         if (claims.iss === OIDCDiscoveryURL) return claims;
@@ -179,11 +179,11 @@ async function discoveredUrl(issuer: string, ca: string | undefined): Promise<st
   return found.jwks_uri;
 }
 
-async function asking(what: string, ask: () => Promise<unknown>): Promise<void> {
+async function probeSetting(setting: string, attempt: () => Promise<unknown>): Promise<void> {
   try {
-    await ask();
+    await attempt();
   } catch (error) {
-    throw new Error(`error checking ${what}: ${messageOf(error)}`);
+    throw new Error(`error checking ${setting}: ${messageOf(error)}`);
   }
 }
 

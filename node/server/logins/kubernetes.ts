@@ -39,7 +39,7 @@ export function kubernetesValidator(given: Readonly<Record<string, unknown>>): V
   if (problem !== undefined) throw refused(`Invalid Auth Method: ${problem}`);
   const base = (/^https?:\/\//.test(host) ? host : `https://${host}`).replace(/\/$/, '');
   const headers = { authorization: `Bearer ${bearer}`, 'content-type': 'application/json' };
-  const ask = (path: string, body?: object): Promise<unknown> =>
+  const request = (path: string, body?: object): Promise<unknown> =>
     fetchJson(base + path, {
       tls: { ca },
       headers,
@@ -51,14 +51,14 @@ export function kubernetesValidator(given: Readonly<Record<string, unknown>>): V
     probe: async () => undefined,
     async identify(credential) {
       if (!JWT.test(credential)) throw new Error('failed to parse and validate JWT: not a JWT');
-      const review = (await ask('/apis/authentication.k8s.io/v1/tokenreviews', {
+      const review = (await request('/apis/authentication.k8s.io/v1/tokenreviews', {
         kind: 'TokenReview',
         apiVersion: 'authentication.k8s.io/v1',
         spec: { token: credential },
       })) as TokenReview;
       const { namespace, name, uid } = reviewed(review);
       const account = await annotated(() =>
-        ask(
+        request(
           `/api/v1/namespaces/${encodeURIComponent(namespace)}/serviceaccounts/${encodeURIComponent(name)}`,
         ),
       );
@@ -93,9 +93,9 @@ function reviewed({ status }: TokenReview): { namespace: string; name: string; u
   return { namespace, name, uid: status.user?.uid ?? '' };
 }
 
-async function annotated(ask: () => Promise<unknown>): Promise<ServiceAccount> {
+async function annotated(request: () => Promise<unknown>): Promise<ServiceAccount> {
   try {
-    return (await ask()) as ServiceAccount;
+    return (await request()) as ServiceAccount;
   } catch (error) {
     throw new Error(`annotation lookup failed: ${messageOf(error)}`);
   }

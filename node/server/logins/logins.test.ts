@@ -12,7 +12,7 @@ import { Harness } from '../endpoints/harness.ts';
 import { Logins, storedMethod } from './logins.ts';
 
 const keys = await generateKeyPair('RS256');
-const strangers = await generateKeyPair('RS256');
+const untrustedKeys = await generateKeyPair('RS256');
 const PUBLIC_KEY = await exportSPKI(keys.publicKey);
 const authority = testCa();
 
@@ -21,7 +21,7 @@ let url: string;
 /** Response bodies by path. Other paths return 404. */
 let pages: Record<string, unknown>;
 /** Path, authorization and body of every request. */
-let asked: string[][];
+let requests: string[][];
 
 beforeAll(async () => {
   server = createServer(await authority.issue('localhost'), (request, response) => {
@@ -29,7 +29,7 @@ beforeAll(async () => {
     request.on('data', (chunk: Buffer) => chunks.push(chunk));
     request.on('end', () => {
       const path = request.url ?? '';
-      asked.push([path, request.headers.authorization ?? '', Buffer.concat(chunks).toString()]);
+      requests.push([path, request.headers.authorization ?? '', Buffer.concat(chunks).toString()]);
       response.statusCode = path in pages ? 200 : 404;
       response.end(JSON.stringify(pages[path] ?? null));
     });
@@ -53,7 +53,7 @@ beforeEach(() => {
   };
   logins = new Logins(options);
   pages = {};
-  asked = [];
+  requests = [];
 });
 
 const nowS = () => Math.floor(harness.env.clock.nowMs() / 1000);
@@ -113,7 +113,7 @@ describe('a JWT', () => {
     ['nonsense', async () => 'x', '500 error parsing token: '],
     [
       'an untrusted signature',
-      () => signed(GOOD, strangers.privateKey),
+      () => signed(GOOD, untrustedKeys.privateKey),
       '500 no known key successfully validated the token signature',
     ],
     ['no time', () => signed({ ...GOOD, iat: 0 }), '500 no issue time, notbefore, or expiration time'],
@@ -170,8 +170,10 @@ describe('JWKS keys', () => {
     await login(await signed({}));
     await login(await signed({}));
     // One of the requests is the probe when the method is created.
-    expect(asked).toHaveLength(2);
-    await expect(login(await signed({}, strangers.privateKey))).rejects.toThrow('error verifying token: ');
+    expect(requests).toHaveLength(2);
+    await expect(login(await signed({}, untrustedKeys.privateKey))).rejects.toThrow(
+      'error verifying token: ',
+    );
   });
 
   it('are found by discovery', async () => {
@@ -193,7 +195,7 @@ describe('JWKS keys', () => {
     expect(await refusal({ OIDCDiscoveryURL: url, OIDCDiscoveryCACert: authority.cert })).toContain(
       'error checking OIDCDiscoveryURL: 404',
     );
-    expect(asked.map(([path]) => path)).toEqual(['/none', '/.well-known/openid-configuration']);
+    expect(requests.map(([path]) => path)).toEqual(['/none', '/.well-known/openid-configuration']);
   });
 });
 
@@ -216,7 +218,7 @@ describe('a Kubernetes service account', () => {
     expect(await login('d.e.f')).toMatchObject({ ServiceIdentities: [{ ServiceName: 'web' }] });
     const spec = { token: 'd.e.f' };
     const sent = JSON.stringify({ kind: 'TokenReview', apiVersion: 'authentication.k8s.io/v1', spec });
-    expect(asked).toEqual([
+    expect(requests).toEqual([
       [REVIEWS, 'Bearer a.b.c', sent],
       [ACCOUNT, 'Bearer a.b.c', ''],
     ]);

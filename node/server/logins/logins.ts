@@ -8,7 +8,7 @@ import { type AclToken, AuthMethod, type AuthMethodRequest } from '../../../shar
 import { pickSchemaFields } from '../../../shared/model/shape.ts';
 import { nameKey } from '../../state/byte-text.ts';
 import type { Tables } from '../../state/tables.ts';
-import { endOf, tokenOf } from '../endpoints/acl-token.ts';
+import { expirationOf, tokenOf } from '../endpoints/acl-token.ts';
 import { loggedIn, setObjects } from '../writes/acl-commands.ts';
 import { type Command, resultOf } from '../writes/commands.ts';
 import { bindingsOf } from './bindings.ts';
@@ -18,7 +18,7 @@ import type { Validator } from './validator.ts';
 
 const TYPES = ['jwt', 'kubernetes'];
 /** The validator cache is cleared when it reaches this size. */
-const MOST_KEPT = 256;
+const MAX_CACHED = 256;
 
 export interface LoginsOptions {
   readonly env: Env;
@@ -43,7 +43,7 @@ export function validatorOf({ Config, Type }: Pick<AuthMethod, 'Config' | 'Type'
 const unknownType = () => refused(`Invalid Auth Method: Type should be one of: [${TYPES.join(' ')}]`);
 
 const METHOD_NAME = /^[A-Za-z0-9_-]{1,128}$/;
-const SHORTEST_LIFE_NS = 60e9;
+const MIN_TTL_NS = 60e9;
 
 /**
  * Validates a method and returns its stored form.
@@ -59,7 +59,7 @@ export function storedMethod(
   }: Pick<LoginsOptions, 'datacenter' | 'tables'> & { readonly primaryDatacenter: string },
 ): Omit<AuthMethod, 'CreateIndex' | 'ModifyIndex'> {
   const { Config, Description, DisplayName, MaxTokenTTL: ttlNs, Name, TokenLocality } = given;
-  const invalid = (why: string) => refused(`Invalid Auth Method: ${why}`);
+  const invalid = (reason: string) => refused(`Invalid Auth Method: ${reason}`);
   if (Name === '') throw invalid('no Name is set');
   if (!METHOD_NAME.test(Name))
     throw invalid("invalid Name. Only alphanumeric characters, '-' and '_' are allowed");
@@ -68,9 +68,9 @@ export function storedMethod(
   if (existing !== undefined && Type !== existing.Type)
     throw refused('the Type field of an Auth Method is immutable');
   if (!TYPES.includes(Type)) throw unknownType();
-  if (ttlNs !== 0 && ttlNs < SHORTEST_LIFE_NS)
+  if (ttlNs !== 0 && ttlNs < MIN_TTL_NS)
     throw refused(
-      `MaxTokenTTL ${formatDurationNs(ttlNs)} cannot be less than ${formatDurationNs(SHORTEST_LIFE_NS)}`,
+      `MaxTokenTTL ${formatDurationNs(ttlNs)} cannot be less than ${formatDurationNs(MIN_TTL_NS)}`,
     );
   if (!['', 'local', 'global'].includes(TokenLocality))
     throw invalid("TokenLocality should be one of 'local' or 'global'");
@@ -93,7 +93,7 @@ export class Logins {
   readonly #o: LoginsOptions;
   /** Validators by method name, with the method's ModifyIndex. They cache fetched keys. */
   readonly #validators = new LruCache<string, { readonly index: number; readonly validator: Validator }>(
-    MOST_KEPT,
+    MAX_CACHED,
   );
 
   constructor(options: LoginsOptions) {
@@ -140,7 +140,7 @@ export class Logins {
     };
     const nowMs = env.clock.nowMs();
     const ExpirationTTL = method.MaxTokenTTL === undefined ? 0 : parseDurationNs(method.MaxTokenTTL);
-    const ExpirationTime = endOf({ ExpirationTime: '', ExpirationTTL }, nowMs);
+    const ExpirationTime = expirationOf({ ExpirationTime: '', ExpirationTTL }, nowMs);
     const token = tokenOf(content, {
       AccessorID: randomUuid(env.random),
       SecretID: randomUuid(env.random),
@@ -153,8 +153,8 @@ export class Logins {
 
   #validatorOf(method: AuthMethod): Validator {
     const key = nameKey(method.Name);
-    const kept = this.#validators.get(key);
-    if (kept?.index === method.ModifyIndex) return kept.validator;
+    const cached = this.#validators.get(key);
+    if (cached?.index === method.ModifyIndex) return cached.validator;
     const validator = validatorOf(method, this.#o.env);
     this.#validators.set(key, { index: method.ModifyIndex, validator });
     return validator;

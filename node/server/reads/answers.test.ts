@@ -7,8 +7,8 @@ import type { QueryResult } from '../../state/answer.ts';
 import { Refusal } from '../../state/change.ts';
 import { Store } from '../../state/store.ts';
 import type { AnyReadHandler } from '../handlers.ts';
-import { type AnswerLimits, Answers } from './answers.ts';
-import type { SharedAnswer } from './shared-answer.ts';
+import { ReadCache, type ReadCacheLimits } from './answers.ts';
+import type { CachedResult } from './shared-answer.ts';
 import type { BlockOptions } from './waits.ts';
 
 /** A test state with one topic per cell, which counts evaluations. */
@@ -16,15 +16,15 @@ class Cells {
   readonly cells = new Map<string, QueryResult<unknown>>();
   readonly store = new Store();
   readonly env = simulatedEnv(1);
-  readonly answers: Answers;
+  readonly readCache: ReadCache;
   readonly handler: AnyReadHandler = {
     endpoint: { kind: 'read', name: 'Test.Get' },
     ask: (_tables, args) => this.ask(args),
   };
   asked = 0;
 
-  constructor(limits?: AnswerLimits) {
-    this.answers = new Answers(this.store, this.env, limits);
+  constructor(limits?: ReadCacheLimits) {
+    this.readCache = new ReadCache(this.store, this.env, limits);
   }
 
   ask(args: unknown): QueryResult<unknown> {
@@ -47,13 +47,13 @@ class Cells {
     this.store.change(1, 0, ({ watches }) => watches.touch(topic));
   }
 
-  block(cell: string, options: Partial<BlockOptions> = {}): Promise<SharedAnswer> {
+  block(cell: string, options: Partial<BlockOptions> = {}): Promise<CachedResult> {
     const all = { minIndex: 1, waitMs: 1000, needsLeader: false, signal: undefined, ...options };
-    return this.answers.block(this.handler, { cell }, all);
+    return this.readCache.block(this.handler, { cell }, all);
   }
 
-  current(cell: string): SharedAnswer {
-    return expectSync(this.answers.current(this.handler, { cell }));
+  current(cell: string): CachedResult {
+    return expectSync(this.readCache.current(this.handler, { cell }));
   }
 }
 
@@ -148,15 +148,15 @@ describe('read results', () => {
         throw new Refusal('not that');
       },
     };
-    expect(() => state.answers.current(refusing, {})).toThrow(refused('not that'));
-    expect(state.answers.size).toBe(0);
+    expect(() => state.readCache.current(refusing, {})).toThrow(refused('not that'));
+    expect(state.readCache.size).toBe(0);
   });
 
   test('results without topics are not cached', () => {
     const state = new Cells();
     state.set('a', 1, 1, { topics: [] });
     state.current('a');
-    expect(state.answers.size).toBe(0);
+    expect(state.readCache.size).toBe(0);
   });
 
   test('idle entries are evicted', () => {
@@ -169,9 +169,9 @@ describe('read results', () => {
       state.env.clock.advance(60_000);
       state.current('a');
     }
-    expect([state.answers.size, state.asked]).toEqual([1, 2]);
+    expect([state.readCache.size, state.asked]).toEqual([1, 2]);
     state.env.clock.advance(200_000);
-    expect([state.answers.size, state.answers.idleBytes]).toEqual([0, 0]);
+    expect([state.readCache.size, state.readCache.idleBytes]).toEqual([0, 0]);
   });
 
   test('the number of entries and their memory stay within limits', () => {
@@ -180,18 +180,18 @@ describe('read results', () => {
       state.set(`c${i}`, ['x'.repeat(2000)], 5);
       void state.current(`c${i}`).leaderJson(false);
     }
-    expect(state.answers.size).toBeLessThanOrEqual(10);
+    expect(state.readCache.size).toBeLessThanOrEqual(10);
     for (let i = 0; i < 10; i++) {
       state.set(`d${i}`, ['x'.repeat(30_000)], 5);
       void state.current(`d${i}`).leaderJson(false);
     }
-    expect(state.answers.idleBytes).toBeLessThanOrEqual(100_000);
-    expect(state.answers.size).toBeGreaterThan(0);
+    expect(state.readCache.idleBytes).toBeLessThanOrEqual(100_000);
+    expect(state.readCache.size).toBeGreaterThan(0);
     for (let i = 0; i < 10; i++) {
       state.set(`e${i}`, [], 5, { weightBytes: 60_000 });
       state.current(`e${i}`);
     }
-    expect(state.answers.size).toBe(1);
+    expect(state.readCache.size).toBe(1);
   });
 
   test('frequently used entries survive eviction', () => {
@@ -214,7 +214,7 @@ describe('blocking', () => {
     const state = new Cells();
     state.set('a', 1, 5);
     expect((await state.block('a', { minIndex: 4 })).index).toBe(5);
-    expect(state.answers.waiting).toBe(0);
+    expect(state.readCache.waiting).toBe(0);
   });
 
   test('wakes on a change and evaluates once for all waiters', async () => {
@@ -228,7 +228,7 @@ describe('blocking', () => {
     expect(state.asked).toBe(asked + 1);
     expect(new Set(answers).size).toBe(1);
     expect([answers[0]?.index, answers[0]?.found.value]).toEqual([6, ['new']]);
-    expect(state.answers.waiting).toBe(0);
+    expect(state.readCache.waiting).toBe(0);
   });
 
   test('keeps waiting if the index has not passed its minimum', async () => {
@@ -257,7 +257,7 @@ describe('blocking', () => {
     expect(await isSettled(call)).toBe(false);
     await state.env.clock.advanceAsync(102);
     expect((await call).index).toBe(5);
-    expect(state.answers.waiting).toBe(0);
+    expect(state.readCache.waiting).toBe(0);
   });
 
   test('an abort ends the wait with its reason', async () => {
@@ -270,7 +270,7 @@ describe('blocking', () => {
     await expect(call).rejects.toThrow('caller left');
     expect(await isSettled(other)).toBe(false);
     await expect(state.block('a', { minIndex: 5, signal: controller.signal })).rejects.toThrow('caller left');
-    expect(state.answers.waiting).toBe(1);
+    expect(state.readCache.waiting).toBe(1);
   });
 
   test('a restore wakes every query, even with a lower index', async () => {
@@ -288,7 +288,7 @@ describe('blocking', () => {
     state.set('a', 'old', 5);
     const strict = state.block('a', { minIndex: 5, needsLeader: true });
     const stale = state.block('a', { minIndex: 5 });
-    state.answers.leadershipLost();
+    state.readCache.leadershipLost();
     await expect(strict).rejects.toMatchObject({ code: 'not-leader' });
     expect(await isSettled(stale)).toBe(false);
   });
@@ -331,20 +331,20 @@ describe('blocking', () => {
     const { asked } = state;
     state.current('x');
     expect(state.asked).toBe(asked);
-    expect(state.answers.size).toBe(6);
+    expect(state.readCache.size).toBe(6);
     for (const name of names) state.set(name, 'new', 7);
     expect((await Promise.all(calls)).map(({ index }) => index)).toEqual([7, 7, 7, 7, 7]);
     state.set('y', 1, 8);
     state.current('y');
-    expect(state.answers.size).toBeLessThanOrEqual(2);
+    expect(state.readCache.size).toBeLessThanOrEqual(2);
   });
 
   test('close rejects every blocking query', async () => {
     const state = new Cells();
     state.set('a', 'old', 5);
     const call = state.block('a', { minIndex: 5 });
-    state.answers.close();
+    state.readCache.close();
     await expect(call).rejects.toMatchObject({ code: 'shutting-down' });
-    expect([state.answers.size, state.answers.idleBytes]).toEqual([0, 0]);
+    expect([state.readCache.size, state.readCache.idleBytes]).toEqual([0, 0]);
   });
 });

@@ -15,16 +15,16 @@ import type { Topic } from '../../state/topics.ts';
 import type { ChangeKind } from '../../state/watch-registry.ts';
 import type { AnyReadHandler } from '../handlers.ts';
 import { IdleEntries, type IdleLimits } from './idle-entries.ts';
-import { type Found, indexAt, keyOf, type Moment, type Question, Searches } from './searches.ts';
-import { type Keeper, SharedAnswer, type SharedPart } from './shared-answer.ts';
-import { Slices } from './slices.ts';
-import { type BlockOptions, type Waiter, Waits } from './waits.ts';
+import { indexAt, keyOf, type Moment, QueryRunner, type StateQuery, type TimedResult } from './searches.ts';
+import { CachedResult, type CacheHooks, type SharedPart } from './shared-answer.ts';
+import { TimeSlicer } from './slices.ts';
+import { BlockingQueries, type BlockOptions, type Waiter } from './waits.ts';
 
-export interface AnswerLimits extends IdleLimits {
+export interface ReadCacheLimits extends IdleLimits {
   readonly maxWaiters: number;
 }
 
-const DEFAULT_LIMITS: AnswerLimits = {
+const DEFAULT_LIMITS: ReadCacheLimits = {
   maxEntries: 16_384,
   maxBytes: 128 * 1024 * 1024,
   maxWaiters: 262_144,
@@ -34,17 +34,17 @@ const DEFAULT_LIMITS: AnswerLimits = {
 const RELEASE_MS = 2;
 
 /** The size assumed for a result without `weightBytes`. */
-const USUAL_WEIGHT_BYTES = 512;
+const DEFAULT_WEIGHT_BYTES = 512;
 
 interface Shared {
   readonly terms: string;
   readonly end: () => void;
 }
 
-interface Entry extends Question {
+interface Entry extends StateQuery {
   readonly key: string;
-  readonly keeper: Keeper;
-  answer: SharedAnswer;
+  readonly keeper: CacheHooks;
+  result: CachedResult;
   /** The store version at which the cached result was last known to be valid. */
   version: number;
   /** Whether a dependency has changed. Only entries with waiters stay cached in this state. */
@@ -60,32 +60,32 @@ interface Entry extends Question {
 
 /**
  * Invariants: an entry without waiters is up to date and is also in `#idle`. Every entry watches its result's
- * topics. `#moved` holds the entries to re-evaluate after this turn's changes, and whether to wake their
+ * topics. `#dirty` holds the entries to re-evaluate after this turn's changes, and whether to wake their
  * waiters unconditionally.
  */
-export class Answers {
+export class ReadCache {
   readonly #store: Store;
   readonly #clock: Clock;
   readonly #entries = new Map<string, Entry>();
   readonly #idle: IdleEntries<Entry>;
-  readonly #waits: Waits;
-  readonly #slices: Slices;
-  readonly #searches: Searches;
-  readonly #standing: Standing | undefined;
-  readonly #moved = new Map<Entry, boolean>();
+  readonly #waits: BlockingQueries;
+  readonly #slices: TimeSlicer;
+  readonly #runner: QueryRunner;
+  readonly #validity: Standing | undefined;
+  readonly #dirty = new Map<Entry, boolean>();
 
-  /** @param standing shared memory through which worker threads validate their caches */
-  constructor(store: Store, env: Env, limits: AnswerLimits = DEFAULT_LIMITS, standing?: Standing) {
+  /** @param validity shared memory through which worker threads validate their caches */
+  constructor(store: Store, env: Env, limits: ReadCacheLimits = DEFAULT_LIMITS, validity?: Standing) {
     this.#store = store;
-    this.#standing = standing;
+    this.#validity = validity;
     this.#clock = env.clock;
-    this.#idle = new IdleEntries(limits, env.clock, (entry) => this.#forget(entry));
-    this.#waits = new Waits(env, limits.maxWaiters);
-    this.#slices = new Slices(env.clock);
-    this.#searches = new Searches(store, this.#slices, {
-      knownAt: (moment, key) => this.#knownAt(moment, key),
-      learn: (question, key, found) => {
-        if (!this.#entries.has(key)) this.#keep(question, key, found);
+    this.#idle = new IdleEntries(limits, env.clock, (entry) => this.#evict(entry));
+    this.#waits = new BlockingQueries(env, limits.maxWaiters);
+    this.#slices = new TimeSlicer(env.clock);
+    this.#runner = new QueryRunner(store, this.#slices, {
+      cachedAt: (moment, key) => this.#cachedAt(moment, key),
+      store: (query, key, found) => {
+        if (!this.#entries.has(key)) this.#cache(query, key, found);
       },
     });
   }
@@ -110,8 +110,8 @@ export class Answers {
    *
    * @throws ConsulError, synchronously or as a rejection
    */
-  current(handler: AnyReadHandler, args: unknown, view?: View): MaybePromise<SharedAnswer> {
-    return chain(this.#entryOf({ handler, args, view }), ({ answer }) => answer);
+  current(handler: AnyReadHandler, args: unknown, view?: View): MaybePromise<CachedResult> {
+    return chain(this.#entryOf({ handler, args, view }), ({ result }) => result);
   }
 
   /**
@@ -120,26 +120,26 @@ export class Answers {
    * @throws ConsulError
    */
   value(handler: AnyReadHandler, args: unknown): unknown {
-    return materialize(this.#searches.findNow({ handler, args, view: undefined }).value);
+    return materialize(this.#runner.findNow({ handler, args, view: undefined }).value);
   }
 
   /** Wraps a value that does not depend on the state. */
-  told(value: unknown): SharedAnswer {
+  constant(value: unknown): CachedResult {
     const found = { value, indexOf: () => 1, topics: [] };
-    return new SharedAnswer(found, 1, { slices: this.#slices, rendered: () => undefined });
+    return new CachedResult(found, 1, { slices: this.#slices, rendered: () => undefined });
   }
 
   /**
    * Runs a blocking query: resolves when the index exceeds `minIndex`, or with the current result on timeout.
    * Rejects with the signal's reason, `not-leader` or the handler's error.
    */
-  block(handler: AnyReadHandler, args: unknown, options: BlockOptions, view?: View): Promise<SharedAnswer> {
+  block(handler: AnyReadHandler, args: unknown, options: BlockOptions, view?: View): Promise<CachedResult> {
     if (options.signal?.aborted) return Promise.reject(options.signal.reason);
-    const question = { handler, args, view };
+    const query = { handler, args, view };
     try {
-      const entry = this.#entryOf(question);
+      const entry = this.#entryOf(query);
       return entry instanceof Promise
-        ? this.#blockAfter(entry, question, options)
+        ? this.#blockAfter(entry, query, options)
         : (this.#settled(entry, options) ?? this.#wait(entry, options));
     } catch (error) {
       return Promise.reject(error);
@@ -148,27 +148,27 @@ export class Answers {
 
   /** `block` for an incremental query, whose result may be outdated by the time it completes. */
   async #blockAfter(
-    asked: Promise<Entry>,
-    question: Question,
+    pending: Promise<Entry>,
+    query: StateQuery,
     { waitMs, ...options }: BlockOptions,
-  ): Promise<SharedAnswer> {
+  ): Promise<CachedResult> {
     const endMs = this.#clock.monotonicMs() + waitMs;
-    let entry = await asked;
+    let entry = await pending;
     for (;;) {
       options.signal?.throwIfAborted();
       const left = { ...options, waitMs: endMs - this.#clock.monotonicMs() };
       const settled = this.#settled(entry, left);
       if (settled !== undefined) return settled;
       if (this.#entries.get(entry.key) === entry) return this.#wait(entry, left);
-      entry = await this.#entryOf(question);
+      entry = await this.#entryOf(query);
     }
   }
 
   /** Returns undefined if the caller must wait. */
-  #settled({ answer }: Entry, { minIndex, waitMs }: BlockOptions): Promise<SharedAnswer> | undefined {
+  #settled({ result }: Entry, { minIndex, waitMs }: BlockOptions): Promise<CachedResult> | undefined {
     // Without topics nothing could ever wake the caller.
-    const isFinal = answer.found.topics.length === 0;
-    return isFinal || answer.index > minIndex || waitMs <= 0 ? Promise.resolve(answer) : undefined;
+    const isFinal = result.found.topics.length === 0;
+    return isFinal || result.index > minIndex || waitMs <= 0 ? Promise.resolve(result) : undefined;
   }
 
   /** Rejects the blocking queries that require the leader. */
@@ -179,7 +179,7 @@ export class Answers {
   /** Rejects all blocking queries and clears the cache. */
   close(): void {
     this.#endWaits(new ConsulError('shutting-down', 500, 'agent is shutting down'), () => true);
-    for (const entry of this.#entries.values()) this.#forget(entry);
+    for (const entry of this.#entries.values()) this.#evict(entry);
   }
 
   /**
@@ -187,40 +187,40 @@ export class Answers {
    *
    * @throws ConsulError, synchronously or as a rejection
    */
-  #entryOf(question: Question): MaybePromise<Entry> {
-    const key = keyOf(question);
-    const known = this.#entries.get(key);
-    if (known === undefined)
-      return chain(this.#searches.find(question, key), (found) => this.#keep(question, key, found));
-    known.isUsed = true;
-    return this.#refresh(known);
+  #entryOf(query: StateQuery): MaybePromise<Entry> {
+    const key = keyOf(query);
+    const cached = this.#entries.get(key);
+    if (cached === undefined)
+      return chain(this.#runner.find(query, key), (found) => this.#cache(query, key, found));
+    cached.isUsed = true;
+    return this.#refresh(cached);
   }
 
-  #keep(question: Question, key: string, found: Found): Entry {
-    const known = this.#entries.get(key);
-    if (known?.answer.found === found.answer) return known;
-    const keeper: Keeper = {
+  #cache(query: StateQuery, key: string, found: TimedResult): Entry {
+    const cached = this.#entries.get(key);
+    if (cached?.result.found === found.result) return cached;
+    const keeper: CacheHooks = {
       slices: this.#slices,
       rendered: (bytes) => this.#idle.grow(entry, bytes),
-      terms: (answer, part) => this.#termsOf(entry, answer, part),
+      terms: (result, part) => this.#stampOf(entry, result, part),
     };
     const entry: Entry = {
-      ...question,
+      ...query,
       key,
       keeper,
-      answer: new SharedAnswer(found.answer, found.index, keeper),
+      result: new CachedResult(found.result, found.index, keeper),
       version: found.moment.version,
       isOutdated: false,
       stopWatching: () => {},
       shared: {},
       waiters: new Set(),
       isUsed: true,
-      bytes: weightOf(key, found.answer),
+      bytes: weightOf(key, found.result),
     };
     if (
-      known === undefined &&
-      found.answer.topics.length > 0 &&
-      this.#holdsSince(found.moment, found.answer)
+      cached === undefined &&
+      found.result.topics.length > 0 &&
+      this.#isUnchangedSince(found.moment, found.result)
     ) {
       this.#entries.set(key, entry);
       this.#watch(entry);
@@ -230,16 +230,19 @@ export class Answers {
   }
 
   /** Returns the cached result if it is unchanged since `moment`, and therefore valid for it. */
-  #knownAt(moment: Moment, key: string): QueryResult<unknown> | undefined {
-    const known = this.#entries.get(key);
-    if (known === undefined || known.isOutdated || !this.#holdsSince(moment, known.answer.found))
+  #cachedAt(moment: Moment, key: string): QueryResult<unknown> | undefined {
+    const cached = this.#entries.get(key);
+    if (cached === undefined || cached.isOutdated || !this.#isUnchangedSince(moment, cached.result.found))
       return undefined;
-    known.isUsed = true;
-    return known.answer.found;
+    cached.isUsed = true;
+    return cached.result.found;
   }
 
   /** Whether the result is unchanged since the given moment, apart from its index. */
-  #holdsSince({ touches }: Found['moment'], { topics, unwatched = [] }: QueryResult<unknown>): boolean {
+  #isUnchangedSince(
+    { touches }: TimedResult['moment'],
+    { topics, unwatched = [] }: QueryResult<unknown>,
+  ): boolean {
     const { watches } = this.#store;
     return !watches.touchedSince(touches, topics) && !watches.touchedSince(touches, unwatched);
   }
@@ -249,30 +252,30 @@ export class Answers {
     const { version } = this.#store;
     if (entry.version === version) return entry;
     if (entry.isOutdated)
-      return chain(this.#searches.find(entry, entry.key), (found) => this.#renew(entry, found));
-    const index = indexAt(this.#store, entry.answer.found);
-    if (index !== entry.answer.index) entry.answer = entry.answer.at(index);
+      return chain(this.#runner.find(entry, entry.key), (found) => this.#renew(entry, found));
+    const index = indexAt(this.#store, entry.result.found);
+    if (index !== entry.result.index) entry.result = entry.result.at(index);
     entry.version = version;
     return entry;
   }
 
-  #renew(entry: Entry, found: Found): Entry {
-    if (entry.answer.found === found.answer) return entry;
-    entry.answer = new SharedAnswer(found.answer, found.index, entry.keeper);
-    entry.bytes = weightOf(entry.key, found.answer);
+  #renew(entry: Entry, found: TimedResult): Entry {
+    if (entry.result.found === found.result) return entry;
+    entry.result = new CachedResult(found.result, found.index, entry.keeper);
+    entry.bytes = weightOf(entry.key, found.result);
     entry.version = found.moment.version;
     if (this.#entries.get(entry.key) !== entry) return entry;
     entry.isOutdated = false;
     this.#watch(entry);
-    if (!this.#holdsSince(found.moment, found.answer)) this.#touched(entry, 'changed');
+    if (!this.#isUnchangedSince(found.moment, found.result)) this.#touched(entry, 'changed');
     return entry;
   }
 
   #watch(entry: Entry): void {
-    const { topics, unwatched } = entry.answer.found;
+    const { topics, unwatched } = entry.result.found;
     const { watches } = this.#store;
     entry.stopWatching();
-    const stop = watches.watch(topics, (news) => this.#touched(entry, news));
+    const stop = watches.watch(topics, (kind) => this.#touched(entry, kind));
     const stopSilent =
       unwatched === undefined ? undefined : watches.watch(unwatched, () => this.#touched(entry, 'forgotten'));
     entry.stopWatching = () => {
@@ -285,49 +288,49 @@ export class Answers {
    * Returns a validity stamp that lets worker threads cache the response, or only its value, until it may
    * have changed.
    */
-  #termsOf(entry: Entry, answer: SharedAnswer, part: SharedPart): string | undefined {
-    const topics = part === 'value' ? [] : answer.found.indexTopics;
-    const isCurrent = entry.answer === answer && !entry.isOutdated && entry.version === this.#store.version;
-    if (this.#standing === undefined || topics === undefined || !isCurrent) return undefined;
+  #stampOf(entry: Entry, result: CachedResult, part: SharedPart): string | undefined {
+    const topics = part === 'value' ? [] : result.found.indexTopics;
+    const isCurrent = entry.result === result && !entry.isOutdated && entry.version === this.#store.version;
+    if (this.#validity === undefined || topics === undefined || !isCurrent) return undefined;
     if (this.#entries.get(entry.key) !== entry) return undefined;
-    entry.shared[part] ??= this.#share(entry, part, topics, this.#standing);
+    entry.shared[part] ??= this.#share(entry, part, topics, this.#validity);
     return entry.shared[part]?.terms;
   }
 
-  #share(entry: Entry, part: SharedPart, topics: readonly Topic[], standing: Standing): Shared | undefined {
-    const mark = standing.begin();
-    if (mark === undefined) return undefined;
+  #share(entry: Entry, part: SharedPart, topics: readonly Topic[], validity: Standing): Shared | undefined {
+    const slot = validity.begin();
+    if (slot === undefined) return undefined;
     const end = () => {
       entry.shared[part] = undefined;
       stop();
-      standing.end(mark);
+      validity.end(slot);
     };
     const stop = this.#store.watches.watch(topics, end);
-    return { terms: standing.terms(mark), end };
+    return { terms: validity.terms(slot), end };
   }
 
   /** Called in the middle of a change, so re-evaluation is deferred until the turn's changes are complete. */
-  #touched(entry: Entry, news: ChangeKind): void {
+  #touched(entry: Entry, kind: ChangeKind): void {
     endShared(entry);
     if (entry.waiters.size === 0) {
-      this.#forget(entry);
+      this.#evict(entry);
       return;
     }
     entry.isOutdated = true;
-    if (news === 'forgotten') return;
-    if (this.#moved.size === 0) queueMicrotask(() => this.#releaseMoved());
-    this.#moved.set(entry, news === 'replaced' || this.#moved.get(entry) === true);
+    if (kind === 'forgotten') return;
+    if (this.#dirty.size === 0) queueMicrotask(() => this.#wakeDirty());
+    this.#dirty.set(entry, kind === 'replaced' || this.#dirty.get(entry) === true);
   }
 
   /** Re-evaluates changed entries for one time slice, then yields to the event loop. */
-  #releaseMoved(): void {
+  #wakeDirty(): void {
     const endMs = this.#clock.monotonicMs() + RELEASE_MS;
-    for (const [entry, endsAll] of this.#moved) {
+    for (const [entry, endsAll] of this.#dirty) {
       if (this.#clock.monotonicMs() > endMs) {
-        setImmediate(() => this.#releaseMoved());
+        setImmediate(() => this.#wakeDirty());
         return;
       }
-      this.#moved.delete(entry);
+      this.#dirty.delete(entry);
       if (entry.waiters.size > 0) this.#release(entry, endsAll);
     }
   }
@@ -339,10 +342,10 @@ export class Answers {
     const ended = new Set(endsAll ? entry.waiters : []);
     this.#whenFresh(
       entry,
-      ({ answer, waiters }) => {
+      ({ result, waiters }) => {
         for (const waiter of waiters)
-          if (ended.has(waiter) || answer.index > waiter.minIndex)
-            this.#settle(entry, waiter)?.resolve(answer);
+          if (ended.has(waiter) || result.index > waiter.minIndex)
+            this.#settle(entry, waiter)?.resolve(result);
       },
       (failure) => {
         for (const waiter of entry.waiters) this.#settle(entry, waiter)?.reject(failure);
@@ -361,38 +364,38 @@ export class Answers {
     }
   }
 
-  #wait(entry: Entry, options: BlockOptions): Promise<SharedAnswer> {
-    const answered = this.#waits.begin(entry.waiters, options, {
+  #wait(entry: Entry, options: BlockOptions): Promise<CachedResult> {
+    const pendingResult = this.#waits.begin(entry.waiters, options, {
       timedOut: (waiter) => this.#onTimeout(entry, waiter),
-      left: (waiter, reason) => this.#settle(entry, waiter)?.reject(reason),
+      aborted: (waiter, reason) => this.#settle(entry, waiter)?.reject(reason),
     });
     if (entry.waiters.size > 0) this.#idle.delete(entry);
-    return answered;
+    return pendingResult;
   }
 
   #onTimeout(entry: Entry, waiter: Waiter): void {
     this.#whenFresh(
       entry,
-      ({ answer }) => this.#settle(entry, waiter)?.resolve(answer),
+      ({ result }) => this.#settle(entry, waiter)?.resolve(result),
       (failure) => this.#settle(entry, waiter)?.reject(failure),
     );
   }
 
-  #endWaits(error: ConsulError, isMeant: (waiter: Waiter) => boolean): void {
+  #endWaits(error: ConsulError, matches: (waiter: Waiter) => boolean): void {
     for (const entry of this.#entries.values())
-      for (const waiter of entry.waiters) if (isMeant(waiter)) this.#settle(entry, waiter)?.reject(error);
+      for (const waiter of entry.waiters) if (matches(waiter)) this.#settle(entry, waiter)?.reject(error);
   }
 
   #settle(entry: Entry, waiter: Waiter): Waiter | undefined {
     if (!this.#waits.end(entry.waiters, waiter)) return undefined;
     if (entry.waiters.size === 0) {
-      if (entry.isOutdated) this.#forget(entry);
+      if (entry.isOutdated) this.#evict(entry);
       else this.#idle.add(entry);
     }
     return waiter;
   }
 
-  #forget(entry: Entry): void {
+  #evict(entry: Entry): void {
     endShared(entry);
     entry.stopWatching();
     this.#entries.delete(entry.key);
@@ -406,5 +409,5 @@ function endShared({ shared }: Entry): void {
 }
 
 function weightOf(key: string, found: QueryResult<unknown>): number {
-  return 2 * key.length + (found.weightBytes ?? USUAL_WEIGHT_BYTES);
+  return 2 * key.length + (found.weightBytes ?? DEFAULT_WEIGHT_BYTES);
 }

@@ -17,7 +17,7 @@ interface IdleEntry {
 }
 
 /** The sweep interval. An entry unused for a whole interval is evicted. */
-const LOOK_MS = 60_000;
+const SWEEP_INTERVAL_MS = 60_000;
 
 /** Invariants: `#bytes` is the sum over the entries. There is a timer while there are any. */
 export class IdleEntries<Entry extends IdleEntry> {
@@ -42,7 +42,7 @@ export class IdleEntries<Entry extends IdleEntry> {
   add(entry: Entry): void {
     this.#entries.set(entry.key, entry);
     this.#bytes += entry.bytes;
-    this.#timer ??= this.#clock.setTimer(LOOK_MS, () => this.#look());
+    this.#timer ??= this.#clock.setTimer(SWEEP_INTERVAL_MS, () => this.#sweep());
     this.#evict(entry);
   }
 
@@ -60,11 +60,12 @@ export class IdleEntries<Entry extends IdleEntry> {
     this.#evict(entry);
   }
 
-  #look(): void {
+  #sweep(): void {
     for (const entry of this.#entries.values())
       if (entry.isUsed) entry.isUsed = false;
       else this.#forget(entry);
-    this.#timer = this.#entries.size === 0 ? undefined : this.#clock.setTimer(LOOK_MS, () => this.#look());
+    this.#timer =
+      this.#entries.size === 0 ? undefined : this.#clock.setTimer(SWEEP_INTERVAL_MS, () => this.#sweep());
   }
 
   /**

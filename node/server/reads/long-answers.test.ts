@@ -10,14 +10,14 @@ import { setKey } from '../../state/kv.ts';
 import { entriesUnder } from '../../state/kv-queries.ts';
 import { Store } from '../../state/store.ts';
 import type { AnyReadHandler } from '../handlers.ts';
-import { Answers } from './answers.ts';
-import { SharedAnswer } from './shared-answer.ts';
-import { Slices } from './slices.ts';
+import { ReadCache } from './answers.ts';
+import { CachedResult } from './shared-answer.ts';
+import { TimeSlicer } from './slices.ts';
 
 /** Each clock read advances time by a millisecond, which forces longer queries to run in time slices. */
 class Slow {
   readonly store = new Store();
-  readonly answers: Answers;
+  readonly answers: ReadCache;
   begun = 0;
   #index = 10;
   readonly #handler: AnyReadHandler = {
@@ -36,7 +36,7 @@ class Slow {
       monotonicMs: () => nowMs++,
       setTimer: (delayMs, fire) => env.clock.setTimer(delayMs, fire),
     };
-    this.answers = new Answers(this.store, { ...env, clock });
+    this.answers = new ReadCache(this.store, { ...env, clock });
     for (let i = 0; i < 1000; i++) this.set(`a/${i}`);
   }
 
@@ -47,11 +47,11 @@ class Slow {
     return index;
   }
 
-  get(view?: View): SharedAnswer | Promise<SharedAnswer> {
+  get(view?: View): CachedResult | Promise<CachedResult> {
     return this.answers.current(this.#handler, {}, view);
   }
 
-  block(minIndex: number): Promise<SharedAnswer> {
+  block(minIndex: number): Promise<CachedResult> {
     return this.answers.block(
       this.#handler,
       {},
@@ -60,15 +60,15 @@ class Slow {
   }
 }
 
-const countOf = ({ found }: SharedAnswer) => (found.value as unknown[]).length;
+const countOf = ({ found }: CachedResult) => (found.value as unknown[]).length;
 
 describe('an incremental query result', () => {
   test('reflects the state at request time despite concurrent changes', async () => {
     const state = new Slow();
-    const asked = state.get();
-    expect(asked).toBeInstanceOf(Promise);
+    const pending = state.get();
+    expect(pending).toBeInstanceOf(Promise);
     const index = state.set('a/new');
-    const before = await asked;
+    const before = await pending;
     expect([countOf(before), before.index]).toEqual([1000, index - 1]);
     const after = await state.get();
     expect([countOf(after), after.index]).toEqual([1001, index]);
@@ -101,9 +101,9 @@ describe('an incremental query result', () => {
 
   test('is cached while its tables are unchanged', async () => {
     const state = new Slow();
-    const asked = state.get();
+    const pending = state.get();
     state.store.change(5000, 0, ({ tables }) => tables.lockDelays.set('b', { untilMs: 1 }));
-    const found = await asked;
+    const found = await pending;
     expect(state.get()).toBe(found);
   });
 
@@ -112,10 +112,10 @@ describe('an incremental query result', () => {
     const rules = [{ resource: 'key', name: 'a/', isPrefix: true, level: 'read' }] as const;
     const view = { key: 'p', authorizer: createAuthorizer([{ name: 'p', rules }], 'deny') };
     await state.get();
-    const asked = state.get(view);
+    const pending = state.get(view);
     await new Promise((resolve) => setImmediate(resolve));
     state.set('a/new');
-    expect(countOf(await asked)).toBe(1000);
+    expect(countOf(await pending)).toBe(1000);
     expect(countOf(await state.get(view))).toBe(1001);
   });
 
@@ -135,7 +135,7 @@ describe('an incremental query result', () => {
 
   test('keeps streaming under overload and is rendered once for all readers', async () => {
     let nowMs = 0;
-    const slices = new Slices({ monotonicMs: () => nowMs++ });
+    const slices = new TimeSlicer({ monotonicMs: () => nowMs++ });
     let rendered = 0;
     const value = Array.from({ length: 100 }, (_, i) => ({
       toJSON() {
@@ -143,7 +143,7 @@ describe('an incremental query result', () => {
         return 'x'.repeat(10_000 + i);
       },
     }));
-    const answer = new SharedAnswer({ value, indexOf: () => 1, topics: [] }, 1, { slices, rendered() {} });
+    const answer = new CachedResult({ value, indexOf: () => 1, topics: [] }, 1, { slices, rendered() {} });
     const replies = await Promise.all([answer.leaderJson(false), answer.leaderJson(false)]);
     expect(replies[0].body).toBeInstanceOf(LongText);
     let isBusy = true;
@@ -161,11 +161,11 @@ describe('an incremental query result', () => {
 
   test('is rendered again for a later reader and then cached', async () => {
     let nowMs = 0;
-    const slices = new Slices({ monotonicMs: () => nowMs++ });
+    const slices = new TimeSlicer({ monotonicMs: () => nowMs++ });
     const kept: number[] = [];
     const value = Array.from({ length: 100 }, () => 'x'.repeat(10_000));
     const found = { value, indexOf: () => 1, topics: [] };
-    const answer = new SharedAnswer(found, 1, { slices, rendered: (bytes) => kept.push(bytes) });
+    const answer = new CachedResult(found, 1, { slices, rendered: (bytes) => kept.push(bytes) });
     for (const times of [0, 1, 1]) {
       const { body } = await answer.leaderJson(false);
       expect(JSON.parse((await wholeText(body)).toString())).toEqual(value);
@@ -175,9 +175,9 @@ describe('an incremental query result', () => {
 
   test('stays available to current readers when it is cached elsewhere', async () => {
     let nowMs = 0;
-    const slices = new Slices({ monotonicMs: () => nowMs++ });
+    const slices = new TimeSlicer({ monotonicMs: () => nowMs++ });
     const value = Array.from({ length: 100 }, () => 'x'.repeat(10_000));
-    const answer = new SharedAnswer({ value, indexOf: () => 1, topics: [] }, 1, { slices, rendered() {} });
+    const answer = new CachedResult({ value, indexOf: () => 1, topics: [] }, 1, { slices, rendered() {} });
     const { body } = await answer.leaderJson(false);
     if (!(body instanceof LongText)) throw new Error('it is short');
     const kept = body.forMore(Number.POSITIVE_INFINITY);
@@ -187,9 +187,9 @@ describe('an incremental query result', () => {
 
   test('is rendered in one piece if it is short, even on a slow machine', async () => {
     let nowMs = 0;
-    const slices = new Slices({ monotonicMs: () => (nowMs += 1000) });
+    const slices = new TimeSlicer({ monotonicMs: () => (nowMs += 1000) });
     const value = Array.from({ length: 100 }, (_, i) => `item ${i}`);
-    const answer = new SharedAnswer({ value, indexOf: () => 1, topics: [] }, 1, { slices, rendered() {} });
+    const answer = new CachedResult({ value, indexOf: () => 1, topics: [] }, 1, { slices, rendered() {} });
     const { body } = await answer.leaderJson(false);
     expect(body).toBeInstanceOf(Uint8Array);
     expect(JSON.parse((await wholeText(body)).toString())).toEqual(value);

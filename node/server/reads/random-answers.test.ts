@@ -9,7 +9,7 @@ import { deleteKey, deleteTree, setKey } from '../../state/kv.ts';
 import { entriesUnder } from '../../state/kv-queries.ts';
 import { Store } from '../../state/store.ts';
 import type { AnyReadHandler } from '../handlers.ts';
-import { Answers } from './answers.ts';
+import { ReadCache } from './answers.ts';
 
 const STEPS = 400;
 const PREFIXES = ['', 'a/', 'b/', 'a/1'];
@@ -18,7 +18,7 @@ const VIEWS: readonly (View | undefined)[] = [
   undefined,
   { key: 'p', authorizer: createAuthorizer([{ name: 'p', rules: RULES }], 'deny') },
 ];
-const QUESTIONS = PREFIXES.flatMap((prefix) => VIEWS.map((view) => ({ prefix, view })));
+const QUERIES = PREFIXES.flatMap((prefix) => VIEWS.map((view) => ({ prefix, view })));
 
 const LIST: AnyReadHandler = {
   endpoint: { kind: 'read', name: 'KVS.List' },
@@ -27,7 +27,7 @@ const LIST: AnyReadHandler = {
 
 /** The expected result of each query, evaluated synchronously on the current state. */
 function expected(store: Store): { readonly index: number; readonly text: string }[] {
-  return QUESTIONS.map(({ prefix, view }) => {
+  return QUERIES.map(({ prefix, view }) => {
     const found = runToCompletion(entriesUnder(store.tables, prefix));
     const index = Math.max(1, store.lowestIndex, found.indexOf(store.tables));
     const { value } = view ? runToCompletion(seen('KVS.List', found.value, { prefix }, view)) : found;
@@ -51,7 +51,7 @@ test.each([1, 2, 4, 29])(
       setTimer: () => ({ cancel() {} }),
     };
     const store = new Store();
-    const answers = new Answers(store, { ...env, clock });
+    const queryCache = new ReadCache(store, { ...env, clock });
     let log = 10;
     const set = (key: string, value: string) =>
       store.change(++log, 0, (change) => setKey(change, { key, value, flags: 0 }));
@@ -78,14 +78,14 @@ test.each([1, 2, 4, 29])(
     const waiting = new Set<{ readonly which: number; readonly minIndex: number }>();
     let checked = 0;
     const ask = async (which: number, minIndex: number) => {
-      const { prefix, view } = QUESTIONS[which] ?? { prefix: '' };
+      const { prefix, view } = QUERIES[which] ?? { prefix: '' };
       const from = history.length - 1;
       const options = { minIndex, waitMs: 1e12, needsLeader: false, signal: undefined };
       const wait = { which, minIndex };
       waiting.add(wait);
       const answer = await (minIndex === 0
-        ? answers.current(LIST, { prefix }, view)
-        : answers.block(LIST, { prefix }, options, view));
+        ? queryCache.current(LIST, { prefix }, view)
+        : queryCache.block(LIST, { prefix }, options, view));
       waiting.delete(wait);
       const got = { index: answer.index, text: JSON.stringify(answer.found.value) };
       const possible = history.slice(from).map((moment) => moment[which]);
@@ -99,7 +99,7 @@ test.each([1, 2, 4, 29])(
 
     const asked: Promise<void>[] = [];
     for (let step = 0; step < STEPS; step++) {
-      const which = below(QUESTIONS.length);
+      const which = below(QUERIES.length);
       // A client cannot know a change's index in the turn that makes the change.
       const index = history.at(-1)?.[which]?.index ?? 0;
       if (below(3) === 0) change();
@@ -114,6 +114,6 @@ test.each([1, 2, 4, 29])(
     history.push(expected(store));
     await Promise.all(asked);
     expect(checked).toBe(STEPS);
-    expect(answers.waiting).toBe(0);
+    expect(queryCache.waiting).toBe(0);
   },
 );

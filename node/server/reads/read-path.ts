@@ -8,27 +8,27 @@ import type { RaftNode } from '../../raft/types.ts';
 import type { JsonReply, ReadMeta, ReadOptions, ReadReply } from '../../rpc/backend.ts';
 import type { RpcReply, RpcRequest } from '../../rpc/messages.ts';
 import type { Guard } from '../access/guard.ts';
-import { LAPSED } from '../access/stored-tokens.ts';
-import type { AclHome } from '../acl-home.ts';
+import { PERMISSIONS_CHANGED } from '../access/stored-tokens.ts';
+import type { AclRouter } from '../acl-home.ts';
 import type { AnyReadHandler } from '../handlers.ts';
 import { type Leadership, notLeader } from '../leader/leadership.ts';
 import type { LiveRead } from '../local-endpoints.ts';
 import type { Routing } from '../routing.ts';
 import type { ServerMetrics } from '../server-metrics.ts';
-import type { Answers } from './answers.ts';
-import type { SharedAnswer } from './shared-answer.ts';
+import type { ReadCache } from './answers.ts';
+import type { CachedResult } from './shared-answer.ts';
 
 export interface ReadPathOptions {
   readonly handlers: ReadonlyMap<string, AnyReadHandler>;
   readonly liveReads: ReadonlyMap<string, LiveRead>;
-  readonly answers: Answers;
+  readonly readCache: ReadCache;
   readonly leadership: Leadership;
   readonly routing: Routing;
   readonly raft: RaftNode;
   readonly env: Env;
   readonly metrics: ServerMetrics;
   /** Selects the datacenter for ACL endpoints. Undefined if all are handled locally. */
-  readonly home: AclHome | undefined;
+  readonly aclRouter: AclRouter | undefined;
   /** Whether worker threads cache this server's responses. */
   readonly isShared: boolean;
   /** Undefined if ACLs are disabled. */
@@ -53,40 +53,36 @@ export class ReadPath {
   }
 
   /** The fast path for non-blocking reads under the leader lease. Returns undefined if it does not apply. */
-  fast(name: string, args: unknown, options: ReadOptions): MaybePromise<SharedAnswer> | undefined {
+  fast(name: string, args: unknown, options: ReadOptions): MaybePromise<CachedResult> | undefined {
     if (options.consistency === 'consistent' || (options.minIndex ?? 0) > 0) return undefined;
     if (!this.#isOwn(name, args, options.datacenter) || !this.#o.leadership.canReadUnderLease())
       return undefined;
     const handler = this.#o.handlers.get(name);
     if (handler === undefined) return undefined;
-    const { answers, guard } = this.#o;
+    const { readCache, guard } = this.#o;
     const admitted = guard?.admit(name, args, options.token);
-    if (admitted === undefined) return answers.current(handler, args);
-    if (admitted instanceof Promise) return leave(admitted);
+    if (admitted === undefined) return readCache.current(handler, args);
+    if (admitted instanceof Promise) return abandon(admitted);
     if (admitted.answer !== undefined) return undefined;
     // Worker threads may cache the response, and they cannot detect token expiry.
     if (this.#o.isShared && admitted.caller.isLasting !== true) return undefined;
-    return answers.current(handler, args, admitted.view);
+    return readCache.current(handler, args, admitted.view);
   }
 
   #isOwn(name: string, args: unknown, datacenter: string): boolean {
-    const { home, routing } = this.#o;
-    return routing.isOwn(datacenter) && (home === undefined || routing.isOwn(home(name, args)));
+    const { aclRouter, routing } = this.#o;
+    return routing.isOwn(datacenter) && (aclRouter === undefined || routing.isOwn(aclRouter(name, args)));
   }
 
   /** Rejects with a `ConsulError` or the signal's reason. */
-  async answer(given: ReadCall): Promise<ReadRpcReply> {
-    const call = this.#o.routing.atHome(given, this.#o.home);
+  async serve(given: ReadCall): Promise<ReadRpcReply> {
+    const call = this.#o.routing.routeAcl(given, this.#o.aclRouter);
     const { handlers, liveReads, routing } = this.#o;
     const live = liveReads.get(call.name);
     if (live === undefined && !handlers.has(call.name)) throw unknownEndpoint(call.name);
-    const repetition = { as: 'read', isBlocking: call.minIndex > 0, signal: call.signal } as const;
+    const retry = { as: 'read', isBlocking: call.minIndex > 0, signal: call.signal } as const;
     if (!routing.isOwn(call.datacenter) && live?.isPerDatacenter !== false)
-      return routing.viaDatacenter(
-        call.datacenter,
-        (address) => this.#forward(address, call, false),
-        repetition,
-      );
+      return routing.viaDatacenter(call.datacenter, (address) => this.#forward(address, call, false), retry);
     if (live?.needsLeader === false) return this.#live(live, call, this.#meta(LIVE_INDEX));
     if (call.consistency === 'stale') {
       const reply = await this.#stale(call);
@@ -99,7 +95,7 @@ export class ReadPath {
       () => this.#asLeader(left()),
       (address) =>
         this.#isConfirmable(call) ? this.#afterReadIndex(call) : this.#forward(address, left(), true),
-      repetition,
+      retry,
     );
   }
 
@@ -109,25 +105,25 @@ export class ReadPath {
    * @throws ConsulError
    */
   local(name: string, args: unknown, token: string): ReadReply<unknown> | undefined {
-    const { answers, guard, handlers, leadership } = this.#o;
+    const { readCache, guard, handlers, leadership } = this.#o;
     const handler = handlers.get(name);
     if (handler === undefined || leadership.contact().ms === undefined) return undefined;
     const admitted = guard?.admit(name, args, token);
-    if (admitted instanceof Promise) return leave(admitted);
-    const answer = answers.current(handler, args, admitted?.view);
-    return answer instanceof Promise ? leave(answer) : answer.read(this.#meta(answer.index));
+    if (admitted instanceof Promise) return abandon(admitted);
+    const cached = readCache.current(handler, args, admitted?.view);
+    return cached instanceof Promise ? abandon(cached) : cached.read(this.#meta(cached.index));
   }
 
   /** Like `local`, for worker threads, which may cache the value while its validity stamp holds. */
   async shared(name: string, args: unknown, token: string): Promise<JsonReply | undefined> {
-    const { answers, guard, handlers, leadership } = this.#o;
+    const { readCache, guard, handlers, leadership } = this.#o;
     const handler = handlers.get(name);
     if (handler === undefined || leadership.contact().ms === undefined) return undefined;
     const admitted = await guard?.admit(name, args, token);
-    const answer = await answers.current(handler, args, admitted?.view);
-    const json = answer.json(this.#meta(answer.index), false);
-    const isLasting = admitted === undefined || admitted.caller.isLasting === true;
-    return isLasting ? { ...json, terms: answer.valueTerms() } : json;
+    const cached = await readCache.current(handler, args, admitted?.view);
+    const json = cached.json(this.#meta(cached.index), false);
+    const isCacheable = admitted === undefined || admitted.caller.isLasting === true;
+    return isCacheable ? { ...json, terms: cached.valueStamp() } : json;
   }
 
   async #stale(call: ReadCall): Promise<ReadRpcReply | undefined> {
@@ -135,8 +131,8 @@ export class ReadPath {
     if (ms === undefined || (call.maxStaleMs !== undefined && ms > call.maxStaleMs)) return undefined;
     const live = this.#o.liveReads.get(call.name);
     if (live !== undefined) return this.#live(live, call, this.#meta(LIVE_INDEX));
-    const answer = await this.#evaluate(call, false);
-    return replyOf(call, answer, this.#meta(answer.index));
+    const cached = await this.#evaluate(call, false);
+    return replyOf(call, cached, this.#meta(cached.index));
   }
 
   /** @throws ConsulError `not-leader` when this server does not lead or stops leading while it waits */
@@ -146,8 +142,8 @@ export class ReadPath {
     if (call.consistency === 'consistent' || !leadership.canReadUnderLease()) await this.#barrier();
     const live = this.#o.liveReads.get(call.name);
     if (live !== undefined) return this.#live(live, call, leaderMeta(LIVE_INDEX));
-    const answer = await this.#evaluate(call, true);
-    return replyOf(call, answer, leaderMeta(answer.index));
+    const cached = await this.#evaluate(call, true);
+    return replyOf(call, cached, leaderMeta(cached.index));
   }
 
   /**
@@ -160,8 +156,8 @@ export class ReadPath {
 
   async #afterReadIndex(call: ReadCall): Promise<ReadRpcReply> {
     await this.#barrier();
-    const answer = await this.#evaluate(call, false);
-    return replyOf(call, answer, leaderMeta(answer.index));
+    const cached = await this.#evaluate(call, false);
+    return replyOf(call, cached, leaderMeta(cached.index));
   }
 
   async #barrier(): Promise<void> {
@@ -172,29 +168,32 @@ export class ReadPath {
     metrics.consistentRead.add(this.#nowMs() - startMs);
   }
 
-  async #evaluate(call: ReadCall, needsLeader: boolean): Promise<SharedAnswer> {
+  async #evaluate(call: ReadCall, needsLeader: boolean): Promise<CachedResult> {
     const handler = this.#o.handlers.get(call.name);
     if (handler === undefined) throw unknownEndpoint(call.name);
-    const { answers, guard } = this.#o;
+    const { readCache, guard } = this.#o;
     const { args, minIndex, signal, token, waitMs } = call;
     const endMs = this.#nowMs() + waitMs;
     for (;;) {
       const admitted = await guard?.admit(call.name, args, token);
-      if (admitted?.answer !== undefined) return answers.told(admitted.answer);
-      if (minIndex === 0) return answers.current(handler, args, admitted?.view);
+      if (admitted?.answer !== undefined) return readCache.constant(admitted.answer);
+      if (minIndex === 0) return readCache.current(handler, args, admitted?.view);
       const leftMs = Math.max(0, endMs - this.#nowMs());
       const wait = { minIndex, waitMs: leftMs, needsLeader };
-      const lapse = admitted && guard?.lapse(token, admitted.caller);
+      const permissionChange = admitted && guard?.permissionChangeSignal(token, admitted.caller);
       try {
-        const either = signal && lapse ? AbortSignal.any([signal, lapse]) : (signal ?? lapse);
-        const result = await answers.block(handler, args, { ...wait, signal: either }, admitted?.view);
+        const either =
+          signal && permissionChange
+            ? AbortSignal.any([signal, permissionChange])
+            : (signal ?? permissionChange);
+        const result = await readCache.block(handler, args, { ...wait, signal: either }, admitted?.view);
         if (admitted === undefined || admitted.caller.isLasting === true) return result;
         // Neither expiry nor a change in the primary datacenter interrupts the wait.
         const current = await guard?.admit(call.name, args, token);
         if (current?.caller.authorizer === admitted.caller.authorizer) return result;
       } catch (error) {
         // The caller's permissions changed, so authorize again.
-        if (error !== LAPSED) throw error;
+        if (error !== PERMISSIONS_CHANGED) throw error;
       }
     }
   }
@@ -222,19 +221,19 @@ export class ReadPath {
 }
 
 /** Ignores a promise. The slow path repeats the work and reports any failure. */
-function leave(underWay: Promise<unknown>): undefined {
-  underWay.catch(() => undefined);
+function abandon(pending: Promise<unknown>): undefined {
+  pending.catch(() => undefined);
 }
 
 function leaderMeta(index: number): ReadMeta {
   return { index, knownLeader: true, lastContactMs: 0 };
 }
 
-function replyOf(call: ReadCall, answer: SharedAnswer, contact: ReadMeta): ReadRpcReply {
-  const meta = answer.found.isFiltered === true ? { ...contact, isFiltered: true } : contact;
+function replyOf(call: ReadCall, cached: CachedResult, contact: ReadMeta): ReadRpcReply {
+  const meta = cached.found.isFiltered === true ? { ...contact, isFiltered: true } : contact;
   return call.kind === 'json'
-    ? { kind: 'json', reply: answer.json(meta, call.pretty) }
-    : { kind: 'read', reply: answer.read(meta) };
+    ? { kind: 'json', reply: cached.json(meta, call.pretty) }
+    : { kind: 'read', reply: cached.read(meta) };
 }
 
 function liveReply(live: LiveRead, call: ReadCall, meta: ReadMeta): ReadRpcReply {

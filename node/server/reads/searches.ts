@@ -12,10 +12,10 @@ import { Refusal } from '../../state/change.ts';
 import type { Store } from '../../state/store.ts';
 import { snapshotOf, type Tables } from '../../state/tables.ts';
 import type { AnyReadHandler } from '../handlers.ts';
-import type { Slices } from './slices.ts';
+import type { TimeSlicer } from './slices.ts';
 
 /** A query and its ACL view. `view` is undefined for callers that may read everything. */
-export interface Question {
+export interface StateQuery {
   readonly handler: AnyReadHandler;
   readonly args: unknown;
   readonly view: View | undefined;
@@ -30,49 +30,49 @@ export interface Moment {
   readonly touches: number;
 }
 
-export interface Found {
-  readonly answer: QueryResult<unknown>;
+export interface TimedResult {
+  readonly result: QueryResult<unknown>;
   readonly index: number;
   /** Identifies the state that was queried. */
   readonly moment: Pick<Moment, 'touches' | 'version'>;
 }
 
 /** A cache of unfiltered results, from which the ACL-filtered ones are derived. */
-export interface KnownAnswers {
+export interface UnfilteredCache {
   /** Returns a cached result that was valid at that moment. */
-  knownAt(moment: Moment, key: string): QueryResult<unknown> | undefined;
-  learn(question: Question, key: string, found: Found): void;
+  cachedAt(moment: Moment, key: string): QueryResult<unknown> | undefined;
+  store(query: StateQuery, key: string, found: TimedResult): void;
 }
 
 /** An incremental query in progress. Requests that arrive after a state change share the next run. */
-interface Search {
+interface RunningQuery {
   readonly version: number;
-  readonly found: Promise<Found>;
-  next: Promise<Found> | undefined;
+  readonly found: Promise<TimedResult>;
+  next: Promise<TimedResult> | undefined;
 }
 
-export class Searches {
+export class QueryRunner {
   readonly #store: Store;
-  readonly #slices: Slices;
-  readonly #known: KnownAnswers;
-  readonly #running = new Map<string, Search>();
+  readonly #slices: TimeSlicer;
+  readonly #cache: UnfilteredCache;
+  readonly #running = new Map<string, RunningQuery>();
 
-  constructor(store: Store, slices: Slices, known: KnownAnswers) {
+  constructor(store: Store, slices: TimeSlicer, known: UnfilteredCache) {
     this.#store = store;
     this.#slices = slices;
-    this.#known = known;
+    this.#cache = known;
   }
 
   /** @throws ConsulError, synchronously or as a rejection */
-  find(question: Question, key: string): MaybePromise<Found> {
+  find(query: StateQuery, key: string): MaybePromise<TimedResult> {
     const search = this.#running.get(key);
     if (search === undefined) {
       const now = this.#now();
-      const brief = this.#slices.brief(this.#ask(question, now));
-      return brief === undefined ? this.#search(question, key) : foundAt(now, brief.made);
+      const brief = this.#slices.tryOnce(this.#evaluate(query, now));
+      return brief === undefined ? this.#search(query, key) : foundAt(now, brief.made);
     }
     if (search.version === this.#store.version) return search.found;
-    const begin = () => this.#search(question, key);
+    const begin = () => this.#search(query, key);
     search.next ??= search.found.then(begin, begin);
     return search.next;
   }
@@ -82,8 +82,8 @@ export class Searches {
    *
    * @throws ConsulError
    */
-  findNow(question: Question): QueryResult<unknown> {
-    return runToCompletion(this.#part(question, this.#now()));
+  findNow(query: StateQuery): QueryResult<unknown> {
+    return runToCompletion(this.#part(query, this.#now()));
   }
 
   #now(): Moment {
@@ -91,34 +91,39 @@ export class Searches {
     return { tables, version, lowestIndex, touches: watches.touches };
   }
 
-  #search(question: Question, key: string): Promise<Found> {
-    const forget = this.#store.watches.trackTouches();
+  #search(query: StateQuery, key: string): Promise<TimedResult> {
+    const stopTracking = this.#store.watches.trackTouches();
     const moment = { ...this.#now(), tables: snapshotOf(this.#store.tables) };
-    const found = this.#slices.run(this.#ask(question, moment)).then((answer) => foundAt(moment, answer));
-    const search: Search = { version: moment.version, found, next: undefined };
+    const found = this.#slices.run(this.#evaluate(query, moment)).then((result) => foundAt(moment, result));
+    const search: RunningQuery = { version: moment.version, found, next: undefined };
     this.#running.set(key, search);
     const ended = () => {
       if (this.#running.get(key) === search) this.#running.delete(key);
       // Keep tracking touches until all waiters have checked whether the result is still valid.
-      setImmediate(forget);
+      setImmediate(stopTracking);
     };
     found.then(ended, ended);
     return found;
   }
 
-  *#ask({ args, handler, view }: Question, moment: Moment): Steps<QueryResult<unknown>> {
-    if (view !== undefined) return yield* this.#askFor(handler, args, view, moment);
+  *#evaluate({ args, handler, view }: StateQuery, moment: Moment): Steps<QueryResult<unknown>> {
+    if (view !== undefined) return yield* this.#evaluateFiltered(handler, args, view, moment);
     try {
       // The endpoint's name fixes the type of its arguments.
-      const asked = handler.ask(moment.tables, args as never);
-      return isSteps(asked) ? yield* asked : asked;
+      const evaluated = handler.ask(moment.tables, args as never);
+      return isSteps(evaluated) ? yield* evaluated : evaluated;
     } catch (thrown) {
       throw thrown instanceof Refusal ? refused(thrown.message) : thrown;
     }
   }
 
   /** Derives a view's filtered result from the shared unfiltered one. */
-  *#askFor(handler: AnyReadHandler, args: unknown, view: View, moment: Moment): Steps<QueryResult<unknown>> {
+  *#evaluateFiltered(
+    handler: AnyReadHandler,
+    args: unknown,
+    view: View,
+    moment: Moment,
+  ): Steps<QueryResult<unknown>> {
     const parts = handler.parts?.(args as never);
     if (parts !== undefined) {
       const found = yield* this.#part({ ...parts, view }, moment);
@@ -129,31 +134,31 @@ export class Searches {
     return { ...found, ...(yield* seen(handler.endpoint.name, found.value, args, view)) };
   }
 
-  *#part(question: Question, moment: Moment): Steps<QueryResult<unknown>> {
-    const key = keyOf(question);
-    const known = this.#known.knownAt(moment, key);
+  *#part(query: StateQuery, moment: Moment): Steps<QueryResult<unknown>> {
+    const key = keyOf(query);
+    const known = this.#cache.cachedAt(moment, key);
     if (known !== undefined) return known;
-    const found = yield* this.#ask(question, moment);
-    this.#known.learn(question, key, foundAt(moment, found));
+    const found = yield* this.#evaluate(query, moment);
+    this.#cache.store(query, key, foundAt(moment, found));
     return found;
   }
 }
 
 /** Omits the tables, so that the result does not retain them. */
-function foundAt(moment: Moment, answer: QueryResult<unknown>): Found {
+function foundAt(moment: Moment, result: QueryResult<unknown>): TimedResult {
   const { touches, version } = moment;
-  return { answer, index: indexAt(moment, answer), moment: { touches, version } };
+  return { result, index: indexAt(moment, result), moment: { touches, version } };
 }
 
 export function indexAt(
   { lowestIndex, tables }: Pick<Moment, 'lowestIndex' | 'tables'>,
-  answer: QueryResult<unknown>,
+  result: QueryResult<unknown>,
 ): number {
-  return Math.max(1, lowestIndex, answer.indexOf(tables));
+  return Math.max(1, lowestIndex, result.indexOf(tables));
 }
 
 /** The cache key. It must include everything that the result depends on, apart from the state. */
-export function keyOf({ args, handler, view }: Question): string {
+export function keyOf({ args, handler, view }: StateQuery): string {
   const key = `${handler.endpoint.name} ${JSON.stringify(args)}`;
   return view === undefined ? key : `${key} ${view.key}`;
 }

@@ -7,7 +7,7 @@ import { runToCompletion, type Steps } from '../../../shared/steps.ts';
 import type { JsonReply, ReadMeta, ReadReply } from '../../rpc/backend.ts';
 import { LongText, PIECE_LENGTH, type Text } from '../../rpc/long-text.ts';
 import type { QueryResult } from '../../state/answer.ts';
-import type { Slices } from './slices.ts';
+import type { TimeSlicer } from './slices.ts';
 
 type Parts = Generator<RenderedPart, undefined>;
 
@@ -16,29 +16,29 @@ interface Texts {
   compact: Text | undefined;
   pretty: Text | undefined;
   /** Whether the value has been rendered before. */
-  isAskedAgain: boolean;
+  wasRendered: boolean;
 }
 
-/** `answer` covers the value and its index, which can increase while the value is unchanged. */
+/** `result` covers the value and its index, which can increase while the value is unchanged. */
 export type SharedPart = 'answer' | 'value';
 
 /** The hooks of the cache that owns a result. */
-export interface Keeper {
-  readonly slices: Slices;
+export interface CacheHooks {
+  readonly slices: TimeSlicer;
   /** Reports the approximate size of a newly rendered body. */
   rendered(bytes: number): void;
   /** Returns a validity stamp for worker threads, or undefined if they must not cache this part. */
-  terms?(answer: SharedAnswer, part: SharedPart): string | undefined;
+  terms?(result: CachedResult, part: SharedPart): string | undefined;
 }
 
 /**
  * Invariant: the value, index and bodies are consistent. Promises with leader metadata are memoized, so that
  * the most common read allocates nothing.
  */
-export class SharedAnswer {
+export class CachedResult {
   readonly found: QueryResult<unknown>;
   readonly #texts: Texts;
-  readonly #keeper: Keeper;
+  readonly #hooks: CacheHooks;
   readonly #leaderMeta: ReadMeta;
   #leaderRead: Promise<ReadReply<unknown>> | undefined;
   readonly #leaderJson: {
@@ -50,12 +50,12 @@ export class SharedAnswer {
   constructor(
     found: QueryResult<unknown>,
     index: number,
-    keeper: Keeper,
-    texts: Texts = { compact: undefined, pretty: undefined, isAskedAgain: false },
+    hooks: CacheHooks,
+    texts: Texts = { compact: undefined, pretty: undefined, wasRendered: false },
   ) {
     this.found = found;
     this.#texts = texts;
-    this.#keeper = keeper;
+    this.#hooks = hooks;
     const { isFiltered } = found;
     this.#leaderMeta = { index, knownLeader: true, lastContactMs: 0, ...(isFiltered && { isFiltered }) };
   }
@@ -66,8 +66,8 @@ export class SharedAnswer {
   }
 
   /** The same value at another index. */
-  at(index: number): SharedAnswer {
-    return new SharedAnswer(this.found, index, this.#keeper, this.#texts);
+  at(index: number): CachedResult {
+    return new CachedResult(this.found, index, this.#hooks, this.#texts);
   }
 
   read(meta: ReadMeta): ReadReply<unknown> {
@@ -93,15 +93,15 @@ export class SharedAnswer {
     if (known !== undefined) return known;
     const json = this.json(this.#leaderMeta, pretty);
     if (!(json.body instanceof Uint8Array) || json.body !== this.#texts[form]) return Promise.resolve(json);
-    const terms = this.#keeper.terms?.(this, 'answer');
+    const terms = this.#hooks.terms?.(this, 'answer');
     const reply = Promise.resolve(terms === undefined ? json : { ...json, terms });
     this.#leaderJson[form] = reply;
     return reply;
   }
 
   /** Returns a validity stamp for the value, or undefined if worker threads must not cache it. */
-  valueTerms(): string | undefined {
-    return this.#keeper.terms?.(this, 'value');
+  valueStamp(): string | undefined {
+    return this.#hooks.terms?.(this, 'value');
   }
 
   /** Renders the whole body if that is quick. Otherwise the rest is rendered on demand. */
@@ -110,52 +110,52 @@ export class SharedAnswer {
     const texts = this.#texts;
     const known = texts[form];
     if (known !== undefined) return known instanceof LongText ? known.forMore(1) : known;
-    const { rendered, slices } = this.#keeper;
+    const { rendered, slices } = this.#hooks;
     const parts = renderInParts(this.found.value, pretty);
-    const begun: Begun = { text: '', lengthLeft: 0 };
-    const steps = renderInto(begun, parts, Number.POSITIVE_INFINITY);
-    let isWhole = slices.brief(steps) !== undefined;
+    const partial: PartialBody = { text: '', lengthLeft: 0 };
+    const steps = renderInto(partial, parts, Number.POSITIVE_INFINITY);
+    let isWhole = slices.tryOnce(steps) !== undefined;
     // A short body exceeds its time slice only under CPU starvation, so finish it anyway.
-    if (!isWhole && begun.text.length + begun.lengthLeft <= PIECE_LENGTH) {
+    if (!isWhole && partial.text.length + partial.lengthLeft <= PIECE_LENGTH) {
       runToCompletion(steps);
       isWhole = true;
     }
-    const bytes = Buffer.from(begun.text);
-    const length = bytes.length + begun.lengthLeft;
-    const isKept = length <= (texts.isAskedAgain ? LONGEST_KEPT : PIECE_LENGTH);
-    texts.isAskedAgain = true;
-    const goOn = () => {
+    const bytes = Buffer.from(partial.text);
+    const length = bytes.length + partial.lengthLeft;
+    const isCached = length <= (texts.wasRendered ? MAX_CACHED_BYTES : PIECE_LENGTH);
+    texts.wasRendered = true;
+    const renderNext = () => {
       // Only readers that started together share the stream. Later ones render their own.
-      if (!isKept) texts[form] = undefined;
+      if (!isCached) texts[form] = undefined;
       return nextPiece(parts, slices);
     };
-    const text = isWhole ? bytes : new LongText(bytes, goOn, isKept ? undefined : 1);
-    if (isKept || !isWhole) texts[form] = text;
-    if (isKept) rendered(length);
+    const text = isWhole ? bytes : new LongText(bytes, renderNext, isCached ? undefined : 1);
+    if (isCached || !isWhole) texts[form] = text;
+    if (isCached) rendered(length);
     return text;
   }
 }
 
 /** Larger bodies cost more in memory and GC time to cache than to render again. */
-const LONGEST_KEPT = 32 << 20;
+const MAX_CACHED_BYTES = 32 << 20;
 
-interface Begun {
+interface PartialBody {
   text: string;
   lengthLeft: number;
 }
 
-async function nextPiece(parts: Parts, slices: Slices): Promise<Uint8Array | undefined> {
-  const piece: Begun = { text: '', lengthLeft: 0 };
-  await slices.goOn(renderInto(piece, parts, PIECE_LENGTH));
+async function nextPiece(parts: Parts, slices: TimeSlicer): Promise<Uint8Array | undefined> {
+  const piece: PartialBody = { text: '', lengthLeft: 0 };
+  await slices.resume(renderInto(piece, parts, PIECE_LENGTH));
   return piece.text === '' ? undefined : Buffer.from(piece.text);
 }
 
-function* renderInto(begun: Begun, parts: Parts, length: number): Steps<void> {
-  while (begun.text.length < length) {
+function* renderInto(partial: PartialBody, parts: Parts, length: number): Steps<void> {
+  while (partial.text.length < length) {
     const { done, value } = parts.next();
     if (done === true) return;
-    begun.text += value.text;
-    begun.lengthLeft = value.lengthLeft;
+    partial.text += value.text;
+    partial.lengthLeft = value.lengthLeft;
     yield;
   }
 }

@@ -37,8 +37,8 @@ import {
   sessionArgs,
 } from '../endpoints/samples.ts';
 import { tombstonesReaped } from '../leader/tombstone-reaper.ts';
-import { Answers } from './answers.ts';
-import type { SharedAnswer } from './shared-answer.ts';
+import { ReadCache } from './answers.ts';
+import type { CachedResult } from './shared-answer.ts';
 
 const NAMES = ['a', 'b', 'c'];
 const CHANGES = 200;
@@ -85,15 +85,15 @@ test.each([
   const harness = new Harness();
   const { random } = simulatedEnv(3);
   const pick = <T>(items: readonly T[]): T => items[Math.floor(random.next() * items.length)] as T;
-  const standing = new Standing(() => 0);
-  standing.setLease(1000);
-  const view = new StandingView(standing.memory, () => 0);
-  const answers = new Answers(harness.store, harness.env, undefined, standing);
-  const fresh = () => new Answers(harness.store, harness.env);
-  const shown = async (answer: SharedAnswer) => {
+  const cacheValidity = new Standing(() => 0);
+  cacheValidity.setLease(1000);
+  const view = new StandingView(cacheValidity.memory, () => 0);
+  const queryCache = new ReadCache(harness.store, harness.env, undefined, cacheValidity);
+  const fresh = () => new ReadCache(harness.store, harness.env);
+  const shown = async (answer: CachedResult) => {
     if (isValueAlone) {
       const text = (await wholeText(answer.json(META, false).body)).toString();
-      return { terms: answer.valueTerms(), text };
+      return { terms: answer.valueStamp(), text };
     }
     const { body, meta, terms } = await answer.leaderJson(false);
     return { terms, text: `${meta.index} ${await wholeText(body)}` };
@@ -149,7 +149,7 @@ test.each([
       if (known !== undefined) counts.ended++;
       told.delete(which);
       const take = view.ask(isValueAlone);
-      const { terms, text } = await shown(expectSync(answers.current(readHandler(endpoint), args)));
+      const { terms, text } = await shown(expectSync(queryCache.current(readHandler(endpoint), args)));
       if (terms === undefined) continue;
       told.set(which, { stands: take(terms), text });
       shared.add(which);

@@ -18,7 +18,7 @@ interface Job {
   run(): boolean;
 }
 
-export class Slices {
+export class TimeSlicer {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #afterEvents: (run: () => void) => void;
   readonly #jobs: Job[] = [];
@@ -34,7 +34,7 @@ export class Slices {
   }
 
   /** Runs the steps for one slice. Returns their result, or undefined if they did not finish. */
-  brief<T>(steps: Steps<T>): { readonly made: T } | undefined {
+  tryOnce<T>(steps: Steps<T>): { readonly made: T } | undefined {
     return this.#slice(steps);
   }
 
@@ -46,7 +46,7 @@ export class Slices {
   }
 
   /** Like `run`, for a response in progress: it is never rejected and goes to the front of the queue. */
-  goOn<T>(steps: Steps<T>): Promise<T> {
+  resume<T>(steps: Steps<T>): Promise<T> {
     return this.#begin(steps, (job) => this.#jobs.unshift(job));
   }
 

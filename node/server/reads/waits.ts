@@ -2,7 +2,7 @@
 
 import type { Env, Timer } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
-import type { SharedAnswer } from './shared-answer.ts';
+import type { CachedResult } from './shared-answer.ts';
 
 export interface BlockOptions {
   readonly minIndex: number;
@@ -19,27 +19,27 @@ export interface Waiter {
   readonly signal: AbortSignal | undefined;
   onAbort: (() => void) | undefined;
   timer: Timer | undefined;
-  readonly resolve: (answer: SharedAnswer) => void;
+  readonly resolve: (result: CachedResult) => void;
   readonly reject: (error: unknown) => void;
 }
 
 /** Callbacks for a waiter's timeout and abort. */
-export interface Ends {
+export interface WaiterCallbacks {
   timedOut(waiter: Waiter): void;
-  left(waiter: Waiter, reason: unknown): void;
+  aborted(waiter: Waiter, reason: unknown): void;
 }
 
 /** Consul adds a random part of at most this fraction to every wait. */
 const JITTER_FRACTION = 16;
 
-export class Waits {
+export class BlockingQueries {
   readonly #env: Env;
-  readonly #most: number;
+  readonly #limit: number;
   #count = 0;
 
-  constructor(env: Env, most: number) {
+  constructor(env: Env, limit: number) {
     this.#env = env;
-    this.#most = most;
+    this.#limit = limit;
   }
 
   get count(): number {
@@ -47,8 +47,8 @@ export class Waits {
   }
 
   /** Rejects with `rate-limited` if too many queries are waiting. */
-  begin(waiters: Set<Waiter>, options: BlockOptions, ends: Ends): Promise<SharedAnswer> {
-    if (this.#count >= this.#most)
+  begin(waiters: Set<Waiter>, options: BlockOptions, callbacks: WaiterCallbacks): Promise<CachedResult> {
+    if (this.#count >= this.#limit)
       return Promise.reject(new ConsulError('rate-limited', 429, 'too many blocking queries'));
     return new Promise((resolve, reject) => {
       const { minIndex, needsLeader, signal, waitMs } = options;
@@ -62,11 +62,11 @@ export class Waits {
         reject,
       };
       if (signal !== undefined) {
-        waiter.onAbort = () => ends.left(waiter, signal.reason);
+        waiter.onAbort = () => callbacks.aborted(waiter, signal.reason);
         signal.addEventListener('abort', waiter.onAbort, { once: true });
       }
       const jitterMs = (this.#env.random.next() * waitMs) / JITTER_FRACTION;
-      waiter.timer = this.#env.clock.setTimer(waitMs + jitterMs, () => ends.timedOut(waiter));
+      waiter.timer = this.#env.clock.setTimer(waitMs + jitterMs, () => callbacks.timedOut(waiter));
       this.#count++;
       waiters.add(waiter);
     });

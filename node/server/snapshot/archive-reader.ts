@@ -34,7 +34,7 @@ export const MAX_STATE_BYTES = 4 * 1024 ** 3;
  * Guards against decompression bombs. Real states compress by 10 to 50 times, crafted input by up to 1,000.
  */
 const MAX_RATIO = 250;
-const UNSUSPICIOUS_BYTES = 32 * 1024 * 1024;
+const RATIO_CHECK_MIN_BYTES = 32 * 1024 * 1024;
 
 /**
  * @param takeState receives the state in order; an error from it aborts the read and is rethrown
@@ -61,7 +61,7 @@ export async function readArchive(
     let unpackedBytes = 0;
     return await readFiles(tarFiles(gunzip), (chunk) => {
       unpackedBytes += chunk.length;
-      if (unpackedBytes > Math.max(UNSUSPICIOUS_BYTES, MAX_RATIO * packedBytes))
+      if (unpackedBytes > Math.max(RATIO_CHECK_MIN_BYTES, MAX_RATIO * packedBytes))
         throw refused(`failed to read snapshot file: it unpacks to more than ${MAX_RATIO} times its size`);
       return takeState(chunk);
     });

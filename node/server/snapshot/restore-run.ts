@@ -53,7 +53,7 @@ export class RestoreRun {
       this.#o.log.info('restored user snapshot', { id: meta.ID, index: meta.Index });
     } catch (error) {
       await upload.settled();
-      if (upload.isBegun) await this.#abort(upload.id);
+      if (upload.hasStarted) await this.#abort(upload.id);
       throw toConsulError(error);
     } finally {
       this.#isBusy = false;
@@ -85,9 +85,9 @@ class PieceUpload {
   readonly id: string;
   readonly #levels: LevelGate;
   readonly #apply: (command: Command) => Promise<void>;
-  isBegun = false;
+  hasStarted = false;
   /** The previous chunk's proposal, which commits while the next chunk is read and compressed. */
-  #underWay: Promise<void> = Promise.resolve();
+  #inFlight: Promise<void> = Promise.resolve();
   #sequence = 0;
   #held: Uint8Array[] = [];
   #heldBytes = 0;
@@ -105,8 +105,8 @@ class PieceUpload {
   }
 
   async finish(snapshotIndex: number): Promise<void> {
-    if (this.#heldBytes > 0 || !this.isBegun) await this.#flush();
-    await this.#underWay;
+    if (this.#heldBytes > 0 || !this.hasStarted) await this.#flush();
+    await this.#inFlight;
     await this.#apply(finishRestore({ id: this.id, pieces: this.#sequence, snapshotIndex }));
   }
 
@@ -114,18 +114,18 @@ class PieceUpload {
     const bytes = Buffer.concat(this.#held, this.#heldBytes);
     this.#held = [];
     this.#heldBytes = 0;
-    if (!this.isBegun) await this.#begin(bytes);
+    if (!this.hasStarted) await this.#begin(bytes);
     const piece = await packed(bytes, DEFLATE_OPTIONS);
-    await this.#underWay;
-    this.#underWay = this.#apply(restorePiece({ id: this.id, sequence: this.#sequence++, bytes: piece }));
-    this.#underWay.catch(() => {
+    await this.#inFlight;
+    this.#inFlight = this.#apply(restorePiece({ id: this.id, sequence: this.#sequence++, bytes: piece }));
+    this.#inFlight.catch(() => {
       // The error is rethrown where the promise is awaited.
     });
   }
 
   /** Resolves when no proposal is in flight. */
   async settled(): Promise<void> {
-    await this.#underWay.catch(() => {
+    await this.#inFlight.catch(() => {
       // The caller is already reporting the failure.
     });
   }
@@ -136,7 +136,7 @@ class PieceUpload {
         'failed to read snapshot file: the state in it was not written by this program (a snapshot of HashiCorp Consul cannot be restored)',
       );
     this.#levels.require(levelOfSnapshot(bytes), 'this snapshot');
-    this.isBegun = true;
+    this.hasStarted = true;
     await this.#apply(beginRestore({ id: this.id }));
   }
 }

@@ -43,21 +43,21 @@ export class SnapshotPath implements SnapshotService, SnapshotAccess {
     this.#o = options;
   }
 
-  saveSnapshot(asked: SnapshotOptions): Promise<SavedSnapshot> {
-    return this.save({ ...asked, kind: 'save', isForwarded: false });
+  saveSnapshot(snapshotOptions: SnapshotOptions): Promise<SavedSnapshot> {
+    return this.save({ ...snapshotOptions, kind: 'save', isForwarded: false });
   }
 
-  async restoreSnapshot(asked: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void> {
-    const target = await this.restore({ ...asked, kind: 'restore', isForwarded: false });
+  async restoreSnapshot(snapshotOptions: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void> {
+    const target = await this.restore({ ...snapshotOptions, kind: 'restore', isForwarded: false });
     await target.take(archive);
   }
 
   async save(request: SnapshotRequest): Promise<SavedSnapshot> {
     const { routing } = this.#o;
-    const ask = (address: string, isForwarded: boolean) =>
+    const send = (address: string, isForwarded: boolean) =>
       remoteSnapshots(address, this.#o.pool).save({ ...request, isForwarded });
     if (!routing.isOwn(request.datacenter))
-      return routing.viaDatacenter(request.datacenter, (address) => ask(address, false), WRITE);
+      return routing.viaDatacenter(request.datacenter, (address) => send(address, false), WRITE);
     const { knownLeader, ms } = this.#o.leadership.contact();
     if (request.isStale && ms !== undefined) {
       await this.#authorize(request);
@@ -66,21 +66,21 @@ export class SnapshotPath implements SnapshotService, SnapshotAccess {
     if (request.isForwarded) return this.#saveAsLeader(request);
     return routing.viaLeader(
       () => this.#saveAsLeader(request),
-      (address) => ask(address, true),
+      (address) => send(address, true),
       WRITE,
     );
   }
 
   async restore(request: SnapshotRequest): Promise<RestoreTarget> {
     const { routing } = this.#o;
-    const ask = (address: string, isForwarded: boolean) =>
+    const send = (address: string, isForwarded: boolean) =>
       remoteSnapshots(address, this.#o.pool).restore({ ...request, isForwarded });
     if (!routing.isOwn(request.datacenter))
-      return routing.viaDatacenter(request.datacenter, (address) => ask(address, false), WRITE);
+      return routing.viaDatacenter(request.datacenter, (address) => send(address, false), WRITE);
     if (request.isForwarded) return this.#restoreAsLeader(request);
     return routing.viaLeader(
       () => this.#restoreAsLeader(request),
-      (address) => ask(address, true),
+      (address) => send(address, true),
       WRITE,
     );
   }

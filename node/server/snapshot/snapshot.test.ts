@@ -11,7 +11,7 @@ import { TestCluster, type TestServer } from '../testing/test-cluster.ts';
 const HERE = { datacenter: '', token: '' };
 const DEFAULT: ReadOptions = { ...HERE, consistency: 'default' };
 const STALE: ReadOptions = { ...HERE, consistency: 'stale' };
-const ASKED = { ...HERE, isStale: false };
+const OPTIONS = { ...HERE, isStale: false };
 
 let cluster = new TestCluster();
 afterEach(async () => {
@@ -38,8 +38,8 @@ async function* cut(bytes: Uint8Array, pieceBytes = 20_000): AsyncGenerator<Uint
   for (let at = 0; at < bytes.length; at += pieceBytes) yield bytes.subarray(at, at + pieceBytes);
 }
 
-const save = async (from: SnapshotAccess) => bytesOf(await from.saveSnapshot(ASKED));
-const restore = (to: SnapshotAccess, bytes: Uint8Array) => to.restoreSnapshot(ASKED, cut(bytes));
+const save = async (from: SnapshotAccess) => bytesOf(await from.saveSnapshot(OPTIONS));
+const restore = (to: SnapshotAccess, bytes: Uint8Array) => to.restoreSnapshot(OPTIONS, cut(bytes));
 
 function clientAccess(): { client: Backend; access: SnapshotAccess } {
   const client = cluster.addClient('c1', 2000);
@@ -55,7 +55,7 @@ describe('one server', () => {
   test('restores the saved state and wakes blocking queries', async () => {
     const { server } = await cluster.addServer('n1', { bootstrap: true });
     await put(server, 'kept', 'before');
-    const saved = await server.saveSnapshot(ASKED);
+    const saved = await server.saveSnapshot(OPTIONS);
     expect(saved.meta).toMatchObject({ knownLeader: true, lastContactMs: 0 });
     const bytes = await bytesOf(saved);
     await put(server, 'kept', 'after');
@@ -106,7 +106,7 @@ describe('one server', () => {
       yield bytes.subarray(0, 700_000);
       throw new Error('the client went away');
     }
-    await expect(server.restoreSnapshot(ASKED, broken())).rejects.toThrow('the client went away');
+    await expect(server.restoreSnapshot(OPTIONS, broken())).rejects.toThrow('the client went away');
     expect(await keys(server)).toEqual(now);
     await restore(server, bytes);
     expect(await keys(server)).toEqual(now.filter((key) => key !== 'b'));
@@ -117,7 +117,7 @@ describe('one server', () => {
     const bytes = await save(server);
     const { promise: isMet, resolve: finish } = Promise.withResolvers<void>();
     const slow = server.restoreSnapshot(
-      ASKED,
+      OPTIONS,
       (async function* () {
         yield bytes.subarray(0, 15);
         await isMet;
@@ -137,9 +137,9 @@ describe('one server', () => {
 
   test('rejects an unknown datacenter', async () => {
     const { server } = await cluster.addServer('n1', { bootstrap: true });
-    const asked = { ...ASKED, datacenter: 'nope' };
-    await expect(server.saveSnapshot(asked)).rejects.toThrow('No path to datacenter');
-    await expect(server.restoreSnapshot(asked, cut(Buffer.from('x')))).rejects.toThrow(
+    const request = { ...OPTIONS, datacenter: 'nope' };
+    await expect(server.saveSnapshot(request)).rejects.toThrow('No path to datacenter');
+    await expect(server.restoreSnapshot(request, cut(Buffer.from('x')))).rejects.toThrow(
       'No path to datacenter',
     );
   });
@@ -175,7 +175,7 @@ describe('three servers', () => {
       expect(others.every((other) => first?.equals(other))).toBe(true);
       expect((await keys(client)).length).toBe(8);
     }
-    const stale = await follower.server.saveSnapshot({ ...ASKED, isStale: true });
+    const stale = await follower.server.saveSnapshot({ ...OPTIONS, isStale: true });
     expect(stale.meta.knownLeader).toBe(true);
     expect((await bytesOf(stale)).length).toBeGreaterThan(2_000_000);
   });
@@ -191,7 +191,7 @@ describe('three servers', () => {
         yield Buffer.alloc(100_000, 'junk');
       }
     }
-    await expect(access.restoreSnapshot(ASKED, endless())).rejects.toMatchObject({
+    await expect(access.restoreSnapshot(OPTIONS, endless())).rejects.toMatchObject({
       status: 500,
       message: 'failed to decompress snapshot: gzip: invalid header',
     });
@@ -214,7 +214,7 @@ describe('three servers', () => {
       await cluster.kill(victim);
       yield* cut(bytes.subarray(1_500_000));
     }
-    await expect(access.restoreSnapshot(ASKED, interrupted())).rejects.toMatchObject({ status: 500 });
+    await expect(access.restoreSnapshot(OPTIONS, interrupted())).rejects.toMatchObject({ status: 500 });
     expect(victim).toBeDefined();
     const successor = await eventually(() => cluster.servers.find(({ server }) => server.isLeader()));
     await eventually(async () => (await keys(client).catch((): string[] => [])).includes('mine'));

@@ -23,7 +23,7 @@ export class FakeLan {
       failed: 'member-failed',
     };
     const kind = kinds[member.status];
-    if (kind !== undefined) this.tell({ kind, members: [member] });
+    if (kind !== undefined) this.emit({ kind, members: [member] });
   }
 
   setStatus(name: string, status: MemberStatus): void {
@@ -34,10 +34,10 @@ export class FakeLan {
   reap(name: string): void {
     const member = this.#members.get(name);
     this.#members.delete(name);
-    if (member !== undefined) this.tell({ kind: 'member-reap', members: [member] });
+    if (member !== undefined) this.emit({ kind: 'member-reap', members: [member] });
   }
 
-  tell(event: GossipEvent): void {
+  emit(event: GossipEvent): void {
     for (const listener of [...this.#listeners]) listener(event);
   }
 
@@ -58,7 +58,7 @@ export class FakeLan {
       forceLeave: async (other) => this.setStatus(other, 'left'),
       fireEvent: (event, payload) => {
         this.fired.push(event);
-        this.tell({ kind: 'user', lTime: 1n, name: event, payload });
+        this.emit({ kind: 'user', lTime: 1n, name: event, payload });
       },
       keyOperation: async () => {
         throw new Error('this pool has no keys');

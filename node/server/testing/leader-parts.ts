@@ -8,14 +8,14 @@ import { AgentTokens } from '../../acl/agent-tokens.ts';
 import { DEFAULT_CONFIG } from '../../config/testing.ts';
 import { serverMember } from '../../rpc/server-members.ts';
 import { Tables } from '../../state/tables.ts';
-import type { LeaderParts } from '../leader/parts.ts';
+import type { LeaderContext } from '../leader/parts.ts';
 import { FakeLan } from './fake-gossip.ts';
 import { FakeRaft } from './fake-raft.ts';
 
 const EMPTY = new Tables();
 
 /** Defaults to server n1 in dc1, with an empty state that accepts every write. */
-export function leaderParts(parts: Partial<LeaderParts> = {}): LeaderParts {
+export function fakeLeaderContext(parts: Partial<LeaderContext> = {}): LeaderContext {
   const lan = parts.lan ?? new FakeLan().pool('n1');
   return {
     ...DEFAULT_CONFIG,

@@ -83,12 +83,12 @@ import { tombstonesReaped } from '../leader/tombstone-reaper.ts';
 import { encodeCommand, resultOf } from './commands.ts';
 import { createStateMachine } from './fsm.ts';
 
-interface Question {
+interface ReadCase {
   readonly name: string;
   ask(harness: Harness): { value: unknown; index: number; topics: readonly string[] };
 }
 
-function question<Args, Result>(endpoint: ReadEndpoint<Args, Result>, args: Args): Question {
+function question<Args, Result>(endpoint: ReadEndpoint<Args, Result>, args: Args): ReadCase {
   return {
     name: `${endpoint.name} ${JSON.stringify(args)}`,
     ask: (harness) => harness.read(endpoint, args),
@@ -100,7 +100,7 @@ const NODES = ['n1', 'N1', 'n2', 'n3'];
 const KEYS = ['', 'a', 'a/1', 'a/2', 'a/b/c', 'b', 'é/1', '\u{10000}', '\uffff'];
 const META = { rack: 'r1' };
 
-const QUESTIONS: readonly Question[] = [
+const QUESTIONS: readonly ReadCase[] = [
   question(catalogListNodes, NO_MODIFIERS),
   question(catalogListNodes, { ...NO_MODIFIERS, nodeMeta: META }),
   question(catalogListServices, { nodeMeta: {}, filter: '' }),

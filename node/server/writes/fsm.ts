@@ -70,14 +70,14 @@ export function createStateMachine(store: Store, measure?: StateMachineMeasure):
   const apply = (data: Uint8Array, index: number) => applyCommand(store, decodeCommand(data), index);
   const steps = measure === undefined ? apply : measured(store, measure);
   return {
-    apply: (data, index) => begun(steps(data, index)),
+    apply: (data, index) => runFirstStep(steps(data, index)),
     snapshot: () => store.snapshot(),
     restore: (chunks) => store.restore(chunks),
   };
 }
 
 /** Runs the first step. Returns the result if that was the last, and otherwise the remaining steps. */
-function begun(steps: Steps<unknown>): unknown {
+function runFirstStep(steps: Steps<unknown>): unknown {
   const first = steps.next();
   return first.done === true ? first.value : steps;
 }

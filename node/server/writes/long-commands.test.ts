@@ -87,7 +87,7 @@ describe.each<
     const before = [seen(harness), await harness.snapshot()];
     const handler = readHandler(kvList);
     const { index } = harness.read(kvList, { prefix: '' });
-    const waiting = harness.answers.block(
+    const waiting = harness.readCache.block(
       handler,
       { prefix: '' },
       { minIndex: index, waitMs: 60_000, needsLeader: false, signal: undefined },

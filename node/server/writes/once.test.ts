@@ -28,7 +28,7 @@ import { kvWrite, txnKv } from '../endpoints/samples.ts';
 import { opened } from '../endpoints/write-session.ts';
 import { type Command, encodeCommand } from './commands.ts';
 import { createStateMachine } from './fsm.ts';
-import { checkApplied, onceCommand, recalled, requestIdOf } from './once.ts';
+import { checkApplied, onceCommand, requestIdOf, storedResultOf } from './once.ts';
 import { beginRestore, finishRestore, restorePiece } from './restore-commands.ts';
 
 const NOW = 1_600_000_000_000;
@@ -77,7 +77,7 @@ describe('a write with a request ID', () => {
     // If it were applied again, the CAS would fail.
     expect(once(harness, first, cas('counter', 0))).toBe(true);
     expect(modifyIndex(harness, 'counter')).toBe(index);
-    expect(recalled(harness.store, first)).toEqual({ applied: true });
+    expect(storedResultOf(harness.store, first)).toEqual({ applied: true });
     // A failed write keeps its result despite later changes.
     const second = { ...first, sequence: 2 };
     expect(once(harness, second, cas('counter', 7))).toBe(false);
@@ -100,7 +100,7 @@ describe('a write with a request ID', () => {
     const copy = new Store();
     await copy.restore(streamOf(await harness.snapshot(), 100));
     for (const store of [harness.store, copy])
-      expect(ids.map((id) => recalled(store, id))).toEqual(firsts.map((applied) => ({ applied })));
+      expect(ids.map((id) => storedResultOf(store, id))).toEqual(firsts.map((applied) => ({ applied })));
   });
 
   test('is rejected if it was acknowledged, its session is unknown or its result was too large', () => {
@@ -109,7 +109,7 @@ describe('a write with a request ID', () => {
     once(harness, { session, sequence: 5, settledBelow: 4 }, set('a'));
     const settled = { session, sequence: 3, settledBelow: 1 };
     expect(refusalOf(() => once(harness, settled, set('late')))).toBe(`409 ${FORGOTTEN_REQUEST_ID} no`);
-    expect(refusalOf(() => recalled(harness.store, settled))).toBe(`409 ${FORGOTTEN_REQUEST_ID} no`);
+    expect(refusalOf(() => storedResultOf(harness.store, settled))).toBe(`409 ${FORGOTTEN_REQUEST_ID} no`);
     expect(modifyIndex(harness, 'late')).toBeUndefined();
     const stranger = { session: '0'.repeat(16), sequence: 1, settledBelow: 1 };
     expect(refusalOf(() => once(harness, stranger, set('late')))).toBe(`409 ${UNKNOWN_WRITE_SESSION} no`);
@@ -117,7 +117,7 @@ describe('a write with a request ID', () => {
     const id = { session, sequence: 6, settledBelow: 4 };
     harness.apply(set('big', 'x'.repeat(MAX_RESULT_BYTES + 1)));
     once(harness, id, { type: 'txn', ops: [txnKv('set', 'c'), txnKv('get', 'big')], nowMs: NOW });
-    expect(refusalOf(() => recalled(harness.store, id))).toBe(`409 ${RESULT_NOT_STORED} no`);
+    expect(refusalOf(() => storedResultOf(harness.store, id))).toBe(`409 ${RESULT_NOT_STORED} no`);
   });
 
   test.each([
@@ -197,8 +197,8 @@ describe('the result store', () => {
     harness.apply(restorePiece({ id: 'r', sequence: 0, bytes: deflateRawSync(archive) }));
     harness.apply(finishRestore({ id: 'r', pieces: 1, snapshotIndex: 1 }));
     expect(modifyIndex(harness, 'wiped')).toBeUndefined();
-    expect(recalled(harness.store, id)).toEqual({ applied: true });
-    expect(recalled(harness.store, { ...id, session: old })).toBeUndefined();
+    expect(storedResultOf(harness.store, id)).toEqual({ applied: true });
+    expect(storedResultOf(harness.store, { ...id, session: old })).toBeUndefined();
   });
 });
 

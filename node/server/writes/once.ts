@@ -52,9 +52,9 @@ export function* applyOnce(
   // The cast is safe: `onceCommand` wrote the field, and the log is checksummed.
   const [session, sequence, settledBelow, nowMs] = command.once as OnceField;
   const id = { session, sequence, settledBelow };
-  const memory = lookUpWrite(store.tables, id);
-  if (memory.kind === 'known') return memory.result;
-  if (memory.kind !== 'new') return { notAgain: memory.kind } satisfies NotAgain;
+  const lookup = lookUpWrite(store.tables, id);
+  if (lookup.kind === 'known') return lookup.result;
+  if (lookup.kind !== 'new') return { notAgain: lookup.kind } satisfies NotAgain;
   const result = yield* apply();
   recordWrite(store.tables, id, result, index, nowMs);
   return result;
@@ -66,11 +66,11 @@ export function* applyOnce(
  * @returns undefined if the write has not been applied
  * @throws ConsulError 409
  */
-export function recalled(store: Store, id: RequestId): { readonly applied: unknown } | undefined {
-  const memory = lookUpWrite(store.tables, id);
-  if (memory.kind === 'new') return undefined;
-  if (memory.kind === 'known') return { applied: memory.result };
-  throw refusal(memory.kind);
+export function storedResultOf(store: Store, id: RequestId): { readonly applied: unknown } | undefined {
+  const lookup = lookUpWrite(store.tables, id);
+  if (lookup.kind === 'new') return undefined;
+  if (lookup.kind === 'known') return { applied: lookup.result };
+  throw refusal(lookup.kind);
 }
 
 /** @throws ConsulError 409 when `apply` has returned `NotAgain` */

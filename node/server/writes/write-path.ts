@@ -8,7 +8,7 @@ import { isOpen, seenResult } from '../../rpc/access.ts';
 import type { RpcRequest } from '../../rpc/messages.ts';
 import type { Store } from '../../state/store.ts';
 import type { Guard } from '../access/guard.ts';
-import type { AclHome } from '../acl-home.ts';
+import type { AclRouter } from '../acl-home.ts';
 import type { AnyWriteHandler, HandlerContext } from '../handlers.ts';
 import { type Leadership, notLeader } from '../leader/leadership.ts';
 import { type LevelGate, levelRaised } from '../level-gate.ts';
@@ -19,7 +19,7 @@ import type { ServerMetrics } from '../server-metrics.ts';
 import { type Command, encodeCommand, resultOf } from './commands.ts';
 import { COMMANDS } from './fsm.ts';
 import { KeyedQueue } from './keyed-queue.ts';
-import { checkApplied, onceCommand, recalled, requestIdOf } from './once.ts';
+import { checkApplied, onceCommand, requestIdOf, storedResultOf } from './once.ts';
 import type { StorageQuota } from './storage-quota.ts';
 
 export interface WritePathOptions {
@@ -36,7 +36,7 @@ export interface WritePathOptions {
   readonly holdMs: number;
   readonly metrics: ServerMetrics;
   /** Selects the datacenter for ACL endpoints. Undefined if all are handled locally. */
-  readonly home: AclHome | undefined;
+  readonly aclRouter: AclRouter | undefined;
   /** Undefined if ACLs are disabled. */
   readonly guard: Guard | undefined;
   /** Called on the leader after each applied write. */
@@ -55,8 +55,8 @@ export class WritePath {
 
   /** @throws ConsulError */
   async apply(given: RpcRequest): Promise<unknown> {
-    const { handlers, home, operations, routing } = this.#o;
-    const call = routing.atHome(given, home);
+    const { handlers, aclRouter, operations, routing } = this.#o;
+    const call = routing.routeAcl(given, aclRouter);
     if (!handlers.has(call.name) && !operations.has(call.name)) throw unknownEndpoint(call.name);
     if (!routing.isOwn(call.datacenter))
       return routing.viaDatacenter(call.datacenter, (address) => this.#forward(address, call, false), {
@@ -115,22 +115,22 @@ export class WritePath {
     // Validation reads the state, so a new leader must first apply all committed entries.
     if (!leadership.isReady) await this.#untilReady();
     if (!leadership.isReady) throw notLeader();
-    const isUnjudged = guard === undefined || token === undefined || isOpen(name);
-    const caller = isUnjudged ? undefined : await guard.callers(token);
+    const skipsAuthorization = guard === undefined || token === undefined || isOpen(name);
+    const caller = skipsAuthorization ? undefined : await guard.callers(token);
     this.#o.levels.requireCall(name, args);
     const operation = this.#o.operations.get(name);
     if (operation !== undefined) {
-      if (caller !== undefined) guard?.judge(name, args, caller);
+      if (caller !== undefined) guard?.authorize(name, args, caller);
       return operation.run(args as never, caller?.accessor);
     }
     const handler = this.#o.handlers.get(name);
     if (handler === undefined) throw unknownEndpoint(name);
     const id = requestId === undefined ? undefined : requestIdOf(requestId);
     // Check for a retry before validating, since the original write may have changed the state.
-    const known = id === undefined ? undefined : recalled(store, id);
+    const known = id === undefined ? undefined : storedResultOf(store, id);
     const shown = (result: unknown) => (caller === undefined ? result : seenResult(name, result, caller));
     if (known !== undefined) return shown(resultOf(known.applied));
-    const refused = caller && guard?.judge(name, args, caller).answer;
+    const refused = caller && guard?.authorize(name, args, caller).answer;
     if (refused !== undefined) return refused;
     // The endpoint's name fixes the type of its arguments.
     const settled = handler.settled?.(args as never, context, store.tables);
