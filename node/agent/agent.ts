@@ -11,7 +11,7 @@ import type { Config } from '../config/config.ts';
 import { type HttpServer, startHttpServer } from '../http/http-server.ts';
 import type { BoundAddress, ListenAddress } from '../http/options.ts';
 import { SYNC_REFUSED_TAG } from '../rpc/server-members.ts';
-import { Standing } from '../rpc/standing.ts';
+import { CacheValidity } from '../rpc/standing.ts';
 import { AgentTls } from '../tls/agent-tls.ts';
 import { createAgentApi } from './agent-api.ts';
 import {
@@ -89,8 +89,8 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
   const security = createRpcSecurity(config, pools, tls, env);
   const tokens = createAgentTokens(config, log);
   const threads = threadsFor(config);
-  const standing = config.isServer && threads > 0 ? new Standing() : undefined;
-  if (standing !== undefined) tokens.subscribe(() => standing.endAll());
+  const standing = config.isServer && threads > 0 ? new CacheValidity() : undefined;
+  if (standing !== undefined) tokens.subscribe(() => standing.invalidateAll());
   const core = config.isServer
     ? await createServerCore(
         config,
@@ -253,7 +253,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
     monitor(level, receive) {
       const end = options.monitor.subscribe(level, receive);
       // Invalidate the worker caches, so that requests reach the main thread and are logged.
-      standing?.endAll();
+      standing?.invalidateAll();
       dns?.logChanged();
       return end;
     },
@@ -339,7 +339,7 @@ async function startHttp(
   metrics: Metrics,
   tls: AgentTls,
   audit: AuditLog | undefined,
-  standing: Standing | undefined,
+  standing: CacheValidity | undefined,
 ): Promise<HttpServer | undefined> {
   const { config, env, log } = options;
   const listen = listenAddresses(config);

@@ -165,7 +165,7 @@ async function requestCertificate(
 /** Authenticates as the first request did, because the servers may no longer trust the current certificate. */
 function preferringGossipKey(security: RpcSecurity): RpcSecurity {
   if (!security.usesGossipKey || security.gossipKeys().length === 0) return security;
-  return { ...security, manner: () => ({ ...security.manner(), own: undefined }) };
+  return { ...security, tlsProfile: () => ({ ...security.tlsProfile(), own: undefined }) };
 }
 
 /**
@@ -203,9 +203,9 @@ function followRoots(backend: Backend, env: Env, signal: AbortSignal, follower: 
   void follow(env, signal, {
     ...follower,
     waitMs: 600_000,
-    ask: (blocking) =>
+    query: (blocking) =>
       backend.read(connectCaRoots, {}, { datacenter: '', token: '', consistency: 'stale', ...blocking }),
-    learn: ({ value: { Roots } }) => {
+    onReply: ({ value: { Roots } }) => {
       if (Roots.length > 0) follower.learn(Roots.map(({ RootCert }) => RootCert));
     },
   });

@@ -16,7 +16,7 @@ import { createClientBackend } from '../rpc/client-backend.ts';
 import type { RateLimit } from '../rpc/rate-limiter.ts';
 import { type RpcSecurity, secureNetwork } from '../rpc/secure-network.ts';
 import type { SnapshotAccess } from '../rpc/snapshots.ts';
-import type { Standing } from '../rpc/standing.ts';
+import type { CacheValidity } from '../rpc/standing.ts';
 import { tokenLookup } from '../rpc/token-lookup.ts';
 import { startThread } from '../threads.ts';
 import type { Pools } from './pools.ts';
@@ -53,7 +53,7 @@ export async function createServerCore(
   env: Env,
   log: Logger,
   onFatal: (error: Error) => void,
-  standing: Standing | undefined,
+  standing: CacheValidity | undefined,
 ): Promise<Core> {
   // Client agents never load Raft and the state store.
   const { createServer } = await import('../server/server.ts');

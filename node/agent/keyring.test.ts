@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { noPathToDatacenter } from '../../shared/errors.ts';
 import type { KeyOperationResult } from '../gossip/types.ts';
 import type { Backend } from '../rpc/backend.ts';
-import type { KeyringAnswer, KeyringArgs } from '../rpc/endpoints.ts';
+import type { KeyringArgs, KeyringResult } from '../rpc/endpoints.ts';
 import { type KeyringParts, keyringOperation } from './keyring.ts';
 import type { Pools } from './pools.ts';
 
@@ -11,7 +11,7 @@ const LIST: KeyringArgs = { operation: 'list', key: '', relayFactor: 0 };
 
 let asked: unknown[];
 let wanResult: KeyOperationResult;
-let lanAnswers: Record<string, Partial<KeyringAnswer>>;
+let lanAnswers: Record<string, Partial<KeyringResult>>;
 let parts: KeyringParts;
 beforeEach(() => {
   asked = [];

@@ -6,8 +6,8 @@ import type { Backend } from '../rpc/backend.ts';
 import {
   catalogListDatacenters,
   internalKeyringOperation,
-  type KeyringAnswer,
   type KeyringArgs,
+  type KeyringResult,
 } from '../rpc/endpoints.ts';
 import { keyringAnswer } from '../server/keyring-answer.ts';
 import type { Pools } from './pools.ts';
@@ -25,10 +25,10 @@ export async function keyringOperation(
   args: KeyringArgs,
   isLocalOnly: boolean,
   token: string,
-): Promise<readonly KeyringAnswer[]> {
+): Promise<readonly KeyringResult[]> {
   if (!parts.isServer) throw refused('keyring operations must run against a server node');
   const keyProblem = problemOf(args);
-  const answers: KeyringAnswer[] = [];
+  const answers: KeyringResult[] = [];
   if (!isLocalOnly && parts.pools.wan !== undefined)
     answers.push(
       keyProblem === undefined ? await onWan(parts, args) : failed(parts.datacenter, true, keyProblem),
@@ -45,7 +45,7 @@ export async function keyringOperation(
   return answers;
 }
 
-async function onWan({ datacenter, pools }: KeyringParts, args: KeyringArgs): Promise<KeyringAnswer> {
+async function onWan({ datacenter, pools }: KeyringParts, args: KeyringArgs): Promise<KeyringResult> {
   if (pools.wan === undefined) throw refused('WAN pool is not running');
   const key = Buffer.from(args.key, 'base64');
   const result = await pools.wan.keyOperation(args.operation, key, args.relayFactor);
@@ -58,7 +58,7 @@ async function onLan(
   datacenter: string,
   args: KeyringArgs,
   token: string,
-): Promise<KeyringAnswer> {
+): Promise<KeyringResult> {
   try {
     return await backend.write(internalKeyringOperation, args, { datacenter, token });
   } catch (error) {
@@ -77,7 +77,7 @@ function problemOf({ key, operation }: KeyringArgs): string | undefined {
   return badByte === undefined ? undefined : `illegal base64 data at input byte ${badByte}`;
 }
 
-function failed(datacenter: string, isWan: boolean, error: string): KeyringAnswer {
+function failed(datacenter: string, isWan: boolean, error: string): KeyringResult {
   return {
     WAN: isWan,
     Datacenter: datacenter,
@@ -89,7 +89,7 @@ function failed(datacenter: string, isWan: boolean, error: string): KeyringAnswe
   };
 }
 
-function errorsOf(answer: KeyringAnswer): string[] {
+function errorsOf(answer: KeyringResult): string[] {
   if (answer.Error === '') return [];
   const pool = answer.WAN ? 'WAN' : `${answer.Datacenter} (LAN)`;
   const messages = Object.entries(answer.Messages).map(([node, message]) => `${node}: ${message}`);

@@ -13,7 +13,7 @@ export function createRpcSecurity(config: Config, { lan, wan }: Pools, tls: Agen
   const ownKeys = () => lan.gossipKeys();
   return {
     clock: env.clock,
-    manner: () => tls.rpc,
+    tlsProfile: () => tls.rpc,
     usesGossipKey: config.encryptVerifyOutgoing,
     domain: config.domain,
     handshakeTimeoutMs: config.rpcHandshakeTimeoutMs,
@@ -30,8 +30,9 @@ export function createRpcSecurity(config: Config, { lan, wan }: Pools, tls: Agen
 }
 
 /** Logs a notice if the server accepts unauthenticated RPC connections. */
-export function tellExposure(config: Config, { gossipKeys, manner }: RpcSecurity, log: Logger): void {
-  const isProtected = manner().verifyIncoming || (gossipKeys().length > 0 && config.encryptVerifyIncoming);
+export function tellExposure(config: Config, { gossipKeys, tlsProfile }: RpcSecurity, log: Logger): void {
+  const isProtected =
+    tlsProfile().verifyIncoming || (gossipKeys().length > 0 && config.encryptVerifyIncoming);
   if (!config.isServer || isProtected) return;
   const { advertiseAddress, bindAddress, ports } = config;
   const isLocal = inNetworks(['127.0.0.0/8', '::1/128'])(bindAddress);

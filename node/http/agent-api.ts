@@ -8,7 +8,7 @@ import type { InstanceDefinition } from '../../shared/model/instance-definition.
 import type { NewUserEvent, UserEvent } from '../../shared/model/user-event.ts';
 import type { Caller } from '../acl/caller.ts';
 import type { CallOptions } from '../rpc/backend.ts';
-import type { KeyringAnswer, KeyringArgs } from '../rpc/endpoints.ts';
+import type { KeyringArgs, KeyringResult } from '../rpc/endpoints.ts';
 import type { SavedSnapshot, SnapshotOptions } from '../rpc/snapshots.ts';
 
 /** One agent of the pool as the gateway sees it. */
@@ -110,7 +110,7 @@ export interface AgentApi {
   restoreSnapshot(options: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void>;
 
   /** Applies to the WAN pool and every LAN pool, or with `isLocalOnly` to the local LAN pool. */
-  keyring(args: KeyringArgs, isLocalOnly: boolean, token: string): Promise<readonly KeyringAnswer[]>;
+  keyring(args: KeyringArgs, isLocalOnly: boolean, token: string): Promise<readonly KeyringResult[]>;
 
   /** Streams log records of at least this level until cancelled. */
   monitor(level: LogLevel, receive: (record: LogRecord) => void): () => void;

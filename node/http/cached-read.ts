@@ -4,7 +4,7 @@ import { buffer } from 'node:stream/consumers';
 import type { CacheKind } from '../rpc/agent-cache.ts';
 import type { JsonReply, ReadOptions, ReadReply } from '../rpc/backend.ts';
 import type { ReadEndpoint } from '../rpc/endpoint.ts';
-import { LongText, piecesOf } from '../rpc/long-text.ts';
+import { ChunkedBody, piecesOf } from '../rpc/long-text.ts';
 import { type ParsedReadOptions, readOptions } from './read-options.ts';
 import type { HttpRequest } from './request.ts';
 import { readWanJson, translatesWan } from './wan-addresses.ts';
@@ -82,9 +82,9 @@ export async function throughCache(
 /** Makes a streamed body reusable, since a cached response has many readers. */
 async function keepable(reply: JsonReply): Promise<JsonReply> {
   const { body } = reply;
-  if (!(body instanceof LongText)) return reply;
+  if (!(body instanceof ChunkedBody)) return reply;
   const kept =
-    body.leave === undefined ? body.forMore(Number.POSITIVE_INFINITY) : await buffer(piecesOf(body));
+    body.leave === undefined ? body.addReaders(Number.POSITIVE_INFINITY) : await buffer(piecesOf(body));
   return { ...reply, body: kept };
 }
 

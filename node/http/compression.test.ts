@@ -1,6 +1,6 @@
 import { gunzipSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
-import { LongText, type Text } from '../rpc/long-text.ts';
+import { ChunkedBody, type JsonBody } from '../rpc/long-text.ts';
 import { wholeText } from '../rpc/testing.ts';
 import { acceptsGzip, gzipBody } from './compression.ts';
 
@@ -19,15 +19,15 @@ test.each([
   expect(acceptsGzip(header)).toBe(accepts);
 });
 
-function longText([first = '', ...rest]: string[]): LongText {
-  return new LongText(Buffer.from(first), async () => {
+function longText([first = '', ...rest]: string[]): ChunkedBody {
+  return new ChunkedBody(Buffer.from(first), async () => {
     const next = rest.shift();
     return next === undefined ? undefined : Buffer.from(next);
   });
 }
 
 describe('gzipBody', () => {
-  const unpacked = async (body: Text | string) =>
+  const unpacked = async (body: JsonBody | string) =>
     gunzipSync(await wholeText((await gzipBody(body)) ?? Buffer.alloc(0)));
 
   test.each([1400, 5000, 100_000])('round-trips %i bytes', async (length) => {
@@ -57,7 +57,7 @@ describe('gzipBody', () => {
   });
 
   test('fails the gzip stream when the source fails', async () => {
-    const text = new LongText(Buffer.alloc(10_000), () => Promise.reject(new Error('lost')));
+    const text = new ChunkedBody(Buffer.alloc(10_000), () => Promise.reject(new Error('lost')));
     await expect(unpacked(text)).rejects.toThrow('lost');
   });
 });

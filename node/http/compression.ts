@@ -7,7 +7,7 @@ import { pipeline } from 'node:stream';
 import { promisify } from 'node:util';
 import { createGzip, gzip, gzipSync } from 'node:zlib';
 import type { MaybePromise } from '../../shared/maybe-promise.ts';
-import { LongText, piecesOf, type Text, textFrom } from '../rpc/long-text.ts';
+import { bodyFrom, ChunkedBody, type JsonBody, piecesOf } from '../rpc/long-text.ts';
 
 /** Compressing smaller bodies costs more than it saves. */
 const PACKED_FROM_BYTES = 1400;
@@ -20,7 +20,7 @@ const gzipAsync = promisify<Uint8Array, { level: number }, Buffer>(gzip);
 
 /** Keyed by body identity. The render cache shares bodies among callers and controls their lifetime. */
 const compressed = new WeakMap<Uint8Array, Buffer>();
-const compressedTexts = new WeakMap<LongText, Promise<LongText>>();
+const compressedTexts = new WeakMap<ChunkedBody, Promise<ChunkedBody>>();
 
 /** Whether an Accept-Encoding header names gzip with a quality above 0. */
 export function acceptsGzip(header: string | undefined): boolean {
@@ -38,8 +38,8 @@ export function acceptsGzip(header: string | undefined): boolean {
 }
 
 /** Compresses a body, synchronously unless it is large. Returns undefined if it is too small to compress. */
-export function gzipBody(body: Text | string): MaybePromise<Text> | undefined {
-  if (body instanceof LongText) {
+export function gzipBody(body: JsonBody | string): MaybePromise<JsonBody> | undefined {
+  if (body instanceof ChunkedBody) {
     const text = compressedTexts.get(body) ?? gzipText(body);
     compressedTexts.set(body, text);
     return text;
@@ -52,9 +52,9 @@ export function gzipBody(body: Text | string): MaybePromise<Text> | undefined {
   return gzipAsync(bytes, OPTIONS).then((result) => remember(bytes, result));
 }
 
-function gzipText(text: LongText): Promise<LongText> {
+function gzipText(text: ChunkedBody): Promise<ChunkedBody> {
   const packed = pipeline(piecesOf(text), createGzip(OPTIONS), () => undefined);
-  return textFrom(packed, text.leave !== undefined);
+  return bodyFrom(packed, text.leave !== undefined);
 }
 
 function remember(bytes: Uint8Array, result: Buffer): Buffer {

@@ -49,7 +49,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     lifetime.cache.close();
     const closed = [listeners.close(graceMs), gateways.leave()];
     lifetime.waits.endAll();
-    standing?.endAll();
+    standing?.invalidateAll();
     const drop = clock.setTimer(graceMs, () => gateways.destroyAll());
     await Promise.all(closed);
     drop.cancel();
@@ -58,7 +58,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     addresses,
     configure(next) {
       dispatcher = createDispatcher(ROUTER, dependencies, next, lifetime);
-      standing?.endAll();
+      standing?.invalidateAll();
     },
     setMaxConnectionsPerClient: (limit) => listeners.setMaxConnectionsPerClient(limit),
     close(graceMs = DEFAULT_GRACE_MS) {

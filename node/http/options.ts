@@ -8,7 +8,7 @@ import type { AgentTokens } from '../acl/agent-tokens.ts';
 import type { CallerResolver } from '../acl/callers.ts';
 import type { Config } from '../config/config.ts';
 import type { Backend } from '../rpc/backend.ts';
-import type { Standing } from '../rpc/standing.ts';
+import type { CacheValidity } from '../rpc/standing.ts';
 import type { AgentApi } from './agent-api.ts';
 import type { SocketRights } from './unix-socket.ts';
 
@@ -63,7 +63,7 @@ export interface HttpServerOptions {
   /** Number of HTTP worker threads. With 0, the default, the main thread handles connections. */
   readonly threads?: number;
   /** Invalidates the workers' response caches. Undefined disables caching. */
-  readonly standing?: Standing | undefined;
+  readonly standing?: CacheValidity | undefined;
 }
 
 /** A bound address: `host:port`, or the socket's path. */

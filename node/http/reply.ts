@@ -8,14 +8,14 @@ import { ConsulError, clientMessage, toConsulError } from '../../shared/errors.t
 import { renderJson } from '../../shared/json.ts';
 import { ANONYMOUS_SECRET } from '../../shared/model/acl.ts';
 import type { ReadMeta } from '../rpc/backend.ts';
-import type { Text } from '../rpc/long-text.ts';
+import type { JsonBody } from '../rpc/long-text.ts';
 
 export interface Reply {
   readonly status: number;
   /** Alternating names and values. The server adds Vary, Content-Length and the configured headers. */
   readonly headers: readonly string[];
   /** Empty for no body. The bytes may be shared between responses and must not be modified. */
-  readonly body: Text | string;
+  readonly body: JsonBody | string;
   /** The underlying error, for logging. */
   readonly error?: ConsulError;
   /** Close the connection after this response. */
@@ -56,7 +56,7 @@ export const NOT_FOUND: Reply = { status: 404, headers: NO_HEADERS, body: '' };
 
 /** Already rendered JSON. */
 export function rawJsonReply(
-  body: Text | string,
+  body: JsonBody | string,
   headers: readonly string[] = NO_HEADERS,
   status = 200,
 ): Reply {

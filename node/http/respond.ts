@@ -1,6 +1,6 @@
 /** Writes a reply with one flat header list and one body write. */
 
-import { LongText, piecesOf, type Text } from '../rpc/long-text.ts';
+import { ChunkedBody, type JsonBody, piecesOf } from '../rpc/long-text.ts';
 import { acceptsGzip, gzipBody } from './compression.ts';
 import { findHeader, type Incoming, type Outgoing, WireResponse } from './message.ts';
 import type { Reply, StreamReply, StreamSink } from './reply.ts';
@@ -41,12 +41,12 @@ export function sendReply(
   else write(response, reply, packed, headers);
 }
 
-function write(response: Outgoing, reply: Reply, body: Text | string, extra: readonly string[]): void {
+function write(response: Outgoing, reply: Reply, body: JsonBody | string, extra: readonly string[]): void {
   if (response.destroyed) return;
   const headers = [...reply.headers, ...extra];
   const isOwn = !(response instanceof WireResponse);
   if (reply.closes === true && (isOwn || response.isForClient)) headers.push('Connection', 'close');
-  if (body instanceof LongText) {
+  if (body instanceof ChunkedBody) {
     response.writeHead(reply.status, headers);
     void writeAll(response, piecesOf(body));
     return;

@@ -21,7 +21,7 @@ import { ALLOW_ALL_RESOLVER } from '../acl/callers.ts';
 import { DEFAULT_CONFIG } from '../config/testing.ts';
 import type { Backend, CallOptions, JsonReply, ReadMeta, ReadOptions, ReadReply } from '../rpc/backend.ts';
 import { type AnyEndpoint, checkArguments, type ReadEndpoint, type WriteEndpoint } from '../rpc/endpoint.ts';
-import type { KeyringAnswer, KeyringArgs } from '../rpc/endpoints.ts';
+import type { KeyringArgs, KeyringResult } from '../rpc/endpoints.ts';
 import type { SavedSnapshot, SnapshotOptions } from '../rpc/snapshots.ts';
 import type { AgentApi, AgentCaller } from './agent-api.ts';
 import { startHttpServer } from './http-server.ts';
@@ -275,7 +275,7 @@ export class FakeAgent implements AgentApi {
     this.archive = Buffer.concat(parts);
   }
 
-  async keyring(args: KeyringArgs, isLocalOnly: boolean): Promise<readonly KeyringAnswer[]> {
+  async keyring(args: KeyringArgs, isLocalOnly: boolean): Promise<readonly KeyringResult[]> {
     this.journal.push(`keyring ${args.operation} ${args.key} ${args.relayFactor} ${isLocalOnly}`);
     const Keys = { 'b==': 1, 'a==': 2 };
     const answer = {

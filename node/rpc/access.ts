@@ -6,7 +6,7 @@ import type { Authorizer } from '../acl/authorizer.ts';
 import { AclFilter, authorizationError, type Caller, type RequiredPermission } from '../acl/caller.ts';
 import { isEndpoint } from './endpoint.ts';
 import * as endpoints from './endpoints.ts';
-import type { Facts } from './needs.ts';
+import type { PermissionContext } from './needs.ts';
 import { PERMISSIONS, type ReadPermission, type WritePermission } from './permissions.ts';
 
 /** A type-erased row of the table. */
@@ -33,7 +33,12 @@ export function isOpen(name: string): boolean {
 }
 
 /** The token to authorize with: the caller's, or one stored in the target object such as a prepared query. */
-export function actingToken(name: string, args: unknown, token: string, facts: () => Facts): string {
+export function actingToken(
+  name: string,
+  args: unknown,
+  token: string,
+  facts: () => PermissionContext,
+): string {
   const { actsAs } = permission(name);
   return actsAs?.(args, facts()) || token;
 }
@@ -44,7 +49,7 @@ export function actingToken(name: string, args: unknown, token: string, facts: (
  *
  * @throws ConsulError 403
  */
-export function admit(name: string, args: unknown, caller: Caller, facts: Facts): unknown {
+export function admit(name: string, args: unknown, caller: Caller, facts: PermissionContext): unknown {
   const { needs, refuse } = permission(name);
   const refusal = needs && authorizationError(caller, needs(args, facts, caller.accessor));
   if (refusal !== undefined) throw refusal;
@@ -56,14 +61,14 @@ export function admit(name: string, args: unknown, caller: Caller, facts: Facts)
 }
 
 /** The ACL view of an endpoint's results, shared by callers with equivalent read access. */
-export interface View {
+export interface AclView {
   /** The cache key, equal for equivalent read access. */
   readonly key: string;
   readonly authorizer: Authorizer;
 }
 
 /** Returns undefined if no filtering is needed. */
-export function viewOf(name: string, { authorizer }: Caller): View | undefined {
+export function aclViewOf(name: string, { authorizer }: Caller): AclView | undefined {
   const { filter } = permission(name);
   if (filter === undefined) return undefined;
   const parts = filter.by.map((each) => {
@@ -75,25 +80,30 @@ export function viewOf(name: string, { authorizer }: Caller): View | undefined {
   return parts.every((part) => part === 'all') ? undefined : { key: parts.join(' '), authorizer };
 }
 
-export interface Seen {
+export interface FilteredResult {
   readonly value: unknown;
   readonly isFiltered: boolean;
 }
 
 /** @throws ConsulError 403 */
-export function* seen(name: string, value: unknown, args: unknown, { authorizer }: View): Steps<Seen> {
+export function* filterResult(
+  name: string,
+  value: unknown,
+  args: unknown,
+  { authorizer }: AclView,
+): Steps<FilteredResult> {
   const keep = permission(name).filter?.keep;
   if (typeof keep !== 'function') throw new Error(`${name} has no response filter`);
-  const sieve = new AclFilter(authorizer);
-  const kept =
+  const aclFilter = new AclFilter(authorizer);
+  const visible =
     Array.isArray(value) || value instanceof LazyList
-      ? yield* mapInChunks(value, (piece) => keep(piece, sieve, args) as unknown[])
-      : keep(value, sieve, args);
-  return { value: kept, isFiltered: sieve.hasDropped };
+      ? yield* mapInChunks(value, (piece) => keep(piece, aclFilter, args) as unknown[])
+      : keep(value, aclFilter, args);
+  return { value: visible, isFiltered: aclFilter.hasDropped };
 }
 
 /** Applies ACL filtering to the result of a write. */
-export function seenResult(name: string, result: unknown, { authorizer }: Caller): unknown {
+export function filterWriteResult(name: string, result: unknown, { authorizer }: Caller): unknown {
   const { keep } = permission(name);
   return keep === undefined ? result : keep(result, new AclFilter(authorizer));
 }

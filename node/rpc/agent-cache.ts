@@ -10,7 +10,7 @@ import { type Blocking, follow } from './follow.ts';
 /** `refresh` entries are updated by a blocking query; `simple` entries hold the last fetched response. */
 export type CacheKind = 'refresh' | 'simple';
 
-interface Answer {
+interface IndexedReply {
   readonly meta: ReadMeta;
 }
 
@@ -59,7 +59,7 @@ interface Entry<Reply> {
 }
 
 /** Invariant: an entry is refreshed only while it is in `#entries`. */
-export class AgentCache<Reply extends Answer> {
+export class AgentCache<Reply extends IndexedReply> {
   readonly #env: Env;
   readonly #idleMs: number;
   readonly #entries: LruCache<string, Entry<Reply>>;
@@ -80,14 +80,14 @@ export class AgentCache<Reply extends Answer> {
     const endMs = clock.monotonicMs() + waitMs;
     const epoch = lookup.epochStartMs();
     const epochStartMs = typeof epoch === 'number' ? epoch : await epoch;
-    const known = this.#authorized(key, this.#entries.get(key), epochStartMs);
+    const cached = this.#authorized(key, this.#entries.get(key), epochStartMs);
     if (epochStartMs <= clock.monotonicMs()) {
-      const entry = await this.#load(lookup, known);
+      const entry = await this.#load(lookup, cached);
       this.#used(key, entry);
       if (minIndex > 0) await this.#waitForChange(entry, lookup);
       // Permissions may have changed during the wait.
       if (this.#authorized(key, entry, minIndex > 0 ? await lookup.epochStartMs() : epochStartMs))
-        return { reply: entry.reply, isHit: entry === known, ageMs: this.#ageMs(entry) };
+        return { reply: entry.reply, isHit: entry === cached, ageMs: this.#ageMs(entry) };
     }
     const signal = lookup.signal ?? new AbortController().signal;
     const blocking = { minIndex, waitMs: Math.ceil(endMs - clock.monotonicMs()), signal };
@@ -123,16 +123,16 @@ export class AgentCache<Reply extends Answer> {
     for (const wake of [...entry.waiters]) wake();
   }
 
-  async #load(lookup: CacheLookup<Reply>, known: Entry<Reply> | undefined): Promise<Entry<Reply>> {
-    if (known === undefined) return this.#fetched(lookup);
+  async #load(lookup: CacheLookup<Reply>, cached: Entry<Reply> | undefined): Promise<Entry<Reply>> {
+    if (cached === undefined) return this.#fetched(lookup);
     const { key, kind, maxAgeMs = Number.POSITIVE_INFINITY, staleIfErrorMs = 0 } = lookup;
-    if (kind === 'refresh' || this.#ageMs(known) < maxAgeMs) return known;
+    if (kind === 'refresh' || this.#ageMs(cached) < maxAgeMs) return cached;
     try {
       return await this.#fetched(lookup);
     } catch (error) {
-      if (isRefusal(error)) this.#revoke(key, known);
-      if (known.isRevoked || this.#ageMs(known) >= staleIfErrorMs) throw error;
-      return known;
+      if (isRefusal(error)) this.#revoke(key, cached);
+      if (cached.isRevoked || this.#ageMs(cached) >= staleIfErrorMs) throw error;
+      return cached;
     }
   }
 
@@ -191,8 +191,8 @@ export class AgentCache<Reply extends Answer> {
     return follow(this.#env, entry.stop.signal, {
       waitMs: Math.min(REFRESH_WAIT_MS, this.#idleMs),
       minIndex: entry.reply.meta.index,
-      ask: fetch,
-      learn: (reply) => {
+      query: fetch,
+      onReply: (reply) => {
         entry.sinceMs = undefined;
         const { meta } = entry.reply;
         // ACL filtering can change the body without changing the index.

@@ -1,7 +1,7 @@
 /** How HTTP, DNS and the agent reach the servers, whether they are in this process or across the network. */
 
 import type { ReadEndpoint, WriteEndpoint } from './endpoint.ts';
-import type { Text } from './long-text.ts';
+import type { JsonBody } from './long-text.ts';
 
 export type Consistency = 'default' | 'stale' | 'consistent';
 
@@ -47,7 +47,7 @@ export interface ReadReply<Result> {
 export interface JsonReply {
   readonly meta: ReadMeta;
   /** The value as UTF-8 JSON, formatted and escaped as Consul does. Must not be mutated. */
-  readonly body: Text;
+  readonly body: JsonBody;
   /** The value is null, `[]` or `{}`. */
   readonly isEmpty: boolean;
   /** A validity stamp. Worker threads may serve this response from cache while it holds; see `Standing`. */

@@ -135,17 +135,17 @@ class RemoteBackend implements ClientBackend {
     return reply.result as Result;
   }
 
-  saveSnapshot(asked: SnapshotOptions): Promise<SavedSnapshot> {
-    const request: SnapshotRequest = { ...asked, kind: 'save', isForwarded: false };
-    return this.#atSomeServer('Snapshot.Save', 'write', (address) =>
+  saveSnapshot(snapshotOptions: SnapshotOptions): Promise<SavedSnapshot> {
+    const request: SnapshotRequest = { ...snapshotOptions, kind: 'save', isForwarded: false };
+    return this.#withFailover('Snapshot.Save', 'write', (address) =>
       remoteSnapshots(address, this.#pool).save(request),
     );
   }
 
-  async restoreSnapshot(asked: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void> {
-    const request: SnapshotRequest = { ...asked, kind: 'restore', isForwarded: false };
+  async restoreSnapshot(snapshotOptions: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void> {
+    const request: SnapshotRequest = { ...snapshotOptions, kind: 'restore', isForwarded: false };
     // A server rejects the request before the upload starts, so it can be retried on another.
-    const target = await this.#atSomeServer('Snapshot.Restore', 'write', (address) =>
+    const target = await this.#withFailover('Snapshot.Restore', 'write', (address) =>
       remoteSnapshots(address, this.#pool).restore(request),
     );
     await target.take(archive);
@@ -154,16 +154,16 @@ class RemoteBackend implements ClientBackend {
   #call(request: RpcRequest, signal: AbortSignal | undefined): Promise<RpcReply> {
     const { clock } = this.#o.env;
     const endMs = clock.monotonicMs() + request.waitMs;
-    const ask = (address: string) =>
+    const send = (address: string) =>
       this.#send(address, { ...request, waitMs: Math.max(0, endMs - clock.monotonicMs()) }, signal);
-    return this.#atSomeServer(request.name, repeatsAs(request), ask, request.minIndex > 0, signal);
+    return this.#withFailover(request.name, retryKindOf(request), send, request.minIndex > 0, signal);
   }
 
   /** Tries servers in turn until one responds, an error is not retryable, or the hold timeout expires. */
-  async #atSomeServer<T>(
+  async #withFailover<T>(
     method: string,
-    repeats: 'read' | 'write',
-    ask: (address: string) => Promise<T>,
+    retryAs: 'read' | 'write',
+    send: (address: string) => Promise<T>,
     isBlocking = false,
     signal?: AbortSignal,
   ): Promise<T> {
@@ -183,12 +183,12 @@ class RemoteBackend implements ClientBackend {
         throw new ConsulError('rate-limited', 429, 'RPC rate limit exceeded');
       }
       try {
-        return await ask(server.address);
+        return await send(server.address);
       } catch (thrown) {
         if (signal?.aborted) throw signal.reason;
         const error = toConsulError(thrown);
         if (isTransportFailure(error)) this.#onServerFailed(server.address, method, error);
-        hold.checkRetry(error, repeats);
+        hold.checkRetry(error, retryAs);
       }
       attempts++;
       // Back off only after every server has failed.
@@ -236,7 +236,7 @@ class RemoteBackend implements ClientBackend {
 }
 
 /** A write with an idempotency key can be retried like a read. */
-function repeatsAs({ kind, requestId }: RpcRequest): 'read' | 'write' {
+function retryKindOf({ kind, requestId }: RpcRequest): 'read' | 'write' {
   return kind === 'write' && requestId === undefined ? 'write' : 'read';
 }
 

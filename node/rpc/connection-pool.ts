@@ -7,7 +7,7 @@ import { dialError, splitHostPort, systemText } from '../../shared/go-errors.ts'
 import { Connection } from '../../shared/wire/connection.ts';
 import type { Stream, StreamListener } from '../../shared/wire/stream.ts';
 import { levelOfCall, upgradeRequired } from './call-level.ts';
-import { textFrom } from './long-text.ts';
+import { bodyFrom } from './long-text.ts';
 import {
   jsonReply,
   MAX_REQUEST_BYTES,
@@ -29,7 +29,7 @@ const DIAL_TIMEOUT_MS = 3000;
 /** The backoff after a failed dial, plus up to 100% jitter. */
 const PAUSE_MS = 50;
 
-export interface RpcAnswer {
+export interface RpcResponse {
   readonly head: string;
   readonly body: Body;
 }
@@ -49,22 +49,22 @@ export class ConnectionPool {
     this.#network = network;
   }
 
-  /** Calls an endpoint at `address` (`host:port`). Rejects as `ask` does. */
+  /** Calls an endpoint at `address` (`host:port`). Rejects as `request` does. */
   async call(address: string, request: RpcRequest, signal?: AbortSignal): Promise<RpcReply> {
     const bytes = packRequest(request);
     if (bytes.length > MAX_REQUEST_BYTES)
       throw new ConsulError('too-large', 413, `request of ${bytes.length} bytes is too large`);
-    const { body, head } = await this.ask(address, '', bytes, signal).catch((error: unknown) => {
+    const { body, head } = await this.request(address, '', bytes, signal).catch((error: unknown) => {
       throw this.#levelError(address, request) ?? error;
     });
     if (body instanceof Uint8Array) return readReply(request.kind, head, body);
     const isText = request.kind === 'json';
-    const most = isText ? LONG_TEXT_BYTES : MAX_REPLY_BYTES;
-    const whole = await collect(body, most).catch((error: unknown) => {
+    const limit = isText ? LONG_TEXT_BYTES : MAX_REPLY_BYTES;
+    const whole = await collect(body, limit).catch((error: unknown) => {
       throw signal?.aborted ? signal.reason : connectionLost(messageOf(error), error);
     });
     if (whole instanceof Uint8Array) return readReply(request.kind, head, whole);
-    if (isText) return jsonReply(head, await textFrom(whole, true));
+    if (isText) return jsonReply(head, await bodyFrom(whole, true));
     void whole.cancel();
     throw new ConsulError('too-large', 500, `response of more than ${MAX_REPLY_BYTES} bytes is too large`);
   }
@@ -73,15 +73,15 @@ export class ConnectionPool {
    * Sends a request to the RPC listener at `address`. Rejects with the peer's error, `unreachable`,
    * `connectionLost` or the signal's reason.
    *
-   * @param goOn called on status 100, when the peer is ready for the rest of the body
+   * @param onContinue called on status 100, when the peer is ready for the rest of the body
    */
-  ask(
+  request(
     address: string,
     head: string,
     body: Uint8Array,
     signal?: AbortSignal,
-    goOn?: (stream: Stream) => void,
-  ): Promise<RpcAnswer> {
+    onContinue?: (stream: Stream) => void,
+  ): Promise<RpcResponse> {
     return new Promise((resolve, reject) => {
       if (signal?.aborted) throw signal.reason;
       const abort = () => {
@@ -89,10 +89,10 @@ export class ConnectionPool {
         stream.cancel();
       };
       const listener: StreamListener = {
-        answered(status, text, answer) {
-          if (status === 100) goOn?.(stream);
-          else if (status === 200) resolve({ head: text, body: answer });
-          else if (answer instanceof Uint8Array) reject(readError(status, text, answer));
+        answered(status, text, responseBody) {
+          if (status === 100) onContinue?.(stream);
+          else if (status === 200) resolve({ head: text, body: responseBody });
+          else if (responseBody instanceof Uint8Array) reject(readError(status, text, responseBody));
           else stream.cancel();
         },
         closed: (error) => {
@@ -104,7 +104,7 @@ export class ConnectionPool {
           else reject(unreached instanceof ConsulError ? unreached : unreachable(reason, error));
         },
       };
-      const stream = this.#connection(address).request(head, body, listener, goOn === undefined);
+      const stream = this.#connection(address).request(head, body, listener, onContinue === undefined);
       if (!stream.isClosed) signal?.addEventListener('abort', abort, { once: true });
     });
   }

@@ -9,7 +9,7 @@ import { Connection } from '../../shared/wire/connection.ts';
 import { FrameWriter, KIND } from '../../shared/wire/frames.ts';
 import { ConnectionPool } from './connection-pool.ts';
 import { listenForRpc, PeerRefused, type RpcListener, type RpcListenerOptions } from './listener.ts';
-import { piecesOf, textFrom } from './long-text.ts';
+import { bodyFrom, piecesOf } from './long-text.ts';
 import type { RpcReply, RpcRequest } from './messages.ts';
 import { tcpNetwork } from './network.ts';
 import { serveRpc } from './serve.ts';
@@ -29,7 +29,7 @@ const noSnapshots: SnapshotService = {
 };
 
 async function listen(answer: Answer, more: Partial<RpcListenerOptions> = {}): Promise<RpcListener> {
-  const service = serveRpc({ answer }, noSnapshots, realEnv.clock);
+  const service = serveRpc({ serve: answer }, noSnapshots, realEnv.clock);
   const listener = await listenForRpc({
     bindAddress: '127.0.0.1',
     port: 0,
@@ -132,7 +132,7 @@ describe('calls', () => {
     }
     const listener = await listen(async () => {
       const meta = { index: 1, knownLeader: true, lastContactMs: 0 };
-      return { kind: 'json', reply: { meta, body: await textFrom(pieces(), true), isEmpty: false } };
+      return { kind: 'json', reply: { meta, body: await bodyFrom(pieces(), true), isEmpty: false } };
     });
     const json = await newPool().call(addressOf(listener), request('json', {}));
     if (json.kind !== 'json') throw new Error('no text');
@@ -168,9 +168,9 @@ describe('calls', () => {
 
   test('an abort cancels the blocking query at the other end', async () => {
     let reason: unknown;
-    let isAsked = false;
+    let isReceived = false;
     const listener = await listen((_request, signal) => {
-      isAsked = true;
+      isReceived = true;
       signal?.addEventListener('abort', () => {
         reason = signal.reason;
       });
@@ -179,7 +179,7 @@ describe('calls', () => {
     const pool = newPool();
     const controller = new AbortController();
     const call = pool.call(addressOf(listener), request('read', {}, 5), controller.signal);
-    while (!isAsked) await new Promise(setImmediate);
+    while (!isReceived) await new Promise(setImmediate);
     controller.abort(new Error('gone'));
     await expect(call).rejects.toThrow('gone');
     while (reason === undefined) await new Promise(setImmediate);
@@ -187,10 +187,10 @@ describe('calls', () => {
   });
 
   test('closing a connection cancels its blocking queries', async () => {
-    let isAsked = false;
+    let isReceived = false;
     let isAborted = false;
     const listener = await listen((_request, signal) => {
-      isAsked = true;
+      isReceived = true;
       signal?.addEventListener('abort', () => {
         isAborted = true;
       });
@@ -198,7 +198,7 @@ describe('calls', () => {
     });
     const pool = new ConnectionPool(realEnv);
     const call = failure(pool.call(addressOf(listener), request('read', {}, 5)));
-    await until(() => isAsked);
+    await until(() => isReceived);
     pool.close();
     await call;
     await until(() => isAborted);
@@ -333,12 +333,12 @@ describe('the listener', () => {
   test('returns an error for a malformed request and keeps serving', async () => {
     const listener = await listen(echo);
     const pool = newPool();
-    const malformed = pool.ask(addressOf(listener), '', Buffer.from([0xc1]));
+    const malformed = pool.request(addressOf(listener), '', Buffer.from([0xc1]));
     expect(await failure(malformed)).toMatchObject({
       status: 400,
       message: 'rpc error making call: malformed RPC message',
     });
-    const unknown = pool.ask(addressOf(listener), 'kind=destroy', Buffer.alloc(0));
+    const unknown = pool.request(addressOf(listener), 'kind=destroy', Buffer.alloc(0));
     expect((await failure(unknown)).message).toBe('malformed RPC message');
     await pool.call(addressOf(listener), request('write', {}));
   });

@@ -64,9 +64,9 @@ import { readEndpoint, writeEndpoint } from './endpoint.ts';
 export * from './acl-endpoints.ts';
 
 /** A result with a static type but no runtime schema. */
-const answer = <T>(): Schema<T> => anything() as Schema as Schema<T>;
+const unchecked = <T>(): Schema<T> => anything() as Schema as Schema<T>;
 /** The result of writes that only report success. */
-const done = answer<true>();
+const done = unchecked<true>();
 
 /** List filters and ordering. Empty strings and maps mean unset. */
 const modifiers = {
@@ -240,13 +240,13 @@ export const configEntryApply = writeEndpoint('ConfigEntry.Apply', ConfigEntryAp
 export const configEntryGet = readEndpoint(
   'ConfigEntry.Get',
   { kind: text(), name: text() },
-  answer<ConfigEntry | null>(),
+  unchecked<ConfigEntry | null>(),
 );
 /** Ordered by name. An empty kind returns no entries. */
 export const configEntryList = readEndpoint(
   'ConfigEntry.List',
   { kind: text(), filter: text('', SINCE_1_16) },
-  answer<ConfigEntry[]>(),
+  unchecked<ConfigEntry[]>(),
 );
 
 export const connectCaRoots = readEndpoint('ConnectCA.Roots', {}, CaRoots);
@@ -374,17 +374,17 @@ const KeyringArgs = struct('', {
 export type KeyringArgs = Static<typeof KeyringArgs>;
 
 const { Segment: _, ...keyring } = KeyringEntry.fields;
-const KeyringAnswer = struct('The response of one gossip pool.', {
+const KeyringResult = struct('The response of one gossip pool.', {
   ...keyring,
   Messages: mapOf(text(), 'By node.'),
   Error: text('Empty on success.'),
 });
-export type KeyringAnswer = Static<typeof KeyringAnswer>;
+export type KeyringAnswer = Static<typeof KeyringResult>;
 /** Runs a keyring operation on the receiving server's LAN pool. */
 export const internalKeyringOperation = writeEndpoint(
   'Internal.KeyringOperation',
   KeyringArgs,
-  KeyringAnswer,
+  KeyringResult,
 );
 
 const QueryApplyArgs = unionOf(
@@ -415,19 +415,19 @@ export const preparedQueryExecute = readEndpoint(
     agentNode: text('The node that `_agent` resolves to.'),
     sourceAddress: text('The address that `_ip` resolves to. Empty if unknown or not yet needed.'),
   },
-  answer<QueryMatches>(),
+  unchecked<QueryMatches>(),
 );
 /** Executes a query that another datacenter has already resolved. */
 export const preparedQueryExecuteRemote = readEndpoint(
   'PreparedQuery.ExecuteRemote',
   { service: QueryService, dns: PreparedQuery.fields.DNS, connect: bool() },
-  answer<QueryMatches>(),
+  unchecked<QueryMatches>(),
 );
 
 /** Atomic: all operations take effect at one index, or none does. Failed operations are part of the result. */
-export const txnApply = writeEndpoint('Txn.Apply', { ops: listOf(TxnOp) }, answer<TxnOutcome>());
+export const txnApply = writeEndpoint('Txn.Apply', { ops: listOf(TxnOp) }, unchecked<TxnOutcome>());
 /** A read-only transaction. */
-export const txnRead = readEndpoint('Txn.Read', { ops: listOf(TxnOp) }, answer<TxnOutcome>());
+export const txnRead = readEndpoint('Txn.Read', { ops: listOf(TxnOp) }, unchecked<TxnOutcome>());
 
 /**
  * Resolves a secret to its policies, or to null if this datacenter has no such token. The secret itself
@@ -436,7 +436,7 @@ export const txnRead = readEndpoint('Txn.Read', { ops: listOf(TxnOp) }, answer<T
 export const aclTokenResolve = readEndpoint(
   'ACL.TokenResolve',
   { secret: text() },
-  answer<ResolvedToken | null>(),
+  unchecked<ResolvedToken | null>(),
 );
 
 /** Opens a session for idempotent writes and returns its ID. */

@@ -3,26 +3,26 @@ import { simulatedEnv } from '../../shared/simulated-env.ts';
 import { type Blocking, follow } from './follow.ts';
 
 /** Runs `follow` against scripted responses: an index, or undefined for a failure. */
-function following(answers: readonly (number | undefined)[]) {
+function following(responses: readonly (number | undefined)[]) {
   const env = simulatedEnv(1);
-  const asked: string[] = [];
-  const learnt: number[] = [];
-  const left = [...answers];
+  const requests: string[] = [];
+  const received: number[] = [];
+  const left = [...responses];
   const controller = new AbortController();
   const ended = follow(env, controller.signal, {
     waitMs: 1000,
     gatherMs: 10,
-    async ask({ minIndex }: Blocking) {
-      asked.push(`${minIndex} at ${Math.round(env.clock.monotonicMs())}`);
+    async query({ minIndex }: Blocking) {
+      requests.push(`${minIndex} at ${Math.round(env.clock.monotonicMs())}`);
       if (left.length === 0) return new Promise<never>(() => undefined);
       const index = left.shift();
       if (index === undefined) throw new Error('no');
       return { meta: { index } };
     },
-    learn: ({ meta }) => learnt.push(meta.index),
-    failed: (_, failures) => learnt.push(-failures),
+    onReply: ({ meta }) => received.push(meta.index),
+    failed: (_, failures) => received.push(-failures),
   });
-  return { env, asked, learnt, controller, ended };
+  return { env, asked: requests, learnt: received, controller, ended };
 }
 
 test('blocks on the last index and resets it if it decreases', async () => {

@@ -12,9 +12,9 @@ export interface Blocking {
 }
 
 export interface Follower<Reply> {
-  readonly ask: (blocking: Blocking) => Promise<Reply>;
+  readonly query: (blocking: Blocking) => Promise<Reply>;
   /** Receives every response, including timeouts. An exception counts as a failure. */
-  readonly learn: (reply: Reply) => unknown;
+  readonly onReply: (reply: Reply) => unknown;
   /** @param failures the number of consecutive failures, including this one */
   readonly failed?: (error: unknown, failures: number) => void;
   /** The maximum wait of each query. */
@@ -26,33 +26,33 @@ export interface Follower<Reply> {
 }
 
 /** The minimum polling interval if a server returns without blocking. */
-const LEAST_ROUND_MS = 1000;
-const FIRST_PAUSE_MS = 500;
-const LONGEST_PAUSE_MS = 15_000;
+const MIN_INTERVAL_MS = 1000;
+const INITIAL_BACKOFF_MS = 500;
+const MAX_BACKOFF_MS = 15_000;
 
 /** Runs until aborted. Resets the index after a failure or if it decreases. Never rejects. */
 export async function follow<Reply extends { readonly meta: Pick<ReadMeta, 'index'> }>(
   { clock, random }: Env,
   signal: AbortSignal,
-  { ask, learn, failed, waitMs, gatherMs = 0, minIndex: knownIndex = 0 }: Follower<Reply>,
+  { query, onReply, failed, waitMs, gatherMs = 0, minIndex: knownIndex = 0 }: Follower<Reply>,
 ): Promise<void> {
   let minIndex = knownIndex;
   let failures = 0;
   while (!signal.aborted) {
-    const askedMs = clock.monotonicMs();
+    const startedMs = clock.monotonicMs();
     let pauseMs = gatherMs;
     try {
-      const reply = await ask({ minIndex, waitMs, signal });
+      const reply = await query({ minIndex, waitMs, signal });
       if (signal.aborted) return;
-      await learn(reply);
+      await onReply(reply);
       failures = 0;
       const { index } = reply.meta;
-      if (index === minIndex) pauseMs = Math.max(gatherMs, askedMs + LEAST_ROUND_MS - clock.monotonicMs());
+      if (index === minIndex) pauseMs = Math.max(gatherMs, startedMs + MIN_INTERVAL_MS - clock.monotonicMs());
       minIndex = index < minIndex ? 0 : index;
     } catch (error) {
       if (signal.aborted) return;
       minIndex = 0;
-      pauseMs = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** failures++) * (0.5 + random.next());
+      pauseMs = Math.min(MAX_BACKOFF_MS, INITIAL_BACKOFF_MS * 2 ** failures++) * (0.5 + random.next());
       failed?.(error, failures);
     }
     if (pauseMs > 0) await sleep(clock, pauseMs, signal).catch(() => undefined);

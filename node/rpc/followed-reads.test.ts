@@ -38,9 +38,9 @@ function setUp(limit = 2) {
   const env = simulatedEnv(1);
   const server = fakeServer();
   const reads = new FollowedReads(env, server.read, () => Number.NEGATIVE_INFINITY, limit);
-  const ask = (name: string) => reads.get(services, { name }, '')?.value;
-  const askOften = (name: string) => [ask(name), ask(name), ask(name)];
-  return { clock: env.clock, server, reads, ask, askOften };
+  const readOnce = (name: string) => reads.get(services, { name }, '')?.value;
+  const readOften = (name: string) => [readOnce(name), readOnce(name), readOnce(name)];
+  return { clock: env.clock, server, reads, ask: readOnce, askOften: readOften };
 }
 
 describe('a frequent read', () => {

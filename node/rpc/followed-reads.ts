@@ -10,7 +10,7 @@ import type { Backend, ReadReply } from './backend.ts';
 import type { ReadEndpoint } from './endpoint.ts';
 
 /** Requests per counting period that justify a dedicated blocking query. */
-const FOLLOW_AFTER_ASKS = 3;
+const CACHE_AFTER_MISSES = 3;
 const COUNTING_PERIOD_MS = 1000;
 /** Maximum distinct keys counted. Reaching it restarts the period. */
 const MAX_COUNTED = 4096;
@@ -23,7 +23,7 @@ export class FollowedReads {
   readonly #read: Backend['read'];
   readonly #epochs: TokenEpochs;
   readonly #cache: AgentCache<ReadReply<unknown>>;
-  readonly #asks = new Map<string, number>();
+  readonly #misses = new Map<string, number>();
   #periodStartMs = 0;
 
   constructor(env: Env, read: Backend['read'], epochs: TokenEpochs, maxFollowed = MAX_FOLLOWED) {
@@ -42,7 +42,7 @@ export class FollowedReads {
     const key = `${endpoint.name} ${JSON.stringify([args, token])}`;
     const epochStartMs = () => this.#epochs(token);
     const followed = this.#cache.followed(key, epochStartMs);
-    if (followed === undefined && this.#isAskedOften(key)) {
+    if (followed === undefined && this.#isFrequent(key)) {
       const options = { datacenter: '', token, consistency: 'stale' } as const;
       const lookup = { key, kind: 'refresh', epochStartMs } as const;
       this.#cache
@@ -59,14 +59,14 @@ export class FollowedReads {
     this.#cache.close();
   }
 
-  #isAskedOften(key: string): boolean {
+  #isFrequent(key: string): boolean {
     const nowMs = this.#env.clock.monotonicMs();
-    if (nowMs - this.#periodStartMs > COUNTING_PERIOD_MS || this.#asks.size >= MAX_COUNTED) {
-      this.#asks.clear();
+    if (nowMs - this.#periodStartMs > COUNTING_PERIOD_MS || this.#misses.size >= MAX_COUNTED) {
+      this.#misses.clear();
       this.#periodStartMs = nowMs;
     }
-    const asks = (this.#asks.get(key) ?? 0) + 1;
-    this.#asks.set(key, asks);
-    return asks === FOLLOW_AFTER_ASKS;
+    const misses = (this.#misses.get(key) ?? 0) + 1;
+    this.#misses.set(key, misses);
+    return misses === CACHE_AFTER_MISSES;
   }
 }

@@ -7,11 +7,11 @@ import { LruCache } from '../../shared/lru-cache.ts';
 import { Connection, type Hello, type Service } from '../../shared/wire/connection.ts';
 import {
   type AcceptedSocket,
-  NOTHING_PROVED,
-  type PeerProof,
+  type PeerCredentials,
   RPC_WINDOW_BYTES,
   type RpcNetwork,
   tcpNetwork,
+  UNAUTHENTICATED,
 } from './network.ts';
 
 export interface RpcListenerOptions {
@@ -21,7 +21,7 @@ export interface RpcListenerOptions {
   readonly env: Env;
   readonly log: Logger;
   /** Selects the service for a peer from its hello and credentials. Throws to reject it. */
-  readonly admit: (peer: Hello, connection: Connection, proof: PeerProof) => Service;
+  readonly admit: (peer: Hello, connection: Connection, proof: PeerCredentials) => Service;
   /** Per source address; default 100 (limits.rpc_max_conns_per_client). */
   readonly maxConnectionsPerClient?: number;
   /** Default 5000 (limits.rpc_handshake_timeout). */
@@ -49,19 +49,19 @@ const MAX_REFUSALS_KNOWN = 1024;
  * Logs each distinct rejection at most once a minute, since a replaced server may reconnect several times a
  * second.
  */
-class Refusals {
+class RefusalLogLimiter {
   readonly #clock: Clock;
-  readonly #toldMs = new LruCache<string, number>(MAX_REFUSALS_KNOWN);
+  readonly #loggedMs = new LruCache<string, number>(MAX_REFUSALS_KNOWN);
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  isNews(refusal: string): boolean {
+  shouldLog(refusal: string): boolean {
     const nowMs = this.#clock.monotonicMs();
-    const toldMs = this.#toldMs.get(refusal);
-    if (toldMs !== undefined && nowMs - toldMs < REFUSAL_REPEAT_MS) return false;
-    this.#toldMs.set(refusal, nowMs);
+    const loggedMs = this.#loggedMs.get(refusal);
+    if (loggedMs !== undefined && nowMs - loggedMs < REFUSAL_REPEAT_MS) return false;
+    this.#loggedMs.set(refusal, nowMs);
     return true;
   }
 }
@@ -71,11 +71,11 @@ export async function listenForRpc(options: RpcListenerOptions): Promise<RpcList
   const { admit, bindAddress, env, log, network = tcpNetwork } = options;
   const limit = new ConnectionLimit(options.maxConnectionsPerClient ?? 100);
   const connections = new Set<Connection>();
-  const refusals = new Refusals(env.clock);
+  const refusals = new RefusalLogLimiter(env.clock);
   const emptied = Promise.withResolvers<void>();
   let isLeaving = false;
 
-  function accept(socket: AcceptedSocket, proof = NOTHING_PROVED): void {
+  function accept(socket: AcceptedSocket, proof = UNAUTHENTICATED): void {
     if (isLeaving) {
       socket.destroy();
       return;
@@ -91,7 +91,8 @@ export async function listenForRpc(options: RpcListenerOptions): Promise<RpcList
         connections.delete(connection);
         if (connections.size === 0 && isLeaving) emptied.resolve();
         if (error instanceof PeerRefused) {
-          if (refusals.isNews(`${from} ${error.message}`)) log.warn(error.message, { conn: `from=${from}` });
+          if (refusals.shouldLog(`${from} ${error.message}`))
+            log.warn(error.message, { conn: `from=${from}` });
         } else if (!connection.isHandshakeComplete)
           log.debug('RPC connection refused', { error: error.message, from });
       },
@@ -127,7 +128,7 @@ export class ConnectionLimit {
   limit: number;
   readonly #count: CountConnections;
 
-  constructor(limit: number, count: CountConnections = countingHere()) {
+  constructor(limit: number, count: CountConnections = localCounter()) {
     this.limit = limit;
     this.#count = count;
   }
@@ -147,7 +148,7 @@ export class ConnectionLimit {
 /** Adjusts an address's connection count and returns the new value. */
 export type CountConnections = (address: string, change: 1 | -1) => number;
 
-function countingHere(): CountConnections {
+function localCounter(): CountConnections {
   const counts = new Map<string, number>();
   return (address, change) => {
     const open = (counts.get(address) ?? 0) + change;

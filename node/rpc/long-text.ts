@@ -3,19 +3,19 @@
 import { setImmediate } from 'node:timers/promises';
 import { renderInParts } from '../../shared/json-parts.ts';
 
-export type Text = Uint8Array | LongText;
+export type JsonBody = Uint8Array | ChunkedBody;
 
 /**
  * A lazy linked list of chunks, shared by all readers of a body. A chunk is reachable only from earlier ones,
  * so an uncached body retains only the chunks between its slowest and fastest reader.
  */
-export class LongText {
+export class ChunkedBody {
   readonly bytes: Uint8Array;
   /** Cancels the rest of the body. Set only if it has a single reader. */
   readonly leave: (() => void) | undefined;
   readonly #make: () => Promise<Uint8Array | undefined>;
   #readers: number;
-  #rest: Promise<LongText | undefined> | undefined;
+  #rest: Promise<ChunkedBody | undefined> | undefined;
 
   /**
    * @param make returns the next chunk, or undefined at the end
@@ -34,17 +34,17 @@ export class LongText {
   }
 
   /** Adds readers. Must be called before the first `next`. */
-  forMore(readers: number): LongText {
+  addReaders(readers: number): ChunkedBody {
     this.#readers += readers;
     return this;
   }
 
   /** Resolves to the next chunk, or undefined at the end. Rejects if the source fails. */
-  next(): Promise<LongText | undefined> {
+  next(): Promise<ChunkedBody | undefined> {
     const readers = this.#readers--;
     if (readers <= 0) throw new Error('chunked body: too many readers');
     this.#rest ??= this.#make().then(
-      (bytes) => bytes && new LongText(bytes, this.#make, readers, this.leave),
+      (bytes) => bytes && new ChunkedBody(bytes, this.#make, readers, this.leave),
     );
     const rest = this.#rest;
     // Unlink the chunk: once V8 promotes it to the old generation, it would retain its successors until a
@@ -55,33 +55,38 @@ export class LongText {
 }
 
 /** Iterates over a body's chunks. Throws if the source fails. */
-export async function* piecesOf(text: Text | undefined): AsyncGenerator<Uint8Array> {
+export async function* piecesOf(text: JsonBody | undefined): AsyncGenerator<Uint8Array> {
   // Reassign the parameter, so that consumed chunks can be collected.
   try {
     while (text !== undefined) {
-      yield text instanceof LongText ? text.bytes : text;
-      text = text instanceof LongText ? await text.next() : undefined;
+      yield text instanceof ChunkedBody ? text.bytes : text;
+      text = text instanceof ChunkedBody ? await text.next() : undefined;
     }
   } finally {
-    if (text instanceof LongText) text.leave?.();
+    if (text instanceof ChunkedBody) text.leave?.();
   }
 }
 
 /**
  * Wraps a stream as a body.
  *
- * @param isForOne whether it has a single reader, which may cancel it
+ * @param hasSingleReader whether it has a single reader, which may cancel it
  */
-export async function textFrom(source: AsyncIterable<Uint8Array>, isForOne: boolean): Promise<LongText> {
+export async function bodyFrom(
+  source: AsyncIterable<Uint8Array>,
+  hasSingleReader: boolean,
+): Promise<ChunkedBody> {
   const pieces = source[Symbol.asyncIterator]();
   const next = async (): Promise<Uint8Array | undefined> => (await pieces.next()).value;
   const first = (await next()) ?? NO_BYTES;
-  return isForOne ? new LongText(first, next, 1, () => void pieces.return?.()) : new LongText(first, next);
+  return hasSingleReader
+    ? new ChunkedBody(first, next, 1, () => void pieces.return?.())
+    : new ChunkedBody(first, next);
 }
 
 /** Renders a large value lazily, as it is read. */
-export function renderedText(value: unknown, pretty: boolean): Promise<LongText> {
-  return textFrom(renderedPieces(value, pretty), false);
+export function renderedBody(value: unknown, pretty: boolean): Promise<ChunkedBody> {
+  return bodyFrom(renderedPieces(value, pretty), false);
 }
 
 async function* renderedPieces(value: unknown, pretty: boolean): AsyncGenerator<Uint8Array> {

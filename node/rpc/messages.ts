@@ -7,7 +7,7 @@ import { Packr } from 'msgpackr';
 import { badRequest, ConsulError, ERROR_CODES } from '../../shared/errors.ts';
 import type { Stream } from '../../shared/wire/stream.ts';
 import type { Consistency, JsonReply, ReadMeta, ReadOptions, ReadReply } from './backend.ts';
-import { piecesOf, type Text } from './long-text.ts';
+import { type JsonBody, piecesOf } from './long-text.ts';
 
 /** The requested response format: a value, rendered JSON or a write result. */
 export type CallKind = 'read' | 'json' | 'write';
@@ -67,7 +67,7 @@ export function requestOf<Kind extends CallKind>(
 export const MAX_REQUEST_BYTES = 4 * 1024 * 1024;
 
 /** Bounds decoding, which blocks the event loop. A request with 2,000 checks has about 60,000 values. */
-const MOST_VALUES = 100_000;
+const MAX_VALUES = 100_000;
 
 const packr = new Packr({ useRecords: false, moreTypes: false });
 
@@ -99,7 +99,7 @@ export function packRequest(request: RpcRequest): Buffer {
 
 /** @throws ConsulError 400 if the request is malformed */
 export function unpackRequest(bytes: Uint8Array): RpcRequest {
-  if (hasMoreValues(MOST_VALUES, bytes)) throw badRequest(`more than ${MOST_VALUES} values`);
+  if (hasMoreValues(MAX_VALUES, bytes)) throw badRequest(`more than ${MAX_VALUES} values`);
   const fields = unpack(bytes);
   if (!Array.isArray(fields)) throw malformed();
   const [kind, name, args, datacenter, token, consistency, maxStaleMs, minIndex, waitMs, flags, parent, id] =
@@ -137,10 +137,10 @@ const FOLLOWING = [
 const [FIRST_EXTENSION, LAST_EXTENSION] = [0xc7, 0xc9];
 
 /** Counts values, including map keys. A container's items follow its header, so a flat scan suffices. */
-function hasMoreValues(most: number, bytes: Uint8Array): boolean {
+function hasMoreValues(limit: number, bytes: Uint8Array): boolean {
   let count = 0;
   for (let at = 0; at < bytes.length; ) {
-    if (++count > most) return true;
+    if (++count > limit) return true;
     const code = bytes[at++] as number;
     if (code >= 0xa0 && code < 0xc0) at += code & 0x1f;
     const following = code >= 0xc0 && code < 0xe0 ? (FOLLOWING[code - 0xc0] as number) : 0;
@@ -182,7 +182,7 @@ export function readReply(kind: CallKind, head: string, bytes: Uint8Array): RpcR
 }
 
 /** @throws ConsulError if the head is malformed */
-export function jsonReply(head: string, body: Text): RpcReply {
+export function jsonReply(head: string, body: JsonBody): RpcReply {
   return { kind: 'json', reply: { ...readMetaHead(head), body } };
 }
 

@@ -21,9 +21,9 @@ import {
 } from '../acl/caller.ts';
 
 /** The state lookups and ACL settings that required permissions can depend on. */
-export interface Facts {
+export interface PermissionContext {
   /** Whether listing keys requires the `list` permission. */
-  readonly listsKeysByRight: boolean;
+  readonly enableKeyListPolicy: boolean;
   /** The node's stored name, or undefined if it is unknown. */
   nodeName(node: string): string | undefined;
   /** Whether the registration changes the node itself. */
@@ -51,91 +51,102 @@ export interface Facts {
 }
 
 /** Even a no-op write grows the log, so it requires at least one write permission. */
-const orSomeRight = (needs: readonly RequiredPermission[]): readonly RequiredPermission[] =>
-  needs.length === 0 ? [withGenericDenial(WRITING_ANYTHING)] : needs;
+const orAnyWrite = (required: readonly RequiredPermission[]): readonly RequiredPermission[] =>
+  required.length === 0 ? [withGenericDenial(WRITING_ANYTHING)] : required;
 
-export function registrationNeeds(request: RegisterRequest, facts: Facts): readonly RequiredPermission[] {
-  const needs = entryNeeds(request, facts);
+export function registrationPermissions(
+  request: RegisterRequest,
+  facts: PermissionContext,
+): readonly RequiredPermission[] {
+  const required = entryPermissions(request, facts);
   const { Floating: fence } = request;
-  if (fence === undefined) return needs;
+  if (fence === undefined) return required;
   const assigned = facts.assignedNode(fence.ServiceID, fence.Generation);
   // Tells an agent with an outdated placement to refresh it.
-  if (assigned === undefined) return needs.map((need) => ({ ...need, refusal: refused(NOT_PLACED) }));
-  return facts.restatesPlacement(request) ? orNode(needs, assigned) : needs;
+  if (assigned === undefined)
+    return required.map((permission) => ({ ...permission, refusal: refused(NOT_PLACED) }));
+  return facts.restatesPlacement(request) ? orNode(required, assigned) : required;
 }
 
-function orNode(needs: readonly RequiredPermission[], node: string): readonly RequiredPermission[] {
-  return needs.map((need) => ({ ...need, or: writing('node', node) }));
+function orNode(required: readonly RequiredPermission[], node: string): readonly RequiredPermission[] {
+  return required.map((permission) => ({ ...permission, or: writing('node', node) }));
 }
 
-function entryNeeds(request: RegisterRequest, facts: Facts): readonly RequiredPermission[] {
+function entryPermissions(request: RegisterRequest, facts: PermissionContext): readonly RequiredPermission[] {
   const { Check: check, Checks: checks, Node: node, Service: service } = request;
   const ofNode = writing('node', facts.nodeName(node) ?? node);
-  const needs: RequiredPermission[] = [];
+  const required: RequiredPermission[] = [];
   const serviceId = service?.ID || service?.Service;
   if (service) {
-    needs.push(writing('service', service.Service));
+    required.push(writing('service', service.Service));
     const before = facts.serviceName(node, serviceId ?? '');
     if (before !== undefined && before !== service.Service)
-      needs.push(withGenericDenial(writing('service', before)));
+      required.push(withGenericDenial(writing('service', before)));
   }
-  if (facts.changesNode(request)) needs.push(ofNode);
+  if (facts.changesNode(request)) required.push(ofNode);
   for (const { CheckID, Name, ServiceID: id } of [...(checks ?? []), ...(check ? [check] : [])]) {
-    if (!id) needs.push(ofNode);
+    if (!id) required.push(ofNode);
     else if (id !== serviceId) {
       const name = facts.serviceName(node, id);
       // An unknown service needs no permission, since the write is rejected later.
-      if (name !== undefined) needs.push(writing('service', name));
+      if (name !== undefined) required.push(writing('service', name));
     }
-    if (id) needs.push(...replacedCheckNeeds(node, CheckID || Name || '', facts));
+    if (id) required.push(...replacedCheckPermissions(node, CheckID || Name || '', facts));
   }
-  return orSomeRight(needs);
+  return orAnyWrite(required);
 }
 
 /** Write access to the current owner of a check ID on a node. */
-function replacedCheckNeeds(node: string, checkId: string, facts: Facts): readonly RequiredPermission[] {
+function replacedCheckPermissions(
+  node: string,
+  checkId: string,
+  facts: PermissionContext,
+): readonly RequiredPermission[] {
   const owner = facts.checkedService(node, checkId);
   return owner === '' ? [writing('node', facts.nodeName(node) ?? node)] : replacing([owner]);
 }
 
 /** Write access to the new definition and to everything that it replaces, wherever that is placed. */
-export function floatingRegistrationNeeds(
+export function floatingRegistrationPermissions(
   { node, parts }: FloatingRegistration,
-  facts: Facts,
+  facts: PermissionContext,
 ): readonly RequiredPermission[] {
   return parts.flatMap(({ service, checks }) => [
     writing('service', service.Service),
     ...replacing([facts.serviceName(node.Node, service.ID), ...facts.placedServices(service.ID)]),
-    ...floatingCheckNeeds({ id: service.ID, node: node.Node, set: checks }, facts),
+    ...floatingCheckPermissions({ id: service.ID, node: node.Node, set: checks }, facts),
   ]);
 }
 
-export function floatingCheckChangeNeeds(
+export function floatingCheckChangePermissions(
   change: FloatingCheckChange,
-  facts: Facts,
+  facts: PermissionContext,
 ): readonly RequiredPermission[] {
-  return orSomeRight([...replacing(facts.placedServices(change.id)), ...floatingCheckNeeds(change, facts)]);
+  return orAnyWrite([
+    ...replacing(facts.placedServices(change.id)),
+    ...floatingCheckPermissions(change, facts),
+  ]);
 }
 
 /** Check IDs of floating services are cluster-wide: the gateway routes by them and sessions depend on them. */
-function floatingCheckNeeds(
+function floatingCheckPermissions(
   { id, node, set }: Omit<FloatingCheckChange, 'remove'>,
-  facts: Facts,
+  facts: PermissionContext,
 ): readonly RequiredPermission[] {
   return set.flatMap(({ check: { CheckID } }) => [
-    ...replacedCheckNeeds(node, CheckID, facts),
+    ...replacedCheckPermissions(node, CheckID, facts),
     ...replacing([facts.otherCheckOwner(CheckID, id)]),
   ]);
 }
 
 /** The assigned agent may remove a service too, by naming the generation of its placement. */
-export function floatingRemovalNeeds(
+export function floatingRemovalPermissions(
   { generation, id }: FloatingDeregistration,
-  facts: Facts,
+  facts: PermissionContext,
 ): readonly RequiredPermission[] {
-  const needs = replacing(facts.placedServices(id));
+  const required = replacing(facts.placedServices(id));
   const assigned = facts.assignedNode(id, generation);
-  return assigned === undefined ? needs : orNode(needs, assigned);
+  return assigned === undefined ? required : orNode(required, assigned);
 }
 
 /** The denial omits the service's name, which the caller may have no permission to read. */
@@ -149,24 +160,27 @@ export const writingTree = (prefix: string): AclPermission => ({
   name: prefix,
 });
 
-export function listing(prefix: string, { listsKeysByRight }: Facts): readonly RequiredPermission[] {
-  return listsKeysByRight ? [{ resource: 'key', access: 'list', name: prefix }] : [];
+export function listing(
+  prefix: string,
+  { enableKeyListPolicy }: PermissionContext,
+): readonly RequiredPermission[] {
+  return enableKeyListPolicy ? [{ resource: 'key', access: 'list', name: prefix }] : [];
 }
 
 export function sessionDestroyNeeds(
   { id }: { readonly id: string },
-  facts: Facts,
+  facts: PermissionContext,
   accessor: string,
 ): readonly RequiredPermission[] {
-  const needs = ofSession(id, facts);
-  if (!facts.isForeignSession(id, accessor)) return needs;
+  const required = ofSession(id, facts);
+  if (!facts.isForeignSession(id, accessor)) return required;
   const refusal = permissionDenied(
     "destroying a session created by a token with other policies requires 'operator:write'",
   );
-  return [...needs, { ...writing('operator'), refusal }];
+  return [...required, { ...writing('operator'), refusal }];
 }
 
-export function ofSession(id: string, facts: Facts): readonly RequiredPermission[] {
+export function ofSession(id: string, facts: PermissionContext): readonly RequiredPermission[] {
   const node = facts.nodeOfSession(id);
   return node === undefined ? [] : [writing('session', node)];
 }
@@ -202,29 +216,29 @@ function servicesIn(value: unknown): readonly string[] {
 /** Reports every denied operation of a transaction, in which case none is applied. */
 export function refusedOperations(
   { ops }: { readonly ops: readonly TxnOp[] },
-  refusal: (needs: readonly RequiredPermission[]) => string | undefined,
-  facts: Facts,
+  refusal: (required: readonly RequiredPermission[]) => string | undefined,
+  facts: PermissionContext,
 ): TxnOutcome | undefined {
   const errors = ops.flatMap((op, i): TxnError[] => {
-    const problem = refusal(operationNeeds(op, facts));
+    const problem = refusal(operationPermissions(op, facts));
     return problem === undefined ? [] : [{ OpIndex: i, What: problem }];
   });
   return errors.length === 0 ? undefined : { Results: null, Errors: errors };
 }
 
 /** The individual operations are authorized by `refusedOperations`. */
-export function transactionNeeds(
+export function transactionPermissions(
   { ops }: { readonly ops: readonly TxnOp[] },
-  facts: Facts,
+  facts: PermissionContext,
 ): readonly RequiredPermission[] {
-  return ops.some((op) => operationNeeds(op, facts).length > 0) ? [] : orSomeRight([]);
+  return ops.some((op) => operationPermissions(op, facts).length > 0) ? [] : orAnyWrite([]);
 }
 
 const KEY_READS = ['get', 'get-or-empty', 'get-tree'];
 const KEY_CHECKS = ['check-index', 'check-session'];
 
 /** Reads require no permission, because their results are filtered instead. */
-function operationNeeds(op: TxnOp, facts: Facts): readonly RequiredPermission[] {
+function operationPermissions(op: TxnOp, facts: PermissionContext): readonly RequiredPermission[] {
   if (op.kind === 'kv') {
     if (KEY_READS.includes(op.verb)) return [];
     if (KEY_CHECKS.includes(op.verb)) return [reading('key', op.key)];
@@ -241,6 +255,6 @@ function operationNeeds(op: TxnOp, facts: Facts): readonly RequiredPermission[] 
   if (!ServiceID) return [writing('node', facts.nodeName(Node) ?? Node)];
   return [
     writing('service', facts.serviceName(Node, ServiceID) ?? ServiceName),
-    ...replacedCheckNeeds(Node, CheckID || Name, facts),
+    ...replacedCheckPermissions(Node, CheckID || Name, facts),
   ];
 }

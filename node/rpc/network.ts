@@ -16,13 +16,13 @@ export interface RpcNetwork {
   listen(
     host: string,
     port: number,
-    accept: (socket: AcceptedSocket, proof?: PeerProof) => void,
+    accept: (socket: AcceptedSocket, proof?: PeerCredentials) => void,
     mayConnect: (socket: AcceptedSocket) => boolean,
   ): Promise<BoundPort>;
 }
 
 /** The authenticated properties of a peer. */
-export interface PeerProof {
+export interface PeerCredentials {
   readonly isEncrypted: boolean;
   /** Whether the peer presented a certificate signed by a trusted CA. */
   readonly isCertified: boolean;
@@ -32,7 +32,7 @@ export interface PeerProof {
   readonly knowsGossipKey: boolean;
 }
 
-export const NOTHING_PROVED: PeerProof = {
+export const UNAUTHENTICATED: PeerCredentials = {
   isEncrypted: false,
   isCertified: false,
   hasName: () => false,

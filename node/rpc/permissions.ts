@@ -16,23 +16,23 @@ import type { Resource } from '../acl/rules.ts';
 import type { ReadEndpoint, WriteEndpoint } from './endpoint.ts';
 import type * as endpoints from './endpoints.ts';
 import {
-  type Facts,
-  floatingCheckChangeNeeds,
-  floatingRegistrationNeeds,
-  floatingRemovalNeeds,
+  floatingCheckChangePermissions,
+  floatingRegistrationPermissions,
+  floatingRemovalPermissions,
   listing,
   ofEntry,
   ofSession,
+  type PermissionContext,
   refusedOperations,
-  registrationNeeds,
+  registrationPermissions,
   sessionDestroyNeeds,
-  transactionNeeds,
+  transactionPermissions,
   writingEntry,
   writingTree,
 } from './needs.ts';
 import {
+  canReadInstance,
   isNamed,
-  seesInstance,
   visibleChecks,
   visibleDefinitions,
   visibleEntries,
@@ -53,8 +53,8 @@ export interface ReadPermission<Args, Result> {
   /** The endpoint needs no authorization and ignores unknown tokens. */
   readonly isOpen?: true;
   /** Returns a token to authorize with instead of the caller's, or ''. */
-  readonly actsAs?: (args: Args, facts: Facts) => string;
-  readonly needs?: (args: Args, facts: Facts, accessor: string) => readonly RequiredPermission[];
+  readonly actsAs?: (args: Args, facts: PermissionContext) => string;
+  readonly needs?: (args: Args, facts: PermissionContext, accessor: string) => readonly RequiredPermission[];
   /** See `WritePermission.refuse`. */
   readonly refuse?: WritePermission<Args, Result>['refuse'];
   /**
@@ -64,21 +64,21 @@ export interface ReadPermission<Args, Result> {
    */
   readonly filter?: {
     readonly by: readonly Dependence[];
-    readonly keep: ((value: Result, sieve: AclFilter, args: Args) => Result) | 'parts';
+    readonly keep: ((value: Result, aclFilter: AclFilter, args: Args) => Result) | 'parts';
   };
 }
 
 export interface WritePermission<Args, Result> {
   /** The endpoint needs no authorization and ignores unknown tokens. */
   readonly isOpen?: true;
-  readonly needs: (args: Args, facts: Facts, accessor: string) => readonly RequiredPermission[];
+  readonly needs: (args: Args, facts: PermissionContext, accessor: string) => readonly RequiredPermission[];
   /** Filters the result for the caller. */
-  readonly keep?: (value: Result, sieve: AclFilter) => Result;
+  readonly keep?: (value: Result, aclFilter: AclFilter) => Result;
   /** Builds the response for a denial that does not fail the whole request. */
   readonly refuse?: (
     args: Args,
     refusal: (needs: readonly RequiredPermission[]) => string | undefined,
-    facts: Facts,
+    facts: PermissionContext,
   ) => Result | undefined;
 }
 
@@ -100,24 +100,27 @@ const OPERATOR_READ = { needs: () => [reading('operator')] };
 const OPERATOR_WRITE = { needs: () => [writing('operator')] };
 
 /** An archive holds all secrets, and restoring one replaces them. */
-export const SNAPSHOT_NEEDS = [writing('acl')];
+export const SNAPSHOT_PERMISSIONS = [writing('acl')];
 
 export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[K]> } = {
   // Open to the first caller.
   aclBootstrap: { isOpen: true, needs: nothing },
   aclTokenList: {
     ...ACL_READ,
-    filter: { by: ['secrets'], keep: (tokens, sieve) => tokens.map((token) => visibleToken(token, sieve)) },
+    filter: {
+      by: ['secrets'],
+      keep: (tokens, aclFilter) => tokens.map((token) => visibleToken(token, aclFilter)),
+    },
   },
   aclTokenRead: {
     ...ACL_READ,
-    filter: { by: ['secrets'], keep: (token, sieve) => token && visibleToken(token, sieve) },
+    filter: { by: ['secrets'], keep: (token, aclFilter) => token && visibleToken(token, aclFilter) },
   },
   aclTokenExpanded: {
     ...ACL_READ,
     filter: {
       by: ['secrets'],
-      keep: (found, sieve) => found && { ...found, token: visibleToken(found.token, sieve) },
+      keep: (found, aclFilter) => found && { ...found, token: visibleToken(found.token, aclFilter) },
     },
   },
   // The secret itself authorizes the request.
@@ -149,34 +152,37 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   catalogListNodes: {
     filter: {
       by: ['node'],
-      keep: (nodes, sieve) => sieve.list(nodes, ({ Node }) => sieve.canRead('node', Node)),
+      keep: (nodes, aclFilter) => aclFilter.list(nodes, ({ Node }) => aclFilter.canRead('node', Node)),
     },
   },
   catalogListServices: {
     filter: {
       by: ['service'],
-      keep: (services, sieve) => sieve.entries(services, (name) => sieve.canRead('service', name)),
+      keep: (services, aclFilter) =>
+        aclFilter.entries(services, (name) => aclFilter.canRead('service', name)),
     },
   },
   catalogServiceNodes: {
     filter: {
       by: ['node', 'service'],
-      keep: (instances, sieve, { kind, service }) =>
-        sieve.list(
+      keep: (instances, aclFilter, { kind, service }) =>
+        aclFilter.list(
           instances,
           (each) =>
-            seesInstance(sieve, each.Node, each.ServiceName) &&
-            (kind === 'service' || sieve.canRead('service', service)),
+            canReadInstance(aclFilter, each.Node, each.ServiceName) &&
+            (kind === 'service' || aclFilter.canRead('service', service)),
         ),
     },
   },
   catalogNodeServices: {
     filter: {
       by: ['node', 'service'],
-      keep(found, sieve) {
-        if (found === null || !sieve.canRead('node', found.Node.Node))
-          return sieve.unless(found !== null, found, null);
-        const Services = sieve.entries(found.Services, (_, { Service }) => sieve.canRead('service', Service));
+      keep(found, aclFilter) {
+        if (found === null || !aclFilter.canRead('node', found.Node.Node))
+          return aclFilter.unless(found !== null, found, null);
+        const Services = aclFilter.entries(found.Services, (_, { Service }) =>
+          aclFilter.canRead('service', Service),
+        );
         return { ...found, Services };
       },
     },
@@ -184,18 +190,21 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   catalogNodeServiceList: {
     filter: {
       by: ['node', 'service'],
-      keep(found, sieve) {
+      keep(found, aclFilter) {
         const { Node, Services } = found;
         if (Node === null) return found;
-        if (!sieve.canRead('node', Node.Node))
-          return sieve.unless(true, found, { Node: null, Services: null });
+        if (!aclFilter.canRead('node', Node.Node))
+          return aclFilter.unless(true, found, { Node: null, Services: null });
         if (Services === null) return found;
-        return { Node, Services: sieve.list(Services, ({ Service }) => sieve.canRead('service', Service)) };
+        return {
+          Node,
+          Services: aclFilter.list(Services, ({ Service }) => aclFilter.canRead('service', Service)),
+        };
       },
     },
   },
   catalogListDatacenters: { isOpen: true },
-  catalogRegister: { needs: registrationNeeds },
+  catalogRegister: { needs: registrationPermissions },
   catalogDeregister: {
     needs({ CheckID, Node, ServiceID }, facts) {
       const node = writing('node', Node);
@@ -214,24 +223,26 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
     needs: ({ gateway }) => [reading('service', gateway)],
     filter: {
       by: ['service'],
-      keep: (found, sieve) =>
-        found && sieve.list(found, ({ Service }) => sieve.canRead('service', Service.Name)),
+      keep: (found, aclFilter) =>
+        found && aclFilter.list(found, ({ Service }) => aclFilter.canRead('service', Service.Name)),
     },
   },
   catalogServiceAtAddress: {
     filter: {
       by: ['service'],
-      keep: (name, sieve) => sieve.unless(name !== '' && !sieve.canRead('service', name), name, ''),
+      keep: (name, aclFilter) =>
+        aclFilter.unless(name !== '' && !aclFilter.canRead('service', name), name, ''),
     },
   },
   catalogHolders: {
     filter: {
       by: ['node', 'service'],
-      keep({ Carrier, Nodes, Services }, sieve) {
-        const seen = sieve.list([...Nodes.keys()], (i) => {
+      keep({ Carrier, Nodes, Services }, aclFilter) {
+        const seen = aclFilter.list([...Nodes.keys()], (i) => {
           const service = Services[i] ?? '';
           return (
-            sieve.canRead('node', Nodes[i] ?? '') || (service !== '' && sieve.canRead('service', service))
+            aclFilter.canRead('node', Nodes[i] ?? '') ||
+            (service !== '' && aclFilter.canRead('service', service))
           );
         });
         const names = seen.map((i) => Nodes[i] ?? '');
@@ -239,7 +250,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
           Nodes: names,
           Services: seen
             .map((i) => Services[i] ?? '')
-            .map((name) => sieve.unless(name !== '' && !sieve.canRead('service', name), name, '')),
+            .map((name) => aclFilter.unless(name !== '' && !aclFilter.canRead('service', name), name, '')),
           Carrier: Carrier !== null && names.includes(Carrier) ? Carrier : null,
         };
       },
@@ -260,12 +271,15 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
     needs: ({ prefix }, facts) => listing(prefix, facts),
     filter: {
       by: ['key'],
-      keep: (entries, sieve) => sieve.list(entries, ({ Key }) => sieve.canRead('key', Key)),
+      keep: (entries, aclFilter) => aclFilter.list(entries, ({ Key }) => aclFilter.canRead('key', Key)),
     },
   },
   kvListKeys: {
     needs: ({ prefix }, facts) => listing(prefix, facts),
-    filter: { by: ['key'], keep: (keys, sieve) => sieve.list(keys, (key) => sieve.canRead('key', key)) },
+    filter: {
+      by: ['key'],
+      keep: (keys, aclFilter) => aclFilter.list(keys, (key) => aclFilter.canRead('key', key)),
+    },
   },
   kvApply: {
     needs: ({ key, verb }) => [verb === 'delete-tree' ? writingTree(key) : writing('key', key)],
@@ -273,7 +287,8 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   kvVersioningList: {
     filter: {
       by: ['key'],
-      keep: (prefixes, sieve) => sieve.list(prefixes, ({ Prefix }) => sieve.canRead('key', Prefix)),
+      keep: (prefixes, aclFilter) =>
+        aclFilter.list(prefixes, ({ Prefix }) => aclFilter.canRead('key', Prefix)),
     },
   },
   kvVersioningEnable: { needs: ({ prefix }) => [writingTree(prefix)] },
@@ -281,7 +296,10 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   kvVersionsGet: { needs: ({ key }) => [reading('key', key)] },
   kvDeletedKeys: {
     needs: ({ prefix }, facts) => listing(prefix, facts),
-    filter: { by: ['key'], keep: (keys, sieve) => sieve.list(keys, (key) => sieve.canRead('key', key)) },
+    filter: {
+      by: ['key'],
+      keep: (keys, aclFilter) => aclFilter.list(keys, (key) => aclFilter.canRead('key', key)),
+    },
   },
   kvVersionsPurge: { needs: ({ key, isPrefix }) => [isPrefix ? writingTree(key) : writing('key', key)] },
   kvRollback: { needs: ({ key }) => [writing('key', key)] },
@@ -312,7 +330,8 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   coordinateListNodes: {
     filter: {
       by: ['node'],
-      keep: (coordinates, sieve) => sieve.list(coordinates, ({ Node }) => sieve.canRead('node', Node)),
+      keep: (coordinates, aclFilter) =>
+        aclFilter.list(coordinates, ({ Node }) => aclFilter.canRead('node', Node)),
     },
   },
   coordinateNode: { needs: ({ node }) => [reading('node', node)] },
@@ -332,10 +351,10 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   configEntryList: {
     filter: {
       by: ['service', 'intention', 'mesh'],
-      keep: (entries, sieve) =>
-        sieve.list(entries, ({ Kind, Name }) =>
+      keep: (entries, aclFilter) =>
+        aclFilter.list(entries, ({ Kind, Name }) =>
           ofEntry('read', { kind: Kind, name: Name }).every((need) =>
-            sieve.canRead(need.resource, need.name),
+            aclFilter.canRead(need.resource, need.name),
           ),
         ),
     },
@@ -352,7 +371,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   internalLocks: {
     filter: {
       by: ['key'],
-      keep: (locks, sieve) => sieve.list(locks, ({ Key }) => sieve.canRead('key', Key)),
+      keep: (locks, aclFilter) => aclFilter.list(locks, ({ Key }) => aclFilter.canRead('key', Key)),
     },
   },
   internalServiceSummary: { filter: { by: ['node', 'service'], keep: 'parts' } },
@@ -373,11 +392,11 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   floatingGet: { needs: ({ node }) => [writing('node', node)] },
   floatingHostBound: OPERATOR_READ,
   floatingList: OPERATOR_READ,
-  floatingRegister: { needs: floatingRegistrationNeeds },
-  floatingChecks: { needs: floatingCheckChangeNeeds },
+  floatingRegister: { needs: floatingRegistrationPermissions },
+  floatingChecks: { needs: floatingCheckChangePermissions },
   floatingAssign: OPERATOR_WRITE,
   floatingDeregister: {
-    needs: floatingRemovalNeeds,
+    needs: floatingRemovalPermissions,
     // An unknown ID gets the usual result, without a log entry for a caller who may write nothing.
     refuse: ({ id }, refusal, facts) =>
       facts.placedServices(id).length === 0 && refusal([WRITING_ANYTHING]) !== undefined ? 0 : undefined,
@@ -403,21 +422,21 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   preparedQueryGet: {
     filter: {
       by: ['query', 'secrets'],
-      keep: (queries, sieve) => queries.map((query) => visibleQuery(query, sieve, isNamed(query))),
+      keep: (queries, aclFilter) => queries.map((query) => visibleQuery(query, aclFilter, isNamed(query))),
     },
   },
   preparedQueryList: {
     filter: {
       by: ['query', 'secrets'],
-      keep(queries, sieve) {
-        if (sieve.canReadSecrets) return queries;
+      keep(queries, aclFilter) {
+        if (aclFilter.canReadSecrets) return queries;
         const named = queries.filter(isNamed);
-        return sieve.list(named, ({ Name }) => sieve.canRead('query', Name)).map(withoutToken);
+        return aclFilter.list(named, ({ Name }) => aclFilter.canRead('query', Name)).map(withoutToken);
       },
     },
   },
   preparedQueryExplain: {
-    filter: { by: ['query', 'secrets'], keep: (query, sieve) => visibleQuery(query, sieve, true) },
+    filter: { by: ['query', 'secrets'], keep: (query, aclFilter) => visibleQuery(query, aclFilter, true) },
   },
   preparedQueryExecute: {
     actsAs: ({ query }, facts) => facts.tokenOfQuery(query),
@@ -427,7 +446,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
     filter: { by: ['node', 'service'], keep: visibleMatches },
   },
 
-  txnApply: { needs: transactionNeeds, refuse: refusedOperations, keep: visibleOutcome },
+  txnApply: { needs: transactionPermissions, refuse: refusedOperations, keep: visibleOutcome },
   txnRead: {
     refuse: refusedOperations,
     filter: { by: ['key', 'node', 'service'], keep: visibleOutcome },

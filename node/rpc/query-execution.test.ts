@@ -3,7 +3,7 @@ import { noPathToDatacenter } from '../../shared/errors.ts';
 import type { HealthEntry } from '../../shared/model/catalog.ts';
 import type { QueryFailover, QueryMatches } from '../../shared/model/prepared-query.ts';
 import { SeededRandom } from '../../shared/simulated-env.ts';
-import type { AskDatacenter, QueryExecution } from './query-execution.ts';
+import type { DatacenterReader, QueryExecution } from './query-execution.ts';
 import { executeQuery } from './query-execution.ts';
 
 const EXECUTION: QueryExecution = {
@@ -44,28 +44,31 @@ function matches(letters: string, rest: Partial<QueryMatches> = {}, failover = N
   };
 }
 
-interface Asked {
+interface RecordedRead {
   readonly name: string;
   readonly args: unknown;
   readonly datacenter: string;
 }
 
 /** A synchronous fake reader that records its requests. */
-function asking(answer: (asked: Asked) => unknown): { ask: AskDatacenter; asked: Asked[] } {
-  const asked: Asked[] = [];
-  const ask: AskDatacenter = (endpoint, args, datacenter) => {
+function fakeReader(respond: (requests: RecordedRead) => unknown): {
+  ask: DatacenterReader;
+  asked: RecordedRead[];
+} {
+  const requests: RecordedRead[] = [];
+  const ask: DatacenterReader = (endpoint, args, datacenter) => {
     const question = { name: endpoint.name, args, datacenter };
-    asked.push(question);
-    return answer(question) as never;
+    requests.push(question);
+    return respond(question) as never;
   };
-  return { ask, asked };
+  return { ask, asked: requests };
 }
 
 const letters = (nodes: readonly HealthEntry[]) => nodes.map((entry) => entry.Node.Node).join('');
 
 describe('executing a query', () => {
   it('is synchronous with a synchronous reader, and shuffles the nodes', () => {
-    const { ask, asked } = asking(() => matches('abcd'));
+    const { ask, asked } = fakeReader(() => matches('abcd'));
     const orders = new Set<string>();
     const random = new SeededRandom(1);
     for (let i = 0; i < 200; i++) {
@@ -80,12 +83,12 @@ describe('executing a query', () => {
   });
 
   it('sorts by distance, breaks ties randomly and puts the near node first', async () => {
-    const { ask } = asking(() => matches('abcd', { ranks: [2, 1, 0, 0], near: 'D' }));
+    const { ask } = fakeReader(() => matches('abcd', { ranks: [2, 1, 0, 0], near: 'D' }));
     for (let seed = 1; seed < 20; seed++) {
       const { nodes } = await executeQuery(ask, EXECUTION, new SeededRandom(seed));
       expect(letters(nodes)).toBe('dcba');
     }
-    const equal = asking(() => matches('abcd', { ranks: [1, 0, 0, 0] }));
+    const equal = fakeReader(() => matches('abcd', { ranks: [1, 0, 0, 0] }));
     const orders = new Set<string>();
     for (let seed = 1; seed < 60; seed++)
       orders.add(letters((await executeQuery(equal.ask, EXECUTION, new SeededRandom(seed))).nodes));
@@ -95,19 +98,19 @@ describe('executing a query', () => {
 
   it('searches only the first ten entries for the near node', async () => {
     const names = 'abcdefghijkl';
-    const { ask } = asking(() => matches(names, { ranks: [...names].map((_, i) => i), near: 'k' }));
+    const { ask } = fakeReader(() => matches(names, { ranks: [...names].map((_, i) => i), near: 'k' }));
     expect(letters((await executeQuery(ask, EXECUTION, new SeededRandom(1))).nodes)).toBe(names);
   });
 
   it('applies the limit', async () => {
-    const { ask } = asking(() => matches('abcd', { ranks: [3, 2, 1, 0] }));
+    const { ask } = fakeReader(() => matches('abcd', { ranks: [3, 2, 1, 0] }));
     expect(letters((await executeQuery(ask, { ...EXECUTION, limit: 2 }, new SeededRandom(1))).nodes)).toBe(
       'dc',
     );
   });
 
   it('sends the source address only if the query needs it', async () => {
-    const { ask, asked } = asking(() => matches('a', { wantsSource: asked.length === 1 }));
+    const { ask, asked } = fakeReader(() => matches('a', { wantsSource: asked.length === 1 }));
     await executeQuery(ask, EXECUTION, new SeededRandom(1));
     expect(asked.map(({ args }) => (args as { sourceAddress: string }).sourceAddress)).toEqual([
       '',
@@ -122,7 +125,7 @@ describe('failover', () => {
     found: Readonly<Record<string, string | Error>>,
     known: string[],
   ) => {
-    const { ask, asked } = asking(({ name, datacenter }) => {
+    const { ask, asked } = fakeReader(({ name, datacenter }) => {
       if (name === 'Catalog.ListDatacenters') return known;
       const there = found[datacenter] ?? '';
       if (there instanceof Error) throw there;

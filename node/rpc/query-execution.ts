@@ -11,7 +11,7 @@ import type { ReadEndpoint } from './endpoint.ts';
 import { catalogListDatacenters, preparedQueryExecute, preparedQueryExecuteRemote } from './endpoints.ts';
 
 /** Reads from a datacenter ('' for the local one) with the request's consistency mode and token. */
-export type AskDatacenter = <Args, Result>(
+export type DatacenterReader = <Args, Result>(
   endpoint: ReadEndpoint<Args, Result>,
   args: Args,
   datacenter: string,
@@ -47,36 +47,36 @@ export interface ExecutedQuery {
 }
 
 /** How far down the list to search for the near node. Sorting by distance puts it close to the top. */
-const DEEPEST_NEAR = 10;
+const NEAR_SEARCH_DEPTH = 10;
 
 /**
  * Skips failover datacenters that return an error.
  *
  * @throws ConsulError `not-found` for an unknown query, or the first datacenter's error; as a rejection if
- * `ask` is asynchronous
+ * `read` is asynchronous
  */
 export function executeQuery(
-  ask: AskDatacenter,
+  read: DatacenterReader,
   execution: QueryExecution,
   random: Random,
 ): MaybePromise<ExecutedQuery> {
   const first = { ...execution, sourceAddress: '' };
-  return chain(askFirst(ask, first), (found) => {
+  return chain(readFirst(read, first), (found) => {
     // Most queries do not depend on the source address, and omitting it lets all clients share one cached
     // result.
-    const matches = found.wantsSource && execution.sourceAddress !== '' ? askFirst(ask, execution) : found;
+    const matches = found.wantsSource && execution.sourceAddress !== '' ? readFirst(read, execution) : found;
     return chain(matches, (local) => {
       const datacenter = execution.datacenter || execution.ownDatacenter;
       const executed = executedBy(local, datacenter, execution.limit, random, 0);
       if (executed.nodes.length > 0 || !mayFailOver(local.service.Failover)) return executed;
-      return failOver(ask, execution, local, executed, random);
+      return failOver(read, execution, local, executed, random);
     });
   });
 }
 
-function askFirst(ask: AskDatacenter, execution: QueryExecution): MaybePromise<QueryMatches> {
+function readFirst(read: DatacenterReader, execution: QueryExecution): MaybePromise<QueryMatches> {
   const { query, connect, near, agentNode, sourceAddress } = execution;
-  return ask(preparedQueryExecute, { query, connect, near, agentNode, sourceAddress }, execution.datacenter);
+  return read(preparedQueryExecute, { query, connect, near, agentNode, sourceAddress }, execution.datacenter);
 }
 
 function mayFailOver({
@@ -88,13 +88,13 @@ function mayFailOver({
 }
 
 async function failOver(
-  ask: AskDatacenter,
+  read: DatacenterReader,
   execution: QueryExecution,
   local: QueryMatches,
   nothing: ExecutedQuery,
   random: Random,
 ): Promise<ExecutedQuery> {
-  const known = await ask(catalogListDatacenters, {}, '');
+  const known = await read(catalogListDatacenters, {}, '');
   let last = nothing;
   let failovers = 0;
   for (const { Datacenter: datacenter, Peer: peer } of failoverOrder(
@@ -111,7 +111,7 @@ async function failOver(
     const args = { service, dns, connect: execution.connect };
     let remote: QueryMatches;
     try {
-      remote = await ask(preparedQueryExecuteRemote, args, datacenter);
+      remote = await read(preparedQueryExecuteRemote, args, datacenter);
     } catch {
       // Fail over to the next target.
       continue;
@@ -167,7 +167,7 @@ function inOrder({ nodes, ranks, near }: QueryMatches, random: Random): HealthEn
   if (near === '') return ordered;
   const wanted = near.toLowerCase();
   const at = ordered
-    .slice(0, DEEPEST_NEAR)
+    .slice(0, NEAR_SEARCH_DEPTH)
     .findIndex(({ Node: { Node: name } }) => name.toLowerCase() === wanted);
   if (at > 0) [ordered[0], ordered[at]] = [ordered[at] as HealthEntry, ordered[0] as HealthEntry];
   return ordered;

@@ -18,12 +18,12 @@ import type { RpcTlsProfile } from '../tls/agent-tls.ts';
 import { gossipIdentity, isHolder } from '../tls/gossip-identity.ts';
 import { isServiceCertificate } from '../tls/spiffe.ts';
 import { clientTrustAnchors } from '../tls/trust-anchors.ts';
-import { KEEP_ALIVE_MS, type PeerProof, type RpcNetwork, tcpNetwork } from './network.ts';
+import { KEEP_ALIVE_MS, type PeerCredentials, type RpcNetwork, tcpNetwork } from './network.ts';
 
 export interface RpcSecurity {
   readonly clock: Clock;
   /** The current TLS profile. Returns a new object after each reload. */
-  readonly manner: () => RpcTlsProfile;
+  readonly tlsProfile: () => RpcTlsProfile;
   /**
    * The gossip keys shared with a datacenter's servers, primary first. Without an argument, the keys of all
    * pools.
@@ -44,7 +44,7 @@ export function serverNameIn(datacenter: string, domain: string): string {
 }
 
 export function secureNetwork(security: RpcSecurity): RpcNetwork {
-  const { clock, gossipKeys, handshakeTimeoutMs, manner } = security;
+  const { clock, gossipKeys, handshakeTimeoutMs, tlsProfile } = security;
   return {
     connect: (host, port) => dial(security, host, port),
     listen(host, port, accept, mayConnect) {
@@ -56,7 +56,7 @@ export function secureNetwork(security: RpcSecurity): RpcNetwork {
           accept(socket);
           socket.resume();
         },
-        onSecure: (socket) => accept(socket, proofOf(socket, manner(), gossipKeys())),
+        onSecure: (socket) => accept(socket, proofOf(socket, tlsProfile(), gossipKeys())),
       });
       return tcpNetwork.listen(host, port, take, mayConnect);
     },
@@ -64,11 +64,11 @@ export function secureNetwork(security: RpcSecurity): RpcNetwork {
 }
 
 function dial(security: RpcSecurity, host: string, port: number) {
-  const { datacenterOf, domain, gossipKeys, manner, usesGossipKey } = security;
+  const { datacenterOf, domain, gossipKeys, tlsProfile, usesGossipKey } = security;
   const datacenter = datacenterOf(joinHostPort(host, port));
   const keys = usesGossipKey ? gossipKeys(datacenter) : [];
   const byKey = keys[0] && gossipIdentity(keys[0]);
-  const { limits, own, serverAuthorities, verifyOutgoing, verifyServerHostname } = manner();
+  const { limits, own, serverAuthorities, verifyOutgoing, verifyServerHostname } = tlsProfile();
   if (verifyOutgoing)
     return secured({
       host,
@@ -112,12 +112,12 @@ function secured(options: ConnectionOptions): TLSSocket {
 }
 
 /** Memoizes the options until a reload or a change of the primary gossip key. */
-function serverOptions({ gossipKeys, manner }: RpcSecurity): () => TlsOptions | undefined {
-  let before: { readonly manner: RpcTlsProfile; readonly key: Uint8Array | undefined } | undefined;
+function serverOptions({ gossipKeys, tlsProfile }: RpcSecurity): () => TlsOptions | undefined {
+  let before: { readonly tlsProfile: RpcTlsProfile; readonly key: Uint8Array | undefined } | undefined;
   let options: TlsOptions | undefined;
   return () => {
-    const now = { manner: manner(), key: gossipKeys()[0] };
-    if (now.manner === before?.manner && now.key === before.key) return options;
+    const now = { manner: tlsProfile(), key: gossipKeys()[0] };
+    if (now.manner === before?.tlsProfile && now.key === before.key) return options;
     before = now;
     const own = now.manner.own ?? (now.key && gossipIdentity(now.key));
     options = own && {
@@ -129,10 +129,10 @@ function serverOptions({ gossipKeys, manner }: RpcSecurity): () => TlsOptions | 
       requestCert: true,
       rejectUnauthorized: false,
       SNICallback(name, done) {
-        const asked = gossipKeys()
+        const identity = gossipKeys()
           .map(gossipIdentity)
           .find(({ serverName }) => serverName === name);
-        done(null, asked && createSecureContext({ cert: asked.cert, key: asked.key }));
+        done(null, identity && createSecureContext({ cert: identity.cert, key: identity.key }));
       },
     };
     return options;
@@ -143,7 +143,7 @@ function proofOf(
   socket: TLSSocket,
   { authorities }: RpcTlsProfile,
   gossipKeys: readonly Uint8Array[],
-): PeerProof {
+): PeerCredentials {
   const certificate = socket.getPeerX509Certificate();
   const isCertified = socket.authorized && authorities.length > 0;
   return {

@@ -22,24 +22,24 @@ export interface RpcService {
    * @param signal set for blocking queries; aborts if the caller cancels or disconnects
    * @throws ConsulError, synchronously or as a rejection
    */
-  answer(request: RpcRequest, signal: AbortSignal | undefined): Promise<RpcReply>;
+  serve(request: RpcRequest, signal: AbortSignal | undefined): Promise<RpcReply>;
 }
 
 /** Maximum concurrent snapshot transfers. Each requires a pass over the state. */
 const MAX_SNAPSHOTS = 16;
 /** The idle timeout of a stream, long enough for a leader to verify and apply the last chunk. */
-const STILL_LIMIT_MS = 120_000;
+const IDLE_TIMEOUT_MS = 120_000;
 
 export function serveRpc(calls: RpcService, snapshots: SnapshotService, clock: Clock): Service {
   let served = 0;
   return {
     request(stream, head, body) {
-      if (head === '') void answerCall(stream, body, calls, clock);
+      if (head === '') void serveCall(stream, body, calls, clock);
       else if (served >= MAX_SNAPSHOTS) stream.cancel();
       else {
         served++;
-        endWhenStill(stream, clock);
-        void answerSnapshot(stream, head, body, snapshots)
+        cancelWhenIdle(stream, clock);
+        void serveSnapshot(stream, head, body, snapshots)
           .catch((error: unknown) => sendError(stream, toConsulError(error)))
           .finally(() => served--);
       }
@@ -47,21 +47,21 @@ export function serveRpc(calls: RpcService, snapshots: SnapshotService, clock: C
   };
 }
 
-async function answerCall(stream: Stream, body: Body, calls: RpcService, clock: Clock): Promise<void> {
+async function serveCall(stream: Stream, body: Body, calls: RpcService, clock: Clock): Promise<void> {
   try {
     const bytes = body instanceof Uint8Array ? body : await collect(body, MAX_REQUEST_BYTES);
     if (!(bytes instanceof Uint8Array)) throw badRequest('malformed RPC message');
     const request = unpackRequest(bytes);
     const mayWait = request.kind !== 'write' && request.minIndex > 0;
-    sendReply(stream, await calls.answer(request, mayWait ? endOf(stream) : undefined));
-    if (!stream.isClosed) endWhenStill(stream, clock);
+    sendReply(stream, await calls.serve(request, mayWait ? abortSignalOf(stream) : undefined));
+    if (!stream.isClosed) cancelWhenIdle(stream, clock);
   } catch (error) {
     sendError(stream, asRemoteError(toConsulError(error)));
   }
 }
 
 /** Returns a signal that aborts if the stream is cancelled. */
-function endOf(stream: Stream): AbortSignal {
+function abortSignalOf(stream: Stream): AbortSignal {
   const controller = new AbortController();
   stream.listener = {
     closed(error) {
@@ -72,7 +72,7 @@ function endOf(stream: Stream): AbortSignal {
   return controller.signal;
 }
 
-async function answerSnapshot(
+async function serveSnapshot(
   stream: Stream,
   head: string,
   body: Body,
@@ -97,11 +97,11 @@ async function answerSnapshot(
 }
 
 /** Cancels a stalled stream, so that it neither pins a snapshot nor blocks other restores. */
-function endWhenStill(stream: Stream, clock: Clock): void {
+function cancelWhenIdle(stream: Stream, clock: Clock): void {
   const before = stream.movedBytes;
-  clock.setTimer(STILL_LIMIT_MS, () => {
+  clock.setTimer(IDLE_TIMEOUT_MS, () => {
     if (stream.isClosed) return;
     if (stream.movedBytes === before) stream.cancel();
-    else endWhenStill(stream, clock);
+    else cancelWhenIdle(stream, clock);
   });
 }

@@ -53,22 +53,22 @@ const NO_BYTES = new Uint8Array(0);
 export function remoteSnapshots(address: string, pool: ConnectionPool): SnapshotService {
   return {
     async save(request) {
-      const { body, head } = await pool.ask(address, snapshotHead(request), NO_BYTES);
+      const { body, head } = await pool.request(address, snapshotHead(request), NO_BYTES);
       return { meta: readMetaHead(head).meta, archive: body instanceof Uint8Array ? once(body) : body };
     },
     async restore(request) {
-      const welcome = Promise.withResolvers<Stream>();
-      const answered = pool.ask(address, snapshotHead(request), NO_BYTES, undefined, welcome.resolve);
-      answered.catch(welcome.reject);
-      const stream = await welcome.promise;
+      const accepted = Promise.withResolvers<Stream>();
+      const response = pool.request(address, snapshotHead(request), NO_BYTES, undefined, accepted.resolve);
+      response.catch(accepted.reject);
+      const stream = await accepted.promise;
       return {
         abandon: () => stream.cancel(),
         async take(archive) {
           try {
             // Race both, so that a rejection does not wait for the upload, nor a failed upload for the
             // response.
-            await Promise.race([answered, stream.writeAll(archive)]);
-            await answered;
+            await Promise.race([response, stream.writeAll(archive)]);
+            await response;
           } finally {
             stream.cancel();
           }

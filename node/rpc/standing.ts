@@ -8,8 +8,8 @@ const ALL = 1;
 const CONTACT = 2;
 const FIRST = 3;
 /** Older contacts are clamped to this age, to avoid 32-bit wraparound. */
-const LONGEST_AGO_MS = 2 ** 31;
-const MARKS = 1 << 15;
+const MAX_CONTACT_AGE_MS = 2 ** 31;
+const SLOTS = 1 << 15;
 
 /** Whole milliseconds on a monotonic clock shared by all threads. */
 export function systemMs(): number {
@@ -23,9 +23,9 @@ export function systemMs(): number {
  *
  * Invariant: a slot's generation is incremented before the slot is reused.
  */
-export class Standing {
-  readonly memory = new SharedArrayBuffer(MARKS * Int32Array.BYTES_PER_ELEMENT);
-  readonly #marks = new Int32Array(this.memory);
+export class CacheValidity {
+  readonly memory = new SharedArrayBuffer(SLOTS * Int32Array.BYTES_PER_ELEMENT);
+  readonly #generations = new Int32Array(this.memory);
   readonly #nowMs: () => number;
   readonly #free: number[] = [];
   #next = FIRST;
@@ -35,47 +35,51 @@ export class Standing {
   }
 
   /** Allocates a slot. Returns undefined if all are in use. */
-  begin(): number | undefined {
-    return this.#free.pop() ?? (this.#next < MARKS ? this.#next++ : undefined);
+  allocate(): number | undefined {
+    return this.#free.pop() ?? (this.#next < SLOTS ? this.#next++ : undefined);
   }
 
   /** Invalidates a slot's response and frees the slot. */
-  end(mark: number): void {
-    Atomics.add(this.#marks, mark, 1);
-    this.#free.push(mark);
+  invalidate(slot: number): void {
+    Atomics.add(this.#generations, slot, 1);
+    this.#free.push(slot);
   }
 
-  endAll(): void {
-    Atomics.add(this.#marks, ALL, 1);
+  invalidateAll(): void {
+    Atomics.add(this.#generations, ALL, 1);
   }
 
-  /** Returns a validity stamp for `StandingView`, which holds until the slot is invalidated. */
-  terms(mark: number): string {
-    return `${mark} ${Atomics.load(this.#marks, mark)}`;
+  /** Returns a validity stamp for `CacheValidityView`, which holds until the slot is invalidated. */
+  terms(slot: number): string {
+    return `${slot} ${Atomics.load(this.#generations, slot)}`;
   }
 
   /** Publishes the remaining leader lease. 0 revokes it. */
   setLease(leftMs: number): void {
     // Round down, so that the lease expires early rather than late.
-    Atomics.store(this.#marks, LEASE, (this.#nowMs() + Math.max(0, Math.floor(leftMs))) | 0);
+    Atomics.store(this.#generations, LEASE, (this.#nowMs() + Math.max(0, Math.floor(leftMs))) | 0);
   }
 
   /** Publishes the time since the last leader contact, 0 on the leader. */
   setLastContact(agoMs: number): void {
-    Atomics.store(this.#marks, CONTACT, (this.#nowMs() - Math.ceil(Math.min(agoMs, LONGEST_AGO_MS))) | 0);
+    Atomics.store(
+      this.#generations,
+      CONTACT,
+      (this.#nowMs() - Math.ceil(Math.min(agoMs, MAX_CONTACT_AGE_MS))) | 0,
+    );
   }
 }
 
 /** Checks whether a cached response is still valid. */
-export type Stands = () => boolean;
+export type ValidityCheck = () => boolean;
 
 /** The worker threads' read-only side. */
-export class StandingView {
-  readonly #marks: Int32Array;
+export class CacheValidityView {
+  readonly #generations: Int32Array;
   readonly #nowMs: () => number;
 
   constructor(memory: SharedArrayBuffer, nowMs = systemMs) {
-    this.#marks = new Int32Array(memory);
+    this.#generations = new Int32Array(memory);
     this.#nowMs = nowMs;
   }
 
@@ -86,20 +90,20 @@ export class StandingView {
    * @param isStale whether the response stays valid without the leader lease
    * @returns a function that turns the response's validity stamp into a validity check
    */
-  ask(isStale = false): (terms: string) => Stands {
-    const marks = this.#marks;
-    const all = Atomics.load(marks, ALL);
-    return (terms) => {
-      const [mark = 0, value = 0] = terms.split(' ').map(Number);
+  capture(isStale = false): (stamp: string) => ValidityCheck {
+    const generations = this.#generations;
+    const all = Atomics.load(generations, ALL);
+    return (stamp) => {
+      const [slot = 0, value = 0] = stamp.split(' ').map(Number);
       return () =>
-        Atomics.load(marks, mark) === value &&
-        Atomics.load(marks, ALL) === all &&
-        (isStale || ((Atomics.load(marks, LEASE) - this.#nowMs()) | 0) > 0);
+        Atomics.load(generations, slot) === value &&
+        Atomics.load(generations, ALL) === all &&
+        (isStale || ((Atomics.load(generations, LEASE) - this.#nowMs()) | 0) > 0);
     };
   }
 
   /** An upper bound on the milliseconds since the last leader contact. */
   lastContactMs(): number {
-    return (this.#nowMs() - Atomics.load(this.#marks, CONTACT)) >>> 0;
+    return (this.#nowMs() - Atomics.load(this.#generations, CONTACT)) >>> 0;
   }
 }

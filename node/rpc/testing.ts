@@ -1,8 +1,8 @@
 /** Buffers a response body, for tests. */
 
 import { buffer } from 'node:stream/consumers';
-import { piecesOf, type Text } from './long-text.ts';
+import { type JsonBody, piecesOf } from './long-text.ts';
 
-export function wholeText(text: Text): Promise<Buffer> {
+export function wholeText(text: JsonBody): Promise<Buffer> {
   return buffer(piecesOf(text));
 }

@@ -16,13 +16,13 @@ export function tokenLookup(
   backend: Pick<Backend, 'read'>,
   { datacenter, log, primaryDatacenter }: TokenLookupOptions,
 ): (secret: string) => Promise<ResolvedToken | null> {
-  const ask = async (secret: string, where: string, consistency: 'default' | 'stale') =>
+  const resolveIn = async (secret: string, where: string, consistency: 'default' | 'stale') =>
     (await backend.read(aclTokenResolve, { secret }, { datacenter: where, token: '', consistency })).value;
   return async (secret) => {
     // A lagging follower may not have a new token yet, so retry on the leader.
-    const own = (await ask(secret, '', 'stale')) ?? (await ask(secret, '', 'default'));
+    const own = (await resolveIn(secret, '', 'stale')) ?? (await resolveIn(secret, '', 'default'));
     if (own !== null || datacenter === primaryDatacenter) return own;
-    const global = await ask(secret, primaryDatacenter, 'default');
+    const global = await resolveIn(secret, primaryDatacenter, 'default');
     if (global?.isLocal !== true) return global;
     log.warn(`This is a local token in datacenter "${primaryDatacenter}"`);
     return null;

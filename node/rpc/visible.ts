@@ -13,36 +13,36 @@ import { redacted } from '../../shared/targets/stored.ts';
 import type { AclFilter } from '../acl/caller.ts';
 import { ofEntry } from './needs.ts';
 
-export function seesInstance(sieve: AclFilter, node: string, service: string): boolean {
-  return sieve.canRead('node', node) && (service === '' || sieve.canRead('service', service));
+export function canReadInstance(filter: AclFilter, node: string, service: string): boolean {
+  return filter.canRead('node', node) && (service === '' || filter.canRead('service', service));
 }
 
-export function visibleEntries(entries: HealthEntry[], sieve: AclFilter): HealthEntry[] {
-  return sieve.list(entries, ({ Node, Service }) => seesInstance(sieve, Node.Node, Service.Service));
+export function visibleEntries(entries: HealthEntry[], filter: AclFilter): HealthEntry[] {
+  return filter.list(entries, ({ Node, Service }) => canReadInstance(filter, Node.Node, Service.Service));
 }
 
-export function visibleChecks(checks: HealthCheck[], sieve: AclFilter): HealthCheck[] {
-  return sieve.list(checks, ({ Node, ServiceName }) => seesInstance(sieve, Node, ServiceName));
+export function visibleChecks(checks: HealthCheck[], filter: AclFilter): HealthCheck[] {
+  return filter.list(checks, ({ Node, ServiceName }) => canReadInstance(filter, Node, ServiceName));
 }
 
-export function visibleSessions(sessions: Session[], sieve: AclFilter): Session[] {
-  return sieve.list(sessions, ({ Node }) => sieve.canRead('session', Node));
+export function visibleSessions(sessions: Session[], filter: AclFilter): Session[] {
+  return filter.list(sessions, ({ Node }) => filter.canRead('session', Node));
 }
 
-export function visibleNodes(nodes: NodeInfo[], sieve: AclFilter): NodeInfo[] {
-  return sieve
-    .list(nodes, ({ Node }) => sieve.canRead('node', Node))
+export function visibleNodes(nodes: NodeInfo[], filter: AclFilter): NodeInfo[] {
+  return filter
+    .list(nodes, ({ Node }) => filter.canRead('node', Node))
     .map((node) => ({
       ...node,
-      Services: sieve.list(node.Services, ({ Service }) => sieve.canRead('service', Service)),
-      Checks: visibleChecks(node.Checks, sieve),
+      Services: filter.list(node.Services, ({ Service }) => filter.canRead('service', Service)),
+      Checks: visibleChecks(node.Checks, filter),
     }));
 }
 
 /** Filters the nodes and their ranks together. */
-export function visibleMatches(found: QueryMatches, sieve: AclFilter): QueryMatches {
-  const seen = sieve.list([...found.nodes.entries()], ([, { Node, Service }]) =>
-    seesInstance(sieve, Node.Node, Service.Service),
+export function visibleMatches(found: QueryMatches, filter: AclFilter): QueryMatches {
+  const seen = filter.list([...found.nodes.entries()], ([, { Node, Service }]) =>
+    canReadInstance(filter, Node.Node, Service.Service),
   );
   const { ranks } = found;
   return { ...found, nodes: seen.map(([, node]) => node), ranks: ranks && seen.map(([i]) => ranks[i] ?? 0) };
@@ -54,9 +54,14 @@ export function isNamed({ Name, Template }: Pick<PreparedQuery, 'Name' | 'Templa
 }
 
 /** @throws ConsulError 403 if read permission on the query's name is required and missing */
-export function visibleQuery(query: PreparedQuery, sieve: AclFilter, needsRight: boolean): PreparedQuery {
-  if (sieve.canReadSecrets) return query;
-  if (needsRight && !(isNamed(query) && sieve.canRead('query', query.Name))) throw permissionDenied();
+export function visibleQuery(
+  query: PreparedQuery,
+  filter: AclFilter,
+  requiresPermission: boolean,
+): PreparedQuery {
+  if (filter.canReadSecrets) return query;
+  if (requiresPermission && !(isNamed(query) && filter.canRead('query', query.Name)))
+    throw permissionDenied();
   return withoutToken(query);
 }
 
@@ -64,83 +69,83 @@ export function withoutToken(query: PreparedQuery): PreparedQuery {
   return query.Token === '' ? query : { ...query, Token: '<hidden>' };
 }
 
-export function visibleToken(token: AclToken, sieve: AclFilter): AclToken {
-  return sieve.canReadSecrets ? token : { ...token, SecretID: '<hidden>' };
+export function visibleToken(token: AclToken, filter: AclFilter): AclToken {
+  return filter.canReadSecrets ? token : { ...token, SecretID: '<hidden>' };
 }
 
-export function visibleOutcome(outcome: TxnOutcome, sieve: AclFilter): TxnOutcome {
+export function visibleOutcome(outcome: TxnOutcome, filter: AclFilter): TxnOutcome {
   return outcome.Results === null
     ? outcome
-    : { ...outcome, Results: sieve.list(outcome.Results, (result) => seesResult(result, sieve)) };
+    : { ...outcome, Results: filter.list(outcome.Results, (result) => canReadResult(result, filter)) };
 }
 
-function seesResult({ Check, KV, Node, Service }: TxnResult, sieve: AclFilter): boolean {
-  if (KV !== undefined) return sieve.canRead('key', KV.Key);
-  if (Node !== undefined) return sieve.canRead('node', Node.Node);
-  if (Service !== undefined) return sieve.canRead('service', Service.Service);
-  return Check === undefined || seesInstance(sieve, Check.Node, Check.ServiceName);
+function canReadResult({ Check, KV, Node, Service }: TxnResult, filter: AclFilter): boolean {
+  if (KV !== undefined) return filter.canRead('key', KV.Key);
+  if (Node !== undefined) return filter.canRead('node', Node.Node);
+  if (Service !== undefined) return filter.canRead('service', Service.Service);
+  return Check === undefined || canReadInstance(filter, Check.Node, Check.ServiceName);
 }
 
 /** Authors are shown only to callers with `acl:read`. */
-export function visibleHistory(entries: HistoryEntry[], sieve: AclFilter): HistoryEntry[] {
-  const seen = sieve.list(entries, (entry) => seesChange(entry, sieve));
-  if (sieve.canRead('acl', '')) return seen;
+export function visibleHistory(entries: HistoryEntry[], filter: AclFilter): HistoryEntry[] {
+  const seen = filter.list(entries, (entry) => canReadChange(entry, filter));
+  if (filter.canRead('acl', '')) return seen;
   return seen.map(({ Accessor: _, By: __, ...entry }) => entry);
 }
 
-function seesChange(entry: HistoryEntry, sieve: AclFilter): boolean {
+function canReadChange(entry: HistoryEntry, filter: AclFilter): boolean {
   const { From = '', Key = '', Kind, Node = '', Service = '' } = entry;
   switch (Kind) {
     case 'health':
     case 'service':
-      return seesInstance(sieve, Node, Service);
+      return canReadInstance(filter, Node, Service);
     case 'node':
-      return sieve.canRead('node', Node);
+      return filter.canRead('node', Node);
     case 'leader':
-      return sieve.canRead('node', Node) && (From === '' || sieve.canRead('node', From));
+      return filter.canRead('node', Node) && (From === '' || filter.canRead('node', From));
     case 'key':
-      return sieve.canRead('key', Key);
+      return filter.canRead('key', Key);
     case 'session':
-      return sieve.canRead('session', Node);
+      return filter.canRead('session', Node);
     case 'config':
-      return seesSetting(Key, sieve);
+      return canReadSetting(Key, filter);
     case 'acl':
-      return sieve.canRead('acl', '');
+      return filter.canRead('acl', '');
     default:
       return Kind satisfies never;
   }
 }
 
 /** @param key `KIND/NAME`; a key without a name is a server setting */
-function seesSetting(key: string, sieve: AclFilter): boolean {
+function canReadSetting(key: string, filter: AclFilter): boolean {
   const [kind = '', name] = key.split(/\/(.*)/s);
-  if (name === undefined) return sieve.canRead('operator', '');
-  if (kind === 'prepared-query') return sieve.canRead('query', name);
-  return ofEntry('read', { kind, name }).every((need) => sieve.canRead(need.resource, need.name));
+  if (name === undefined) return filter.canRead('operator', '');
+  if (kind === 'prepared-query') return filter.canRead('query', name);
+  return ofEntry('read', { kind, name }).every((need) => filter.canRead(need.resource, need.name));
 }
 
 /** A floating service does not belong to its node, so it is visible without `node:read`. */
 export function visibleDefinitions(
   instances: readonly InstanceDefinition[],
-  sieve: AclFilter,
+  filter: AclFilter,
 ): InstanceDefinition[] {
-  return sieve
+  return filter
     .list(
       instances,
       ({ Definition, Node, Source }) =>
-        sieve.canRead('service', Definition.Name) && (Source === 'floating' || sieve.canRead('node', Node)),
+        filter.canRead('service', Definition.Name) && (Source === 'floating' || filter.canRead('node', Node)),
     )
-    .map((instance) => (sieve.canRead('node', instance.Node) ? instance : { ...instance, Node: '' }))
-    .map((instance) => visibleDefinition(instance, sieve));
+    .map((instance) => (filter.canRead('node', instance.Node) ? instance : { ...instance, Node: '' }))
+    .map((instance) => visibleDefinition(instance, filter));
 }
 
 /** Check secrets need `service:write`, on the sidecar too if there is one. */
-export function visibleDefinition(instance: InstanceDefinition, sieve: AclFilter): InstanceDefinition {
+export function visibleDefinition(instance: InstanceDefinition, filter: AclFilter): InstanceDefinition {
   const { Connect, ...service } = instance.Definition;
   const sidecar = Connect?.SidecarService && (Connect.SidecarService.Name ?? `${service.Name}-sidecar-proxy`);
-  if (sidecar !== undefined && !sieve.canRead('service', sidecar))
+  if (sidecar !== undefined && !filter.canRead('service', sidecar))
     return { ...redacted({ ...instance, Definition: service }), IsRedacted: true };
-  return [service.Name, sidecar ?? service.Name].every((name) => sieve.writes('service', name))
+  return [service.Name, sidecar ?? service.Name].every((name) => filter.writes('service', name))
     ? instance
     : redacted(instance);
 }

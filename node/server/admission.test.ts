@@ -40,7 +40,7 @@ function securityOf({ ca = [], keys = [], own, verifies = '' }: Party): RpcSecur
   };
   return {
     clock: realEnv.clock,
-    manner: () => tlsPolicy,
+    tlsProfile: () => tlsPolicy,
     gossipKeys: () => keys,
     usesGossipKey: true,
     datacenterOf: () => 'dc1',
@@ -78,7 +78,7 @@ async function call(address: string, party: Party): Promise<string> {
   const pool = new ConnectionPool(realEnv, secureNetwork(securityOf(party)));
   cleanups.push(() => pool.close());
   try {
-    const { body } = await pool.ask(address, '', new Uint8Array());
+    const { body } = await pool.request(address, '', new Uint8Array());
     return Buffer.from(body as Uint8Array).toString();
   } catch (error) {
     return messageOf(error).replace(/.*127\.0\.0\.1:\d+: /, '');

@@ -8,7 +8,7 @@ import type { Connection, Hello, Service } from '../../shared/wire/connection.ts
 import type { Config } from '../config/config.ts';
 import { autoEncryptSign, internalKeyringOperation } from '../rpc/endpoints.ts';
 import { PeerRefused, type RpcListenerOptions } from '../rpc/listener.ts';
-import type { PeerProof } from '../rpc/network.ts';
+import type { PeerCredentials } from '../rpc/network.ts';
 import { type RpcSecurity, serverNameIn } from '../rpc/secure-network.ts';
 import type { RpcService } from '../rpc/serve.ts';
 import type { SnapshotService } from '../rpc/snapshots.ts';
@@ -37,9 +37,9 @@ const JOINER_CONNECTION_MS = 5000;
 
 export function createAdmission(options: AdmissionOptions): RpcListenerOptions['admit'] {
   const { calls, config, datacenters, isServer, raft, security } = options;
-  const isNamed = (proof: PeerProof, names: readonly string[]) =>
+  const isNamed = (proof: PeerCredentials, names: readonly string[]) =>
     names.some((datacenter) => proof.hasName(serverNameIn(datacenter, config.domain)));
-  return (peer: Hello, connection: Connection, proof: PeerProof) => {
+  return (peer: Hello, connection: Connection, proof: PeerCredentials) => {
     const problem = security && authenticationProblem(proof, security, config.encryptVerifyIncoming);
     if (problem !== undefined) {
       if (peer.service !== 'rpc' || !mayRequestCertificate(proof, security, config))
@@ -48,7 +48,7 @@ export function createAdmission(options: AdmissionOptions): RpcListenerOptions['
       security?.clock.setTimer(JOINER_CONNECTION_MS, () => connection.leave());
       return calls('newcomer');
     }
-    const tlsPolicy = security?.manner();
+    const tlsPolicy = security?.tlsProfile();
     // Certificates distinguish servers from clients only with both settings.
     const isStrict = tlsPolicy?.verifyIncoming === true && tlsPolicy.verifyServerHostname;
     switch (peer.service) {
@@ -70,12 +70,12 @@ export function createAdmission(options: AdmissionOptions): RpcListenerOptions['
 
 /** @returns the reason if authentication fails, otherwise undefined */
 function authenticationProblem(
-  proof: PeerProof,
-  { gossipKeys, manner }: RpcSecurity,
+  proof: PeerCredentials,
+  { gossipKeys, tlsProfile }: RpcSecurity,
   verifiesKey: boolean,
 ): string | undefined {
   if (proof.isCertified) return undefined;
-  if (manner().verifyIncoming)
+  if (tlsProfile().verifyIncoming)
     return proof.isEncrypted
       ? 'TLS connection without a valid certificate attempted with VerifyIncoming set'
       : 'Non-TLS connection attempted with VerifyIncoming set';
@@ -86,7 +86,7 @@ function authenticationProblem(
 
 /** Requires encryption, because the request carries a token, and the gossip key if one is configured. */
 function mayRequestCertificate(
-  { isEncrypted, knowsGossipKey }: PeerProof,
+  { isEncrypted, knowsGossipKey }: PeerCredentials,
   security: RpcSecurity | undefined,
   { autoEncrypt, encryptVerifyIncoming }: AdmissionOptions['config'],
 ): boolean {
@@ -101,11 +101,11 @@ const SERVERS_ONLY: ReadonlySet<string> = new Set([internalKeyringOperation.name
 export function callsFor(caller: PeerRole, calls: RpcService): RpcService {
   if (caller === 'server') return calls;
   return {
-    answer: async (request, signal) => {
+    serve: async (request, signal) => {
       const isAllowed =
         caller === 'newcomer' ? request.name === autoEncryptSign.name : !SERVERS_ONLY.has(request.name);
       if (!isAllowed) throw refused(`a ${caller} may not call ${request.name}`);
-      return calls.answer(request, signal);
+      return calls.serve(request, signal);
     },
   };
 }

@@ -1,10 +1,10 @@
 /** The keyring result that both servers and client agents return. */
 
 import type { KeyOperationResult } from '../gossip/types.ts';
-import type { KeyringAnswer } from '../rpc/endpoints.ts';
+import type { KeyringResult } from '../rpc/endpoints.ts';
 
 /** Converts one pool's result to the API format. */
-export function keyringAnswer(result: KeyOperationResult, datacenter: string, isWan: boolean): KeyringAnswer {
+export function keyringAnswer(result: KeyOperationResult, datacenter: string, isWan: boolean): KeyringResult {
   return {
     WAN: isWan,
     Datacenter: datacenter,

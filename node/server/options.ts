@@ -15,7 +15,7 @@ import type { Backend } from '../rpc/backend.ts';
 import type { RpcNetwork } from '../rpc/network.ts';
 import type { RpcSecurity } from '../rpc/secure-network.ts';
 import type { SnapshotAccess } from '../rpc/snapshots.ts';
-import type { Standing } from '../rpc/standing.ts';
+import type { CacheValidity } from '../rpc/standing.ts';
 import type { SnapshotStore } from './snapshot/snapshot-store.ts';
 
 /** The server's platform dependencies. The simulator substitutes its own network and disk. */
@@ -39,7 +39,7 @@ export interface ServerOptions extends Config {
   readonly log: Logger;
   readonly metrics: Metrics;
   /** Shared memory through which worker threads validate their cached responses. */
-  readonly standing?: Standing | undefined;
+  readonly standing?: CacheValidity | undefined;
   /** Called once when Raft's storage or an invariant failed; the process must stop. */
   readonly onFatal: (error: Error) => void;
   /** Authentication on the RPC port. Without it, all peers are trusted. */

@@ -42,7 +42,7 @@ const rpc = createRpcService(
   { rpcQuery: COUNTER, rpcRequest: COUNTER, rpcRequestError: COUNTER },
 );
 const call = (kind: 'read' | 'write', name: string, args: unknown) =>
-  rpc.answer({ kind, name, args } as RpcRequest, undefined);
+  rpc.serve({ kind, name, args } as RpcRequest, undefined);
 
 describe('RPC argument validation', () => {
   test.each([

@@ -14,7 +14,7 @@ export function createRpcService(
   metrics: Pick<ServerMetrics, 'rpcQuery' | 'rpcRequest' | 'rpcRequestError'>,
   count: (kind: 'read' | 'write', name: string) => void = () => undefined,
 ): RpcService {
-  const dispatch: RpcService['answer'] = async (request, signal) => {
+  const dispatch: RpcService['serve'] = async (request, signal) => {
     const { kind } = request;
     metrics.rpcRequest.add();
     const endpoint = ENDPOINTS.get(request.name);
@@ -26,7 +26,7 @@ export function createRpcService(
     return reads.serve({ ...request, kind, signal });
   };
   return {
-    async answer(request, signal) {
+    async serve(request, signal) {
       const attributes = { 'rpc.method': request.name };
       const work = () => dispatch(request, signal);
       try {

@@ -112,7 +112,7 @@ export class ServerCore {
     const { standing } = options;
     const isShared = standing !== undefined;
     this.reads = new ReadPath({ ...shared, readCache, handlers: this.#readHandlers, liveReads, isShared });
-    if (isShared) store.watches.watch(PERMISSION_TOPICS, () => standing.endAll());
+    if (isShared) store.watches.watch(PERMISSION_TOPICS, () => standing.invalidateAll());
     const quota = new StorageQuota({
       ...options,
       store,
@@ -251,8 +251,8 @@ export class ServerCore {
   #signing(): readonly ServerOperation[] {
     const { env, security, ...config } = this.#options;
     if (security === undefined) return [];
-    const { manner } = security;
-    const options = { config, clock: env.clock, tables: () => this.#store.tables, manner };
+    const { tlsProfile } = security;
+    const options = { config, clock: env.clock, tables: () => this.#store.tables, manner: tlsProfile };
     return [operation(autoEncryptSign, false, (request) => signAgent(options, request))];
   }
 

@@ -115,7 +115,7 @@ test.each(['HTTPS', 'RPC'])('a leaf does not authenticate as an agent over %s', 
       const manner = () => ({ own, serverAuthorities: [ca], verifyOutgoing: true });
       const pool = new ConnectionPool(
         realEnv,
-        secureNetwork({ manner, domain: 'consul', datacenterOf: () => 'dc1' }),
+        secureNetwork({ tlsProfile: manner, domain: 'consul', datacenterOf: () => 'dc1' }),
       );
       const options = { datacenter: '', token: '', consistency: 'default' };
       await pool.call(leader, requestOf('read', 'Status.Leader', {}, options)).finally(() => pool.close());

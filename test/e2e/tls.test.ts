@@ -187,7 +187,7 @@ function networkOf(own: CertifiedKey | undefined) {
   };
   return secureNetwork({
     clock: realEnv.clock,
-    manner: () => manner,
+    tlsProfile: () => manner,
     gossipKeys: () => [],
     usesGossipKey: false,
     datacenterOf: () => 'dc1',
@@ -203,7 +203,7 @@ async function call(address: string, own: CertifiedKey | undefined): Promise<str
   const pool = new ConnectionPool(realEnv, networkOf(own));
   cleanups.push(() => pool.close());
   try {
-    await pool.ask(address, '', new Uint8Array());
+    await pool.request(address, '', new Uint8Array());
     return 'answered';
   } catch (error) {
     return messageOf(error).endsWith('malformed RPC message') ? 'heard' : messageOf(error);

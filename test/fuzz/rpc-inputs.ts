@@ -70,7 +70,7 @@ export function rpcInputs({
     const pool = pools.get(networkFor(dice)) as ConnectionPool;
     return {
       what,
-      send: () => pool.ask(address, '', body, AbortSignal.timeout(PATIENCE_MS)).then(() => '', messageOf),
+      send: () => pool.request(address, '', body, AbortSignal.timeout(PATIENCE_MS)).then(() => '', messageOf),
     };
   };
 
@@ -107,7 +107,9 @@ export function rpcInputs({
       send() {
         const pool = pools.get(member) as ConnectionPool;
         const upload = (stream: Stream) => void stream.writeAll([content]);
-        return pool.ask(address, head, NO_BYTES, AbortSignal.timeout(5000), upload).then(() => '', messageOf);
+        return pool
+          .request(address, head, NO_BYTES, AbortSignal.timeout(5000), upload)
+          .then(() => '', messageOf);
       },
     };
   };
@@ -187,7 +189,7 @@ export function networkOf(gossipKey: Uint8Array): RpcNetwork {
   };
   return secureNetwork({
     clock: realEnv.clock,
-    manner: () => manner,
+    tlsProfile: () => manner,
     gossipKeys: () => [gossipKey],
     usesGossipKey: true,
     datacenterOf: () => 'dc1',

@@ -67,8 +67,8 @@ export function watchRemoteAlias(options: RemoteAliasOptions, report: Report): (
   void follow(options.env, controller.signal, {
     waitMs: MAX_SILENCE_MS,
     gatherMs: GATHER_MS,
-    ask: (blocking) => readChecks(options, blocking),
-    learn: ({ result }) => report(result),
+    query: (blocking) => readChecks(options, blocking),
+    onReply: ({ result }) => report(result),
     failed: (error, failures) => {
       if (failures >= REPORTED_ATTEMPTS)
         report(critical(`Failure checking aliased node or service: ${messageOf(error)}`));

@@ -10,7 +10,7 @@ import type { Config } from '../../config/config.ts';
 import { DEFAULT_CONFIG } from '../../config/testing.ts';
 import type { Backend } from '../../rpc/backend.ts';
 import { catalogRegister } from '../../rpc/endpoints.ts';
-import { Standing } from '../../rpc/standing.ts';
+import { CacheValidity } from '../../rpc/standing.ts';
 import { registration, service } from '../../server/endpoints/samples.ts';
 import { TestCluster } from '../../server/testing/test-cluster.ts';
 import { startAgentDns } from './agent-dns.ts';
@@ -24,7 +24,7 @@ afterEach(async () => {
 async function start(changes: Partial<Config> = {}) {
   const cluster = new TestCluster();
   opened.push({ close: () => cluster.stop() });
-  const standing = new Standing();
+  const standing = new CacheValidity();
   const { server } = await cluster.addServer('n1', { ...changes, bootstrap: true, standing });
   const [port = 0] = await freePorts(1);
   const config: Config = {
@@ -112,7 +112,7 @@ describe('DNS worker threads', () => {
       };
     };
     const backend = { readJson } as unknown as Backend;
-    const threads = { count: 1, standing: new Standing() };
+    const threads = { count: 1, standing: new CacheValidity() };
     const dns = await startAgentDns(
       config,
       backend,
@@ -151,7 +151,7 @@ describe('DNS worker threads', () => {
     await register('web', '10.0.0.1', 'root');
     expect(await ask('web.service.consul')).toBe('NXDOMAIN');
     shown.token = 'root';
-    standing.endAll();
+    standing.invalidateAll();
     expect(await ask('web.service.consul')).toContain('10.0.0.1');
   });
 

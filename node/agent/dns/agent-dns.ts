@@ -7,7 +7,7 @@ import { defineMetric, type Metrics } from '../../../shared/metrics.ts';
 import { startDnsServer } from '../../../shared/node/dns/dns-server.ts';
 import type { Config } from '../../config/config.ts';
 import type { Backend } from '../../rpc/backend.ts';
-import type { Standing } from '../../rpc/standing.ts';
+import type { CacheValidity } from '../../rpc/standing.ts';
 import { createAgentResolver } from './agent-resolver.ts';
 import { type DnsThreads, openDnsThreads } from './threads.ts';
 
@@ -44,7 +44,7 @@ export async function startAgentDns(
   env: Env,
   metrics: Metrics,
   log: Logger,
-  threads?: { readonly count: number; readonly standing: Standing },
+  threads?: { readonly count: number; readonly standing: CacheValidity },
 ): Promise<AgentDns | undefined> {
   if (config.ports.dns <= 0) return undefined;
   const labels = { node: config.nodeName };

@@ -7,7 +7,7 @@ import { createLogger, isAtLeast } from '../../../shared/log.ts';
 import { catchMaybe } from '../../../shared/maybe-promise.ts';
 import { DEFAULT_DNS_SERVER_LIMITS } from '../../../shared/node/dns/dns-server.ts';
 import { listenUdp } from '../../../shared/node/dns/udp-listener.ts';
-import { StandingView } from '../../rpc/standing.ts';
+import { CacheValidityView } from '../../rpc/standing.ts';
 import { createAgentResolver } from './agent-resolver.ts';
 import { KeptReads } from './kept-reads.ts';
 import type { DnsTask, Failure, Found, FromDns, ToDns, TooLong } from './messages.ts';
@@ -67,7 +67,7 @@ const waiting = new Map<number, (found: Found | Failure | TooLong) => void>();
 const passedOn = new Map<number, (reply: Uint8Array | undefined) => void>();
 let asked = 0;
 const backend = new KeptReads(
-  new StandingView(task.standing),
+  new CacheValidityView(task.standing),
   clock,
   (question, version) =>
     new Promise((resolve) => {

@@ -3,7 +3,7 @@ import { DelegatedQuery } from '../../../shared/dns/lookups.ts';
 import { realEnv } from '../../../shared/env.ts';
 import type { ReadOptions } from '../../rpc/backend.ts';
 import { catalogServiceAtAddress } from '../../rpc/endpoints.ts';
-import { Standing, StandingView } from '../../rpc/standing.ts';
+import { CacheValidity, CacheValidityView } from '../../rpc/standing.ts';
 import { KeptReads } from './kept-reads.ts';
 import type { Failure, Found, TooLong } from './messages.ts';
 
@@ -13,11 +13,11 @@ const ARGS = { address: '10.0.0.1' };
 /** Sets up a cache whose main thread responds on the test's command. */
 function start() {
   let nowMs = 5000;
-  const standing = new Standing(() => nowMs);
+  const standing = new CacheValidity(() => nowMs);
   const asked: { readonly version: number; readonly answer: (found: Found | Failure | TooLong) => void }[] =
     [];
   const reads = new KeptReads(
-    new StandingView(standing.memory, () => nowMs),
+    new CacheValidityView(standing.memory, () => nowMs),
     { ...realEnv.clock, monotonicMs: () => nowMs },
     (_question, version) => new Promise((answer) => asked.push({ version, answer })),
   );
@@ -63,7 +63,7 @@ describe("a worker's read result", () => {
 
   test('stays cached while valid, regardless of the last leader contact', async () => {
     const { advance, asked, contact, found, known, read, settle, standing } = start();
-    const mark = standing.begin() ?? 0;
+    const mark = standing.allocate() ?? 0;
     expect(known()).toBeUndefined();
     const first = read();
     await settle();
@@ -71,26 +71,26 @@ describe("a worker's read result", () => {
     expect([await first, known(), contact()]).toEqual(['web', 'web', 0]);
     advance(700);
     expect([known(), contact()]).toEqual(['web', 700]);
-    standing.end(mark);
+    standing.invalidate(mark);
     expect(known()).toBeUndefined();
 
     const again = read();
     await settle();
     expect(asked[1]?.version).toBe(3);
-    asked[1]?.answer(found(undefined, 3, standing.begin()));
+    asked[1]?.answer(found(undefined, 3, standing.allocate()));
     expect([await again, known()]).toEqual(['web', 'web']);
-    standing.endAll();
+    standing.invalidateAll();
     expect(known()).toBeUndefined();
   });
 
   test('is not reused if it is uncacheable or was invalidated in flight', async () => {
     const { asked, found, known, read, settle, standing } = start();
-    const mark = standing.begin() ?? 0;
+    const mark = standing.allocate() ?? 0;
     for (const answer of [() => found('a', 1), () => found('a', 1, mark)]) {
       const reading = read();
       await settle();
       const given = answer();
-      standing.end(mark);
+      standing.invalidate(mark);
       asked.shift()?.answer(given);
       expect([await reading, known()]).toEqual(['a', undefined]);
     }
@@ -98,14 +98,14 @@ describe("a worker's read result", () => {
 
   test('is shared with earlier callers, and with later ones only while valid', async () => {
     const { asked, found, read, settle, standing } = start();
-    const mark = standing.begin() ?? 0;
+    const mark = standing.allocate() ?? 0;
     const early = [read(), read()];
     await settle();
     const late = [read(), read(), read()];
     await settle();
     expect(asked).toHaveLength(1);
     asked[0]?.answer(found('old', 1, mark));
-    standing.end(mark);
+    standing.invalidate(mark);
     expect(await Promise.all(early)).toEqual(['old', 'old']);
     await settle();
     expect(asked).toHaveLength(2);
@@ -116,7 +116,7 @@ describe("a worker's read result", () => {
     await settle();
     const second = read();
     await settle();
-    asked[2]?.answer(found('last', 3, standing.begin()));
+    asked[2]?.answer(found('last', 3, standing.allocate()));
     expect([await first, await second, asked.length]).toEqual(['last', 'last', 3]);
   });
 

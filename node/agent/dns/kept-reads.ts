@@ -6,7 +6,7 @@ import { ConsulError } from '../../../shared/errors.ts';
 import { LruCache } from '../../../shared/lru-cache.ts';
 import type { Backend, ReadMeta, ReadOptions, ReadReply } from '../../rpc/backend.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';
-import type { StandingView, Stands } from '../../rpc/standing.ts';
+import type { CacheValidityView, ValidityCheck } from '../../rpc/standing.ts';
 import type { Failure, Found, Question, TooLong } from './messages.ts';
 
 const MAX_VALUES = 8192;
@@ -21,14 +21,14 @@ interface Kept {
   readonly version: number;
   readonly bytes: number;
   /** Undefined if the value is not cacheable. */
-  readonly stands: Stands | undefined;
+  readonly stands: ValidityCheck | undefined;
 }
 
 type Ask = (question: Question, version: number) => Promise<Found | Failure | TooLong>;
 
 /** The part of `Backend` that DNS needs. Throws `DelegatedQuery` if a result is too large to cache. */
 export class KeptReads implements Pick<Backend, 'read' | 'readLocal'> {
-  readonly #standing: StandingView;
+  readonly #standing: CacheValidityView;
   readonly #clock: Clock;
   readonly #ask: Ask;
   readonly #values = new LruCache<string, Kept>(MAX_VALUES, {
@@ -43,7 +43,7 @@ export class KeptReads implements Pick<Backend, 'read' | 'readLocal'> {
   readonly #underWay = new Map<string, Promise<Kept>>();
 
   /** @param ask reads from the main thread; `version` is that of the cached value, or 0 */
-  constructor(standing: StandingView, clock: Clock, ask: Ask) {
+  constructor(standing: CacheValidityView, clock: Clock, ask: Ask) {
     this.#standing = standing;
     this.#clock = clock;
     this.#ask = ask;
@@ -93,7 +93,7 @@ export class KeptReads implements Pick<Backend, 'read' | 'readLocal'> {
 
   /** Rejects with a ConsulError. */
   async #fetch(key: string, question: Question): Promise<Kept> {
-    const taken = this.#standing.ask(true);
+    const taken = this.#standing.capture(true);
     const known = this.#values.get(key);
     const found = await this.#ask(question, known?.version ?? 0);
     if ('isTooLong' in found) {

@@ -9,8 +9,8 @@ import type { DnsServer } from '../../../shared/node/dns/dns-server.ts';
 import type { Backend } from '../../rpc/backend.ts';
 import { isEndpoint, type ReadEndpoint } from '../../rpc/endpoint.ts';
 import * as declared from '../../rpc/endpoints.ts';
-import { LongText } from '../../rpc/long-text.ts';
-import type { Standing } from '../../rpc/standing.ts';
+import { ChunkedBody } from '../../rpc/long-text.ts';
+import type { CacheValidity } from '../../rpc/standing.ts';
 import { type FromServing, keepServing, startThread } from '../../threads.ts';
 import type { AgentResolverOptions } from './agent-resolver.ts';
 import type { DnsTask, Failure, Found, FromDns, Question, ToDns, TooLong } from './messages.ts';
@@ -29,7 +29,7 @@ const READS = new Map(
 
 export interface DnsThreadsOptions extends AgentResolverOptions {
   readonly backend: Backend;
-  readonly standing: Standing;
+  readonly standing: CacheValidity;
   readonly addresses: DnsServer['addresses'];
   readonly count: number;
   /** Handles queries whose results are too large for a worker. */
@@ -134,8 +134,8 @@ function answerer({
       const isNewEnough = here !== undefined && here.meta.lastContactMs <= maxStaleMs;
       const asked = { ...options, token: token(), pretty: false };
       const { body, meta, terms } = isNewEnough ? here : await backend.readJson(endpoint, args, asked);
-      if (body instanceof LongText || body.length > LONGEST_BYTES) {
-        if (body instanceof LongText) body.leave?.();
+      if (body instanceof ChunkedBody || body.length > LONGEST_BYTES) {
+        if (body instanceof ChunkedBody) body.leave?.();
         return { isTooLong: true };
       }
       const version = versionOf(body);

@@ -76,8 +76,8 @@ export class Carrier {
     void follow(this.#o.env, this.#controller.signal, {
       waitMs: WAIT_MS,
       gatherMs: GATHER_MS,
-      ask: (blocking) => this.#read({ consistency: 'stale', ...blocking }),
-      learn: async ({ meta, value }) => {
+      query: (blocking) => this.#read({ consistency: 'stale', ...blocking }),
+      onReply: async ({ meta, value }) => {
         if (!meta.knownLeader) throw new ConsulError('no-leader', 500, 'the queried server has no leader');
         if (this.#knowledge.isOutdated(meta.index)) await this.#ask();
         else await this.#learn(value, meta.index);

@@ -12,7 +12,7 @@ import { Connection } from '../../../shared/wire/connection.ts';
 import { MAX_BODY_BYTES } from '../../../shared/wire/frames.ts';
 import { HeaderLists, headText } from '../../../shared/wire/http.ts';
 import type { Stream, StreamListener } from '../../../shared/wire/stream.ts';
-import { StandingView } from '../../rpc/standing.ts';
+import { CacheValidityView } from '../../rpc/standing.ts';
 import { dropRest } from '../body.ts';
 import { type Listeners, openListeners } from '../listeners.ts';
 import { findHeader, type Incoming, type Outgoing, type PeerAddress } from '../message.ts';
@@ -35,7 +35,7 @@ const lists = new HeaderLists(MAX_KNOWN_HEADS);
 let tls: TlsOptions | undefined = task.tls;
 let main = connectToMain();
 const shared = sharedBodies();
-const kept = task.standing && new KeptAnswers(new StandingView(task.standing), clock);
+const kept = task.standing && new KeptAnswers(new CacheValidityView(task.standing), clock);
 
 function tell(message: FromFront, ...transferred: MessagePort[]): void {
   parentPort?.postMessage(message, transferred);

@@ -6,7 +6,7 @@ import { badRequest } from '../../../shared/errors.ts';
 import { Metrics } from '../../../shared/metrics.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import type { ReadOptions } from '../../rpc/backend.ts';
-import { Standing } from '../../rpc/standing.ts';
+import { CacheValidity } from '../../rpc/standing.ts';
 import { testCa } from '../../tls/testing/certificates.ts';
 import { send, startTestServer, type TestServer } from '../testing.ts';
 import { COUNTS_BYTES, forgetCounts, sharedCounts } from './shared-counts.ts';
@@ -44,7 +44,7 @@ describe('HTTP worker threads', () => {
   });
 
   test('serve a cached response until it is invalidated, and report it in metrics', async () => {
-    const standing = new Standing();
+    const standing = new CacheValidity();
     const metrics = new Metrics();
     const server = await start({}, { metrics }, { threads: 1, standing });
     const { backend } = server;
@@ -56,21 +56,21 @@ describe('HTTP worker threads', () => {
       expect([status, got['x-consul-index'], got['x-proconsul-terms']]).toEqual([200, '7', undefined]);
       return JSON.parse(text)[0];
     };
-    const mark = standing.begin() ?? 0;
+    const mark = standing.allocate() ?? 0;
     backend.terms = standing.terms(mark);
     expect([await asked(), await asked()]).toEqual([1, 2]);
     standing.setLease(1e6);
     expect([await asked(), await asked(), await asked('other')]).toEqual([2, 2, 3]);
-    standing.end(mark);
+    standing.invalidate(mark);
     expect([await asked(), await asked()]).toEqual([4, 5]);
-    backend.terms = standing.terms(standing.begin() ?? 0);
+    backend.terms = standing.terms(standing.allocate() ?? 0);
     expect([await asked(), await asked()]).toEqual([6, 6]);
     backend.answer('KVS.List', () => 'x'.repeat(300_000));
     const long = await send(server, 'GET', '/v1/kv/?recurse');
     expect([long.text.length, long.headers['x-proconsul-terms']]).toEqual([300_002, undefined]);
     const withBody = await send(server, 'GET', '/v1/catalog/nodes', { body: 'x' });
     expect([withBody.text, withBody.headers['x-proconsul-terms']]).toEqual(['[7]', undefined]);
-    standing.endAll();
+    standing.invalidateAll();
     expect([await asked(), await asked()]).toEqual([8, 8]);
     standing.setLease(0);
     expect(await asked()).toBe(9);

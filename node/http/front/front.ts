@@ -5,7 +5,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { Connection } from '../../../shared/wire/connection.ts';
 import { HeaderLists } from '../../../shared/wire/http.ts';
-import type { Standing } from '../../rpc/standing.ts';
+import type { CacheValidity } from '../../rpc/standing.ts';
 import { type FromServing, keepServing, startThread } from '../../threads.ts';
 import { type Listeners, type ListenersOptions, openListeners } from '../listeners.ts';
 import { readRequest, WireResponse } from '../message.ts';
@@ -20,7 +20,7 @@ const TLS_LOOK_MS = 1000;
 
 export interface FrontOptions extends ListenersOptions {
   /** Invalidates the workers' response caches. Undefined disables caching. */
-  readonly standing: Standing | undefined;
+  readonly standing: CacheValidity | undefined;
   /** Receives the counts of requests that workers served from their caches. */
   readonly served: (requests: Served) => void;
 }

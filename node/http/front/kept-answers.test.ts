@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
 import { realEnv } from '../../../shared/env.ts';
-import { Standing, StandingView } from '../../rpc/standing.ts';
+import { CacheValidity, CacheValidityView } from '../../rpc/standing.ts';
 import { type KeptAnswer, KeptAnswers } from './kept-answers.ts';
 
 test('cache memory stays bounded regardless of key size and backing buffers', () => {
-  const standing = new Standing();
+  const standing = new CacheValidity();
   standing.setLease(1e6);
-  const terms = standing.terms(standing.begin() ?? 0);
-  const kept = new KeptAnswers(new StandingView(standing.memory), realEnv.clock);
+  const terms = standing.terms(standing.allocate() ?? 0);
+  const kept = new KeptAnswers(new CacheValidityView(standing.memory), realEnv.clock);
   const requests = Array.from({ length: 1000 }, (_, i) => `GET /v1/kv/a X-Long ${i} ${'x'.repeat(60_000)}`);
   for (const request of requests)
     kept.expect(request, '/v1/kv/a')(

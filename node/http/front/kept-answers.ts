@@ -2,7 +2,7 @@
 
 import type { Clock } from '../../../shared/env.ts';
 import { LruCache } from '../../../shared/lru-cache.ts';
-import type { StandingView, Stands } from '../../rpc/standing.ts';
+import type { CacheValidityView, ValidityCheck } from '../../rpc/standing.ts';
 import type { Served } from './messages.ts';
 
 /** Entry TTL. The main thread must see that a query is still in use, and may have enabled request logging. */
@@ -19,12 +19,12 @@ export interface KeptAnswer {
 interface Entry extends KeptAnswer {
   readonly bytes: number;
   readonly url: string;
-  readonly stands: Stands;
+  readonly stands: ValidityCheck;
   readonly endsMs: number;
 }
 
 export class KeptAnswers {
-  readonly #standing: StandingView;
+  readonly #standing: CacheValidityView;
   readonly #clock: Clock;
   readonly #entries = new LruCache<string, Entry>(MAX_ANSWERS, {
     maxBytes: MAX_BYTES,
@@ -32,7 +32,7 @@ export class KeptAnswers {
   });
   #served = new Map<string, Served>();
 
-  constructor(standing: StandingView, clock: Clock) {
+  constructor(standing: CacheValidityView, clock: Clock) {
     this.#standing = standing;
     this.#clock = clock;
   }
@@ -60,7 +60,7 @@ export class KeptAnswers {
 
   /** Call before forwarding a request to the main thread. @returns a callback that caches the response */
   expect(request: string, url: string): (answer: KeptAnswer, terms: string) => void {
-    const taken = this.#standing.ask();
+    const taken = this.#standing.capture();
     const endsMs = this.#clock.monotonicMs() + LONGEST_MS;
     return (answer, terms) => {
       // Copy a slice so that the entry does not retain a much larger buffer.

@@ -4,7 +4,7 @@ import { badRequest } from '../../../shared/errors.ts';
 import { KeyringEntry, KeyringRequest } from '../../../shared/model/agent.ts';
 import { pickSchemaFields } from '../../../shared/model/shape.ts';
 import { parseBool } from '../../../shared/parse-bool.ts';
-import type { KeyringAnswer, KeyringArgs } from '../../rpc/endpoints.ts';
+import type { KeyringArgs, KeyringResult } from '../../rpc/endpoints.ts';
 import { sortedByKey } from '../agent-json.ts';
 import { EMPTY_OK, jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
@@ -53,7 +53,7 @@ function localOnlyOf(given: string): boolean {
   return isLocalOnly;
 }
 
-function answerJson(answer: KeyringAnswer): KeyringEntry {
+function answerJson(answer: KeyringResult): KeyringEntry {
   return pickSchemaFields<KeyringEntry>(KeyringEntry, {
     ...answer,
     Segment: '',

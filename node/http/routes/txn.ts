@@ -5,7 +5,7 @@ import { listOf } from '../../../shared/model/shape.ts';
 import { isTxnWrite, type TxnOp, TxnOperation, type TxnOutcome } from '../../../shared/model/txn.ts';
 import type { ReadMeta } from '../../rpc/backend.ts';
 import { txnApply, txnRead } from '../../rpc/endpoints.ts';
-import { renderedText } from '../../rpc/long-text.ts';
+import { renderedBody } from '../../rpc/long-text.ts';
 import { readOptions } from '../read-options.ts';
 import { embeddedMeta, jsonReply, metaHeaders, type Reply, rawJsonReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
@@ -34,7 +34,7 @@ async function outcomeReply(
 ): Promise<Reply> {
   const status = outcome.Errors === null ? 200 : 409;
   return (outcome.Results?.length ?? 0) > MOST_OPERATIONS
-    ? rawJsonReply(await renderedText(outcome, pretty), headers, status)
+    ? rawJsonReply(await renderedBody(outcome, pretty), headers, status)
     : jsonReply(outcome, pretty, headers, status);
 }
 

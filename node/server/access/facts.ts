@@ -1,7 +1,7 @@
 /** The state lookups that determine which permissions a request requires. */
 
 import type { PreparedQuery } from '../../../shared/model/prepared-query.ts';
-import type { Facts } from '../../rpc/needs.ts';
+import type { PermissionContext } from '../../rpc/needs.ts';
 import { compoundKey, nameKey } from '../../state/byte-text.ts';
 import { changesNode } from '../../state/catalog-writes.ts';
 import { Refusal } from '../../state/change.ts';
@@ -10,13 +10,13 @@ import { resolveQuery } from '../../state/prepared-queries.ts';
 import { actsForOwner } from '../../state/session-owners.ts';
 import type { Tables } from '../../state/tables.ts';
 
-export function factsOf(tables: Tables, enableKeyListPolicy: boolean): Facts {
+export function factsOf(tables: Tables, enableKeyListPolicy: boolean): PermissionContext {
   const onNode = (node: string, id: string) => compoundKey(nameKey(node), nameKey(id));
   // A placement outlives the catalog entries of its node.
   const serviceName = (node: string, id: string): string | undefined =>
     (tables.instances.get(onNode(node, id)) ?? placedPart(tables, node, id))?.service.Service;
   return {
-    listsKeysByRight: enableKeyListPolicy,
+    enableKeyListPolicy,
     nodeName: (node) => tables.nodes.get(nameKey(node))?.node.Node,
     changesNode: (request) => changesNode(tables, request),
     serviceName,

@@ -2,8 +2,8 @@
 
 import { authorizationError, type Caller, type RequiredPermission } from '../../acl/caller.ts';
 import { type CallerResolver, createCallerResolver } from '../../acl/callers.ts';
-import { actingToken, admit, isOpen, type View, viewOf } from '../../rpc/access.ts';
-import type { Facts } from '../../rpc/needs.ts';
+import { type AclView, aclViewOf, actingToken, admit, isOpen } from '../../rpc/access.ts';
+import type { PermissionContext } from '../../rpc/needs.ts';
 import type { Store } from '../../state/store.ts';
 import type { Tables } from '../../state/tables.ts';
 import { factsOf } from './facts.ts';
@@ -25,7 +25,7 @@ export interface GuardOptions {
 export interface Admission {
   readonly caller: Caller;
   /** The ACL filter for the response. Undefined if the caller may read everything. */
-  readonly view: View | undefined;
+  readonly view: AclView | undefined;
   /** A complete response, for endpoints that report denied permissions in the body. */
   readonly answer: unknown;
 }
@@ -33,7 +33,7 @@ export interface Admission {
 export class Guard {
   readonly #o: GuardOptions;
   /** Cached per `Tables` instance. The lookups read the tables on each call. */
-  #cachedFacts: { readonly tables: Tables; readonly facts: Facts } | undefined;
+  #cachedFacts: { readonly tables: Tables; readonly facts: PermissionContext } | undefined;
   /**
    * @throws ConsulError, synchronously or as a rejection: 403 `ACL not found`, or 500 before the first leader
    * has stored tokens
@@ -69,7 +69,7 @@ export class Guard {
 
   /** @throws ConsulError 403 */
   authorize(name: string, args: unknown, caller: Caller): Admission {
-    return { caller, answer: admit(name, args, caller, this.#facts()), view: viewOf(name, caller) };
+    return { caller, answer: admit(name, args, caller, this.#facts()), view: aclViewOf(name, caller) };
   }
 
   /** Rejects with a 403 `ConsulError` if a permission is missing. */
@@ -78,7 +78,7 @@ export class Guard {
     if (refusal !== undefined) throw refusal;
   }
 
-  #facts(): Facts {
+  #facts(): PermissionContext {
     const { enableKeyListPolicy, store } = this.#o;
     const { tables } = store;
     if (this.#cachedFacts?.tables !== tables)

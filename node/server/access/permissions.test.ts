@@ -17,7 +17,7 @@ import {
   type RequiredPermission,
 } from '../../acl/caller.ts';
 import { isSingle, type Level, type Resource, type Rule } from '../../acl/rules.ts';
-import { admit, isOpen, viewOf } from '../../rpc/access.ts';
+import { aclViewOf, admit, isOpen } from '../../rpc/access.ts';
 import { type AnyEndpoint, isEndpoint } from '../../rpc/endpoint.ts';
 import * as declared from '../../rpc/endpoints.ts';
 import { PERMISSIONS } from '../../rpc/permissions.ts';
@@ -205,7 +205,7 @@ describe('response filtering', () => {
     const by = row.filter?.by ?? [];
     const resources = by.map((dependence) => (dependence === 'secrets' ? 'acl' : dependence));
     const textFor = (caller: Caller) => {
-      const view = viewOf(endpoint.name, caller);
+      const view = aclViewOf(endpoint.name, caller);
       try {
         admit(endpoint.name, args, caller, facts);
         return renderJson(

@@ -109,14 +109,14 @@ export class AclReplication {
     void follow(env, signal, {
       waitMs: WAIT_MS,
       gatherMs: GATHER_MS,
-      ask: (blocking: Blocking) =>
+      query: (blocking: Blocking) =>
         fetchObjects({
           ...blocking,
           datacenter: primaryDatacenter,
           token: agentTokens.replication,
           consistency: 'default',
         }),
-      learn: async ({ meta, value }) => {
+      onReply: async ({ meta, value }) => {
         await this.#sync(table, value, signal);
         this.#status = { ...this.#status, [INDEXES[table]]: meta.index, LastSuccess: nowText() };
       },

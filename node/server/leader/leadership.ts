@@ -3,7 +3,7 @@
 import { type Env, randomInt, repeat, type Timer, until } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import type { RaftEvent, RaftNode } from '../../raft/types.ts';
-import type { Standing } from '../../rpc/standing.ts';
+import type { CacheValidity } from '../../rpc/standing.ts';
 
 /** How long the last-contact time is cached, to avoid computing the Raft status for every stale read. */
 const CONTACT_CACHE_MS = 10;
@@ -26,7 +26,7 @@ export interface LastContact {
 export class Leadership {
   readonly #raft: RaftNode;
   readonly #env: Env;
-  readonly #validity: Standing | undefined;
+  readonly #validity: CacheValidity | undefined;
   #isLeader = false;
   #isReady = false;
   #leaderAddress = '';
@@ -37,7 +37,7 @@ export class Leadership {
   readonly #publishTimer: Timer | undefined;
 
   /** @param validity receives the lease whenever it is checked, and the last contact periodically */
-  constructor(raft: RaftNode, env: Env, validity?: Standing) {
+  constructor(raft: RaftNode, env: Env, validity?: CacheValidity) {
     this.#validity = validity;
     this.#raft = raft;
     this.#env = env;

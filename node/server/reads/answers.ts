@@ -7,8 +7,8 @@ import type { Clock, Env } from '../../../shared/env.ts';
 import { ConsulError, toConsulError } from '../../../shared/errors.ts';
 import { materialize } from '../../../shared/lazy-list.ts';
 import { chain, type MaybePromise } from '../../../shared/maybe-promise.ts';
-import type { View } from '../../rpc/access.ts';
-import type { Standing } from '../../rpc/standing.ts';
+import type { AclView } from '../../rpc/access.ts';
+import type { CacheValidity } from '../../rpc/standing.ts';
 import type { QueryResult } from '../../state/answer.ts';
 import type { Store } from '../../state/store.ts';
 import type { Topic } from '../../state/topics.ts';
@@ -71,11 +71,11 @@ export class ReadCache {
   readonly #waits: BlockingQueries;
   readonly #slices: TimeSlicer;
   readonly #runner: QueryRunner;
-  readonly #validity: Standing | undefined;
+  readonly #validity: CacheValidity | undefined;
   readonly #dirty = new Map<Entry, boolean>();
 
   /** @param validity shared memory through which worker threads validate their caches */
-  constructor(store: Store, env: Env, limits: ReadCacheLimits = DEFAULT_LIMITS, validity?: Standing) {
+  constructor(store: Store, env: Env, limits: ReadCacheLimits = DEFAULT_LIMITS, validity?: CacheValidity) {
     this.#store = store;
     this.#validity = validity;
     this.#clock = env.clock;
@@ -110,7 +110,7 @@ export class ReadCache {
    *
    * @throws ConsulError, synchronously or as a rejection
    */
-  current(handler: AnyReadHandler, args: unknown, view?: View): MaybePromise<CachedResult> {
+  current(handler: AnyReadHandler, args: unknown, view?: AclView): MaybePromise<CachedResult> {
     return chain(this.#entryOf({ handler, args, view }), ({ result }) => result);
   }
 
@@ -133,7 +133,12 @@ export class ReadCache {
    * Runs a blocking query: resolves when the index exceeds `minIndex`, or with the current result on timeout.
    * Rejects with the signal's reason, `not-leader` or the handler's error.
    */
-  block(handler: AnyReadHandler, args: unknown, options: BlockOptions, view?: View): Promise<CachedResult> {
+  block(
+    handler: AnyReadHandler,
+    args: unknown,
+    options: BlockOptions,
+    view?: AclView,
+  ): Promise<CachedResult> {
     if (options.signal?.aborted) return Promise.reject(options.signal.reason);
     const query = { handler, args, view };
     try {
@@ -297,13 +302,18 @@ export class ReadCache {
     return entry.shared[part]?.terms;
   }
 
-  #share(entry: Entry, part: SharedPart, topics: readonly Topic[], validity: Standing): Shared | undefined {
-    const slot = validity.begin();
+  #share(
+    entry: Entry,
+    part: SharedPart,
+    topics: readonly Topic[],
+    validity: CacheValidity,
+  ): Shared | undefined {
+    const slot = validity.allocate();
     if (slot === undefined) return undefined;
     const end = () => {
       entry.shared[part] = undefined;
       stop();
-      validity.end(slot);
+      validity.invalidate(slot);
     };
     const stop = this.#store.watches.watch(topics, end);
     return { terms: validity.terms(slot), end };

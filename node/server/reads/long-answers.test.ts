@@ -3,8 +3,8 @@ import type { Clock } from '../../../shared/env.ts';
 import { simulatedEnv } from '../../../shared/simulated-env.ts';
 import type { Steps } from '../../../shared/steps.ts';
 import { createAuthorizer } from '../../acl/authorizer.ts';
-import type { View } from '../../rpc/access.ts';
-import { LongText } from '../../rpc/long-text.ts';
+import type { AclView } from '../../rpc/access.ts';
+import { ChunkedBody } from '../../rpc/long-text.ts';
 import { wholeText } from '../../rpc/testing.ts';
 import { setKey } from '../../state/kv.ts';
 import { entriesUnder } from '../../state/kv-queries.ts';
@@ -47,7 +47,7 @@ class Slow {
     return index;
   }
 
-  get(view?: View): CachedResult | Promise<CachedResult> {
+  get(view?: AclView): CachedResult | Promise<CachedResult> {
     return this.answers.current(this.#handler, {}, view);
   }
 
@@ -145,7 +145,7 @@ describe('an incremental query result', () => {
     }));
     const answer = new CachedResult({ value, indexOf: () => 1, topics: [] }, 1, { slices, rendered() {} });
     const replies = await Promise.all([answer.leaderJson(false), answer.leaderJson(false)]);
-    expect(replies[0].body).toBeInstanceOf(LongText);
+    expect(replies[0].body).toBeInstanceOf(ChunkedBody);
     let isBusy = true;
     function* others(): Steps<void> {
       while (isBusy) yield;
@@ -179,8 +179,8 @@ describe('an incremental query result', () => {
     const value = Array.from({ length: 100 }, () => 'x'.repeat(10_000));
     const answer = new CachedResult({ value, indexOf: () => 1, topics: [] }, 1, { slices, rendered() {} });
     const { body } = await answer.leaderJson(false);
-    if (!(body instanceof LongText)) throw new Error('it is short');
-    const kept = body.forMore(Number.POSITIVE_INFINITY);
+    if (!(body instanceof ChunkedBody)) throw new Error('it is short');
+    const kept = body.addReaders(Number.POSITIVE_INFINITY);
     for (let times = 0; times < 3; times++)
       expect(JSON.parse((await wholeText(kept)).toString())).toEqual(value);
   });

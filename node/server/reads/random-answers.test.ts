@@ -4,7 +4,7 @@ import type { Clock } from '../../../shared/env.ts';
 import { simulatedEnv } from '../../../shared/simulated-env.ts';
 import { runToCompletion } from '../../../shared/steps.ts';
 import { createAuthorizer } from '../../acl/authorizer.ts';
-import { seen, type View } from '../../rpc/access.ts';
+import { type AclView, filterResult } from '../../rpc/access.ts';
 import { deleteKey, deleteTree, setKey } from '../../state/kv.ts';
 import { entriesUnder } from '../../state/kv-queries.ts';
 import { Store } from '../../state/store.ts';
@@ -14,7 +14,7 @@ import { ReadCache } from './answers.ts';
 const STEPS = 400;
 const PREFIXES = ['', 'a/', 'b/', 'a/1'];
 const RULES = [{ resource: 'key', name: 'a/1', isPrefix: true, level: 'read' }] as const;
-const VIEWS: readonly (View | undefined)[] = [
+const VIEWS: readonly (AclView | undefined)[] = [
   undefined,
   { key: 'p', authorizer: createAuthorizer([{ name: 'p', rules: RULES }], 'deny') },
 ];
@@ -30,7 +30,7 @@ function expected(store: Store): { readonly index: number; readonly text: string
   return QUERIES.map(({ prefix, view }) => {
     const found = runToCompletion(entriesUnder(store.tables, prefix));
     const index = Math.max(1, store.lowestIndex, found.indexOf(store.tables));
-    const { value } = view ? runToCompletion(seen('KVS.List', found.value, { prefix }, view)) : found;
+    const { value } = view ? runToCompletion(filterResult('KVS.List', found.value, { prefix }, view)) : found;
     return { index, text: JSON.stringify(value) };
   });
 }

@@ -6,7 +6,7 @@
 import { refused } from '../../../shared/errors.ts';
 import type { MaybePromise } from '../../../shared/maybe-promise.ts';
 import { isSteps, runToCompletion, type Steps } from '../../../shared/steps.ts';
-import { seen, type View } from '../../rpc/access.ts';
+import { type AclView, filterResult } from '../../rpc/access.ts';
 import type { QueryResult } from '../../state/answer.ts';
 import { Refusal } from '../../state/change.ts';
 import type { Store } from '../../state/store.ts';
@@ -18,7 +18,7 @@ import type { TimeSlicer } from './slices.ts';
 export interface StateQuery {
   readonly handler: AnyReadHandler;
   readonly args: unknown;
-  readonly view: View | undefined;
+  readonly view: AclView | undefined;
 }
 
 /** A point-in-time view of the state. */
@@ -121,7 +121,7 @@ export class QueryRunner {
   *#evaluateFiltered(
     handler: AnyReadHandler,
     args: unknown,
-    view: View,
+    view: AclView,
     moment: Moment,
   ): Steps<QueryResult<unknown>> {
     const parts = handler.parts?.(args as never);
@@ -131,7 +131,7 @@ export class QueryRunner {
       return { ...found, value: isSteps(sum) ? yield* sum : sum };
     }
     const found = yield* this.#part({ handler, args, view: undefined }, moment);
-    return { ...found, ...(yield* seen(handler.endpoint.name, found.value, args, view)) };
+    return { ...found, ...(yield* filterResult(handler.endpoint.name, found.value, args, view)) };
   }
 
   *#part(query: StateQuery, moment: Moment): Steps<QueryResult<unknown>> {

@@ -5,7 +5,7 @@ import { type RenderedPart, renderInParts } from '../../../shared/json-parts.ts'
 import { LazyList, materialize } from '../../../shared/lazy-list.ts';
 import { runToCompletion, type Steps } from '../../../shared/steps.ts';
 import type { JsonReply, ReadMeta, ReadReply } from '../../rpc/backend.ts';
-import { LongText, PIECE_LENGTH, type Text } from '../../rpc/long-text.ts';
+import { ChunkedBody, type JsonBody, PIECE_LENGTH } from '../../rpc/long-text.ts';
 import type { QueryResult } from '../../state/answer.ts';
 import type { TimeSlicer } from './slices.ts';
 
@@ -13,8 +13,8 @@ type Parts = Generator<RenderedPart, undefined>;
 
 /** The rendered bodies of one value. They survive an index change that leaves the value unchanged. */
 interface Texts {
-  compact: Text | undefined;
-  pretty: Text | undefined;
+  compact: JsonBody | undefined;
+  pretty: JsonBody | undefined;
   /** Whether the value has been rendered before. */
   wasRendered: boolean;
 }
@@ -105,11 +105,11 @@ export class CachedResult {
   }
 
   /** Renders the whole body if that is quick. Otherwise the rest is rendered on demand. */
-  #text(pretty: boolean): Text {
+  #text(pretty: boolean): JsonBody {
     const form = pretty ? 'pretty' : 'compact';
     const texts = this.#texts;
     const known = texts[form];
-    if (known !== undefined) return known instanceof LongText ? known.forMore(1) : known;
+    if (known !== undefined) return known instanceof ChunkedBody ? known.addReaders(1) : known;
     const { rendered, slices } = this.#hooks;
     const parts = renderInParts(this.found.value, pretty);
     const partial: PartialBody = { text: '', lengthLeft: 0 };
@@ -129,7 +129,7 @@ export class CachedResult {
       if (!isCached) texts[form] = undefined;
       return nextPiece(parts, slices);
     };
-    const text = isWhole ? bytes : new LongText(bytes, renderNext, isCached ? undefined : 1);
+    const text = isWhole ? bytes : new ChunkedBody(bytes, renderNext, isCached ? undefined : 1);
     if (isCached || !isWhole) texts[form] = text;
     if (isCached) rendered(length);
     return text;

@@ -23,7 +23,7 @@ import {
   sessionList,
   sessionNodeSessions,
 } from '../../rpc/endpoints.ts';
-import { Standing, StandingView } from '../../rpc/standing.ts';
+import { CacheValidity, CacheValidityView } from '../../rpc/standing.ts';
 import { wholeText } from '../../rpc/testing.ts';
 import { Harness, readHandler } from '../endpoints/harness.ts';
 import {
@@ -85,9 +85,9 @@ test.each([
   const harness = new Harness();
   const { random } = simulatedEnv(3);
   const pick = <T>(items: readonly T[]): T => items[Math.floor(random.next() * items.length)] as T;
-  const cacheValidity = new Standing(() => 0);
+  const cacheValidity = new CacheValidity(() => 0);
   cacheValidity.setLease(1000);
-  const view = new StandingView(cacheValidity.memory, () => 0);
+  const view = new CacheValidityView(cacheValidity.memory, () => 0);
   const queryCache = new ReadCache(harness.store, harness.env, undefined, cacheValidity);
   const fresh = () => new ReadCache(harness.store, harness.env);
   const shown = async (answer: CachedResult) => {
@@ -148,7 +148,7 @@ test.each([
       }
       if (known !== undefined) counts.ended++;
       told.delete(which);
-      const take = view.ask(isValueAlone);
+      const take = view.capture(isValueAlone);
       const { terms, text } = await shown(expectSync(queryCache.current(readHandler(endpoint), args)));
       if (terms === undefined) continue;
       told.set(which, { stands: take(terms), text });

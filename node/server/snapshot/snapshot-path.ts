@@ -4,7 +4,7 @@ import type { Env } from '../../../shared/env.ts';
 import type { RaftNode } from '../../raft/types.ts';
 import type { ReadMeta } from '../../rpc/backend.ts';
 import type { ConnectionPool } from '../../rpc/connection-pool.ts';
-import { SNAPSHOT_NEEDS } from '../../rpc/permissions.ts';
+import { SNAPSHOT_PERMISSIONS } from '../../rpc/permissions.ts';
 import {
   type RestoreTarget,
   remoteSnapshots,
@@ -86,7 +86,7 @@ export class SnapshotPath implements SnapshotService, SnapshotAccess {
   }
 
   async #authorize({ token }: SnapshotRequest): Promise<void> {
-    await this.#o.guard?.require(token, ...SNAPSHOT_NEEDS);
+    await this.#o.guard?.require(token, ...SNAPSHOT_PERMISSIONS);
   }
 
   async #saveAsLeader(request: SnapshotRequest): Promise<SavedSnapshot> {

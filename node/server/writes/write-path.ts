@@ -4,7 +4,7 @@ import type { Env } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { traced } from '../../../shared/telemetry.ts';
 import type { RaftNode } from '../../raft/types.ts';
-import { isOpen, seenResult } from '../../rpc/access.ts';
+import { filterWriteResult, isOpen } from '../../rpc/access.ts';
 import type { RpcRequest } from '../../rpc/messages.ts';
 import type { Store } from '../../state/store.ts';
 import type { Guard } from '../access/guard.ts';
@@ -128,7 +128,8 @@ export class WritePath {
     const id = requestId === undefined ? undefined : requestIdOf(requestId);
     // Check for a retry before validating, since the original write may have changed the state.
     const known = id === undefined ? undefined : storedResultOf(store, id);
-    const shown = (result: unknown) => (caller === undefined ? result : seenResult(name, result, caller));
+    const shown = (result: unknown) =>
+      caller === undefined ? result : filterWriteResult(name, result, caller);
     if (known !== undefined) return shown(resultOf(known.applied));
     const refused = caller && guard?.authorize(name, args, caller).answer;
     if (refused !== undefined) return refused;
