@@ -19,7 +19,7 @@ export interface HostNetwork {
 }
 
 /** An interface address, stored as an integer for arithmetic. */
-interface Found {
+interface InterfaceAddress {
   readonly name: string;
   readonly isLoopback: boolean;
   readonly isV4: boolean;
@@ -27,7 +27,7 @@ interface Found {
   readonly prefixBits: number;
 }
 
-type Value = string | readonly Found[];
+type Value = string | readonly InterfaceAddress[];
 
 /**
  * Replaces each template in `text` with its result, or with '' if no address matches.
@@ -51,8 +51,8 @@ type Token = { readonly kind: 'word' | 'text' | '|' | '(' | ')'; readonly text: 
 function tokensOf(expression: string): Token[] {
   const tokens: Token[] = [];
   const pattern = /\s+|("(?:[^"\\]|\\.)*")|`([^`]*)`|([|()])|([\w.+-]+)|(.)/gsy;
-  for (const [, quoted, raw, sign, word, odd] of expression.matchAll(pattern)) {
-    if (odd !== undefined) throw new Error(`unexpected ${odd}`);
+  for (const [, quoted, raw, sign, word, unexpected] of expression.matchAll(pattern)) {
+    if (unexpected !== undefined) throw new Error(`unexpected ${unexpected}`);
     if (quoted !== undefined) tokens.push({ kind: 'text', text: String(JSON.parse(quoted)) });
     else if (raw !== undefined) tokens.push({ kind: 'text', text: raw });
     else if (sign !== undefined) tokens.push({ kind: sign as '|', text: sign });
@@ -88,33 +88,41 @@ function call(name: string, given: readonly Value[], host: HostNetwork): Value {
   const called = FUNCTIONS[name];
   if (called === undefined)
     throw new Error(`unknown function ${name}: use ${Object.keys(FUNCTIONS).slice(1).join(', ')}`);
-  const list = typeof given.at(-1) === 'object' ? (given.at(-1) as readonly Found[]) : undefined;
+  const list = typeof given.at(-1) === 'object' ? (given.at(-1) as readonly InterfaceAddress[]) : undefined;
   const words = given.filter((value) => typeof value === 'string');
-  const { takes, isFilter } = called;
+  const { arity, isFilter } = called;
   if (
-    words.length !== takes ||
+    words.length !== arity ||
     (list !== undefined) !== isFilter ||
-    given.length !== takes + Number(isFilter)
+    given.length !== arity + Number(isFilter)
   )
     throw new Error(
-      `${name} takes ${takes} argument${takes === 1 ? '' : 's'}${isFilter ? ' and a list' : ''}`,
+      `${name} takes ${arity} argument${arity === 1 ? '' : 's'}${isFilter ? ' and a list' : ''}`,
     );
   return called.run(list ?? allOf(host), host, ...words);
 }
 
-interface Called {
+interface TemplateFunction {
   /** Number of string arguments. */
-  readonly takes: number;
+  readonly arity: number;
   /** A filter also takes an address list. Other functions start from all host addresses. */
   readonly isFilter: boolean;
-  readonly run: (list: readonly Found[], host: HostNetwork, a?: string, b?: string) => Value;
+  readonly run: (list: readonly InterfaceAddress[], host: HostNetwork, a?: string, b?: string) => Value;
 }
 
-const source = (takes: number, run: Called['run']): Called => ({ takes, isFilter: false, run });
-const filter = (takes: number, run: Called['run']): Called => ({ takes, isFilter: true, run });
-const textOf = (list: readonly Found[]) => list.map(addressOf).join(' ');
+const source = (takes: number, run: TemplateFunction['run']): TemplateFunction => ({
+  arity: takes,
+  isFilter: false,
+  run,
+});
+const filter = (takes: number, run: TemplateFunction['run']): TemplateFunction => ({
+  arity: takes,
+  isFilter: true,
+  run,
+});
+const textOf = (list: readonly InterfaceAddress[]) => list.map(addressOf).join(' ');
 
-const FUNCTIONS: Readonly<Record<string, Called>> = {
+const FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   '.': source(0, (all) => all),
   GetAllInterfaces: source(0, (all) => all),
   GetDefaultInterfaces: source(0, (all, { defaultInterface }) => {
@@ -142,28 +150,28 @@ const FUNCTIONS: Readonly<Record<string, Called>> = {
   ),
   include: filter(2, (list, _, by = '', what = '') => list.filter(selector(by, what))),
   exclude: filter(2, (list, _, by = '', what = '') => {
-    const isMeant = selector(by, what);
-    return list.filter((each) => !isMeant(each));
+    const matches = selector(by, what);
+    return list.filter((each) => !matches(each));
   }),
   sort: filter(1, (list, { defaultInterface }, order = '') => sorted(list, order, defaultInterface)),
   unique: filter(1, (list, _, by = '') => {
     const of = attribute(by === 'address' ? 'string' : by);
-    return list.filter((each, i) => i === 0 || of(each) !== of(list[i - 1] as Found));
+    return list.filter((each, i) => i === 0 || of(each) !== of(list[i - 1] as InterfaceAddress));
   }),
-  limit: filter(1, (list, _, count) => list.slice(0, wholeNumber(count))),
+  limit: filter(1, (list, _, count) => list.slice(0, parseInteger(count))),
   offset: filter(1, (list, _, count) => {
-    const from = wholeNumber(count);
+    const from = parseInteger(count);
     if (Math.abs(from) > list.length) throw new Error(`offset ${from} is past the ${list.length} addresses`);
     return list.slice(from);
   }),
   math: filter(2, (list, _, operation = '', value = '') =>
-    list.map((each) => calculated(each, operation, value)),
+    list.map((each) => applyMath(each, operation, value)),
   ),
   attr: filter(1, (list, _, name = '') => list.slice(0, 1).map(attribute(name)).join('')),
   join: filter(2, (list, _, name = '', separator) => list.map(attribute(name)).join(separator)),
 };
 
-function allOf({ interfaces }: HostNetwork): Found[] {
+function allOf({ interfaces }: HostNetwork): InterfaceAddress[] {
   return Object.entries(interfaces).flatMap(([name, list]) =>
     (list ?? []).map(({ address, internal, cidr }) => {
       const bytes = parseIp(address) ?? new Uint8Array(4);
@@ -175,7 +183,7 @@ function allOf({ interfaces }: HostNetwork): Found[] {
 }
 
 /** Forwardable addresses in order of preference. */
-const usable = (all: readonly Found[], { defaultInterface }: HostNetwork) =>
+const usable = (all: readonly InterfaceAddress[], { defaultInterface }: HostNetwork) =>
   sorted(all.filter(isForwardable), 'default,type,size', defaultInterface);
 
 const NETWORKS: Readonly<Record<string, readonly string[]>> = {
@@ -185,7 +193,7 @@ const NETWORKS: Readonly<Record<string, readonly string[]>> = {
   6598: ['100.64.0.0/10'],
 };
 /** Special-purpose networks that RFC 6890 marks as not forwardable. */
-const KEPT_INSIDE = [
+const NON_FORWARDABLE = [
   ...['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', '192.0.0.0/24', '192.0.2.0/24', '198.51.100.0/24'],
   ...[
     '203.0.113.0/24',
@@ -198,17 +206,17 @@ const KEPT_INSIDE = [
   ],
 ];
 const SPECIAL = [
-  ...KEPT_INSIDE,
+  ...NON_FORWARDABLE,
   ...Object.values(NETWORKS).flat(),
   ...['192.88.99.0/24', '198.18.0.0/15', '64:ff9b::/96', '100::/64', '2001::/23', '2002::/16'],
 ];
-const isKeptInside = inNetworks(KEPT_INSIDE);
+const isNonForwardable = inNetworks(NON_FORWARDABLE);
 const isSpecial = inNetworks(SPECIAL);
 const isLinkLocal = inNetworks(['169.254.0.0/16', 'fe80::/10']);
-const isForwardable = (found: Found) => !isKeptInside(addressOf(found));
-const isPrivate = (found: Found) => isSpecial(addressOf(found));
+const isForwardable = (found: InterfaceAddress) => !isNonForwardable(addressOf(found));
+const isPrivate = (found: InterfaceAddress) => isSpecial(addressOf(found));
 
-const FLAGS: Readonly<Record<string, (found: Found) => boolean>> = {
+const FLAGS: Readonly<Record<string, (found: InterfaceAddress) => boolean>> = {
   up: () => true,
   down: () => false,
   loopback: ({ isLoopback }) => isLoopback,
@@ -218,7 +226,7 @@ const FLAGS: Readonly<Record<string, (found: Found) => boolean>> = {
 };
 
 /** @param what one value, or alternatives separated by `|` */
-function selector(by: string, what: string): (found: Found) => boolean {
+function selector(by: string, what: string): (found: InterfaceAddress) => boolean {
   const each = what.split('|');
   switch (by.toLowerCase()) {
     case 'address':
@@ -232,21 +240,21 @@ function selector(by: string, what: string): (found: Found) => boolean {
     case 'rfc':
     case 'rfcs': {
       const isInside = inNetworks(
-        each.flatMap((rfc) => (rfc === '6890' ? SPECIAL : known(NETWORKS, rfc, 'RFC'))),
+        each.flatMap((rfc) => (rfc === '6890' ? SPECIAL : lookUp(NETWORKS, rfc, 'RFC'))),
       );
       return (found) => isInside(addressOf(found));
     }
     case 'size':
-      return ({ prefixBits }) => prefixBits === wholeNumber(what);
+      return ({ prefixBits }) => prefixBits === parseInteger(what);
     case 'type': {
       const types = each.map((type) =>
-        known({ ip: 'IP', ipv4: 'IPv4', ipv6: 'IPv6' }, type.toLowerCase(), 'type'),
+        lookUp({ ip: 'IP', ipv4: 'IPv4', ipv6: 'IPv6' }, type.toLowerCase(), 'type'),
       );
       return (found) => types.includes('IP') || types.includes(attribute('type')(found));
     }
     case 'flag':
     case 'flags': {
-      const flags = each.map((flag) => known(FLAGS, flag.toLowerCase(), 'flag'));
+      const flags = each.map((flag) => lookUp(FLAGS, flag.toLowerCase(), 'flag'));
       return (found) => flags.some((holds) => holds(found));
     }
     default:
@@ -254,7 +262,9 @@ function selector(by: string, what: string): (found: Found) => boolean {
   }
 }
 
-const ORDERS: Readonly<Record<string, (a: Found, b: Found, defaultInterface?: string) => number>> = {
+const ORDERS: Readonly<
+  Record<string, (a: InterfaceAddress, b: InterfaceAddress, defaultInterface?: string) => number>
+> = {
   address: (a, b) => Number(b.isV4) - Number(a.isV4) || Number(a.value > b.value) - Number(a.value < b.value),
   default: (a, b, name) => Number(b.name === name) - Number(a.name === name),
   name: (a, b) => Number(a.name > b.name) - Number(a.name < b.name),
@@ -264,16 +274,21 @@ const ORDERS: Readonly<Record<string, (a: Found, b: Found, defaultInterface?: st
 };
 
 /** @param order comma-separated sort keys, most significant first; a `-` prefix reverses a key */
-function sorted(list: readonly Found[], order: string, defaultInterface?: string): Found[] {
+function sorted(
+  list: readonly InterfaceAddress[],
+  order: string,
+  defaultInterface?: string,
+): InterfaceAddress[] {
   const orders = order.split(',').map((each) => {
     const [, sign, name = ''] = /^\s*([+-]?)(.*?)\s*$/.exec(each) ?? [];
-    const compare = known(ORDERS, name.toLowerCase(), 'order');
-    return (a: Found, b: Found) => (sign === '-' ? -1 : 1) * compare(a, b, defaultInterface);
+    const compare = lookUp(ORDERS, name.toLowerCase(), 'order');
+    return (a: InterfaceAddress, b: InterfaceAddress) =>
+      (sign === '-' ? -1 : 1) * compare(a, b, defaultInterface);
   });
   return list.toSorted((a, b) => orders.reduce((sum, compare) => sum || compare(a, b), 0));
 }
 
-const ATTRIBUTES: Readonly<Record<string, (found: Found) => string>> = {
+const ATTRIBUTES: Readonly<Record<string, (found: InterfaceAddress) => string>> = {
   address: addressOf,
   host: addressOf,
   name: ({ name }) => name,
@@ -289,10 +304,10 @@ const ATTRIBUTES: Readonly<Record<string, (found: Found) => string>> = {
   size: (found) => String(sizeOf(found)),
 };
 
-const attribute = (name: string) => known(ATTRIBUTES, name.toLowerCase(), 'attribute');
+const attribute = (name: string) => lookUp(ATTRIBUTES, name.toLowerCase(), 'attribute');
 
-function calculated(found: Found, operation: string, text: string): Found {
-  const value = BigInt(wholeNumber(text));
+function applyMath(found: InterfaceAddress, operation: string, text: string): InterfaceAddress {
+  const value = BigInt(parseInteger(text));
   const wrap = (of: bigint, size: bigint) => ((of % size) + size) % size;
   switch (operation) {
     case 'address':
@@ -308,26 +323,26 @@ function calculated(found: Found, operation: string, text: string): Found {
   }
 }
 
-const widthOf = ({ isV4 }: Found) => (isV4 ? 32 : 128);
-const sizeOf = (found: Found) => 1n << BigInt(widthOf(found) - found.prefixBits);
-const firstOf = (found: Found) => found.value - (found.value % sizeOf(found));
-const lastOf = (found: Found) => firstOf(found) + sizeOf(found) - 1n;
+const widthOf = ({ isV4 }: InterfaceAddress) => (isV4 ? 32 : 128);
+const sizeOf = (found: InterfaceAddress) => 1n << BigInt(widthOf(found) - found.prefixBits);
+const firstOf = (found: InterfaceAddress) => found.value - (found.value % sizeOf(found));
+const lastOf = (found: InterfaceAddress) => firstOf(found) + sizeOf(found) - 1n;
 /** IPv4 networks with more than two addresses reserve the first and the last. */
-const edge = (found: Found) => (found.isV4 && found.prefixBits < 31 ? 1n : 0n);
+const edge = (found: InterfaceAddress) => (found.isV4 && found.prefixBits < 31 ? 1n : 0n);
 
-function addressOf(found: Found): string {
+function addressOf(found: InterfaceAddress): string {
   const hex = found.value.toString(16).padStart(widthOf(found) / 4, '0');
   return formatIp(Uint8Array.from(Buffer.from(hex, 'hex')));
 }
 
 const numberOf = (bytes: Uint8Array) => BigInt(`0x${Buffer.from(bytes).toString('hex')}`);
 
-function wholeNumber(text = ''): number {
+function parseInteger(text = ''): number {
   if (!/^[+-]?\d{1,9}$/.test(text)) throw new Error(`${JSON.stringify(text)} is not an integer`);
   return Number(text);
 }
 
-function known<T>(table: Readonly<Record<string, T>>, name: string, what: string): T {
+function lookUp<T>(table: Readonly<Record<string, T>>, name: string, what: string): T {
   const found = Object.hasOwn(table, name) ? table[name] : undefined;
   if (found === undefined) throw new Error(`unknown ${what} ${name}: use ${Object.keys(table).join(', ')}`);
   return found;

@@ -71,11 +71,13 @@ export function defaultInterface(): string | undefined {
     // Not Linux.
   }
   const routes = table.split('\n').map((line) => line.split('\t'));
-  const defaults = routes.filter(([, network, , , , , , mask]) => network === NOWHERE && mask === NOWHERE);
+  const defaults = routes.filter(
+    ([, network, , , , , , mask]) => network === ZERO_ADDRESS && mask === ZERO_ADDRESS,
+  );
   return defaults.toSorted((a, b) => Number(a[6]) - Number(b[6]))[0]?.[0];
 }
 
-const NOWHERE = '00000000';
+const ZERO_ADDRESS = '00000000';
 
 /** Wildcard addresses can be bound but not advertised. */
 export function isAnyAddress(address: string): boolean {

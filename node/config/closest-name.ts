@@ -8,14 +8,14 @@ export function closestName(word: string, names: Iterable<string>): string | und
   let best: string | undefined;
   let least = Math.floor(word.length / 3) + 1;
   for (const name of names) {
-    const changes = changesBetween(word, name);
+    const changes = editDistance(word, name);
     if (changes < least) [best, least] = [name, changes];
   }
   return best;
 }
 
 /** Counts insertions, deletions, substitutions and adjacent transpositions (optimal string alignment). */
-function changesBetween(a: string, b: string): number {
+function editDistance(a: string, b: string): number {
   let before: number[] = [];
   let last = Array.from({ length: b.length + 1 }, (_, j) => j);
   for (let i = 1; i <= a.length; i++) {

@@ -41,7 +41,7 @@ export interface ConfigSource {
  * @param sources in increasing order of precedence
  * @throws ConfigError
  */
-export function locating<T>(sources: readonly ConfigSource[], prefix: string, read: () => T): T {
+export function withLocations<T>(sources: readonly ConfigSource[], prefix: string, read: () => T): T {
   try {
     return read();
   } catch (error) {
@@ -55,12 +55,12 @@ export function locating<T>(sources: readonly ConfigSource[], prefix: string, re
     if (!(error instanceof SchemaError)) throw error;
     throw new ConfigError(
       prefix + error.message,
-      error.keys.flatMap((key) => placeOf(key, sources)),
+      error.keys.flatMap((key) => locationOf(key, sources)),
     );
   }
 }
 
-function placeOf(key: string, sources: readonly ConfigSource[]): ConfigLocation[] {
+function locationOf(key: string, sources: readonly ConfigSource[]): ConfigLocation[] {
   for (const { name, format, content, flags } of sources.toReversed()) {
     const flag = flags?.get(key);
     if (flag !== undefined) return [{ file: `flag -${flag}`, key, line: 0, column: 0 }];

@@ -22,7 +22,7 @@ import {
 import type { Schema, Static } from '../../shared/model/shape.ts';
 import { weightsProblem } from '../../shared/weights.ts';
 import { defaultInterface, detectAdvertiseAddress } from './addresses.ts';
-import { locating } from './config-error.ts';
+import { withLocations } from './config-error.ts';
 import type { LoadedConfig } from './load.ts';
 import { type HostFacts, isIgnoredCaSetting, type SettingNotes } from './setting-kinds.ts';
 import { SETTINGS } from './settings.ts';
@@ -49,11 +49,11 @@ export function realHostFacts(): HostFacts {
 
 /** @throws ConfigError with the message that `agent` prints after `==> ` */
 export function buildConfig(loaded: LoadedConfig, host: HostFacts): Config {
-  return locating(loaded.sources, '', () => {
+  return withLocations(loaded.sources, '', () => {
     const tree = mergeTrees(impliedBy(loaded.tree, host), loaded.tree);
-    const config = resolved(settingsFrom(tree, loaded.isDev, host), loaded.isDev, host);
-    refuseContradictions(config, loaded.tree, host);
-    refuseFalseProtection(loaded.tree);
+    const config = withDerivedValues(settingsFrom(tree, loaded.isDev, host), loaded.isDev, host);
+    rejectConflicts(config, loaded.tree, host);
+    rejectUnsupportedSecurity(loaded.tree);
     return deepFreeze({ ...config, warnings: [...loaded.warnings, ...warningsFor(config, loaded.tree)] });
   });
 }
@@ -122,21 +122,21 @@ function serviceProblem({ Name: name, Meta, Weights }: ServiceDefinition): strin
 }
 
 /** Fills in values that derive from several settings. */
-function resolved(given: Settings, isDev: boolean, host: HostFacts): Config {
+function withDerivedValues(given: Settings, isDev: boolean, host: HostFacts): Config {
   const isServer = isDev || given.isServer;
   const { bindAddress, clientAddresses, bootstrapExpect } = given;
   const advertiseAddress = given.advertiseAddress || detectAdvertiseAddress(bindAddress, host.interfaces);
   const advertiseAddressWan = given.advertiseAddressWan || advertiseAddress;
   const family = (address: string) => (isIPv4(address) ? 'ipv4' : 'ipv6');
-  const isAlone = bootstrapExpect === 1 && isServer;
+  const isSingleServer = bootstrapExpect === 1 && isServer;
   const { internalRpc: rpc } = given.tls;
   const orClient = (own: string[]) => (own.length > 0 ? own : clientAddresses);
   return {
     ...given,
     isDev,
     isServer,
-    bootstrap: given.bootstrap || isAlone,
-    bootstrapExpect: isAlone ? 0 : bootstrapExpect,
+    bootstrap: given.bootstrap || isSingleServer,
+    bootstrapExpect: isSingleServer ? 0 : bootstrapExpect,
     dataDir: isDev ? undefined : given.dataDir,
     primaryDatacenter: given.primaryDatacenter || given.datacenter,
     advertiseAddress,
@@ -163,7 +163,7 @@ function resolved(given: Settings, isDev: boolean, host: HostFacts): Config {
 }
 
 /** @param tree the explicitly configured values, without defaults */
-function refuseContradictions(config: Config, tree: Tree, host: HostFacts): void {
+function rejectConflicts(config: Config, tree: Tree, host: HostFacts): void {
   const { isDev, isServer, dataDir, altDomain } = config;
   const expects = Number(tree.bootstrap_expect ?? 0) > 0;
   const isBootstrap = tree.bootstrap === true;
@@ -191,7 +191,7 @@ function refuseContradictions(config: Config, tree: Tree, host: HostFacts): void
       `alt_domain cannot start with {${reserved.join(',')}}`,
       'alt_domain',
     ],
-    [true, sharedListener(config)],
+    [true, listenerConflict(config)],
     [
       config.snapshotAgent.localStorage.path !== '' && config.snapshotAgent.awsStorage.s3Bucket !== '',
       'snapshot_agent: give local_storage or aws_storage, not both',
@@ -227,7 +227,7 @@ function refuseContradictions(config: Config, tree: Tree, host: HostFacts): void
 }
 
 /** Returns an error message if two listeners share an address and port. */
-function sharedListener(config: Config): string | undefined {
+function listenerConflict(config: Config): string | undefined {
   const { ports, isServer, advertiseAddress, advertiseAddressWan } = config;
   const listeners: readonly (readonly [label: string, address: string, port: number])[] = [
     ...config.dnsAddresses.map((address) => ['DNS', address, ports.dns] as const),
@@ -251,10 +251,10 @@ function sharedListener(config: Config): string | undefined {
  * Rejects unsupported security settings. Ignoring one would leave the operator relying on a missing
  * protection.
  */
-function refuseFalseProtection(tree: Tree): void {
+function rejectUnsupportedSecurity(tree: Tree): void {
   for (const { key, shape } of leavesOf(SETTINGS)) {
     const { promises }: SettingNotes = shape.notes;
-    if (promises !== undefined && isMeant(tree, key, shape))
+    if (promises !== undefined && isOverridden(tree, key, shape))
       throw new SchemaError(
         `${key} enables an unsupported security feature: ${promises}. Remove it to start the agent.`,
         [key],
@@ -263,7 +263,7 @@ function refuseFalseProtection(tree: Tree): void {
 }
 
 /** Whether a key differs from its default and no enclosing block sets `enabled = false`. */
-function isMeant(
+function isOverridden(
   tree: Tree,
   key: string,
   { make: _make, isOptional: _isOptional, ...shape }: Schema,
@@ -283,8 +283,8 @@ function warningsFor(config: Config, tree: Tree): string[] {
   const warnings = leavesOf(SETTINGS).flatMap(({ key, shape }) => {
     const { warning, withoutEffect, promises }: SettingNotes = shape.notes;
     if (warning !== undefined) return (valueIn(tree, key) ?? null) === null ? [] : [warning];
-    const isIdle = withoutEffect !== undefined && promises === undefined && isMeant(tree, key, shape);
-    return isIdle ? [`${key} has no effect: ${withoutEffect}`] : [];
+    const isIgnored = withoutEffect !== undefined && promises === undefined && isOverridden(tree, key, shape);
+    return isIgnored ? [`${key} has no effect: ${withoutEffect}`] : [];
   });
   for (const [name] of Object.entries(valueIn(tree, 'connect.ca_config') ?? {}).filter(isIgnoredCaSetting))
     warnings.push(`connect.ca_config.${name} has no effect: the built-in CA does not use it`);
@@ -312,8 +312,8 @@ function warningsFor(config: Config, tree: Tree): string[] {
     warnings.push(
       `bootstrap_expect is even number: A cluster with an even number of servers does not achieve optimum fault tolerance. ${quorumTable}`,
     );
-  const undiscoverable = (why: string) =>
-    `Node name ${JSON.stringify(config.nodeName)} will not be discoverable via DNS due to ${why}`;
+  const undiscoverable = (reason: string) =>
+    `Node name ${JSON.stringify(config.nodeName)} will not be discoverable via DNS due to ${reason}`;
   if (/[^A-Za-z0-9-]/.test(config.nodeName))
     warnings.push(
       undiscoverable('invalid characters. Valid characters include all alpha-numerics and dashes.'),

@@ -43,8 +43,8 @@ export function readDiscovery(text: string): Discovery | undefined {
     ...text.matchAll(/\s*(?:("(?:[^"\\]|\\.)*"|[^\s="]+)=("(?:[^"\\]|\\.)*"|'[^']*'|\S*)|(\S+))/g),
   ];
   const given = new Map<string, string>();
-  for (const [, key = '', value = '', odd] of pairs) {
-    if (odd !== undefined) throw new Error(`${odd} in "${text}" is not a key=value pair`);
+  for (const [, key = '', value = '', invalid] of pairs) {
+    if (invalid !== undefined) throw new Error(`${invalid} in "${text}" is not a key=value pair`);
     if (given.has(unquoted(key))) throw new Error(`${unquoted(key)}: duplicate key`);
     given.set(unquoted(key), unquoted(value));
   }

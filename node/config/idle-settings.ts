@@ -1,10 +1,10 @@
 /** Consul keys that are deprecated aliases, ignored, or rejected as unsupported security features. */
 
 import { anything, mapOf, unused } from '../../shared/model/shape.ts';
-import { bool, durationMs, float, int, promised, text, textMap, texts } from './setting-kinds.ts';
+import { bool, durationMs, float, int, text, textMap, texts, unsupportedSecurity } from './setting-kinds.ts';
 import { OLD_TLS_SETTINGS } from './tls-settings.ts';
 
-export const IDLE_SETTINGS = {
+export const COMPATIBILITY_SETTINGS = {
   ...unused('', {
     aclDatacenter: text('', {
       warning: "The 'acl_datacenter' field is deprecated. Use the 'primary_datacenter' field instead.",
@@ -25,10 +25,10 @@ export const IDLE_SETTINGS = {
       warning: "The 'non_voting_server' field is deprecated. Use the 'read_replica' field instead.",
     }),
   }),
-  ...promised('only the built-in CA is supported', {
+  ...unsupportedSecurity('only the built-in CA is supported', {
     caProvider: text('', { file: 'connect.ca_provider', default: 'consul' }),
   }),
-  ...promised('use auto_encrypt instead of auto_config to distribute agent certificates', {
+  ...unsupportedSecurity('use auto_encrypt instead of auto_config to distribute agent certificates', {
     autoConfig: mapOf(anything(), ''),
   }),
   ...OLD_TLS_SETTINGS,

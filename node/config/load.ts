@@ -16,7 +16,7 @@ import {
 import { isList, isMap, type Schema } from '../../shared/model/shape.ts';
 import { readTextFile } from '../../shared/node/text-file.ts';
 import { EncodingError } from '../../shared/text-encoding.ts';
-import { ConfigError, type ConfigSource, locating } from './config-error.ts';
+import { ConfigError, type ConfigSource, withLocations } from './config-error.ts';
 import type { FlagSpec, FlagValue, ParsedFlags } from './flags.ts';
 import type { SettingNotes } from './setting-kinds.ts';
 import { SETTINGS } from './settings.ts';
@@ -118,9 +118,9 @@ export function readConfigPath(
   format: ConfigSource['format'] | undefined,
   warnings: string[],
 ): ParsedSource[] {
-  const isFolder = opened(path, () => statSync(path).isDirectory());
+  const isFolder = withOpenErrors(path, () => statSync(path).isDirectory());
   const names = isFolder
-    ? opened(path, () => readdirSync(path).sort()).map((name) => join(path, name))
+    ? withOpenErrors(path, () => readdirSync(path).sort()).map((name) => join(path, name))
     : [path];
   const files = names.filter((file) => !isFolder || statSync(file).isFile());
   return files.flatMap((file) => {
@@ -128,7 +128,7 @@ export function readConfigPath(
     const name = isFolder ? file : file.toLowerCase();
     const actual = format ?? (name.endsWith('.json') ? 'json' : name.endsWith('.hcl') ? 'hcl' : undefined);
     if (actual !== undefined) {
-      const content = opened(file, () => readTextFile(file));
+      const content = withOpenErrors(file, () => readTextFile(file));
       return withoutComments(content).trim() === '' ? [] : [parseSource(content, actual, file)];
     }
     if (!isFolder)
@@ -142,7 +142,7 @@ export function readConfigPath(
 
 function parseSource(content: string, format: ConfigSource['format'], name: string): ParsedSource {
   const source = { name, format, content: format === 'json' ? withoutComments(content) : content };
-  return locating([source], `failed to parse ${name}: `, () => {
+  return withLocations([source], `failed to parse ${name}: `, () => {
     const isHcl = format === 'hcl';
     const parsed = isHcl ? parseHcl(content) : parseJsonFile(content, name);
     if (typeof parsed !== 'object' || Array.isArray(parsed))
@@ -157,7 +157,7 @@ function parseSource(content: string, format: ConfigSource['format'], name: stri
 }
 
 /** @throws ConfigError with Go's wording for common file system errors */
-function opened<T>(path: string, read: () => T): T {
+function withOpenErrors<T>(path: string, read: () => T): T {
   try {
     return read();
   } catch (error) {

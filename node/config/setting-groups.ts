@@ -12,12 +12,12 @@ import {
   int,
   joinAddresses,
   listOf,
+  oneOf,
   port,
-  promised,
   rejected,
   text,
   texts,
-  word,
+  unsupportedSecurity,
 } from './setting-kinds.ts';
 
 const HOUR_MS = 3_600_000;
@@ -48,7 +48,7 @@ export const PORTS = struct('Listener ports. A value of 0 or less disables the l
 });
 
 /** @param wan suffix that selects the WAN pool's keys and flags */
-export function joining(wan: '' | '-wan') {
+export function joinSettings(wan: '' | '-wan') {
   const named = (key: string) => ({
     file: `${key}${wan.replace('-', '_')}`,
     flag: `${key.replace('_', '-')}${wan}`,
@@ -219,13 +219,13 @@ export const SNAPSHOT_AGENT = struct(
 );
 
 const AUDIT_SINK = struct('A file of the audit log.', {
-  type: word('Kind of sink.', 'invalid audit sink type', { default: 'file', known: ['file'] }),
-  format: word('Format of each entry.', 'invalid audit sink format', { default: 'json', known: ['json'] }),
+  type: oneOf('Kind of sink.', 'invalid audit sink type', { default: 'file', known: ['file'] }),
+  format: oneOf('Format of each entry.', 'invalid audit sink format', { default: 'json', known: ['json'] }),
   path: checked(
     text('Path of the audit log file.'),
     (given, key) => given === '' && `${key} cannot be empty`,
   ),
-  deliveryGuarantee: word(
+  deliveryGuarantee: oneOf(
     'Entries are dropped when the disk cannot keep up, and the loss is logged.',
     'invalid audit delivery guarantee',
     { default: 'best-effort', known: ['best-effort'] },
@@ -241,7 +241,7 @@ const AUDIT_SINK = struct('A file of the audit log.', {
 
 export const AUDIT = struct('Audit log of API requests, their callers and their results.', {
   enabled: bool('Enables the audit log.'),
-  ...promised('only HTTP requests are audited', { rpcEnabled: bool('') }),
+  ...unsupportedSecurity('only HTTP requests are audited', { rpcEnabled: bool('') }),
   sink: mapOf(
     AUDIT_SINK,
     'Named file sinks. Each accepts `path`, `mode`, `rotate_duration`, `rotate_bytes`, `rotate_max_files`.',
@@ -310,7 +310,7 @@ export const ACL = struct(
   {
     ...inBlock('acl', {
       enabled: bool('Enables ACLs. Must be the same on all agents.'),
-      defaultPolicy: word(
+      defaultPolicy: oneOf(
         'Policy that applies when no rule matches: `allow` or `deny`.',
         'invalid default ACL policy',
         {
@@ -319,7 +319,7 @@ export const ACL = struct(
           known: ['allow', 'deny'],
         },
       ),
-      downPolicy: word(
+      downPolicy: oneOf(
         'Policy that applies while tokens cannot be resolved: `extend-cache`, `async-cache`, `allow` or `deny`.',
         'invalid ACL down policy',
         {

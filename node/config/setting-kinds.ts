@@ -68,8 +68,8 @@ export function checked<T>(
 }
 
 /** A DNS domain, normalized for comparison. */
-export const zone = (field: Schema<string>, settled: (given: string) => string): Schema<string> =>
-  checked(transformed(field, settled), (given, key) => {
+export const zone = (field: Schema<string>, normalize: (given: string) => string): Schema<string> =>
+  checked(transformed(field, normalize), (given, key) => {
     const isName = ['', '.'].includes(given) || nameFromText(`hostmaster.${given}`) !== undefined;
     return !isName && `${key}: ${JSON.stringify(given)} is not a valid DNS domain`;
   });
@@ -90,7 +90,7 @@ export function headerProblem(given: Readonly<Record<string, string>>, key: stri
 }
 
 /** An enum of the `known` values. `refusal` starts the error message for any other value. */
-export const word = <const Word extends string>(
+export const oneOf = <const Word extends string>(
   doc: string,
   refusal: string,
   notes: SettingNotes & { readonly known: readonly Word[] },
@@ -110,8 +110,8 @@ export const orDefault = (field: Schema<number>) =>
 export const addresses: Kind<string[]> = (doc, notes) =>
   transformed(text(doc, notes), (given, host: HostFacts, key) => {
     const found = expandTemplates(given, host).split(/\s+/).filter(Boolean).map(withoutBrackets);
-    const odd = found.find((each) => !each.startsWith('unix://') && isIP(each) === 0);
-    if (odd !== undefined) throw new Error(`${key}: invalid ip address: ${odd}`);
+    const invalid = found.find((each) => !each.startsWith('unix://') && isIP(each) === 0);
+    if (invalid !== undefined) throw new Error(`${key}: invalid ip address: ${invalid}`);
     // 0.0.0.0 also listens on IPv6, so binding an IPv6 address beside it would fail.
     const coversIpv6 = found.includes('0.0.0.0') && listenAddress('0.0.0.0') === '::';
     return coversIpv6 ? found.filter((each) => isIP(each) !== 6) : found;
@@ -234,12 +234,12 @@ export function gossipKeyProblem(given: string): string | undefined {
 
 /** Nests the keys in a config file block while they stay flat in `Config`. */
 export function inBlock<F extends Fields>(block: string, fields: F): F {
-  return changed(fields, (field, name) => ({ file: `${block}.${keyOf(name, field)}` })) as F;
+  return withNotes(fields, (field, name) => ({ file: `${block}.${keyOf(name, field)}` })) as F;
 }
 
 /** Marks keys as unsupported security features. Remove the wrapper when implementing one. */
-export function promised(promises: string, fields: Fields): object {
-  return changed(unused('', fields), () => ({ promises }));
+export function unsupportedSecurity(promises: string, fields: Fields): object {
+  return withNotes(unused('', fields), () => ({ promises }));
 }
 
 /** Marks keys that cannot be ignored safely. Blank values, as in a sample file, are accepted. */
@@ -249,7 +249,7 @@ export function rejected(reason: string, fields: Fields): object {
   const make = (given: unknown, _: unknown, key: string) => {
     if (!isBlank(given)) throw new Error(`${key} is not supported: ${reason}`);
   };
-  const marked = changed(unused(reason, fields), () => ({ isRejected: true }));
+  const marked = withNotes(unused(reason, fields), () => ({ isRejected: true }));
   return Object.fromEntries(Object.entries(marked).map(([name, field]) => [name, { ...field, make }]));
 }
 
@@ -258,10 +258,10 @@ export function withDefaults<T, I, F extends Fields>(
   block: StructSchema<T, I, F>,
   defaults: { readonly [K in keyof F]: string | number | boolean },
 ): StructSchema<T, I, F> {
-  return { ...block, fields: changed(block.fields, (_, name) => ({ default: defaults[name] ?? '' })) as F };
+  return { ...block, fields: withNotes(block.fields, (_, name) => ({ default: defaults[name] ?? '' })) as F };
 }
 
-function changed(fields: object, notes: (field: Schema, name: string) => SettingNotes): Fields {
+function withNotes(fields: object, notes: (field: Schema, name: string) => SettingNotes): Fields {
   const entries = Object.entries(fields).map(([name, field]: [string, Schema]) => {
     return [name, { ...field, notes: { ...field.notes, ...notes(field, name) } }];
   });

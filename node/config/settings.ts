@@ -14,8 +14,17 @@ import { CheckDefinition, ServiceDefinition } from '../../shared/model/definitio
 import { isTree } from '../../shared/model/read-tree.ts';
 import { anything, struct, transformed, unused } from '../../shared/model/shape.ts';
 import { isAnyAddress, networkList } from './addresses.ts';
-import { IDLE_SETTINGS } from './idle-settings.ts';
-import { ACL, AUDIT, gossip, joining, LOGGING, PORTS, SNAPSHOT_AGENT, TELEMETRY } from './setting-groups.ts';
+import { COMPATIBILITY_SETTINGS } from './idle-settings.ts';
+import {
+  ACL,
+  AUDIT,
+  gossip,
+  joinSettings,
+  LOGGING,
+  PORTS,
+  SNAPSHOT_AGENT,
+  TELEMETRY,
+} from './setting-groups.ts';
 import {
   address,
   addresses,
@@ -33,22 +42,22 @@ import {
   lowerCase,
   networks,
   noSockets,
+  oneOf,
   orDefault,
   requestLimitMode,
   text,
   textMap,
   texts,
   withDefaults,
-  word,
   zone,
 } from './setting-kinds.ts';
 import { TLS_SETTINGS } from './tls-settings.ts';
 
-const oddAddress = (given: string, key: string) =>
+const ipProblem = (given: string, key: string) =>
   given !== '' && isIP(given) === 0 && `${key}: invalid ip address: ${given}`;
 const HOUR_MS = 3_600_000;
 /** Metadata services, in order: AWS/GCE/Azure/OpenStack, AWS IPv6, AWS ECS, Alibaba, Oracle. */
-const CREDENTIAL_SERVERS = [
+const METADATA_NETWORKS = [
   '169.254.169.254/32',
   'fd00:ec2::254/128',
   '169.254.170.2/32',
@@ -157,11 +166,11 @@ export const SETTINGS = struct('', {
   }),
   serfLanBind: checked(
     address('Address to bind Serf LAN listeners to.', { file: 'serf_lan', flag: 'serf-lan-bind' }),
-    oddAddress,
+    ipProblem,
   ),
   serfWanBind: checked(
     address('Address to bind Serf WAN listeners to.', { file: 'serf_wan', flag: 'serf-wan-bind' }),
-    oddAddress,
+    ipProblem,
   ),
   clientAddresses: noSockets(
     addresses('Sets the address to bind for client access. This includes HTTP and DNS.', {
@@ -183,8 +192,8 @@ export const SETTINGS = struct('', {
   ports: PORTS,
 
   // Gossip pools.
-  lanJoin: joining(''),
-  wanJoin: joining('-wan'),
+  lanJoin: joinSettings(''),
+  wanJoin: joinSettings('-wan'),
   rejoinAfterLeave: bool('Ignores a previous leave and attempts to rejoin the cluster.', {
     self: 'RejoinAfterLeave',
     flag: 'rejoin',
@@ -315,7 +324,7 @@ export const SETTINGS = struct('', {
       'Initial CA configuration: `cluster_id`, `private_key_type`, `private_key_bits` and certificate TTLs.',
     ),
   }),
-  defaultIntentionPolicy: word(
+  defaultIntentionPolicy: oneOf(
     'Policy that applies when no intention matches: `allow` or `deny`. Defaults to the ACL default policy.',
     'invalid default intention policy',
     { default: '', known: ['', 'allow', 'deny'] },
@@ -502,9 +511,9 @@ export const SETTINGS = struct('', {
   discardCheckOutput: bool('Discards health check output.', { self: 'DiscardCheckOutput' }),
   checkDeniedNetworks: transformed(
     networks(
-      `Networks (CIDR) that health checks may not connect to, since check output would expose their responses. Defaults to the cloud metadata services: ${CREDENTIAL_SERVERS.join(', ')}.`,
+      `Networks (CIDR) that health checks may not connect to, since check output would expose their responses. Defaults to the cloud metadata services: ${METADATA_NETWORKS.join(', ')}.`,
     ),
-    (given) => networkList(given.length === 0 ? CREDENTIAL_SERVERS : given),
+    (given) => networkList(given.length === 0 ? METADATA_NETWORKS : given),
   ),
   disableRemoteExec: bool('Ignores remote commands sent with `exec`.', {
     self: 'DisableRemoteExec',
@@ -523,5 +532,5 @@ export const SETTINGS = struct('', {
   pidFile: text('Path to file to store agent PID.', { self: 'PidFile', flag: 'pid-file' }),
 
   acl: ACL,
-  ...IDLE_SETTINGS,
+  ...COMPATIBILITY_SETTINGS,
 });

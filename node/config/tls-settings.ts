@@ -187,12 +187,12 @@ export function impliedTls(tree: Tree): Tree {
     const given = valueIn(tree, key) ?? null;
     if (given !== null) setIn(old, now, OLD_VERSIONS[String(given)] ?? given);
   }
-  const said = mergeTrees(old, { tls: tree.tls ?? {} });
-  const defaults = valueIn(said, 'tls.defaults');
+  const configured = mergeTrees(old, { tls: tree.tls ?? {} });
+  const defaults = valueIn(configured, 'tls.defaults');
   const inherited = isTree(defaults)
     ? { https: { ...defaults, verify_server_hostname: null }, internal_rpc: defaults }
     : {};
-  return mergeTrees({ tls: inherited }, said);
+  return mergeTrees({ tls: inherited }, configured);
 }
 
 /** @returns a warning if `tls_min_version` uses a deprecated value */
