@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { afterEach, expect, test } from 'vitest';
-import { type Answer, type FakeAgent, startFakeAgent } from './cli/testing/fake-agent.ts';
+import { type FakeAgent, type FakeResponse, startFakeAgent } from './cli/testing/fake-agent.ts';
 
 const MAIN = fileURLToPath(new URL('main.ts', import.meta.url));
 
@@ -46,7 +46,7 @@ test('a signal terminates a command that is waiting for a response', async () =>
 
 test('SIGUSR1 does not start the inspector', async () => {
   const asked = Promise.withResolvers<void>();
-  const answer = Promise.withResolvers<Answer>();
+  const answer = Promise.withResolvers<FakeResponse>();
   agent = await startFakeAgent({
     'GET /v1/kv/*': () => {
       asked.resolve();

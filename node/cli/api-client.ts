@@ -114,7 +114,7 @@ export async function createApiClient(flags: ReadonlyMap<string, FlagValue>, io:
     const response = await exchange(input);
     const status = response.statusCode ?? 0;
     if (status === 200 || input.accept?.includes(status)) return response;
-    const reason = (await wholeBody(response)).toString().trimEnd();
+    const reason = (await readBody(response)).toString().trimEnd();
     throw requestError(status, `Unexpected response code: ${status} (${reason})`, reason);
   }
 
@@ -123,7 +123,7 @@ export async function createApiClient(flags: ReadonlyMap<string, FlagValue>, io:
       async send(input) {
         const response = await open(input);
         const get = (name: string) => response.headers[name]?.toString() ?? null;
-        return { status: response.statusCode ?? 0, headers: { get }, bytes: await wholeBody(response) };
+        return { status: response.statusCode ?? 0, headers: { get }, bytes: await readBody(response) };
       },
       stream: async (input) =>
         Readable.toWeb(await open({ method: 'GET', ...input })) as ReadableStream<Uint8Array>,
@@ -143,7 +143,7 @@ function requestError(status: number, message: string, reason = message): Reques
   return Object.assign(new RequestError('', status, reason), { message });
 }
 
-async function wholeBody(response: http.IncomingMessage): Promise<Buffer> {
+async function readBody(response: http.IncomingMessage): Promise<Buffer> {
   const chunks: Buffer[] = [];
   try {
     for await (const chunk of response) chunks.push(chunk as Buffer);
@@ -215,8 +215,8 @@ function tlsOptions(setting: Setting, io: CliIo): https.RequestOptions {
   const paths = [setting('client-cert', 'CONSUL_CLIENT_CERT'), setting('client-key', 'CONSUL_CLIENT_KEY')];
   if (paths.filter(Boolean).length === 1) throw new Error('both client cert and client key must be provided');
   const [cert, key] = paths.map((path) => (path === '' ? undefined : readNamedFile(path, '', readPemFile)));
-  requireFit(cert, key);
-  const ca = authorities(setting('ca-file', 'CONSUL_CACERT'), setting('ca-path', 'CONSUL_CAPATH'));
+  assertKeyMatchesCertificate(cert, key);
+  const ca = readCaCertificates(setting('ca-file', 'CONSUL_CACERT'), setting('ca-path', 'CONSUL_CAPATH'));
   const name = setting('tls-server-name', 'CONSUL_TLS_SERVER_NAME');
   return {
     ca: ca.length === 0 ? undefined : ca,
@@ -229,7 +229,7 @@ function tlsOptions(setting: Setting, io: CliIo): https.RequestOptions {
 }
 
 /** @throws Error if the key does not match the certificate */
-function requireFit(cert: string | undefined, key: string | undefined): void {
+function assertKeyMatchesCertificate(cert: string | undefined, key: string | undefined): void {
   try {
     if (cert !== undefined && key !== undefined)
       process.getBuiltinModule('node:tls').createSecureContext({ cert, key });
@@ -240,7 +240,7 @@ function requireFit(cert: string | undefined, key: string | undefined): void {
 }
 
 /** Reads the CA file or, if none is given, every file in the CA directory. */
-function authorities(file: string, folder: string): string[] {
+function readCaCertificates(file: string, folder: string): string[] {
   if (file !== '') {
     const pem = readNamedFile(file, 'Error loading CA File: ', readPemFile);
     if (pem.includes('-----BEGIN CERTIFICATE-----')) return [pem];

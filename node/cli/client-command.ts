@@ -8,8 +8,8 @@ import {
   type CommandSpec,
   callOf,
   type Flags,
-  failingAs,
   flagSpecs,
+  withErrorPrefix,
 } from './command.ts';
 
 export interface ClientCall<F extends Flags> extends Call<F> {
@@ -35,7 +35,7 @@ export function clientCommand<F extends Flags = Record<never, never>>(spec: Clie
     flags: [...flagSpecs(spec.flags), ...clientFlags],
     clientFlags,
     async run(parsed, io) {
-      const client = await failingAs(setupFailure, createApiClient(parsed.values, io));
+      const client = await withErrorPrefix(setupFailure, createApiClient(parsed.values, io));
       try {
         return await spec.run({ ...callOf(spec, parsed, io), client });
       } catch (error) {
@@ -49,5 +49,5 @@ export function clientCommand<F extends Flags = Record<never, never>>(spec: Clie
 /** Fetches the agent's node name and datacenter. @throws Error `Error querying Consul agent: …` */
 export async function ownNode(client: ApiClient): Promise<{ NodeName: string; Datacenter: string }> {
   type Self = { Config: { NodeName: string; Datacenter: string } };
-  return (await failingAs('Error querying Consul agent', client.get<Self>('/v1/agent/self'))).Config;
+  return (await withErrorPrefix('Error querying Consul agent', client.get<Self>('/v1/agent/self'))).Config;
 }

@@ -4,8 +4,8 @@ import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { type Command, type CommandGroup, loaded } from './command.ts';
-import { changeStartFiles, completeLine, completionScript, programCall } from './completion.ts';
+import { type Command, type CommandGroup, loadCommand } from './command.ts';
+import { completeLine, completionScript, editStartupFiles, programCall } from './completion.ts';
 import { helpOf } from './help.ts';
 import { rootCommand } from './root.ts';
 import { runCli } from './testing/run-cli.ts';
@@ -101,7 +101,7 @@ test('every command has a synopsis, a usage line and unique, documented flags', 
     expect(entry.usage.startsWith(`Usage: ${words.join(' ')}`), words.join(' ')).toBe(true);
     if (entry.kind === 'group') {
       for (const [name, child] of Object.entries(entry.commands))
-        await visit((await loaded(child)) as Command | CommandGroup, [...words, name]);
+        await visit((await loadCommand(child)) as Command | CommandGroup, [...words, name]);
       return;
     }
     const names = entry.flags.map((flag) => flag.name);
@@ -192,16 +192,16 @@ test('install edits existing shell startup files once, and uninstall reverts it'
     interrupted: new AbortController().signal,
   };
   const call = { name: 'proconsul', words: ['/bin/proconsul'] };
-  expect(changeStartFiles(io, 'install', call)).toBe(0);
+  expect(editStartupFiles(io, 'install', call)).toBe(0);
   expect(readFileSync(bashrc, 'utf8')).toBe('alias x=y\ncomplete -C /bin/proconsul proconsul\n');
   expect(readFileSync(zshrc, 'utf8')).toBe(
     'autoload -U +X bashcompinit && bashcompinit\ncomplete -o nospace -C /bin/proconsul proconsul\n',
   );
   const fish = join(home, '.config', 'fish', 'completions', 'proconsul.fish');
   expect(readFileSync(fish, 'utf8')).toBe(completionScript('fish', call));
-  expect(changeStartFiles(io, 'install', call)).toBe(1);
+  expect(editStartupFiles(io, 'install', call)).toBe(1);
   expect(errors[0]).toBe(`Error executing CLI: install bash: already installed in ${bashrc}\n`);
-  expect(changeStartFiles(io, 'uninstall', call)).toBe(0);
+  expect(editStartupFiles(io, 'uninstall', call)).toBe(0);
   expect(readFileSync(bashrc, 'utf8')).toBe('alias x=y\n');
   expect(() => readFileSync(fish)).toThrow();
 });

@@ -59,7 +59,7 @@ export interface CommandGroup {
 /** Imported only when invoked or listed, so that startup loads just one command. */
 export type LazyCommand = () => Promise<{ readonly command: Command | CommandGroup }>;
 
-export async function loaded(
+export async function loadCommand(
   entry: Command | CommandGroup | LazyCommand | undefined,
 ): Promise<Command | CommandGroup | undefined> {
   return typeof entry === 'function' ? (await entry()).command : entry;
@@ -69,7 +69,7 @@ export async function loaded(
  * Descends the command tree while the arguments name subcommands. @returns the entry and the remaining
  * arguments
  */
-export async function follow(
+export async function resolveCommand(
   root: CommandGroup,
   words: readonly string[],
 ): Promise<{ readonly entry: Command | CommandGroup; readonly rest: readonly string[] }> {
@@ -77,7 +77,7 @@ export async function follow(
   for (const [at, word] of words.entries()) {
     const next: Command | CommandGroup | undefined =
       entry.kind === 'group' && Object.hasOwn(entry.commands, word)
-        ? await loaded(entry.commands[word])
+        ? await loadCommand(entry.commands[word])
         : undefined;
     if (next === undefined) return { entry, rest: words.slice(at) };
     entry = next;
@@ -160,7 +160,7 @@ export interface Call<F extends Flags> {
 export interface CommandSpec<F extends Flags, C> extends Pick<Command, 'synopsis' | 'usage'> {
   readonly flags?: F;
   /** Maximum number of positional arguments. */
-  readonly mostArgs?: number;
+  readonly maxArgs?: number;
   /** See `Command.run`. */
   run(call: C): Promise<Outcome> | Outcome;
 }
@@ -181,12 +181,11 @@ export function flagSpecs(flags: Flags = {}): FlagSpec[] {
 
 /** @throws Error when there are too many arguments */
 export function callOf<F extends Flags>(
-  { flags, mostArgs = Number.POSITIVE_INFINITY }: Pick<CommandSpec<F, never>, 'flags' | 'mostArgs'>,
+  { flags, maxArgs = Number.POSITIVE_INFINITY }: Pick<CommandSpec<F, never>, 'flags' | 'mostArgs'>,
   { values, rest }: ParsedFlags,
   io: CliIo,
 ): Call<F> {
-  if (rest.length > mostArgs)
-    throw new Error(`Too many arguments (expected ${mostArgs}, got ${rest.length})`);
+  if (rest.length > maxArgs) throw new Error(`Too many arguments (expected ${maxArgs}, got ${rest.length})`);
   const read = Object.entries(flags ?? {}).map(([name, flag]) => [name, flag.read(values.get(name))]);
   return {
     flags: Object.fromEntries(read) as Call<F>['flags'],
@@ -197,7 +196,7 @@ export function callOf<F extends Flags>(
 }
 
 /** @throws Error whose text begins with `prefix` and a colon */
-export async function failingAs<T>(prefix: string, work: Promise<T>): Promise<T> {
+export async function withErrorPrefix<T>(prefix: string, work: Promise<T>): Promise<T> {
   try {
     return await work;
   } catch (error) {

@@ -4,7 +4,7 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { messageOf } from '../../shared/errors.ts';
 import { makeFolder } from '../agent/data-dir.ts';
-import { type CliIo, type CommandGroup, command as defineCommand, follow } from './command.ts';
+import { type CliIo, type CommandGroup, command as defineCommand, resolveCommand } from './command.ts';
 
 const SHELLS = ['bash', 'zsh', 'fish'] as const;
 type Shell = (typeof SHELLS)[number];
@@ -39,7 +39,7 @@ export const command: CommandGroup = {
  */
 export async function runCompletion(root: CommandGroup, option: string, io: CliIo): Promise<number> {
   const { COMP_LINE: line, COMP_POINT: point } = io.env;
-  if (line === undefined) return changeStartFiles(io, option.endsWith('-install') ? 'install' : 'uninstall');
+  if (line === undefined) return editStartupFiles(io, option.endsWith('-install') ? 'install' : 'uninstall');
   for (const candidate of await completeLine(root, line, Number(point ?? line.length)))
     io.out(`${candidate}\n`);
   return 0;
@@ -53,7 +53,7 @@ export async function runCompletion(root: CommandGroup, option: string, io: CliI
 export async function completeLine(root: CommandGroup, line: string, point: number): Promise<string[]> {
   const words = line.slice(0, point).split(/\s+/);
   const unfinished = words.pop() ?? '';
-  const { entry, rest } = await follow(
+  const { entry, rest } = await resolveCommand(
     root,
     words.slice(1).filter((word) => word !== ''),
   );
@@ -84,14 +84,14 @@ export function completionScript(shell: Shell, { name, words }: ProgramCall): st
   if (shell === 'bash') return `complete -C ${quoted(program)} ${name}\n`;
   if (shell === 'zsh')
     return `autoload -U +X bashcompinit && bashcompinit\ncomplete -o nospace -C ${quoted(program)} ${name}\n`;
-  const asking = `__complete_${name.replace(/[^A-Za-z0-9_]/g, '_')}`;
-  return `function ${asking}
+  const functionName = `__complete_${name.replace(/[^A-Za-z0-9_]/g, '_')}`;
+  return `function ${functionName}
     set -lx COMP_LINE (commandline -cp)
     test -z (commandline -ct)
     and set COMP_LINE "$COMP_LINE "
     ${program}
 end
-complete -f -c ${name} -a "(${asking})"
+complete -f -c ${name} -a "(${functionName})"
 `;
 }
 
@@ -101,12 +101,12 @@ function quoted(word: string): string {
 }
 
 /** Installs or uninstalls completion in the user's shell startup files. @returns the exit code */
-export function changeStartFiles(
+export function editStartupFiles(
   io: CliIo,
   action: 'install' | 'uninstall',
   call: ProgramCall = programCall(process.argv),
 ): number {
-  const files = startFiles(io, call.name);
+  const files = startupFiles(io, call.name);
   if (files.length === 0) io.err('Did not find any shells to install\n');
   let code = files.length === 0 ? 1 : 0;
   for (const file of files) {
@@ -140,13 +140,13 @@ function changeLines(path: string, script: string, action: 'install' | 'uninstal
     return;
   }
   // Keep zsh's `bashcompinit` line, which other programs may need.
-  const kept = present.filter((line) => line !== lines.at(-1));
-  if (kept.length === present.length) throw new Error(`not installed in ${path}`);
-  writeFileSync(path, kept.join('\n'));
+  const retained = present.filter((line) => line !== lines.at(-1));
+  if (retained.length === present.length) throw new Error(`not installed in ${path}`);
+  writeFileSync(path, retained.join('\n'));
 }
 
 /** Returns the startup files of the shells that the user has configured. */
-function startFiles(io: CliIo, program: string): { readonly shell: Shell; readonly path: string }[] {
+function startupFiles(io: CliIo, program: string): { readonly shell: Shell; readonly path: string }[] {
   const home = io.env.HOME ?? '';
   if (home === '') return [];
   const bashFiles = ['.bashrc', '.bash_profile', '.bash_login', '.profile'].map((name) => join(home, name));

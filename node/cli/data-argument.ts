@@ -6,11 +6,11 @@ import { systemText } from '../../shared/go-errors.ts';
 import { parseJsonFile } from '../../shared/json-file.ts';
 import { decodeText, readTextFile } from '../../shared/node/text-file.ts';
 import { EncodingError } from '../../shared/text-encoding.ts';
-import { type CliIo, failingAs } from './command.ts';
+import { type CliIo, withErrorPrefix } from './command.ts';
 
 /** @throws Error `Failed to read file: open x: no such file or directory`, `Failed to read stdin: …` */
 export async function readData(argument: string, io: CliIo): Promise<Uint8Array> {
-  if (argument === '-') return failingAs('Failed to read stdin', io.readStdin());
+  if (argument === '-') return withErrorPrefix('Failed to read stdin', io.readStdin());
   if (!argument.startsWith('@')) return Buffer.from(argument);
   const path = argument.slice(1);
   return readFile(path).catch((error: unknown) => {

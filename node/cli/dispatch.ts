@@ -3,7 +3,7 @@
 import { messageOf } from '../../shared/errors.ts';
 import { closestName } from '../config/closest-name.ts';
 import { FlagError, HelpRequested, parseFlags } from '../config/flags.ts';
-import { type CliIo, type Command, type CommandGroup, follow, UsageError } from './command.ts';
+import { type CliIo, type Command, type CommandGroup, resolveCommand, UsageError } from './command.ts';
 import { flagList, helpOf } from './help.ts';
 
 /** Consul's exit code for a missing or unknown command. */
@@ -25,7 +25,10 @@ export async function dispatch(root: CommandGroup, args: readonly string[], io: 
   // A help flag anywhere before `--` prints the help of the named command.
   const isHelp = options.some((word) => /^(?:-h|--?help)$/.test(word));
   const isMisplaced = !isHelp && words[0]?.startsWith('-') === true;
-  const { entry, rest } = await follow(root, isHelp ? names : isMisplaced ? names.slice(0, 1) : words);
+  const { entry, rest } = await resolveCommand(
+    root,
+    isHelp ? names : isMisplaced ? names.slice(0, 1) : words,
+  );
   if (isHelp && (entry !== root || names.length === 0)) {
     io.out(await helpOf(entry));
     return 0;
@@ -40,8 +43,8 @@ export async function dispatch(root: CommandGroup, args: readonly string[], io: 
 }
 
 function didYouMean(dash: string, word = '', names: readonly string[]): string {
-  const meant = closestName(word, names);
-  return meant === undefined ? '' : `Did you mean ${dash}${meant}?\n`;
+  const suggestion = closestName(word, names);
+  return suggestion === undefined ? '' : `Did you mean ${dash}${suggestion}?\n`;
 }
 
 async function run(command: Command, args: readonly string[], io: CliIo): Promise<number> {

@@ -1,7 +1,7 @@
 /** The texts that `-h` prints: usage, subcommands, and flags wrapped to the width of a terminal. */
 
 import type { FlagSpec } from '../config/flags.ts';
-import { type Command, type CommandGroup, loaded } from './command.ts';
+import { type Command, type CommandGroup, loadCommand } from './command.ts';
 
 const LINE_WIDTH = 80;
 const FLAG_INDENT = '     ';
@@ -44,7 +44,7 @@ async function commandList({ commands }: CommandGroup): Promise<string> {
   const names = Object.keys(commands).sort();
   const width = Math.max(...names.map((name) => name.length));
   const lines = names.map(
-    async (name) => `    ${name.padEnd(width)}    ${(await loaded(commands[name]))?.synopsis}`,
+    async (name) => `    ${name.padEnd(width)}    ${(await loadCommand(commands[name]))?.synopsis}`,
   );
   return (await Promise.all(lines)).join('\n');
 }

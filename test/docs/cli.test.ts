@@ -1,7 +1,7 @@
 /** Generates docs/cli.md. Update it with `npx vitest run test/docs -u`. */
 
 import { expect, test } from 'vitest';
-import { loaded } from '../../node/cli/command.ts';
+import { loadCommand } from '../../node/cli/command.ts';
 import { rootCommand } from '../../node/cli/root.ts';
 import { code, table } from './markdown.ts';
 
@@ -32,7 +32,7 @@ ${commands.map((command) => section(command, common)).join('\n')}`).toMatchFileS
 async function commandsOf(group, parent) {
   const found = [];
   for (const name of Object.keys(group.commands).sort()) {
-    const [command, path] = [await loaded(group.commands[name]), [...parent, name]];
+    const [command, path] = [await loadCommand(group.commands[name]), [...parent, name]];
     found.push({ ...command, path }, ...(command.kind === 'group' ? await commandsOf(command, path) : []));
   }
   return found;

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { API, SymbolFlags } from 'typescript/unstable/sync';
 import { openApiText } from '../../gateway/routes/openapi.ts';
 import { GATEWAY_PROGRAM } from '../../launch/pool.ts';
-import { type CommandGroup, loaded } from '../../node/cli/command.ts';
+import { type CommandGroup, loadCommand } from '../../node/cli/command.ts';
 import { FINDINGS } from '../../node/cli/commands/doctor/findings.ts';
 import { rootCommand } from '../../node/cli/root.ts';
 import { SETTINGS } from '../../node/config/settings.ts';
@@ -76,7 +76,7 @@ function* declarations(api: API, specifier: string, file: string): Generator<Ent
 async function commands(group: CommandGroup, prefix: string): Promise<Entry[]> {
   const entries: Entry[] = [];
   for (const [word, lazy] of Object.entries(group.commands)) {
-    const command = await loaded(lazy);
+    const command = await loadCommand(lazy);
     const subject = `${prefix} ${word}`;
     if (command?.kind === 'group') entries.push(...(await commands(command, subject)));
     if (command?.kind === 'command') entries.push([subject, command.flags.map(({ name }) => `-${name}`)]);

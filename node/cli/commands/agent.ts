@@ -32,9 +32,9 @@ Cluster with TLS and ACLs:    proconsul init`;
 export async function runAgent(flags: ParsedFlags, io: CliIo): Promise<number> {
   if (flags.order.length === 0) throw new Error(`==> data_dir cannot be empty\n${FIRST_STEPS}`);
   const readConfig = () => buildConfig(loadConfig(flags), realHostFacts());
-  const config = orRefuse(readConfig);
+  const config = withStartupError(readConfig);
   boundHeap();
-  const { log, consoleSink, monitor, applyLogLevel } = orRefuse(() => openLogging(config));
+  const { log, consoleSink, monitor, applyLogLevel } = withStartupError(() => openLogging(config));
   const exit = Promise.withResolvers<number>();
   const flushTraces = await startTelemetry('proconsul', config.nodeName, log);
   const stopping = createStopper(log, exit.resolve);
@@ -108,7 +108,7 @@ function reloadOnChange(
   );
 }
 
-function orRefuse<T>(make: () => T): T {
+function withStartupError<T>(make: () => T): T {
   try {
     return make();
   } catch (error) {

@@ -3,7 +3,7 @@
 import type { Node, ServiceNode } from '../../../shared/model/catalog.ts';
 import type { ApiClient } from '../api-client.ts';
 import { clientCommand } from '../client-command.ts';
-import { bool, type CommandGroup, failingAs, pairs, text } from '../command.ts';
+import { bool, type CommandGroup, pairs, text, withErrorPrefix } from '../command.ts';
 import { table } from '../table.ts';
 
 const NODE_META = pairs('Metadata to filter nodes with, key=value. Can be specified multiple times.');
@@ -11,7 +11,7 @@ const NODE_META = pairs('Metadata to filter nodes with, key=value. Can be specif
 const datacenters = clientCommand({
   synopsis: 'Lists all known datacenters',
   usage: 'Usage: proconsul catalog datacenters [options]\n\n  Retrieves the list of all known datacenters.',
-  mostArgs: 0,
+  maxArgs: 0,
   failure: 'Error listing datacenters',
   async run({ client }) {
     const names = await client.get<string[]>('/v1/catalog/datacenters');
@@ -32,12 +32,12 @@ const nodes = clientCommand({
     service: text('Service id or name to filter nodes.'),
     filter: text('Filter to use with the request.'),
   },
-  mostArgs: 0,
+  maxArgs: 0,
   async run({ client, flags: { detailed, filter, near, service, 'node-meta': meta }, io }) {
     const query = { filter, near, 'node-meta': metaQuery(meta) };
     const found: readonly (Node | ServiceNode)[] = await (service === ''
-      ? failingAs('Error listing nodes', client.get<Node[]>('/v1/catalog/nodes', query))
-      : failingAs(
+      ? withErrorPrefix('Error listing nodes', client.get<Node[]>('/v1/catalog/nodes', query))
+      : withErrorPrefix(
           'Error listing nodes for service',
           client.get<ServiceNode[]>(`/v1/catalog/service/${encodeURIComponent(service)}`, query),
         ));
@@ -75,14 +75,14 @@ const services = clientCommand({
     'node-meta': NODE_META,
     tags: bool("Display each service's tags as a comma-separated list."),
   },
-  mostArgs: 0,
+  maxArgs: 0,
   async run({ client, flags: { node, tags, 'node-meta': meta }, io }) {
     const found = await (node === ''
-      ? failingAs(
+      ? withErrorPrefix(
           'Error listing services',
           client.get<Record<string, string[]>>('/v1/catalog/services', { 'node-meta': metaQuery(meta) }),
         )
-      : failingAs('Error listing services for node', servicesOfNode(client, node)));
+      : withErrorPrefix('Error listing services for node', servicesOfNode(client, node)));
     const names = Object.keys(found).sort();
     if (names.length === 0) {
       io.err('No services match the given query - try expanding your search.\n');
@@ -108,8 +108,8 @@ export const command: CommandGroup = {
 /** The tags of all instances of each service. */
 async function servicesOfNode(client: ApiClient, node: string): Promise<Record<string, string[]>> {
   type NodeServices = { Services: Record<string, { Service: string; Tags: string[] | null }> } | null;
-  const answer = await client.get<NodeServices>(`/v1/catalog/node/${encodeURIComponent(node)}`);
-  const byName = Object.groupBy(Object.values(answer?.Services ?? {}), ({ Service }) => Service);
+  const response = await client.get<NodeServices>(`/v1/catalog/node/${encodeURIComponent(node)}`);
+  const byName = Object.groupBy(Object.values(response?.Services ?? {}), ({ Service }) => Service);
   const tagsOf = (instances: { Tags: string[] | null }[] = []) => [
     ...new Set(instances.flatMap(({ Tags }) => Tags ?? [])),
   ];

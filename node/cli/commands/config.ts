@@ -5,7 +5,7 @@ import { renderJson } from '../../../shared/json.ts';
 import { isJsonObject } from '../../../shared/json-file.ts';
 import { isTree, type Tree } from '../../../shared/model/read-tree.ts';
 import { clientCommand } from '../client-command.ts';
-import { bool, type CliIo, type CommandGroup, failingAs, text, uint } from '../command.ts';
+import { bool, type CliIo, type CommandGroup, text, uint, withErrorPrefix } from '../command.ts';
 import { parseJsonArgument, readText } from '../data-argument.ts';
 
 /** The grammatical error matches Consul's message. */
@@ -26,7 +26,7 @@ const read = clientCommand({
   async run({ client, flags }) {
     const { label, path } = entryOf(flags);
     const entry = client.get<Readonly<Record<string, unknown>>>(path);
-    const { Hash: _, ...shown } = await failingAs(`Error reading config entry ${label}`, entry);
+    const { Hash: _, ...shown } = await withErrorPrefix(`Error reading config entry ${label}`, entry);
     return renderJson(shown, true);
   },
 });
@@ -54,7 +54,7 @@ const remove = clientCommand({
       filename === '' ? { kind, name } : (await entryOfFile(filename, io)).names,
     );
     const deleted = client.write('DELETE', path, { cas: cas ? index : undefined });
-    if ((await failingAs(`Error deleting config entry ${label}`, deleted)) === false)
+    if ((await withErrorPrefix(`Error deleting config entry ${label}`, deleted)) === false)
       throw new Error(`Config entry not deleted: ${label}`);
     return `Config entry deleted: ${label}\n`;
   },
@@ -73,7 +73,7 @@ const list = clientCommand({
   async run({ client, flags: { filter, kind } }) {
     const { path } = entryOf({ kind });
     const failure = `Error listing config entries for kind ${JSON.stringify(kind)}`;
-    const entries = await failingAs(failure, client.get<{ Name: string }[] | null>(path, { filter }));
+    const entries = await withErrorPrefix(failure, client.get<{ Name: string }[] | null>(path, { filter }));
     return (entries ?? []).map(({ Name }) => `${Name}\n`).join('');
   },
 });
@@ -99,7 +99,7 @@ const write = clientCommand({
     const { names, tree } = await entryOfFile(file, io);
     const label = `${names.kind}/${names.name}`;
     const written = client.write('PUT', '/v1/config', { cas: cas ? index : undefined }, tree);
-    if (!(await failingAs(`Error writing config entry ${label}`, written)))
+    if (!(await withErrorPrefix(`Error writing config entry ${label}`, written)))
       throw new Error(`Config entry not updated: ${label}`);
     return `Config entry written: ${label}\n`;
   },
@@ -131,8 +131,8 @@ interface EntryOfFile {
 /** @param file `-` for standard input */
 async function entryOfFile(file: string, io: CliIo): Promise<EntryOfFile> {
   const argument = file === '-' ? file : `@${file}`;
-  const content = await failingAs('Failed to load data', readText(argument, io));
-  return failingAs('Failed to decode config entry input', parseEntry(content, argument));
+  const content = await withErrorPrefix('Failed to load data', readText(argument, io));
+  return withErrorPrefix('Failed to decode config entry input', parseEntry(content, argument));
 }
 
 /** Extracts the kind and name. The servers validate the other fields. @throws Error */

@@ -14,7 +14,7 @@ import { tarStream } from '../../../shared/tar.ts';
 import { makeFolder } from '../../agent/data-dir.ts';
 import type { ApiClient } from '../api-client.ts';
 import { type ClientCall, clientCommand } from '../client-command.ts';
-import { bool, duration, failingAs, list, text } from '../command.ts';
+import { bool, duration, list, text, withErrorPrefix } from '../command.ts';
 import { goTimeText } from '../go-time.ts';
 
 const TARGETS = ['metrics', 'logs', 'pprof', 'host', 'agent', 'members'] as const;
@@ -53,7 +53,7 @@ export const command = clientCommand({
   async run(call) {
     const { args, client, flags, io } = call;
     if (args.length > 0) throw new Error('==> debug: Too many arguments provided, expected 0');
-    const plan = await failingAs('==> Capture validation failed', preparePlan(call));
+    const plan = await withErrorPrefix('==> Capture validation failed', preparePlan(call));
     const { folder, targets, version } = plan;
     const output = flags.archive ? `${folder}.tar.gz` : folder;
     const interval = formatDurationMs(flags.interval);
@@ -89,7 +89,7 @@ export const command = clientCommand({
       await pack(folder, output, io.clock.nowMs());
       await rm(folder, { recursive: true });
     };
-    await failingAs('==> Capture failed', captured());
+    await withErrorPrefix('==> Capture failed', captured());
     return `    Saved debug ${flags.archive ? 'archive' : 'directory'}: ${output}\n`;
   },
 });

@@ -2,7 +2,7 @@
 
 import { messageOf } from '../../../shared/errors.ts';
 import { clientCommand, ownNode } from '../client-command.ts';
-import { failingAs, text, UsageError } from '../command.ts';
+import { text, UsageError, withErrorPrefix } from '../command.ts';
 
 export const command = clientCommand({
   synopsis: 'Fire a new event',
@@ -24,7 +24,7 @@ export const command = clientCommand({
     await ownNode(client);
     const path = `/v1/event/fire/${encodeURIComponent(name)}`;
     const sent = client.send({ method: 'PUT', path, query: filters, body: payload });
-    const { bytes } = await failingAs('Error firing event', sent);
+    const { bytes } = await withErrorPrefix('Error firing event', sent);
     return `Event ID: ${JSON.parse(String(bytes)).ID}\n`;
   },
 });

@@ -1,13 +1,13 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { SimulatedClock } from '../../../shared/simulated-env.ts';
-import { type FakeAgent, type SeenRequest, startFakeAgent } from '../testing/fake-agent.ts';
+import { type FakeAgent, type RecordedRequest, startFakeAgent } from '../testing/fake-agent.ts';
 import { createFakeKv, type FakeKv } from '../testing/fake-kv.ts';
 import { runCli } from '../testing/run-cli.ts';
 
 let kv: FakeKv;
 let clock: SimulatedClock;
 let agent: FakeAgent;
-let fired: SeenRequest | undefined;
+let fired: RecordedRequest | undefined;
 /** Simulates the nodes' response to the event. */
 let react: (folder: string) => void;
 

@@ -4,7 +4,7 @@ import { pause } from '../../../shared/env.ts';
 import type { KvEntry } from '../../../shared/model/kv.ts';
 import type { ApiClient } from '../api-client.ts';
 import { type ClientCall, clientCommand, ownNode } from '../client-command.ts';
-import { bool, type CliIo, duration, failingAs, text, UsageError } from '../command.ts';
+import { bool, type CliIo, duration, text, UsageError, withErrorPrefix } from '../command.ts';
 import { openSession } from '../live-session.ts';
 import { checkFilters } from './event.ts';
 
@@ -45,27 +45,29 @@ export const command = clientCommand({
     await checkFilters({ node, service, tag });
     const { Datacenter, NodeName } = await ownNode(client);
     const name = `Remote Exec via ${NodeName}@${Datacenter}`;
-    const session = await failingAs(
+    const session = await withErrorPrefix(
       'Failed to create session',
       openSession(client, name, 'delete', io.clock),
     );
-    const say = (text: string) => (flags.verbose ? io.out(`${text}\n`) : undefined);
-    say(`Created remote execution session: ${session.id}`);
+    const logVerbose = (text: string) => (flags.verbose ? io.out(`${text}\n`) : undefined);
+    logVerbose(`Created remote execution session: ${session.id}`);
     const prefix = flags.prefix.replace(/^\/|\/$/g, '');
     const folder = `${prefix}/${session.id}/`;
     const startedMs = io.clock.monotonicMs();
     try {
       const uploaded = client.kv.put(`${folder}job`, JSON.stringify(job), { acquire: session.id });
-      if (!(await failingAs('Failed to create job file', uploaded)))
+      if (!(await withErrorPrefix('Failed to create job file', uploaded)))
         throw new Error('Failed to create job file: not acquired');
-      say('Uploaded remote execution spec');
+      logVerbose('Uploaded remote execution spec');
       await pause(io.clock, flags['wait-repl'], io.interrupted);
       const payload = { Prefix: prefix, Session: session.id };
       const path = '/v1/event/fire/_rexec';
       const fired = client.write<{ ID: string }>('PUT', path, { node, service, tag }, payload);
-      say(`Fired remote execution event: ${(await failingAs('Failed to fire event', fired)).ID}`);
-      const hasFailed = await tellReports(client, folder, flags.wait, io, say);
-      say(`Completed in ${((io.clock.monotonicMs() - startedMs) / 1000).toFixed(2)} seconds`);
+      logVerbose(
+        `Fired remote execution event: ${(await withErrorPrefix('Failed to fire event', fired)).ID}`,
+      );
+      const hasFailed = await printReports(client, folder, flags.wait, io, logVerbose);
+      logVerbose(`Completed in ${((io.clock.monotonicMs() - startedMs) / 1000).toFixed(2)} seconds`);
       return hasFailed ? EXIT_NODE_FAILED : 0;
     } finally {
       await session.end();
@@ -95,24 +97,24 @@ async function jobOf({ args, flags: { shell, wait }, io }: ClientCall<typeof FLA
  *
  * @returns whether any node failed or did not finish
  */
-async function tellReports(
+async function printReports(
   client: ApiClient,
   folder: string,
   quietMs: number,
   io: CliIo,
-  say: (text: string) => void,
+  logVerbose: (text: string) => void,
 ): Promise<boolean> {
-  const taken = new Set<string>();
+  const acknowledged = new Set<string>();
   const codes = new Map<string, number>();
-  const tell = ({ Key, Value }: KvEntry) => {
+  const printReport = ({ Key, Value }: KvEntry) => {
     // Other keys, such as the job itself, are ignored.
     const [, node = '', report = ''] = /^([^/]*)\/(.*)$/s.exec(Key.slice(folder.length)) ?? [];
     const text = Buffer.from(Value ?? '', 'base64').toString();
     if (report === 'ack') {
-      taken.add(node);
-      say(`==> ${node}: acknowledged`);
+      acknowledged.add(node);
+      logVerbose(`==> ${node}: acknowledged`);
     } else if (report.startsWith('out/')) {
-      if (text === '') say(`==> ${node}: heartbeat received`);
+      if (text === '') logVerbose(`==> ${node}: heartbeat received`);
       else for (const line of text.split('\n')) io.out(`    ${node}: ${line}\n`);
     } else if (report === 'exit') {
       codes.set(node, /^-?\d+$/.test(text) ? Number(text) : -1);
@@ -120,22 +122,22 @@ async function tellReports(
     }
   };
   const quiet = new AbortController();
-  const isBusy = () => [...taken].some((node) => !codes.has(node));
+  const isBusy = () => [...acknowledged].some((node) => !codes.has(node));
   const untilQuiet = () => io.clock.setTimer(quietMs * (isBusy() ? 2 : 1), () => quiet.abort(), true);
   const seen = new Set<string>();
   let timer = untilQuiet();
   const signal = AbortSignal.any([quiet.signal, io.interrupted]);
   for await (const { value } of client.kv.watchAll(folder, { signal })) {
-    const news = value.filter(({ Key }) => !seen.has(Key));
-    for (const entry of news) {
+    const newEntries = value.filter(({ Key }) => !seen.has(Key));
+    for (const entry of newEntries) {
       seen.add(entry.Key);
-      tell(entry);
+      printReport(entry);
     }
-    if (news.length === 0) continue;
+    if (newEntries.length === 0) continue;
     timer.cancel();
     timer = untilQuiet();
   }
   timer.cancel();
-  io.out(`${codes.size} / ${taken.size} node(s) completed / acknowledged\n`);
-  return codes.size < taken.size || [...codes.values()].some((code) => code !== 0);
+  io.out(`${codes.size} / ${acknowledged.size} node(s) completed / acknowledged\n`);
+  return codes.size < acknowledged.size || [...codes.values()].some((code) => code !== 0);
 }

@@ -27,10 +27,10 @@ export const command = clientCommand({
     ),
     until: text('Only changes up to this point, in the same formats as -since.'),
   },
-  mostArgs: 1,
+  maxArgs: 1,
   failure: 'Error reading the history',
-  async run({ args: [service = ''], client, flags: { follow, ...asked }, io }) {
-    const query = { ...asked, service };
+  async run({ args: [service = ''], client, flags: { follow, ...filters }, io }) {
+    const query = { ...filters, service };
     if (!follow) return linesOf(await client.get<HistoryEntry[]>('/v1/history', query), io.clock.nowMs());
     let shown = 0;
     for await (const { value } of client.watch<HistoryEntry[]>('/v1/history', query, {
@@ -66,8 +66,8 @@ function lineOf(entry: HistoryEntry, nowMs: number): string {
   const time = at.toTimeString().slice(0, 8);
   const day = nowMs - at.getTime() < DAY_MS ? '' : `${at.toLocaleDateString('en-CA')} `;
   const { change, detail, subject } = describeHistoryEntry(entry);
-  const who = entry.By || entry.Accessor;
-  const rest = [detail, who && `by ${who}`].filter(Boolean).join('  ');
+  const author = entry.By || entry.Accessor;
+  const rest = [detail, author && `by ${author}`].filter(Boolean).join('  ');
   const line = `${day}${time}  ${subject.padEnd(SUBJECT_WIDTH)}  ${change.padEnd(CHANGE_WIDTH)}  ${rest}`;
   return printable(line).trimEnd();
 }

@@ -15,9 +15,9 @@ const read = (name: string) => readFileSync(join(out, name), 'utf8');
 const config = (name: string) => JSON.parse(read(`${name}/agent.json`));
 
 test('writes owner-only files for each machine and never overwrites one', async () => {
-  const { code, out: said } = await init('-datacenter=east');
+  const { code, out: stdout } = await init('-datacenter=east');
   expect(code).toBe(0);
-  expect(said).toContain(`proconsul agent -config-file ${out}/client/agent.json\n`);
+  expect(stdout).toContain(`proconsul agent -config-file ${out}/client/agent.json\n`);
   const paths = readdirSync(out, { recursive: true, encoding: 'utf8' }).sort();
   const agent = ['agent.json', 'ca.pem', 'cert.pem', 'key.pem'];
   const folders = {
@@ -40,7 +40,7 @@ test('writes owner-only files for each machine and never overwrites one', async 
     ].sort(),
   );
   expect(paths.filter((path) => statSync(join(out, path)).mode & 0o077)).toEqual([]);
-  expect(said).not.toContain(read('management.token').trim());
+  expect(stdout).not.toContain(read('management.token').trim());
   const before = read('server1/agent.json');
   expect(await init()).toEqual({
     code: 1,

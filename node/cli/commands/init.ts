@@ -9,7 +9,7 @@ import { makeFolder } from '../../agent/data-dir.ts';
 import { command as defineCommand, int, list, text } from '../command.ts';
 
 const HTTPS_PORT = 8501;
-const MOST_SERVERS = 99;
+const MAX_SERVERS = 99;
 
 export const command = defineCommand({
   synopsis: 'Generates configuration and credentials for a secured cluster',
@@ -33,7 +33,7 @@ export const command = defineCommand({
       'proconsul',
     ),
   },
-  mostArgs: 0,
+  maxArgs: 0,
   async run({ flags, io, isGiven }) {
     const { address, datacenter, days } = flags;
     const count = address.length > 0 && !isGiven('servers') ? address.length : flags.servers;
@@ -64,11 +64,12 @@ function check(
   given: { readonly address: readonly string[]; readonly datacenter: string; readonly days: number },
 ): void {
   const { address, datacenter, days } = given;
-  if (count < 1 || count > MOST_SERVERS) throw new Error(`-servers must be between 1 and ${MOST_SERVERS}`);
+  if (count < 1 || count > MAX_SERVERS) throw new Error(`-servers must be between 1 and ${MAX_SERVERS}`);
   if (address.length > 0 && address.length !== count)
     throw new Error(`-address must be given once for each of ${count} servers, not ${address.length} times`);
-  const odd = address.find((each) => isIP(each) === 0 && !/^[A-Za-z0-9.-]+$/.test(each));
-  if (odd !== undefined) throw new Error(`-address ${JSON.stringify(odd)} is not an IP address or host name`);
+  const invalid = address.find((each) => isIP(each) === 0 && !/^[A-Za-z0-9.-]+$/.test(each));
+  if (invalid !== undefined)
+    throw new Error(`-address ${JSON.stringify(invalid)} is not an IP address or host name`);
   if (!/^[a-z0-9_-]+$/.test(datacenter))
     throw new Error('-datacenter may only hold lower-case letters, digits, dashes and underscores');
   if (days < 1) throw new Error('-days must be positive');

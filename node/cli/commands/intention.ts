@@ -5,7 +5,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import { parseJsonFile } from '../../../shared/json-file.ts';
 import type { ApiClient } from '../api-client.ts';
 import { clientCommand } from '../client-command.ts';
-import { bool, type CommandGroup, failingAs, pairs } from '../command.ts';
+import { bool, type CommandGroup, pairs, withErrorPrefix } from '../command.ts';
 import { readNamedFile } from '../data-argument.ts';
 import { table } from '../table.ts';
 
@@ -52,7 +52,7 @@ Usage: proconsul intention create [options] -file FILE...
       throw new Error('Error: Must specify two arguments: source and destination');
     const given = { SourceName: source, DestinationName: destination ?? '', Meta: meta };
     const intentions = file
-      ? await failingAs('Error', Promise.all(args.map(intentionOfFile)))
+      ? await withErrorPrefix('Error', Promise.all(args.map(intentionOfFile)))
       : [{ ...given, Action: deny ? 'deny' : 'allow' }];
     for (const intention of intentions) {
       const text = intentionText(intention);
@@ -60,7 +60,7 @@ Usage: proconsul intention create [options] -file FILE...
       const written = isReplaced
         ? client.write('PUT', `${PATH}/exact`, between(intention), intention)
         : client.write('POST', PATH, {}, intention);
-      await failingAs(`Error creating intention ${JSON.stringify(text)}`, written);
+      await withErrorPrefix(`Error creating intention ${JSON.stringify(text)}`, written);
       if (!isReplaced) io.out(`Created: ${text}\n`);
     }
     return 0;
@@ -77,8 +77,8 @@ const check = clientCommand({
     try {
       if (source === undefined || destination === undefined || more.length > 0)
         throw new Error('Error: command requires exactly two arguments: src and dst');
-      const asked = client.get<{ Allowed: boolean }>(`${PATH}/check`, { source, destination });
-      const { Allowed: isAllowed } = await failingAs('Error checking the connection', asked);
+      const pending = client.get<{ Allowed: boolean }>(`${PATH}/check`, { source, destination });
+      const { Allowed: isAllowed } = await withErrorPrefix('Error checking the connection', pending);
       io.out(isAllowed ? 'Allowed\n' : 'Denied\n');
       return isAllowed ? 0 : EXIT_DENIED;
     } catch (error) {
@@ -105,7 +105,7 @@ const match = clientCommand({
       throw new Error('Error: only one of -source or -destination may be specified');
     const query = { by: flags.source ? 'source' : 'destination', name };
     const matches = client.get<Record<string, Intention[] | null>>(`${PATH}/match`, query);
-    const found = (await failingAs('Error matching the connection', matches))[name] ?? [];
+    const found = (await withErrorPrefix('Error matching the connection', matches))[name] ?? [];
     return found.map((intention) => `${intentionText(intention)}\n`).join('');
   },
 });
@@ -200,7 +200,7 @@ async function namedIntention(args: readonly string[], client: ApiClient): Promi
   const [first = '', destination] = checkedNames(args);
   const failure = 'Error reading the intention';
   if (destination === undefined)
-    return failingAs(failure, client.get<Intention>(`${PATH}/${encodeURIComponent(first)}`));
+    return withErrorPrefix(failure, client.get<Intention>(`${PATH}/${encodeURIComponent(first)}`));
   const found = await intentionBetween(client, { SourceName: first, DestinationName: destination });
   if (found !== undefined) return found;
   const names = `source ${JSON.stringify(first)} and destination ${JSON.stringify(destination)}`;

@@ -2,7 +2,7 @@
 
 import { chmod, rename, writeFile } from 'node:fs/promises';
 import { clientCommand } from '../client-command.ts';
-import { failingAs, pairs, text } from '../command.ts';
+import { pairs, text, withErrorPrefix } from '../command.ts';
 import { readNamedFile } from '../data-argument.ts';
 
 export const command = clientCommand({
@@ -35,8 +35,8 @@ export const command = clientCommand({
     if (bearer.trim() === '') throw new Error(`No bearer token found in ${file}`);
     const body = { AuthMethod: method, BearerToken: bearer.trim(), Meta: meta };
     const token = client.write<{ SecretID: string }>('POST', '/v1/acl/login', {}, body);
-    const { SecretID } = await failingAs('Error logging in', token);
-    await failingAs('Error writing token to file sink', writeSecret(sink, SecretID));
+    const { SecretID } = await withErrorPrefix('Error logging in', token);
+    await withErrorPrefix('Error writing token to file sink', writeSecret(sink, SecretID));
     return '';
   },
 });

@@ -2,7 +2,7 @@
 
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
 import { clientCommand, ownNode } from '../client-command.ts';
-import { bool, failingAs, text } from '../command.ts';
+import { bool, text, withErrorPrefix } from '../command.ts';
 
 export const command = clientCommand({
   synopsis: 'Controls node or service maintenance mode',
@@ -22,7 +22,7 @@ export const command = clientCommand({
     await ownNode(client);
     if (!enable && !disable) {
       const checks = client.get<Record<string, HealthCheck>>('/v1/agent/checks');
-      return Object.values(await failingAs('Error getting checks', checks))
+      return Object.values(await withErrorPrefix('Error getting checks', checks))
         .map(maintenanceText)
         .join('');
     }
@@ -34,7 +34,7 @@ export const command = clientCommand({
             `/v1/agent/service/maintenance/${encodeURIComponent(service)}`,
             ` for ${JSON.stringify(service)}`,
           ];
-    await failingAs(
+    await withErrorPrefix(
       `Error ${enable ? 'enabling' : 'disabling'} ${subject.toLowerCase()} maintenance`,
       client.write('PUT', path, { enable: String(enable), reason }),
     );

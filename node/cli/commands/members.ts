@@ -24,10 +24,10 @@ export const command = clientCommand({
   },
   failure: 'Error retrieving members',
   async run({ client, flags: { detailed, filter, segment, status, wan } }) {
-    const fitsStatus = status === '' ? () => true : await statusTest(status);
+    const matchesStatus = status === '' ? () => true : await statusTest(status);
     const query = { filter, ...(wan ? { wan: '1' } : { segment }) };
     const members = (await client.get<Member[] | null>('/v1/agent/members', query)) ?? [];
-    const shown = members.filter((member) => fitsStatus(statusText(member))).sort(bySegmentAndName);
+    const shown = members.filter((member) => matchesStatus(statusText(member))).sort(bySegmentAndName);
     if (shown.length === 0) return EXIT_NONE;
     return detailed
       ? table(['Node', 'Address', 'Status', 'Tags'], ...shown.map(detailedRow))

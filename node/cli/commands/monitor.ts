@@ -1,7 +1,7 @@
 /** `monitor`: the agent's log lines as they are written. */
 
 import { clientCommand } from '../client-command.ts';
-import { bool, failingAs, text } from '../command.ts';
+import { bool, text, withErrorPrefix } from '../command.ts';
 
 export const command = clientCommand({
   synopsis: 'Stream logs from a Consul agent',
@@ -21,10 +21,12 @@ export const command = clientCommand({
     const query = { loglevel, logjson: isJson && 'true' };
     const options = { signal: io.interrupted };
     const opened = client.open({ method: 'GET', path: '/v1/agent/monitor', query, options });
-    const log = await failingAs(`Error starting ${isJson ? 'JSON ' : ''}monitor`, opened).catch((error) => {
-      if (io.interrupted.aborted) return [];
-      throw error;
-    });
+    const log = await withErrorPrefix(`Error starting ${isJson ? 'JSON ' : ''}monitor`, opened).catch(
+      (error) => {
+        if (io.interrupted.aborted) return [];
+        throw error;
+      },
+    );
     try {
       for await (const chunk of log) io.out(chunk);
     } catch {

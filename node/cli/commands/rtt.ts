@@ -4,7 +4,7 @@ import { distanceSeconds } from '../../../shared/distance.ts';
 import type { Coordinate } from '../../../shared/model/coordinate.ts';
 import type { ApiClient } from '../api-client.ts';
 import { clientCommand } from '../client-command.ts';
-import { bool, failingAs, UsageError } from '../command.ts';
+import { bool, UsageError, withErrorPrefix } from '../command.ts';
 
 export const command = clientCommand({
   synopsis: 'Estimates network round trip time between nodes',
@@ -61,6 +61,9 @@ async function wanCoordinates(client: ApiClient): Promise<[string, Coordinate][]
 
 async function ownName(client: ApiClient, isWan: boolean): Promise<string> {
   type Self = { Config: { NodeName: string; Datacenter: string } };
-  const { Config } = await failingAs('Unable to look up agent info', client.get<Self>('/v1/agent/self'));
+  const { Config } = await withErrorPrefix(
+    'Unable to look up agent info',
+    client.get<Self>('/v1/agent/self'),
+  );
   return isWan ? `${Config.NodeName}.${Config.Datacenter}` : Config.NodeName;
 }

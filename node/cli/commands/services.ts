@@ -7,7 +7,7 @@ import { pickSchemaFields } from '../../../shared/model/shape.ts';
 import { readConfigPath } from '../../config/load.ts';
 import { SETTINGS } from '../../config/settings.ts';
 import { clientCommand } from '../client-command.ts';
-import { type Call, type CommandGroup, failingAs, int, list, pairs, text } from '../command.ts';
+import { type Call, type CommandGroup, int, list, pairs, text, withErrorPrefix } from '../command.ts';
 import { NO_MESH } from './mesh.ts';
 
 const REGISTER_FLAGS = {
@@ -43,10 +43,10 @@ const register = clientCommand({
       throw new Error('Service registration requires at least one argument or flags.');
     if (hasFiles && (flags.id !== '' || flags.name !== ''))
       throw new Error('Service registration requires arguments or -id, not both.');
-    const services = hasFiles ? await failingAs('Error', servicesFromFiles(args)) : [serviceOf(flags)];
+    const services = hasFiles ? await withErrorPrefix('Error', servicesFromFiles(args)) : [serviceOf(flags)];
     for (const service of services) {
       const registered = client.write('PUT', '/v1/agent/service/register', {}, service);
-      await failingAs(`Error registering service ${JSON.stringify(service.Name)}`, registered);
+      await withErrorPrefix(`Error registering service ${JSON.stringify(service.Name)}`, registered);
       io.out(`Registered service: ${service.Name}\n`);
     }
     return 0;
@@ -70,7 +70,7 @@ const deregister = clientCommand({
       throw new Error('Service deregistration requires arguments or -id, not both.');
     if (args.length === 0 && id === '')
       throw new Error('Service deregistration requires at least one argument or -id.');
-    const services = await failingAs('Error', servicesFromFiles(args));
+    const services = await withErrorPrefix('Error', servicesFromFiles(args));
     for (const each of id === '' ? services.map((service) => service.ID ?? service.Name) : [id]) {
       await client.write('PUT', `/v1/agent/service/deregister/${encodeURIComponent(each)}`);
       io.out(`Deregistered service: ${each}\n`);

@@ -40,7 +40,7 @@ export const command = defineCommand({
     kvdetails: bool('Also show KV space usage by key prefix.'),
     kvfilter: text('With -kvdetails: only keys with this prefix.'),
   },
-  mostArgs: 1,
+  maxArgs: 1,
   async run({ args, flags, io }) {
     const path = fileOf(args);
     if (flags.format !== 'pretty' && flags.format !== 'json')

@@ -5,7 +5,7 @@ import { join, parse } from 'node:path';
 import { systemText } from '../../../shared/go-errors.ts';
 import type { ApiClient } from '../api-client.ts';
 import { clientCommand } from '../client-command.ts';
-import { type CommandGroup, command as defineCommand, failingAs, text } from '../command.ts';
+import { type CommandGroup, command as defineCommand, text, withErrorPrefix } from '../command.ts';
 import { table } from '../table.ts';
 import { fileOf, command as inspect } from './snapshot-inspect.ts';
 
@@ -32,10 +32,10 @@ const save = clientCommand({
       'Comma-separated fields to append to the file name, in this order: version, dc, node, status.',
     ),
   },
-  mostArgs: 1,
+  maxArgs: 1,
   async run({ args, client, flags }) {
-    const asked = flags['append-filename'].split(',').filter((part) => part !== '');
-    const file = asked.length === 0 ? fileOf(args) : await describedName(fileOf(args), asked, client);
+    const requested = flags['append-filename'].split(',').filter((part) => part !== '');
+    const file = requested.length === 0 ? fileOf(args) : await describedName(fileOf(args), requested, client);
     const unverified = `${file}.unverified`;
     try {
       return `Saved and verified snapshot to index ${await saveTo(file, unverified, client)}\n`;
@@ -63,7 +63,7 @@ const restore = clientCommand({
   perform snapshot operations.
 
       $ proconsul snapshot restore backup.snap`,
-  mostArgs: 1,
+  maxArgs: 1,
   failure: 'Error restoring snapshot',
   async run({ args, client }) {
     const path = fileOf(args);
@@ -83,11 +83,11 @@ const verify = defineCommand({
   contents. Works offline and changes nothing.
 
       $ proconsul snapshot verify backup.snap`,
-  mostArgs: 1,
+  maxArgs: 1,
   async run({ args }) {
     const path = fileOf(args);
     const { rehearseRestore } = await import('../../agent/offline/snapshot-file.ts');
-    const { counts, meta } = await failingAs('Error verifying snapshot', rehearseRestore(path));
+    const { counts, meta } = await withErrorPrefix('Error verifying snapshot', rehearseRestore(path));
     const rows = Object.entries(counts).map(([what, count]) => [what, String(count)]);
     return `${path} can be restored, to index ${meta.Index}\n\n${table(['Type', 'Count'], ...rows)}`;
   },
@@ -106,22 +106,25 @@ export const command: CommandGroup = {
 };
 
 /** `backup.snap` → `backup-1.16.4-dc1-n1-leader.snap` */
-async function describedName(file: string, asked: readonly string[], client: ApiClient): Promise<string> {
+async function describedName(file: string, requested: readonly string[], client: ApiClient): Promise<string> {
   type Self = {
     Config: { Version: string; Datacenter: string; NodeName: string };
     Stats: { consul?: { leader?: string } };
   };
-  const { Config, Stats } = await failingAs('Error saving snapshot', client.get<Self>('/v1/agent/self'));
+  const { Config, Stats } = await withErrorPrefix(
+    'Error saving snapshot',
+    client.get<Self>('/v1/agent/self'),
+  );
   const parts: Readonly<Record<string, string>> = {
     version: Config.Version,
     dc: Config.Datacenter,
     node: Config.NodeName,
     status: Stats.consul?.leader === 'true' ? 'leader' : 'follower',
   };
-  const unknown = asked.find((part) => !Object.hasOwn(parts, part));
+  const unknown = requested.find((part) => !Object.hasOwn(parts, part));
   if (unknown !== undefined) throw new Error(`Unknown part of a file name: ${unknown}`);
   const described = Object.entries(parts).flatMap(([part, value]) =>
-    asked.includes(part) ? [`-${value}`] : [],
+    requested.includes(part) ? [`-${value}`] : [],
   );
   const { dir, ext, name } = parse(file);
   return join(dir, `${name}${described.join('')}${ext}`);
@@ -130,15 +133,15 @@ async function describedName(file: string, asked: readonly string[], client: Api
 /** `file` appears only once it is complete, verified and synced. @returns the snapshot's index */
 async function saveTo(file: string, unverified: string, client: ApiClient): Promise<string> {
   const opened = client.open({ method: 'GET', path: '/v1/snapshot' });
-  const response = await failingAs('Error saving snapshot', opened);
+  const response = await withErrorPrefix('Error saving snapshot', opened);
   try {
-    await failingAs('Error writing unverified snapshot file', write(response, unverified));
+    await withErrorPrefix('Error writing unverified snapshot file', write(response, unverified));
   } finally {
     // An unread response would keep the connection and the process alive.
     response.destroy();
   }
   const { verifySnapshot } = await import('../../agent/offline/snapshot-file.ts');
-  const { Index } = await failingAs('Error verifying snapshot file', verifySnapshot(unverified));
+  const { Index } = await withErrorPrefix('Error verifying snapshot file', verifySnapshot(unverified));
   await rename(unverified, file).catch((error: unknown) => {
     const names = `${JSON.stringify(unverified)} to ${JSON.stringify(file)}`;
     throw new Error(`Error renaming ${names}: rename ${file}: ${systemText(error)}`);

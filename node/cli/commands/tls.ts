@@ -9,10 +9,10 @@ import {
   type CliIo,
   type CommandGroup,
   command as defineCommand,
-  failingAs,
   int,
   list,
   text,
+  withErrorPrefix,
 } from '../command.ts';
 import { readNamedFile } from '../data-argument.ts';
 
@@ -108,7 +108,7 @@ const createCertificate = defineCommand({
       nowMs: io.clock.nowMs(),
     };
     const { createLeaf } = await import('../../tls/certificate.ts');
-    const created = await failingAs('Error creating certificate', createLeaf(authority, spec));
+    const created = await withErrorPrefix('Error creating certificate', createLeaf(authority, spec));
     save(freePrefix(`${dc}-${role}-${domain}`), created, io);
     return 0;
   },

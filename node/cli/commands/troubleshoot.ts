@@ -46,9 +46,9 @@ function isOpen(host: string, port: number): Promise<boolean> {
   if (!(port > 0 && port < 65_536)) return Promise.resolve(false);
   return new Promise((resolve) => {
     const socket = connect({ host, port, timeout: TIMEOUT_MS });
-    const settle = (answer: boolean) => {
+    const settle = (isConnected: boolean) => {
       socket.destroy();
-      resolve(answer);
+      resolve(isConnected);
     };
     socket.on('connect', () => settle(true));
     socket.on('timeout', () => settle(false));

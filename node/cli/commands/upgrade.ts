@@ -19,7 +19,7 @@ interface Server {
 }
 
 /** Delay before a second check, because a server that just stopped still appears healthy. */
-const SILENCE_MS = 1000;
+const RECHECK_DELAY_MS = 1000;
 
 async function serversNow(client: ApiClient): Promise<readonly Server[]> {
   type State = { Servers: Readonly<Record<string, Omit<Server, 'version'>>> };
@@ -48,20 +48,20 @@ const check = clientCommand({
   With ACLs the token needs 'operator:read' and 'node:read'.
 
       $ until proconsul upgrade check s2; do sleep 1; done`,
-  mostArgs: 1,
+  maxArgs: 1,
   failure: 'Error reading the server state',
   async run({ args: [wanted], client, io }) {
-    const look = async () => {
+    const evaluate = async () => {
       const servers = await serversNow(client);
       const stopped = servers.find(({ ID, Name }) => ID === wanted || Name === wanted);
       if (wanted !== undefined && stopped === undefined)
         throw new Error(`No server ${JSON.stringify(wanted)}`);
       return { servers, stopped, reasons: obstacles(servers, stopped, PRODUCT_VERSION) };
     };
-    let found = await look();
+    let found = await evaluate();
     if (found.reasons.length === 0) {
-      await pause(io.clock, SILENCE_MS);
-      found = await look();
+      await pause(io.clock, RECHECK_DELAY_MS);
+      found = await evaluate();
     }
     const { reasons, servers, stopped } = found;
     if (reasons.length > 0) {
@@ -109,7 +109,7 @@ export function obstacles(servers: readonly Server[], stopped: Server | undefine
   for (const { Name, version } of servers) {
     if (version === '')
       reasons.push(`the version of ${Name} is unknown: it runs 0.1.0, or the token lacks node:read`);
-    else if (compared(version, own) > 0)
+    else if (compareVersions(version, own) > 0)
       reasons.push(`${Name} runs ${version}: this program, ${own}, may be unable to read its data`);
     else if (isSkipping(version, own))
       reasons.push(`${Name} runs ${version}: upgrade to the release between that and ${own} first`);
@@ -130,4 +130,4 @@ function isSkipping(from: string, to: string): boolean {
   return major === 0 ? minor - oldMinor > 1 : major - oldMajor > 1;
 }
 
-const compared = (a: string, b: string) => a.localeCompare(b, 'en', { numeric: true });
+const compareVersions = (a: string, b: string) => a.localeCompare(b, 'en', { numeric: true });

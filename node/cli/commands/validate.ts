@@ -30,7 +30,7 @@ export const command = defineCommand({
       const tree = sources.map((source) => source.tree).reduce(mergeTrees, {});
       const config = buildConfig({ tree, isDev: false, sources, warnings }, realHostFacts());
       const missing = missingTlsFiles(config);
-      await tryParts(config, missing.length === 0);
+      await runStartupChecks(config, missing.length === 0);
       if (flags.quiet) return 0;
       for (const warning of config.warnings) io.err(`${warning}\n`);
       for (const path of missing)
@@ -56,7 +56,7 @@ function missingTlsFiles({ tls }: Config): string[] {
 }
 
 /** Runs the agent's startup validation of certificates, services, checks and watches. @throws Error */
-async function tryParts(config: Config, hasTlsFiles: boolean): Promise<void> {
+async function runStartupChecks(config: Config, hasTlsFiles: boolean): Promise<void> {
   const [{ AgentTls }, { checkFileDefinitions }, { checkWatches }] = await Promise.all([
     import('../../tls/agent-tls.ts'),
     import('../../agent/local/file-definitions.ts'),

@@ -3,7 +3,7 @@
 import http from 'node:http';
 import type { AddressInfo } from 'node:net';
 
-export interface SeenRequest {
+export interface RecordedRequest {
   readonly method: string;
   /** Decoded path, without the query. */
   readonly path: string;
@@ -12,7 +12,7 @@ export interface SeenRequest {
   readonly body: Buffer;
 }
 
-export interface Answer {
+export interface FakeResponse {
   /** Defaults to 200. */
   readonly status?: number;
   readonly headers?: Readonly<Record<string, string>>;
@@ -22,29 +22,31 @@ export interface Answer {
   readonly staysOpen?: boolean;
 }
 
-export type Route = Answer | ((request: SeenRequest) => Answer | Promise<Answer>);
+export type Route = FakeResponse | ((request: RecordedRequest) => FakeResponse | Promise<FakeResponse>);
 
 export interface FakeAgent {
   /** `127.0.0.1:port`. */
   readonly address: string;
-  readonly requests: SeenRequest[];
+  readonly requests: RecordedRequest[];
   /** Responses that are still open. */
   readonly open: Set<http.ServerResponse>;
   close(): Promise<void>;
 }
 
-export const SELF: Answer = { body: { Config: { NodeName: 'n1', Datacenter: 'dc1', Version: '1.16.4' } } };
+export const SELF: FakeResponse = {
+  body: { Config: { NodeName: 'n1', Datacenter: 'dc1', Version: '1.16.4' } },
+};
 
 /** @param routes keyed by `METHOD /path`; a trailing `*` matches a prefix. Other requests get a 404. */
 export async function startFakeAgent(routes: Readonly<Record<string, Route>>): Promise<FakeAgent> {
-  const requests: SeenRequest[] = [];
+  const requests: RecordedRequest[] = [];
   const open = new Set<http.ServerResponse>();
   const all: Readonly<Record<string, Route>> = { 'GET /v1/agent/self': SELF, ...routes };
   const server = http.createServer(async (incoming, response) => {
     const chunks: Buffer[] = [];
     for await (const chunk of incoming) chunks.push(chunk as Buffer);
     const url = new URL(incoming.url ?? '/', 'http://agent');
-    const request: SeenRequest = {
+    const request: RecordedRequest = {
       method: incoming.method ?? '',
       path: decodeURIComponent(url.pathname),
       query: url.searchParams,
@@ -53,8 +55,8 @@ export async function startFakeAgent(routes: Readonly<Record<string, Route>>): P
     };
     requests.push(request);
     const route = routeOf(all, `${request.method} ${request.path}`);
-    const answer = typeof route === 'function' ? await route(request) : route;
-    const { status = 200, headers = {}, body = '', staysOpen = false } = answer;
+    const scripted = typeof route === 'function' ? await route(request) : route;
+    const { status = 200, headers = {}, body = '', staysOpen = false } = scripted;
     response.writeHead(status, headers);
     const bytes = typeof body === 'string' || body instanceof Uint8Array ? body : JSON.stringify(body);
     open.add(response);

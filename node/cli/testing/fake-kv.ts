@@ -1,6 +1,6 @@
 /** In-memory KV and session endpoints with blocking queries, sufficient for lock tests. */
 
-import type { Answer, Route, SeenRequest } from './fake-agent.ts';
+import type { FakeResponse, RecordedRequest, Route } from './fake-agent.ts';
 
 interface StoredKey {
   value: string;
@@ -47,9 +47,9 @@ export function createFakeKv(): FakeKv {
     changed();
   };
 
-  async function read(request: SeenRequest): Promise<Answer> {
-    const asked = Number(request.query.get('index') ?? 0);
-    if (asked >= index) await new Promise<void>((resolve) => waiting.push(resolve));
+  async function read(request: RecordedRequest): Promise<FakeResponse> {
+    const minIndex = Number(request.query.get('index') ?? 0);
+    if (minIndex >= index) await new Promise<void>((resolve) => waiting.push(resolve));
     const key = request.path.slice('/v1/kv/'.length);
     const found = [...keys].filter(([name]) =>
       request.query.has('recurse') ? name.startsWith(key) : name === key,
@@ -66,7 +66,7 @@ export function createFakeKv(): FakeKv {
     return { headers, body: `[${text.join(',')}]` };
   }
 
-  function write(request: SeenRequest): Answer {
+  function write(request: RecordedRequest): FakeResponse {
     const { query } = request;
     const key = request.path.slice('/v1/kv/'.length);
     const stored = keys.get(key);
@@ -84,7 +84,7 @@ export function createFakeKv(): FakeKv {
     return { body: 'true' };
   }
 
-  function remove(request: SeenRequest): Answer {
+  function remove(request: RecordedRequest): FakeResponse {
     const key = request.path.slice('/v1/kv/'.length);
     const cas = request.query.get('cas');
     if (cas !== null && Number(cas) !== (keys.get(key)?.modifyIndex ?? 0)) return { body: 'false' };

@@ -386,17 +386,17 @@ test('explain shows the deciding rule and the missing rule', async () => {
   const asked = { Resource: 'service', Segment: 'web', Access: 'write' };
   const rule = 'service "web" { policy = "read" }';
   const missing = 'service "web" { policy = "write" }';
-  const answer = (rest: object) => ({ 'POST /v1/internal/acl/explain': { body: [{ ...asked, ...rest }] } });
+  const res = (rest: object) => ({ 'POST /v1/internal/acl/explain': { body: [{ ...asked, ...rest }] } });
   const refused = { Allow: false, Rule: rule, Policies: ['a', 'b'], Missing: missing };
-  expect(await acl(['explain', 'service:write', 'web'], answer(refused))).toEqual(
+  expect(await acl(['explain', 'service:write', 'web'], res(refused))).toEqual(
     done(`Not allowed.\n${rule}\n  of policies a, b decides.\nThis rule would allow it:\n${missing}\n`),
   );
   expect(sentBody()).toEqual([asked]);
-  expect((await acl(['explain', 'key:read'], answer({ ...refused, Missing: '' }))).out).toContain(
+  expect((await acl(['explain', 'key:read'], res({ ...refused, Missing: '' }))).out).toContain(
     'cannot override this one',
   );
   const open = { Allow: true, Rule: '', Policies: [], Missing: '' };
-  expect(await acl(['explain', 'key:read', 'a'], answer(open))).toEqual(
+  expect(await acl(['explain', 'key:read', 'a'], res(open))).toEqual(
     done('Allowed.\nNo rule matches: the default policy applies.\n'),
   );
   expect((await acl(['explain', 'web'])).err).toContain('Expected RESOURCE:ACCESS');

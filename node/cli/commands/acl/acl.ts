@@ -1,9 +1,9 @@
 /** `acl`: the command group, `bootstrap` and `set-agent-token`. */
 
 import { clientCommand } from '../../client-command.ts';
-import { type CommandGroup, failingAs } from '../../command.ts';
+import { type CommandGroup, withErrorPrefix } from '../../command.ts';
 import { readText } from '../../data-argument.ts';
-import { SHOW_FLAGS, shown } from './objects.ts';
+import { formatObject, SHOW_FLAGS } from './objects.ts';
 import { TOKEN, type Token } from './token.ts';
 
 const bootstrap = clientCommand({
@@ -17,11 +17,13 @@ const bootstrap = clientCommand({
   async run({ args, client, flags, io }) {
     if (args.length > 1) throw new Error('This command takes up to one argument');
     const given =
-      args[0] === undefined ? '' : await failingAs('Error reading provided token', readText(args[0], io));
+      args[0] === undefined
+        ? ''
+        : await withErrorPrefix('Error reading provided token', readText(args[0], io));
     const body = given.trim() === '' ? undefined : { BootstrapSecret: given.trim() };
     const made = client.write<Token & { ID?: string }>('PUT', '/v1/acl/bootstrap', {}, body);
     const { ID: _, ...token } = await made;
-    return shown(TOKEN, token, flags);
+    return formatObject(TOKEN, token, flags);
   },
 });
 
@@ -56,7 +58,7 @@ const setAgentToken = clientCommand({
     if (!TOKEN_TYPES.includes(type)) throw new Error('Unknown token type');
     const path = `/v1/agent/token/${type === 'recovery' ? 'agent_recovery' : type}`;
     const named = `ACL token ${JSON.stringify(type)}`;
-    await failingAs(`Failed to set ${named}`, client.write('PUT', path, {}, { Token: token }));
+    await withErrorPrefix(`Failed to set ${named}`, client.write('PUT', path, {}, { Token: token }));
     return `${named} set successfully\n`;
   },
 });

@@ -2,11 +2,12 @@
 
 import { messageOf } from '../../../../shared/errors.ts';
 import { type ClientCall, clientCommand } from '../../client-command.ts';
-import { bool, type CommandGroup, durationText, failingAs, text, UsageError } from '../../command.ts';
+import { bool, type CommandGroup, durationText, text, UsageError, withErrorPrefix } from '../../command.ts';
 import { parseJsonArgument, readText } from '../../data-argument.ts';
 import {
   type AclKind,
   deleteCommand,
+  formatObject,
   type Indexed,
   lines,
   listCommand,
@@ -14,7 +15,6 @@ import {
   pathOf,
   readObject,
   SHOW_FLAGS,
-  shown,
 } from './objects.ts';
 
 interface AuthMethod extends Indexed {
@@ -71,7 +71,7 @@ const create = clientCommand({
     if (flags.type === '') throw new UsageError("Missing required '-type' flag");
     const method = { Name: nameOf(call), Type: flags.type, ...(await settingsOf(call)) };
     const created = client.write<AuthMethod>('PUT', METHOD.path, {}, method);
-    return shown(METHOD, await failingAs('Failed to create new auth method', created), flags);
+    return formatObject(METHOD, await withErrorPrefix('Failed to create new auth method', created), flags);
   },
 });
 
@@ -79,7 +79,8 @@ const read = clientCommand({
   synopsis: 'Read an ACL auth method',
   usage: 'Usage: proconsul acl auth-method read -name NAME [options]\n\n  Shows an auth method.',
   flags: { ...NAME, ...SHOW_FLAGS },
-  run: async (call) => shown(METHOD, await readObject(METHOD, call.client, nameOf(call), 'name'), call.flags),
+  run: async (call) =>
+    formatObject(METHOD, await readObject(METHOD, call.client, nameOf(call), 'name'), call.flags),
 });
 
 const update = clientCommand({
@@ -103,7 +104,11 @@ const update = clientCommand({
       ? { Name: current.Name, Type: current.Type, ...settings }
       : { ...current, ...settings, Config: { ...current.Config, ...settings.Config } };
     const updated = client.write<AuthMethod>('PUT', pathOf(METHOD, name), {}, method);
-    return shown(METHOD, await failingAs(`Error updating auth method "${name}"`, updated), flags);
+    return formatObject(
+      METHOD,
+      await withErrorPrefix(`Error updating auth method "${name}"`, updated),
+      flags,
+    );
   },
 });
 
@@ -129,11 +134,11 @@ function nameOf({ flags }: { readonly flags: { readonly name: string } }): strin
 
 /** Returns only the fields that flags set. @throws Error */
 async function settingsOf({ flags, io }: Pick<ClientCall<typeof SETTING_FLAGS>, 'flags' | 'io'>) {
-  const config = await failingAs("Error loading '-config' flag", readText(flags.config, io));
+  const config = await withErrorPrefix("Error loading '-config' flag", readText(flags.config, io));
   const certificate = readText(flags['kubernetes-ca-cert'], io);
   const kubernetes = {
     Host: flags['kubernetes-host'],
-    CACert: await failingAs("Error loading '-kubernetes-ca-cert' flag", certificate),
+    CACert: await withErrorPrefix("Error loading '-kubernetes-ca-cert' flag", certificate),
     ServiceAccountJWT: flags['kubernetes-service-account-jwt'],
   };
   const settings = {

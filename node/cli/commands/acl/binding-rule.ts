@@ -2,18 +2,25 @@
 
 import type { BindingRule } from '../../../../shared/model/acl.ts';
 import { clientCommand } from '../../client-command.ts';
-import { bool, type CommandGroup, failingAs, list as listFlag, text, UsageError } from '../../command.ts';
+import {
+  bool,
+  type CommandGroup,
+  list as listFlag,
+  text,
+  UsageError,
+  withErrorPrefix,
+} from '../../command.ts';
 import {
   type AclKind,
   deleteCommand,
   findId,
+  formatObject,
   lines,
   list,
   metaRows,
   pathOf,
   readObject,
   SHOW_FLAGS,
-  shown,
 } from './objects.ts';
 import { parseVariables } from './template-flags.ts';
 
@@ -66,7 +73,7 @@ const create = clientCommand({
       Selector: flags.selector,
     };
     const created = client.write<BindingRule>('PUT', RULE.path, {}, rule);
-    return shown(RULE, await failingAs('Failed to create new binding rule', created), flags);
+    return formatObject(RULE, await withErrorPrefix('Failed to create new binding rule', created), flags);
   },
 });
 
@@ -76,7 +83,7 @@ const read = clientCommand({
   flags: { ...ID, ...SHOW_FLAGS },
   async run({ client, flags }) {
     const id = await findId(RULE, client, flags, 'Must specify the -id parameter');
-    return shown(RULE, await readObject(RULE, client, id), flags);
+    return formatObject(RULE, await readObject(RULE, client, id), flags);
   },
 });
 
@@ -96,19 +103,19 @@ const update = clientCommand({
     const unnamed = 'Cannot update a binding rule without specifying the -id parameter';
     const id = await findId(RULE, client, flags, unnamed);
     const current = await readObject(RULE, client, id);
-    const kept = flags['no-merge'] ? undefined : current;
-    const BindType = flags['bind-type'] || kept?.BindType || 'service';
+    const base = flags['no-merge'] ? undefined : current;
+    const BindType = flags['bind-type'] || base?.BindType || 'service';
     const rule = {
       ...current,
-      Description: flags.description || (kept?.Description ?? ''),
+      Description: flags.description || (base?.Description ?? ''),
       BindType,
       BindVars:
-        parseVariables(flags['bind-vars'], '=') ?? (BindType === kept?.BindType ? kept.BindVars : undefined),
-      BindName: flags['bind-name'] || (kept?.BindName ?? ''),
-      Selector: flags.selector || (kept?.Selector ?? ''),
+        parseVariables(flags['bind-vars'], '=') ?? (BindType === base?.BindType ? base.BindVars : undefined),
+      BindName: flags['bind-name'] || (base?.BindName ?? ''),
+      Selector: flags.selector || (base?.Selector ?? ''),
     };
     const updated = client.write<BindingRule>('PUT', pathOf(RULE, id), {}, rule);
-    return shown(RULE, await failingAs(`Error updating binding rule "${id}"`, updated), flags);
+    return formatObject(RULE, await withErrorPrefix(`Error updating binding rule "${id}"`, updated), flags);
   },
 });
 

@@ -22,33 +22,33 @@ export const command = clientCommand({
   },
   failure: 'Failed to explain',
   async run({ args, client, flags }) {
-    const [right = '', Segment = ''] = args;
-    const [, Resource, Access] = /^([^:]+):([^:]+)$/.exec(right) ?? [];
+    const [permission = '', Segment = ''] = args;
+    const [, Resource, Access] = /^([^:]+):([^:]+)$/.exec(permission) ?? [];
     if (Resource === undefined || args.length > 2)
       throw new Error('Error! Expected RESOURCE:ACCESS and an optional name, such as key:read app/x');
     const query = flags['accessor-id'] === '' ? {} : { accessor: flags['accessor-id'] };
-    const [answer] = await client.write<AuthorizationExplanation[]>(
+    const [explanation] = await client.write<AuthorizationExplanation[]>(
       'POST',
       '/v1/internal/acl/explain',
       query,
       [{ Resource, Segment, Access }],
     );
-    if (answer === undefined) throw new Error('the agent returned an empty response');
-    return flags.format === 'json' ? renderJson(answer, true) : inWords(answer);
+    if (explanation === undefined) throw new Error('the agent returned an empty response');
+    return flags.format === 'json' ? renderJson(explanation, true) : formatExplanation(explanation);
   },
 });
 
-function inWords({ Allow, Missing, Policies, Rule }: AuthorizationExplanation): string {
-  const why =
+function formatExplanation({ Allow, Missing, Policies, Rule }: AuthorizationExplanation): string {
+  const reason =
     Rule === ''
       ? 'No rule matches: the default policy applies.'
       : `${Rule}\n  of ${listed(Policies)} decides.`;
-  if (Allow) return `Allowed.\n${why}\n`;
+  if (Allow) return `Allowed.\n${reason}\n`;
   const remedy =
     Missing === ''
       ? 'An additional rule cannot override this one. Change it to allow access.'
       : `This rule would allow it:\n${Missing}`;
-  return `Not allowed.\n${why}\n${remedy}\n`;
+  return `Not allowed.\n${reason}\n${remedy}\n`;
 }
 
 function listed(policies: readonly string[]): string {

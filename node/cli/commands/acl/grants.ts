@@ -2,7 +2,7 @@
 
 import type { TemplatedPolicy } from '../../../../shared/model/acl.ts';
 import type { ApiClient } from '../../api-client.ts';
-import { type Call, failingAs, list } from '../../command.ts';
+import { type Call, list, withErrorPrefix } from '../../command.ts';
 import { findId } from './objects.ts';
 
 const PARTS = ['Policies', 'Roles', 'ServiceIdentities', 'NodeIdentities'] as const;
@@ -47,7 +47,7 @@ export async function grantsOf(
     const kind = { noun, path: `/v1/acl/${noun}`, listPath };
     const names = (flags[`${noun}-name`] ?? []).map((Name) => ({ Name }));
     const found = (flags[`${noun}-id`] ?? []).map(async (id) => ({
-      ID: await failingAs(`Error resolving ${noun} ID ${id}`, findId(kind, client, { id }, '')),
+      ID: await withErrorPrefix(`Error resolving ${noun} ID ${id}`, findId(kind, client, { id }, '')),
     }));
     return [...names, ...(await Promise.all(found))];
   };

@@ -4,7 +4,7 @@ import { RequestError } from '../../../../shared/client/transport.ts';
 import { renderJson } from '../../../../shared/json.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { type ClientCall, clientCommand } from '../../client-command.ts';
-import { bool, type Call, type Command, type Flag, type Flags, failingAs } from '../../command.ts';
+import { bool, type Call, type Command, type Flag, type Flags, withErrorPrefix } from '../../command.ts';
 
 export interface AclKind<T> {
   /** The name used in messages, such as `auth method`. */
@@ -39,7 +39,7 @@ export function pathOf({ path }: Pick<AclKind<never>, 'path'>, id: string): stri
   return `${path}/${encodeURIComponent(id)}`;
 }
 
-export function shown<T>(kind: AclKind<T>, object: T, { format, meta }: ShowFlags): string {
+export function formatObject<T>(kind: AclKind<T>, object: T, { format, meta }: ShowFlags): string {
   const { json = (same: T): unknown => same, text } = kind;
   return format === 'json' ? renderJson(json(object), true) : text(object, meta, false);
 }
@@ -52,7 +52,7 @@ export async function list<T>(
   query: Readonly<Record<string, string>> = {},
 ): Promise<string> {
   const found = client.get<T[] | null>(listPath, query);
-  const objects = await failingAs(`Failed to retrieve the ${noun} list`, found);
+  const objects = await withErrorPrefix(`Failed to retrieve the ${noun} list`, found);
   if (format === 'json') return renderJson(objects?.map(json) ?? null, true);
   const blocks = (objects ?? []).map((object) => {
     const block = text(object, meta, true);
@@ -87,7 +87,7 @@ export function deleteCommand<F extends Flags>(
     async run(call) {
       const id = await find(call);
       const deleted = call.client.write('DELETE', pathOf(kind, id));
-      await failingAs(`Error deleting ${noun} "${id}"`, deleted);
+      await withErrorPrefix(`Error deleting ${noun} "${id}"`, deleted);
       return `${capitalized(noun)} "${id}" deleted successfully\n`;
     },
   });
@@ -106,12 +106,12 @@ export async function findId(
   if (id.length === UUID_LENGTH) return id;
   const failure = `Error determining ${noun} ID`;
   if (id === '') {
-    const found = await failingAs(failure, readByName<{ readonly ID: string }>({ path }, client, name));
+    const found = await withErrorPrefix(failure, readByName<{ readonly ID: string }>({ path }, client, name));
     const colon = noun === 'policy' ? ':' : '';
     if (found === undefined) throw new Error(`${failure}: No such ${noun} with name${colon} ${name}`);
     return found.ID;
   }
-  const all = await failingAs(failure, client.get<{ ID: string; AccessorID?: string }[]>(listPath));
+  const all = await withErrorPrefix(failure, client.get<{ ID: string; AccessorID?: string }[]>(listPath));
   const ids = all.map(({ ID, AccessorID = ID }) => AccessorID).filter((each) => each.startsWith(id));
   const what = noun.split(' ').at(-1);
   if (ids[0] === undefined) throw new Error(`${failure}: No such ${what} ID with prefix: ${id}`);
@@ -125,19 +125,22 @@ export function readByName<T>(
   client: ApiClient,
   name: string,
 ): Promise<T | undefined> {
-  return readIfThere(client, `${path}/name/${encodeURIComponent(name)}`);
+  return readIfExists(client, `${path}/name/${encodeURIComponent(name)}`);
 }
 
 /** @throws Error that distinguishes a missing object from a failed read */
 export async function readObject<T>(kind: AclKind<T>, client: ApiClient, id: string, by = 'ID'): Promise<T> {
   const { noun } = kind;
-  const found = await failingAs(`Error reading ${noun} "${id}"`, readIfThere<T>(client, pathOf(kind, id)));
+  const found = await withErrorPrefix(
+    `Error reading ${noun} "${id}"`,
+    readIfExists<T>(client, pathOf(kind, id)),
+  );
   if (found === undefined) throw new Error(`${capitalized(noun)} not found with ${by} "${id}"`);
   return found;
 }
 
 /** The API reports a missing object as 404, or as 403 with `ACL not found`. */
-async function readIfThere<T = { readonly ID: string }>(
+async function readIfExists<T = { readonly ID: string }>(
   client: ApiClient,
   path: string,
 ): Promise<T | undefined> {

@@ -2,12 +2,21 @@
 
 import { isJsonObject, withoutComments } from '../../../../shared/json-file.ts';
 import { clientCommand } from '../../client-command.ts';
-import { bool, type CliIo, type CommandGroup, failingAs, list, text, UsageError } from '../../command.ts';
+import {
+  bool,
+  type CliIo,
+  type CommandGroup,
+  list,
+  text,
+  UsageError,
+  withErrorPrefix,
+} from '../../command.ts';
 import { parseJsonArgument, readText } from '../../data-argument.ts';
 import {
   type AclKind,
   deleteCommand,
   findId,
+  formatObject,
   type Indexed,
   lines,
   listCommand,
@@ -15,7 +24,6 @@ import {
   pathOf,
   readByName,
   SHOW_FLAGS,
-  shown,
 } from './objects.ts';
 
 interface Policy extends Indexed {
@@ -76,10 +84,10 @@ const create = clientCommand({
       Name: name,
       Description: description,
       Datacenters: flags['valid-datacenter'],
-      Rules: await failingAs('Error loading rules', readRules(rules, io)),
+      Rules: await withErrorPrefix('Error loading rules', readRules(rules, io)),
     };
     const created = client.write<Policy>('PUT', POLICY.path, {}, policy);
-    return shown(POLICY, await failingAs('Failed to create new policy', created), flags);
+    return formatObject(POLICY, await withErrorPrefix('Failed to create new policy', created), flags);
   },
 });
 
@@ -96,14 +104,14 @@ const read = clientCommand({
     if (flags.id !== '' || name === '') {
       const id = await findId(POLICY, client, { id: flags.id }, UNNAMED);
       const found = client.get<Policy>(pathOf(POLICY, id));
-      return shown(POLICY, await failingAs(`Error reading policy "id:${id}"`, found), flags);
+      return formatObject(POLICY, await withErrorPrefix(`Error reading policy "id:${id}"`, found), flags);
     }
-    const found = await failingAs(
+    const found = await withErrorPrefix(
       `Error reading policy "name:${name}"`,
       readByName<Policy>(POLICY, client, name),
     );
     if (found === undefined) throw new Error(`Error policy not found: ${name}`);
-    return shown(POLICY, found, flags);
+    return formatObject(POLICY, found, flags);
   },
 });
 
@@ -127,14 +135,16 @@ const update = clientCommand({
     const given = {
       ...(flags.name !== '' && { Name: flags.name }),
       ...(flags.description !== '' && { Description: flags.description }),
-      ...(isGiven('rules') && { Rules: await failingAs('Error loading rules', readRules(flags.rules, io)) }),
+      ...(isGiven('rules') && {
+        Rules: await withErrorPrefix('Error loading rules', readRules(flags.rules, io)),
+      }),
       ...(isGiven('valid-datacenter') && { Datacenters: flags['valid-datacenter'] }),
     };
     const current = flags['no-merge']
       ? { Description: '', Rules: '' }
-      : await failingAs(`Error reading policy "${id}"`, client.get<Policy>(path));
+      : await withErrorPrefix(`Error reading policy "${id}"`, client.get<Policy>(path));
     const updated = client.write<Policy>('PUT', path, {}, { ...current, ID: id, ...given });
-    return shown(POLICY, await failingAs(`Error updating policy "${id}"`, updated), flags);
+    return formatObject(POLICY, await withErrorPrefix(`Error updating policy "${id}"`, updated), flags);
   },
 });
 

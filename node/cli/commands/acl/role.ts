@@ -1,7 +1,7 @@
 /** `acl role`: named sets of policies and identities. */
 
 import { clientCommand } from '../../client-command.ts';
-import { bool, type CommandGroup, failingAs, text, UsageError } from '../../command.ts';
+import { bool, type CommandGroup, text, UsageError, withErrorPrefix } from '../../command.ts';
 import {
   addedGrants,
   type GrantPart,
@@ -15,6 +15,7 @@ import {
   type AclKind,
   deleteCommand,
   findId,
+  formatObject,
   type Indexed,
   lines,
   listCommand,
@@ -23,7 +24,6 @@ import {
   readByName,
   readObject,
   SHOW_FLAGS,
-  shown,
 } from './objects.ts';
 import { TEMPLATE_FLAGS, TEMPLATE_UPDATE_FLAGS, templatesOf, updatedTemplates } from './template-flags.ts';
 
@@ -70,7 +70,7 @@ const create = clientCommand({
       );
     const role = { Name: flags.name, Description: flags.description, ...grants, TemplatedPolicies };
     const created = client.write<Role>('PUT', ROLE.path, {}, role);
-    return shown(ROLE, await failingAs('Failed to create new role', created), flags);
+    return formatObject(ROLE, await withErrorPrefix('Failed to create new role', created), flags);
   },
 });
 
@@ -89,11 +89,11 @@ const read = clientCommand({
         { id: flags.id },
         'Must specify either the -id or -name parameters',
       );
-      return shown(ROLE, await readObject(ROLE, client, id), flags);
+      return formatObject(ROLE, await readObject(ROLE, client, id), flags);
     }
-    const found = await failingAs(`Error reading role "${name}"`, readByName<Role>(ROLE, client, name));
+    const found = await withErrorPrefix(`Error reading role "${name}"`, readByName<Role>(ROLE, client, name));
     if (found === undefined) throw new Error(`Role not found with name ${JSON.stringify(name)}`);
-    return shown(ROLE, found, flags);
+    return formatObject(ROLE, found, flags);
   },
 });
 
@@ -128,7 +128,7 @@ const update = clientCommand({
       Description: flags.description || (isMerging ? current.Description : ''),
     };
     const updated = client.write<Role>('PUT', pathOf(ROLE, id), {}, role);
-    return shown(ROLE, await failingAs(`Error updating role "${id}"`, updated), flags);
+    return formatObject(ROLE, await withErrorPrefix(`Error updating role "${id}"`, updated), flags);
   },
 });
 

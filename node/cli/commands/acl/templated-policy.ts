@@ -4,7 +4,7 @@ import { renderJson } from '../../../../shared/json.ts';
 import type { AclPolicy, PolicyTemplate } from '../../../../shared/model/acl.ts';
 import { clientCommand } from '../../client-command.ts';
 import { bool, type CommandGroup, text, UsageError } from '../../command.ts';
-import { format, lines, shown } from './objects.ts';
+import { format, formatObject, lines } from './objects.ts';
 import { POLICY } from './policy.ts';
 import { TEMPLATE_FLAGS, templatesOf } from './template-flags.ts';
 
@@ -53,7 +53,7 @@ const preview = clientCommand({
     if (another !== undefined) throw new Error('Can only preview a single templated policy at a time.');
     const path = `/v1/acl/templated-policy/preview/${encodeURIComponent(policy.TemplateName)}`;
     const rendered = await client.write<AclPolicy>('POST', path, {}, policy.TemplateVariables ?? {});
-    return shown(POLICY, rendered, { ...flags, meta: false });
+    return formatObject(POLICY, rendered, { ...flags, meta: false });
   },
 });
 

@@ -74,8 +74,8 @@ export async function changedToken(
       );
     if (isAppended || flags[old])
       return [part, addedGrants(current[part] ?? [], isAppended ? appended[part] : given[part])];
-    const isKept = !isSet && (part === 'Policies' || part === 'Roles');
-    return [part, isKept ? (current[part] ?? []) : given[part]];
+    const isPreserved = !isSet && (part === 'Policies' || part === 'Roles');
+    return [part, isPreserved ? (current[part] ?? []) : given[part]];
   });
   return Object.fromEntries(changed);
 }

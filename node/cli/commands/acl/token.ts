@@ -2,7 +2,7 @@
 
 import type { ApiClient } from '../../api-client.ts';
 import { clientCommand } from '../../client-command.ts';
-import { bool, type CliIo, type CommandGroup, durationText, failingAs, text } from '../../command.ts';
+import { bool, type CliIo, type CommandGroup, durationText, text, withErrorPrefix } from '../../command.ts';
 import { goTimeText } from '../../go-time.ts';
 import { type Expansion, expandedText } from './expanded-token.ts';
 import { GRANT_FLAGS, type Grants, grantsOf, grantsText, isEmptyGrants } from './grants.ts';
@@ -10,13 +10,13 @@ import {
   type AclKind,
   deleteCommand,
   findId,
+  formatObject,
   type Indexed,
   lines,
   listCommand,
   metaRows,
   pathOf,
   SHOW_FLAGS,
-  shown,
 } from './objects.ts';
 import { TEMPLATE_FLAGS, TEMPLATE_UPDATE_FLAGS, templatesOf, updatedTemplates } from './template-flags.ts';
 import { changedToken, UPDATE_FLAGS } from './token-changes.ts';
@@ -103,7 +103,7 @@ const create = clientCommand({
       TemplatedPolicies,
     };
     const created = client.write<Token>('PUT', TOKEN.path, {}, token);
-    return shown(TOKEN, await failingAs('Failed to create new token', created), flags);
+    return formatObject(TOKEN, await withErrorPrefix('Failed to create new token', created), flags);
   },
 });
 
@@ -126,8 +126,8 @@ const read = clientCommand({
     const id = flags.self ? 'self' : await find(client, flags, io, UNNAMED);
     const query: Record<string, string> = flags.expanded ? { expanded: 'true' } : {};
     const found = client.get<Token & Expansion>(pathOf(TOKEN, id), query);
-    const token = await failingAs(`Error reading token${flags.self ? '' : ` "${id}"`}`, found);
-    if (!flags.expanded || flags.format === 'json') return shown(TOKEN, token, flags);
+    const token = await withErrorPrefix(`Error reading token${flags.self ? '' : ` "${id}"`}`, found);
+    if (!flags.expanded || flags.format === 'json') return formatObject(TOKEN, token, flags);
     return `${headOf(token, flags.meta)}${expandedText(token)}\n`;
   },
 });
@@ -145,7 +145,7 @@ const update = clientCommand({
   async run({ client, flags, io }) {
     const id = await find(client, flags, io, UNNAMED_FOR_UPDATE);
     const found = client.get<Token>(pathOf(TOKEN, id));
-    const current = await failingAs('Error when retrieving current token', found);
+    const current = await withErrorPrefix('Error when retrieving current token', found);
     const token = {
       ...current,
       ...(await changedToken(client, current, flags, io)),
@@ -153,7 +153,7 @@ const update = clientCommand({
       Description: flags.description || current.Description,
     };
     const updated = client.write<Token>('PUT', pathOf(TOKEN, id), {}, token);
-    return shown(TOKEN, await failingAs(`Failed to update token ${id}`, updated), flags);
+    return formatObject(TOKEN, await withErrorPrefix(`Failed to update token ${id}`, updated), flags);
   },
 });
 
@@ -169,7 +169,7 @@ const clone = clientCommand({
     const id = await find(client, flags, io, UNNAMED_FOR_UPDATE);
     const body = { Description: flags.description };
     const copy = client.write<Token>('PUT', `${pathOf(TOKEN, id)}/clone`, {}, body);
-    return shown(TOKEN, await failingAs('Error cloning token', copy), flags);
+    return formatObject(TOKEN, await withErrorPrefix('Error cloning token', copy), flags);
   },
 });
 

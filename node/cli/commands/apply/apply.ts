@@ -54,7 +54,7 @@ export const command = clientCommand({
       'Encoding of files without a byte order mark, such as gbk or windows-1252. Default: UTF-8.',
     ),
   },
-  mostArgs: 0,
+  maxArgs: 0,
   isLocal: true,
   async run({ client, flags, io }) {
     const { owner, prune } = flags;

@@ -38,7 +38,7 @@ export const command = clientCommand({
       $ proconsul export -out registry.yaml
       $ proconsul export -owner monitoring -out targets.csv`,
   flags: FLAGS,
-  mostArgs: 0,
+  maxArgs: 0,
   isLocal: true,
   async run(given) {
     let isFiltered = false;

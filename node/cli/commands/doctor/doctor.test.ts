@@ -79,7 +79,7 @@ const quorum = (voters: number, unhealthy = 0) => ({
   ),
 });
 
-const WELL: ClusterFacts = {
+const HEALTHY: ClusterFacts = {
   agents: [server('n1'), server('n2'), server('n3')],
   leader: '10.0.0.1:8300',
   members: [member('n1'), member('n2'), member('n3')],
@@ -165,7 +165,7 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
     { 'clocks-differ': 'the clock of n1 is 2.5 s ahead of that of n2' },
   ],
   [
-    { members: [...WELL.members, ...['a', 'b', 'c', 'd', 'e', 'f'].map((name) => member(name, 4))] },
+    { members: [...HEALTHY.members, ...['a', 'b', 'c', 'd', 'e', 'f'].map((name) => member(name, 4))] },
     { 'agents-failed': 'a, b, c, d, e and 1 more failed' },
   ],
   [
@@ -199,13 +199,13 @@ const found = (facts: ClusterFacts) =>
 
 describe('findings', () => {
   test('a healthy cluster has no findings', () => {
-    expect(found(WELL)).toEqual([]);
+    expect(found(HEALTHY)).toEqual([]);
   });
 
   test.each(CASES.map((each) => [Object.keys(each[1]).join(', '), ...each] as const))(
     '%s',
     (_, changes, expected) => {
-      expect(found({ ...WELL, ...changes })).toEqual(Object.entries(expected));
+      expect(found({ ...HEALTHY, ...changes })).toEqual(Object.entries(expected));
     },
   );
 
@@ -227,14 +227,14 @@ describe('doctor', () => {
       'GET /v1/agent/self': { body: facts.self },
       'GET /v1/agent/metrics': { body: facts.metrics },
       'GET /v1/agent/host': { body: { ...facts.host, CollectionTime: 0 } },
-      'GET /v1/agent/members': { body: WELL.members },
+      'GET /v1/agent/members': { body: HEALTHY.members },
       'GET /v1/catalog/nodes': {
-        body: WELL.members.map(({ Addr, Name }) => ({ Node: Name, Address: Addr })),
+        body: HEALTHY.members.map(({ Addr, Name }) => ({ Node: Name, Address: Addr })),
       },
-      'GET /v1/health/state/passing': { body: WELL.members.map(({ Name }) => ({ Node: Name })) },
-      'GET /v1/internal/proconsul/host-bound': { body: WELL.hostBound },
+      'GET /v1/health/state/passing': { body: HEALTHY.members.map(({ Name }) => ({ Node: Name })) },
+      'GET /v1/internal/proconsul/host-bound': { body: HEALTHY.hostBound },
       'GET /v1/status/leader': { body: '"10.0.0.1:8300"' },
-      'GET /v1/operator/autopilot/state': { body: WELL.autopilot },
+      'GET /v1/operator/autopilot/state': { body: HEALTHY.autopilot },
       'GET /v1/internal/proconsul/pool': { body: others },
     });
     agents.push(agent);
@@ -253,12 +253,12 @@ describe('doctor', () => {
   test("queries the agent's servers and reports the unreachable ones", async () => {
     const n2 = await start(server('n2', { disk: { usedPercent: 99 } }));
     const others = [pooled('n2', n2.address), pooled('n3', n2.address), pooled('n4')];
-    const asked = await start(server('n1', { disk: { usedPercent: 95 } }), [
+    const target = await start(server('n1', { disk: { usedPercent: 95 } }), [
       ...others,
       { ...pooled('n5'), status: 'failed' },
     ]);
-    const answer = await runCli(['doctor'], asked);
-    expect(answer).toEqual({
+    const res = await runCli(['doctor'], target);
+    expect(res).toEqual({
       code: 1,
       out:
         'disk-full: n1: the disk of /data is 95 % full\n' +
@@ -268,7 +268,7 @@ describe('doctor', () => {
         'Not checked: n4 itself (no HTTP address advertised)\n',
       err: '',
     });
-    expect(JSON.parse((await runCli(['doctor', '-format=json'], asked)).out)).toMatchObject({
+    expect(JSON.parse((await runCli(['doctor', '-format=json'], target)).out)).toMatchObject({
       Healthy: false,
       Findings: [
         { Name: 'disk-full', Text: 'n1: the disk of /data is 95 % full' },
@@ -279,10 +279,10 @@ describe('doctor', () => {
   });
 
   test('exits with 0 when healthy and with 1 when the agent is unreachable', async () => {
-    const asked = await start(server('n1'));
-    expect(await runCli(['doctor'], asked)).toEqual({ code: 0, out: 'All is well with n1.\n', err: '' });
-    await asked.close();
-    expect(await runCli(['doctor'], asked)).toMatchObject({ code: 1, out: '' });
+    const target = await start(server('n1'));
+    expect(await runCli(['doctor'], target)).toEqual({ code: 0, out: 'All is well with n1.\n', err: '' });
+    await target.close();
+    expect(await runCli(['doctor'], target)).toMatchObject({ code: 1, out: '' });
     const old = await startFakeAgent({
       'GET /v1/status/leader': { body: '""' },
       'GET /v1/agent/members': { body: [] },
@@ -293,7 +293,7 @@ describe('doctor', () => {
       out: '',
       err: 'n1 does not report its TLS configuration; Consul before 1.12 is not supported\n',
     });
-    expect(await runCli(['doctor', '-format=xml'], asked)).toMatchObject({
+    expect(await runCli(['doctor', '-format=xml'], target)).toMatchObject({
       code: 1,
       err: expect.stringContaining('Unknown format: xml'),
     });

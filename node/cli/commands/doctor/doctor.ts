@@ -43,13 +43,13 @@ export const command = defineCommand({
 
       $ proconsul doctor -http-addr=https://10.0.0.1:8501 -token-file=management.token`,
   flags: { format: text('Output format: "pretty" or "json".', 'pretty'), ...CLIENT_FLAGS },
-  mostArgs: 0,
+  maxArgs: 0,
   async run({ flags, io, isGiven }) {
     const { format, ...clientFlags } = flags;
     if (format !== 'pretty' && format !== 'json') throw new Error(`Unknown format: ${format}`);
     const given = new Map(Object.entries(clientFlags).filter(([name]) => isGiven(name)));
     const clientAt = (address: string) => createApiClient(new Map([...given, ['http-addr', address]]), io);
-    const { facts, unseen } = await look(await createApiClient(given, io), clientAt, io);
+    const { facts, unseen } = await collectFacts(await createApiClient(given, io), clientAt, io);
     const findings = FINDINGS.flatMap(({ find, name, remedy }) =>
       find(facts).map((found): Finding => ({ Name: name, Text: found, Remedy: remedy })),
     );
@@ -72,18 +72,18 @@ function report(findings: readonly Finding[], unseen: readonly string[], { agent
 }
 
 /** @returns the facts, and the checks that were skipped with their reasons */
-async function look(
+async function collectFacts(
   client: ApiClient,
   clientAt: (address: string) => Promise<ApiClient>,
   io: CliIo,
 ): Promise<{ facts: ClusterFacts; unseen: string[] }> {
   const unseen: string[] = [];
-  const seen = <T>(what: string, work: Promise<T>): Promise<T | undefined> =>
+  const orSkipped = <T>(what: string, work: Promise<T>): Promise<T | undefined> =>
     work.catch((error: unknown) => void unseen.push(`${what} (${messageOf(error)})`));
   const [leader, members, pool] = await Promise.all([
     client.get<string>('/v1/status/leader'),
     client.get<Member[] | null>('/v1/agent/members'),
-    seen('other servers', client.get<PoolAgent[]>('/v1/internal/proconsul/pool')),
+    orSkipped('other servers', client.get<PoolAgent[]>('/v1/internal/proconsul/pool')),
   ]);
   const firstRelease = describeFirstRelease(pool ?? []);
   // 0.1.0 lacks the endpoints behind the other findings.
@@ -92,26 +92,26 @@ async function look(
       facts: { agents: [], leader, members: members ?? [], versions: [], autopilot: undefined, firstRelease },
       unseen,
     };
-  const asked = await factsOf(client, io);
+  const target = await factsOf(client, io);
   const alive = (pool ?? []).filter(({ status }) => status === 'alive');
   const versions = alive.map(({ version = '' }) => version);
-  const others = alive.filter(({ id, role }) => role === 'server' && id !== asked.self.Config.NodeID);
+  const others = alive.filter(({ id, role }) => role === 'server' && id !== target.self.Config.NodeID);
   const servers = await Promise.all(
-    others.map((server) => seen(`${server.node} itself`, serverFacts(server, clientAt, io))),
+    others.map((server) => orSkipped(`${server.node} itself`, serverFacts(server, clientAt, io))),
   );
   const [autopilot, catalogDrift, hostBound] =
     leader === ''
       ? []
       : await Promise.all([
-          seen('the quorum', client.get<ClusterFacts['autopilot']>('/v1/operator/autopilot/state')),
-          seen('the catalog', readCatalogDrift(client, io.clock)),
-          seen(
+          orSkipped('the quorum', client.get<ClusterFacts['autopilot']>('/v1/operator/autopilot/state')),
+          orSkipped('the catalog', readCatalogDrift(client, io.clock)),
+          orSkipped(
             'floating services',
             client.get<ClusterFacts['hostBound']>('/v1/internal/proconsul/host-bound'),
           ),
         ]);
   const syncRefused = alive.filter(({ isSyncRefused }) => isSyncRefused).map(({ node }) => node);
-  const agents = [asked, ...servers.filter((server) => server !== undefined)];
+  const agents = [target, ...servers.filter((server) => server !== undefined)];
   return {
     facts: {
       agents,

@@ -81,7 +81,7 @@ export interface FindingKind {
 }
 
 /** Builds a `find` that checks every agent and prefixes each message with the node name. */
-const inEach =
+const perAgent =
   (find: (agent: AgentFacts) => string | false | undefined): FindingKind['find'] =>
   ({ agents }) =>
     agents.flatMap((agent) => {
@@ -106,19 +106,19 @@ export const FINDINGS: readonly FindingKind[] = [
     name: 'disk-full',
     when: 'The disk of the data directory is 95 % full, by bytes or inodes.',
     remedy: 'Free disk space now: a server with a full disk cannot acknowledge writes.',
-    find: inEach((agent) => diskUse(agent, 95, 101)),
+    find: perAgent((agent) => diskUse(agent, 95, 101)),
   },
   {
     name: 'certificate-ended',
     when: 'A certificate that the agent uses has expired.',
     remedy: 'Replace the certificate and run `proconsul reload`. See docs/security.md.',
-    find: inEach((agent) => (certificateLeftS(agent) <= 0 ? 'a certificate has expired' : undefined)),
+    find: perAgent((agent) => (certificateLeftS(agent) <= 0 ? 'a certificate has expired' : undefined)),
   },
   {
     name: 'storage-quota',
     when: 'The state takes 80 % of `limits.state_max_bytes`. At 100 %, writes that grow it are refused.',
     remedy: 'Delete data, or give the servers more memory and a higher `limits.state_max_bytes`.',
-    find: inEach(({ metrics }) => {
+    find: perAgent(({ metrics }) => {
       const gauge = (name: string) => metrics.Gauges.find(({ Name }) => Name.endsWith(name))?.Value;
       const percent = (100 * (gauge('.state.bytes') ?? 0)) / (gauge('.state.max_bytes') ?? 1);
       return percent >= 80 && `the state takes ${Math.floor(percent)} % of its quota`;
@@ -152,17 +152,19 @@ export const FINDINGS: readonly FindingKind[] = [
     name: 'scripts-for-everybody',
     when: 'The API accepts script checks without authentication, which allows remote code execution.',
     remedy: 'Set `enable_script_checks = false`, or enable ACLs.',
-    find: inEach(
+    find: perAgent(
       (agent) =>
         agent.self.DebugConfig.EnableRemoteScriptChecks &&
-        openDoors(agent).map((port) => `unauthenticated clients on port ${port} can execute commands`)[0],
+        unauthenticatedPorts(agent).map(
+          (port) => `unauthenticated clients on port ${port} can execute commands`,
+        )[0],
     ),
   },
   {
     name: 'open-servers',
     when: "A server's RPC port is exposed to the network without authentication.",
     remedy: 'Set `encrypt`, or `tls.internal_rpc.verify_incoming` with certificates.',
-    find: inEach(({ self: { Config, DebugConfig, Stats } }) => {
+    find: perAgent(({ self: { Config, DebugConfig, Stats } }) => {
       const { RPCBindAddr, TLS } = DebugConfig;
       const isProtected = TLS.InternalRPC.VerifyIncoming || Stats.serf_lan?.encrypted === 'true';
       return (
@@ -177,10 +179,10 @@ export const FINDINGS: readonly FindingKind[] = [
     name: 'open-api',
     when: "An agent's API is exposed to the network without authentication.",
     remedy: 'Enable ACLs, or bind the API to 127.0.0.1 (`client_addr`).',
-    find: inEach((agent) => {
+    find: perAgent((agent) => {
       const { AllowWriteHTTPFrom } = agent.self.DebugConfig;
       const what = AllowWriteHTTPFrom.length === 0 ? 'read and change' : 'read';
-      return openDoors(agent).map(
+      return unauthenticatedPorts(agent).map(
         (port) => `unauthenticated clients on port ${port} can ${what} everything`,
       )[0];
     }),
@@ -203,7 +205,7 @@ export const FINDINGS: readonly FindingKind[] = [
     name: 'open-gossip',
     when: 'Gossip is exposed to the network without encryption, so any host can join or eavesdrop.',
     remedy: 'Set `encrypt` to a key from `proconsul keygen`. For a running cluster, see docs/security.md.',
-    find: inEach(
+    find: perAgent(
       ({ self: { DebugConfig, Stats } }) =>
         Stats.serf_lan?.encrypted === 'false' &&
         !isLocal(DebugConfig.RPCBindAddr) &&
@@ -214,7 +216,7 @@ export const FINDINGS: readonly FindingKind[] = [
     name: 'allowed-by-default',
     when: 'ACLs are enabled, but the default policy is `allow`.',
     remedy: 'Set `acl.default_policy = "deny"` once all clients have tokens.',
-    find: inEach(
+    find: perAgent(
       ({ self: { DebugConfig } }) =>
         DebugConfig.ACLsEnabled &&
         DebugConfig.ACLDefaultPolicy === 'allow' &&
@@ -225,7 +227,7 @@ export const FINDINGS: readonly FindingKind[] = [
     name: 'readable-tokens',
     when: "An agent's API is exposed over plain HTTP, so tokens cross the network unencrypted.",
     remedy: 'Enable HTTPS (`ports.https`) and bind HTTP to 127.0.0.1 (`addresses.http`).',
-    find: inEach(({ self: { DebugConfig } }) => {
+    find: perAgent(({ self: { DebugConfig } }) => {
       const open = DebugConfig.HTTPAddrs.find((address) => !isLocal(address));
       return (
         DebugConfig.ACLsEnabled && open !== undefined && `tokens are sent unencrypted to port ${portOf(open)}`
@@ -236,7 +238,7 @@ export const FINDINGS: readonly FindingKind[] = [
     name: 'certificate-ends',
     when: 'A certificate that the agent uses expires within 30 days.',
     remedy: 'Replace the certificate and run `proconsul reload`. See docs/security.md.',
-    find: inEach((agent) => {
+    find: perAgent((agent) => {
       const leftS = certificateLeftS(agent);
       return leftS > 0 && leftS < 30 * DAY_S && `a certificate expires in ${Math.floor(leftS / DAY_S)} days`;
     }),
@@ -245,13 +247,13 @@ export const FINDINGS: readonly FindingKind[] = [
     name: 'disk-filling',
     when: 'The disk of the data directory is 85 % full, by bytes or inodes.',
     remedy: 'Free disk space or enlarge the disk.',
-    find: inEach((agent) => diskUse(agent, 85, 95)),
+    find: perAgent((agent) => diskUse(agent, 85, 95)),
   },
   {
     name: 'slow-disk',
     when: 'Raft log writes, including fsync, averaged 50 ms or more over the last ten seconds.',
     remedy: 'Put the data directory on a dedicated local SSD: every write waits for the disk.',
-    find: inEach(({ metrics }) => {
+    find: perAgent(({ metrics }) => {
       const took = metrics.Samples.find(({ Name }) => Name.endsWith('.raft.boltdb.storeLogs'));
       return took !== undefined && took.Mean >= 50 && `disk write latency is ${Math.round(took.Mean)} ms`;
     }),
@@ -265,10 +267,10 @@ export const FINDINGS: readonly FindingKind[] = [
       const [first, ...others] = servers.sort((a, b) => a.clock.aheadMs - b.clock.aheadMs);
       const last = others.at(-1);
       if (first === undefined || last === undefined) return [];
-      const apartMs = last.clock.aheadMs - first.clock.aheadMs;
-      if (apartMs - last.clock.errorMs - first.clock.errorMs <= 1000) return [];
+      const skewMs = last.clock.aheadMs - first.clock.aheadMs;
+      if (skewMs - last.clock.errorMs - first.clock.errorMs <= 1000) return [];
       const [ahead, behind] = [last, first].map(({ self }) => self.Config.NodeName);
-      return [`the clock of ${ahead} is ${(apartMs / 1000).toFixed(1)} s ahead of that of ${behind}`];
+      return [`the clock of ${ahead} is ${(skewMs / 1000).toFixed(1)} s ahead of that of ${behind}`];
     },
   },
   {
@@ -310,7 +312,7 @@ export const FINDINGS: readonly FindingKind[] = [
     name: 'late-gossip',
     when: 'An agent is missing gossip deadlines and may wrongly mark other members as failed.',
     remedy: 'Check the host for overload, and check that UDP traffic reaches port 8301.',
-    find: inEach(({ self }) => {
+    find: perAgent(({ self }) => {
       const score = Number(self.Stats.serf_lan?.health_score ?? 0);
       return score >= 2 && `gossip is degraded, with a health score of ${score}`;
     }),
@@ -339,7 +341,7 @@ export const FINDINGS: readonly FindingKind[] = [
     name: 'dev-mode',
     when: 'An agent runs with `-dev` and loses its state when it stops.',
     remedy: 'Start it with `-data-dir`.',
-    find: inEach(({ self }) => self.DebugConfig.DevMode && 'state is not persisted'),
+    find: perAgent(({ self }) => self.DebugConfig.DevMode && 'state is not persisted'),
   },
   {
     name: 'bootstrap-left-on',
@@ -348,13 +350,13 @@ export const FINDINGS: readonly FindingKind[] = [
     find: (facts) =>
       (facts.autopilot?.Voters?.length ?? 0) < 2
         ? []
-        : inEach(({ self }) => self.DebugConfig.Bootstrap && '`bootstrap` is still on')(facts),
+        : perAgent(({ self }) => self.DebugConfig.Bootstrap && '`bootstrap` is still on')(facts),
   },
   {
     name: 'leaves-on-stop',
     when: 'A server leaves the cluster whenever it is stopped, so restarting several can cause a loss of quorum.',
     remedy: 'Set `leave_on_terminate = false` on servers.',
-    find: inEach(
+    find: perAgent(
       ({ self: { Config, DebugConfig } }) =>
         Config.Server && DebugConfig.LeaveOnTerm && 'leaves the cluster whenever it is stopped',
     ),
@@ -363,7 +365,7 @@ export const FINDINGS: readonly FindingKind[] = [
     name: 'hostnames-in-metrics',
     when: 'Gauge names include the hostname, so dashboards and alerts do not match them.',
     remedy: 'Set `telemetry.disable_hostname = true`.',
-    find: inEach(({ self }) => {
+    find: perAgent(({ self }) => {
       // Consul reports the retention time in a different field.
       const { DisableHostname, PrometheusRetentionTime = '0s' } = self.DebugConfig.Telemetry;
       return (
@@ -400,7 +402,7 @@ function certificateLeftS({ metrics }: AgentFacts): number {
 }
 
 /** Returns the API ports that are exposed to the network without authentication. */
-function openDoors({ self: { DebugConfig } }: AgentFacts): string[] {
+function unauthenticatedPorts({ self: { DebugConfig } }: AgentFacts): string[] {
   const { ACLsEnabled, HTTPAddrs, HTTPSAddrs, TLS } = DebugConfig;
   if (ACLsEnabled) return [];
   return [...HTTPAddrs, ...(TLS.HTTPS.VerifyIncoming ? [] : HTTPSAddrs)].flatMap((address) =>

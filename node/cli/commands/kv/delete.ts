@@ -1,7 +1,7 @@
 /** `kv delete`: one key, or all under a prefix. */
 
 import { clientCommand } from '../../client-command.ts';
-import { bool, failingAs, uint } from '../../command.ts';
+import { bool, uint, withErrorPrefix } from '../../command.ts';
 
 export const command = clientCommand({
   synopsis: 'Removes data from the KV store',
@@ -12,7 +12,7 @@ export const command = clientCommand({
     'modify-index': uint('Unsigned integer ModifyIndex of the key, for -cas.'),
     recurse: bool('Delete all keys under the prefix.'),
   },
-  mostArgs: 1,
+  maxArgs: 1,
   async run({ args, client, flags: { cas, recurse, 'modify-index': index }, isGiven }) {
     const key = (args[0] ?? '').replace(/^\//, '');
     const hasIndex = isGiven('modify-index');
@@ -22,11 +22,11 @@ export const command = clientCommand({
     if (cas && recurse) throw new Error('Cannot specify both -cas and -recurse!');
     if (hasIndex && !cas) throw new Error('Cannot specify -modify-index without -cas!');
     if (recurse) {
-      await failingAs(`Error! Did not delete prefix ${key}`, client.kv.deleteAll(key));
+      await withErrorPrefix(`Error! Did not delete prefix ${key}`, client.kv.deleteAll(key));
       return `Success! Deleted keys with prefix: ${key}\n`;
     }
     const deleted = client.kv.delete(key, { cas: cas ? index : undefined });
-    const isDeleted = await failingAs(
+    const isDeleted = await withErrorPrefix(
       cas ? `Error! Did not delete key ${key}` : `Error deleting key ${key}`,
       deleted,
     );

@@ -7,7 +7,7 @@ export const command = clientCommand({
   synopsis: 'Exports a tree from the KV store as JSON',
   usage:
     'Usage: proconsul kv export [KEY_OR_PREFIX]\n\n  Retrieves key-value pairs under the given prefix as JSON.',
-  mostArgs: 1,
+  maxArgs: 1,
   failure: 'Error querying Consul agent',
   async run({ args, client }) {
     const entries = await client.kv.list((args[0] ?? '').replace(/^\//, ''));

@@ -20,7 +20,7 @@ export const command = clientCommand({
     recurse: bool('Retrieve all entries under the prefix.'),
     separator: text('Separator between path segments for -keys. Default "/".', '/'),
   },
-  mostArgs: 1,
+  maxArgs: 1,
   failure: 'Error querying Consul agent',
   async run({ args, client, flags, io }) {
     const key = (args[0] ?? '').replace(/^\//, '');

@@ -5,7 +5,7 @@ import { readJson } from '../../../../shared/go-json.ts';
 import { withoutComments } from '../../../../shared/json-file.ts';
 import { listOf, type Static, struct, text, uint64 } from '../../../../shared/model/shape.ts';
 import { clientCommand } from '../../client-command.ts';
-import { failingAs, text as textFlag } from '../../command.ts';
+import { text as textFlag, withErrorPrefix } from '../../command.ts';
 import { parseJsonArgument, readText } from '../../data-argument.ts';
 import { decoded, readArgument, writeKey } from './put.ts';
 
@@ -18,11 +18,11 @@ export const command = clientCommand({
     if (data === undefined) throw new Error('Error! Missing DATA argument');
     if (more.length > 0) throw new Error(`Error! Too many arguments (expected 1, got ${more.length + 1})`);
     const entries = parseEntries(await readArgument(readText(data, io)), data);
-    for (const { flags, key: given, value } of await failingAs('Cannot unmarshal data', entries)) {
+    for (const { flags, key: given, value } of await withErrorPrefix('Cannot unmarshal data', entries)) {
       const key = prefix + given;
       const bytes = decoded(value, `Error base 64 decoding value for key ${key}`);
       const written = writeKey(client, key, bytes, { flags });
-      await failingAs(`Error! Failed writing data for key ${key}`, written);
+      await withErrorPrefix(`Error! Failed writing data for key ${key}`, written);
       io.out(`Imported: ${key}\n`);
     }
     return 0;
@@ -43,6 +43,6 @@ async function parseEntries(json: string, argument: string): Promise<Static<type
   try {
     return readJson(Buffer.from(withoutComments(json)), Entries, { isLenient: true });
   } catch (error) {
-    throw new Error(GO_NAMES.reduce((told, [from, to]) => told.replace(from, to), messageOf(error)));
+    throw new Error(GO_NAMES.reduce((message, [from, to]) => message.replace(from, to), messageOf(error)));
   }
 }

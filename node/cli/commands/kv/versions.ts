@@ -22,7 +22,7 @@ export const versioning: CommandGroup = {
       synopsis: 'Stops versioning a prefix and removes its versions',
       usage:
         'Usage: proconsul kv versioning disable [options] PREFIX\n\n  Stops versioning a prefix and removes its versions. Current values are unaffected.',
-      mostArgs: 1,
+      maxArgs: 1,
       failure: 'Error disabling versioning',
       async run({ args, client }) {
         const prefix = argumentOf(args, 'PREFIX');
@@ -40,7 +40,7 @@ export const versioning: CommandGroup = {
       flags: {
         'max-bytes': uint(`Budget for all versions under the prefix. Default ${DEFAULT_BUDGET_BYTES}.`),
       },
-      mostArgs: 1,
+      maxArgs: 1,
       failure: 'Error enabling versioning',
       async run({ args, client, flags, isGiven }) {
         const path = prefixPath(argumentOf(args, 'PREFIX'), 'kv-versioning');
@@ -52,7 +52,7 @@ export const versioning: CommandGroup = {
       synopsis: 'Lists the versioned prefixes',
       usage:
         'Usage: proconsul kv versioning list [options]\n\n  Lists the versioned prefixes with their usage and budget.',
-      mostArgs: 0,
+      maxArgs: 0,
       failure: 'Error listing versioned prefixes',
       async run({ client }) {
         const prefixes = await client.get<KvVersioning[]>('/v1/kv-versioning');
@@ -78,7 +78,7 @@ export const versions = clientCommand({
     deleted: bool('List the deleted keys under the prefix that can be restored.'),
     version: uint('Print the exact value of this version. 0 is the previous version.'),
   },
-  mostArgs: 1,
+  maxArgs: 1,
   failure: 'Error reading versions',
   async run({ args, client, flags, io, isGiven }) {
     if (flags.deleted) {
@@ -108,7 +108,7 @@ export const rollback = clientCommand({
     ),
     version: uint('The version to restore, from "kv versions". Default: the previous one.'),
   },
-  mostArgs: 1,
+  maxArgs: 1,
   failure: 'Error rolling back',
   async run({ args, client, flags, isGiven }) {
     const key = argumentOf(args, 'KEY');
@@ -127,7 +127,7 @@ export const purge = clientCommand({
   usage:
     'Usage: proconsul kv purge [options] KEY_OR_PREFIX\n\n  Removes the previous values of a key. The current value is unaffected.',
   flags: { recurse: bool('Purge all keys under the prefix. The prefix / selects all keys.') },
-  mostArgs: 1,
+  maxArgs: 1,
   failure: 'Error purging versions',
   async run({ args, client, flags }) {
     const key = argumentOf(args, flags.recurse ? 'PREFIX' : 'KEY');

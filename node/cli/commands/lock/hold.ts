@@ -8,7 +8,7 @@ import { type Answer, type ReadOptions, RequestError } from '../../../../shared/
 import { pause } from '../../../../shared/env.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 import type { ApiClient } from '../../api-client.ts';
-import { type CliIo, failingAs } from '../../command.ts';
+import { type CliIo, withErrorPrefix } from '../../command.ts';
 import { openSession } from '../../live-session.ts';
 
 /** A locking protocol on top of KV entries. */
@@ -38,7 +38,7 @@ export interface HoldOptions {
   readonly monitorRetries: number;
 }
 
-export interface Held {
+export interface HeldLock {
   /** Aborted when the lock is lost or can no longer be monitored. */
   readonly lost: AbortSignal;
   readonly release: () => Promise<void>;
@@ -52,21 +52,21 @@ const LOCK_DELAY_RETRY_MS = 5000;
 const MONITOR_RETRY_MS = 1000;
 
 /** @returns undefined on interrupt or timeout. @throws Error */
-export async function hold(
+export async function acquireLock(
   kind: LockKind,
   client: ApiClient,
   options: HoldOptions,
   { clock, interrupted }: CliIo,
-): Promise<Held | undefined> {
+): Promise<HeldLock | undefined> {
   const isPrefix = kind.path.endsWith('/');
   const read = (readOptions: ReadOptions, waitMs?: number): Promise<Answer<KvEntry[]>> => {
     const query = { recurse: isPrefix, wait: waitMs && `${Math.max(1, Math.round(waitMs))}ms` };
     return readEntries(client, prefixPath(kind.path), query, readOptions);
   };
   const readOrFail = (readOptions: ReadOptions, waitMs?: number) =>
-    failingAs(`failed to read ${isPrefix ? 'prefix' : 'lock'}`, read(readOptions, waitMs));
+    withErrorPrefix(`failed to read ${isPrefix ? 'prefix' : 'lock'}`, read(readOptions, waitMs));
   const opened = openSession(client, options.sessionName, 'release', clock);
-  const session = await failingAs('failed to create session', opened);
+  const session = await withErrorPrefix('failed to create session', opened);
 
   async function take(): Promise<boolean> {
     await kind.contend?.(session.id);
@@ -77,30 +77,31 @@ export async function hold(
       const leftMs = options.timeoutMs - (clock.monotonicMs() - startedMs);
       if (interrupted.aborted || (options.timeoutMs > 0 && leftMs <= 0)) return false;
       const waitMs = options.timeoutMs === 0 ? WAIT_MS : Math.min(WAIT_MS, leftMs);
-      const answer = await readOrFail({ index, signal: interrupted }, waitMs);
-      const outcome = await kind.take(answer.value, session.id);
+      const response = await readOrFail({ index, signal: interrupted }, waitMs);
+      const outcome = await kind.take(response.value, session.id);
       if (outcome === 'taken') return true;
       // A read blocks only with an index above 0.
-      index = outcome === 'held' ? answer.index || 1n : undefined;
+      index = outcome === 'held' ? response.index || 1n : undefined;
       if (outcome !== 'refused') continue;
-      if (answer.index === refusedAt) await pause(clock, Math.min(LOCK_DELAY_RETRY_MS, waitMs), interrupted);
-      refusedAt = answer.index;
+      if (response.index === refusedAt)
+        await pause(clock, Math.min(LOCK_DELAY_RETRY_MS, waitMs), interrupted);
+      refusedAt = response.index;
     }
   }
 
-  async function watchOver(released: AbortSignal, lost: AbortController): Promise<void> {
+  async function monitorLock(released: AbortSignal, lost: AbortController): Promise<void> {
     let index: bigint | undefined;
     let retriesLeft = options.monitorRetries;
     while (!released.aborted) {
       try {
-        const answer = await read({ index, signal: released, consistency: 'consistent' });
-        if (!kind.isHeld(answer.value, session.id)) break;
+        const response = await read({ index, signal: released, consistency: 'consistent' });
+        if (!kind.isHeld(response.value, session.id)) break;
         // The index went backwards because the servers' state was reset.
-        index = index !== undefined && answer.index < index ? undefined : answer.index;
+        index = index !== undefined && response.index < index ? undefined : response.index;
         retriesLeft = options.monitorRetries;
       } catch (error) {
-        const isPassing = error instanceof RequestError && (error.status === 0 || error.status === 500);
-        if (!isPassing || retriesLeft-- === 0) break;
+        const isTransient = error instanceof RequestError && (error.status === 0 || error.status === 500);
+        if (!isTransient || retriesLeft-- === 0) break;
         index = undefined;
         await pause(clock, MONITOR_RETRY_MS, released);
       }
@@ -122,7 +123,7 @@ export async function hold(
   if (!isTaken) return undefined;
   const released = new AbortController();
   const lost = new AbortController();
-  void watchOver(released.signal, lost);
+  void monitorLock(released.signal, lost);
   return {
     lost: lost.signal,
     async release() {

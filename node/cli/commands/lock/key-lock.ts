@@ -3,32 +3,35 @@
 import { LOCK_FLAGS } from '../../../../shared/client/lock.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 import type { ApiClient } from '../../api-client.ts';
-import { failingAs } from '../../command.ts';
+import { withErrorPrefix } from '../../command.ts';
 import type { LockKind } from './hold.ts';
 
 export function keyLock({ kv }: ApiClient, key: string): LockKind {
   return {
     path: key,
     async take([entry], session) {
-      refuseForeign(entry);
+      assertLockKey(entry);
       if (entry?.Session !== undefined) return entry.Session === session ? 'taken' : 'held';
       const acquired = kv.put(key, '', { flags: LOCK_FLAGS, acquire: session });
-      return (await failingAs('failed to acquire lock', acquired)) ? 'taken' : 'refused';
+      return (await withErrorPrefix('failed to acquire lock', acquired)) ? 'taken' : 'refused';
     },
     isHeld: ([entry], session) => entry?.Session === session,
     async giveBack(session) {
-      await failingAs('failed to release lock', kv.put(key, '', { flags: LOCK_FLAGS, release: session }));
+      await withErrorPrefix(
+        'failed to release lock',
+        kv.put(key, '', { flags: LOCK_FLAGS, release: session }),
+      );
     },
     async cleanUp([entry]) {
       if (entry === undefined) return true;
-      refuseForeign(entry);
+      assertLockKey(entry);
       if (entry.Session !== undefined) return false;
-      return failingAs('failed to remove lock', kv.delete(key, { cas: entry.ModifyIndex }));
+      return withErrorPrefix('failed to remove lock', kv.delete(key, { cas: entry.ModifyIndex }));
     },
   };
 }
 
-function refuseForeign(entry: KvEntry | undefined): void {
+function assertLockKey(entry: KvEntry | undefined): void {
   if (entry !== undefined && BigInt(entry.Flags) !== LOCK_FLAGS)
     throw new Error('Existing key does not match lock use');
 }

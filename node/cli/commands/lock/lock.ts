@@ -4,8 +4,8 @@ import { pause } from '../../../../shared/env.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { type Child, startChild } from '../../child-process.ts';
 import { type ClientCall, clientCommand, ownNode } from '../../client-command.ts';
-import { bool, type CliIo, duration, failingAs, int, text } from '../../command.ts';
-import { hold } from './hold.ts';
+import { bool, type CliIo, duration, int, text, withErrorPrefix } from '../../command.ts';
+import { acquireLock } from './hold.ts';
 import { keyLock } from './key-lock.ts';
 import { semaphore } from './semaphore.ts';
 
@@ -58,23 +58,23 @@ export const command = clientCommand({
     const prefix = given.replace(/^\//, '');
     if (limit > 1 && prefix === '') throw new Error('Lock setup failed: missing prefix');
     await ownNode(client);
-    const say = (text: string) => (flags.verbose ? io.out(`${text}\n`) : undefined);
+    const logVerbose = (text: string) => (flags.verbose ? io.out(`${text}\n`) : undefined);
     const key = `${prefix.replace(/\/+$/, '')}/.lock`.replace(/^\//, '');
-    say(
+    logVerbose(
       limit === 1
         ? `Setting up lock at path: ${key}`
         : `Setting up semaphore (limit ${limit}) at prefix: ${prefix}`,
     );
-    say('Attempting lock acquisition');
+    logVerbose('Attempting lock acquisition');
     const kind = limit === 1 ? keyLock(client, key) : semaphore(client, key, limit);
     const sessionName = flags.name || `Consul lock for '${words.join(' ')}' at '${prefix}'`;
-    const acquired = hold(kind, client, { sessionName, timeoutMs, monitorRetries }, io);
-    const held = await failingAs('Lock acquisition failed', acquired);
+    const acquired = acquireLock(kind, client, { sessionName, timeoutMs, monitorRetries }, io);
+    const held = await withErrorPrefix('Lock acquisition failed', acquired);
     if (held === undefined) throw new Error('Shutdown triggered or timeout during lock acquisition');
-    const isChildOk = await runChild(call, words, held.lost, say);
-    await failingAs('Lock release failed', held.release());
-    const isCleanedUp = await failingAs('Lock cleanup failed', held.cleanUp());
-    say(isCleanedUp ? 'Cleanup succeeded' : 'Cleanup aborted, lock in use');
+    const isChildOk = await runChild(call, words, held.lost, logVerbose);
+    await withErrorPrefix('Lock release failed', held.release());
+    const isCleanedUp = await withErrorPrefix('Lock cleanup failed', held.cleanUp());
+    logVerbose(isCleanedUp ? 'Cleanup succeeded' : 'Cleanup aborted, lock in use');
     return isChildOk || !flags['child-exit-code'] ? 0 : EXIT_CHILD_FAILED;
   },
 });
@@ -84,10 +84,10 @@ async function runChild(
   { flags, io }: ClientCall<typeof FLAGS>,
   words: readonly string[],
   lost: AbortSignal,
-  say: (text: string) => void,
+  logVerbose: (text: string) => void,
 ): Promise<boolean> {
-  say('Starting handler');
-  if (flags['pass-stdin']) say('Stdin passed to handler process');
+  logVerbose('Starting handler');
+  if (flags['pass-stdin']) logVerbose('Stdin passed to handler process');
   let child: Child;
   try {
     const input = flags['pass-stdin'] ? 'inherited' : 'nothing';
@@ -106,16 +106,16 @@ async function runChild(
     else ending.addEventListener('abort', () => resolve(false), { once: true });
   });
   if (await Promise.race([failure.then(() => true), aborted])) {
-    say('Child terminated, releasing lock');
+    logVerbose('Child terminated, releasing lock');
   } else {
-    say(lost.aborted ? 'Lock lost, killing child' : 'Shutdown triggered, killing child');
-    await endChild(child, io, say);
+    logVerbose(lost.aborted ? 'Lock lost, killing child' : 'Shutdown triggered, killing child');
+    await terminateChild(child, io, logVerbose);
   }
   return (await failure) === undefined;
 }
 
-async function endChild(child: Child, io: CliIo, say: (text: string) => void): Promise<void> {
-  say(`Terminating child pid ${child.pid}`);
+async function terminateChild(child: Child, io: CliIo, logVerbose: (text: string) => void): Promise<void> {
+  logVerbose(`Terminating child pid ${child.pid}`);
   child.signal('SIGTERM');
   const graceOver = new AbortController();
   const isEnded = await Promise.race([
@@ -124,11 +124,11 @@ async function endChild(child: Child, io: CliIo, say: (text: string) => void): P
   ]);
   graceOver.abort();
   if (isEnded) {
-    say('Child terminated');
+    logVerbose('Child terminated');
     return;
   }
-  say(`Child did not exit after grace period of ${KILL_GRACE_MS / 1000}s`);
-  say(`Killing child pid ${child.pid}`);
+  logVerbose(`Child did not exit after grace period of ${KILL_GRACE_MS / 1000}s`);
+  logVerbose(`Killing child pid ${child.pid}`);
   child.signal('SIGKILL');
   await child.ended;
 }

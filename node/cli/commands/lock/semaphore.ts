@@ -6,7 +6,7 @@
 import { messageOf } from '../../../../shared/errors.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 import type { ApiClient } from '../../api-client.ts';
-import { failingAs } from '../../command.ts';
+import { withErrorPrefix } from '../../command.ts';
 import type { LockKind } from './hold.ts';
 
 /** The KV flags value that marks semaphore keys. */
@@ -43,7 +43,7 @@ export function semaphore({ kv }: ApiClient, coordinationKey: string, limit: num
   function update({ cas, limit }: Holders, sessions: readonly string[]): Promise<boolean> {
     const value = { Limit: limit, Holders: Object.fromEntries(sessions.map((id) => [id, true])) };
     const options = { flags: SEMAPHORE_FLAGS, cas };
-    return failingAs('failed to update lock', kv.put(coordinationKey, JSON.stringify(value), options));
+    return withErrorPrefix('failed to update lock', kv.put(coordinationKey, JSON.stringify(value), options));
   }
 
   return {
@@ -51,7 +51,7 @@ export function semaphore({ kv }: ApiClient, coordinationKey: string, limit: num
     async contend(session) {
       const failure = 'failed to make contender entry';
       const made = kv.put(`${folder}${session}`, '', { flags: SEMAPHORE_FLAGS, acquire: session });
-      if (!(await failingAs(failure, made))) throw new Error(`${failure}: not acquired`);
+      if (!(await withErrorPrefix(failure, made))) throw new Error(`${failure}: not acquired`);
     },
     // No other process would delete the abandoned contender key.
     withdraw: (session) => kv.delete(`${folder}${session}`),
@@ -75,7 +75,7 @@ export function semaphore({ kv }: ApiClient, coordinationKey: string, limit: num
       const { cas, sessions } = liveHolders(entries);
       if (cas === 0) return true;
       if (sessions.length > 0) return false;
-      return failingAs('failed to remove semaphore', kv.delete(coordinationKey, { cas }));
+      return withErrorPrefix('failed to remove semaphore', kv.delete(coordinationKey, { cas }));
     },
   };
 }

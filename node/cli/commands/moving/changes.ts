@@ -31,31 +31,31 @@ export function changesOf(old: Items, present: Items, before?: Items): Change[] 
   for (const kind of KINDS) {
     const olds = old.of.get(kind);
     const presents = present.of.get(kind);
-    const befores = before?.of.get(kind);
+    const previousItems = before?.of.get(kind);
     for (const [key, wanted] of olds ?? []) {
-      const there = presents?.get(key);
-      const last = befores?.get(key);
-      const isNews = last?.text !== wanted.text;
-      const isOurs = before !== undefined && !MIRRORED.has(kind) && there?.text !== last?.text;
-      if (isNews && !isOurs && there?.text !== wanted.text)
-        written.push({ kind, key, name: wanted.name, wanted, present: there });
+      const existing = presents?.get(key);
+      const last = previousItems?.get(key);
+      const isChangedInSource = last?.text !== wanted.text;
+      const isChangedInTarget = before !== undefined && !MIRRORED.has(kind) && existing?.text !== last?.text;
+      if (isChangedInSource && !isChangedInTarget && existing?.text !== wanted.text)
+        written.push({ kind, key, name: wanted.name, wanted, present: existing });
     }
-    for (const [key, { name, text }] of befores ?? []) {
-      const there = presents?.get(key);
-      if (olds?.has(key) !== true && there?.text === text)
-        removed.unshift({ kind, key, name, wanted: undefined, present: there });
+    for (const [key, { name, text }] of previousItems ?? []) {
+      const existing = presents?.get(key);
+      if (olds?.has(key) !== true && existing?.text === text)
+        removed.unshift({ kind, key, name, wanted: undefined, present: existing });
     }
   }
   // Deleting a node also deletes its services. Separate deletes could hit an agent that has just joined with
   // them.
   const goneNodes = new Set(removed.filter(({ kind }) => kind === 'nodes').map(({ name }) => name));
-  const isCovered = ({ kind, present: there }: Change) =>
-    kind === 'services' && goneNodes.has(String(there?.value.Node));
+  const isCovered = ({ kind, present: existing }: Change) =>
+    kind === 'services' && goneNodes.has(String(existing?.value.Node));
   return [...written, ...removed.filter((change) => !isCovered(change))];
 }
 
 /** Returns the replicated part of `now`. Rejected changes revert to `before`, so that they are retried. */
-export function arrivedOf(now: Items, before: Items | undefined, refused: readonly Change[]): Items {
+export function replicatedItems(now: Items, before: Items | undefined, refused: readonly Change[]): Items {
   if (refused.length === 0) return now;
   const of = new Map([...now.of].map(([kind, own]) => [kind, new Map(own)]));
   for (const { key, kind } of refused) {

@@ -73,7 +73,7 @@ export interface Item {
 }
 
 /** An item, or a part of one, that cannot be imported. */
-export interface Leftover {
+export interface SkippedItem {
   readonly kind: Kind;
   readonly name: string;
   readonly reason: string;
@@ -86,7 +86,7 @@ export type ItemsByKey = ReadonlyMap<string, Item>;
 
 export interface Items {
   readonly of: ReadonlyMap<Kind, ItemsByKey>;
-  readonly leftovers: readonly Leftover[];
+  readonly leftovers: readonly SkippedItem[];
 }
 
 const Key = struct('', { Key: text(), Flags: uint64(), Value: text() });
@@ -94,7 +94,7 @@ const Key = struct('', { Key: text(), Flags: uint64(), Value: text() });
 /** @param nowMs wall-clock time, used to skip expired tokens */
 export function itemsOf(contents: Contents, nowMs: number): Items {
   const of = new Map<Kind, Map<string, Item>>(KINDS.map((kind) => [kind, new Map()]));
-  const leftovers: Leftover[] = [];
+  const leftovers: SkippedItem[] = [];
   const unsupported = (kind: Kind, name: string, reason: string) =>
     leftovers.push({ kind, name, reason, isUnsupported: true });
   const reportFields = (kind: Kind, name: string, paths: readonly string[]) => {
@@ -110,10 +110,15 @@ export function itemsOf(contents: Contents, nowMs: number): Items {
   ) => {
     const value = shaped(shape, given);
     const name = String(nameOf(value));
-    of.get(kind)?.set(String(keyOf(value)), { name, value, shown, text: renderJson(bare(value), false) });
+    of.get(kind)?.set(String(keyOf(value)), {
+      name,
+      value,
+      shown,
+      text: renderJson(canonicalize(value), false),
+    });
     reportFields(kind, name, droppedFields(shape, given));
   };
-  const leave = (kind: Kind, name: unknown, reason: string) =>
+  const skip = (kind: Kind, name: unknown, reason: string) =>
     leftovers.push({ kind, name: String(name), reason });
 
   for (const policy of contents.policies)
@@ -133,16 +138,16 @@ export function itemsOf(contents: Contents, nowMs: number): Items {
     add('binding rules', BindingRuleRequest, rule, given, nameOf, (value) => renderJson(value, false));
   }
   for (const token of contents.tokens) {
-    const reason = whyNotMoved(token, nowMs);
-    if (reason !== undefined) leave('tokens', token.AccessorID, reason);
+    const reason = skipReason(token, nowMs);
+    if (reason !== undefined) skip('tokens', token.AccessorID, reason);
     else {
       const { ExpirationTime: time } = token;
       // Snapshots and servers differ in sub-millisecond precision.
       const ExpirationTime = typeof time === 'string' ? new Date(time).toISOString() : undefined;
       const value = shaped(AclTokenRequest, { ...token, ExpirationTime, ...linksByName(token) });
       // A management token configured in both clusters has a different accessor in each.
-      const { AccessorID, ...said } = value;
-      const item = { name: String(AccessorID), value, shown: token, text: renderJson(said, false) };
+      const { AccessorID, ...normalized } = value;
+      const item = { name: String(AccessorID), value, shown: token, text: renderJson(normalized, false) };
       of.get('tokens')?.set(String(token.SecretID), item);
       // Linked policies supersede the legacy `Type`.
       const Type = list(token.Policies).length === 0 && token.Type;
@@ -152,7 +157,13 @@ export function itemsOf(contents: Contents, nowMs: number): Items {
   for (const entry of contents.configEntries) {
     const { Kind, Name } = entry;
     if (typeof Kind === 'string' && isConfigEntryKind(Kind))
-      add('config entries', configEntrySchema(Kind), entry, withoutHistory(entry), () => `${Kind}/${Name}`);
+      add(
+        'config entries',
+        configEntrySchema(Kind),
+        entry,
+        withoutLegacyFields(entry),
+        () => `${Kind}/${Name}`,
+      );
     else unsupported('config entries', `${Kind}/${Name}`, 'unsupported config entry kind');
     const metadata = list(entry.Sources).flatMap(({ LegacyMeta = null }, i) =>
       isEmptyJson(LegacyMeta) ? [] : `Sources[${i}].LegacyMeta`,
@@ -162,7 +173,7 @@ export function itemsOf(contents: Contents, nowMs: number): Items {
   for (const query of contents.queries) {
     const { ID: _, ...given } = query;
     if (query.Session !== '' && query.Session !== undefined)
-      leave('prepared queries', query.Name || query.ID, 'it is bound to a session');
+      skip('prepared queries', query.Name || query.ID, 'it is bound to a session');
     else
       add(
         'prepared queries',
@@ -177,7 +188,7 @@ export function itemsOf(contents: Contents, nowMs: number): Items {
   for (const key of contents.keys) {
     const { Session, ...given } = key;
     add('keys', Key, key, given, ({ Key: name }) => name);
-    if (Session) leave('keys', key.Key, 'its lock (Session): the holder must acquire it again');
+    if (Session) skip('keys', key.Key, 'its lock (Session): the holder must acquire it again');
   }
   for (const node of contents.nodes) {
     const { Services, Checks, Meta, ...fields } = node;
@@ -197,7 +208,7 @@ export function itemsOf(contents: Contents, nowMs: number): Items {
   return { of, leftovers };
 }
 
-export function leftoverText({ kind, name, reason }: Leftover): string {
+export function leftoverText({ kind, name, reason }: SkippedItem): string {
   return `${kind}: ${name}: ${reason}\n`;
 }
 
@@ -211,19 +222,19 @@ function linksByName({ Policies, Roles }: Fields): Fields {
   return { Policies: named(Policies), ...(Roles !== undefined && { Roles: named(Roles) }) };
 }
 
-function whyNotMoved(token: Fields, nowMs: number): string | undefined {
+function skipReason(token: Fields, nowMs: number): string | undefined {
   const { AuthMethod, ExpirationTime, Rules, SecretID } = token;
   if (typeof AuthMethod === 'string' && AuthMethod !== '')
     return 'it was issued by an auth method: log in again';
   if (typeof Rules === 'string' && Rules !== '')
     return 'it is a legacy (pre-1.4) token with embedded rules: attach a policy instead';
   if (typeof ExpirationTime === 'string' && Date.parse(ExpirationTime) <= nowMs) return 'it has expired';
-  const isSecretThere = SecretID === ANONYMOUS_SECRET || /^[0-9a-f-]{36}$/i.test(String(SecretID));
-  return isSecretThere ? undefined : 'its secret is hidden: the token of the import needs acl = "write"';
+  const hasSecret = SecretID === ANONYMOUS_SECRET || /^[0-9a-f-]{36}$/i.test(String(SecretID));
+  return hasSecret ? undefined : 'its secret is hidden: the token of the import needs acl = "write"';
 }
 
 /** Strips the read-only `Legacy*` fields from intention sources. */
-function withoutHistory(entry: Fields): Fields {
+function withoutLegacyFields(entry: Fields): Fields {
   if (!Array.isArray(entry.Sources)) return entry;
   const Sources = list(entry.Sources).map((source) =>
     Object.fromEntries(Object.entries(source).filter(([name]) => !name.startsWith('Legacy'))),
@@ -238,8 +249,8 @@ export function list(value: unknown): readonly Fields[] {
 /** Drops empty fields and fields unknown to this API version. */
 function shaped(shape: Schema, value: Fields): Fields {
   const whole = readJson(Buffer.from(renderJson(value, false)), shape, { isLenient: true });
-  const said = bare(whole, shape);
-  return isPlainObject(said) ? said : {};
+  const normalized = canonicalize(whole, shape);
+  return isPlainObject(normalized) ? normalized : {};
 }
 
 /**
@@ -247,15 +258,15 @@ function shaped(shape: Schema, value: Fields): Fields {
  *
  * @param schema preserves empty map entries, whose keys are data
  */
-function bare(value: unknown, schema?: Schema): unknown {
+function canonicalize(value: unknown, schema?: Schema): unknown {
   const itemSchema = schema && (isList(schema) || isMap(schema)) ? schema.of : schema;
-  if (Array.isArray(value)) return value.map((item) => bare(item, itemSchema));
+  if (Array.isArray(value)) return value.map((item) => canonicalize(item, itemSchema));
   if (!isPlainObject(value)) return value;
   const fields = schema && isStruct(schema) ? schema.fields : undefined;
   const keepsEmpty = schema !== undefined && fields === undefined;
   return Object.fromEntries(
     Object.entries(value)
-      .map(([key, inner]) => [key, bare(inner, fields?.[key] ?? itemSchema)] as const)
+      .map(([key, inner]) => [key, canonicalize(inner, fields?.[key] ?? itemSchema)] as const)
       .filter(([, inner]) => keepsEmpty || (inner !== '' && !isEmptyJson(inner)))
       .sort(([a], [b]) => (a < b ? -1 : 1)),
   );

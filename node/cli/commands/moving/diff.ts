@@ -8,7 +8,7 @@ import { newlyUnsupported } from './changes.ts';
 import { type Contents, type Fields, type Items, itemsOf, KINDS, list } from './contents.ts';
 import { dnsAnswers } from './dns-answers.ts';
 import { ALL_PARTS, contentsOf, OLD_FLAGS, oldSource, partsOf } from './sources.ts';
-import { GOSSIP_CHECK, isOnlyServer, STAND_IN_CHECK } from './stand-in.ts';
+import { GOSSIP_CHECK, isOnlyServer, PLACEHOLDER_CHECK } from './stand-in.ts';
 
 const { 'http-addr': _, ...NEW_FLAGS } = CLIENT_FLAGS;
 
@@ -39,7 +39,7 @@ export const command = defineCommand({
     ...OLD_FLAGS,
     ...NEW_FLAGS,
   },
-  mostArgs: 2,
+  maxArgs: 2,
   async run({ args, flags, io, isGiven }) {
     const [oldAt, newAt = io.env.CONSUL_HTTP_ADDR ?? '127.0.0.1:8500'] = args;
     if (oldAt === undefined) throw new Error('Missing OLD argument');
@@ -47,14 +47,14 @@ export const command = defineCommand({
     const given = Object.entries(flags).filter(([name]) => Object.hasOwn(NEW_FLAGS, name) && isGiven(name));
     const present = await createApiClient(new Map([...given, ['http-addr', newAt]]), io);
     const all = typeof old === 'string' ? ALL_PARTS : [...ALL_PARTS, 'dns' as const];
-    const asked = flags.only === '' ? all.filter((part) => part !== 'acl') : partsOf(flags.only, all);
-    const parts = ALL_PARTS.filter((part) => asked.includes(part));
+    const selected = flags.only === '' ? all.filter((part) => part !== 'acl') : partsOf(flags.only, all);
+    const parts = ALL_PARTS.filter((part) => selected.includes(part));
     const [there, here] = [await contentsOf(old, parts, 'OLD'), await contentsOf(present, parts, 'NEW')];
     const nowMs = io.clock.nowMs();
     const [oldItems, newItems] = [itemsOf(visible(there), nowMs), itemsOf(visible(here), nowMs)];
     const unsupported = newlyUnsupported(itemsOf(there, nowMs), itemsOf(here, nowMs));
     const lines = [...differences(oldItems, newItems), ...unsupported.map((line) => `! ${line}`)];
-    if (asked.includes('dns') && typeof old !== 'string')
+    if (selected.includes('dns') && typeof old !== 'string')
       lines.push(...(await dnsDifferences([old, oldAt], [present, newAt], io)));
     io.out(lines.join(''));
     return lines.length === 0 ? 0 : 2;
@@ -71,7 +71,7 @@ function visible(contents: Contents): Contents {
       ([key]) => !key.startsWith('consul-'),
     );
     const Checks = list(node.Checks).map(({ CheckID, Name, ServiceID, Status }) => ({
-      CheckID: CheckID === STAND_IN_CHECK ? GOSSIP_CHECK : CheckID,
+      CheckID: CheckID === PLACEHOLDER_CHECK ? GOSSIP_CHECK : CheckID,
       Name,
       ServiceID,
       Status,
@@ -87,10 +87,10 @@ function differences(old: Items, present: Items): string[] {
     const olds = old.of.get(kind) ?? new Map();
     const presents = present.of.get(kind) ?? new Map();
     const lines: string[] = [];
-    for (const [key, { name, text: said, value }] of olds) {
+    for (const [key, { name, text: oldText, value }] of olds) {
       const there = presents.get(key);
       if (there === undefined) lines.push(`- ${kind}: ${name}\n`);
-      else if (there.text !== said)
+      else if (there.text !== oldText)
         lines.push(`~ ${kind}: ${name}: ${differing(value, there.value).join(', ')}\n`);
     }
     for (const [key, { name }] of presents) if (!olds.has(key)) lines.push(`+ ${kind}: ${name}\n`);
@@ -108,13 +108,14 @@ function differing(a: Fields, b: Fields): string[] {
   });
 }
 
-type Reached = readonly [client: ApiClient, at: string];
+type AgentConnection = readonly [client: ApiClient, at: string];
 
-async function dnsDifferences(old: Reached, present: Reached, io: CliIo): Promise<string[]> {
-  const namesAt = async ([client]: Reached) => Object.keys(await client.get<object>('/v1/catalog/services'));
+async function dnsDifferences(old: AgentConnection, present: AgentConnection, io: CliIo): Promise<string[]> {
+  const namesAt = async ([client]: AgentConnection) =>
+    Object.keys(await client.get<object>('/v1/catalog/services'));
   const names = new Set([...(await namesAt(old)), ...(await namesAt(present))]);
   names.delete('consul');
-  const answersAt = ([client, at]: Reached) => dnsAnswers(client, at, [...names], io);
+  const answersAt = ([client, at]: AgentConnection) => dnsAnswers(client, at, [...names], io);
   const [before, now] = [await answersAt(old), await answersAt(present)];
   return [...before].flatMap(([question, answer]) =>
     answer === now.get(question) ? [] : [`~ DNS: ${question}: ${answer} → ${now.get(question)}\n`],

@@ -39,8 +39,11 @@ export async function dnsAnswers(
     if (name === undefined) return undefined;
     const reply = await recursor.exchange(server, encodeQuery({ id: 1, name, type }), 'tcp', TIMEOUT_MS);
     const { answers: records, flags } = decodeMessage(reply);
-    const said = records.map((record) => `${recordTypeName(record.type)} ${presentData(record)}`).sort();
-    return [`${service} ${recordTypeName(type)}`, [`status ${flags & 0xf}`, ...said].join(', ')] as const;
+    const formatted = records.map((record) => `${recordTypeName(record.type)} ${presentData(record)}`).sort();
+    return [
+      `${service} ${recordTypeName(type)}`,
+      [`status ${flags & 0xf}`, ...formatted].join(', '),
+    ] as const;
   });
   return new Map(answers.filter((answer) => answer !== undefined));
 }
@@ -52,8 +55,8 @@ async function dnsServerOf(client: ApiClient, httpAt: string): Promise<{ domain:
   if (tcp === undefined) throw new Error(`the agent at ${httpAt} has no DNS listener`);
   // `URL` fully parses only a few schemes, so parse the address as HTTP.
   const { hostname, port } = new URL(tcp.replace('tcp:', 'http:'));
-  const isAnywhere = hostname === '0.0.0.0' || hostname === '[::]';
-  const host = isAnywhere ? new URL(httpAt.includes('://') ? httpAt : `http://${httpAt}`).hostname : hostname;
+  const isWildcard = hostname === '0.0.0.0' || hostname === '[::]';
+  const host = isWildcard ? new URL(httpAt.includes('://') ? httpAt : `http://${httpAt}`).hostname : hostname;
   const { address, family } = await lookup(host.replace(/^\[|\]$/g, ''));
   const domain = String(DebugConfig.DNSDomain).replace(/^\.|\.$/g, '');
   return { domain, server: `${family === 6 ? `[${address}]` : address}:${port || 80}` };

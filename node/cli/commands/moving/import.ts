@@ -9,10 +9,10 @@ import type { ApiClient } from '../../api-client.ts';
 import { clientCommand } from '../../client-command.ts';
 import { bool, type CliIo, text } from '../../command.ts';
 import { table } from '../../table.ts';
-import { arrivedOf, type Change, changesOf, newlyUnsupported } from './changes.ts';
+import { type Change, changesOf, newlyUnsupported, replicatedItems } from './changes.ts';
 import { type Contents, type Items, itemsOf, KINDS, leftoverText } from './contents.ts';
 import { ALL_PARTS, contentsOf, OLD_FLAGS, oldSource, type Part, partsOf, type Source } from './sources.ts';
-import { hasAgent, isOnlyServer, standIn } from './stand-in.ts';
+import { hasAgent, isOnlyServer, placeholderNode } from './stand-in.ts';
 import { type Refusal, write } from './writes.ts';
 
 export const command = clientCommand({
@@ -43,7 +43,7 @@ export const command = clientCommand({
     details: bool('List every item that is written.'),
     ...OLD_FLAGS,
   },
-  mostArgs: 1,
+  maxArgs: 1,
   async run({ args, client, flags, io }) {
     const [at] = args;
     if (at === undefined) throw new Error('Missing SOURCE argument');
@@ -82,7 +82,7 @@ interface Comparison {
   readonly present: Items;
   readonly changes: readonly Change[];
   /** Number of keys that have a different value in the target and are not overwritten. */
-  readonly keptKeys: number;
+  readonly preservedKeys: number;
   /** ACLs are disabled in the target, so no ACL objects are imported. */
   readonly isWithoutAcls: boolean;
 }
@@ -92,55 +92,55 @@ async function compare(
   parts: readonly Part[],
   before?: Items,
 ): Promise<Comparison> {
-  const here = await contentsOf(client, parts, 'this cluster');
+  const target = await contentsOf(client, parts, 'this cluster');
   // With ACLs there is at least the anonymous token.
-  const isWithoutAcls = parts.includes('acl') && here.tokens.length === 0;
+  const isWithoutAcls = parts.includes('acl') && target.tokens.length === 0;
   const wanted = isWithoutAcls ? parts.filter((part) => part !== 'acl') : parts;
-  const there = await contentsOf(old, wanted, 'the other cluster');
+  const source = await contentsOf(old, wanted, 'the other cluster');
   const nowMs = io.clock.nowMs();
-  const oldItems = itemsOf(movable(there, here, agents), nowMs);
-  const present = itemsOf({ ...here, nodes: here.nodes.filter((node) => !hasAgent(node)) }, nowMs);
+  const oldItems = itemsOf(importable(source, target, agents), nowMs);
+  const present = itemsOf({ ...target, nodes: target.nodes.filter((node) => !hasAgent(node)) }, nowMs);
   const differences = changesOf(oldItems, present, before);
   // It is unknown which value is newer, and clients may already have migrated.
-  const isUnclear = (change: Change) =>
+  const isConflict = (change: Change) =>
     before === undefined && !overwrite && change.kind === 'keys' && change.present !== undefined;
-  const changes = differences.filter((change) => !isUnclear(change));
-  const keptKeys = differences.length - changes.length;
-  return { old: oldItems, present, changes, keptKeys, isWithoutAcls };
+  const changes = differences.filter((change) => !isConflict(change));
+  const preservedKeys = differences.length - changes.length;
+  return { old: oldItems, present, changes, preservedKeys, isWithoutAcls };
 }
 
 /** Excludes nodes whose agent has joined the target, since the agent owns its registration. */
-function movable(there: Contents, here: Contents, agents: boolean): Contents {
-  const taken = new Set(here.nodes.filter(hasAgent).map(({ Node }) => Node));
-  const nodes = there.nodes.filter(({ Node, PeerName }) => !PeerName && !taken.has(Node));
+function importable(source: Contents, target: Contents, agents: boolean): Contents {
+  const taken = new Set(target.nodes.filter(hasAgent).map(({ Node }) => Node));
+  const nodes = source.nodes.filter(({ Node, PeerName }) => !PeerName && !taken.has(Node));
   // `itemsOf` reports the nodes of peers as left out.
   const external = [
     ...nodes.filter((node) => !hasAgent(node)),
-    ...there.nodes.filter(({ PeerName }) => PeerName),
+    ...source.nodes.filter(({ PeerName }) => PeerName),
   ];
-  if (!agents) return { ...there, nodes: external };
-  const standIns = nodes.filter((node) => hasAgent(node) && !isOnlyServer(node)).map(standIn);
-  return { ...there, nodes: [...external, ...standIns] };
+  if (!agents) return { ...source, nodes: external };
+  const placeholders = nodes.filter((node) => hasAgent(node) && !isOnlyServer(node)).map(placeholderNode);
+  return { ...source, nodes: [...external, ...placeholders] };
 }
 
-/** Writes the changes and prints the rejections that are not in `told`. @returns all rejections */
+/** Writes the changes and prints the rejections that are not in `reported`. @returns all rejections */
 async function apply(
   { client, details, io }: Run,
   changes: readonly Change[],
-  told: readonly Refusal[] = [],
+  reported: readonly Refusal[] = [],
 ): Promise<readonly Refusal[]> {
   const refusals = await write(client, changes);
   const lineOf = ({ change, reason }: Refusal) => `Not written: ${change.kind}: ${change.name}: ${reason}\n`;
-  const known = new Set(told.map(lineOf));
+  const known = new Set(reported.map(lineOf));
   for (const line of refusals.map(lineOf)) if (!known.has(line)) io.err(line);
   if (details) io.out(linesOf(changes));
   return refusals;
 }
 
 /** Polling interval for parts that no single cheap blocking query covers. */
-const LOOK_EVERY_MS = 10_000;
+const POLL_INTERVAL_MS = 10_000;
 /** Debounce delay, so that a burst of changes is read once. */
-const GATHER_MS = 500;
+const DEBOUNCE_MS = 500;
 
 async function follow(
   run: Run,
@@ -152,32 +152,32 @@ async function follow(
   const { io } = run;
   const signal = io.interrupted;
   let refusals = firstRefusals;
-  let before = arrivedOf(first, undefined, changesIn(refusals));
+  let before = replicatedItems(first, undefined, changesIn(refusals));
   let lastMs = 0;
-  for await (const _ of newsOf(old, part, io)) {
+  for await (const _ of watchPart(old, part, io)) {
     // Also wait as long as the last comparison took, to limit the read load on a large cluster.
-    await pause(io.clock, GATHER_MS + lastMs, signal);
+    await pause(io.clock, DEBOUNCE_MS + lastMs, signal);
     const startMs = io.clock.monotonicMs();
     while (!signal.aborted) {
       try {
         const { changes, old: now } = await compare(run, [part], before);
         for (const line of newlyUnsupported(now, before)) io.out(`Left out: ${line}`);
         refusals = await apply(run, changes, refusals);
-        before = arrivedOf(now, before, changesIn(refusals));
+        before = replicatedItems(now, before, changesIn(refusals));
         break;
       } catch (error) {
         io.err(`Trying again: ${messageOf(error)}\n`);
-        await pause(io.clock, LOOK_EVERY_MS, signal);
+        await pause(io.clock, POLL_INTERVAL_MS, signal);
       }
     }
-    lastMs = Math.min(LOOK_EVERY_MS, io.clock.monotonicMs() - startMs);
+    lastMs = Math.min(POLL_INTERVAL_MS, io.clock.monotonicMs() - startMs);
   }
 }
 
 const changesIn = (refusals: readonly Refusal[]) => refusals.map(({ change }) => change);
 
 /** Yields whenever the part may have changed. */
-async function* newsOf(
+async function* watchPart(
   old: ApiClient,
   part: Part,
   { clock, err, interrupted }: CliIo,
@@ -194,7 +194,7 @@ async function* newsOf(
       const now = part === 'acl' ? await aclIndexes(old) : undefined;
       if (now === undefined || now !== last) yield undefined;
       last = now;
-      await pause(clock, LOOK_EVERY_MS, interrupted);
+      await pause(clock, POLL_INTERVAL_MS, interrupted);
     }
   }
 }
@@ -203,25 +203,25 @@ async function* newsOf(
 async function aclIndexes(old: ApiClient): Promise<string | undefined> {
   const lists = ['tokens', 'policies', 'roles', 'auth-methods', 'binding-rules'];
   try {
-    const answers = await Promise.all(lists.map((name) => old.read(`/v1/acl/${name}`)));
-    return answers.map(({ index }) => index).join();
+    const responses = await Promise.all(lists.map((name) => old.read(`/v1/acl/${name}`)));
+    return responses.map(({ index }) => index).join();
   } catch {
     // The full read that follows reports the error.
     return undefined;
   }
 }
 
-function summaryOf({ changes, isWithoutAcls, keptKeys, old, present }: Comparison): string {
+function summaryOf({ changes, isWithoutAcls, preservedKeys, old, present }: Comparison): string {
   const rows = KINDS.filter((kind) => old.of.get(kind)?.size || present.of.get(kind)?.size).map((kind) => {
     const own = changes.filter((change) => change.kind === kind);
     const added = own.filter((change) => change.present === undefined).length;
-    const there = old.of.get(kind)?.size ?? 0;
-    const here = present.of.get(kind)?.size ?? 0;
-    return [kind, ...[there, here, added, own.length - added].map(String)];
+    const source = old.of.get(kind)?.size ?? 0;
+    const target = present.of.get(kind)?.size ?? 0;
+    return [kind, ...[source, target, added, own.length - added].map(String)];
   });
   const left = old.leftovers.map((leftover) => `Left out: ${leftoverText(leftover)}`);
-  if (keptKeys > 0)
-    left.push(`Existing keys with a different value, left unchanged (see -overwrite): ${keptKeys}\n`);
+  if (preservedKeys > 0)
+    left.push(`Existing keys with a different value, left unchanged (see -overwrite): ${preservedKeys}\n`);
   if (isWithoutAcls) left.push('Left out: ACLs: disabled in this cluster\n');
   return `${table(['Kind', 'Source', 'Target', 'To add', 'To change'], ...rows)}${left.join('')}`;
 }

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { snapshotArchive } from '../../testing/snapshot-archive.ts';
-import { arrivedOf, changesOf } from './changes.ts';
+import { changesOf, replicatedItems } from './changes.ts';
 import { type Fields, type Items, itemsOf } from './contents.ts';
 import { snapshotContents } from './snapshot-contents.ts';
-import { contentsOf, NOTHING } from './sources.ts';
+import { contentsOf, EMPTY_CONTENTS } from './sources.ts';
 
 const NOW_MS = Date.parse('2026-12-24T12:00:00Z');
 const fixture = (version: string) =>
@@ -60,7 +60,7 @@ describe('a snapshot that Consul made', () => {
 
 const keys = (values: Readonly<Record<string, string>>) =>
   itemsOf(
-    { ...NOTHING, keys: Object.entries(values).map(([Key, Value]) => ({ Key, Value, Flags: 0 })) },
+    { ...EMPTY_CONTENTS, keys: Object.entries(values).map(([Key, Value]) => ({ Key, Value, Flags: 0 })) },
     NOW_MS,
   );
 
@@ -87,7 +87,7 @@ test('are retried after a rejection while others proceed', () => {
   const before = keys({ a: 'MQ==', b: 'MQ==' });
   const now = keys({ a: 'Mg==', b: 'Mg==', c: 'Mg==' });
   const refused = changesOf(now, before, before).filter(({ name }) => name !== 'b');
-  const arrived = arrivedOf(now, before, refused);
+  const arrived = replicatedItems(now, before, refused);
   const present = keys({ a: 'MQ==', b: 'Mg==' });
   const later = keys({ a: 'Mg==', b: 'Mw==', c: 'Mg==' });
   expect(changesOf(later, present, arrived).map(({ name }) => name)).toEqual(['a', 'b', 'c']);
@@ -104,7 +104,7 @@ describe('skipped items', () => {
     [{ ...token, ExpirationTime: '2026-12-24T11:59:59.123456789Z' }, 'it has expired'],
     [{ ...token, SecretID: '<hidden>' }, 'its secret is hidden: the token of the import needs acl = "write"'],
   ])('the token %o', (shown, reason) => {
-    const { leftovers, of } = itemsOf({ ...NOTHING, tokens: [shown] }, NOW_MS);
+    const { leftovers, of } = itemsOf({ ...EMPTY_CONTENTS, tokens: [shown] }, NOW_MS);
     expect(leftovers).toEqual([{ kind: 'tokens', name: 'a', reason }]);
     expect(of.get('tokens')?.size).toBe(0);
   });
@@ -112,7 +112,7 @@ describe('skipped items', () => {
   test('a session-bound query and a config entry of an unknown kind', () => {
     const queries = [{ ID: 'q', Name: 'mine', Session: 's', Service: { Service: 'web' } }];
     const configEntries = [{ Kind: 'of-tomorrow', Name: 'x' }];
-    expect(itemsOf({ ...NOTHING, queries, configEntries }, NOW_MS).leftovers).toEqual([
+    expect(itemsOf({ ...EMPTY_CONTENTS, queries, configEntries }, NOW_MS).leftovers).toEqual([
       {
         kind: 'config entries',
         name: 'of-tomorrow/x',

@@ -5,7 +5,7 @@ import { RequestError } from '../../../../shared/client/transport.ts';
 import { CONFIG_ENTRY_FIELDS } from '../../../../shared/model/config-entry-fields.ts';
 import { INTENTIONS_KIND } from '../../../../shared/model/intention.ts';
 import { type ApiClient, createApiClient } from '../../api-client.ts';
-import { type CliIo, failingAs, text } from '../../command.ts';
+import { type CliIo, text, withErrorPrefix } from '../../command.ts';
 import { type Contents, type Fields, intentionEntries, list } from './contents.ts';
 import { snapshotContents } from './snapshot-contents.ts';
 
@@ -21,16 +21,16 @@ export const ALL_PARTS = Object.keys(PARTS) as readonly Part[];
 
 /** @throws Error for a name that is not in `all` */
 export function partsOf<P extends string>(only: string, all: readonly P[]): readonly P[] {
-  const asked = only === '' ? all : only.split(',');
-  const unknown = asked.find((name) => !all.some((part) => part === name));
+  const selected = only === '' ? all : only.split(',');
+  const unknown = selected.find((name) => !all.some((part) => part === name));
   if (unknown !== undefined) throw new Error(`Unknown value of -only: ${unknown}`);
-  return all.filter((part) => asked.includes(part));
+  return all.filter((part) => selected.includes(part));
 }
 
 /** A client, or the path of a file. */
 export type Source = ApiClient | string;
 
-export const NOTHING: Contents = {
+export const EMPTY_CONTENTS: Contents = {
   policies: [],
   roles: [],
   authMethods: [],
@@ -77,29 +77,31 @@ export function isAddress(at: string): boolean {
 /**
  * @throws Error `Error reading <whose>: …` for a missing permission, an unreachable agent or a corrupt file
  */
-export function contentsOf(source: Source, parts: readonly Part[], whose: string): Promise<Contents> {
-  return failingAs(`Error reading ${whose}`, read(source, parts));
+export function contentsOf(source: Source, parts: readonly Part[], label: string): Promise<Contents> {
+  return withErrorPrefix(`Error reading ${label}`, read(source, parts));
 }
 
 async function read(source: Source, parts: readonly Part[]): Promise<Contents> {
-  let contents = NOTHING;
+  let contents = EMPTY_CONTENTS;
   if (typeof source === 'string') {
     const all = await snapshotContents(source);
     const wanted = new Set<string>(parts.flatMap((part) => PARTS[part]));
     return Object.assign(
       {},
       all,
-      Object.fromEntries(Object.entries(NOTHING).filter(([name]) => !wanted.has(name))),
+      Object.fromEntries(Object.entries(EMPTY_CONTENTS).filter(([name]) => !wanted.has(name))),
     );
   }
   for (const part of parts) contents = { ...contents, ...(await READERS[part](source)) };
   // Checked after reading, to detect a token that was revoked in the meantime.
-  await checkRights(source, parts);
+  await checkPermissions(source, parts);
   return contents;
 }
 
 /** The permissions required to read all of a part, including its secrets. */
-const NEEDS: Readonly<Record<Part, readonly { readonly Resource: string; readonly Access: string }[]>> = {
+const REQUIRED_PERMISSIONS: Readonly<
+  Record<Part, readonly { readonly Resource: string; readonly Access: string }[]>
+> = {
   acl: [{ Resource: 'acl', Access: 'write' }],
   config: [{ Resource: 'acl', Access: 'write' }],
   kv: [{ Resource: 'key', Access: 'read' }],
@@ -113,11 +115,11 @@ const NEEDS: Readonly<Record<Part, readonly { readonly Resource: string; readonl
  * Lists silently omit items that the token cannot read. These would look deleted and be removed from the
  * target.
  */
-async function checkRights(client: ApiClient, parts: readonly Part[]): Promise<void> {
-  const needs = parts.flatMap((part) => NEEDS[part].map((need) => ({ ...need, Segment: '' })));
+async function checkPermissions(client: ApiClient, parts: readonly Part[]): Promise<void> {
+  const needs = parts.flatMap((part) => REQUIRED_PERMISSIONS[part].map((need) => ({ ...need, Segment: '' })));
   try {
-    const answers = list(await client.write('POST', '/v1/internal/acl/authorize', {}, needs));
-    const missing = answers.find(({ Allow }) => Allow !== true);
+    const decisions = list(await client.write('POST', '/v1/internal/acl/authorize', {}, needs));
+    const missing = decisions.find(({ Allow }) => Allow !== true);
     if (missing !== undefined)
       throw new Error(`the token must have ${missing.Resource}:${missing.Access} for everything`);
   } catch (error) {
@@ -147,17 +149,17 @@ async function readCatalog(client: ApiClient): Promise<Partial<Contents>> {
 async function readAcl(client: ApiClient): Promise<Partial<Contents>> {
   const listed = async (name: string) => list(await client.get(`/v1/acl/${name}`));
   /** Reads each object individually, because lists omit rules, secrets and configurations. */
-  const whole = async (lists: string, one: string, idOf: (item: Fields) => unknown) =>
+  const readEach = async (lists: string, one: string, idOf: (item: Fields) => unknown) =>
     inParallel(await listed(lists), (item) =>
       client.get<Fields>(`/v1/acl/${one}/${encodeURIComponent(String(idOf(item)))}`),
     );
   try {
     return {
-      policies: await whole('policies', 'policy', ({ ID }) => ID),
+      policies: await readEach('policies', 'policy', ({ ID }) => ID),
       roles: await listed('roles'),
-      authMethods: await whole('auth-methods', 'auth-method', ({ Name }) => Name),
+      authMethods: await readEach('auth-methods', 'auth-method', ({ Name }) => Name),
       bindingRules: await listed('binding-rules'),
-      tokens: await whole('tokens', 'token', ({ AccessorID }) => AccessorID),
+      tokens: await readEach('tokens', 'token', ({ AccessorID }) => AccessorID),
     };
   } catch (error) {
     if (hasNoAcls(error)) return {};
@@ -183,7 +185,7 @@ async function readConfig(client: ApiClient): Promise<Partial<Contents>> {
   };
 }
 
-const MOST_AT_ONCE = 16;
+const MAX_CONCURRENCY = 16;
 
 /** Maps with bounded concurrency and preserves order. Rejects on the first failure. */
 export async function inParallel<T, R>(items: readonly T[], work: (item: T) => Promise<R>): Promise<R[]> {
@@ -192,6 +194,6 @@ export async function inParallel<T, R>(items: readonly T[], work: (item: T) => P
   const worker = async () => {
     for (const [at, item] of left) results[at] = await work(item);
   };
-  await Promise.all(Array.from({ length: MOST_AT_ONCE }, worker));
+  await Promise.all(Array.from({ length: MAX_CONCURRENCY }, worker));
   return results;
 }

@@ -4,7 +4,7 @@ import { type Fields, list } from './contents.ts';
 
 /** The check that the leader maintains for each gossip member. */
 export const GOSSIP_CHECK = 'serfHealth';
-export const STAND_IN_CHECK = `old-${GOSSIP_CHECK}`;
+export const PLACEHOLDER_CHECK = `old-${GOSSIP_CHECK}`;
 
 export function hasAgent({ Checks }: Fields): boolean {
   return list(Checks).some(({ CheckID }) => CheckID === GOSSIP_CHECK);
@@ -21,13 +21,13 @@ export function isOnlyServer({ Services }: Fields): boolean {
  * `serfHealth` check is renamed, because the leader deregisters nodes that have this check but are not gossip
  * members.
  */
-export function standIn(node: Fields): Fields {
+export function placeholderNode(node: Fields): Fields {
   return {
     ...node,
     ID: '',
     Services: list(node.Services).filter(({ Service }) => Service !== 'consul'),
     Checks: list(node.Checks).map((check) =>
-      check.CheckID === GOSSIP_CHECK ? { ...check, CheckID: STAND_IN_CHECK } : check,
+      check.CheckID === GOSSIP_CHECK ? { ...check, CheckID: PLACEHOLDER_CHECK } : check,
     ),
   };
 }

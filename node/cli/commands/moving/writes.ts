@@ -11,9 +11,9 @@ import { type Fields, type Item, type Kind, list } from './contents.ts';
 import { inParallel } from './sources.ts';
 
 /** The servers' limit on operations per transaction. */
-const MOST_OPERATIONS = 128;
+const MAX_TXN_OPERATIONS = 128;
 /** Size budget per transaction, after base64 encoding. The servers' limit is 512 KiB. */
-const MOST_TEXT = 400_000;
+const MAX_TXN_LENGTH = 400_000;
 
 export interface Refusal {
   readonly change: Change;
@@ -27,7 +27,7 @@ export interface Refusal {
 export async function write(client: ApiClient, changes: readonly Change[]): Promise<readonly Refusal[]> {
   const refusals: Refusal[] = [];
   /** @param own the changes that `work` writes */
-  const trying = async (own: readonly Change[], work: Promise<unknown>) => {
+  const attempt = async (own: readonly Change[], work: Promise<unknown>) => {
     try {
       await work;
     } catch (error) {
@@ -37,8 +37,8 @@ export async function write(client: ApiClient, changes: readonly Change[]): Prom
   };
   // Finish each kind before the next, which may reference it.
   for (const [, group] of Map.groupBy(changes, ({ kind, wanted }) => `${kind} ${wanted === undefined}`)) {
-    if (group[0]?.kind !== 'keys') await inParallel(group, (each) => trying([each], writeOne(client, each)));
-    else for (const batch of batches(group)) await trying(batch, writeKeys(client, batch, refusals));
+    if (group[0]?.kind !== 'keys') await inParallel(group, (each) => attempt([each], writeOne(client, each)));
+    else for (const batch of batches(group)) await attempt(batch, writeKeys(client, batch, refusals));
   }
   return refusals;
 }
@@ -47,7 +47,7 @@ const isRefusal = (error: unknown): error is RequestError =>
   error instanceof RequestError && error.status > 0;
 
 /** The API path and ID field of each kind that is written one object at a time. */
-const PLACES: Partial<
+const ENDPOINTS: Partial<
   Record<Kind, { readonly path: string; readonly id: string; readonly isPosted?: true }>
 > = {
   policies: { path: '/v1/acl/policy', id: 'ID' },
@@ -60,9 +60,9 @@ const PLACES: Partial<
 
 async function writeOne(client: ApiClient, change: Change): Promise<unknown> {
   const { kind, present, wanted } = change;
-  const place = PLACES[kind];
-  if (place !== undefined) {
-    const { id, isPosted = false, path } = place;
+  const endpoint = ENDPOINTS[kind];
+  if (endpoint !== undefined) {
+    const { id, isPosted = false, path } = endpoint;
     if (present === undefined) {
       const value = { ...wanted?.value, [id]: wanted?.shown[id] };
       return client.write(isPosted ? 'POST' : 'PUT', path, { 'keep-id': id === 'ID' }, value);
@@ -97,9 +97,9 @@ async function register(client: ApiClient, { present, wanted }: Change): Promise
   // Transactions cannot set a node's locality.
   const SkipNodeUpdate = value.Locality === undefined;
   await client.write('PUT', '/v1/catalog/register', {}, { ...value, SkipNodeUpdate });
-  const kept = new Set(list(value.Checks).map(({ CheckID }) => CheckID));
+  const retained = new Set(list(value.Checks).map(({ CheckID }) => CheckID));
   for (const { CheckID } of list(present?.value.Checks))
-    if (!kept.has(CheckID))
+    if (!retained.has(CheckID))
       await client.write('PUT', '/v1/catalog/deregister', {}, { Node: value.Node, CheckID });
 }
 
@@ -125,7 +125,7 @@ function* batches(changes: readonly Change[]): Generator<Change[]> {
   let length = 0;
   for (const change of changes) {
     const own = change.wanted?.text.length ?? 0;
-    if (batch.length === MOST_OPERATIONS || (batch.length > 0 && length + own > MOST_TEXT)) {
+    if (batch.length === MAX_TXN_OPERATIONS || (batch.length > 0 && length + own > MAX_TXN_LENGTH)) {
       yield batch;
       batch = [];
       length = 0;
@@ -154,9 +154,9 @@ async function writeKeys(client: ApiClient, changes: readonly Change[], refusals
   let left = changes;
   while (left.length > 0) {
     const body = renderJson(left.map(operationOf), false);
-    const answer = await client.send({ method: 'PUT', path: '/v1/txn', body, accept: [409] });
-    if (answer.status === 200) return;
-    const { Errors } = JSON.parse(Buffer.from(answer.bytes).toString()) as {
+    const response = await client.send({ method: 'PUT', path: '/v1/txn', body, accept: [409] });
+    if (response.status === 200) return;
+    const { Errors } = JSON.parse(Buffer.from(response.bytes).toString()) as {
       readonly Errors: readonly TxnError[];
     };
     const reasons = new Map(Errors.map(({ OpIndex, What }) => [OpIndex, reasonOf(What)]));
@@ -172,8 +172,8 @@ async function writeKeys(client: ApiClient, changes: readonly Change[], refusals
 
 const CHANGED = 'modified concurrently, left unchanged';
 
-function reasonOf(said: string): string {
-  return said.includes('index is stale') ? CHANGED : said;
+function reasonOf(message: string): string {
+  return message.includes('index is stale') ? CHANGED : message;
 }
 
 function operationOf({ name, present, wanted }: Change): Fields {

@@ -1,7 +1,7 @@
 /** `operator autopilot`: how dead servers are cleaned up and new ones become voters. */
 
 import { clientCommand } from '../../client-command.ts';
-import { bool, type CommandGroup, durationText, failingAs, text, uint } from '../../command.ts';
+import { bool, type CommandGroup, durationText, text, uint, withErrorPrefix } from '../../command.ts';
 
 const PATH = '/v1/operator/autopilot/configuration';
 
@@ -53,7 +53,7 @@ const setConfig = clientCommand({
   flags: SETTINGS,
   failure: 'Error setting Autopilot configuration',
   async run({ client, flags, io, isGiven }) {
-    const current = await failingAs(
+    const current = await withErrorPrefix(
       'Error querying Autopilot configuration',
       client.get<AutopilotConfig>(PATH),
     );

@@ -45,10 +45,10 @@ test("list-peers prints each server's replication lag", async () => {
     server('c', { LastIndex: 42 }),
     server('d', { ProtocolVersion: '' }),
   ];
-  const answer = (Servers: unknown) => ({
+  const res = (Servers: unknown) => ({
     'GET /v1/operator/raft/configuration': { body: { Servers, Index: 0 } },
   });
-  const { code, out } = await run(['raft', 'list-peers'], answer(servers));
+  const { code, out } = await run(['raft', 'list-peers'], res(servers));
   expect([code, out.split('\n')]).toEqual([
     0,
     [
@@ -60,8 +60,8 @@ test("list-peers prints each server's replication lag", async () => {
       '',
     ],
   ]);
-  expect(await run(['raft', 'list-peers', '-lag'], answer(servers))).toMatchObject({ code, out });
-  const leaderless = await run(['raft', 'list-peers'], answer([server('a', { LastIndex: 7 })]));
+  expect(await run(['raft', 'list-peers', '-lag'], res(servers))).toMatchObject({ code, out });
+  const leaderless = await run(['raft', 'list-peers'], res([server('a', { LastIndex: 7 })]));
   expect(leaderless.out).toContain('7             unknown\n');
 });
 

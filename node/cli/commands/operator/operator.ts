@@ -6,7 +6,7 @@ import { clientCommand } from '../../client-command.ts';
 import { bool, type CommandGroup } from '../../command.ts';
 import { spacedTable } from '../../table.ts';
 
-type Answer = { Usage: Record<string, Static<typeof Usage>> };
+type UsageResponse = { Usage: Record<string, Static<typeof Usage>> };
 
 const instances = clientCommand({
   synopsis: 'Display service instance usage information',
@@ -22,8 +22,8 @@ const instances = clientCommand({
   failure: 'Error fetching usage information',
   async run({ client, flags: { billable, connect, 'all-datacenters': isGlobal } }) {
     if (billable && connect) throw new Error('Cannot specify both -billable and -connect flags');
-    const answer = await client.get<Answer>('/v1/operator/usage', { global: isGlobal });
-    const usages = sorted(answer.Usage);
+    const response = await client.get<UsageResponse>('/v1/operator/usage', { global: isGlobal });
+    const usages = sorted(response.Usage);
     return [
       ...(connect ? [] : [billableText(usages, isGlobal)]),
       ...(billable ? [] : [connectText(usages, isGlobal)]),
@@ -31,10 +31,10 @@ const instances = clientCommand({
   },
 });
 
-type Usages = readonly (readonly [datacenter: string, usage: Answer['Usage'][string]])[];
+type Usages = readonly (readonly [datacenter: string, usage: UsageResponse['Usage'][string]])[];
 
 function billableText(usages: Usages, isGlobal: boolean): string {
-  const sumOf = (count: (usage: Answer['Usage'][string]) => number) =>
+  const sumOf = (count: (usage: UsageResponse['Usage'][string]) => number) =>
     usages.reduce((sum, [, usage]) => sum + count(usage), 0);
   const total = sumOf((usage) => usage.BillableServiceInstances);
   const sums = usages.map(

@@ -3,7 +3,7 @@
 import { messageOf } from '../../../../shared/errors.ts';
 import type { RaftServer } from '../../../../shared/model/agent.ts';
 import { clientCommand } from '../../client-command.ts';
-import { bool, type CommandGroup, failingAs, text } from '../../command.ts';
+import { bool, type CommandGroup, text, withErrorPrefix } from '../../command.ts';
 import { table } from '../../table.ts';
 
 const COLUMNS = [
@@ -63,7 +63,7 @@ const removePeer = clientCommand({
     if (address === '' && id === '')
       throw new Error(`${failure}: an address or id is required for the peer to remove`);
     if (address !== '' && id !== '') throw new Error(`${failure}: cannot give both an address and id`);
-    await failingAs(failure, client.write('DELETE', '/v1/operator/raft/peer', { address, id }));
+    await withErrorPrefix(failure, client.write('DELETE', '/v1/operator/raft/peer', { address, id }));
     return `Removed peer with ${id === '' ? 'address' : 'id'} ${JSON.stringify(address || id)}\n`;
   },
 });

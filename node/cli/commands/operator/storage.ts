@@ -6,11 +6,11 @@ import { type CommandGroup, command as defineCommand, text } from '../../command
 import { table } from '../../table.ts';
 
 type FileReport = StorageCheck['files'][number];
-type Soundness = StorageCheck['soundness'];
+type Integrity = StorageCheck['soundness'];
 
 /** The exit code reflects the worst file. `damaged` is also used if the check cannot run. */
-const EXIT: Readonly<Record<Soundness, number>> = { sound: 0, repairable: 1, damaged: 2 };
-const VERDICT: Readonly<Record<Soundness, string>> = {
+const EXIT: Readonly<Record<Integrity, number>> = { sound: 0, repairable: 1, damaged: 2 };
+const VERDICT: Readonly<Record<Integrity, string>> = {
   sound: 'sound',
   repairable:
     'sound except for defects that the next start repairs automatically; no acknowledged write is lost',
@@ -89,7 +89,7 @@ function asText({ files, isInUse, path, soundness }: StorageCheck): string {
   ].join('');
 }
 
-function statusOf({ defects }: FileReport): Soundness {
+function statusOf({ defects }: FileReport): Integrity {
   if (defects.some(({ severity }) => severity === 'damaged')) return 'damaged';
   return defects.length > 0 ? 'repairable' : 'sound';
 }

@@ -36,28 +36,28 @@ export interface RunningWatches {
  * @throws Error naming the invalid watch and the reason
  */
 export function startWatches(config: Config, io: CliIo, log: Logger): RunningWatches {
-  let ending = run(config, io, log);
+  let controller = run(config, io, log);
   return {
     replace(next) {
-      const before = ending;
-      ending = run(next, io, log);
+      const before = controller;
+      controller = run(next, io, log);
       before.abort();
     },
-    stop: () => ending.abort(),
+    stop: () => controller.abort(),
   };
 }
 
 function run(config: Config, io: CliIo, log: Logger): AbortController {
-  const ending = new AbortController();
+  const controller = new AbortController();
   const watches = config.watches.map(readWatch);
-  if (watches.length === 0) return ending;
+  if (watches.length === 0) return controller;
   const watchIo: CliIo = {
     ...io,
     env: { ...io.env, ...ownAddress(config) },
-    interrupted: ending.signal,
+    interrupted: controller.signal,
   };
   for (const watch of watches) void follow(watch, watchIo, log);
-  return ending;
+  return controller;
 }
 
 async function follow(

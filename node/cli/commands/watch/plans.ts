@@ -121,9 +121,9 @@ function isPassingOnly(text: string): boolean {
  * An output template with zero values. Consul's client decodes and re-encodes the response, which restores
  * omitted keys and reorders them. Handlers rely on that format.
  */
-type Form = Readonly<Record<string, unknown>>;
+type OutputTemplate = Readonly<Record<string, unknown>>;
 
-const KEY_VALUE: Form = {
+const KEY_VALUE: OutputTemplate = {
   Key: '',
   CreateIndex: 0,
   ModifyIndex: 0,
@@ -132,7 +132,7 @@ const KEY_VALUE: Form = {
   Value: null,
   Session: '',
 };
-const CHECK: Form = {
+const CHECK: OutputTemplate = {
   Node: '',
   CheckID: '',
   Name: '',
@@ -149,7 +149,7 @@ const CHECK: Form = {
   ModifyIndex: 0,
 };
 /** A list holds the template of its items. Keys that remain undefined are omitted. */
-const HEALTH_ENTRY: Form = {
+const HEALTH_ENTRY: OutputTemplate = {
   Node: null,
   Service: {
     Kind: undefined,
@@ -170,17 +170,20 @@ const HEALTH_ENTRY: Form = {
   Checks: [CHECK],
 };
 
-function listOf(form: Form, body: unknown): unknown[] | null {
-  return Array.isArray(body) ? body.map((item) => inForm(form, item)) : null;
+function listOf(form: OutputTemplate, body: unknown): unknown[] | null {
+  return Array.isArray(body) ? body.map((item) => applyTemplate(form, item)) : null;
 }
 
-function inForm(form: Form, given: Form = {}): Form {
+function applyTemplate(form: OutputTemplate, given: OutputTemplate = {}): OutputTemplate {
   const fields = Object.entries(form).map(([name, zero]) => {
     // `Proxy.Mode` is the only string that is omitted when empty.
     const value = name === 'Proxy' ? withoutEmptyMode(given[name]) : given[name];
     if (Array.isArray(zero)) return [name, listOf(zero[0], value) ?? []];
     const isObject = typeof zero === 'object' && zero !== null;
-    return [name, isObject ? inForm(zero as Form, value as Form) : (value ?? zero)];
+    return [
+      name,
+      isObject ? applyTemplate(zero as OutputTemplate, value as OutputTemplate) : (value ?? zero),
+    ];
   });
   return Object.fromEntries(fields);
 }

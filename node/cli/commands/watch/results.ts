@@ -36,15 +36,15 @@ export async function* watchResults(
       const options = { index, signal: interrupted };
       const raw = await client.send({ method: 'GET', path, query, options, accept: [404] });
       failures = 0;
-      const answer = decodeJsonResponse<unknown>(
+      const response = decodeJsonResponse<unknown>(
         raw.status === 404 ? { ...raw, bytes: new Uint8Array() } : raw,
       );
       // A query blocks only with an index above 0.
-      const newIndex = answer.index || 1n;
+      const newIndex = response.index || 1n;
       if (newIndex === index) continue;
       const isRestart = !hasUnorderedIndex && index !== undefined && newIndex < index;
       index = isRestart ? undefined : newIndex;
-      const value = result(answer.value);
+      const value = result(response.value);
       const rendered = renderJson(value, false);
       if (rendered === shown) continue;
       shown = rendered;

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { UNSET_DEFINITION } from '../../../../shared/model/catalog.ts';
 import { simulatedEnv } from '../../../../shared/simulated-env.ts';
-import { type Answer, type FakeAgent, startFakeAgent } from '../../testing/fake-agent.ts';
+import { type FakeAgent, type FakeResponse, startFakeAgent } from '../../testing/fake-agent.ts';
 import { runCli } from '../../testing/run-cli.ts';
 
 let agent: FakeAgent | undefined;
@@ -16,7 +16,7 @@ afterEach(async () => {
 });
 
 const ENTRY = { LockIndex: 0, Key: 'a', Flags: 3, Value: 'dg==', CreateIndex: 5, ModifyIndex: 6 };
-const indexed = (index: number, body: unknown): Answer => ({
+const indexed = (index: number, body: unknown): FakeResponse => ({
   headers: { 'X-Consul-Index': String(index) },
   body,
 });
@@ -47,7 +47,7 @@ test('a missing key and an empty prefix yield null', async () => {
 });
 
 test('a child runs for every change, with the result as input and the index in its environment', async () => {
-  const answers = [
+  const responses = [
     indexed(6, [ENTRY]),
     // The index changed but the result did not, so the handler is not called.
     indexed(7, [ENTRY]),
@@ -60,7 +60,7 @@ test('a child runs for every change, with the result as input and the index in i
   agent = await startFakeAgent({
     'GET /v1/kv/a': (request) => {
       asked.push(request.query.get('index'));
-      return answers.shift() ?? indexed(3, []);
+      return responses.shift() ?? indexed(3, []);
     },
   });
   const seen = join(folder, 'changes');
@@ -118,12 +118,12 @@ test('each watch type sends the request that its flags specify', async () => {
 
 test('reports only new events', async () => {
   const event = (id: string) => ({ ID: id, Name: 'deploy' });
-  const answers = [
+  const responses = [
     indexed(900, [event('a'), event('b')]),
     // Event indexes are unordered.
     indexed(20, [event('a'), event('b'), event('c')]),
   ];
-  agent = await startFakeAgent({ 'GET /v1/event/list': () => answers.shift() ?? { status: 500 } });
+  agent = await startFakeAgent({ 'GET /v1/event/list': () => responses.shift() ?? { status: 500 } });
   const out = join(mkdtempSync(join(tmpdir(), 'watch-test-')), 'events');
   await runCli(['watch', '-type=event', '-name=deploy', `tee -a ${out} | grep -vq '"c"'`], agent);
   expect(readFileSync(out, 'utf8')).toBe(

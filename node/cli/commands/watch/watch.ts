@@ -2,7 +2,7 @@
 
 import { renderJson } from '../../../../shared/json.ts';
 import { clientCommand, ownNode } from '../../client-command.ts';
-import { bool, failingAs, list, text, UsageError } from '../../command.ts';
+import { bool, list, text, UsageError, withErrorPrefix } from '../../command.ts';
 import { stderrLog } from '../../stderr-log.ts';
 import { watchPlan } from './plans.ts';
 import { runHandler, watchResults } from './results.ts';
@@ -40,7 +40,7 @@ export const command = clientCommand({
     for await (const result of watchResults(client, plan, io, stderrLog('watch.watch', io))) {
       if (args.length === 0) return renderJson(result.value, true);
       const run = runHandler(result, { words: args, isShell: shell }, io);
-      const failure = await failingAs('Error starting handler', run);
+      const failure = await withErrorPrefix('Error starting handler', run);
       // A child terminated by an interrupt is not a failure.
       if (failure !== undefined && !io.interrupted.aborted)
         throw new Error(`Error executing handler: ${failure}`);
