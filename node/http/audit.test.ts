@@ -24,7 +24,7 @@ beforeEach(async () => {
 });
 afterEach(() => server.server.close());
 
-async function told(method: string, path: string, headers: Record<string, string> = {}) {
+async function auditEntryOf(method: string, path: string, headers: Record<string, string> = {}) {
   await send(server, method, path, { headers });
   const line = await eventually(() => lines.shift());
   expect(line).not.toContain(SECRET);
@@ -34,7 +34,7 @@ async function told(method: string, path: string, headers: Record<string, string
 
 test('logs the caller, request, origin and status, but never the secret', async () => {
   const headers = { 'x-consul-token': SECRET, 'x-forwarded-for': '10.0.0.7', 'user-agent': 'curl' };
-  expect(await told('GET', '/v1/agent/self', headers)).toMatchObject({
+  expect(await auditEntryOf('GET', '/v1/agent/self', headers)).toMatchObject({
     auth: { accessor_id: 'accessor-of-alice' },
     request: {
       operation: 'GET',
@@ -45,22 +45,22 @@ test('logs the caller, request, origin and status, but never the secret', async 
     },
     response: { status: 200 },
   });
-  expect((await told('GET', `/v1/agent/self?token=${SECRET}`)).request.endpoint).toBe(
+  expect((await auditEntryOf('GET', `/v1/agent/self?token=${SECRET}`)).request.endpoint).toBe(
     '/v1/agent/self?token=<hidden>',
   );
 });
 
 test('logs denied requests', async () => {
-  const unknown = await told('GET', '/v1/agent/self', { 'x-consul-token': 'nobody' });
+  const unknown = await auditEntryOf('GET', '/v1/agent/self', { 'x-consul-token': 'nobody' });
   expect([unknown.auth.accessor_id, unknown.response.status]).toEqual(['', 403]);
-  expect((await told('PATCH', '/v1/agent/self')).response.status).toBe(405);
+  expect((await auditEntryOf('PATCH', '/v1/agent/self')).response.status).toBe(405);
 });
 
 test('logs the accessor of a token that the request destroys', async () => {
-  server.backend.answer('ACL.Logout', () => {
+  server.backend.stub('ACL.Logout', () => {
     isLoggedOut = true;
     return true;
   });
-  const { auth } = await told('POST', '/v1/acl/logout', { 'x-consul-token': SECRET });
+  const { auth } = await auditEntryOf('POST', '/v1/acl/logout', { 'x-consul-token': SECRET });
   expect([isLoggedOut, auth.accessor_id]).toEqual([true, 'accessor-of-alice']);
 });

@@ -16,11 +16,11 @@ type Item<Id extends WithPart<'shows'>> = Parameters<(typeof HTTP_PERMISSIONS)[I
  */
 export function require(
   request: HttpRequest,
-  needs: readonly RequiredPermission[],
+  required: readonly RequiredPermission[],
 ): Promise<void> | undefined {
   const caller = callerOf(request);
-  if (caller instanceof Promise) return caller.then((known) => check(known, needs));
-  check(caller, needs);
+  if (caller instanceof Promise) return caller.then((known) => check(known, required));
+  check(caller, required);
   return undefined;
 }
 
@@ -60,30 +60,30 @@ export async function agentCaller(request: HttpRequest): Promise<AgentCaller> {
   };
 }
 
-export interface Shown<T> {
+export interface FilteredList<T> {
   readonly items: readonly T[];
   /** Headers that mark the result as filtered by ACLs. */
   readonly headers: readonly string[];
 }
 
 /** Filters a list by the caller's permissions. Rejects with ConsulError 403 for an unknown token. */
-export async function visible<Id extends WithPart<'shows'>, T extends Item<Id>>(
+export async function filterByAcl<Id extends WithPart<'shows'>, T extends Item<Id>>(
   request: HttpRequest,
   id: Id,
   items: Iterable<T>,
-): Promise<Shown<T>> {
-  const sieve = new AclFilter((await callerOf(request)).authorizer);
+): Promise<FilteredList<T>> {
+  const aclFilter = new AclFilter((await callerOf(request)).authorizer);
   const { shows } = HTTP_PERMISSIONS[id];
   const { nodeName } = request.context.config;
-  const seen = sieve.list([...items], (item) => shows(sieve, item as never, nodeName));
-  return { items: seen, headers: filteredHeaders({ isFiltered: sieve.hasDropped }, request.token()) };
+  const seen = aclFilter.list([...items], (item) => shows(aclFilter, item as never, nodeName));
+  return { items: seen, headers: filteredHeaders({ isFiltered: aclFilter.hasDropped }, request.token()) };
 }
 
 function callerOf(request: HttpRequest): Caller | Promise<Caller> {
   return request.context.dependencies.callers(request.token());
 }
 
-function check(caller: Caller, needs: readonly RequiredPermission[]): void {
-  const refusal = authorizationError(caller, needs);
+function check(caller: Caller, required: readonly RequiredPermission[]): void {
+  const refusal = authorizationError(caller, required);
   if (refusal !== undefined) throw refusal;
 }

@@ -4,7 +4,7 @@ import type { Readable } from 'node:stream';
 import { ConsulError } from '../../shared/errors.ts';
 import { findHeader, type Incoming } from './message.ts';
 
-const NOTHING = new Uint8Array(0);
+const EMPTY_BODY = new Uint8Array(0);
 
 /** Limit on draining an oversized body. Beyond it, the connection is closed. */
 const MAX_DRAIN_BYTES = 16 * 1024 * 1024;
@@ -13,24 +13,24 @@ const MAX_DRAIN_BYTES = 16 * 1024 * 1024;
  * Limit on all partially received bodies, so that slow clients cannot exhaust memory. Above it, only small
  * bodies are accepted.
  */
-const MAX_ARRIVING_BYTES = 128 * 1024 * 1024;
+const MAX_IN_FLIGHT_BYTES = 128 * 1024 * 1024;
 const SHORT_BYTES = 64 * 1024;
-let arrivingBytes = 0;
+let inFlightBytes = 0;
 
 /**
  * Buffers the body. A single chunk is returned without copying.
  *
- * @param announced Content-Length, or undefined if chunked or absent
+ * @param contentLength Content-Length, or undefined if chunked or absent
  * @returns 'too-large' above `limitBytes`, after draining up to `MAX_DRAIN_BYTES`
  * @throws ConsulError if the client aborts or too many bytes are in flight
  */
 export function readBody(
   incoming: Incoming,
-  announced: number | undefined,
+  contentLength: number | undefined,
   limitBytes: number,
 ): Promise<Uint8Array | 'too-large'> {
-  const isEmpty = announced === 0 || (announced === undefined && !hasChunkedBody(incoming));
-  if (isEmpty) return Promise.resolve(NOTHING);
+  const isEmpty = contentLength === 0 || (contentLength === undefined && !hasChunkedBody(incoming));
+  if (isEmpty) return Promise.resolve(EMPTY_BODY);
   const source = bodyOf(incoming);
   if (source instanceof Uint8Array) return Promise.resolve(source.length > limitBytes ? 'too-large' : source);
   let heldBytes = 0;
@@ -42,37 +42,37 @@ export function readBody(
       length += chunk.length;
       if (length > limitBytes + MAX_DRAIN_BYTES) resolve('too-large');
       if (length > limitBytes || isRefused) return;
-      isRefused = length > SHORT_BYTES && arrivingBytes + chunk.length > MAX_ARRIVING_BYTES;
+      isRefused = length > SHORT_BYTES && inFlightBytes + chunk.length > MAX_IN_FLIGHT_BYTES;
       if (isRefused) {
-        reject(tooMuch());
+        reject(overloadedError());
         return;
       }
       chunks.push(chunk);
       heldBytes += chunk.length;
-      arrivingBytes += chunk.length;
+      inFlightBytes += chunk.length;
     });
     source.on('end', () => {
       if (length > limitBytes) resolve('too-large');
       else
         resolve(chunks.length === 1 && chunks[0] !== undefined ? chunks[0] : Buffer.concat(chunks, length));
     });
-    source.on('error', () => reject(brokenOff()));
+    source.on('error', () => reject(truncatedError()));
     source.on('close', () => {
       // Every request emits 'close'. Create the error, with its costly stack trace, only for a truncated
       // body.
-      if (!source.readableEnded) reject(brokenOff());
+      if (!source.readableEnded) reject(truncatedError());
     });
   });
   return arrived.finally(() => {
-    arrivingBytes -= heldBytes;
+    inFlightBytes -= heldBytes;
   });
 }
 
 /** Discards a body that was rejected for its Content-Length. */
-export async function drain(incoming: Incoming, announced: number): Promise<void> {
+export async function drain(incoming: Incoming, contentLength: number): Promise<void> {
   // On a gateway connection, an early response already stops the sender.
-  if (announced > MAX_DRAIN_BYTES || 'body' in incoming) return;
-  await readBody(incoming, announced, 0);
+  if (contentLength > MAX_DRAIN_BYTES || 'body' in incoming) return;
+  await readBody(incoming, contentLength, 0);
 }
 
 /** Discards the rest of a body, up to `MAX_DRAIN_BYTES`. Never rejects. */
@@ -92,7 +92,7 @@ export function dropRest(incoming: Incoming): Promise<void> {
 }
 
 /** Iterates over the body's chunks. Stopping early does not close the connection. */
-export function bodyPieces(incoming: Incoming): AsyncIterable<Uint8Array> | Iterable<Uint8Array> {
+export function bodyChunks(incoming: Incoming): AsyncIterable<Uint8Array> | Iterable<Uint8Array> {
   const source = bodyOf(incoming);
   return source instanceof Uint8Array ? [source] : source.iterator({ destroyOnReturn: false });
 }
@@ -106,10 +106,10 @@ function hasChunkedBody(incoming: Incoming): boolean {
 }
 
 /** The 'too-large' code closes the connection after the response. */
-function tooMuch(): ConsulError {
+function overloadedError(): ConsulError {
   return new ConsulError('too-large', 503, 'Too many large requests at once, try again later.');
 }
 
-function brokenOff(): ConsulError {
+function truncatedError(): ConsulError {
   return new ConsulError('bad-request', 400, 'unexpected EOF');
 }

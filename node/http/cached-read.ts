@@ -9,7 +9,7 @@ import { type ParsedReadOptions, readOptions } from './read-options.ts';
 import type { HttpRequest } from './request.ts';
 import { readWanJson, translatesWan } from './wan-addresses.ts';
 
-export function asksForCache(request: HttpRequest): boolean {
+export function isCachedRequest(request: HttpRequest): boolean {
   return request.rawQuery !== '' && request.query.has('cached') && request.context.config.useCache;
 }
 
@@ -51,12 +51,12 @@ export interface CachedJson {
 }
 
 /**
- * @param question identifies the query; together with the read options it forms the cache key
+ * @param keyParts identifies the query; together with the read options it forms the cache key
  * @param staleIfErrorMs maximum age of a cached response that is served when the fetch fails
  */
 export async function throughCache(
   request: HttpRequest,
-  question: readonly unknown[],
+  keyParts: readonly unknown[],
   kind: CacheKind,
   parsed: ParsedReadOptions,
   fetch: (options: ParsedReadOptions['options']) => Promise<JsonReply>,
@@ -65,10 +65,10 @@ export async function throughCache(
   const { cache, tokenEpochs } = request.context;
   const { minIndex = 0, waitMs = 0, signal, ...plain } = parsed.options;
   const found = await cache.get({
-    key: JSON.stringify([...question, plain]),
+    key: JSON.stringify([...keyParts, plain]),
     kind,
     epochStartMs: () => tokenEpochs(plain.token),
-    fetch: async (blocking) => keepable(await fetch({ ...plain, ...blocking })),
+    fetch: async (blocking) => toCacheable(await fetch({ ...plain, ...blocking })),
     minIndex: kind === 'refresh' ? minIndex : 0,
     waitMs,
     signal,
@@ -80,26 +80,26 @@ export async function throughCache(
 }
 
 /** Makes a streamed body reusable, since a cached response has many readers. */
-async function keepable(reply: JsonReply): Promise<JsonReply> {
+async function toCacheable(reply: JsonReply): Promise<JsonReply> {
   const { body } = reply;
   if (!(body instanceof ChunkedBody)) return reply;
-  const kept =
+  const reusable =
     body.leave === undefined ? body.addReaders(Number.POSITIVE_INFINITY) : await buffer(piecesOf(body));
-  return { ...reply, body: kept };
+  return { ...reply, body: reusable };
 }
 
 /** Reads `must-revalidate` and `max-age` from the already validated Cache-Control header. */
 function maxAgeMs(request: HttpRequest): number | undefined {
-  return directives(request).includes('must-revalidate') ? 0 : secondsOf(request, 'max-age');
+  return directives(request).includes('must-revalidate') ? 0 : directiveMs(request, 'max-age');
 }
 
 /** Reads `stale-if-error` from Cache-Control, or 0 if absent. Consul honors it only for prepared queries. */
 export function staleIfErrorMs(request: HttpRequest): number {
-  return secondsOf(request, 'stale-if-error') ?? 0;
+  return directiveMs(request, 'stale-if-error') ?? 0;
 }
 
 /** Returns a directive's value, converted to milliseconds. */
-function secondsOf(request: HttpRequest, name: string): number | undefined {
+function directiveMs(request: HttpRequest, name: string): number | undefined {
   const found = directives(request).find((directive) => directive.startsWith(`${name}=`));
   return found === undefined ? undefined : Number(found.slice(name.length + 1)) * 1000;
 }

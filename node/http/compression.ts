@@ -10,7 +10,7 @@ import type { MaybePromise } from '../../shared/maybe-promise.ts';
 import { bodyFrom, ChunkedBody, type JsonBody, piecesOf } from '../rpc/long-text.ts';
 
 /** Compressing smaller bodies costs more than it saves. */
-const PACKED_FROM_BYTES = 1400;
+const MIN_GZIP_BYTES = 1400;
 const ASYNC_FROM_BYTES = 32 * 1024;
 
 /** Favors speed over ratio: responses are short-lived and mostly local. */
@@ -45,9 +45,9 @@ export function gzipBody(body: JsonBody | string): MaybePromise<JsonBody> | unde
     return text;
   }
   const bytes = typeof body === 'string' ? Buffer.from(body, 'utf8') : body;
-  if (bytes.length < PACKED_FROM_BYTES) return undefined;
-  const known = compressed.get(bytes);
-  if (known !== undefined) return known;
+  if (bytes.length < MIN_GZIP_BYTES) return undefined;
+  const cached = compressed.get(bytes);
+  if (cached !== undefined) return cached;
   if (bytes.length < ASYNC_FROM_BYTES) return remember(bytes, gzipSync(bytes, OPTIONS));
   return gzipAsync(bytes, OPTIONS).then((result) => remember(bytes, result));
 }

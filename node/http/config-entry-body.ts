@@ -38,16 +38,24 @@ function entryOf(given: unknown): ConfigEntryDefinition {
   const texts = unknown.sort(byDepth).map((key) => `invalid config key ${JSON.stringify(key)}`);
   if (texts.length > 0) throw new SchemaError(listErrors(texts));
   const entry = fromTree(shape, tree) as ConfigEntryDefinition;
-  return { ...entry, ...settled(entry), Name: ONLY_NAMES[kind] ?? entry.Name };
+  return { ...entry, ...normalizedFields(entry), Name: SINGLETON_NAMES[kind] ?? entry.Name };
 }
 
 /** The fixed names of singleton kinds. */
-const ONLY_NAMES: Partial<Record<ConfigEntryKind, string>> = { 'proxy-defaults': 'global', mesh: 'mesh' };
+const SINGLETON_NAMES: Partial<Record<ConfigEntryKind, string>> = {
+  'proxy-defaults': 'global',
+  mesh: 'mesh',
+};
 
 const byDepth = (a: string, b: string) => a.split('.').length - b.split('.').length;
 
 /** Lowercases protocols, defaults listeners to TCP and sorts intentions by precedence. */
-function settled({ Name, Protocol, Listeners, Sources }: ConfigEntryDefinition): Record<string, unknown> {
+function normalizedFields({
+  Name,
+  Protocol,
+  Listeners,
+  Sources,
+}: ConfigEntryDefinition): Record<string, unknown> {
   if (typeof Protocol === 'string') return { Protocol: Protocol.toLowerCase() };
   if (Array.isArray(Sources)) return { Sources: byPrecedence(Name, Sources) };
   if (!Array.isArray(Listeners)) return {};

@@ -7,7 +7,7 @@ import { createTokenEpochs } from '../acl/token-epochs.ts';
 import { type AccessRules, accessRules } from './access.ts';
 import { beginAudit } from './audit.ts';
 import { require } from './authorize.ts';
-import type { Served } from './front/messages.ts';
+import type { CacheHits } from './front/messages.ts';
 import type { Incoming, Outgoing } from './message.ts';
 import type { HttpConfig, HttpDependencies } from './options.ts';
 import { QuerySyntaxError } from './query-string.ts';
@@ -34,7 +34,7 @@ const BAD_REQUEST: Reply = { ...textReply(400, '400 Bad Request'), closes: true 
 export interface Dispatcher {
   dispatch(incoming: Incoming, response: Outgoing): void;
   /** Records metrics for requests that a worker thread served from its cache. */
-  count(requests: Served): void;
+  count(requests: CacheHits): void;
 }
 
 /** @throws Error when a setting cannot be used, such as a malformed CIDR block */
@@ -101,7 +101,7 @@ export function createDispatcher(
     const startedMs = isLogged || timer !== undefined ? env.clock.monotonicMs() : 0;
     const request = new HttpRequest(incoming, response, target, match.path, context);
     const audited = audit && beginAudit(audit, env.clock, request, incoming);
-    const answer = (reply: Reply | StreamReply): void => {
+    const respond = (reply: Reply | StreamReply): void => {
       audited?.(reply.status);
       const isGone = response.destroyed;
       if (counters !== undefined) countOutcome(counters, reply);
@@ -125,10 +125,10 @@ export function createDispatcher(
     };
     try {
       const reply = config.isTracing ? tracedHandle(request, match, rules) : handle(request, match, rules);
-      if (reply instanceof Promise) reply.then(answer, (error: unknown) => answer(failureReply(error)));
-      else answer(reply);
+      if (reply instanceof Promise) reply.then(respond, (error: unknown) => respond(failureReply(error)));
+      else respond(reply);
     } catch (error) {
-      answer(failureReply(error));
+      respond(failureReply(error));
     }
   }
 
@@ -137,7 +137,7 @@ export function createDispatcher(
     return lifetime.waits.isClosing ? { ...reply, closes: true, terms: undefined } : reply;
   }
 
-  function count({ times, tookMs, url }: Served): void {
+  function count({ times, tookMs, url }: CacheHits): void {
     const target = parseTarget(url);
     const match = target && router.match(target.path);
     if (match === undefined || match === 'add-slash') return;
@@ -181,19 +181,19 @@ function handle(
   if (isWrite && !sendersOf(request).every(rules.mayWrite))
     throw new ConsulError('permission-denied', 403, 'Access is restricted');
   request.refusePartition();
-  if (request.rawQuery !== '') refuseLimits(request, match);
+  if (request.rawQuery !== '') rejectUnsupportedParameters(request, match);
   const needs = match.needs.get(method);
-  const asked = needs && require(request, needs(request.context.config.nodeName));
-  return asked === undefined ? handler(request) : asked.then(() => handler(request));
+  const authorized = needs && require(request, needs(request.context.config.nodeName));
+  return authorized === undefined ? handler(request) : authorized.then(() => handler(request));
 }
 
 /**
  * @throws ConsulError 400 for a restricting parameter that other endpoints support but this one would ignore
  */
-function refuseLimits({ method, query }: HttpRequest, { refused }: Route): void {
+function rejectUnsupportedParameters({ method, query }: HttpRequest, { refused }: Route): void {
   // An empty value counts as unset, except for `passing`, which needs no value.
-  const isAsked = (name: string) => query.text(name) !== '' || (name === 'passing' && query.has(name));
-  const unknown = refused.get(method)?.find(isAsked);
+  const isSet = (name: string) => query.text(name) !== '' || (name === 'passing' && query.has(name));
+  const unknown = refused.get(method)?.find(isSet);
   if (unknown !== undefined)
     throw badRequest(`Invalid query parameter: "${unknown}" has no effect on this endpoint`);
 }

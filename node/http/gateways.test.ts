@@ -35,28 +35,28 @@ class Peer {
     this.connection.start(socket);
   }
 
-  /** @param goOn writes the body if it is not sent with the head */
+  /** @param writeBody writes the body if it is not sent with the head */
   ask(
     parts: readonly string[],
     body: Uint8Array = Buffer.alloc(0),
-    goOn?: (stream: Stream) => void,
+    writeBody?: (stream: Stream) => void,
   ): Promise<Answer> {
     return new Promise((resolve, reject) => {
       const stream = this.connection.request(
         headText(parts),
         body,
         {
-          answered: (status, head, answer) =>
-            void collect(answer, 2 ** 30).then((bytes) => {
+          answered: (status, head, response) =>
+            void collect(response, 2 ** 30).then((bytes) => {
               resolve({ status, head, body: Buffer.from(bytes as Uint8Array).toString() });
             }, reject),
           closed: (error) => {
             if (error !== undefined) reject(error);
           },
         },
-        goOn === undefined,
+        writeBody === undefined,
       );
-      goOn?.(stream);
+      writeBody?.(stream);
     });
   }
 
@@ -115,7 +115,7 @@ describe('the upgrade', () => {
   });
 
   test('to another protocol is ignored, as in Go', async () => {
-    server.backend.answer('Status.Leader', () => '10.0.0.1:8300');
+    server.backend.stub('Status.Leader', () => '10.0.0.1:8300');
     const headers = { Connection: 'Upgrade', Upgrade: 'websocket' };
     expect((await send(server, 'GET', '/v1/status/leader', { headers })).status).toBe(200);
   });
@@ -123,11 +123,11 @@ describe('the upgrade', () => {
 
 describe('requests', () => {
   test('get the same responses as over HTTP', async () => {
-    server.backend.answer('KVS.Get', ({ key }: { key: string }) => [{ Key: key, Value: 'dg==' }]);
-    const answer = await peer.get('/v1/kv/a%2Fb?pretty', ['X-Consul-Token', 'secret']);
+    server.backend.stub('KVS.Get', ({ key }: { key: string }) => [{ Key: key, Value: 'dg==' }]);
+    const response = await peer.get('/v1/kv/a%2Fb?pretty', ['X-Consul-Token', 'secret']);
     expect(server.backend.calls[0]?.options).toMatchObject({ token: 'secret' });
     const byHttp = await send(server, 'GET', '/v1/kv/a%2Fb?pretty');
-    expect(answer.body).toBe(byHttp.text);
+    expect(response.body).toBe(byHttp.text);
     expect(await peer.get('/v1/kv//x')).toMatchObject({ status: 301 });
     expect(await peer.get('/v1/nowhere')).toMatchObject({ status: 404 });
     expect(await peer.get('/v1/kv/%zz')).toMatchObject({ status: 400, body: '400 Bad Request' });
@@ -141,7 +141,7 @@ describe('requests', () => {
 
   test('complete out of order', async () => {
     const release: (() => void)[] = [];
-    server.backend.answer('KVS.Get', ({ key }: { key: string }) =>
+    server.backend.stub('KVS.Get', ({ key }: { key: string }) =>
       key === 'slow' ? new Promise((resolve) => release.push(() => resolve([]))) : [],
     );
     let isDone = false;
@@ -156,7 +156,7 @@ describe('requests', () => {
 
   test('carry buffered or streamed bodies', async () => {
     const seen: number[] = [];
-    server.backend.answer('KVS.Apply', ({ value }: { value: Uint8Array }) => {
+    server.backend.stub('KVS.Apply', ({ value }: { value: Uint8Array }) => {
       seen.push(value.length);
       return true;
     });
@@ -176,15 +176,15 @@ describe('requests', () => {
   test('over the limit are refused, and the rest of their body is stopped', async () => {
     const tooLong = ['PUT', '/v1/kv/a', 'Content-Length', String(2 ** 30)];
     let stream: Stream | undefined;
-    const answer = await peer.ask(tooLong, Buffer.alloc(0), (opened) => {
+    const response = await peer.ask(tooLong, Buffer.alloc(0), (opened) => {
       stream = opened;
     });
-    expect(answer.status).toBe(413);
+    expect(response.status).toBe(413);
     expect(stream?.write(Buffer.alloc(1))).toBe(false);
   });
 
   test('apply backpressure to long responses', async () => {
-    server.backend.answer('Catalog.ListServices', () => ({ long: ['x'.repeat(3 * WINDOW_BYTES)] }));
+    server.backend.stub('Catalog.ListServices', () => ({ long: ['x'.repeat(3 * WINDOW_BYTES)] }));
     const services = peer.get('/v1/catalog/services');
     // Other requests are not blocked.
     expect((await peer.get('/v1/nowhere')).status).toBe(404);
@@ -194,7 +194,7 @@ describe('requests', () => {
 
   test('abort their blocking query when cancelled', async () => {
     let reason: unknown;
-    server.backend.answer('KVS.Get', (_args, { signal }) => {
+    server.backend.stub('KVS.Get', (_args, { signal }) => {
       return new Promise((_resolve, reject) => {
         signal?.addEventListener('abort', () => {
           reason = signal.reason;
@@ -215,7 +215,7 @@ describe("a protocol violation closes only that peer's connection", () => {
     ['a request without a target', (frames) => frames.head(1, true, 0, 'GET', '', 0)],
     ['a header without a value', (frames) => frames.head(1, true, 0, 'GET\n/\nAccept', '', 0)],
     ['a message', (frames) => frames.frame(KIND.message)],
-  ])('%s', async (_what, write) => {
+  ])('%s', async (_label, write) => {
     peer.say(write);
     await eventually(() => peer.isClosed);
     expect((await send(server, 'GET', '/v1/nowhere')).status).toBe(404);
@@ -225,7 +225,7 @@ describe("a protocol violation closes only that peer's connection", () => {
 describe('agent shutdown', () => {
   test('finishes in-flight requests and rejects new ones', async () => {
     let finish: () => void = () => undefined;
-    server.backend.answer('KVS.Get', () => new Promise((resolve) => (finish = () => resolve([]))));
+    server.backend.stub('KVS.Get', () => new Promise((resolve) => (finish = () => resolve([]))));
     const last = peer.get('/v1/kv/a');
     await eventually(() => server.backend.calls.length === 1);
     const closed = server.server.close(60_000);
@@ -237,7 +237,7 @@ describe('agent shutdown', () => {
   });
 
   test('responds to pending blocking queries', async () => {
-    server.backend.answer('KVS.Get', (_args, { signal }) => {
+    server.backend.stub('KVS.Get', (_args, { signal }) => {
       return new Promise((_resolve, reject) =>
         signal?.addEventListener('abort', () => reject(signal.reason)),
       );

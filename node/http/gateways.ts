@@ -12,7 +12,7 @@ import { type Incoming, type Outgoing, type PeerAddress, readRequest, WireRespon
 const SWITCHING = `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${UPGRADE_PROTOCOL}\r\n\r\n`;
 const HELLO_LIMIT_MS = 5000;
 /** A small cache suffices because gateway clients send similar headers. */
-const MAX_KNOWN_HEADS = 1024;
+const MAX_CACHED_HEADER_LISTS = 1024;
 
 export interface Gateways {
   /** Takes over a connection whose upgrade was accepted. */
@@ -23,7 +23,7 @@ export interface Gateways {
 }
 
 /** As in Go, any other upgrade is ignored and the request is served normally. */
-export function asksForWire({ headers, method, url }: IncomingMessage): boolean {
+export function isWireUpgrade({ headers, method, url }: IncomingMessage): boolean {
   return method === 'GET' && url === UPGRADE_PATH && headers.upgrade?.trim() === UPGRADE_PROTOCOL;
 }
 
@@ -33,7 +33,7 @@ export function acceptGateways(
   log: Logger,
 ): Gateways {
   const open = new Set<Connection>();
-  const lists = new HeaderLists(MAX_KNOWN_HEADS);
+  const lists = new HeaderLists(MAX_CACHED_HEADER_LISTS);
   const emptied = Promise.withResolvers<void>();
   let isLeaving = false;
   const endWhenEmpty = () => {

@@ -20,9 +20,9 @@ const started: TestServer[] = [];
 
 async function start(config: Partial<HttpConfig> = {}, overrides: Partial<HttpDependencies> = {}) {
   const server = await startTestServer(config, overrides);
-  server.backend.answer('Status.Leader', () => '127.0.0.1:8300');
-  server.backend.answer('Status.Peers', () => ['127.0.0.1:8300']);
-  server.backend.answer('KVS.Apply', () => true);
+  server.backend.stub('Status.Leader', () => '127.0.0.1:8300');
+  server.backend.stub('Status.Peers', () => ['127.0.0.1:8300']);
+  server.backend.stub('KVS.Apply', () => true);
   started.push(server);
   return server;
 }
@@ -42,10 +42,10 @@ describe('routing', () => {
     '/V1/status/leader',
     '/v1/status/leader/',
   ])('%s is unknown', async (path) => {
-    const answer = await send(await start(), 'GET', path);
-    expect(answer).toMatchObject({ status: 404, text: expect.stringMatching(/^Invalid URL path: .*\n$/) });
-    expect(answer.headers.vary).toBeUndefined();
-    expect(answer.headers['content-type']).toBe('text/plain; charset=utf-8');
+    const res = await send(await start(), 'GET', path);
+    expect(res).toMatchObject({ status: 404, text: expect.stringMatching(/^Invalid URL path: .*\n$/) });
+    expect(res.headers.vary).toBeUndefined();
+    expect(res.headers['content-type']).toBe('text/plain; charset=utf-8');
   });
 
   test.each([
@@ -59,31 +59,31 @@ describe('routing', () => {
     ['GET', '/v1/kv/a%20b/./c', '/v1/kv/a%20b/c'],
   ])('%s %s redirects to the normalized path', async (method, path, location) => {
     const server = await start();
-    const answer = await send(server, method, path);
-    expect(answer.status).toBe(301);
-    expect(answer.headers.location).toBe(location);
-    expect(answer.text).toBe(method === 'GET' ? `<a href="${location}">Moved Permanently</a>.\n\n` : '');
-    expect(answer.headers['content-type']).toBe(method === 'GET' ? 'text/html; charset=utf-8' : undefined);
+    const res = await send(server, method, path);
+    expect(res.status).toBe(301);
+    expect(res.headers.location).toBe(location);
+    expect(res.text).toBe(method === 'GET' ? `<a href="${location}">Moved Permanently</a>.\n\n` : '');
+    expect(res.headers['content-type']).toBe(method === 'GET' ? 'text/html; charset=utf-8' : undefined);
     expect(server.backend.calls).toEqual([]);
   });
 
   test('an unsupported method gets 405', async () => {
-    const answer = await send(await start(), 'POST', '/v1/status/leader', { body: 'x' });
-    expect(answer).toMatchObject({ status: 405, text: 'method POST not allowed' });
-    expect(answer.headers).toMatchObject({ allow: 'OPTIONS,GET', vary: 'Accept-Encoding' });
-    expect(answer.headers['content-type']).toBe('text/plain; charset=utf-8');
+    const res = await send(await start(), 'POST', '/v1/status/leader', { body: 'x' });
+    expect(res).toMatchObject({ status: 405, text: 'method POST not allowed' });
+    expect(res.headers).toMatchObject({ allow: 'OPTIONS,GET', vary: 'Accept-Encoding' });
+    expect(res.headers['content-type']).toBe('text/plain; charset=utf-8');
   });
 
   test('HEAD gets 405', async () => {
-    const answer = await send(await start(), 'HEAD', '/v1/status/leader');
-    expect(answer).toMatchObject({ status: 405, text: '' });
+    const res = await send(await start(), 'HEAD', '/v1/status/leader');
+    expect(res).toMatchObject({ status: 405, text: '' });
   });
 
   test('OPTIONS lists the allowed methods', async () => {
-    const answer = await send(await start(), 'OPTIONS', '/v1/kv/x');
-    expect(answer).toMatchObject({ status: 200, text: '' });
-    expect(answer.headers.allow).toBe('OPTIONS,GET,PUT,DELETE');
-    expect(answer.headers['content-type']).toBeUndefined();
+    const res = await send(await start(), 'OPTIONS', '/v1/kv/x');
+    expect(res).toMatchObject({ status: 200, text: '' });
+    expect(res.headers.allow).toBe('OPTIONS,GET,PUT,DELETE');
+    expect(res.headers['content-type']).toBeUndefined();
   });
 
   test.each([
@@ -191,10 +191,10 @@ describe('settings', () => {
 describe('framing', () => {
   test('gzips large responses on request', async () => {
     const server = await start();
-    const answer = await send(server, 'GET', '/v1/status/leader', { headers: { 'Accept-Encoding': 'gzip' } });
-    expect(answer).toMatchObject({ headers: { vary: 'Accept-Encoding' }, text: '"127.0.0.1:8300"' });
-    expect(answer.headers['content-encoding']).toBeUndefined();
-    server.backend.answer('Status.Peers', () => Array.from({ length: 9000 }, (_, i) => `peer-${i}`));
+    const res = await send(server, 'GET', '/v1/status/leader', { headers: { 'Accept-Encoding': 'gzip' } });
+    expect(res).toMatchObject({ headers: { vary: 'Accept-Encoding' }, text: '"127.0.0.1:8300"' });
+    expect(res.headers['content-encoding']).toBeUndefined();
+    server.backend.stub('Status.Peers', () => Array.from({ length: 9000 }, (_, i) => `peer-${i}`));
     const large = await send(server, 'GET', '/v1/status/peers', { headers: { 'Accept-Encoding': 'gzip' } });
     expect(large.headers['content-encoding']).toBe('gzip');
     expect(JSON.parse(gunzipSync(large.bytes).toString())).toHaveLength(9000);
@@ -220,7 +220,7 @@ describe('framing', () => {
     [new Error('boom'), 500, 'boom'],
   ])('failure %s', async (error, status, text) => {
     const server = await start();
-    server.backend.answer('Status.Leader', () => {
+    server.backend.stub('Status.Leader', () => {
       throw error;
     });
     expect(await send(server, 'GET', '/v1/status/leader')).toMatchObject({ status, text });
@@ -302,8 +302,8 @@ describe('connections', () => {
         socket.write(Buffer.alloc(1_900_000, ' '));
       });
       socket.on('error', () => undefined);
-      return socket.once('data', (answer) => {
-        if (answer.toString().startsWith('HTTP/1.1 503')) refused++;
+      return socket.once('data', (res) => {
+        if (res.toString().startsWith('HTTP/1.1 503')) refused++;
       });
     });
     // 70 of these bodies fit in 128 MiB.
@@ -326,7 +326,7 @@ describe('connections', () => {
     await expect
       .poll(() =>
         send(server, 'GET', '/v1/status/leader')
-          .then((answer) => answer.status)
+          .then((res) => res.status)
           .catch(() => 0),
       )
       .toBe(200);
@@ -372,7 +372,7 @@ test('listens on a Unix socket and replaces a stale socket file', async () => {
   await once(left, 'listening');
   const server = await startHttpServer(options);
   expect(server.addresses).toEqual([{ host: path, port: 0, url: `unix://${path}` }]);
-  const answer = await new Promise<string>((resolve) => {
+  const res = await new Promise<string>((resolve) => {
     const socket = connect(path, () =>
       socket.write('GET /v1/status/leader HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n'),
     );
@@ -382,7 +382,7 @@ test('listens on a Unix socket and replaces a stale socket file', async () => {
     });
     socket.on('close', () => resolve(text));
   });
-  expect(answer).toMatch(/^HTTP\/1\.1 200 OK\r\n[\s\S]*"127\.0\.0\.1:8300"$/);
+  expect(res).toMatch(/^HTTP\/1\.1 200 OK\r\n[\s\S]*"127\.0\.0\.1:8300"$/);
   await server.close();
   left.close();
   await rm(directory, { recursive: true });
@@ -398,7 +398,7 @@ describe('blocking queries', () => {
   /** Makes reads block until aborted, and records the calls and abort reasons. */
   function hanging(server: TestServer) {
     const state = { begun: 0, reasons: [] as unknown[] };
-    server.backend.answer('KVS.Get', (_args, options: ReadOptions) => {
+    server.backend.stub('KVS.Get', (_args, options: ReadOptions) => {
       state.begun++;
       return new Promise((_resolve, reject) => {
         options.signal?.addEventListener('abort', () => {
@@ -414,10 +414,10 @@ describe('blocking queries', () => {
     const server = await start();
     const state = hanging(server);
     const client = new AbortController();
-    const answer = send(server, 'GET', '/v1/kv/a?index=5', { signal: client.signal }).catch(() => 'gone');
+    const res = send(server, 'GET', '/v1/kv/a?index=5', { signal: client.signal }).catch(() => 'gone');
     await eventually(() => state.begun === 1);
     client.abort();
-    expect(await answer).toBe('gone');
+    expect(await res).toBe('gone');
     await eventually(() => state.reasons.length === 1);
     expect(state.reasons[0]).toMatchObject({ message: 'client closed the connection' });
   });
@@ -426,7 +426,7 @@ describe('blocking queries', () => {
     const server = await start();
     const state = hanging(server);
     let finishRead = (_leader: string) => {};
-    server.backend.answer(
+    server.backend.stub(
       'Status.Leader',
       () =>
         new Promise((resolve) => {
@@ -439,9 +439,9 @@ describe('blocking queries', () => {
     const closed = server.server.close();
     expect(await waiting).toMatchObject({ status: 503, text: 'Agent is shutting down' });
     finishRead('late');
-    const answer = await reading;
-    expect(answer).toMatchObject({ status: 200, text: '"late"' });
-    expect(answer.headers.connection).toBe('close');
+    const res = await reading;
+    expect(res).toMatchObject({ status: 200, text: '"late"' });
+    expect(res.headers.connection).toBe('close');
     await closed;
     await expect(send(server, 'GET', '/v1/status/leader')).rejects.toThrow('ECONNREFUSED');
   });
@@ -457,7 +457,7 @@ describe('blocking queries', () => {
 
   test('closing drops requests that outlast the grace period', async () => {
     const server = await start();
-    server.backend.answer('Status.Leader', () => new Promise(() => {}));
+    server.backend.stub('Status.Leader', () => new Promise(() => {}));
     const reading = send(server, 'GET', '/v1/status/leader').catch(() => 'dropped');
     await eventually(() => server.backend.calls.length === 1);
     const closed = server.server.close(1000);

@@ -3,12 +3,12 @@
 import { AgentCache } from '../rpc/agent-cache.ts';
 import type { JsonReply } from '../rpc/backend.ts';
 import { createDispatcher, type Dispatcher } from './dispatch.ts';
-import { openFront } from './front/front.ts';
+import { openWorkerListeners } from './front/front.ts';
 import { acceptGateways } from './gateways.ts';
 import { type Listeners, type ListenersOptions, openListeners } from './listeners.ts';
 import type { HttpServer, HttpServerOptions } from './options.ts';
 import { ROUTER } from './routes/table.ts';
-import { Waits } from './waits.ts';
+import { BlockingQueryTracker } from './waits.ts';
 
 export type { HttpServer, HttpServerOptions } from './options.ts';
 
@@ -22,7 +22,7 @@ const DEFAULT_GRACE_MS = 5000;
 export async function startHttpServer(options: HttpServerOptions): Promise<HttpServer> {
   const { config, dependencies, listen, standing, threads = 0, tls = () => undefined } = options;
   const { clock } = dependencies.env;
-  const lifetime = { waits: new Waits(), cache: new AgentCache<JsonReply>(dependencies.env) };
+  const lifetime = { waits: new BlockingQueryTracker(), cache: new AgentCache<JsonReply>(dependencies.env) };
   let dispatcher = createDispatcher(ROUTER, dependencies, config, lifetime);
   const dispatch: Dispatcher['dispatch'] = (incoming, response) => dispatcher.dispatch(incoming, response);
   const gateways = acceptGateways(dispatch, clock, dependencies.log);
@@ -35,7 +35,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     openGateway: (socket, firstBytes) => gateways.open(socket, firstBytes),
   };
   const listeners: Listeners = await (threads > 0
-    ? openFront(
+    ? openWorkerListeners(
         { ...listening, standing, served: (requests) => dispatcher.count(requests) },
         threads,
         dependencies.log,
@@ -48,7 +48,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   const close = async (graceMs: number) => {
     lifetime.cache.close();
     const closed = [listeners.close(graceMs), gateways.leave()];
-    lifetime.waits.endAll();
+    lifetime.waits.abortAll();
     standing?.invalidateAll();
     const drop = clock.setTimer(graceMs, () => gateways.destroyAll());
     await Promise.all(closed);

@@ -5,7 +5,7 @@ import { constants } from 'node:http2';
 import type { Outgoing, WireRequest } from './message.ts';
 
 /** Connection-specific headers, which HTTP/2 forbids (RFC 9113 §8.2.2). */
-const OF_CONNECTION: ReadonlySet<string> = new Set([
+const CONNECTION_HEADERS: ReadonlySet<string> = new Set([
   'connection',
   'keep-alive',
   'transfer-encoding',
@@ -61,7 +61,7 @@ export class Http2Response implements Outgoing {
       const name = String(headers[i]).toLowerCase();
       const value = String(headers[i + 1]);
       const before = fields[name];
-      if (!OF_CONNECTION.has(name))
+      if (!CONNECTION_HEADERS.has(name))
         fields[name] = before === undefined ? value : [before, value].flat().map(String);
     }
     this.#headers = fields;

@@ -35,12 +35,12 @@ const CLIENT = [
   '--key',
   fileOf('client-key.pem', ofClient.key),
 ];
-const MANNER: TlsOptions = { ...ofServer, ca: ca.cert, ALPNProtocols: ['h2', 'http/1.1'] };
+const TLS_OPTIONS: TlsOptions = { ...ofServer, ca: ca.cert, ALPNProtocols: ['h2', 'http/1.1'] };
 
-async function start(tls: () => TlsOptions = () => MANNER): Promise<TestServer> {
+async function start(tls: () => TlsOptions = () => TLS_OPTIONS): Promise<TestServer> {
   const server = await startTestServer({}, {}, { tls });
-  server.backend.answer('Status.Leader', () => '127.0.0.1:8300');
-  server.backend.answer('KVS.Apply', () => true);
+  server.backend.stub('Status.Leader', () => '127.0.0.1:8300');
+  server.backend.stub('KVS.Apply', () => true);
   started.push(server);
   return server;
 }
@@ -85,15 +85,15 @@ test('plain HTTP gets an explanatory error', async () => {
 });
 
 test('rejects a client without a required certificate', async () => {
-  const { url } = await start(() => ({ ...MANNER, requestCert: true, rejectUnauthorized: true }));
+  const { url } = await start(() => ({ ...TLS_OPTIONS, requestCert: true, rejectUnauthorized: true }));
   // curl may see either the TLS alert or the closed connection first.
   expect(await curl(`${url}/v1/status/leader`)).toMatch(/^curl: \(\d+\)/);
   expect(await curl(`${url}/v1/status/leader`, ...CLIENT)).toBe('"127.0.0.1:8300" HTTP/2 200');
 });
 
 test('a new certificate applies to new connections and keeps existing ones open', async () => {
-  let manner = MANNER;
-  const { server, url } = await start(() => manner);
+  let tlsOptions = TLS_OPTIONS;
+  const { server, url } = await start(() => tlsOptions);
   const { host, port } = server.addresses[0] ?? expect.fail();
   const open = async (): Promise<TLSSocket> => {
     const socket = connect({ host, port, ca: ca.cert, servername: 'localhost' });
@@ -107,7 +107,7 @@ test('a new certificate applies to new connections and keeps existing ones open'
     });
   const before = await open();
   expect(await ask(before)).toBe('HTTP/1.1 200 OK');
-  manner = { ...MANNER, ...ofServerLater };
+  tlsOptions = { ...TLS_OPTIONS, ...ofServerLater };
   const after = await open();
   expect(after.getPeerX509Certificate()?.toString()).toBe(ofServerLater.cert);
   expect(before.getPeerX509Certificate()?.toString()).toBe(ofServer.cert);

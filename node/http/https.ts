@@ -33,10 +33,11 @@ export interface Http2Sessions {
 const MAX_STREAMS_PER_SESSION = 250;
 
 /** Go's exact response, which users search for. */
-const PLAIN_ANSWER = 'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n';
+const PLAIN_HTTP_RESPONSE =
+  'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n';
 
 /** Must be called before other 'connection' listeners are added to the server. */
-export function speakHttps(server: Server, options: HttpsOptions): Http2Sessions {
+export function enableHttps(server: Server, options: HttpsOptions): Http2Sessions {
   const { clock, dispatch, handshakeTimeoutMs, maxHeaderBytes, tls } = options;
   const sessions = new Set<ServerHttp2Session>();
   const http2 = createHttp2Server({
@@ -59,7 +60,7 @@ export function speakHttps(server: Server, options: HttpsOptions): Http2Sessions
     onPlain(socket) {
       socket.setTimeout(handshakeTimeoutMs, () => socket.destroy());
       // Drain the request: closing with unread data resets the connection and may discard the response.
-      socket.resume().end(PLAIN_ANSWER);
+      socket.resume().end(PLAIN_HTTP_RESPONSE);
     },
     onSecure(socket) {
       if (socket.alpnProtocol === 'h2') http2.emit('connection', socket);

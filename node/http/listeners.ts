@@ -12,8 +12,8 @@ import { createServer, STATUS_CODES } from '../../shared/node/builtin-http.ts';
 import { listenAddress } from '../../shared/node/dual-stack.ts';
 import { UPGRADE_PATH } from '../../shared/wire/http.ts';
 import { ConnectionLimit, type CountConnections } from '../rpc/listener.ts';
-import { asksForWire } from './gateways.ts';
-import { type Http2Sessions, speakHttps } from './https.ts';
+import { isWireUpgrade } from './gateways.ts';
+import { enableHttps, type Http2Sessions } from './https.ts';
 import type { Incoming, Outgoing, PeerAddress } from './message.ts';
 import type { BoundAddress, HttpConfig, ListenAddress } from './options.ts';
 import { listenAtPath } from './unix-socket.ts';
@@ -56,8 +56,8 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
   const { clock, dispatch, listen, openGateway, settings, sharing, tls } = options;
   const connections = new ConnectionLimit(settings.maxConnectionsPerClient, sharing?.count);
   // If the upgrade path is blocked, gateways get the usual 403 and fall back to plain HTTP.
-  const takesGateways = !settings.blockEndpoints.some((prefix) => UPGRADE_PATH.startsWith(prefix));
-  const shouldUpgradeCallback = (incoming: IncomingMessage) => takesGateways && asksForWire(incoming);
+  const acceptsGateways = !settings.blockEndpoints.some((prefix) => UPGRADE_PATH.startsWith(prefix));
+  const shouldUpgradeCallback = (incoming: IncomingMessage) => acceptsGateways && isWireUpgrade(incoming);
 
   const http2: Http2Sessions[] = [];
   const servers = listen.map(({ isSecure }) => {
@@ -68,7 +68,7 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
     server.on('upgrade', (_incoming, socket, firstBytes) => openGateway(socket, firstBytes));
     if (isSecure)
       http2.push(
-        speakHttps(server, {
+        enableHttps(server, {
           tls,
           handshakeTimeoutMs: settings.httpsHandshakeTimeoutMs,
           maxHeaderBytes: settings.maxHeaderBytes,
@@ -83,7 +83,7 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
       // A connection above the limit is closed without a response.
       if (!connections.admit(socket, plainAddress(socket.remoteAddress ?? ''))) socket.destroy();
     });
-    server.on('clientError', answerBrokenRequest);
+    server.on('clientError', rejectMalformedRequest);
     return server;
   });
   const addresses = await bindAll(servers, listen, sharing !== undefined);
@@ -103,7 +103,7 @@ const SERVER_OPTIONS = {
 };
 
 /** Responds to malformed requests like Go's server. */
-function answerBrokenRequest(error: Error & { code?: string }, socket: Duplex): void {
+function rejectMalformedRequest(error: Error & { code?: string }, socket: Duplex): void {
   if (!socket.writable || error.code === 'ECONNRESET') {
     socket.destroy();
     return;

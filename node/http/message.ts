@@ -103,10 +103,10 @@ export class WireResponse implements Outgoing, StreamListener {
    * @param lengthBytes body length; strings are sent as UTF-8
    * @throws WireError if a header is invalid
    */
-  answer(status: number, headers: readonly string[], body: Uint8Array | string, lengthBytes: number): void {
+  respond(status: number, headers: readonly string[], body: Uint8Array | string, lengthBytes: number): void {
     const hasBody = !this.#isHead && status !== 204 && status !== 304;
-    const saysLength = this.#isHead || (hasBody && lengthBytes > MAX_BODY_BYTES);
-    const head = headText(saysLength ? [...headers, 'Content-Length', String(lengthBytes)] : headers);
+    const sendsLength = this.#isHead || (hasBody && lengthBytes > MAX_BODY_BYTES);
+    const head = headText(sendsLength ? [...headers, 'Content-Length', String(lengthBytes)] : headers);
     this.headersSent = true;
     this.#stream.send(status, head, hasBody ? body : NO_BYTES, true, hasBody ? lengthBytes : 0);
   }

@@ -10,12 +10,12 @@ import type { Config } from '../config/config.ts';
 import type { Backend } from '../rpc/backend.ts';
 import type { CacheValidity } from '../rpc/standing.ts';
 import type { AgentApi } from './agent-api.ts';
-import type { SocketRights } from './unix-socket.ts';
+import type { SocketPermissions } from './unix-socket.ts';
 
 /** A TCP address (port 0: the system chooses) or the path of a unix socket. */
 export type ListenAddress = (
   | { readonly host: string; readonly port: number }
-  | { readonly path: string; readonly rights?: SocketRights }
+  | { readonly path: string; readonly rights?: SocketPermissions }
 ) & {
   /** Serve HTTPS on this address. */
   readonly isSecure?: boolean;

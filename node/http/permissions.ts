@@ -18,17 +18,17 @@ import {
   writing,
 } from '../acl/caller.ts';
 import type { PoolAgent } from './agent-api.ts';
-import type { Needs } from './router.ts';
+import type { PermissionsForNode } from './router.ts';
 import { forAll } from './routes/parts.ts';
 
 /** In each function, `node` is the agent's node name. */
 interface Permission {
   /** Checked before the handler runs. */
-  readonly needs?: Needs;
+  readonly needs?: PermissionsForNode;
   /** Permissions that depend on the target. The handler checks them with `permit`. */
   readonly about?: (subject: never, node: string) => readonly RequiredPermission[];
   /** Decides which list items the caller may read. The handler applies it with `visible`. */
-  readonly shows?: (sieve: AclFilter, item: never, node: string) => boolean;
+  readonly shows?: (filter: AclFilter, item: never, node: string) => boolean;
 }
 
 /** `servers`: authorized by the servers with the caller's token. `anybody`: needs no permission. */
@@ -56,25 +56,27 @@ export const HTTP_PERMISSIONS = {
   agentMetricsStream: AGENT_READ,
   agentMonitor: AGENT_READ,
   agentHost: OPERATOR_READ,
-  agentMembers: { shows: (sieve: AclFilter, { Name }: Member) => sieve.canRead('node', Name) },
+  agentMembers: { shows: (filter: AclFilter, { Name }: Member) => filter.canRead('node', Name) },
   agentMaintenance: { needs: (node: string) => [writing('node', node)] },
   agentReload: AGENT_WRITE,
   agentJoin: AGENT_WRITE,
   agentLeave: AGENT_WRITE,
   agentToken: AGENT_WRITE,
   agentForceLeave: { needs: () => [writing('operator')] },
-  agentServices: { shows: (sieve: AclFilter, { Service: name }: Service) => sieve.canRead('service', name) },
+  agentServices: {
+    shows: (filter: AclFilter, { Service: name }: Service) => filter.canRead('service', name),
+  },
   agentDefinitions: {
-    shows: (sieve: AclFilter, { Definition }: InstanceDefinition, node: string) =>
-      sieve.canRead('service', Definition.Name) && sieve.canRead('node', node),
+    shows: (filter: AclFilter, { Definition }: InstanceDefinition, node: string) =>
+      filter.canRead('service', Definition.Name) && filter.canRead('node', node),
   },
   agentService: SERVICE_READ,
   agentServiceRegister: SERVICES_WRITE,
   agentServiceDeregister: SERVICES_WRITE,
   agentServiceMaintenance: SERVICES_WRITE,
   agentChecks: {
-    shows: (sieve: AclFilter, { ServiceName: service }: HealthCheck, node: string) =>
-      service === '' ? sieve.canRead('node', node) : sieve.canRead('service', service),
+    shows: (filter: AclFilter, { ServiceName: service }: HealthCheck, node: string) =>
+      service === '' ? filter.canRead('node', node) : filter.canRead('service', service),
   },
   agentCheckRegister: CHECKS_WRITE,
   agentCheckDeregister: CHECKS_WRITE,
@@ -84,13 +86,13 @@ export const HTTP_PERMISSIONS = {
   agentCheckUpdate: CHECKS_WRITE,
   agentHealthById: SERVICE_READ,
   agentHealthByName: SERVICE_READ,
-  eventList: { shows: (sieve: AclFilter, { name }: UserEvent) => sieve.canRead('event', name) },
+  eventList: { shows: (filter: AclFilter, { name }: UserEvent) => filter.canRead('event', name) },
   // Checked locally because this agent operates on the WAN pool directly.
   operatorKeyringList: { needs: () => [reading('keyring')] },
   operatorKeyringInstall: KEYRING_WRITE,
   operatorKeyringUse: KEYRING_WRITE,
   operatorKeyringRemove: KEYRING_WRITE,
-  internalPool: { shows: (sieve: AclFilter, { node }: PoolAgent) => sieve.canRead('node', node) },
+  internalPool: { shows: (filter: AclFilter, { node }: PoolAgent) => filter.canRead('node', node) },
 
   catalogRegister: 'servers',
   catalogDeregister: 'servers',
@@ -200,7 +202,7 @@ export type WithPart<Part extends keyof Permission> = {
 }[keyof HttpPermissions];
 
 /** Returns the permissions to check before an operation's handler runs. */
-export function needsOf(operation: string): Needs | undefined {
+export function requiredPermissionsOf(operation: string): PermissionsForNode | undefined {
   const row: Row | undefined = (HTTP_PERMISSIONS as Readonly<Record<string, Row>>)[operation];
   return typeof row === 'object' ? row.needs : undefined;
 }

@@ -125,11 +125,11 @@ export function boundedWaitMs(requestedMs: number, request: HttpRequest): number
 }
 
 /** Parses a duration to milliseconds. @throws ConsulError 400 with the given message */
-export function durationOr(text: string, complaint: string): number {
+export function durationOr(text: string, message: string): number {
   try {
     return parseDurationMs(text);
   } catch (error) {
-    if (error instanceof DurationSyntaxError) throw badRequest(complaint);
+    if (error instanceof DurationSyntaxError) throw badRequest(message);
     throw error;
   }
 }

@@ -9,7 +9,7 @@ import type { CacheKind } from '../rpc/agent-cache.ts';
 import type { JsonReply, ReadMeta, ReadReply } from '../rpc/backend.ts';
 import type { AnyEndpoint, ReadEndpoint } from '../rpc/endpoint.ts';
 import type { ListModifiers } from '../rpc/endpoints.ts';
-import { asksForCache, readCached } from './cached-read.ts';
+import { isCachedRequest, readCached } from './cached-read.ts';
 import { type ParsedReadOptions, type ReadStyle, readOptions } from './read-options.ts';
 import {
   errorReply,
@@ -57,9 +57,9 @@ export function serveRead<Args, Result>(
   render: (reply: JsonReply, headers: readonly string[]) => Reply = renderWhole,
 ): Promise<Reply> {
   const parsed = readOptions(request, style);
-  if (style.isDiscovery === true && namesPeer(request)) render = nothingOf(request, endpoint);
+  if (style.isDiscovery === true && namesPeer(request)) render = emptyResultRenderer(request, endpoint);
   const failed = (error: unknown) => failedRead(request.interruption ?? error, style);
-  if (style.cache !== undefined && asksForCache(request))
+  if (style.cache !== undefined && isCachedRequest(request))
     return readCached(request, endpoint, args, style.cache, parsed).then(
       ({ reply, headers }) => render(reply, [...successHeaders(reply.meta, parsed, style), ...headers]),
       failed,
@@ -80,7 +80,7 @@ function namesPeer(request: HttpRequest): boolean {
   return request.rawQuery !== '' && request.query.text('peer') !== '';
 }
 
-function nothingOf(request: HttpRequest, { result }: Pick<AnyEndpoint, 'result'>) {
+function emptyResultRenderer(request: HttpRequest, { result }: Pick<AnyEndpoint, 'result'>) {
   const body = renderJson(emptyJson(result), request.isPretty);
   return (_: JsonReply, headers: readonly string[]) => rawJsonReply(body, headers);
 }
@@ -110,12 +110,12 @@ type StyledOptions = ParsedReadOptions['options'];
 function orStale<R>(
   options: StyledOptions,
   style: ServeStyle,
-  ask: (options: StyledOptions) => Promise<R>,
+  read: (options: StyledOptions) => Promise<R>,
 ): Promise<R> {
-  if (style.staleWithoutLeader !== true || options.consistency === 'stale') return ask(options);
-  return ask(options).catch((error: unknown) => {
+  if (style.staleWithoutLeader !== true || options.consistency === 'stale') return read(options);
+  return read(options).catch((error: unknown) => {
     if (!(error instanceof ConsulError) || error.code !== 'no-leader') throw error;
-    return ask({ ...options, consistency: 'stale' });
+    return read({ ...options, consistency: 'stale' });
   });
 }
 

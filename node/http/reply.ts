@@ -125,7 +125,7 @@ export function metaHeaders(meta: ReadMeta, effectiveConsistency: string | undef
 }
 
 /** Anonymous callers must not learn that results were filtered. */
-export function bringsToken(token: string): boolean {
+export function hasToken(token: string): boolean {
   return token !== '' && token !== ANONYMOUS_SECRET;
 }
 
@@ -134,7 +134,7 @@ export function filteredHeaders(
   { isFiltered }: Pick<ReadMeta, 'isFiltered'>,
   token: string,
 ): readonly string[] {
-  return isFiltered === true && bringsToken(token) ? FILTERED : NO_HEADERS;
+  return isFiltered === true && hasToken(token) ? FILTERED : NO_HEADERS;
 }
 
 const FILTERED: readonly string[] = ['X-Consul-Results-Filtered-By-Acls', 'true'];
@@ -154,7 +154,7 @@ export function embeddedMeta(
     ConsistencyLevel: consistencyLevel,
     NotModified: false,
     Backend: 0,
-    ResultsFilteredByACLs: isFiltered && bringsToken(token),
+    ResultsFilteredByACLs: isFiltered && hasToken(token),
   };
 }
 

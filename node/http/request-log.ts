@@ -10,9 +10,9 @@ import { maskTokens } from './query-string.ts';
 const SECRET_IN_PATH = /^(\/v1\/acl\/(?:create|update|destroy|info|clone|list)\/)[^?]+/;
 
 export function maskedUrl(url: string): string {
-  const question = url.indexOf('?');
-  const path = (question === -1 ? url : url.slice(0, question)).replace(SECRET_IN_PATH, '$1<hidden>');
-  return question === -1 ? path : `${path}?${maskTokens(url.slice(question + 1))}`;
+  const queryStart = url.indexOf('?');
+  const path = (queryStart === -1 ? url : url.slice(0, queryStart)).replace(SECRET_IN_PATH, '$1<hidden>');
+  return queryStart === -1 ? path : `${path}?${maskTokens(url.slice(queryStart + 1))}`;
 }
 
 export function logFinished(log: Logger, incoming: Incoming, latencyMs: number): void {

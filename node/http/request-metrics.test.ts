@@ -10,14 +10,14 @@ test('counts catalog requests by outcome', async () => {
   const metrics = new Metrics();
   server = await startTestServer({}, { metrics });
   const { backend } = server;
-  backend.answer('Catalog.ListNodes', () => []);
-  backend.answer('Catalog.ListServices', () => {
+  backend.stub('Catalog.ListNodes', () => []);
+  backend.stub('Catalog.ListServices', () => {
     throw noClusterLeader();
   });
-  backend.answer('Catalog.Register', () => {
+  backend.stub('Catalog.Register', () => {
     throw badRequest('no');
   });
-  backend.answer('Status.Peers', () => []);
+  backend.stub('Status.Peers', () => []);
   await send(server, 'GET', '/v1/catalog/nodes');
   await send(server, 'GET', '/v1/catalog/nodes');
   await send(server, 'PUT', '/v1/catalog/nodes');

@@ -74,13 +74,13 @@ const TIME = defineMetric(
 
 /** Caches samples by route object, so that no metric name is built per request. */
 export function requestTimers(metrics: Metrics): (method: string, match: Route) => Sample | undefined {
-  const known = new Map<Route, Map<string, Sample>>();
+  const samples = new Map<Route, Map<string, Sample>>();
   return (method, match) => {
-    const found = known.get(match)?.get(method);
+    const found = samples.get(match)?.get(method);
     if (found !== undefined) return found;
     if (!match.handlers.has(method)) return undefined;
     const sample = metrics.sample(named(TIME, method, label(match.path)));
-    known.set(match, (known.get(match) ?? new Map<string, Sample>()).set(method, sample));
+    samples.set(match, (samples.get(match) ?? new Map<string, Sample>()).set(method, sample));
     return sample;
   };
 }

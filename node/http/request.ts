@@ -5,19 +5,19 @@ import { plainAddress } from '../../shared/ip.ts';
 import type { TokenEpochs } from '../acl/token-epochs.ts';
 import type { AgentCache } from '../rpc/agent-cache.ts';
 import type { JsonReply } from '../rpc/backend.ts';
-import { bodyPieces, drain, dropRest, readBody } from './body.ts';
+import { bodyChunks, drain, dropRest, readBody } from './body.ts';
 import { findHeader, type Incoming, type Outgoing } from './message.ts';
 import type { HttpConfig, HttpDependencies } from './options.ts';
 import { EMPTY_QUERY, QueryString } from './query-string.ts';
 import { tooLarge } from './reply.ts';
 import type { RequestTarget } from './url-path.ts';
-import type { Waits } from './waits.ts';
+import type { BlockingQueryTracker } from './waits.ts';
 
 /** Server state shared by all requests. */
 export interface HttpContext {
   readonly dependencies: HttpDependencies;
   readonly config: HttpConfig;
-  readonly waits: Waits;
+  readonly waits: BlockingQueryTracker;
   readonly cache: AgentCache<JsonReply>;
   readonly tokenEpochs: TokenEpochs;
 }
@@ -149,7 +149,7 @@ export class HttpRequest {
    */
   async *bodyStream(): AsyncGenerator<Uint8Array> {
     try {
-      yield* bodyPieces(this.#incoming);
+      yield* bodyChunks(this.#incoming);
     } catch (error) {
       throw new ConsulError('bad-request', 400, 'unexpected EOF', { cause: error });
     }

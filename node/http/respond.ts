@@ -9,9 +9,9 @@ import type { Reply, StreamReply, StreamSink } from './reply.ts';
 const INLINE_BELOW_BYTES = 4096;
 
 /** Passes the cache validity conditions to the worker thread that writes the response. */
-export const TERMS_HEADER = 'X-Proconsul-Terms';
+export const VALIDITY_HEADER = 'X-Proconsul-Terms';
 
-const PIECE_BYTES = 256 * 1024;
+const CHUNK_BYTES = 256 * 1024;
 const NO_BYTES = new Uint8Array(0);
 
 /**
@@ -27,40 +27,40 @@ export function sendReply(
 ): void {
   if (response.destroyed || response.headersSent) return;
   const compresses = mayCompress && acceptsGzip(findHeader(incoming, 'accept-encoding'));
-  const packed = compresses ? gzipBody(reply.body) : undefined;
-  if (packed === undefined) {
+  const compressed = compresses ? gzipBody(reply.body) : undefined;
+  if (compressed === undefined) {
     write(response, reply, reply.body, extra);
     return;
   }
   const headers = ['Content-Encoding', 'gzip', ...extra];
-  if (packed instanceof Promise)
-    packed.then(
+  if (compressed instanceof Promise)
+    compressed.then(
       (bytes) => write(response, reply, bytes, headers),
       () => response.destroy(),
     );
-  else write(response, reply, packed, headers);
+  else write(response, reply, compressed, headers);
 }
 
 function write(response: Outgoing, reply: Reply, body: JsonBody | string, extra: readonly string[]): void {
   if (response.destroyed) return;
   const headers = [...reply.headers, ...extra];
-  const isOwn = !(response instanceof WireResponse);
-  if (reply.closes === true && (isOwn || response.isForClient)) headers.push('Connection', 'close');
+  const isDirect = !(response instanceof WireResponse);
+  if (reply.closes === true && (isDirect || response.isForClient)) headers.push('Connection', 'close');
   if (body instanceof ChunkedBody) {
     response.writeHead(reply.status, headers);
     void writeAll(response, piecesOf(body));
     return;
   }
   const length = typeof body === 'string' ? Buffer.byteLength(body, 'utf8') : body.length;
-  if (isOwn) writeAnswer(response, reply.status, headers, body, length);
+  if (isDirect) writeResponse(response, reply.status, headers, body, length);
   else {
-    if (reply.terms !== undefined && response.isForClient) headers.push(TERMS_HEADER, reply.terms);
-    response.answer(reply.status, headers, body, length);
+    if (reply.terms !== undefined && response.isForClient) headers.push(VALIDITY_HEADER, reply.terms);
+    response.respond(reply.status, headers, body, length);
   }
 }
 
 /** @param length body length in bytes */
-export function writeAnswer(
+export function writeResponse(
   response: Outgoing,
   status: number,
   headers: string[],
@@ -71,8 +71,8 @@ export function writeAnswer(
   if (status !== 304) headers.push('Content-Length', String(length));
   response.writeHead(status, headers);
   if (typeof body === 'string' || length < INLINE_BELOW_BYTES) response.end(latin1(body, length), 'latin1');
-  else if (length <= PIECE_BYTES) response.end(body);
-  else writePieces(response, body);
+  else if (length <= CHUNK_BYTES) response.end(body);
+  else writeChunks(response, body);
 }
 
 /** Streams with backpressure. On error, aborts the response, which is the only way to signal truncation. */
@@ -95,11 +95,11 @@ export async function writeAll(response: Outgoing, pieces: AsyncIterable<Uint8Ar
 }
 
 /** Writes a large body in chunks, so that socket writes and TLS encryption do not block the event loop. */
-function writePieces(response: Outgoing, body: Uint8Array): void {
+function writeChunks(response: Outgoing, body: Uint8Array): void {
   let at = 0;
   const next = () => {
     while (!response.destroyed) {
-      const piece = body.subarray(at, at + PIECE_BYTES);
+      const piece = body.subarray(at, at + CHUNK_BYTES);
       at += piece.length;
       if (at >= body.length) {
         response.end(piece);
@@ -124,14 +124,14 @@ function latin1(body: Uint8Array | string, length: number): string {
 }
 
 /** Flushes the headers. node:http's `flushHeaders` would re-encode them as UTF-8. */
-export function beginAnswer(response: Outgoing, status: number, headers: string[]): void {
+export function beginResponse(response: Outgoing, status: number, headers: string[]): void {
   response.writeHead(status, headers);
   response.write(NO_BYTES);
 }
 
 /** Flushes the headers and passes the open response to the stream. */
 export function sendStream(response: Outgoing, reply: StreamReply, extra: readonly string[]): void {
-  beginAnswer(response, reply.status, [...reply.headers, ...extra]);
+  beginResponse(response, reply.status, [...reply.headers, ...extra]);
   if (typeof reply.stream !== 'function') {
     void writeAll(response, reply.stream);
     return;

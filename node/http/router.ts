@@ -16,7 +16,7 @@ export interface Handler {
 export type Handlers<Id extends string = string> = Readonly<Record<Id, Handler>>;
 
 /** Returns the required permissions, given the agent's node name. */
-export type Needs = (node: string) => readonly RequiredPermission[];
+export type PermissionsForNode = (node: string) => readonly RequiredPermission[];
 
 export interface Route {
   /** An exact path, or a prefix if it ends in a slash. */
@@ -26,7 +26,7 @@ export interface Route {
   /** Per method, the unsupported query parameters that would restrict a result or a write. */
   readonly refused: Map<string, readonly string[]>;
   /** Per method, the permissions checked before the handler runs. See `permissions.ts`. */
-  readonly needs: Map<string, Needs>;
+  readonly needs: Map<string, PermissionsForNode>;
   /** `OPTIONS,GET,PUT`, in the order of the operations. */
   allow: string;
   /** Fallback handler for all other methods. */
@@ -50,7 +50,7 @@ export class Router {
   constructor(
     operations: Readonly<Record<string, RoutedOperation>>,
     handlers: Handlers,
-    needsOf: (operation: string) => Needs | undefined = () => undefined,
+    needsOf: (operation: string) => PermissionsForNode | undefined = () => undefined,
   ) {
     for (const [id, operation] of Object.entries(operations)) {
       const handler = handlers[id];
@@ -73,14 +73,14 @@ export class Router {
     };
     table.set(path, route);
     const limiting: readonly string[] = route.refused.get(method) ?? RESTRICTING_PARAMETERS;
-    const taken: readonly string[] = query;
+    const supported: readonly string[] = query;
     route.refused.set(
       method,
-      limiting.filter((name) => !taken.includes(name)),
+      limiting.filter((name) => !supported.includes(name)),
     );
-    const known = route.handlers.get(method);
-    if (known === handler) return route;
-    if (known !== undefined) throw new Error(`${method} ${path} has two handlers`);
+    const existing = route.handlers.get(method);
+    if (existing === handler) return route;
+    if (existing !== undefined) throw new Error(`${method} ${path} has two handlers`);
     route.handlers.set(method, handler);
     if (handler.answersMethods === true) route.anyMethod = handler;
     route.allow += `,${method}`;

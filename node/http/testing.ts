@@ -33,19 +33,19 @@ export interface BackendCall {
   readonly options: CallOptions | ReadOptions;
 }
 
-type Answer = (args: never, options: ReadOptions) => unknown;
+type EndpointStub = (args: never, options: ReadOptions) => unknown;
 
 /** Responds from a table of stubs keyed by endpoint name, and records every call. */
 export class FakeBackend implements Backend {
   readonly calls: BackendCall[] = [];
-  readonly answers = new Map<string, Answer>();
+  readonly stubs = new Map<string, EndpointStub>();
   meta: ReadMeta = { index: 7, knownLeader: true, lastContactMs: 0 };
   /** The cache validity conditions of JSON replies. Undefined makes them uncacheable. */
   terms: string | undefined;
 
   /** Stubs an endpoint with a function that may throw or return a promise. */
-  answer(endpoint: string, answer: Answer): void {
-    this.answers.set(endpoint, answer);
+  stub(endpoint: string, answer: EndpointStub): void {
+    this.stubs.set(endpoint, answer);
   }
 
   lastCall(): BackendCall {
@@ -88,7 +88,7 @@ export class FakeBackend implements Backend {
     checkArguments(endpoint, args);
     const { name } = endpoint;
     this.calls.push({ endpoint: name, args, options });
-    const answer = this.answers.get(name);
+    const answer = this.stubs.get(name);
     if (answer === undefined) throw new Error(`no scripted reply for ${name}`);
     return answer(args as never, options as ReadOptions);
   }
@@ -388,7 +388,7 @@ export interface TestServer {
 }
 
 /** Listener options. The default port 0 picks a free port, and `tls` enables HTTPS. */
-interface TestFront extends Pick<HttpServerOptions, 'standing' | 'threads' | 'tls'> {
+interface TestListenerOptions extends Pick<HttpServerOptions, 'standing' | 'threads' | 'tls'> {
   readonly port?: number;
 }
 
@@ -396,7 +396,7 @@ interface TestFront extends Pick<HttpServerOptions, 'standing' | 'threads' | 'tl
 export async function startTestServer(
   config: Partial<HttpConfig> = {},
   overrides: Partial<HttpDependencies> = {},
-  { port = 0, ...front }: TestFront = {},
+  { port = 0, ...front }: TestListenerOptions = {},
 ): Promise<TestServer> {
   const backend = new FakeBackend();
   const agent = new FakeAgent();
@@ -417,7 +417,7 @@ export async function startTestServer(
   return { server, url: server.addresses[0]?.url ?? '', backend, agent, env };
 }
 
-export interface TestAnswer {
+export interface TestResponse {
   readonly status: number;
   /** Names in lower case. */
   readonly headers: IncomingHttpHeaders;
@@ -439,7 +439,7 @@ export function send(
   method: string,
   path: string,
   request: TestRequest = {},
-): Promise<TestAnswer> {
+): Promise<TestResponse> {
   const { hostname, port } = new URL(server.url);
   return new Promise((resolve, reject) => {
     const { body } = request;

@@ -5,7 +5,7 @@ import { chmodSync, chownSync, lstatSync, unlinkSync } from 'node:fs';
 import type { Server } from 'node:net';
 
 /** An empty field keeps the system default. */
-export interface SocketRights {
+export interface SocketPermissions {
   /** User name or numeric ID. */
   readonly user: string;
   /** Numeric group ID. */
@@ -14,29 +14,29 @@ export interface SocketRights {
   readonly mode: string;
 }
 
-const NOBODY_CARES: SocketRights = { user: '', group: '', mode: '' };
+const DEFAULT_PERMISSIONS: SocketPermissions = { user: '', group: '', mode: '' };
 
 /**
  * Starts listening; the server then emits 'listening'. No client can connect until the owner and mode are
  * set.
  * @throws Error if the owner cannot be set
  */
-export function listenAtPath(server: Server, path: string, rights?: SocketRights): void {
+export function listenAtPath(server: Server, path: string, permissions?: SocketPermissions): void {
   removeStaleSocket(path);
-  const { user, group, mode } = rights ?? NOBODY_CARES;
+  const { user, group, mode } = permissions ?? DEFAULT_PERMISSIONS;
   if (user + group + mode === '') {
     server.listen(path);
     return;
   }
-  const usual = process.umask(0o777);
+  const previousUmask = process.umask(0o777);
   try {
     server.listen(path);
   } finally {
-    process.umask(usual);
+    process.umask(previousUmask);
   }
   if (lstatSync(path, { throwIfNoEntry: false }) === undefined) return; // The server emits 'error'.
-  chownSync(path, userNumber(user), group === '' ? -1 : Number(group));
-  chmodSync(path, mode === '' ? 0o777 & ~usual : Number.parseInt(mode, 8));
+  chownSync(path, userId(user), group === '' ? -1 : Number(group));
+  chmodSync(path, mode === '' ? 0o777 & ~previousUmask : Number.parseInt(mode, 8));
 }
 
 /** Removes a socket left by an earlier run. Other file types are never removed. */
@@ -45,7 +45,7 @@ function removeStaleSocket(path: string): void {
   if (found?.isSocket()) unlinkSync(path);
 }
 
-function userNumber(user: string): number {
+function userId(user: string): number {
   if (user === '') return -1;
   if (/^\d+$/.test(user)) return Number(user);
   try {

@@ -22,9 +22,9 @@ export interface RequestTarget {
  */
 export function parseTarget(url: string): RequestTarget | undefined {
   const target = url.charCodeAt(0) === SLASH ? url : withoutOrigin(url);
-  const question = target.indexOf('?');
-  const end = question === -1 ? target.length : question;
-  const rawQuery = question === -1 ? '' : target.slice(question + 1);
+  const queryStart = target.indexOf('?');
+  const end = queryStart === -1 ? target.length : queryStart;
+  const rawQuery = queryStart === -1 ? '' : target.slice(queryStart + 1);
   let mayBeUnclean = false;
   for (let i = 0; i < end; i++) {
     const c = target.charCodeAt(i);
@@ -39,12 +39,12 @@ export function parseTarget(url: string): RequestTarget | undefined {
 
 /** Go's `path.Clean` for a rooted path, but with a trailing slash kept. */
 export function cleanPath(path: string): string {
-  const kept: string[] = [];
+  const retained: string[] = [];
   for (const part of path.split('/')) {
-    if (part === '..') kept.pop();
-    else if (part !== '' && part !== '.') kept.push(part);
+    if (part === '..') retained.pop();
+    else if (part !== '' && part !== '.') retained.push(part);
   }
-  const clean = `/${kept.join('/')}`;
+  const clean = `/${retained.join('/')}`;
   return path.endsWith('/') && clean !== '/' ? `${clean}/` : clean;
 }
 

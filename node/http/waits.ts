@@ -4,7 +4,7 @@ import { ConsulError } from '../../shared/errors.ts';
 import type { Outgoing } from './message.ts';
 
 /** Invariant: a controller is in `#open` from its creation until its response is closed. */
-export class Waits {
+export class BlockingQueryTracker {
   #isClosing = false;
   readonly #open = new Set<AbortController>();
 
@@ -28,7 +28,7 @@ export class Waits {
     return controller.signal;
   }
 
-  endAll(): void {
+  abortAll(): void {
     this.#isClosing = true;
     for (const controller of [...this.#open]) controller.abort(shuttingDown());
   }

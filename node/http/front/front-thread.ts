@@ -16,28 +16,28 @@ import { CacheValidityView } from '../../rpc/standing.ts';
 import { dropRest } from '../body.ts';
 import { type Listeners, openListeners } from '../listeners.ts';
 import { findHeader, type Incoming, type Outgoing, type PeerAddress } from '../message.ts';
-import { beginAnswer, TERMS_HEADER, writeAll, writeAnswer } from '../respond.ts';
-import { type KeptAnswer, KeptAnswers } from './kept-answers.ts';
-import { type FromFront, type FrontTask, NEVER_MS, type ToFront } from './messages.ts';
+import { beginResponse, VALIDITY_HEADER, writeAll, writeResponse } from '../respond.ts';
+import { type CachedResponse, ResponseCache } from './kept-answers.ts';
+import { type FromHttpWorker, type HttpWorkerData, NEVER_MS, type ToHttpWorker } from './messages.ts';
 import { PortStream } from './port-stream.ts';
 import { sharedBodies } from './shared-bodies.ts';
 import { sharedCounts } from './shared-counts.ts';
 
-const MAX_KNOWN_HEADS = 4096;
-const TELL_MS = 1000;
+const MAX_CACHED_HEADER_LISTS = 4096;
+const REPORT_INTERVAL_MS = 1000;
 const NO_BYTES = new Uint8Array(0);
 const BROKEN = '400 Bad Request';
 const BUSY = 'Too many requests at once, try again later.';
 
 const { clock } = realEnv;
-const task = workerData as FrontTask;
-const lists = new HeaderLists(MAX_KNOWN_HEADS);
+const task = workerData as HttpWorkerData;
+const lists = new HeaderLists(MAX_CACHED_HEADER_LISTS);
 let tls: TlsOptions | undefined = task.tls;
 let main = connectToMain();
 const shared = sharedBodies();
-const kept = task.standing && new KeptAnswers(new CacheValidityView(task.standing), clock);
+const responseCache = task.standing && new ResponseCache(new CacheValidityView(task.standing), clock);
 
-function tell(message: FromFront, ...transferred: MessagePort[]): void {
+function postToMain(message: FromHttpWorker, ...transferred: MessagePort[]): void {
   parentPort?.postMessage(message, transferred);
 }
 
@@ -52,30 +52,30 @@ function connectToMain(): Connection {
     closed: () => stream.destroy(),
   });
   connection.start(stream);
-  tell({ kind: 'requests', port: port2 }, port2);
+  postToMain({ kind: 'requests', port: port2 }, port2);
   return connection;
 }
 
 function dispatch(incoming: Incoming, response: Outgoing): void {
   const { method = 'GET', rawHeaders, socket, url = '/' } = incoming;
   const request = [method, url, ...rawHeaders];
-  let keep: ReturnType<KeptAnswers['expect']> | undefined;
-  if (kept !== undefined && method === 'GET') {
+  let keep: ReturnType<ResponseCache['prepareStore']> | undefined;
+  if (responseCache !== undefined && method === 'GET') {
     const key = request.join('\n');
-    const again = ({ body, headers, status }: KeptAnswer) =>
-      writeAnswer(response, status, [...headers], body, body.length);
-    if (kept.give(key, again)) return;
-    keep = kept.expect(key, url);
+    const writeCached = ({ body, headers, status }: CachedResponse) =>
+      writeResponse(response, status, [...headers], body, body.length);
+    if (responseCache.serve(key, writeCached)) return;
+    keep = responseCache.prepareStore(key, url);
   }
   const head = headText([`${socket.remoteAddress} ${socket.remotePort}`, ...request]);
   const source = 'body' in incoming ? incoming.body : incoming;
-  if (source instanceof Uint8Array) return void ask(head, source, response, method, { keep });
+  if (source instanceof Uint8Array) return void forwardToMain(head, source, response, method, { keep });
   const length = findHeader(incoming, 'content-length');
   const isChunked = findHeader(incoming, 'transfer-encoding') !== undefined;
-  if (!isChunked && Number(length ?? 0) === 0) ask(head, NO_BYTES, response, method, { keep });
+  if (!isChunked && Number(length ?? 0) === 0) forwardToMain(head, NO_BYTES, response, method, { keep });
   else if (!isChunked && Number(length) <= MAX_BODY_BYTES)
-    collect(source, (body) => ask(head, body, response, method));
-  else passBody(source, ask(head, undefined, response, method, { arriving: incoming }));
+    collect(source, (body) => forwardToMain(head, body, response, method));
+  else passBody(source, forwardToMain(head, undefined, response, method, { arriving: incoming }));
 }
 
 function passBody(source: Readable, stream: Stream): void {
@@ -89,53 +89,54 @@ function passBody(source: Readable, stream: Stream): void {
 }
 
 /** Buffers a body. An aborted request is dropped without calling back. */
-function collect(source: Readable, whole: (body: Uint8Array) => void): void {
+function collect(source: Readable, onComplete: (body: Uint8Array) => void): void {
   const chunks: Buffer[] = [];
   let size = 0;
   source.on('data', (chunk: Buffer) => {
     chunks.push(chunk);
     size += chunk.length;
   });
-  source.on('end', () => whole(concatChunks(chunks, size)));
+  source.on('end', () => onComplete(concatChunks(chunks, size)));
   source.on('error', () => undefined);
 }
 
-interface Asking {
+interface ForwardOptions {
   /**
    * A request whose body must be drained first: many clients read no response until they have sent
    * everything.
    */
   readonly arriving?: Incoming;
   /** Caches the response if it arrives in one piece. */
-  readonly keep?: ReturnType<KeptAnswers['expect']> | undefined;
+  readonly keep?: ReturnType<ResponseCache['prepareStore']> | undefined;
 }
 
 /** @param body undefined if the caller writes the body to the returned stream */
-function ask(
+function forwardToMain(
   head: string,
   body: Uint8Array | undefined,
   response: Outgoing,
   method: string,
-  { arriving, keep }: Asking = {},
+  { arriving, keep }: ForwardOptions = {},
 ): Stream {
   if (!main.isUsable || main.isFull) main = connectToMain();
   const listener: StreamListener = {
     answered(status, text, body) {
-      const answer = body instanceof Uint8Array ? shared(body) : body;
+      const responseBody = body instanceof Uint8Array ? shared(body) : body;
       const headers = [...lists.parse(text)];
-      const at = headers.lastIndexOf(TERMS_HEADER);
+      const at = headers.lastIndexOf(VALIDITY_HEADER);
       if (at !== -1) {
         const [, terms = ''] = headers.splice(at, 2);
-        if (answer instanceof Uint8Array) keep?.({ status, headers: [...headers], body: answer }, terms);
+        if (responseBody instanceof Uint8Array)
+          keep?.({ status, headers: [...headers], body: responseBody }, terms);
       }
-      const write = () => writeOut(response, method, status, headers, answer);
+      const write = () => writeOut(response, method, status, headers, responseBody);
       if (arriving === undefined) write();
       else void dropRest(arriving).then(write);
     },
     closed(error) {
       if (error === undefined) return;
       if (error.kind !== 'not-sent' || response.headersSent || response.destroyed) response.destroy();
-      else writeAnswer(response, 503, ['Connection', 'close'], BUSY, BUSY.length);
+      else writeResponse(response, 503, ['Connection', 'close'], BUSY, BUSY.length);
     },
   };
   const stream = main.request(head, body ?? NO_BYTES, listener, body !== undefined);
@@ -146,9 +147,9 @@ function ask(
 function writeOut(response: Outgoing, method: string, status: number, headers: string[], body: Body): void {
   try {
     if (!(body instanceof Uint8Array)) {
-      beginAnswer(response, status, headers);
+      beginResponse(response, status, headers);
       void writeAll(response, body);
-    } else if (method !== 'HEAD') writeAnswer(response, status, headers, body, body.length);
+    } else if (method !== 'HEAD') writeResponse(response, status, headers, body, body.length);
     else {
       response.writeHead(status, headers);
       response.end();
@@ -160,10 +161,10 @@ function writeOut(response: Outgoing, method: string, status: number, headers: s
 }
 
 /** Relays a gateway connection's raw bytes to and from the main thread. */
-function passOn(socket: Duplex & PeerAddress, firstBytes: Buffer): void {
+function relayGateway(socket: Duplex & PeerAddress, firstBytes: Buffer): void {
   const { port1, port2 } = new MessageChannel();
   const { remoteAddress, remotePort } = socket;
-  tell({ kind: 'gateway', port: port2, remoteAddress, remotePort }, port2);
+  postToMain({ kind: 'gateway', port: port2, remoteAddress, remotePort }, port2);
   socket.unshift(firstBytes);
   const stream = new PortStream(port1);
   socket.on('error', () => undefined);
@@ -184,23 +185,23 @@ async function run(): Promise<void> {
         dispatch(incoming, response);
       } catch {
         // For example, a header that cannot be forwarded.
-        writeAnswer(response, 400, ['Connection', 'close'], BROKEN, BROKEN.length);
+        writeResponse(response, 400, ['Connection', 'close'], BROKEN, BROKEN.length);
       }
     },
-    openGateway: passOn,
+    openGateway: relayGateway,
     sharing: { count },
   });
-  parentPort?.on('message', (message: ToFront) => {
+  parentPort?.on('message', (message: ToHttpWorker) => {
     if (message.kind === 'tls') ({ tls } = message);
     else if (message.kind === 'limit') listeners.setMaxConnectionsPerClient(message.maxConnectionsPerClient);
-    else void listeners.close(message.graceMs).then(() => tell({ kind: 'closed' }));
+    else void listeners.close(message.graceMs).then(() => postToMain({ kind: 'closed' }));
   });
-  if (kept !== undefined)
-    repeat(clock, TELL_MS, () => {
-      const requests = kept.takeServed();
-      if (requests.length > 0) tell({ kind: 'served', requests });
+  if (responseCache !== undefined)
+    repeat(clock, REPORT_INTERVAL_MS, () => {
+      const requests = responseCache.takeServed();
+      if (requests.length > 0) postToMain({ kind: 'served', requests });
     });
-  tell({ kind: 'listening' });
+  postToMain({ kind: 'listening' });
 }
 
 // A rejection terminates the worker, which the main thread detects.

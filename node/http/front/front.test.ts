@@ -26,9 +26,9 @@ afterEach(async () => {
 describe('HTTP worker threads', () => {
   test('respond like the main thread', async () => {
     const server = await start();
-    server.backend.answer('Status.Leader', () => '127.0.0.1:8300');
-    server.backend.answer('KVS.Apply', ({ value }: { value: Uint8Array }) => value.length === 100_000);
-    server.backend.answer('KVS.List', () => {
+    server.backend.stub('Status.Leader', () => '127.0.0.1:8300');
+    server.backend.stub('KVS.Apply', ({ value }: { value: Uint8Array }) => value.length === 100_000);
+    server.backend.stub('KVS.List', () => {
       throw badRequest('no');
     });
     expect(await send(server, 'GET', '/v1/status/leader')).toMatchObject({
@@ -44,35 +44,35 @@ describe('HTTP worker threads', () => {
   });
 
   test('serve a cached response until it is invalidated, and report it in metrics', async () => {
-    const standing = new CacheValidity();
+    const cacheValidity = new CacheValidity();
     const metrics = new Metrics();
-    const server = await start({}, { metrics }, { threads: 1, standing });
+    const server = await start({}, { metrics }, { threads: 1, standing: cacheValidity });
     const { backend } = server;
     let value = 0;
-    backend.answer('Catalog.ListNodes', () => [++value]);
+    backend.stub('Catalog.ListNodes', () => [++value]);
     const asked = async (token = '') => {
       const headers = { 'x-consul-token': token };
       const { headers: got, status, text } = await send(server, 'GET', '/v1/catalog/nodes', { headers });
       expect([status, got['x-consul-index'], got['x-proconsul-terms']]).toEqual([200, '7', undefined]);
       return JSON.parse(text)[0];
     };
-    const mark = standing.allocate() ?? 0;
-    backend.terms = standing.terms(mark);
+    const mark = cacheValidity.allocate() ?? 0;
+    backend.terms = cacheValidity.terms(mark);
     expect([await asked(), await asked()]).toEqual([1, 2]);
-    standing.setLease(1e6);
+    cacheValidity.setLease(1e6);
     expect([await asked(), await asked(), await asked('other')]).toEqual([2, 2, 3]);
-    standing.invalidate(mark);
+    cacheValidity.invalidate(mark);
     expect([await asked(), await asked()]).toEqual([4, 5]);
-    backend.terms = standing.terms(standing.allocate() ?? 0);
+    backend.terms = cacheValidity.terms(cacheValidity.allocate() ?? 0);
     expect([await asked(), await asked()]).toEqual([6, 6]);
-    backend.answer('KVS.List', () => 'x'.repeat(300_000));
+    backend.stub('KVS.List', () => 'x'.repeat(300_000));
     const long = await send(server, 'GET', '/v1/kv/?recurse');
     expect([long.text.length, long.headers['x-proconsul-terms']]).toEqual([300_002, undefined]);
     const withBody = await send(server, 'GET', '/v1/catalog/nodes', { body: 'x' });
     expect([withBody.text, withBody.headers['x-proconsul-terms']]).toEqual(['[7]', undefined]);
-    standing.invalidateAll();
+    cacheValidity.invalidateAll();
     expect([await asked(), await asked()]).toEqual([8, 8]);
-    standing.setLease(0);
+    cacheValidity.setLease(0);
     expect(await asked()).toBe(9);
     await eventually(async () => {
       const { Counters } = metrics.report();
@@ -84,11 +84,11 @@ describe('HTTP worker threads', () => {
     const server = await start({}, {}, { threads });
     const asked: string[] = [];
     const written = Promise.withResolvers<boolean>();
-    server.backend.answer('KVS.Apply', () => {
+    server.backend.stub('KVS.Apply', () => {
       asked.push('write');
       return written.promise;
     });
-    server.backend.answer('KVS.Get', () => {
+    server.backend.stub('KVS.Get', () => {
       asked.push('read');
       return undefined;
     });
@@ -113,7 +113,7 @@ describe('HTTP worker threads', () => {
       CreateIndex: 1,
       ModifyIndex: 1,
     };
-    server.backend.answer('KVS.List', () => Array.from({ length: 2000 }, () => entry));
+    server.backend.stub('KVS.List', () => Array.from({ length: 2000 }, () => entry));
     const { bytes, headers } = await send(server, 'GET', '/v1/kv/?recurse');
     expect(bytes.length).toBeGreaterThan(8_000_000);
     expect(headers['x-test']).toBe('ü');
@@ -125,7 +125,7 @@ describe('HTTP worker threads', () => {
     const server = await start({ allowWriteHttpFrom: ['10.0.0.0/8'] });
     expect((await send(server, 'PUT', '/v1/kv/a')).text).toBe('Access is restricted');
     let signal: AbortSignal | undefined;
-    server.backend.answer('KVS.Get', (_args, options: ReadOptions) => {
+    server.backend.stub('KVS.Get', (_args, options: ReadOptions) => {
       ({ signal } = options);
       return new Promise(() => undefined);
     });
@@ -141,13 +141,13 @@ describe('HTTP worker threads', () => {
     const server = await start();
     const { hostname, port } = new URL(server.url);
     const socket = createConnection({ host: hostname, port: Number(port) }).pause();
-    const answer = Promise.withResolvers<string>();
-    socket.on('error', answer.reject);
+    const res = Promise.withResolvers<string>();
+    socket.on('error', res.reject);
     const sent = (bytes: string | Uint8Array) => new Promise((resolve) => socket.write(bytes, resolve));
     await sent('PUT /v1/kv/a HTTP/1.1\r\nHost: a\r\nContent-Length: 14000000\r\n\r\n');
     for (let i = 0; i < 14; i++) await sent(new Uint8Array(1_000_000));
-    socket.on('data', (bytes) => answer.resolve(bytes.toString('latin1', 0, 12))).resume();
-    expect(await answer.promise).toBe('HTTP/1.1 413');
+    socket.on('data', (bytes) => res.resolve(bytes.toString('latin1', 0, 12))).resume();
+    expect(await res.promise).toBe('HTTP/1.1 413');
     socket.destroy();
   });
 
@@ -176,9 +176,9 @@ describe('HTTP worker threads', () => {
 
   test('fail only the affected request on an invalid header', async () => {
     const server = await start({ responseHeaders: { 'not a name': 'x' } });
-    server.backend.answer('Status.Leader', () => '127.0.0.1:8300');
+    server.backend.stub('Status.Leader', () => '127.0.0.1:8300');
     let signal: AbortSignal | undefined;
-    server.backend.answer('KVS.Get', (_args, options: ReadOptions) => {
+    server.backend.stub('KVS.Get', (_args, options: ReadOptions) => {
       ({ signal } = options);
       return new Promise(() => undefined);
     });

@@ -10,19 +10,25 @@ import { type FromServing, keepServing, startThread } from '../../threads.ts';
 import { type Listeners, type ListenersOptions, openListeners } from '../listeners.ts';
 import { readRequest, WireResponse } from '../message.ts';
 import type { ListenAddress } from '../options.ts';
-import { type FromFront, type FrontTask, NEVER_MS, type Served, type ToFront } from './messages.ts';
+import {
+  type CacheHits,
+  type FromHttpWorker,
+  type HttpWorkerData,
+  NEVER_MS,
+  type ToHttpWorker,
+} from './messages.ts';
 import { PortStream } from './port-stream.ts';
 import { COUNTS_BYTES, forgetCounts } from './shared-counts.ts';
 
-const MAX_KNOWN_HEADS = 4096;
+const MAX_CACHED_HEADER_LISTS = 4096;
 /** Polling interval for certificates renewed on disk or by the servers. */
-const TLS_LOOK_MS = 1000;
+const TLS_POLL_MS = 1000;
 
-export interface FrontOptions extends ListenersOptions {
+export interface WorkerListenersOptions extends ListenersOptions {
   /** Invalidates the workers' response caches. Undefined disables caching. */
   readonly standing: CacheValidity | undefined;
   /** Receives the counts of requests that workers served from their caches. */
-  readonly served: (requests: Served) => void;
+  readonly served: (requests: CacheHits) => void;
 }
 
 /**
@@ -30,16 +36,20 @@ export interface FrontOptions extends ListenersOptions {
  *
  * @throws Error see `openListeners`
  */
-export async function openFront(options: FrontOptions, threads: number, log: Logger): Promise<Listeners> {
+export async function openWorkerListeners(
+  options: WorkerListenersOptions,
+  threads: number,
+  log: Logger,
+): Promise<Listeners> {
   const { clock, listen, settings, tls } = options;
-  const isHere = (address: ListenAddress) => 'path' in address;
+  const isUnixSocket = (address: ListenAddress) => 'path' in address;
   // Workers bind with SO_REUSEPORT, which could hide a conflict with another process. An exclusive trial bind
   // detects it.
-  const tried = await openListeners({ ...options, listen: listen.filter((each) => !isHere(each)) });
+  const tried = await openListeners({ ...options, listen: listen.filter((each) => !isUnixSocket(each)) });
   await tried.close(0);
   const counts = new SharedArrayBuffer(COUNTS_BYTES);
-  const shown = { tls: tls(), maxConnectionsPerClient: settings.maxConnectionsPerClient };
-  const task = (): FrontTask => ({
+  const published = { tls: tls(), maxConnectionsPerClient: settings.maxConnectionsPerClient };
+  const task = (): HttpWorkerData => ({
     listen: tried.addresses.map(({ host, port, url }) => ({
       host,
       port,
@@ -48,10 +58,10 @@ export async function openFront(options: FrontOptions, threads: number, log: Log
     settings: {
       blockEndpoints: settings.blockEndpoints,
       httpsHandshakeTimeoutMs: settings.httpsHandshakeTimeoutMs,
-      maxConnectionsPerClient: shown.maxConnectionsPerClient,
+      maxConnectionsPerClient: published.maxConnectionsPerClient,
       maxHeaderBytes: settings.maxHeaderBytes,
     },
-    tls: shown.tls,
+    tls: published.tls,
     counts,
     ownCounts: new SharedArrayBuffer(COUNTS_BYTES),
     standing: options.standing?.memory,
@@ -62,60 +72,66 @@ export async function openFront(options: FrontOptions, threads: number, log: Log
     worker.on('exit', () => forgetCounts(counts, begun.ownCounts));
     return worker;
   };
-  const heard = (message: Exclude<FromFront, FromServing>) => {
+  const onMessage = (message: Exclude<FromHttpWorker, FromServing>) => {
     switch (message.kind) {
       case 'served':
         for (const served of message.requests) options.served(served);
         break;
       case 'requests':
-        answerRequests(new PortStream(message.port), options);
+        serveForwardedRequests(new PortStream(message.port), options);
         break;
       case 'gateway':
         options.openGateway(new PortStream(message.port, message), Buffer.alloc(0));
     }
   };
   const failed = (error: unknown) => log.error('HTTP worker thread failed', { error: messageOf(error) });
-  const serving = await keepServing<ToFront, FromFront>({ clock, count: threads, start, heard, failed });
-  let here: Listeners;
+  const serving = await keepServing<ToHttpWorker, FromHttpWorker>({
+    clock,
+    count: threads,
+    start,
+    heard: onMessage,
+    failed,
+  });
+  let unixListeners: Listeners;
   try {
     // Open these last: a client that gets a response on one address expects the others to be ready.
-    here = await openListeners({ ...options, listen: listen.filter(isHere) });
+    unixListeners = await openListeners({ ...options, listen: listen.filter(isUnixSocket) });
   } catch (error) {
     await serving.close({ kind: 'close', graceMs: 0 }, 0);
     throw error;
   }
-  const lookAtTls = () => {
+  const refreshTls = () => {
     const now = tls();
-    if (now === shown.tls) return;
-    shown.tls = now;
+    if (now === published.tls) return;
+    published.tls = now;
     serving.tell({ kind: 'tls', tls: now });
   };
-  const watch = repeat(clock, TLS_LOOK_MS, lookAtTls);
-  const addresses = listen.map((each) => (isHere(each) ? here : tried).addresses);
+  const watch = repeat(clock, TLS_POLL_MS, refreshTls);
+  const addresses = listen.map((each) => (isUnixSocket(each) ? unixListeners : tried).addresses);
   return {
     addresses: listen.map((each, i) => {
       const among = addresses[i] ?? [];
       return among[
-        listen.slice(0, i).filter((other) => isHere(other) === isHere(each)).length
+        listen.slice(0, i).filter((other) => isUnixSocket(other) === isUnixSocket(each)).length
       ] as (typeof among)[0];
     }),
     setMaxConnectionsPerClient(maxConnectionsPerClient) {
       // Called on reload, which may also have changed the certificates.
-      lookAtTls();
-      shown.maxConnectionsPerClient = maxConnectionsPerClient;
-      here.setMaxConnectionsPerClient(maxConnectionsPerClient);
+      refreshTls();
+      published.maxConnectionsPerClient = maxConnectionsPerClient;
+      unixListeners.setMaxConnectionsPerClient(maxConnectionsPerClient);
       serving.tell({ kind: 'limit', maxConnectionsPerClient });
     },
     async close(graceMs) {
       watch.cancel();
-      await Promise.all([here.close(graceMs), serving.close({ kind: 'close', graceMs }, graceMs)]);
+      await Promise.all([unixListeners.close(graceMs), serving.close({ kind: 'close', graceMs }, graceMs)]);
     },
   };
 }
 
 /** Serves requests forwarded by a worker. The first line of each head is the client's address and port. */
-function answerRequests(port: PortStream, { clock, dispatch }: ListenersOptions): void {
-  const lists = new HeaderLists(MAX_KNOWN_HEADS);
+function serveForwardedRequests(port: PortStream, { clock, dispatch }: ListenersOptions): void {
+  const lists = new HeaderLists(MAX_CACHED_HEADER_LISTS);
   const connection = new Connection({
     clock,
     hello: { service: 'http' },

@@ -3,37 +3,37 @@
 import type { Clock } from '../../../shared/env.ts';
 import { LruCache } from '../../../shared/lru-cache.ts';
 import type { CacheValidityView, ValidityCheck } from '../../rpc/standing.ts';
-import type { Served } from './messages.ts';
+import type { CacheHits } from './messages.ts';
 
 /** Entry TTL. The main thread must see that a query is still in use, and may have enabled request logging. */
-const LONGEST_MS = 1000;
-const MAX_ANSWERS = 8192;
+const TTL_MS = 1000;
+const MAX_ENTRIES = 8192;
 const MAX_BYTES = 32 << 20;
 
-export interface KeptAnswer {
+export interface CachedResponse {
   readonly status: number;
   readonly headers: readonly string[];
   readonly body: Uint8Array;
 }
 
-interface Entry extends KeptAnswer {
+interface Entry extends CachedResponse {
   readonly bytes: number;
   readonly url: string;
-  readonly stands: ValidityCheck;
-  readonly endsMs: number;
+  readonly isValid: ValidityCheck;
+  readonly expiresAtMs: number;
 }
 
-export class KeptAnswers {
-  readonly #standing: CacheValidityView;
+export class ResponseCache {
+  readonly #validity: CacheValidityView;
   readonly #clock: Clock;
-  readonly #entries = new LruCache<string, Entry>(MAX_ANSWERS, {
+  readonly #entries = new LruCache<string, Entry>(MAX_ENTRIES, {
     maxBytes: MAX_BYTES,
     bytesOf: ({ bytes }, key) => key.length + bytes,
   });
-  #served = new Map<string, Served>();
+  #served = new Map<string, CacheHits>();
 
-  constructor(standing: CacheValidityView, clock: Clock) {
-    this.#standing = standing;
+  constructor(validity: CacheValidityView, clock: Clock) {
+    this.#validity = validity;
     this.#clock = clock;
   }
 
@@ -42,11 +42,11 @@ export class KeptAnswers {
    * @param request the cache key: method, target and all headers
    * @returns whether it was a hit
    */
-  give(request: string, write: (answer: KeptAnswer) => void): boolean {
+  serve(request: string, write: (response: CachedResponse) => void): boolean {
     const entry = this.#entries.get(request);
     if (entry === undefined) return false;
     const startedMs = this.#clock.monotonicMs();
-    if (startedMs >= entry.endsMs || !entry.stands()) {
+    if (startedMs >= entry.expiresAtMs || !entry.isValid()) {
       this.#entries.delete(request);
       return false;
     }
@@ -59,19 +59,26 @@ export class KeptAnswers {
   }
 
   /** Call before forwarding a request to the main thread. @returns a callback that caches the response */
-  expect(request: string, url: string): (answer: KeptAnswer, terms: string) => void {
-    const taken = this.#standing.capture();
-    const endsMs = this.#clock.monotonicMs() + LONGEST_MS;
-    return (answer, terms) => {
+  prepareStore(request: string, url: string): (response: CachedResponse, terms: string) => void {
+    const taken = this.#validity.capture();
+    const expiresAtMs = this.#clock.monotonicMs() + TTL_MS;
+    return (response, terms) => {
       // Copy a slice so that the entry does not retain a much larger buffer.
-      const isAlone = answer.body.buffer.byteLength === answer.body.length;
-      const body = isAlone ? answer.body : new Uint8Array(answer.body);
-      this.#entries.set(request, { ...answer, body, bytes: body.length, url, stands: taken(terms), endsMs });
+      const ownsBuffer = response.body.buffer.byteLength === response.body.length;
+      const body = ownsBuffer ? response.body : new Uint8Array(response.body);
+      this.#entries.set(request, {
+        ...response,
+        body,
+        bytes: body.length,
+        url,
+        isValid: taken(terms),
+        expiresAtMs,
+      });
     };
   }
 
   /** Returns and resets the hit counts. */
-  takeServed(): readonly Served[] {
+  takeServed(): readonly CacheHits[] {
     const served = [...this.#served.values()];
     this.#served = new Map();
     return served;

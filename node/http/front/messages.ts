@@ -12,7 +12,7 @@ import type { ListenersOptions } from '../listeners.ts';
 export const NEVER_MS = 2 ** 31 - 1;
 
 /** A worker's startup data. */
-export interface FrontTask extends Pick<ListenersOptions, 'listen'> {
+export interface HttpWorkerData extends Pick<ListenersOptions, 'listen'> {
   readonly settings: Pick<
     ListenersOptions['settings'],
     'blockEndpoints' | 'httpsHandshakeTimeoutMs' | 'maxConnectionsPerClient' | 'maxHeaderBytes'
@@ -26,21 +26,21 @@ export interface FrontTask extends Pick<ListenersOptions, 'listen'> {
 }
 
 /** A worker's cache hits for one request target. */
-export interface Served {
+export interface CacheHits {
   readonly url: string;
   times: number;
   /** Total over all hits. */
   tookMs: number;
 }
 
-export type ToFront =
+export type ToHttpWorker =
   | { readonly kind: 'tls'; readonly tls: TlsOptions | undefined }
   | { readonly kind: 'limit'; readonly maxConnectionsPerClient: number }
   | { readonly kind: 'close'; readonly graceMs: number };
 
-export type FromFront =
+export type FromHttpWorker =
   | FromServing
-  | { readonly kind: 'served'; readonly requests: readonly Served[] }
+  | { readonly kind: 'served'; readonly requests: readonly CacheHits[] }
   /** Carries the `shared/wire` connection for forwarded requests. */
   | { readonly kind: 'requests'; readonly port: MessagePort }
   /** A gateway connection that is relayed to the main thread. */

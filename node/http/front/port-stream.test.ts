@@ -6,11 +6,11 @@ import { PortStream } from './port-stream.ts';
 test('in-flight bytes stay within the window regardless of write size', async () => {
   const { port1, port2 } = new MessageChannel();
   const stream = new PortStream(port1);
-  const answer = new Uint8Array(200_000);
+  const response = new Uint8Array(200_000);
   const came: number[] = [];
   port2.on('message', ({ length }: Uint8Array) => came.push(length));
   stream.cork();
-  for (let i = 0; i < 100; i++) stream.write(answer);
+  for (let i = 0; i < 100; i++) stream.write(response);
   stream.uncork();
   await eventually(() => came.length > 0, 'the first bytes');
   expect(came[0]).toBeLessThan(1_300_000);

@@ -7,7 +7,7 @@ import type { PeerAddress } from '../message.ts';
 /** Flow control window: the limit on unacknowledged bytes. */
 const WINDOW_BYTES = 1024 * 1024;
 /** The reader acknowledges after consuming this many bytes. */
-const TOLD_BYTES = WINDOW_BYTES / 4;
+const ACK_BYTES = WINDOW_BYTES / 4;
 
 type Callback = (error?: Error | null) => void;
 
@@ -20,8 +20,8 @@ export class PortStream extends Duplex {
   readonly remotePort: number | undefined;
   readonly #port: MessagePort;
   #sentBytes = 0;
-  #takenBytes = 0;
-  #whenTaken: Callback | undefined;
+  #consumedBytes = 0;
+  #onAck: Callback | undefined;
 
   constructor(port: MessagePort, peer: PeerAddress = {}) {
     super();
@@ -35,20 +35,20 @@ export class PortStream extends Duplex {
   #receive(message: Uint8Array | number | null): void {
     if (typeof message === 'number') {
       this.#sentBytes -= message;
-      const go = this.#whenTaken;
-      this.#whenTaken = undefined;
+      const go = this.#onAck;
+      this.#onAck = undefined;
       go?.();
     } else if (message === null) this.push(null);
     else {
-      this.#takenBytes += message.length;
+      this.#consumedBytes += message.length;
       if (this.push(Buffer.from(message.buffer, message.byteOffset, message.length))) this._read();
     }
   }
 
   override _read(): void {
-    if (this.#takenBytes < TOLD_BYTES) return;
-    this.#port.postMessage(this.#takenBytes);
-    this.#takenBytes = 0;
+    if (this.#consumedBytes < ACK_BYTES) return;
+    this.#port.postMessage(this.#consumedBytes);
+    this.#consumedBytes = 0;
   }
 
   override _write(chunk: Buffer, _encoding: string, done: Callback): void {
@@ -89,6 +89,6 @@ export class PortStream extends Duplex {
     this.#port.postMessage(bytes, [bytes.buffer]);
     const next = to < chunks.length ? () => this.#send(chunks, done, to) : done;
     if (this.#sentBytes < WINDOW_BYTES) next();
-    else this.#whenTaken = next;
+    else this.#onAck = next;
   }
 }

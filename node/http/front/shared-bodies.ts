@@ -5,18 +5,18 @@ import { LruCache } from '../../../shared/lru-cache.ts';
 
 /** Smaller bodies are written together with their headers. */
 const SHARED_FROM_BYTES = 4096;
-const MAX_KNOWN = 4096;
+const MAX_ENTRIES = 4096;
 
 /** @returns a function that interns a body in a buffer of its own */
 export function sharedBodies(): (body: Uint8Array) => Uint8Array {
-  const known = new LruCache<string, WeakRef<Uint8Array>>(MAX_KNOWN);
+  const interned = new LruCache<string, WeakRef<Uint8Array>>(MAX_ENTRIES);
   return (body) => {
     if (body.length < SHARED_FROM_BYTES) return body;
     const key = `${body.length} ${crc32(body)}`;
-    const same = known.get(key)?.deref();
+    const same = interned.get(key)?.deref();
     if (same !== undefined && Buffer.compare(same, body) === 0) return same;
     const own = new Uint8Array(body);
-    known.set(key, new WeakRef(own));
+    interned.set(key, new WeakRef(own));
     return own;
   };
 }

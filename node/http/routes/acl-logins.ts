@@ -20,7 +20,7 @@ import { booleanReply, jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import type { Handlers } from '../router.ts';
 import { bodyOf, sameId, serveOne } from './acl-parts.ts';
-import { callOptions, decodeBytes, requiredPart, write } from './parts.ts';
+import { callOptions, decodeBytes, requiredPathParameter, write } from './parts.ts';
 
 export type LoginOperation = Extract<
   keyof typeof ACL_OPERATIONS,
@@ -37,15 +37,20 @@ export const aclLoginHandlers: Handlers<LoginOperation> = {
     return jsonReply(await write(request, aclAuthMethodSet, { method }), request.isPretty);
   },
   aclAuthMethod: (request) =>
-    serveOne(request, aclAuthMethodRead, { name: requiredPart(request, MISSING_METHOD) }, 'auth method'),
+    serveOne(
+      request,
+      aclAuthMethodRead,
+      { name: requiredPathParameter(request, MISSING_METHOD) },
+      'auth method',
+    ),
   aclAuthMethodUpdate: async (request) => {
-    const name = requiredPart(request, MISSING_METHOD);
+    const name = requiredPathParameter(request, MISSING_METHOD);
     const given = await bodyOf(request, AuthMethodRequest, 'AuthMethod');
     const method = { ...given, Name: sameId(given.Name, name, 'AuthMethod Name') };
     return jsonReply(await write(request, aclAuthMethodSet, { method }), request.isPretty);
   },
   aclAuthMethodDelete: async (request) => {
-    const name = requiredPart(request, MISSING_METHOD);
+    const name = requiredPathParameter(request, MISSING_METHOD);
     return booleanReply(await write(request, aclAuthMethodDelete, { name }), request.isPretty);
   },
 
@@ -58,15 +63,20 @@ export const aclLoginHandlers: Handlers<LoginOperation> = {
     return jsonReply(await write(request, aclBindingRuleSet, { rule, isNew: true }), request.isPretty);
   },
   aclBindingRule: (request) =>
-    serveOne(request, aclBindingRuleRead, { id: requiredPart(request, MISSING_RULE) }, 'binding rule'),
+    serveOne(
+      request,
+      aclBindingRuleRead,
+      { id: requiredPathParameter(request, MISSING_RULE) },
+      'binding rule',
+    ),
   aclBindingRuleUpdate: async (request) => {
-    const id = requiredPart(request, MISSING_RULE);
+    const id = requiredPathParameter(request, MISSING_RULE);
     const given = await bodyOf(request, BindingRuleRequest, 'BindingRule');
     const rule = { ...given, ID: sameId(given.ID, id, 'BindingRule ID') };
     return jsonReply(await write(request, aclBindingRuleSet, { rule, isNew: false }), request.isPretty);
   },
   aclBindingRuleDelete: async (request) => {
-    const id = requiredPart(request, MISSING_RULE);
+    const id = requiredPathParameter(request, MISSING_RULE);
     return booleanReply(await write(request, aclBindingRuleDelete, { id }), request.isPretty);
   },
 

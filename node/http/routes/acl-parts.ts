@@ -14,7 +14,7 @@ export function aclDisabled(): never {
 }
 
 /** Wraps handlers to return 401 while ACLs are disabled. */
-export function whileOn<Id extends string>(handlers: Handlers<Id>): Handlers<Id> {
+export function requiringAcls<Id extends string>(handlers: Handlers<Id>): Handlers<Id> {
   const guarded = new Map(
     Object.values<Handler>(handlers).map((handler): [Handler, Handler] => [
       handler,

@@ -13,35 +13,39 @@ import { jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import { decodeBytes } from './parts.ts';
 
-const MOST_QUESTIONS = 64;
-const Questions = listOf(AuthorizationRequest);
+const MAX_AUTHORIZATIONS = 64;
+const Authorizations = listOf(AuthorizationRequest);
 
-export const aclQuestionHandlers = {
+export const aclAuthorizeHandlers = {
   aclAuthorize: async (request: HttpRequest): Promise<Reply> => {
-    const questions = await questionsOf(request);
+    const authorizations = await readAuthorizations(request);
     const caller = await request.context.dependencies.callers(request.token());
-    const answers = questions.map((question) => ({
-      ...shown(question),
-      Allow: has(caller, parsePermission(question)),
+    const results = authorizations.map((authorization) => ({
+      ...shown(authorization),
+      Allow: has(caller, parsePermission(authorization)),
     }));
-    return jsonReply(answers, request.isPretty);
+    return jsonReply(results, request.isPretty);
   },
   aclExplain: async (request: HttpRequest): Promise<Reply> => {
-    const questions = await questionsOf(request);
-    const caller = await callerMeant(request, request.query.text('accessor'));
-    const answers = questions.map((question) => ({
-      ...shown(question),
-      ...explainPermission(caller, parsePermission(question)),
+    const authorizations = await readAuthorizations(request);
+    const caller = await targetCaller(request, request.query.text('accessor'));
+    const results = authorizations.map((authorization) => ({
+      ...shown(authorization),
+      ...explainPermission(caller, parsePermission(authorization)),
     }));
-    return jsonReply(answers, request.isPretty);
+    return jsonReply(results, request.isPretty);
   },
 };
 
 /** @throws ConsulError 400 */
-async function questionsOf(request: HttpRequest): Promise<readonly AuthorizationRequest[]> {
-  const questions = decodeBytes(await request.jsonBody(), Questions, 'Failed to decode request body: ');
-  if (questions.length <= MOST_QUESTIONS) return questions;
-  throw badRequest(`Refusing to process more than ${MOST_QUESTIONS} authorizations at once`);
+async function readAuthorizations(request: HttpRequest): Promise<readonly AuthorizationRequest[]> {
+  const authorizations = decodeBytes(
+    await request.jsonBody(),
+    Authorizations,
+    'Failed to decode request body: ',
+  );
+  if (authorizations.length <= MAX_AUTHORIZATIONS) return authorizations;
+  throw badRequest(`Refusing to process more than ${MAX_AUTHORIZATIONS} authorizations at once`);
 }
 
 function shown({ Access, Resource, Segment }: AuthorizationRequest) {
@@ -52,7 +56,7 @@ function shown({ Access, Resource, Segment }: AuthorizationRequest) {
  * Resolves the token with this accessor, which the servers authorize the requester to read. Defaults to the
  * requester.
  */
-async function callerMeant(request: HttpRequest, accessor: string): Promise<Caller> {
+async function targetCaller(request: HttpRequest, accessor: string): Promise<Caller> {
   const { config, dependencies } = request.context;
   if (accessor === '') return dependencies.callers(request.token());
   const { options } = readOptions(request, { neverBlocks: true });

@@ -7,7 +7,7 @@ import { type IdentityPolicy, renderTemplate } from '../../acl/identities.ts';
 import { describeTemplates, templateProblem } from '../../acl/templates.ts';
 import { jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
-import { decodeBytes, requiredPart } from './parts.ts';
+import { decodeBytes, requiredPathParameter } from './parts.ts';
 
 const MISSING_NAME = 'Missing templated policy Name';
 
@@ -17,13 +17,13 @@ export const aclTemplateHandlers = {
     return jsonReply(Object.fromEntries(entries), request.isPretty);
   },
   aclTemplatedPolicy(request: HttpRequest): Reply {
-    const name = requiredPart(request, MISSING_NAME);
+    const name = requiredPathParameter(request, MISSING_NAME);
     const template = describeTemplates().find(({ TemplateName }) => TemplateName === name);
     if (template === undefined) throw badRequest(`Invalid templated policy Name: ${name}`);
     return jsonReply(template, request.isPretty);
   },
   async aclTemplatedPolicyPreview(request: HttpRequest): Promise<Reply> {
-    const TemplateName = requiredPart(request, MISSING_NAME);
+    const TemplateName = requiredPathParameter(request, MISSING_NAME);
     const body = await request.jsonBody();
     const variables =
       body.length === 0 ? {} : decodeBytes(body, TemplateVariables, 'Failed to decode request body: ');

@@ -47,15 +47,15 @@ import {
 import type { HttpRequest } from '../request.ts';
 import type { Handlers } from '../router.ts';
 import { aclLoginHandlers, type LoginOperation } from './acl-logins.ts';
-import { aclDisabled, bodyOf, sameId, serveOne, whileOn } from './acl-parts.ts';
-import { aclQuestionHandlers } from './acl-questions.ts';
+import { aclDisabled, bodyOf, requiringAcls, sameId, serveOne } from './acl-parts.ts';
+import { aclAuthorizeHandlers } from './acl-questions.ts';
 import { aclTemplateHandlers, asPolicy } from './acl-templates.ts';
-import { decodeBytes, forAll, requiredPart, withoutNamespaces, write } from './parts.ts';
+import { decodeBytes, forAll, requiredPathParameter, withoutNamespaces, write } from './parts.ts';
 
 const objectHandlers: Handlers<
   Exclude<
     keyof typeof ACL_OPERATIONS,
-    LoginOperation | keyof typeof aclQuestionHandlers | keyof typeof aclTemplateHandlers
+    LoginOperation | keyof typeof aclAuthorizeHandlers | keyof typeof aclTemplateHandlers
   >
 > = {
   aclBootstrap: bootstrap,
@@ -79,14 +79,14 @@ const objectHandlers: Handlers<
   },
   aclTokenSelf: serveOwnToken,
   aclToken: (request) => {
-    const accessor = requiredPart(request, MISSING_ACCESSOR);
+    const accessor = requiredPathParameter(request, MISSING_ACCESSOR);
     if (request.rawQuery !== '' && request.query.has('expanded')) return expanded(request, accessor);
     return serveToken(request, aclTokenRead, { accessor });
   },
   aclTokenUpdate: changeToken,
   aclTokenClone: changeToken,
   aclTokenDelete: async (request) => {
-    const args = { accessor: requiredPart(request, MISSING_ACCESSOR), requester: request.token() };
+    const args = { accessor: requiredPathParameter(request, MISSING_ACCESSOR), requester: request.token() };
     return booleanReply(await write(request, aclTokenDelete, args), request.isPretty);
   },
 
@@ -98,22 +98,27 @@ const objectHandlers: Handlers<
     return jsonReply(await write(request, aclPolicySet, { policy, isNew: true }), request.isPretty);
   },
   aclPolicy: (request) =>
-    serveOne(request, aclPolicyRead, { id: requiredPart(request, 'Missing policy ID'), name: '' }, 'policy'),
+    serveOne(
+      request,
+      aclPolicyRead,
+      { id: requiredPathParameter(request, 'Missing policy ID'), name: '' },
+      'policy',
+    ),
   aclPolicyByName: (request) =>
     serveOne(
       request,
       aclPolicyRead,
-      { id: '', name: requiredPart(request, 'Missing policy Name') },
+      { id: '', name: requiredPathParameter(request, 'Missing policy Name') },
       'policy',
     ),
   aclPolicyUpdate: async (request) => {
-    const id = requiredPart(request, 'Missing policy ID');
+    const id = requiredPathParameter(request, 'Missing policy ID');
     const given = await bodyOf(request, AclPolicyRequest, 'Policy');
     const policy = { ...given, ID: sameId(given.ID, id, 'Policy ID') };
     return jsonReply(await write(request, aclPolicySet, { policy, isNew: false }), request.isPretty);
   },
   aclPolicyDelete: async (request) => {
-    const id = requiredPart(request, 'Missing policy ID');
+    const id = requiredPathParameter(request, 'Missing policy ID');
     return booleanReply(await write(request, aclPolicyDelete, { id }), request.isPretty);
   },
 
@@ -126,27 +131,37 @@ const objectHandlers: Handlers<
     return jsonReply(await write(request, aclRoleSet, { role, isNew: true }), request.isPretty);
   },
   aclRole: (request) =>
-    serveOne(request, aclRoleRead, { id: requiredPart(request, 'Missing role ID'), name: '' }, 'role'),
+    serveOne(
+      request,
+      aclRoleRead,
+      { id: requiredPathParameter(request, 'Missing role ID'), name: '' },
+      'role',
+    ),
   aclRoleByName: (request) =>
-    serveOne(request, aclRoleRead, { id: '', name: requiredPart(request, 'Missing role Name') }, 'role'),
+    serveOne(
+      request,
+      aclRoleRead,
+      { id: '', name: requiredPathParameter(request, 'Missing role Name') },
+      'role',
+    ),
   aclRoleUpdate: async (request) => {
-    const id = requiredPart(request, 'Missing role ID');
+    const id = requiredPathParameter(request, 'Missing role ID');
     const given = await bodyOf(request, AclRoleRequest, 'Role');
     const role = { ...given, ID: sameId(given.ID, id, 'Role ID') };
     return jsonReply(await write(request, aclRoleSet, { role, isNew: false }), request.isPretty);
   },
   aclRoleDelete: async (request) => {
-    const id = requiredPart(request, 'Missing role ID');
+    const id = requiredPathParameter(request, 'Missing role ID');
     return booleanReply(await write(request, aclRoleDelete, { id }), request.isPretty);
   },
 };
 
 export const aclHandlers = withoutNamespaces(
-  whileOn<keyof typeof ACL_OPERATIONS>({
+  requiringAcls<keyof typeof ACL_OPERATIONS>({
     ...forAll(ACL_OPERATIONS, aclDisabled),
     ...objectHandlers,
     ...aclLoginHandlers,
-    ...aclQuestionHandlers,
+    ...aclAuthorizeHandlers,
     ...aclTemplateHandlers,
   }),
 );
@@ -177,18 +192,18 @@ async function tokenIn(request: HttpRequest): Promise<AclTokenRequest> {
 
 /** `PUT /v1/acl/token/:accessor` and `PUT /v1/acl/token/:accessor/clone`. */
 async function changeToken(request: HttpRequest): Promise<Reply> {
-  const rest = requiredPart(request, MISSING_ACCESSOR);
+  const rest = requiredPathParameter(request, MISSING_ACCESSOR);
   const accessor = rest.replace(/\/clone$/, '');
   const given = await tokenIn(request);
-  const answer = (token: AclToken) => jsonReply(token, request.isPretty);
+  const respond = (token: AclToken) => jsonReply(token, request.isPretty);
   if (accessor !== rest)
-    return answer(await write(request, aclTokenClone, { accessor, description: given.Description }));
+    return respond(await write(request, aclTokenClone, { accessor, description: given.Description }));
   const token = { ...given, AccessorID: sameId(given.AccessorID, accessor, 'Token Accessor ID') };
-  return answer(await write(request, aclTokenSet, { token, isNew: false }));
+  return respond(await write(request, aclTokenSet, { token, isNew: false }));
 }
 
 const NO_SUCH_TOKEN = new ConsulError('permission-denied', 403, 'token does not exist: ACL not found');
-const ENDED = new ConsulError('permission-denied', 403, 'token has expired: ACL not found');
+const TOKEN_EXPIRED = new ConsulError('permission-denied', 403, 'token has expired: ACL not found');
 
 function serveToken<Args>(
   request: HttpRequest,
@@ -197,7 +212,7 @@ function serveToken<Args>(
 ): Promise<Reply> {
   return serveValue(request, endpoint, args, PLAIN_READ, (token, headers) => {
     if (token === null) return errorReply(NO_SUCH_TOKEN, FAILED_META_HEADERS);
-    if (!isLiveFor(request)(token)) return errorReply(ENDED, FAILED_META_HEADERS);
+    if (!isLiveFor(request)(token)) return errorReply(TOKEN_EXPIRED, FAILED_META_HEADERS);
     return jsonReply(token, request.isPretty, headers);
   });
 }

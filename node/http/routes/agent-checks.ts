@@ -7,7 +7,7 @@ import { type CheckStatus, HealthCheck } from '../../../shared/model/catalog.ts'
 import { CheckRegistration, CheckUpdate } from '../../../shared/model/definitions.ts';
 import { unknownNomadId } from '../../../shared/nomad.ts';
 import { agentCheck, sortedByKey } from '../agent-json.ts';
-import { permitWrite, visible } from '../authorize.ts';
+import { filterByAcl, permitWrite } from '../authorize.ts';
 import { jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import { isHiddenFromGateway, withToken } from './agent-services.ts';
@@ -25,11 +25,11 @@ export const agentCheckHandlers = withoutNamespaces({
 
 async function list(request: HttpRequest): Promise<Reply> {
   // Here, and only here, Consul reports a bad selector without the usual prefix.
-  const keeps = compileFilter(HealthCheck, request.query.text('filter'), '');
-  const kept = [...agentOf(request).checks().values()].filter(
-    (check) => keeps(check) && !isHiddenFromGateway(request, check.ServiceID),
+  const matchesFilter = compileFilter(HealthCheck, request.query.text('filter'), '');
+  const matching = [...agentOf(request).checks().values()].filter(
+    (check) => matchesFilter(check) && !isHiddenFromGateway(request, check.ServiceID),
   );
-  const { headers, items } = await visible(request, 'agentChecks', kept);
+  const { headers, items } = await filterByAcl(request, 'agentChecks', matching);
   const shown = items.map((check): [string, unknown] => [check.CheckID, agentCheck(check)]);
   return jsonReply(sortedByKey(Object.fromEntries(shown)), request.isPretty, headers);
 }

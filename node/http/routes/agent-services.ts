@@ -12,15 +12,15 @@ import { isNomadId, unknownNomadId } from '../../../shared/nomad.ts';
 import { AclFilter } from '../../acl/caller.ts';
 import { visibleDefinition } from '../../rpc/visible.ts';
 import { agentService, sortedByKey } from '../agent-json.ts';
-import { agentCaller, permit, permitWrite, visible } from '../authorize.ts';
+import { agentCaller, filterByAcl, permit, permitWrite } from '../authorize.ts';
 import { boundedWaitMs, durationOr } from '../read-options.ts';
 import { jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
-import { agentOf, asksToFloat, decodeBody, done, maintenanceFlag, withoutNamespaces } from './parts.ts';
+import { agentOf, decodeBody, done, isFloatingRequest, maintenanceFlag, withoutNamespaces } from './parts.ts';
 
 export const agentServiceHandlers = withoutNamespaces({
   agentServices: list,
-  agentService: one,
+  agentService: getService,
   agentDefinitions: definitions,
   agentServiceRegister: register,
   agentServiceDeregister: deregister,
@@ -28,11 +28,11 @@ export const agentServiceHandlers = withoutNamespaces({
 });
 
 async function list(request: HttpRequest): Promise<Reply> {
-  const keeps = compileFilter(Service, request.query.text('filter'));
-  const kept = [...agentOf(request).services().values()].filter(
-    (service) => keeps(service) && !isHiddenFromGateway(request, service.ID),
+  const matchesFilter = compileFilter(Service, request.query.text('filter'));
+  const matching = [...agentOf(request).services().values()].filter(
+    (service) => matchesFilter(service) && !isHiddenFromGateway(request, service.ID),
   );
-  const { headers, items } = await visible(request, 'agentServices', kept);
+  const { headers, items } = await filterByAcl(request, 'agentServices', matching);
   const { datacenter } = request.context.config;
   const shown = items.map((service): [string, unknown] => [service.ID, agentService(service, datacenter)]);
   return jsonReply(sortedByKey(Object.fromEntries(shown)), request.isPretty, headers);
@@ -42,7 +42,7 @@ async function definitions(request: HttpRequest): Promise<Reply> {
   const agent = agentOf(request);
   const wanted = request.query.text('service-id').toLowerCase();
   const ids = [...agent.services().keys()].filter((id) => wanted === '' || id.toLowerCase() === wanted);
-  const { headers, items } = await visible(
+  const { headers, items } = await filterByAcl(
     request,
     'agentDefinitions',
     ids.flatMap((id) => agent.ownDefinition(id) ?? []),
@@ -54,7 +54,7 @@ async function definitions(request: HttpRequest): Promise<Reply> {
 }
 
 /** Blocks while the service's content hash equals `?hash`. */
-async function one(request: HttpRequest): Promise<Reply> {
+async function getService(request: HttpRequest): Promise<Reply> {
   const { query, rest: id } = request;
   const known = query.text('hash');
   const wait = query.text('wait');
@@ -106,7 +106,7 @@ async function register(request: HttpRequest): Promise<Reply> {
   const replaceExistingChecks = replace === '' || replace === 'true';
   const agent = agentOf(request);
   const caller = await permitWrite(request, 'agentServiceRegister', () => [definition.Name ?? '']);
-  const isFloating = asksToFloat(request);
+  const isFloating = isFloatingRequest(request);
   return done(
     agent.registerService(caller, withToken(definition, request), {
       replaceExistingChecks,
@@ -136,7 +136,10 @@ async function deregister(request: HttpRequest): Promise<Reply> {
   const caller = await permitWrite(request, 'agentServiceDeregister', () => namesOf(request, id));
   if (isHiddenFromGateway(request, id)) throw unknownNomadId('service', id);
   return done(
-    agentOf(request).deregisterService(caller, id, { isFloating: asksToFloat(request), cas: casOf(request) }),
+    agentOf(request).deregisterService(caller, id, {
+      isFloating: isFloatingRequest(request),
+      cas: casOf(request),
+    }),
   );
 }
 
@@ -150,7 +153,7 @@ async function maintenance(request: HttpRequest): Promise<Reply> {
       request.rest,
       enable,
       request.query.text('reason'),
-      asksToFloat(request),
+      isFloatingRequest(request),
     ),
   );
 }
@@ -163,7 +166,7 @@ function namesOf(request: HttpRequest, id: string): readonly string[] {
 
 /** Whether the request comes through a gateway and Nomad registered the service directly at this agent. */
 export function isHiddenFromGateway(request: HttpRequest, serviceId: string): boolean {
-  if (!isNomadId(serviceId) || !asksToFloat(request)) return false;
+  if (!isNomadId(serviceId) || !isFloatingRequest(request)) return false;
   const agent = agentOf(request);
   return agent.services().has(serviceId) && !agent.isFloating(serviceId);
 }

@@ -54,7 +54,7 @@ describe('agent endpoints', () => {
       status: 400,
       text: 'Missing service ID',
     });
-    server.backend.answer('Catalog.Holders', ({ kind, id }: { kind: string; id: string }) => ({
+    server.backend.stub('Catalog.Holders', ({ kind, id }: { kind: string; id: string }) => ({
       Nodes: [`${kind} ${id}`],
       Carrier: null,
     }));
@@ -78,8 +78,8 @@ describe('agent endpoints', () => {
 
   test('counters are streamed', async () => {
     const client = new AbortController();
-    const answer = await fetch(`${server.url}/v1/agent/metrics/stream`, { signal: client.signal });
-    const first = await answer.body?.getReader().read();
+    const res = await fetch(`${server.url}/v1/agent/metrics/stream`, { signal: client.signal });
+    const first = await res.body?.getReader().read();
     expect(JSON.parse(Buffer.from(first?.value ?? []).toString())).toMatchObject({ Gauges: [] });
     client.abort();
   });
@@ -100,10 +100,10 @@ describe('agent endpoints', () => {
     ['/v1/agent/maintenance?enable=true&reason=disk%20swap', 'node maintenance true disk swap'],
     ['/v1/agent/maintenance?enable=F', 'node maintenance false '],
   ])('%s', async (path, entry) => {
-    const answer = await put(path);
-    expect(answer).toMatchObject({ status: 200, text: '' });
-    expect(answer.headers['content-type']).toBeUndefined();
-    expect(answer.headers['content-length']).toBe('0');
+    const res = await put(path);
+    expect(res).toMatchObject({ status: 200, text: '' });
+    expect(res.headers['content-type']).toBeUndefined();
+    expect(res.headers['content-length']).toBe('0');
     expect(server.agent.journal.at(-1)).toBe(entry);
   });
 
@@ -123,8 +123,8 @@ describe('agent endpoints', () => {
       await get('/v1/agent/metrics?format=prometheus'),
       await get('/v1/agent/metrics', { Accept: 'application/openmetrics-text; version=0.0.1' }),
     ];
-    for (const answer of refusals)
-      expect(answer).toMatchObject({
+    for (const res of refusals)
+      expect(res).toMatchObject({
         status: 415,
         text: 'Prometheus is not enabled since its retention time is not positive',
       });
@@ -140,9 +140,9 @@ describe('agent endpoints', () => {
   test('streams the log until the client disconnects', async () => {
     const client = new AbortController();
     const url = `${server.url}/v1/agent/monitor?loglevel=debug`;
-    const answer = await fetch(url, { signal: client.signal });
-    expect(answer.headers.get('content-type')).toBe('text/plain; charset=utf-8');
-    const first = await answer.body?.getReader().read();
+    const res = await fetch(url, { signal: client.signal });
+    expect(res.headers.get('content-type')).toBe('text/plain; charset=utf-8');
+    const first = await res.body?.getReader().read();
     expect(Buffer.from(first?.value ?? []).toString()).toBe(
       '1970-01-01T00:00:00.000Z [DEBUG] agent: hello\n',
     );
@@ -201,10 +201,10 @@ describe('local services', () => {
 
   test('returns one service with its content hash', async () => {
     server.agent.serviceTable.set('web', localService('web', { Port: 1 }));
-    const answer = await get('/v1/agent/service/web');
-    const hash = answer.headers['x-consul-contenthash'];
+    const res = await get('/v1/agent/service/web');
+    const hash = res.headers['x-consul-contenthash'];
     expect(hash).toMatch(/^[0-9a-f]{16}$/);
-    expect(JSON.parse(answer.text)).toEqual({ ...SHOWN, ContentHash: hash });
+    expect(JSON.parse(res.text)).toEqual({ ...SHOWN, ContentHash: hash });
     expect(await get('/v1/agent/service/none')).toMatchObject({
       status: 404,
       text: 'unknown service ID: none',
@@ -219,9 +219,9 @@ describe('local services', () => {
     async function waiting(query = '') {
       server.agent.setService('web', localService('web', { Port: 1 }));
       const hash = String((await get('/v1/agent/service/web')).headers['x-consul-contenthash']);
-      const answer = get(`/v1/agent/service/web?hash=${hash}${query}`);
+      const res = get(`/v1/agent/service/web?hash=${hash}${query}`);
       await eventually(() => server.agent.watcherCount('web') === 1);
-      return { hash, answer };
+      return { hash, answer: res };
     }
 
     test('return on a change, but not on an identical re-registration', async () => {
@@ -336,10 +336,10 @@ describe('local services', () => {
     ['{"Name":"x","Check":{"check_id":"a"}}', 'json: unknown field "check_id"'],
     ['{"Name":"x","service_name":"a"}', 'json: unknown field "service_name"'],
     ['{"Name":"x","Connect":{"SidecarService":{"Foo":1}}}', 'json: unknown field "Foo"'],
-  ])('register %s is refused', async (body, complaint) => {
+  ])('register %s is refused', async (body, message) => {
     expect(await put('/v1/agent/service/register', body)).toMatchObject({
       status: 400,
-      text: `Request decode failed: ${complaint}`,
+      text: `Request decode failed: ${message}`,
     });
   });
 
@@ -496,8 +496,8 @@ describe('local health', () => {
   });
 
   test('encodes a non-ASCII name in the reason header', async () => {
-    const answer = await get('/v1/agent/health/service/id/caf%C3%A9');
-    expect(Buffer.from(String(answer.headers['x-consul-reason']), 'latin1').toString()).toBe(
+    const res = await get('/v1/agent/health/service/id/caf%C3%A9');
+    expect(Buffer.from(String(res.headers['x-consul-reason']), 'latin1').toString()).toBe(
       'ServiceId café not found',
     );
   });

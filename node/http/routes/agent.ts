@@ -5,7 +5,7 @@ import { applyFilter } from '../../../shared/filter/apply.ts';
 import { type AgentSelf, BUILD_DATE, CONSUL_API_VERSION, Member } from '../../../shared/model/agent.ts';
 import type { AGENT_OPERATIONS } from '../../../shared/model/api/agent-operations.ts';
 import { memberJson, sortedByKey, sortedDeep } from '../agent-json.ts';
-import { agentCaller, visible } from '../authorize.ts';
+import { agentCaller, filterByAcl } from '../authorize.ts';
 import { jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import type { Handlers } from '../router.ts';
@@ -61,8 +61,8 @@ async function members(request: HttpRequest): Promise<Reply> {
     throw refused(NO_SEGMENTS);
   }
   const list = agentOf(request).members(isWan);
-  const kept = applyFilter(Member, request.query.text('filter'), (list ?? []).map(memberJson));
-  const { headers, items } = await visible(request, 'agentMembers', kept);
+  const matching = applyFilter(Member, request.query.text('filter'), (list ?? []).map(memberJson));
+  const { headers, items } = await filterByAcl(request, 'agentMembers', matching);
   return jsonReply(list === null ? null : items, request.isPretty, headers);
 }
 

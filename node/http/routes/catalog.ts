@@ -26,15 +26,15 @@ import {
 } from '../read.ts';
 import { booleanReply, jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
-import { callOptions, decodeCatalogBody, requiredPart, withoutNamespaces } from './parts.ts';
+import { callOptions, decodeCatalogBody, requiredPathParameter, withoutNamespaces } from './parts.ts';
 
 export const catalogHandlers = {
   catalogDatacenters: (request: HttpRequest) =>
     serveRead(request, catalogListDatacenters, {}, { ...NO_META, cache: 'simple' }),
   catalogNodes: (request: HttpRequest) =>
     serveRead(request, catalogListNodes, listModifiers(request), DISCOVERY),
-  exportedServices: nothing,
-  peerings: nothing,
+  exportedServices: emptyList,
+  peerings: emptyList,
   ...withoutNamespaces({
     catalogRegister: register,
     catalogDeregister: deregister,
@@ -51,14 +51,14 @@ export const catalogHandlers = {
     catalogNodeServices: (request) =>
       serveRead(request, catalogNodeServiceList, nodeArgs(request), DISCOVERY),
     catalogGatewayServices: (request) => {
-      const gateway = requiredPart(request, 'Missing gateway name', DISCOVERY);
+      const gateway = requiredPathParameter(request, 'Missing gateway name', DISCOVERY);
       return serveRead(request, catalogGatewayServices, { gateway }, DISCOVERY);
     },
   }),
 };
 
 /** Peering is unsupported, so these lists are always empty. Blocking queries still block normally. */
-function nothing(request: HttpRequest): Promise<Reply> {
+function emptyList(request: HttpRequest): Promise<Reply> {
   const args = { kind: 'exported-services', filter: '' };
   return serveValue(request, configEntryList, args, PLAIN_READ, (_, headers) =>
     jsonReply([], request.isPretty, headers),
@@ -66,7 +66,7 @@ function nothing(request: HttpRequest): Promise<Reply> {
 }
 
 function serviceNodes(request: HttpRequest, kind: 'service' | 'connect'): Promise<Reply> {
-  const service = requiredPart(request, 'Missing service name', DISCOVERY);
+  const service = requiredPathParameter(request, 'Missing service name', DISCOVERY);
   const args = { ...listModifiers(request), service, tags: tagsOf(request, kind), kind };
   return serveRead(request, catalogServiceNodes, args, CACHED_DISCOVERY);
 }
@@ -79,7 +79,7 @@ export function tagsOf(request: HttpRequest, kind: 'service' | 'connect' | 'ingr
 }
 
 function nodeArgs(request: HttpRequest) {
-  const node = requiredPart(request, 'Missing node name', DISCOVERY);
+  const node = requiredPathParameter(request, 'Missing node name', DISCOVERY);
   return { node, filter: request.query.text('filter') };
 }
 

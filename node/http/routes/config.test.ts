@@ -8,7 +8,7 @@ beforeAll(async () => {
 });
 
 beforeEach(() => {
-  server.backend.answers.clear();
+  server.backend.stubs.clear();
   server.backend.calls.length = 0;
   server.backend.meta = { index: 7, knownLeader: true, lastContactMs: 0 };
 });
@@ -22,7 +22,7 @@ const called = () => server.backend.calls.map(({ endpoint }) => endpoint);
 
 describe('configuration entries', () => {
   test('are decoded by kind, with keys in any case style', async () => {
-    server.backend.answer('ConfigEntry.Apply', () => true);
+    server.backend.stub('ConfigEntry.Apply', () => true);
     const reply = await put('/v1/config?cas=5', {
       kind: 'service-resolver',
       NAME: 'web',
@@ -95,7 +95,7 @@ describe('configuration entries', () => {
       { Services: [{ Name: 'x', SNI: 'y' }] },
     ],
   ])('%j', async (body, fields) => {
-    server.backend.answer('ConfigEntry.Apply', () => true);
+    server.backend.stub('ConfigEntry.Apply', () => true);
     await put('/v1/config', body);
     const entry = { Kind: body.Kind, Name: body.Name, ...fields };
     expect(server.backend.lastCall().args).toEqual({ op: 'upsert', entry });
@@ -126,11 +126,11 @@ describe('configuration entries', () => {
   });
 
   test('are read, listed and deleted', async () => {
-    server.backend.answer('ConfigEntry.Get', ({ name }: { name: string }) =>
+    server.backend.stub('ConfigEntry.Get', ({ name }: { name: string }) =>
       name === 'a' ? { Name: 'a' } : null,
     );
-    server.backend.answer('ConfigEntry.List', () => []);
-    server.backend.answer('ConfigEntry.Apply', () => true);
+    server.backend.stub('ConfigEntry.List', () => []);
+    server.backend.stub('ConfigEntry.Apply', () => true);
     expect(await get('/v1/config/service-defaults/a')).toMatchObject({ status: 200, text: '{"Name":"a"}' });
     expect(await get('/v1/config/service-defaults/b/c')).toMatchObject({
       status: 404,

@@ -31,9 +31,9 @@ test.each([
   ['POST', '/v1/discovery-chain/web', 500, OFF],
   ['PUT', '/v1/connect/intentions', 405, 'method PUT not allowed'],
 ])('%s %s returns %i %s', async (method, path, status, text) => {
-  const answer = await send(server, method, path);
-  expect(answer.status).toBe(status);
-  expect(answer.text).toMatch(text);
+  const res = await send(server, method, path);
+  expect(res.status).toBe(status);
+  expect(res.text).toMatch(text);
 });
 
 test.each(['/v1/connect/ca/roots', '/v1/connect/ca/configuration', '/v1/connect/intentions'])(
@@ -65,7 +65,7 @@ test.each([
 test('default_intention_policy overrides the ACL default when no intention matches', async () => {
   const refusing = await startTestServer({ defaultIntentionPolicy: 'deny' });
   const path = '/v1/connect/intentions/check?source=a&destination=b';
-  for (const { backend } of [server, refusing]) backend.answer('ConfigEntry.List', () => []);
+  for (const { backend } of [server, refusing]) backend.stub('ConfigEntry.List', () => []);
   try {
     expect((await send(server, 'GET', path)).text).toBe('{"Allowed":true}');
     expect((await send(refusing, 'GET', path)).text).toBe('{"Allowed":false}');
@@ -75,7 +75,7 @@ test('default_intention_policy overrides the ACL default when no intention match
 });
 
 test('the text of a JavaScript exception stays out of the response', async () => {
-  server.backend.answer('ConnectCA.Roots', () => ({}));
+  server.backend.stub('ConnectCA.Roots', () => ({}));
   expect(await send(server, 'GET', '/v1/connect/ca/roots')).toMatchObject({
     status: 500,
     text: 'internal error: see the log for details',

@@ -23,7 +23,7 @@ import { EMPTY_OK, errorReply, FAILED_META_HEADERS, jsonReply, metaHeaders, type
 import type { HttpRequest } from '../request.ts';
 import type { Handler, Handlers } from '../router.ts';
 import { intentionHandlers } from './intentions.ts';
-import { callOptions, decodeBody, requiredPart, withoutNamespaces, write } from './parts.ts';
+import { callOptions, decodeBody, requiredPathParameter, withoutNamespaces, write } from './parts.ts';
 
 export const meshHandlers = {
   ...withoutNamespaces({
@@ -32,32 +32,32 @@ export const meshHandlers = {
     meshChain: chain,
     meshCompileChain: chain,
   }),
-  meshAgentRoots: ifOn(agentRoots),
-  meshRoots: ifOn(roots),
-  meshCaConfiguration: ifOn(configuration),
-  meshSetCaConfiguration: ifOn(configure),
-  ...whenOn(intentionHandlers),
+  meshAgentRoots: requiringConnect(agentRoots),
+  meshRoots: requiringConnect(roots),
+  meshCaConfiguration: requiringConnect(configuration),
+  meshSetCaConfiguration: requiringConnect(configure),
+  ...allRequiringConnect(intentionHandlers),
 };
 
-/** Applies `ifOn` to every handler. */
-function whenOn<Id extends string>(handlers: Handlers<Id>): Handlers<Id> {
-  const changed = Object.entries<Handler>(handlers).map(([id, handler]) => [id, ifOn(handler)]);
+/** Applies `requiringConnect` to every handler. */
+function allRequiringConnect<Id extends string>(handlers: Handlers<Id>): Handlers<Id> {
+  const changed = Object.entries<Handler>(handlers).map(([id, handler]) => [id, requiringConnect(handler)]);
   return Object.fromEntries(changed) as Handlers<Id>;
 }
 
 function chain({ rest }: HttpRequest): Reply {
   if (rest === '') throw badRequest('Missing chain name');
-  return isOffWithMeta();
+  return connectDisabledWithMeta();
 }
 
 const OFF = 'Connect must be enabled in order to use this endpoint';
 
-function isOff(): Reply {
+function connectDisabled(): Reply {
   return errorReply(refused(OFF));
 }
 
 /** For reads that send metadata headers even on failure. */
-function isOffWithMeta(): Reply {
+function connectDisabledWithMeta(): Reply {
   return errorReply(refused(OFF), FAILED_META_HEADERS);
 }
 
@@ -65,7 +65,7 @@ async function authorize(request: HttpRequest): Promise<Reply> {
   const { config, dependencies } = request.context;
   const { ClientCertURI: uri, Target: destination } = await decodeBody(request, AuthorizeRequest);
   if (destination === '') throw badRequest('Target service must be specified');
-  if (!config.connectEnabled) return isOff();
+  if (!config.connectEnabled) return connectDisabled();
   const source = serviceOfUri(uri);
   if (source === undefined)
     throw badRequest(
@@ -79,9 +79,9 @@ async function authorize(request: HttpRequest): Promise<Reply> {
 }
 
 async function leaf(request: HttpRequest): Promise<Reply> {
-  if (!request.context.config.connectEnabled) return isOff();
+  if (!request.context.config.connectEnabled) return connectDisabled();
   const { backend, env } = request.context.dependencies;
-  const service = requiredPart(request, 'Missing service name');
+  const service = requiredPathParameter(request, 'Missing service name');
   await permit(request, 'meshAgentLeaf', [service]);
   const { headers, meta, value } = await cachedValue(
     request,
@@ -99,8 +99,8 @@ async function leaf(request: HttpRequest): Promise<Reply> {
 }
 
 /** Disables a handler when `connect.enabled = false`. */
-function ifOn(handler: Handler): Handler {
-  return (request) => (request.context.config.connectEnabled ? handler(request) : isOffWithMeta());
+function requiringConnect(handler: Handler): Handler {
+  return (request) => (request.context.config.connectEnabled ? handler(request) : connectDisabledWithMeta());
 }
 
 async function roots(request: HttpRequest): Promise<Reply> {

@@ -37,7 +37,7 @@ export const debugHandlers = forAll(DEBUG_OPERATIONS, (request) => {
 
 const running = new Set<Recording>();
 
-type Recording = (session: Session, pass: () => Promise<void>) => Promise<unknown>;
+type Recording = (session: Session, waitForDuration: () => Promise<void>) => Promise<unknown>;
 
 /** Records for `?seconds`. Only one recording of each kind runs at a time. */
 async function recorded(request: HttpRequest, record: Recording): Promise<Reply> {
@@ -51,8 +51,9 @@ async function recorded(request: HttpRequest, record: Recording): Promise<Reply>
   const session = new Session();
   try {
     session.connect();
-    const pass = () => sleep(request.context.dependencies.env.clock, seconds * 1000, request.waitSignal());
-    return jsonReply(await record(session, pass), false);
+    const waitForDuration = () =>
+      sleep(request.context.dependencies.env.clock, seconds * 1000, request.waitSignal());
+    return jsonReply(await record(session, waitForDuration), false);
   } finally {
     session.disconnect();
     running.delete(record);
@@ -60,15 +61,15 @@ async function recorded(request: HttpRequest, record: Recording): Promise<Reply>
 }
 
 /** Records in the `.cpuprofile` format. */
-async function cpuProfile(session: Session, pass: () => Promise<void>): Promise<unknown> {
+async function cpuProfile(session: Session, waitForDuration: () => Promise<void>): Promise<unknown> {
   await session.post('Profiler.enable');
   await session.post('Profiler.start');
-  await pass();
+  await waitForDuration();
   return (await session.post('Profiler.stop')).profile;
 }
 
 /** Records garbage collection and thread pool events in the chrome://tracing format. */
-async function trace(session: Session, pass: () => Promise<void>): Promise<unknown> {
+async function trace(session: Session, waitForDuration: () => Promise<void>): Promise<unknown> {
   const traceEvents: object[] = [];
   session.on('NodeTracing.dataCollected', ({ params }) => {
     if (traceEvents.length < MAX_TRACE_EVENTS) traceEvents.push(...params.value);
@@ -77,7 +78,7 @@ async function trace(session: Session, pass: () => Promise<void>): Promise<unkno
   const includedCategories = ['v8', 'node.fs', 'node.threadpoolwork'];
   await session.post('NodeTracing.start', { traceConfig: { includedCategories } });
   try {
-    await pass();
+    await waitForDuration();
   } finally {
     await session.post('NodeTracing.stop');
   }

@@ -4,7 +4,7 @@ import { until } from '../../../shared/env.ts';
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
 import type { UserEvent } from '../../../shared/model/user-event.ts';
 import { aclNotFound } from '../../acl/callers.ts';
-import { visible } from '../authorize.ts';
+import { filterByAcl } from '../authorize.ts';
 import { durationOr } from '../read-options.ts';
 import { errorReply, jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
@@ -55,7 +55,7 @@ async function list(request: HttpRequest): Promise<Reply> {
   const endMs = env.clock.monotonicMs() + Math.min(requestedMs > 0 ? requestedMs : MAX_WAIT_MS, MAX_WAIT_MS);
   for (;;) {
     const named = agent.events().filter((event) => name === '' || event.name === name);
-    const { headers, items: events } = await visible(request, 'eventList', named);
+    const { headers, items: events } = await filterByAcl(request, 'eventList', named);
     const current = indexOf(events);
     const leftMs = endMs - env.clock.monotonicMs();
     if (seen === 0n || seen !== current || leftMs <= 0)

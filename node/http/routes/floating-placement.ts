@@ -6,11 +6,11 @@ import { PLAIN_READ, serveValue } from '../read.ts';
 import { readOptions } from '../read-options.ts';
 import { jsonReply, NOT_FOUND, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
-import { requiredPart } from './parts.ts';
+import { requiredPathParameter } from './parts.ts';
 
 /** Responds with the floating service that has the service or check ID. Needs `node:write` on its assigned node. */
 export function floatingPlacement(request: HttpRequest, kind: 'service' | 'check'): Promise<Reply> {
-  const id = requiredPart(request, `Missing ${kind} ID`);
+  const id = requiredPathParameter(request, `Missing ${kind} ID`);
   const matches = (other: string): boolean => other.toLowerCase() === id.toLowerCase();
   const hasId = ({ service, checks }: FloatingPart): boolean =>
     kind === 'service' ? matches(service.ID) : checks.some(({ check }) => matches(check.CheckID));

@@ -13,19 +13,19 @@ import { readOptions } from '../read-options.ts';
 import type { Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import { tagsOf } from './catalog.ts';
-import { requiredPart, withoutNamespaces } from './parts.ts';
+import { requiredPathParameter, withoutNamespaces } from './parts.ts';
 
 export const healthHandlers = withoutNamespaces({
   healthNode: (request) => {
-    const node = requiredPart(request, 'Missing node name', DISCOVERY);
+    const node = requiredPathParameter(request, 'Missing node name', DISCOVERY);
     return serveRead(request, healthNodeChecks, { node, filter: request.query.text('filter') }, DISCOVERY);
   },
   healthChecks: (request) => {
-    const service = requiredPart(request, 'Missing service name', DISCOVERY);
+    const service = requiredPathParameter(request, 'Missing service name', DISCOVERY);
     return serveRead(request, healthServiceChecks, { ...listModifiers(request), service }, DISCOVERY);
   },
   healthState: (request) => {
-    const state = requiredPart(request, 'Missing check state', DISCOVERY);
+    const state = requiredPathParameter(request, 'Missing check state', DISCOVERY);
     return serveRead(request, healthChecksInState, { ...listModifiers(request), state }, DISCOVERY);
   },
   healthService: (request) => instances(request, 'service'),
@@ -36,7 +36,7 @@ export const healthHandlers = withoutNamespaces({
 function instances(request: HttpRequest, kind: 'service' | 'connect' | 'ingress'): Promise<Reply> {
   const args = {
     ...listModifiers(request),
-    service: requiredPart(request, 'Missing service name', DISCOVERY),
+    service: requiredPathParameter(request, 'Missing service name', DISCOVERY),
     tags: tagsOf(request, kind),
     kind,
     passingOnly: passingOnly(request),

@@ -8,8 +8,8 @@ import { PLAIN_READ, serveRead } from '../read.ts';
 import type { Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 
-const USUAL_LIMIT = 100;
-const HIGHEST_LIMIT = 1000;
+const DEFAULT_LIMIT = 100;
+const MAX_LIMIT = 1000;
 
 /** @throws ConsulError 400 */
 export function history(request: HttpRequest): Promise<Reply> {
@@ -17,9 +17,9 @@ export function history(request: HttpRequest): Promise<Reply> {
   const { query } = request;
   const kinds = query.all('kind');
   if (!kinds.every(isHistoryKind)) throw badRequest(`kind must be one of ${HISTORY_KINDS.join(', ')}`);
-  const limit = Number(query.text('limit') || USUAL_LIMIT);
-  if (!/^\d*$/.test(query.text('limit')) || limit < 1 || limit > HIGHEST_LIMIT)
-    throw badRequest(`limit must be a number from 1 to ${HIGHEST_LIMIT}`);
+  const limit = Number(query.text('limit') || DEFAULT_LIMIT);
+  if (!/^\d*$/.test(query.text('limit')) || limit < 1 || limit > MAX_LIMIT)
+    throw badRequest(`limit must be a number from 1 to ${MAX_LIMIT}`);
   const [service, node, key] = [query.text('service'), query.text('node'), query.text('key')];
   const [sinceMs, untilMs] = [timeMs(request, 'since'), timeMs(request, 'until')];
   const args = { service, node, key, kinds, sinceMs, untilMs, limit };

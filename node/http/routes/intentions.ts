@@ -30,7 +30,7 @@ export const intentionHandlers = {
   meshCreateIntention: create,
   meshMatchIntentions: match,
   meshCheckIntention: check,
-  meshIntention: one,
+  meshIntention: byId,
   meshUpdateIntention: update,
   meshDeleteIntention: remove,
   meshExactIntention: exact,
@@ -44,10 +44,10 @@ function list(request: HttpRequest): Promise<Reply> {
   );
 }
 
-function one(request: HttpRequest): Promise<Reply> {
+function byId(request: HttpRequest): Promise<Reply> {
   const id = requireId(request.rest);
   return serveAll(request, (all, headers) =>
-    shown(
+    intentionReply(
       request,
       all.find(({ ID }) => ID === id),
       headers,
@@ -56,9 +56,9 @@ function one(request: HttpRequest): Promise<Reply> {
 }
 
 function exact(request: HttpRequest): Promise<Reply> {
-  const { destination, source } = ends(request);
+  const { destination, source } = sourceAndDestination(request);
   return serveAll(request, (all, headers) =>
-    shown(
+    intentionReply(
       request,
       all.find(({ DestinationName, SourceName }) => DestinationName === destination && SourceName === source),
       headers,
@@ -66,7 +66,11 @@ function exact(request: HttpRequest): Promise<Reply> {
   );
 }
 
-function shown(request: HttpRequest, intention: Intention | undefined, headers: readonly string[]): Reply {
+function intentionReply(
+  request: HttpRequest,
+  intention: Intention | undefined,
+  headers: readonly string[],
+): Reply {
   return intention === undefined
     ? errorReply(notFound('Intention not found'), headers)
     : jsonReply(intention, request.isPretty, headers);
@@ -82,13 +86,13 @@ function match(request: HttpRequest): Promise<Reply> {
   const names = query.all('name');
   if (names.length === 0) throw refused("required query parameter 'name' not set");
   return serveAll(request, (all, headers) => {
-    const fitting = names.map((name) => [name, matching(all, by, plainName(name))]);
-    return jsonReply(Object.fromEntries(fitting), request.isPretty, headers);
+    const matches = names.map((name) => [name, matching(all, by, plainName(name))]);
+    return jsonReply(Object.fromEntries(matches), request.isPretty, headers);
   });
 }
 
 function check(request: HttpRequest): Promise<Reply> {
-  const { destination, source } = ends(request);
+  const { destination, source } = sourceAndDestination(request);
   return serveAll(request, (all) => {
     const { Authorized } = authorizeConnection(
       matching(all, 'destination', destination),
@@ -143,14 +147,14 @@ async function remove(request: HttpRequest): Promise<Reply> {
 }
 
 async function putExact(request: HttpRequest): Promise<Reply> {
-  const { destination, source } = ends(request);
+  const { destination, source } = sourceAndDestination(request);
   const given = sourceFrom({ ...(await definition(request)), SourceName: source });
   await change(request, destination, (sources) => [...sources.filter(({ Name }) => Name !== source), given]);
   return booleanReply(true, request.isPretty);
 }
 
 async function deleteExact(request: HttpRequest): Promise<Reply> {
-  const { destination, source } = ends(request);
+  const { destination, source } = sourceAndDestination(request);
   await change(request, destination, (sources) => sources.filter(({ Name }) => Name !== source));
   return EMPTY_OK;
 }
@@ -197,7 +201,10 @@ function createdAt({ LegacyCreateTime }: IntentionSource): object {
 }
 
 /** `?source=` and `?destination=`. @throws ConsulError */
-function ends({ query }: HttpRequest): { readonly source: string; readonly destination: string } {
+function sourceAndDestination({ query }: HttpRequest): {
+  readonly source: string;
+  readonly destination: string;
+} {
   for (const end of ['source', 'destination'])
     if (!query.has(end)) throw refused(`required query parameter '${end}' not set`);
   return { source: plainName(query.text('source')), destination: plainName(query.text('destination')) };

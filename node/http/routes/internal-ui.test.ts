@@ -9,7 +9,7 @@ beforeAll(async () => {
 });
 
 beforeEach(() => {
-  server.backend.answers.clear();
+  server.backend.stubs.clear();
   server.backend.calls.length = 0;
   server.backend.meta = { index: 7, knownLeader: true, lastContactMs: 0 };
 });
@@ -21,7 +21,7 @@ const called = () => server.backend.calls.map(({ endpoint }) => endpoint);
 
 describe('web UI reads', () => {
   test('return one node or 404', async () => {
-    server.backend.answer('Internal.NodeInfo', ({ node }: { node: string }) =>
+    server.backend.stub('Internal.NodeInfo', ({ node }: { node: string }) =>
       node === 'a' ? [{ Node: 'a' }] : [],
     );
     expect(await get('/v1/internal/ui/node/a')).toMatchObject({ status: 200, text: '{"Node":"a"}' });
@@ -35,11 +35,11 @@ describe('web UI reads', () => {
   });
 
   test('fall back to stale reads without a leader', async () => {
-    server.backend.answer('Internal.NodeDump', (_, { consistency }) => {
+    server.backend.stub('Internal.NodeDump', (_, { consistency }) => {
       if (consistency !== 'stale') throw noClusterLeader();
       return [];
     });
-    server.backend.answer('Internal.ServiceSummary', () => {
+    server.backend.stub('Internal.ServiceSummary', () => {
       throw new ConsulError('refused', 500, 'bad filter');
     });
     expect(await get('/v1/internal/ui/nodes?filter=x')).toMatchObject({ status: 200, text: '[]' });

@@ -15,13 +15,13 @@ import {
   internalServiceSummary,
   writeSessionOpen,
 } from '../../rpc/endpoints.ts';
-import { visible } from '../authorize.ts';
+import { filterByAcl } from '../authorize.ts';
 import { PLAIN_READ, type ServeStyle, serveRead, serveValue } from '../read.ts';
 import { jsonReply, NOT_FOUND, type Reply, rawJsonReply, textReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import type { Handlers } from '../router.ts';
 import { floatingPlacement } from './floating-placement.ts';
-import { requiredPart, withoutNamespaces, write } from './parts.ts';
+import { requiredPathParameter, withoutNamespaces, write } from './parts.ts';
 
 /** The UI falls back to stale data while there is no leader. */
 const UI_READ: ServeStyle = { ...PLAIN_READ, staleWithoutLeader: true };
@@ -31,7 +31,7 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
     internalNodeInfos: (request) =>
       serveRead(request, internalNodeDump, { filter: request.query.text('filter') }, UI_READ),
     internalNodeInfo: (request) => {
-      const node = requiredPart(request, 'Missing node name');
+      const node = requiredPathParameter(request, 'Missing node name');
       return serveValue(request, internalNodeInfo, { node }, UI_READ, ([found], headers) =>
         found === undefined ? NOT_FOUND : jsonReply(found, request.isPretty, headers),
       );
@@ -39,14 +39,14 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
     internalUiServices: (request) =>
       serveRead(request, internalServiceSummary, { filter: request.query.text('filter') }, UI_READ),
     internalUiGatewayServices: (request) => {
-      const gateway = requiredPart(request, 'Missing gateway name');
+      const gateway = requiredPathParameter(request, 'Missing gateway name');
       return serveRead(request, internalGatewayServiceSummary, { gateway }, UI_READ);
     },
     internalUiLocks: (request) => serveRead(request, internalLocks, {}, UI_READ),
   }),
   internalPool: async (request) => {
     const pool = await request.context.dependencies.agent.pool();
-    const { headers, items } = await visible(request, 'internalPool', pool);
+    const { headers, items } = await filterByAcl(request, 'internalPool', pool);
     return jsonReply(items, request.isPretty, headers);
   },
   internalFloatingService: (request) => floatingPlacement(request, 'service'),
@@ -76,6 +76,6 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
 let rendered: Buffer | undefined;
 
 function holders(request: HttpRequest, kind: 'service' | 'check'): Promise<Reply> {
-  const id = requiredPart(request, `Missing ${kind} ID`);
+  const id = requiredPathParameter(request, `Missing ${kind} ID`);
   return serveRead(request, catalogHolders, { kind, id }, PLAIN_READ);
 }

@@ -27,8 +27,8 @@ async function keyring(request: HttpRequest, operation: KeyringArgs['operation']
   if (isLocalOnly && operation !== 'list')
     throw badRequest('Invalid use of local-only: local-only can only be set for list requests');
   const { agent } = request.context.dependencies;
-  const answers = await agent.keyring({ operation, key, relayFactor }, isLocalOnly, request.token());
-  return operation === 'list' ? jsonReply(answers.map(answerJson), request.isPretty) : EMPTY_OK;
+  const responses = await agent.keyring({ operation, key, relayFactor }, isLocalOnly, request.token());
+  return operation === 'list' ? jsonReply(responses.map(keyringJson), request.isPretty) : EMPTY_OK;
 }
 
 function relayFactorOf(given: string): number {
@@ -53,12 +53,12 @@ function localOnlyOf(given: string): boolean {
   return isLocalOnly;
 }
 
-function answerJson(answer: KeyringResult): KeyringEntry {
+function keyringJson(response: KeyringResult): KeyringEntry {
   return pickSchemaFields<KeyringEntry>(KeyringEntry, {
-    ...answer,
+    ...response,
     Segment: '',
-    Messages: sortedByKey(answer.Messages),
-    Keys: sortedByKey(answer.Keys),
-    PrimaryKeys: sortedByKey(answer.PrimaryKeys),
+    Messages: sortedByKey(response.Messages),
+    Keys: sortedByKey(response.Keys),
+    PrimaryKeys: sortedByKey(response.PrimaryKeys),
   });
 }

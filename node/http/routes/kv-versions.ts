@@ -13,7 +13,7 @@ import {
 import { KV_READ, serveRead } from '../read.ts';
 import { booleanReply, jsonReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
-import { requiredPart, withoutNamespaces, write } from './parts.ts';
+import { requiredPathParameter, withoutNamespaces, write } from './parts.ts';
 
 export const kvVersionHandlers = withoutNamespaces({
   kvVersioningList: (request) => serveRead(request, kvVersioningList, {}, KV_READ),
@@ -45,7 +45,7 @@ export const kvVersionHandlers = withoutNamespaces({
 });
 
 function keyOf(request: HttpRequest): string {
-  return requiredPart(request, 'Missing key name');
+  return requiredPathParameter(request, 'Missing key name');
 }
 
 /** @returns null if the parameter is absent @throws ConsulError 400 */

@@ -20,10 +20,10 @@ const entry = (value: string | null): KvEntry => ({
 });
 
 beforeEach(() => {
-  server.backend.answer('KVS.Get', () => [entry('aGVsbG8=')]);
-  server.backend.answer('KVS.List', () => [entry('aGVsbG8=')]);
-  server.backend.answer('KVS.ListKeys', () => ['a', 'b']);
-  server.backend.answer('KVS.Apply', () => true);
+  server.backend.stub('KVS.Get', () => [entry('aGVsbG8=')]);
+  server.backend.stub('KVS.List', () => [entry('aGVsbG8=')]);
+  server.backend.stub('KVS.ListKeys', () => ['a', 'b']);
+  server.backend.stub('KVS.Apply', () => true);
 });
 
 const META = {
@@ -34,12 +34,12 @@ const META = {
 
 describe('GET', () => {
   test('one entry, with meta headers but no effective consistency', async () => {
-    const answer = await send(server, 'GET', '/v1/kv/dir/a%20b');
-    expect(answer.text).toBe(
+    const res = await send(server, 'GET', '/v1/kv/dir/a%20b');
+    expect(res.text).toBe(
       '[{"LockIndex":0,"Key":"a","Flags":0,"Value":"aGVsbG8=","CreateIndex":17,"ModifyIndex":17}]',
     );
-    expect(answer.headers).toMatchObject({ ...META, 'content-type': 'application/json' });
-    expect(answer.headers['x-consul-effective-consistency']).toBeUndefined();
+    expect(res.headers).toMatchObject({ ...META, 'content-type': 'application/json' });
+    expect(res.headers['x-consul-effective-consistency']).toBeUndefined();
     expect(server.backend.lastCall()).toMatchObject({ endpoint: 'KVS.Get', args: { key: 'dir/a b' } });
   });
 
@@ -51,11 +51,11 @@ describe('GET', () => {
       'content-type': 'text/plain',
       'x-content-type-options': 'nosniff',
     });
-    server.backend.answer('KVS.Get', () => [entry('AAECA/3+/4CA')]);
+    server.backend.stub('KVS.Get', () => [entry('AAECA/3+/4CA')]);
     const binary = await send(server, 'GET', '/v1/kv/a?raw');
     expect(binary.headers['content-type']).toBe('text/plain');
     expect(binary.bytes.toString('base64')).toBe('AAECA/3+/4CA');
-    server.backend.answer('KVS.Get', () => [entry(null)]);
+    server.backend.stub('KVS.Get', () => [entry(null)]);
     const empty = await send(server, 'GET', '/v1/kv/a?raw');
     expect(empty).toMatchObject({ status: 200, text: '' });
     expect(empty.headers['content-type']).toBe('text/plain');
@@ -68,15 +68,15 @@ describe('GET', () => {
     ['/v1/kv/?recurse', 'KVS.List'],
     ['/v1/kv/a?keys', 'KVS.ListKeys'],
   ])('%s finds nothing', async (path, endpoint) => {
-    server.backend.answer(endpoint, () => []);
-    const answer = await send(server, 'GET', path);
-    expect(answer).toMatchObject({ status: 404, text: '' });
-    expect(answer.headers).toMatchObject(META);
-    expect(answer.headers['content-type']).toBeUndefined();
+    server.backend.stub(endpoint, () => []);
+    const res = await send(server, 'GET', path);
+    expect(res).toMatchObject({ status: 404, text: '' });
+    expect(res.headers).toMatchObject(META);
+    expect(res.headers['content-type']).toBeUndefined();
   });
 
   test('?keys on an empty store returns an empty list', async () => {
-    server.backend.answer('KVS.ListKeys', () => []);
+    server.backend.stub('KVS.ListKeys', () => []);
     expect(await send(server, 'GET', '/v1/kv/?keys')).toMatchObject({ status: 200, text: '[]' });
   });
 
@@ -92,12 +92,12 @@ describe('GET', () => {
   });
 
   test('errors carry no meta headers', async () => {
-    server.backend.answer('KVS.Get', () => {
+    server.backend.stub('KVS.Get', () => {
       throw new Error('No cluster leader');
     });
-    const answer = await send(server, 'GET', '/v1/kv/a');
-    expect(answer).toMatchObject({ status: 500, text: 'No cluster leader' });
-    expect(answer.headers['x-consul-index']).toBeUndefined();
+    const res = await send(server, 'GET', '/v1/kv/a');
+    expect(res).toMatchObject({ status: 500, text: 'No cluster leader' });
+    expect(res.headers['x-consul-index']).toBeUndefined();
   });
 
   test('reports malformed read parameters before a missing key', async () => {
@@ -117,8 +117,8 @@ describe('PUT', () => {
     ['?acquire=', { verb: 'lock', session: '' }],
     ['?release=s', { verb: 'unlock', session: 's' }],
   ])('%s', async (query, args) => {
-    const answer = await send(server, 'PUT', `/v1/kv/k${query}`, { body: 'value' });
-    expect(answer).toMatchObject({ status: 200, text: 'true' });
+    const res = await send(server, 'PUT', `/v1/kv/k${query}`, { body: 'value' });
+    expect(res).toMatchObject({ status: 200, text: 'true' });
     expect(server.backend.lastCall().args).toMatchObject({ key: 'k', ...args });
   });
 
@@ -133,7 +133,7 @@ describe('PUT', () => {
   });
 
   test('a failed CAS returns false, not an error', async () => {
-    server.backend.answer('KVS.Apply', () => false);
+    server.backend.stub('KVS.Apply', () => false);
     expect(await send(server, 'PUT', '/v1/kv/k?cas=1')).toMatchObject({ status: 200, text: 'false' });
   });
 

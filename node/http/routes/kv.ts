@@ -8,7 +8,7 @@ import { type KvApplyArgs, type KvVerb, kvApply, kvGet, kvList, kvListKeys } fro
 import { KV_READ, serveRead, serveValue } from '../read.ts';
 import { booleanReply, NOT_FOUND, type Reply, rawJsonReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
-import { parseGoUint, requiredPart, withoutNamespaces, write } from './parts.ts';
+import { parseGoUint, requiredPathParameter, withoutNamespaces, write } from './parts.ts';
 
 export const kvHandlers = withoutNamespaces({ kvGet: get, kvPut: put, kvDelete: remove });
 
@@ -20,13 +20,13 @@ function get(request: HttpRequest): Promise<Reply> {
     return serveRead(request, kvListKeys, { prefix: key, separator }, KV_READ, render);
   }
   if (query.has('recurse')) return serveRead(request, kvList, { prefix: key }, KV_READ, renderedOrMiss);
-  requiredPart(request, 'Missing key name');
+  requiredPathParameter(request, 'Missing key name');
   if (query.has('raw')) return serveValue(request, kvGet, { key }, KV_READ, rawReply);
   return serveRead(request, kvGet, { key }, KV_READ, renderedOrMiss);
 }
 
 /** Prevents browsers from rendering a value as HTML on the agent's origin (CVE-2020-25864). */
-const NO_PAGE = [
+const RAW_VALUE_HEADERS = [
   'Content-Type',
   'text/plain',
   'X-Content-Type-Options',
@@ -39,7 +39,7 @@ function rawReply(entries: readonly KvEntry[], headers: readonly string[]): Repl
   const entry = entries[0];
   if (entry === undefined) return { ...NOT_FOUND, headers };
   const body = Buffer.from(entry.Value ?? '', 'base64');
-  return { status: 200, headers: [...NO_PAGE, ...headers], body };
+  return { status: 200, headers: [...RAW_VALUE_HEADERS, ...headers], body };
 }
 
 function rendered(reply: JsonReply, headers: readonly string[]): Reply {
@@ -51,27 +51,27 @@ function renderedOrMiss(reply: JsonReply, headers: readonly string[]): Reply {
 }
 
 async function put(request: HttpRequest): Promise<Reply> {
-  const key = requiredPart(request, 'Missing key name');
+  const key = requiredPathParameter(request, 'Missing key name');
   refuseConflicts(request, ['cas', 'acquire', 'release']);
   const plan = putPlan(request);
   const limit = request.context.config.kvMaxValueSize;
-  const value = await request.body(limit, (announced) => tooLargeText(announced, limit));
-  return apply(request, { ...NO_EFFECT, ...plan, key, value });
+  const value = await request.body(limit, (contentLength) => tooLargeText(contentLength, limit));
+  return apply(request, { ...DEFAULT_ARGS, ...plan, key, value });
 }
 
 async function remove(request: HttpRequest): Promise<Reply> {
   const { query, rest: key } = request;
   if (query.has('recurse')) {
     refuseConflicts(request, ['recurse', 'cas']);
-    return apply(request, { ...NO_EFFECT, verb: 'delete-tree', key });
+    return apply(request, { ...DEFAULT_ARGS, verb: 'delete-tree', key });
   }
   if (key === '') throw badRequest('Missing key name');
   const cas = query.get('cas');
-  if (cas === undefined) return apply(request, { ...NO_EFFECT, verb: 'delete', key });
-  return apply(request, { ...NO_EFFECT, verb: 'delete-cas', key, index: parseGoUint(cas) });
+  if (cas === undefined) return apply(request, { ...DEFAULT_ARGS, verb: 'delete', key });
+  return apply(request, { ...DEFAULT_ARGS, verb: 'delete-cas', key, index: parseGoUint(cas) });
 }
 
-const NO_EFFECT: KvApplyArgs = {
+const DEFAULT_ARGS: KvApplyArgs = {
   verb: 'set',
   key: '',
   value: new Uint8Array(0),
@@ -107,7 +107,7 @@ function refuseConflicts(request: HttpRequest, keys: readonly string[]): void {
     throw badRequest(`Conflicting flags: ${request.query.encode()}`);
 }
 
-function tooLargeText(announced: number | undefined, limit: number): string {
-  const length = announced === undefined ? ' ' : `(${announced} bytes) `;
+function tooLargeText(contentLength: number | undefined, limit: number): string {
+  const length = contentLength === undefined ? ' ' : `(${contentLength} bytes) `;
   return `Request body${length}too large, max size: ${limit} bytes. See https://www.consul.io/docs/agent/config/config-files#kv_max_value_size.`;
 }

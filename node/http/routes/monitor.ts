@@ -15,23 +15,23 @@ export function monitor(request: HttpRequest): StreamReply {
   if (level === undefined) throw badRequest(`Unknown log level: ${wanted}`);
   const format = request.query.has('logjson') ? formatLogJson : formatLogLine;
   const { agent } = request.context.dependencies;
-  return endless(request, ['Content-Type', 'text/plain; charset=utf-8'], (push) =>
+  return streamLines(request, ['Content-Type', 'text/plain; charset=utf-8'], (push) =>
     agent.monitor(level, (record) => push(`${format(record)}\n`)),
   );
 }
 
 export function metricsStream(request: HttpRequest): StreamReply {
   const { agent } = request.context.dependencies;
-  return endless(request, ['Content-Type', 'application/json'], (push) =>
+  return streamLines(request, ['Content-Type', 'application/json'], (push) =>
     agent.onMetrics(() => push(renderJson(agent.metrics(), true))),
   );
 }
 
-/** @param follow subscribes to new lines and returns an unsubscribe function */
-function endless(
+/** @param subscribe subscribes to new lines and returns an unsubscribe function */
+function streamLines(
   request: HttpRequest,
   headers: readonly string[],
-  follow: (push: (text: string) => void) => () => void,
+  subscribe: (push: (text: string) => void) => () => void,
 ): StreamReply {
   const closing = request.waitSignal();
   return {
@@ -39,7 +39,7 @@ function endless(
     headers,
     stream: (out) => {
       const lines = new BoundedLines(out);
-      out.onClose(follow((text) => lines.push(text)));
+      out.onClose(subscribe((text) => lines.push(text)));
       closing.addEventListener('abort', () => out.end(), { once: true });
     },
   };

@@ -112,16 +112,16 @@ describe('snapshots', () => {
 
   test('an error response reaches a client that is still sending', async () => {
     server.agent.snapshotFailure = refused('failed to decompress snapshot: gzip: invalid header');
-    const answer = await send(server, 'PUT', '/v1/snapshot', { body: Buffer.alloc(3_000_000, 'x') });
-    expect(answer).toMatchObject({
+    const res = await send(server, 'PUT', '/v1/snapshot', { body: Buffer.alloc(3_000_000, 'x') });
+    expect(res).toMatchObject({
       status: 500,
       text: 'failed to decompress snapshot: gzip: invalid header',
     });
   });
 
   test('fail for an unknown datacenter', async () => {
-    const answer = await send(server, 'GET', '/v1/snapshot?dc=nope');
-    expect(answer).toMatchObject({ status: 500, text: 'No path to datacenter' });
+    const res = await send(server, 'GET', '/v1/snapshot?dc=nope');
+    expect(res).toMatchObject({ status: 500, text: 'No path to datacenter' });
   });
 });
 
@@ -130,13 +130,13 @@ describe('autopilot', () => {
 
   test('shows durations as text and takes them as text or nanoseconds', async () => {
     const stored = { ...DEFAULT_AUTOPILOT, CreateIndex: 5, ModifyIndex: 6 };
-    server.backend.answer('Operator.AutopilotGetConfiguration', () => stored);
+    server.backend.stub('Operator.AutopilotGetConfiguration', () => stored);
     expect((await send(server, 'GET', CONFIG)).text).toBe(
       '{"CleanupDeadServers":true,"LastContactThreshold":"200ms","MaxTrailingLogs":250,"MinQuorum":0,' +
         '"ServerStabilizationTime":"10s","RedundancyZoneTag":"","DisableUpgradeMigration":false,' +
         '"UpgradeVersionTag":"","CreateIndex":5,"ModifyIndex":6}',
     );
-    server.backend.answer('Operator.AutopilotSetConfiguration', () => true);
+    server.backend.stub('Operator.AutopilotSetConfiguration', () => true);
     const body = JSON.stringify({ LastContactThreshold: '1m', ServerStabilizationTime: 5e9, ModifyIndex: 1 });
     expect((await send(server, 'PUT', `${CONFIG}?cas=18446744073709551615`, { body })).text).toBe('true');
     expect(server.backend.lastCall().args).toEqual({
@@ -156,8 +156,8 @@ describe('autopilot', () => {
       'Error parsing cas value: strconv.ParseUint: parsing "18446744073709551616": value out of range',
     ],
   ])('%s is refused', async (query, text) => {
-    const answer = await send(server, 'PUT', CONFIG + query, { body: '{}' });
-    expect(answer).toMatchObject({ status: 400, text });
+    const res = await send(server, 'PUT', CONFIG + query, { body: '{}' });
+    expect(res).toMatchObject({ status: 400, text });
   });
 
   const SERVER = {
@@ -177,7 +177,7 @@ describe('autopilot', () => {
 
   test('health returns 200 if healthy, 429 as text/plain if not, and null without servers', async () => {
     let report: unknown = { Healthy: true, FailureTolerance: 0, Servers: [SERVER] };
-    server.backend.answer('Operator.ServerHealth', () => report);
+    server.backend.stub('Operator.ServerHealth', () => report);
     const well = await send(server, 'GET', '/v1/operator/autopilot/health');
     expect([well.status, well.headers['content-type']]).toEqual([200, 'application/json']);
     expect(JSON.parse(well.text).Servers).toMatchObject([
@@ -188,7 +188,7 @@ describe('autopilot', () => {
     const unwell = await send(server, 'GET', '/v1/operator/autopilot/health');
     expect([unwell.status, unwell.headers['content-type']]).toEqual([429, 'text/plain; charset=utf-8']);
     expect(JSON.parse(unwell.text).Servers).toMatchObject([{ LastContact: '0s' }, { LastContact: '-1ns' }]);
-    server.backend.answer('Catalog.ListNodes', () => [{ ID: 'id-1', Meta: { rack: 'r1' } }]);
+    server.backend.stub('Catalog.ListNodes', () => [{ ID: 'id-1', Meta: { rack: 'r1' } }]);
     const state = JSON.parse((await send(server, 'GET', '/v1/operator/autopilot/state')).text);
     expect(state).toMatchObject({ Leader: 'id-1', Voters: ['id-1', 'id-2'], Healthy: false });
     expect(state.Servers['id-1']).toMatchObject({
@@ -201,9 +201,9 @@ describe('autopilot', () => {
   });
 
   test('transfers leadership to the given server', async () => {
-    server.backend.answer('Operator.TransferLeader', () => true);
-    const answer = await send(server, 'POST', '/v1/operator/raft/transfer-leader?id=id-2');
-    expect(answer.text).toBe('{"Success":true}');
+    server.backend.stub('Operator.TransferLeader', () => true);
+    const res = await send(server, 'POST', '/v1/operator/raft/transfer-leader?id=id-2');
+    expect(res.text).toBe('{"Success":true}');
     expect(server.backend.lastCall().args).toEqual({ id: 'id-2' });
   });
 });
@@ -247,8 +247,8 @@ describe('the keyring', () => {
       'Invalid use of local-only: local-only can only be set for list requests',
     ],
   ])('%s %s %s is refused', async (method, query, body, text) => {
-    const answer = await send(server, method, PATH + query, body === undefined ? {} : { body });
-    expect(answer).toMatchObject({ status: 400, text });
+    const res = await send(server, method, PATH + query, body === undefined ? {} : { body });
+    expect(res).toMatchObject({ status: 400, text });
   });
 });
 
@@ -262,8 +262,8 @@ describe('metrics for Prometheus', () => {
       text: 'Prometheus is not enabled since its retention time is not positive',
     });
     server.agent.prometheus = 'consul_raft_apply 1\n';
-    const answer = await send(server, 'GET', path, { headers });
-    expect([answer.text, answer.headers['content-type']]).toEqual([
+    const res = await send(server, 'GET', path, { headers });
+    expect([res.text, res.headers['content-type']]).toEqual([
       'consul_raft_apply 1\n',
       'text/plain; version=0.0.4; charset=utf-8',
     ]);
@@ -274,8 +274,8 @@ describe('profiles', () => {
   test.each(['', 'cmdline', 'profile', 'symbol', 'trace', 'heap'])(
     '/debug/pprof/%s requires enable_debug',
     async (name) => {
-      const answer = await send(server, 'GET', `/debug/pprof/${name}`);
-      expect(answer).toMatchObject({ status: 401, text: 'ACL support disabled' });
+      const res = await send(server, 'GET', `/debug/pprof/${name}`);
+      expect(res).toMatchObject({ status: 401, text: 'ACL support disabled' });
     },
   );
 

@@ -42,7 +42,7 @@ export function forAll<Id extends string, T = Handler>(
  * @throws ConsulError 400 `missing` if it is empty. As in Consul, malformed read parameters are reported
  * first.
  */
-export function requiredPart(request: HttpRequest, missing: string, style: ReadStyle = {}): string {
+export function requiredPathParameter(request: HttpRequest, missing: string, style: ReadStyle = {}): string {
   if (request.rest !== '') return request.rest;
   readOptions(request, style);
   throw badRequest(missing);
@@ -70,7 +70,7 @@ export async function done(work: Promise<void>): Promise<Reply> {
  */
 const FLOATING_HEADER = 'x-proconsul-floating';
 
-export function asksToFloat(request: HttpRequest): boolean {
+export function isFloatingRequest(request: HttpRequest): boolean {
   return request.header(FLOATING_HEADER) === '1';
 }
 

@@ -9,7 +9,7 @@ beforeAll(async () => {
 });
 
 beforeEach(() => {
-  server.backend.answers.clear();
+  server.backend.stubs.clear();
   server.backend.calls.length = 0;
   server.backend.meta = { index: 7, knownLeader: true, lastContactMs: 0 };
 });
@@ -41,7 +41,7 @@ describe('prepared queries', () => {
   };
 
   test('are created, replaced and deleted', async () => {
-    server.backend.answer('PreparedQuery.Apply', () => 'the-id');
+    server.backend.stub('PreparedQuery.Apply', () => 'the-id');
     const body = JSON.stringify({ name: 'q', Service: { Service: 'web', Tags: ['!x'] }, dns: { TTL: '1s' } });
     expect(await send(server, 'POST', '/v1/query?dc=dc2', { body })).toMatchObject({
       text: '{"ID":"the-id"}',
@@ -67,7 +67,7 @@ describe('prepared queries', () => {
   });
 
   test('execute forwards the source address and parameters', async () => {
-    server.backend.answer('PreparedQuery.Execute', ({ sourceAddress }: { sourceAddress: string }) => ({
+    server.backend.stub('PreparedQuery.Execute', ({ sourceAddress }: { sourceAddress: string }) => ({
       ...FOUND,
       wantsSource: sourceAddress === '',
     }));
@@ -91,13 +91,13 @@ describe('prepared queries', () => {
   });
 
   test('the source is the peer address without a valid X-Forwarded-For', async () => {
-    server.backend.answer('PreparedQuery.Execute', () => ({ ...FOUND, wantsSource: true }));
+    server.backend.stub('PreparedQuery.Execute', () => ({ ...FOUND, wantsSource: true }));
     await get('/v1/query/q/execute', { 'X-Forwarded-For': 'unknown' });
     expect(server.backend.lastCall().args).toMatchObject({ sourceAddress: '127.0.0.1' });
   });
 
   test('an execution may come from the agent cache', async () => {
-    server.backend.answer('PreparedQuery.Execute', () => FOUND);
+    server.backend.stub('PreparedQuery.Execute', () => FOUND);
     expect((await get('/v1/query/cached/execute?cached')).headers).toMatchObject({ 'x-cache': 'MISS' });
     expect((await get('/v1/query/cached/execute?cached')).headers).toMatchObject({
       'x-cache': 'HIT',
@@ -111,9 +111,9 @@ describe('prepared queries', () => {
 
   test('serves a cached response on failure with stale-if-error', async () => {
     const headers = (text: string) => ({ 'Cache-Control': text });
-    server.backend.answer('PreparedQuery.Execute', () => FOUND);
+    server.backend.stub('PreparedQuery.Execute', () => FOUND);
     await get('/v1/query/kept/execute?cached');
-    server.backend.answer('PreparedQuery.Execute', () => {
+    server.backend.stub('PreparedQuery.Execute', () => {
       throw noClusterLeader();
     });
     const path = '/v1/query/kept/execute?cached';
@@ -123,13 +123,13 @@ describe('prepared queries', () => {
   });
 
   test('a query may be named execute', async () => {
-    server.backend.answer('PreparedQuery.Execute', () => FOUND);
+    server.backend.stub('PreparedQuery.Execute', () => FOUND);
     await get('/v1/query/execute');
     expect(server.backend.lastCall().args).toMatchObject({ query: 'execute' });
   });
 
   test('explain returns the query that a name resolves to', async () => {
-    server.backend.answer('PreparedQuery.Explain', () => ({ ID: 'x' }));
+    server.backend.stub('PreparedQuery.Explain', () => ({ ID: 'x' }));
     expect(await get('/v1/query/q/explain')).toMatchObject({
       status: 200,
       text: '{"Query":{"ID":"x"},"Index":1,"LastContact":0,"KnownLeader":true,"ConsistencyLevel":"leader","NotModified":false,"Backend":0,"ResultsFilteredByACLs":false}',
@@ -148,11 +148,11 @@ describe('prepared queries', () => {
       ['PreparedQuery.Execute', '/v1/query/x/execute'],
       ['PreparedQuery.Explain', '/v1/query/x/explain'],
     ] as const) {
-      server.backend.answer(endpoint, miss);
+      server.backend.stub(endpoint, miss);
       const missed = await get(path);
       expect(missed).toMatchObject({ status: 404, text: 'Query not found' });
       expect(missed.headers).not.toHaveProperty('x-consul-index');
-      server.backend.answer(endpoint, failure);
+      server.backend.stub(endpoint, failure);
       const failed = await get(path);
       expect(failed).toMatchObject({ status: 500, headers: { 'x-consul-knownleader': 'false' } });
     }

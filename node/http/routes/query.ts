@@ -17,7 +17,7 @@ import {
 } from '../../rpc/endpoints.ts';
 import type { ExecutedQuery } from '../../rpc/query-execution.ts';
 import { executeQuery } from '../../rpc/query-execution.ts';
-import { asksForCache, staleIfErrorMs, throughCache } from '../cached-read.ts';
+import { isCachedRequest, staleIfErrorMs, throughCache } from '../cached-read.ts';
 import { type ServeStyle, serveRead, serveValue } from '../read.ts';
 import { type ParsedReadOptions, readOptions } from '../read-options.ts';
 import {
@@ -40,16 +40,16 @@ const QUERY_READ: ServeStyle = { meta: true, effectiveConsistency: true, noMetaO
 export const queryHandlers = {
   queryList: (request: HttpRequest) => serveRead(request, preparedQueryList, {}, QUERY_READ),
   queryCreate: create,
-  queryGet: below,
-  queryUpdate: below,
-  queryDelete: below,
-  queryExecute: below,
-  queryExplain: below,
+  queryGet: dispatchByPath,
+  queryUpdate: dispatchByPath,
+  queryDelete: dispatchByPath,
+  queryExecute: dispatchByPath,
+  queryExplain: dispatchByPath,
 };
-below.answersMethods = true as const;
+dispatchByPath.answersMethods = true as const;
 
 /** Dispatches by method here, because the allowed methods depend on the path suffix. */
-function below(request: HttpRequest): Reply | Promise<Reply> {
+function dispatchByPath(request: HttpRequest): Reply | Promise<Reply> {
   const path = request.rest;
   for (const [ending, handler] of [
     ['/execute', execute],
@@ -119,7 +119,7 @@ async function execute(request: HttpRequest, query: string): Promise<Reply> {
   const wanted = { query, limit: limitOf(request), connect: connectOf(request), near: nearOf(request) };
   const fetch = () => executed(request, wanted, parsed);
   try {
-    const { reply, headers } = asksForCache(request)
+    const { reply, headers } = isCachedRequest(request)
       ? await throughCache(
           request,
           ['PreparedQuery.Execute', wanted],
@@ -140,7 +140,7 @@ async function execute(request: HttpRequest, query: string): Promise<Reply> {
   }
 }
 
-interface Wanted {
+interface ExecuteParameters {
   readonly query: string;
   readonly limit: number;
   readonly connect: boolean;
@@ -149,7 +149,7 @@ interface Wanted {
 
 async function executed(
   request: HttpRequest,
-  wanted: Wanted,
+  wanted: ExecuteParameters,
   { options, effective }: ParsedReadOptions,
 ): Promise<JsonReply> {
   const { config, dependencies } = request.context;
@@ -177,7 +177,7 @@ async function executed(
     lastContactMs: first?.lastContactMs ?? 0,
     isFiltered,
   };
-  const asFound = { ...shown(found), ...embeddedMeta(meta, effective, options.token) };
+  const asFound = { ...executionJson(found), ...embeddedMeta(meta, effective, options.token) };
   const value = translatesWan(config, found.datacenter) ? withWanAddresses(asFound) : asFound;
   return {
     meta,
@@ -186,7 +186,7 @@ async function executed(
   };
 }
 
-function shown({ service, nodes, ttl, datacenter, peer, failovers }: ExecutedQuery) {
+function executionJson({ service, nodes, ttl, datacenter, peer, failovers }: ExecutedQuery) {
   return {
     Service: service,
     Nodes: nodes.map(entryAsStored),

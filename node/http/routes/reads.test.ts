@@ -28,7 +28,7 @@ const ENDPOINTS = [
 beforeAll(async () => {
   server = await startTestServer();
   for (const endpoint of ENDPOINTS)
-    server.backend.answer(endpoint, (_args, options: ReadOptions) => {
+    server.backend.stub(endpoint, (_args, options: ReadOptions) => {
       if (options.datacenter === 'zz') throw noPathToDatacenter();
       return [];
     });
@@ -119,8 +119,8 @@ describe('meta headers', () => {
   test.each(['/v1/catalog/datacenters', '/v1/status/leader', '/v1/operator/raft/configuration'])(
     '%s has none',
     async (path) => {
-      const answers = [await send(server, 'GET', path), await send(server, 'GET', `${path}?dc=zz`)];
-      for (const { headers } of answers)
+      const responses = [await send(server, 'GET', path), await send(server, 'GET', `${path}?dc=zz`)];
+      for (const { headers } of responses)
         expect(Object.keys(headers).filter((name) => name.startsWith('x-consul'))).toEqual([
           'x-consul-default-acl-policy',
         ]);
@@ -130,14 +130,14 @@ describe('meta headers', () => {
   test.each(['/v1/catalog/nodes', '/v1/health/service/x', '/v1/session/list', '/v1/coordinate/nodes'])(
     '%s sends them on failure too',
     async (path) => {
-      const answer = await send(server, 'GET', `${path}?dc=zz`);
-      expect(answer).toMatchObject({ status: 500, text: 'No path to datacenter' });
-      expect(answer.headers).toMatchObject({
+      const res = await send(server, 'GET', `${path}?dc=zz`);
+      expect(res).toMatchObject({ status: 500, text: 'No path to datacenter' });
+      expect(res.headers).toMatchObject({
         'x-consul-index': '1',
         'x-consul-knownleader': 'false',
         'x-consul-lastcontact': '0',
       });
-      expect(answer.headers['x-consul-effective-consistency']).toBeUndefined();
+      expect(res.headers['x-consul-effective-consistency']).toBeUndefined();
     },
   );
 
@@ -169,9 +169,9 @@ describe('read parameters', () => {
     ['?wait=10&index=x', 'Invalid wait time'],
     ['?stale&consistent&wait=x', 'Cannot specify ?stale with ?consistent, conflicting semantics.'],
   ])('%s', async (query, text) => {
-    const answer = await send(server, 'GET', `/v1/health/service/x${query}`);
-    expect(answer).toMatchObject({ status: 400, text });
-    expect(answer.headers['x-consul-index']).toBeUndefined();
+    const res = await send(server, 'GET', `/v1/health/service/x${query}`);
+    expect(res).toMatchObject({ status: 400, text });
+    expect(res.headers['x-consul-index']).toBeUndefined();
   });
 
   test.each([
@@ -229,7 +229,7 @@ describe('read parameters', () => {
 
   test('discovery_max_stale makes plain discovery reads stale', async () => {
     server.server.configure({ ...DEFAULT_HTTP_CONFIG, discoveryMaxStaleMs: 5000 });
-    const answers = await Promise.all([
+    const responses = await Promise.all([
       send(server, 'GET', '/v1/catalog/nodes'),
       send(server, 'GET', '/v1/health/state/any?dc=dc1'),
       send(server, 'GET', '/v1/catalog/nodes?leader'),
@@ -237,7 +237,7 @@ describe('read parameters', () => {
     ]);
     const seen = server.backend.calls.slice(-4).map(({ options }) => (options as ReadOptions).maxStaleMs);
     server.server.configure(DEFAULT_HTTP_CONFIG);
-    expect(answers.map(({ headers }) => headers['x-consul-effective-consistency'])).toEqual([
+    expect(responses.map(({ headers }) => headers['x-consul-effective-consistency'])).toEqual([
       'stale',
       'stale',
       'leader',
@@ -259,9 +259,9 @@ test.each([
   ['/v1/session/info/', 'Missing session'],
   ['/v1/session/node/', 'Missing node name'],
 ])('%s: %s', async (path, text) => {
-  const answer = await send(server, 'GET', path);
-  expect(answer).toMatchObject({ status: 400, text });
-  expect(answer.headers['x-consul-index']).toBeUndefined();
+  const res = await send(server, 'GET', path);
+  expect(res).toMatchObject({ status: 400, text });
+  expect(res.headers['x-consul-index']).toBeUndefined();
 });
 
 test('namespaces are refused by header too', async () => {
@@ -290,14 +290,14 @@ test.each([
   ['/v1/catalog/node-services/n1', '{"Node":null,"Services":null}'],
   ['/v1/health/service/x', '[]'],
 ])('nothing is imported from a peer: %s', async (path, nothing) => {
-  const { answers } = server.backend;
-  const usual = new Map(answers);
-  for (const name of ['Catalog.ServiceNodes', 'Health.ServiceNodes']) answers.set(name, () => [{}]);
-  const answer = await send(server, 'GET', `${path}?peer=p`);
-  expect(answer).toMatchObject({ status: 200, text: nothing, headers: { 'x-consul-index': '7' } });
+  const { stubs } = server.backend;
+  const usual = new Map(stubs);
+  for (const name of ['Catalog.ServiceNodes', 'Health.ServiceNodes']) stubs.set(name, () => [{}]);
+  const res = await send(server, 'GET', `${path}?peer=p`);
+  expect(res).toMatchObject({ status: 200, text: nothing, headers: { 'x-consul-index': '7' } });
   expect((await send(server, 'GET', `${path}?peer=`)).text).not.toBe(nothing);
-  answers.clear();
-  for (const [name, answer] of usual) answers.set(name, answer);
+  stubs.clear();
+  for (const [name, res] of usual) stubs.set(name, res);
 });
 
 test('?datacenter takes precedence over ?dc', async () => {
@@ -322,16 +322,16 @@ describe('the agent cache', () => {
   });
 
   test('a failed first fetch returns the usual error', async () => {
-    const answer = await send(server, 'GET', '/v1/health/service/cached?cached&dc=zz');
-    expect(answer).toMatchObject({ status: 500, text: 'No path to datacenter' });
-    expect(answer.headers).toMatchObject({ 'x-consul-index': '1', 'x-consul-knownleader': 'false' });
+    const res = await send(server, 'GET', '/v1/health/service/cached?cached&dc=zz');
+    expect(res).toMatchObject({ status: 500, text: 'No path to datacenter' });
+    expect(res.headers).toMatchObject({ 'x-consul-index': '1', 'x-consul-knownleader': 'false' });
   });
 
   test('may be switched off', async () => {
     server.server.configure({ ...DEFAULT_HTTP_CONFIG, useCache: false });
-    const answer = await send(server, 'GET', '/v1/catalog/service/cached?cached');
+    const res = await send(server, 'GET', '/v1/catalog/service/cached?cached');
     server.server.configure(DEFAULT_HTTP_CONFIG);
-    expect(answer.headers['x-cache']).toBeUndefined();
+    expect(res.headers['x-cache']).toBeUndefined();
   });
 });
 
@@ -347,7 +347,7 @@ test.each([
 });
 
 test.each(['/v1/exported-services', '/v1/peerings'])('%s is empty, and can be watched', async (path) => {
-  server.backend.answer('ConfigEntry.List', () => [{ Kind: 'exported-services', Name: 'default' }]);
+  server.backend.stub('ConfigEntry.List', () => [{ Kind: 'exported-services', Name: 'default' }]);
   expect(await send(server, 'GET', `${path}?index=7&wait=1s`)).toMatchObject({
     status: 200,
     text: '[]',

@@ -14,24 +14,24 @@ import {
 import { PLAIN_READ, serveRead } from '../read.ts';
 import { booleanReply, jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
-import { asksToFloat, decodeBytes, requiredPart, withoutNamespaces, write } from './parts.ts';
+import { decodeBytes, isFloatingRequest, requiredPathParameter, withoutNamespaces, write } from './parts.ts';
 
 export const sessionHandlers = withoutNamespaces({
   sessionCreate: create,
   sessionDestroy: async (request) => {
-    const id = requiredPart(request, 'Missing session');
+    const id = requiredPathParameter(request, 'Missing session');
     return booleanReply(await write(request, sessionDestroy, { id }), request.isPretty);
   },
   sessionRenew: async (request) => {
-    const id = requiredPart(request, 'Missing session');
+    const id = requiredPathParameter(request, 'Missing session');
     const sessions = await write(request, sessionRenew, { id });
     if (sessions.length === 0) throw notFound(`Session id '${id}' not found`);
     return jsonReply(sessions, request.isPretty);
   },
   sessionInfo: (request) =>
-    serveRead(request, sessionGet, { id: requiredPart(request, 'Missing session') }, PLAIN_READ),
+    serveRead(request, sessionGet, { id: requiredPathParameter(request, 'Missing session') }, PLAIN_READ),
   sessionNode: (request) => {
-    const node = requiredPart(request, 'Missing node name');
+    const node = requiredPathParameter(request, 'Missing node name');
     return serveRead(request, sessionNodeSessions, { node }, PLAIN_READ);
   },
   sessionList: (request) => serveRead(request, sessionList, {}, PLAIN_READ),
@@ -44,11 +44,11 @@ async function create(request: HttpRequest): Promise<Reply> {
   const given = isGiven ? decodeBytes(body, SessionRequest) : emptyJson(SessionRequest);
   const { NodeChecks, Checks, ...rest } = given;
   const { Node } = given;
-  const isClusters = (Node === undefined || Node === null) && asksToFloat(request);
+  const isFloating = (Node === undefined || Node === null) && isFloatingRequest(request);
   const args = {
     ...rest,
-    Node: Node ?? (isClusters ? '' : request.context.config.nodeName),
-    ...(isClusters && { Floating: true }),
+    Node: Node ?? (isFloating ? '' : request.context.config.nodeName),
+    ...(isFloating && { Floating: true }),
     LockDelay: lockDelay(given.LockDelay),
     ...effectiveChecks(NodeChecks, Checks),
   };

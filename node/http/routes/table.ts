@@ -1,7 +1,7 @@
 /** Maps every API operation to its handler. */
 
 import { OPERATIONS } from '../../../shared/model/api/operations.ts';
-import { needsOf } from '../permissions.ts';
+import { requiredPermissionsOf } from '../permissions.ts';
 import { type Handlers, Router } from '../router.ts';
 import { aclHandlers } from './acl.ts';
 import { agentHandlers } from './agent.ts';
@@ -39,4 +39,4 @@ const HANDLERS: Handlers<keyof typeof OPERATIONS> = {
   txn: transact,
 };
 
-export const ROUTER = new Router(OPERATIONS, HANDLERS, needsOf);
+export const ROUTER = new Router(OPERATIONS, HANDLERS, requiredPermissionsOf);

@@ -8,7 +8,7 @@ beforeAll(async () => {
 });
 
 beforeEach(() => {
-  server.backend.answers.clear();
+  server.backend.stubs.clear();
   server.backend.calls.length = 0;
   server.backend.meta = { index: 7, knownLeader: true, lastContactMs: 0 };
 });
@@ -27,14 +27,14 @@ describe('transactions', () => {
       Results: Array.from({ length: 5000 }, (_, i) => ({ KV: { Key: `é${i}` } })),
       Errors: null,
     };
-    server.backend.answer('Txn.Apply', () => outcome);
+    server.backend.stub('Txn.Apply', () => outcome);
     const write = [{ KV: { Verb: 'set', Key: 'k', Value: 'aGk=' } }];
     expect((await put('/v1/txn', write)).text).toBe(JSON.stringify(outcome));
     expect((await put('/v1/txn?pretty', write)).text).toBe(`${JSON.stringify(outcome, undefined, 4)}\n`);
   });
 
   test('with a write are applied through Raft with the operations unchanged', async () => {
-    server.backend.answer('Txn.Apply', () => OUTCOME);
+    server.backend.stub('Txn.Apply', () => OUTCOME);
     const reply = await put('/v1/txn?dc=dc2&token=t', [
       { KV: { Verb: 'set', Key: 'k', Value: 'aGk=', Flags: 7 } },
       { kv: { verb: 'check-index', key: 'k', index: 5, Value: 'aGk=' } },
@@ -83,7 +83,7 @@ describe('transactions', () => {
   });
 
   test('without a write are reads and embed query metadata', async () => {
-    server.backend.answer('Txn.Read', () => OUTCOME);
+    server.backend.stub('Txn.Read', () => OUTCOME);
     server.backend.meta = { index: 7, knownLeader: true, lastContactMs: 1.5 };
     const reply = await put('/v1/txn?consistent', [{ KV: { Verb: 'get', Key: 'k' } }]);
     expect(reply.text).toBe(
@@ -95,7 +95,7 @@ describe('transactions', () => {
   });
 
   test('return 409 on failure', async () => {
-    server.backend.answer('Txn.Apply', () => ({ Results: null, Errors: [{ OpIndex: 0, What: 'no' }] }));
+    server.backend.stub('Txn.Apply', () => ({ Results: null, Errors: [{ OpIndex: 0, What: 'no' }] }));
     expect(await put('/v1/txn?pretty', [{ KV: { Verb: 'delete', Key: 'k' } }])).toMatchObject({
       status: 409,
       text: expect.stringMatching(/^{\n {4}"Results": null,\n {4}"Errors": \[\n/),

@@ -11,7 +11,7 @@ import { embeddedMeta, jsonReply, metaHeaders, type Reply, rawJsonReply } from '
 import type { HttpRequest } from '../request.ts';
 import { decodeBytes, write } from './parts.ts';
 
-const MOST_OPERATIONS = 128;
+const MAX_OPERATIONS = 128;
 const Transaction = listOf(TxnOperation);
 
 export async function transact(request: HttpRequest): Promise<Reply> {
@@ -22,8 +22,8 @@ export async function transact(request: HttpRequest): Promise<Reply> {
   const { meta, value } = await request.context.dependencies.backend.read(txnRead, { ops }, options);
   // A permission error precedes the leader check, so the embedded metadata reports no leader.
   const isRefused = value.Errors?.some(({ What }) => What.startsWith(permissionDenied().message)) ?? false;
-  const told = isRefused ? { ...meta, knownLeader: false, lastContactMs: 0 } : meta;
-  const embedded = embeddedMeta(told, '', options.token);
+  const reportedMeta = isRefused ? { ...meta, knownLeader: false, lastContactMs: 0 } : meta;
+  const embedded = embeddedMeta(reportedMeta, '', options.token);
   return outcomeReply({ ...value, ...embedded }, request.isPretty, leaderHeaders(meta));
 }
 
@@ -33,7 +33,7 @@ async function outcomeReply(
   headers: readonly string[],
 ): Promise<Reply> {
   const status = outcome.Errors === null ? 200 : 409;
-  return (outcome.Results?.length ?? 0) > MOST_OPERATIONS
+  return (outcome.Results?.length ?? 0) > MAX_OPERATIONS
     ? rawJsonReply(await renderedBody(outcome, pretty), headers, status)
     : jsonReply(outcome, pretty, headers, status);
 }
@@ -47,24 +47,24 @@ function leaderHeaders(meta: ReadMeta): readonly string[] {
 async function operations(request: HttpRequest): Promise<TxnOp[]> {
   const { kvMaxValueSize, txnMaxReqLen } = request.context.config;
   const limit = Math.max(txnMaxReqLen, kvMaxValueSize);
-  const body = await request.body(limit, (announced) => tooLargeText(announced, limit));
+  const body = await request.body(limit, (contentLength) => tooLargeText(contentLength, limit));
   const decoded = decodeBytes(body, Transaction, 'Failed to parse body: ');
-  if (decoded.length > MOST_OPERATIONS) {
-    throw tooMuch(`Transaction contains too many operations (${decoded.length} > ${MOST_OPERATIONS})`);
+  if (decoded.length > MAX_OPERATIONS) {
+    throw limitExceeded(`Transaction contains too many operations (${decoded.length} > ${MAX_OPERATIONS})`);
   }
   const ops = decoded.map(toTxnOp).filter((op) => op !== undefined);
   for (const op of ops) {
     const size = op.kind === 'kv' ? (op.value?.length ?? 0) : 0;
     if (op.kind === 'kv' && size > kvMaxValueSize) {
       const key = JSON.stringify(op.key);
-      throw tooMuch(`Value for key ${key} is too large (${size} > ${kvMaxValueSize} bytes)`);
+      throw limitExceeded(`Value for key ${key} is too large (${size} > ${kvMaxValueSize} bytes)`);
     }
   }
   return ops;
 }
 
 /** A 413 that keeps the connection open, since the body was fully read. */
-function tooMuch(text: string): ConsulError {
+function limitExceeded(text: string): ConsulError {
   return new ConsulError('refused', 413, text);
 }
 
@@ -89,7 +89,7 @@ function toTxnOp({ KV, Node, Service, Check }: TxnOperation): TxnOp | undefined 
   return { kind: 'check', verb: Check.Verb, check, index: String(ModifyIndex) };
 }
 
-function tooLargeText(announced: number | undefined, limit: number): string {
-  const length = announced === undefined ? ' ' : `(${announced} bytes) `;
+function tooLargeText(contentLength: number | undefined, limit: number): string {
+  const length = contentLength === undefined ? ' ' : `(${contentLength} bytes) `;
   return `Request body${length}too large, max size: ${limit} bytes. See https://www.consul.io/docs/agent/config/config-files#txn_max_req_len.`;
 }

@@ -58,7 +58,7 @@ describe('writes that map to one Raft command', () => {
     async (method, path) => {
       const { backend } = server;
       for (const name of WRITES)
-        backend.answer(name, () => (name === 'Txn.Apply' ? { Results: [], Errors: null } : true));
+        backend.stub(name, () => (name === 'Txn.Apply' ? { Results: [], Errors: null } : true));
       const body = BODIES[path] ?? '';
       await send(server, method, path, { body, headers: { 'X-Proconsul-Request-Id': ID } });
       expect(backend.lastCall().options).toMatchObject({ requestId: ID });
@@ -84,7 +84,7 @@ const WRITES = [
 ];
 
 test('a session is opened', async () => {
-  server.backend.answer('WriteSession.Open', () => '0123456789abcdef');
+  server.backend.stub('WriteSession.Open', () => '0123456789abcdef');
   expect(await send(server, 'PUT', '/v1/internal/proconsul/write-session')).toMatchObject({
     status: 200,
     text: '{"ID":"0123456789abcdef"}',

@@ -7,12 +7,12 @@ let server: TestServer;
 beforeAll(async () => {
   server = await startTestServer();
   const { backend } = server;
-  backend.answer('Catalog.Register', () => true);
-  backend.answer('Catalog.Deregister', () => true);
-  backend.answer('Session.Create', () => 'the-id');
-  backend.answer('Session.Destroy', () => true);
-  backend.answer('Coordinate.Update', () => true);
-  backend.answer('Operator.RaftRemovePeer', () => true);
+  backend.stub('Catalog.Register', () => true);
+  backend.stub('Catalog.Deregister', () => true);
+  backend.stub('Session.Create', () => 'the-id');
+  backend.stub('Session.Destroy', () => true);
+  backend.stub('Coordinate.Update', () => true);
+  backend.stub('Operator.RaftRemovePeer', () => true);
 });
 
 afterAll(() => server.server.close());
@@ -87,17 +87,17 @@ describe('catalog register', () => {
     ['{"Foo":1}', 'json: unknown field "Foo"'],
     ['{"Namespace":"a"}', 'json: unknown field "Namespace" - Namespaces are a Consul Enterprise feature'],
     ['{"Check":{"Definition":{"Interval":"x"}}}', 'time: invalid duration "x"'],
-  ])('%j', async (body, complaint) => {
+  ])('%j', async (body, message) => {
     for (const path of ['/v1/catalog/register', '/v1/catalog/deregister'])
       if (path.endsWith('/register') || !body.includes('Check'))
         expect(await put(path, body)).toMatchObject({
           status: 400,
-          text: `Request decode failed: ${complaint}`,
+          text: `Request decode failed: ${message}`,
         });
   });
 
   test('passes on the server error', async () => {
-    server.backend.answer('Catalog.Register', () => {
+    server.backend.stub('Catalog.Register', () => {
       throw refused('Must provide node');
     });
     expect(await put('/v1/catalog/register', '{}')).toMatchObject({ status: 500, text: 'Must provide node' });
@@ -157,20 +157,20 @@ describe('session', () => {
     ['{"LockDelay":"abc"}', 'time: invalid duration "abc"'],
     ['{"Checks":"x"}', 'json: cannot unmarshal string into Go struct field .Checks of type []'],
     ['{"Node":1}', 'json: cannot unmarshal number into Go struct field .Node of type string'],
-  ])('create %s is refused', async (body, complaint) => {
+  ])('create %s is refused', async (body, message) => {
     expect(await put('/v1/session/create', body)).toMatchObject({
       status: 400,
-      text: `Request decode failed: ${complaint}`,
+      text: `Request decode failed: ${message}`,
     });
   });
 
   test('destroy and renew', async () => {
     expect(await put('/v1/session/destroy/x?dc=dc2')).toMatchObject({ status: 200, text: 'true' });
     expect(server.backend.lastCall()).toMatchObject({ args: { id: 'x' }, options: { datacenter: 'dc2' } });
-    server.backend.answer('Session.Renew', () => []);
+    server.backend.stub('Session.Renew', () => []);
     const missed = await put('/v1/session/renew/x');
     expect(missed).toMatchObject({ status: 404, text: "Session id 'x' not found" });
-    server.backend.answer('Session.Renew', () => [{ ID: 'x' }]);
+    server.backend.stub('Session.Renew', () => [{ ID: 'x' }]);
     expect(await put('/v1/session/renew/x')).toMatchObject({ status: 200, text: '[{"ID":"x"}]' });
     expect(await put('/v1/session/renew/')).toMatchObject({ status: 400, text: 'Missing session' });
     expect(await put('/v1/session/destroy/')).toMatchObject({ status: 400, text: 'Missing session' });
@@ -182,9 +182,9 @@ describe('coordinate', () => {
 
   test('update', async () => {
     const body = JSON.stringify({ Node: 'x', Coord: coord });
-    const answer = await put('/v1/coordinate/update', body);
-    expect(answer).toMatchObject({ status: 200, text: '' });
-    expect(answer.headers['content-type']).toBeUndefined();
+    const res = await put('/v1/coordinate/update', body);
+    expect(res).toMatchObject({ status: 200, text: '' });
+    expect(res.headers['content-type']).toBeUndefined();
     expect(server.backend.lastCall().args).toEqual({ node: 'x', coordinate: coord });
   });
 
@@ -206,10 +206,8 @@ describe('coordinate', () => {
 
   test('one node is shown, a missing one is a bare 404', async () => {
     const entry = { Node: 'Web', Segment: '', Coord: coord };
-    server.backend.answer('Coordinate.Node', ({ node }: { node: string }) =>
-      node === 'other' ? [] : [entry],
-    );
-    server.backend.answer('Coordinate.ListNodes', () => [entry]);
+    server.backend.stub('Coordinate.Node', ({ node }: { node: string }) => (node === 'other' ? [] : [entry]));
+    server.backend.stub('Coordinate.ListNodes', () => [entry]);
     const found = await send(server, 'GET', '/v1/coordinate/node/wEB');
     expect(JSON.parse(found.text)).toEqual([{ Node: 'Web', Segment: '', Coord: coord }]);
     expect(found.headers['x-consul-index']).toBe('7');
@@ -223,9 +221,9 @@ describe('coordinate', () => {
 
   test('may be disabled', async () => {
     server.server.configure({ ...DEFAULT_HTTP_CONFIG, disableCoordinates: true });
-    const answer = await put('/v1/coordinate/update', '{}');
+    const res = await put('/v1/coordinate/update', '{}');
     server.server.configure(DEFAULT_HTTP_CONFIG);
-    expect(answer).toMatchObject({ status: 401, text: 'Coordinate support disabled' });
+    expect(res).toMatchObject({ status: 401, text: 'Coordinate support disabled' });
   });
 });
 
@@ -241,8 +239,8 @@ describe('raft peers', () => {
   });
 
   test('removal', async () => {
-    const answer = await send(server, 'DELETE', '/v1/operator/raft/peer?address=10.0.0.1:8300');
-    expect(answer).toMatchObject({ status: 200, text: '' });
+    const res = await send(server, 'DELETE', '/v1/operator/raft/peer?address=10.0.0.1:8300');
+    expect(res).toMatchObject({ status: 200, text: '' });
     expect(server.backend.lastCall().args).toEqual({ id: '', address: '10.0.0.1:8300' });
   });
 });

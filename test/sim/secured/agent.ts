@@ -10,7 +10,7 @@ import type { Config } from '../../../node/config/config.ts';
 import type { GossipPool } from '../../../node/gossip/types.ts';
 import { createDispatcher } from '../../../node/http/dispatch.ts';
 import { ROUTER } from '../../../node/http/routes/table.ts';
-import { Waits } from '../../../node/http/waits.ts';
+import { BlockingQueryTracker } from '../../../node/http/waits.ts';
 import { raftTiming } from '../../../node/raft/driver/options.ts';
 import { RaftDriver } from '../../../node/raft/driver/raft-driver.ts';
 import { SimulatedDisk } from '../../../node/raft/wal/simulated-disk.ts';
@@ -58,7 +58,7 @@ export async function startAgent(machine: Machine): Promise<SimulatedAgent> {
   await local.start({ services: [], checks: [] });
   // Events, metrics, reload and leave are never requested.
   const agent = createAgentApi({ config, nodeId, env, log, pools, core, local } as AgentApiParts);
-  const shared = { waits: new Waits(), cache: new AgentCache<JsonReply>(env) };
+  const shared = { waits: new BlockingQueryTracker(), cache: new AgentCache<JsonReply>(env) };
   around.http.listen(
     host,
     createDispatcher(ROUTER, { ...core, agent, tokens, env, log }, { ...config, isTracing: false }, shared),

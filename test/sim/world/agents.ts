@@ -6,7 +6,7 @@ import type { AgentApi, PoolAgent } from '../../../node/http/agent-api.ts';
 import { createDispatcher, type Dispatcher } from '../../../node/http/dispatch.ts';
 import { ROUTER } from '../../../node/http/routes/table.ts';
 import { DEFAULT_HTTP_CONFIG, NO_ACCESS_CONTROL } from '../../../node/http/testing.ts';
-import { Waits } from '../../../node/http/waits.ts';
+import { BlockingQueryTracker } from '../../../node/http/waits.ts';
 import { raftTiming } from '../../../node/raft/driver/options.ts';
 import { RaftDriver } from '../../../node/raft/driver/raft-driver.ts';
 import type { RaftNode, StateMachine } from '../../../node/raft/types.ts';
@@ -283,7 +283,7 @@ function dispatcherOf(
   };
   const config = { ...DEFAULT_HTTP_CONFIG, nodeName: host.name };
   return createDispatcher(ROUTER, dependencies, config, {
-    waits: new Waits(),
+    waits: new BlockingQueryTracker(),
     cache: new AgentCache<JsonReply>(env),
   });
 }
