@@ -31,32 +31,32 @@ function start(args: readonly string[]) {
 }
 
 test('a signal terminates a command that is waiting for a response', async () => {
-  const asked = Promise.withResolvers<void>();
+  const requested = Promise.withResolvers<void>();
   agent = await startFakeAgent({
     'GET /v1/kv/*': () => {
-      asked.resolve();
+      requested.resolve();
       return new Promise(() => undefined);
     },
   });
   const { child, ended } = start(['kv', 'get', 'a']);
-  await asked.promise;
+  await requested.promise;
   child.kill('SIGINT');
   expect(await ended).toEqual({ code: null, signal: 'SIGINT', err: '' });
 });
 
 test('SIGUSR1 does not start the inspector', async () => {
-  const asked = Promise.withResolvers<void>();
-  const answer = Promise.withResolvers<FakeResponse>();
+  const requested = Promise.withResolvers<void>();
+  const response = Promise.withResolvers<FakeResponse>();
   agent = await startFakeAgent({
     'GET /v1/kv/*': () => {
-      asked.resolve();
-      return answer.promise;
+      requested.resolve();
+      return response.promise;
     },
   });
   const { child, ended } = start(['kv', 'get', 'a']);
-  await asked.promise;
+  await requested.promise;
   child.kill('SIGUSR1');
-  answer.resolve({ status: 404 });
+  response.resolve({ status: 404 });
   expect(await ended).toEqual({ code: 1, signal: null, err: 'Error! No key exists at: a\n' });
 });
 

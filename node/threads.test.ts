@@ -2,7 +2,7 @@ import { Worker } from 'node:worker_threads';
 import { expect, test } from 'vitest';
 import { SimulatedClock } from '../shared/simulated-env.ts';
 import { eventually } from '../shared/testing/eventually.ts';
-import { keepServing } from './threads.ts';
+import { superviseWorkers } from './threads.ts';
 
 /** A worker controlled by messages. A `broken` one fails before it listens. */
 const PROGRAM = `
@@ -16,30 +16,30 @@ const PROGRAM = `
   parentPort.postMessage({ kind: 'listening' });
 `;
 
-function keep(count: number, workerData: () => unknown = () => undefined) {
+function startPool(count: number, workerData: () => unknown = () => undefined) {
   const clock = new SimulatedClock();
-  const heard: Worker[] = [];
+  const received: Worker[] = [];
   const failures: string[] = [];
-  const serving = keepServing<{ kind: string }, { kind: 'hello' }>({
+  const serving = superviseWorkers<{ kind: string }, { kind: 'hello' }>({
     count,
     clock,
     start: () => new Worker(PROGRAM, { eval: true, workerData: workerData() }),
-    heard: (_message, worker) => heard.push(worker),
+    onMessage: (_message, worker) => received.push(worker),
     failed: (error) => failures.push(String(error)),
   });
-  return { clock, failures, heard, serving };
+  return { clock, failures, heard: received, serving };
 }
 
 test('replaces an exited worker until the pool closes', async () => {
-  const { clock, heard, ...kept } = keep(2);
-  const serving = await kept.serving;
-  serving.tell({ kind: 'hello' });
+  const { clock, heard, ...pool } = startPool(2);
+  const serving = await pool.serving;
+  serving.broadcast({ kind: 'hello' });
   await eventually(() => heard.length === 2, 'both threads to reply');
-  serving.tell({ kind: 'end' });
+  serving.broadcast({ kind: 'end' });
   const isNew = (worker: Worker) => heard.indexOf(worker) >= 2;
   await eventually(() => {
     clock.advance(1000);
-    serving.tell({ kind: 'hello' });
+    serving.broadcast({ kind: 'hello' });
     return new Set(heard.filter(isNew)).size === 2;
   }, 'two replacements to reply');
   await serving.close({ kind: 'close' }, 0);
@@ -47,22 +47,22 @@ test('replaces an exited worker until the pool closes', async () => {
 });
 
 test('replaces a long-running worker without delay', async () => {
-  const { clock, heard, ...kept } = keep(1);
-  const serving = await kept.serving;
+  const { clock, heard, ...pool } = startPool(1);
+  const serving = await pool.serving;
   clock.advance(1000);
-  serving.tell({ kind: 'end' });
+  serving.broadcast({ kind: 'end' });
   await eventually(() => {
     clock.advance(0);
-    serving.tell({ kind: 'hello' });
+    serving.broadcast({ kind: 'hello' });
     return heard.length > 0;
   }, 'a replacement to reply');
   await serving.close({ kind: 'close' }, 0);
 });
 
 test('terminates a worker that hangs on close', async () => {
-  const { clock, ...kept } = keep(1);
-  const serving = await kept.serving;
-  serving.tell({ kind: 'hang' });
+  const { clock, ...pool } = startPool(1);
+  const serving = await pool.serving;
+  serving.broadcast({ kind: 'hang' });
   const closed = serving.close({ kind: 'close' }, 5000);
   expect(clock.fireNext()).toBe(true);
   await closed;
@@ -70,7 +70,7 @@ test('terminates a worker that hangs on close', async () => {
 
 test('a startup failure terminates all workers', async () => {
   let started = 0;
-  const { clock, failures, serving } = keep(2, () => (started++ === 1 ? 'broken' : 'good'));
+  const { clock, failures, serving } = startPool(2, () => (started++ === 1 ? 'broken' : 'good'));
   await expect(serving).rejects.toThrow('no way');
   expect(failures).toEqual(['Error: no way']);
   expect(clock.fireNext()).toBe(false);

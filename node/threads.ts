@@ -18,22 +18,22 @@ export function startThread(source: string, from: string, workerData: unknown): 
 
 /** Minimum time between the start of a worker and the start of its replacement. */
 const RESTART_MS = 1000;
-const HANGS_MS = 2000;
+const TERMINATE_AFTER_MS = 2000;
 
 /** The lifecycle messages that every supervised worker sends. */
-export type FromServing = { readonly kind: 'listening' } | { readonly kind: 'closed' };
+export type WorkerLifecycleMessage = { readonly kind: 'listening' } | { readonly kind: 'closed' };
 
-export interface ServingOptions<From> {
+export interface SupervisorOptions<From> {
   readonly count: number;
   readonly clock: Clock;
   readonly start: () => Worker;
   /** Receives all other messages from the workers. */
-  readonly heard: (message: Exclude<From, FromServing>, worker: Worker) => void;
+  readonly onMessage: (message: Exclude<From, WorkerLifecycleMessage>, worker: Worker) => void;
   readonly failed: (error: unknown) => void;
 }
 
-export interface ServingThreads<To> {
-  tell(message: To): void;
+export interface WorkerPool<To> {
+  broadcast(message: To): void;
   /**
    * Resolves when all workers have exited. @param graceMs shutdown time; hung workers are terminated shortly
    * after
@@ -46,13 +46,13 @@ export interface ServingThreads<To> {
  *
  * @throws the error of an initial worker that fails before it listens
  */
-export async function keepServing<To, From extends { readonly kind: string }>({
+export async function superviseWorkers<To, From extends { readonly kind: string }>({
   clock,
   count,
   failed,
-  heard,
+  onMessage,
   start,
-}: ServingOptions<From>): Promise<ServingThreads<To>> {
+}: SupervisorOptions<From>): Promise<WorkerPool<To>> {
   let isClosing = false;
   const running = new Map<Worker, Promise<void>>();
   const begin = (): Promise<void> => {
@@ -61,10 +61,10 @@ export async function keepServing<To, From extends { readonly kind: string }>({
     const listening = Promise.withResolvers<void>();
     const ended = Promise.withResolvers<void>();
     running.set(worker, ended.promise);
-    worker.on('message', (message: From | FromServing) => {
+    worker.on('message', (message: From | WorkerLifecycleMessage) => {
       if (message.kind === 'listening') listening.resolve();
       else if (message.kind === 'closed') void worker.terminate();
-      else heard(message as Exclude<From, FromServing>, worker);
+      else onMessage(message as Exclude<From, WorkerLifecycleMessage>, worker);
     });
     worker.on('error', (error) => {
       failed(error);
@@ -87,15 +87,15 @@ export async function keepServing<To, From extends { readonly kind: string }>({
     await Promise.all([...running.keys()].map((worker) => worker.terminate()));
     throw error;
   }
-  const tell = (message: To) => {
+  const broadcast = (message: To) => {
     for (const worker of running.keys()) worker.postMessage(message);
   };
   return {
-    tell,
+    broadcast,
     async close(message, graceMs) {
       isClosing = true;
-      tell(message);
-      const limit = clock.setTimer(graceMs + HANGS_MS, () => {
+      broadcast(message);
+      const limit = clock.setTimer(graceMs + TERMINATE_AFTER_MS, () => {
         for (const worker of running.keys()) void worker.terminate();
       });
       await Promise.all(running.values());

@@ -4,7 +4,7 @@ import type { DnsConfig } from '../../../shared/dns/config.ts';
 import type { ErrorCode } from '../../../shared/errors.ts';
 import type { LogLevel, LogRecord } from '../../../shared/log.ts';
 import type { Consistency, ReadMeta } from '../../rpc/backend.ts';
-import type { FromServing } from '../../threads.ts';
+import type { WorkerLifecycleMessage } from '../../threads.ts';
 
 /** A worker's startup data. */
 export interface DnsTask {
@@ -55,7 +55,7 @@ export type ToDns =
   | { readonly kind: 'close' };
 
 export type FromDns =
-  | FromServing
+  | WorkerLifecycleMessage
   | {
       readonly kind: 'question';
       readonly id: number;

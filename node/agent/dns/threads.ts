@@ -11,7 +11,7 @@ import { isEndpoint, type ReadEndpoint } from '../../rpc/endpoint.ts';
 import * as declared from '../../rpc/endpoints.ts';
 import { ChunkedBody } from '../../rpc/long-text.ts';
 import type { CacheValidity } from '../../rpc/standing.ts';
-import { type FromServing, keepServing, startThread } from '../../threads.ts';
+import { startThread, superviseWorkers, type WorkerLifecycleMessage } from '../../threads.ts';
 import type { AgentResolverOptions } from './agent-resolver.ts';
 import type { DnsTask, Failure, Found, FromDns, Question, ToDns, TooLong } from './messages.ts';
 
@@ -49,14 +49,14 @@ export async function openDnsThreads(config: DnsConfig, options: DnsThreadsOptio
   const levelNow = () => LOG_LEVELS.find((level) => log.isEnabled(level));
   const shown = { config, logLevel: levelNow() };
   const answer = answerer(options);
-  const serving = await keepServing<ToDns, FromDns>({
+  const serving = await superviseWorkers<ToDns, FromDns>({
     count,
     clock: env.clock,
     start() {
       const task: DnsTask = { addresses, ...shown, standing: standing.memory };
       return startThread('./dns-thread.ts', import.meta.url, task);
     },
-    heard(message: Exclude<FromDns, FromServing>, worker) {
+    onMessage(message: Exclude<FromDns, WorkerLifecycleMessage>, worker) {
       switch (message.kind) {
         case 'question': {
           const { id, question, version } = message;
@@ -92,13 +92,13 @@ export async function openDnsThreads(config: DnsConfig, options: DnsThreadsOptio
     const logLevel = levelNow();
     if (logLevel === shown.logLevel) return;
     shown.logLevel = logLevel;
-    serving.tell({ kind: 'log-level', logLevel });
+    serving.broadcast({ kind: 'log-level', logLevel });
   };
   const look = repeat(env.clock, LOG_LOOK_MS, logChanged);
   return {
     reconfigure(next) {
       shown.config = next;
-      serving.tell({ kind: 'config', config: next });
+      serving.broadcast({ kind: 'config', config: next });
       logChanged();
     },
     logChanged,

@@ -6,7 +6,7 @@ import type { Logger } from '../../../shared/log.ts';
 import { Connection } from '../../../shared/wire/connection.ts';
 import { HeaderLists } from '../../../shared/wire/http.ts';
 import type { CacheValidity } from '../../rpc/standing.ts';
-import { type FromServing, keepServing, startThread } from '../../threads.ts';
+import { startThread, superviseWorkers, type WorkerLifecycleMessage } from '../../threads.ts';
 import { type Listeners, type ListenersOptions, openListeners } from '../listeners.ts';
 import { readRequest, WireResponse } from '../message.ts';
 import type { ListenAddress } from '../options.ts';
@@ -72,7 +72,7 @@ export async function openWorkerListeners(
     worker.on('exit', () => forgetCounts(counts, begun.ownCounts));
     return worker;
   };
-  const onMessage = (message: Exclude<FromHttpWorker, FromServing>) => {
+  const onMessage = (message: Exclude<FromHttpWorker, WorkerLifecycleMessage>) => {
     switch (message.kind) {
       case 'served':
         for (const served of message.requests) options.served(served);
@@ -85,11 +85,11 @@ export async function openWorkerListeners(
     }
   };
   const failed = (error: unknown) => log.error('HTTP worker thread failed', { error: messageOf(error) });
-  const serving = await keepServing<ToHttpWorker, FromHttpWorker>({
+  const serving = await superviseWorkers<ToHttpWorker, FromHttpWorker>({
     clock,
     count: threads,
     start,
-    heard: onMessage,
+    onMessage,
     failed,
   });
   let unixListeners: Listeners;
@@ -104,7 +104,7 @@ export async function openWorkerListeners(
     const now = tls();
     if (now === published.tls) return;
     published.tls = now;
-    serving.tell({ kind: 'tls', tls: now });
+    serving.broadcast({ kind: 'tls', tls: now });
   };
   const watch = repeat(clock, TLS_POLL_MS, refreshTls);
   const addresses = listen.map((each) => (isUnixSocket(each) ? unixListeners : tried).addresses);
@@ -120,7 +120,7 @@ export async function openWorkerListeners(
       refreshTls();
       published.maxConnectionsPerClient = maxConnectionsPerClient;
       unixListeners.setMaxConnectionsPerClient(maxConnectionsPerClient);
-      serving.tell({ kind: 'limit', maxConnectionsPerClient });
+      serving.broadcast({ kind: 'limit', maxConnectionsPerClient });
     },
     async close(graceMs) {
       watch.cancel();

@@ -2,7 +2,7 @@
 
 import type { TlsOptions } from 'node:tls';
 import type { MessagePort } from 'node:worker_threads';
-import type { FromServing } from '../../threads.ts';
+import type { WorkerLifecycleMessage } from '../../threads.ts';
 import type { ListenersOptions } from '../listeners.ts';
 
 /**
@@ -39,7 +39,7 @@ export type ToHttpWorker =
   | { readonly kind: 'close'; readonly graceMs: number };
 
 export type FromHttpWorker =
-  | FromServing
+  | WorkerLifecycleMessage
   | { readonly kind: 'served'; readonly requests: readonly CacheHits[] }
   /** Carries the `shared/wire` connection for forwarded requests. */
   | { readonly kind: 'requests'; readonly port: MessagePort }
