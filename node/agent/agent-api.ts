@@ -159,10 +159,10 @@ function poolAgent(member: GossipMember, isSuspect: boolean, leader: string): Po
 }
 
 async function forceLeave(pools: Pools, node: string, prune: boolean, isWan: boolean): Promise<void> {
-  const knows = (pool: GossipPool | undefined) =>
+  const hasMember = (pool: GossipPool | undefined) =>
     pool?.members().some((member) => member.name === node) ?? false;
   const known = [isWan ? undefined : pools.lan, pools.wan].filter(
-    (pool) => pool !== undefined && knows(pool),
+    (pool) => pool !== undefined && hasMember(pool),
   );
   if (known.length === 0) throw refused(`agent: No node found with name '${isWan ? '' : node}'`);
   for (const pool of known) await asRefusal(async () => pool?.forceLeave(node, prune));

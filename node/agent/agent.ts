@@ -21,7 +21,7 @@ import {
   createMetrics,
   metricsFilter,
 } from './agent-metrics.ts';
-import { believeSigned, createAutoEncrypt } from './auto-encrypt.ts';
+import { createAutoEncrypt, trustAutoEncryptRoots } from './auto-encrypt.ts';
 import { watchExpiry } from './certificate-expiry.ts';
 import { type Core, createClientCore, createServerCore, rpcRateLimit } from './core.ts';
 import { ensureDataDir, startFailure } from './data-dir.ts';
@@ -35,16 +35,16 @@ import { type AuditLog, openAuditLog } from './logging/audit-log.ts';
 import type { MonitorSink } from './logging/monitor-sink.ts';
 import { resolveNodeId } from './node-id.ts';
 import { createPools, type Pools } from './pools.ts';
-import { keepLastSeen, refuseOldServer } from './rejoin-age.ts';
+import { recordLastSeen, refuseOldServer } from './rejoin-age.ts';
 import { createRemoteExec } from './remote-exec/remote-exec.ts';
-import { createRpcSecurity, tellExposure } from './rpc-security.ts';
-import { meetServiceManager, type ServiceManager } from './service-manager.ts';
+import { createRpcSecurity, warnIfUnauthenticated } from './rpc-security.ts';
+import { connectServiceManager, type ServiceManager } from './service-manager.ts';
 import { startTelemetrySinks } from './telemetry/sinks.ts';
-import { createAgentTokens, keptTokens } from './token-file.ts';
+import { createAgentTokens, persistedTokens } from './token-file.ts';
 import { loadUiAssets, uiFolder } from './ui-assets.ts';
 
 /** How long shutdown waits for in-flight HTTP requests. */
-const ANSWERS_MS = 1000;
+const HTTP_DRAIN_MS = 1000;
 
 export interface AgentOptions {
   readonly config: Config;
@@ -71,8 +71,8 @@ export interface Agent {
   start(): Promise<void>;
   leave(): Promise<void>;
   shutdown(): Promise<void>;
-  /** @param isUnasked true for an automatic reload, which does not change TLS verification settings */
-  reload(isUnasked?: boolean): Promise<void>;
+  /** @param isAutomatic true for an automatic reload, which does not change TLS verification settings */
+  reload(isAutomatic?: boolean): Promise<void>;
   /** The metrics of the last minute, one per line. */
   metricsDump(): string;
 }
@@ -89,8 +89,8 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
   const security = createRpcSecurity(config, pools, tls, env);
   const tokens = createAgentTokens(config, log);
   const threads = threadsFor(config);
-  const standing = config.isServer && threads > 0 ? new CacheValidity() : undefined;
-  if (standing !== undefined) tokens.subscribe(() => standing.invalidateAll());
+  const cacheValidity = config.isServer && threads > 0 ? new CacheValidity() : undefined;
+  if (cacheValidity !== undefined) tokens.subscribe(() => cacheValidity.invalidateAll());
   const core = config.isServer
     ? await createServerCore(
         config,
@@ -102,7 +102,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
         env,
         log,
         options.onFatal,
-        standing,
+        cacheValidity,
       )
     : createClientCore(config, pools, security, tokens, metrics, env, log);
   const autoEncrypt =
@@ -124,7 +124,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
     : createRemoteExec({ nodeName, backend: core.backend, token: () => tokens.agent, env, log });
   const execute = remoteExec?.run;
   const events = createEventLog({ nodeName, services: () => local.services(), execute, log });
-  pools.lan.subscribe((event) => events.hear(event));
+  pools.lan.subscribe((event) => events.receive(event));
   for (const pool of [pools.lan, pools.wan]) if (pool !== undefined) collectPool(metrics, pool);
   const stops: (() => void)[] = [];
   const joiners = [createJoiner(pools.lan, 'LAN', config.lanJoin, env.clock, log)];
@@ -144,14 +144,14 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
         lock = await takeDataDir(dataDir, env, log);
         if (config.isServer) {
           refuseOldServer(dataDir, config.serverRejoinAgeMaxMs, env.clock);
-          endLastSeen = keepLastSeen(dataDir, env.clock, log);
+          endLastSeen = recordLastSeen(dataDir, env.clock, log);
         }
       }
       stops.push(startTelemetrySinks(config.telemetry, metrics, env.clock, log));
       try {
         await pools.lan.start();
         await pools.wan?.start();
-        tellExposure(config, security, log);
+        warnIfUnauthenticated(config, security, log);
         if (autoEncrypt !== undefined) {
           // Join first: gossip discovers the servers and needs no certificate.
           for (const joiner of joiners) joiner.startRetrying(options.onFatal);
@@ -166,25 +166,29 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
       stops.push(collectRuntime(metrics), metrics.start(env.clock));
       stops.push(watchExpiry(tls, metrics, env.clock, log));
       collectPoolStats(metrics, pools.lan);
-      const dnsThreads = standing && { count: Math.min(MOST_DNS_THREADS, threads), standing };
+      const dnsThreads = cacheValidity && {
+        count: Math.min(MAX_DNS_THREADS, threads),
+        standing: cacheValidity,
+      };
       dns = await startAgentDns(config, core.backend, () => tokens.dns, env, metrics, log, dnsThreads);
       audit = await openAuditLog(config.audit, env.clock, log.named('audit'), metrics);
-      http = await startHttp(options, core, tokens, api, metrics, tls, audit, standing);
+      http = await startHttp(options, core, tokens, api, metrics, tls, audit, cacheValidity);
       log.info('started state syncer');
       if (autoEncrypt === undefined) for (const joiner of joiners) joiner.startRetrying(options.onFatal);
-      if (config.isServer && config.autoEncrypt.allowTls) stops.push(believeSigned(core.backend, tls, env));
+      if (config.isServer && config.autoEncrypt.allowTls)
+        stops.push(trustAutoEncryptRoots(core.backend, tls, env));
       void pools.lan.rejoinFromSnapshot();
       void pools.wan?.rejoinFromSnapshot();
-      manager = await meetServiceManager(process.env, env.clock, log);
-      manager?.tell('ready');
+      manager = await connectServiceManager(process.env, env.clock, log);
+      manager?.notify('ready');
     },
     async leave() {
-      manager?.tell('stopping');
+      manager?.notify('stopping');
       for (const joiner of joiners) joiner.stop();
       await core.leave();
     },
     async shutdown() {
-      manager?.tell('stopping');
+      manager?.notify('stopping');
       log.info('Requesting shutdown');
       for (const stop of stops.splice(0)) stop();
       autoEncrypt?.stop();
@@ -194,10 +198,10 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
         log.info('Stopping server', { protocol, ...where });
       // Stop accepting, and let in-flight requests finish while the rest of the agent still runs. A leave
       // request is the exception: it completes only after all resources are released for a successor.
-      const answered = http?.close();
-      if (answered !== undefined)
-        await until(env.clock, ANSWERS_MS, (happened) => {
-          void answered.then(happened);
+      const drained = http?.close();
+      if (drained !== undefined)
+        await until(env.clock, HTTP_DRAIN_MS, (happened) => {
+          void drained.then(happened);
           return () => undefined;
         });
       await local.stop();
@@ -208,26 +212,26 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
       await endLastSeen?.();
       await lock?.release();
       gone.resolve();
-      await answered;
+      await drained;
       await audit?.close();
       log.info('Endpoints down');
     },
-    async reload(isUnasked = false) {
-      manager?.tell('reloading');
+    async reload(isAutomatic = false) {
+      manager?.notify('reloading');
       try {
-        await takeUp(options.reloadConfig(), isUnasked);
+        await applyConfig(options.reloadConfig(), isAutomatic);
       } finally {
-        manager?.tell('ready');
+        manager?.notify('ready');
       }
     },
     metricsDump: () => metricsDump(metrics.reports()),
   };
 
-  async function takeUp(next: Config, isUnasked: boolean): Promise<void> {
-    const takeUpTls = prepareTls(tls, next, isUnasked, log);
+  async function applyConfig(next: Config, isAutomatic: boolean): Promise<void> {
+    const applyTls = prepareTls(tls, next, isAutomatic, log);
     options.onReloaded(next);
-    takeUpTls();
-    tokens.configure(next.acl.tokens, keptTokens(config, log));
+    applyTls();
+    tokens.configure(next.acl.tokens, persistedTokens(config, log));
     local.pauseSync();
     try {
       await local.reloadDefinitions({ services: next.services, checks: next.checks });
@@ -253,7 +257,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
     monitor(level, receive) {
       const end = options.monitor.subscribe(level, receive);
       // Invalidate the worker caches, so that requests reach the main thread and are logged.
-      standing?.invalidateAll();
+      cacheValidity?.invalidateAll();
       dns?.logChanged();
       return end;
     },
@@ -339,7 +343,7 @@ async function startHttp(
   metrics: Metrics,
   tls: AgentTls,
   audit: AuditLog | undefined,
-  standing: CacheValidity | undefined,
+  cacheValidity: CacheValidity | undefined,
 ): Promise<HttpServer | undefined> {
   const { config, env, log } = options;
   const listen = listenAddresses(config);
@@ -349,7 +353,7 @@ async function startHttp(
   const server = await startHttpServer({
     listen,
     threads: threadsFor(config),
-    standing: isEachSeen(config) ? undefined : standing,
+    standing: observesEveryRequest(config) ? undefined : cacheValidity,
     tls: () => tls.https,
     dependencies: {
       backend,
@@ -375,7 +379,7 @@ async function startHttp(
 }
 
 /** Auditing, tracing and rate limiting must observe every request, which rules out worker caching. */
-function isEachSeen({ audit, requestLimits }: Config): boolean {
+function observesEveryRequest({ audit, requestLimits }: Config): boolean {
   return audit.enabled || isTracing() || requestLimits.mode !== 'disabled';
 }
 
@@ -384,16 +388,16 @@ function isTracing(): boolean {
 }
 
 /** Enough for about 250,000 queries per second. */
-const MOST_DNS_THREADS = 4;
+const MAX_DNS_THREADS = 4;
 /** Cap on the automatic thread count. Each thread uses about 15 MB. */
-const MOST_HTTP_THREADS = 8;
+const MAX_AUTO_HTTP_THREADS = 8;
 
 function threadsFor({ httpThreads, isServer }: Config): number {
   if (httpThreads >= 0) return httpThreads;
   // SO_REUSEPORT load balancing is not available on every platform.
   if (!isServer || process.platform !== 'linux') return 0;
   // Reserve two cores for the main thread, disk syncs and garbage collection.
-  return Math.min(MOST_HTTP_THREADS, Math.max(0, availableParallelism() - 2));
+  return Math.min(MAX_AUTO_HTTP_THREADS, Math.max(0, availableParallelism() - 2));
 }
 
 function listenerFields({ host, port, url }: BoundAddress) {
@@ -421,15 +425,15 @@ function listenAddresses({ httpAddresses, httpsAddresses, ports, unixSockets }: 
  * Loads the TLS files before any other reload step, so that an invalid file leaves the configuration
  * unchanged.
  */
-function prepareTls(tls: AgentTls, next: Config, isUnasked: boolean, log: Logger): () => void {
-  const isOther = !tls.verifiesAs(next);
-  if (isUnasked && isOther)
+function prepareTls(tls: AgentTls, next: Config, isAutomatic: boolean, log: Logger): () => void {
+  const isVerificationChanged = !tls.verifiesAs(next);
+  if (isAutomatic && isVerificationChanged)
     log.warn(
       "Changes to your configuration were detected that for security reasons cannot be automatically applied by 'auto_reload_config'. They take effect with the next manual reload.",
       { settings: 'verify_incoming, verify_outgoing, verify_server_hostname' },
     );
   try {
-    return tls.prepare(next, isUnasked);
+    return tls.prepare(next, isAutomatic);
   } catch (error) {
     throw new Error(`Failed reloading tls configuration: ${messageOf(error)}`);
   }

@@ -42,13 +42,13 @@ export interface AutoEncrypt {
 
 /** A single failure is usually a server that restarts. */
 const FAILURES_PER_RENEWAL = 2;
-const FIRST_PAUSE_MS = 1000;
-const LONGEST_PAUSE_MS = 30_000;
+const INITIAL_BACKOFF_MS = 1000;
+const MAX_BACKOFF_MS = 30_000;
 
 export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
   const { env, tls } = options;
   const log = options.log.named('auto_config');
-  const ending = new AbortController();
+  const controller = new AbortController();
   const first = Promise.withResolvers<void>();
   let onIssued: () => void = first.resolve;
   /** The certificate in use; aborting `wait` renews it at once. */
@@ -56,8 +56,8 @@ export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
 
   async function run(): Promise<void> {
     let failures = 0;
-    await untilServerKnown(options, ending.signal);
-    while (!ending.signal.aborted) {
+    await untilServerKnown(options, controller.signal);
+    while (!controller.signal.aborted) {
       const wait = new AbortController();
       let pauseMs: number;
       try {
@@ -74,9 +74,11 @@ export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
         log.error('No servers successfully responded to the auto-encrypt request', {
           error: messageOf(error),
         });
-        pauseMs = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** failures++) * (0.5 + env.random.next());
+        pauseMs = Math.min(MAX_BACKOFF_MS, INITIAL_BACKOFF_MS * 2 ** failures++) * (0.5 + env.random.next());
       }
-      await sleep(env.clock, pauseMs, AbortSignal.any([ending.signal, wait.signal])).catch(() => undefined);
+      await sleep(env.clock, pauseMs, AbortSignal.any([controller.signal, wait.signal])).catch(
+        () => undefined,
+      );
     }
   }
 
@@ -88,7 +90,7 @@ export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
     watchAuthority(backend, onRenewed) {
       onIssued = onRenewed;
       const hasIssued = (root: string) => current?.certificate.verify(new X509Certificate(root).publicKey);
-      followRoots(backend, env, ending.signal, {
+      followRoots(backend, env, controller.signal, {
         learn(roots) {
           if (!roots.some(hasIssued)) current?.wait.abort();
         },
@@ -98,7 +100,7 @@ export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
         },
       });
     },
-    stop: () => ending.abort(),
+    stop: () => controller.abort(),
   };
 }
 
@@ -108,7 +110,7 @@ async function untilServerKnown({ env, lan }: AutoEncryptOptions, signal: AbortS
   const unsubscribe = lan.subscribe(() => {
     if (lan.members().some(({ tags }) => tags.role === 'consul')) isKnown.resolve();
   });
-  await Promise.race([isKnown.promise, sleep(env.clock, FIRST_PAUSE_MS, signal).catch(() => undefined)]);
+  await Promise.race([isKnown.promise, sleep(env.clock, INITIAL_BACKOFF_MS, signal).catch(() => undefined)]);
   unsubscribe();
 }
 
@@ -186,12 +188,12 @@ function serverAddresses({ datacenter, lanJoin, ports }: Config, lan: GossipPool
 }
 
 /** Makes a server trust client certificates issued by the cluster's CA. @returns a stop function */
-export function believeSigned(backend: Backend, tls: AgentTls, env: Env): () => void {
-  const ending = new AbortController();
-  followRoots(backend, env, ending.signal, {
+export function trustAutoEncryptRoots(backend: Backend, tls: AgentTls, env: Env): () => void {
+  const controller = new AbortController();
+  followRoots(backend, env, controller.signal, {
     learn: (clientAuthorities) => tls.setAutomatic({ clientAuthorities }),
   });
-  return () => ending.abort();
+  return () => controller.abort();
 }
 
 interface RootFollower extends Pick<Follower<never>, 'failed'> {

@@ -26,10 +26,10 @@ test('warns daily in the last 30 days and logs an error after expiry', () => {
     clock,
     log,
   );
-  const told = () => records.splice(0).map(({ level, message }) => `${level} ${message}`);
-  expect(told()).toEqual([]);
+  const loggedLines = () => records.splice(0).map(({ level, message }) => `${level} ${message}`);
+  expect(loggedLines()).toEqual([]);
   for (let day = 0; day < 33; day++) clock.advance(86_400_000);
-  const lines = told();
+  const lines = loggedLines();
   expect(lines).toHaveLength(31);
   expect(lines[0]).toContain('a certificate expires soon');
   expect(lines.at(-1)).toContain('a certificate has expired');

@@ -28,14 +28,14 @@ export function watchExpiry(tls: AgentTls, metrics: Metrics, clock: Clock, log: 
     metrics.onCollect(() => gauge.set(Math.min(...left().map(({ leftMs }) => leftMs)) / 1000));
   }
   let timer: Timer;
-  const tell = () => {
+  const check = () => {
     for (const { leftMs, ...which } of left()) {
       if (leftMs <= 0) log.error('a certificate has expired: peers will reject it', which);
       else if (leftMs < WARN_DAYS * DAY_MS)
         log.warn('a certificate expires soon', { ...which, days: Math.floor(leftMs / DAY_MS) });
     }
-    timer = clock.setTimer(DAY_MS, tell);
+    timer = clock.setTimer(DAY_MS, check);
   };
-  tell();
+  check();
   return () => timer.cancel();
 }

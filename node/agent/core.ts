@@ -53,7 +53,7 @@ export async function createServerCore(
   env: Env,
   log: Logger,
   onFatal: (error: Error) => void,
-  standing: CacheValidity | undefined,
+  cacheValidity: CacheValidity | undefined,
 ): Promise<Core> {
   // Client agents never load Raft and the state store.
   const { createServer } = await import('../server/server.ts');
@@ -70,7 +70,7 @@ export async function createServerCore(
     onFatal,
     newAuthority,
     agentTokens,
-    standing,
+    standing: cacheValidity,
     snapshotStores: snapshotStoresOf(config, env.clock),
   });
   return {
@@ -141,11 +141,11 @@ export function clientCallers(
   { clock }: Env,
   log: Logger,
 ): CallerResolver {
-  const ask = tokenLookup(backend, { datacenter, primaryDatacenter, log });
-  const judges = new AuthorizerCache(datacenter, acl.defaultPolicy);
+  const lookupToken = tokenLookup(backend, { datacenter, primaryDatacenter, log });
+  const authorizers = new AuthorizerCache(datacenter, acl.defaultPolicy);
   return createCallerResolver({
     nodeName,
     recoveryToken: () => tokens.agentRecovery,
-    stored: createRemoteTokens({ ...acl, fetchToken: ask, authorizers: judges, clock, log }),
+    stored: createRemoteTokens({ ...acl, fetchToken: lookupToken, authorizers, clock, log }),
   });
 }

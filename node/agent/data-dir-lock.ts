@@ -29,7 +29,7 @@ const PREFIX = 'agent.lock.';
 const MAX_SOCKET_PATH = 104;
 const MAX_NAME = PREFIX.length + 36 + '.new'.length;
 /** How long a contender has to respond or to yield. */
-const PATIENCE_MS = 2000;
+const CONTENTION_TIMEOUT_MS = 2000;
 const POLL_MS = 10;
 
 export interface DataDirLock {
@@ -49,7 +49,7 @@ export class DataDirInUseError extends Error {
  * The state of a lock socket. Its owner reports `held` or `wanted`. An owner that does not respond in time is
  * assumed to hold the lock. One that disconnects without responding is `unclear` and is probed again.
  */
-type Standing = 'held' | 'wanted' | 'gone' | 'unclear';
+type LockState = 'held' | 'wanted' | 'gone' | 'unclear';
 
 /**
  * Locks the directory for this process.
@@ -63,42 +63,41 @@ type Standing = 'held' | 'wanted' | 'gone' | 'unclear';
 export async function lockDataDir(dataDir: string, env: Env): Promise<DataDirLock> {
   if (process.platform === 'win32') return lockWithPipe(dataDir);
   const name = PREFIX + randomUuid(env.random);
-  let standing: 'held' | 'wanted' = 'wanted';
-  const server = await show(dataDir, name, () => standing);
+  let state: 'held' | 'wanted' = 'wanted';
+  const server = await publishSocket(dataDir, name, () => state);
   const release = async () => {
     rmSync(join(dataDir, name), { force: true });
     await new Promise<void>((resolve) => server.close(() => resolve()));
   };
   try {
-    await passOthers(dataDir, name, env);
+    await awaitContenders(dataDir, name, env);
   } catch (error) {
     await release();
     throw error;
   }
-  standing = 'held';
+  state = 'held';
   return { release };
 }
 
 /** Whether a running agent holds the lock. */
 export async function isInUse(dataDir: string): Promise<boolean> {
-  if (process.platform === 'win32') return (await standingOf(pipeName(dataDir), undefined)) !== 'gone';
+  if (process.platform === 'win32') return (await probeLock(pipeName(dataDir), undefined)) !== 'gone';
   for (const name of locksIn(dataDir))
-    if ((await inPlace(dataDir, name, (path) => standingOf(path, undefined))) !== 'gone') return true;
+    if ((await withSocketPath(dataDir, name, (path) => probeLock(path, undefined))) !== 'gone') return true;
   return false;
 }
 
 /** Resolves when no other process holds or contends for the lock. */
-async function passOthers(dataDir: string, own: string, env: Env): Promise<void> {
-  const endMs = env.clock.monotonicMs() + PATIENCE_MS;
+async function awaitContenders(dataDir: string, own: string, env: Env): Promise<void> {
+  const endMs = env.clock.monotonicMs() + CONTENTION_TIMEOUT_MS;
   for (;;) {
     let isWaiting = false;
     for (const other of locksIn(dataDir)) {
       if (other === own) continue;
-      const standing = await inPlace(dataDir, other, (path) => standingOf(path, env));
+      const state = await withSocketPath(dataDir, other, (path) => probeLock(path, env));
       // Names are never reused, so this cannot remove another process's live socket.
-      if (standing === 'gone') rmSync(join(dataDir, other), { force: true });
-      else if (standing === 'held' || (standing === 'wanted' && other < own))
-        throw new DataDirInUseError(dataDir);
+      if (state === 'gone') rmSync(join(dataDir, other), { force: true });
+      else if (state === 'held' || (state === 'wanted' && other < own)) throw new DataDirInUseError(dataDir);
       else isWaiting = true;
     }
     if (!isWaiting) return;
@@ -115,14 +114,14 @@ function locksIn(dataDir: string): string[] {
  * The socket gets its final name only once it is listening, so a refused connection always means a stale
  * lock.
  */
-async function show(dataDir: string, name: string, standing: () => string): Promise<Server> {
+async function publishSocket(dataDir: string, name: string, state: () => string): Promise<Server> {
   const server = createServer((socket) => {
     socket.on('error', () => {});
     // Close the connection, so that a peer cannot keep the server open.
-    socket.end(standing(), () => socket.destroy());
+    socket.end(state(), () => socket.destroy());
   });
   server.unref();
-  await inPlace(
+  await withSocketPath(
     dataDir,
     `${name}.new`,
     (path) =>
@@ -136,23 +135,23 @@ async function show(dataDir: string, name: string, standing: () => string): Prom
 }
 
 /** @param env provides the response timeout. If undefined, any successful connection counts as `held`. */
-function standingOf(path: string, env: Env | undefined): Promise<Standing> {
+function probeLock(path: string, env: Env | undefined): Promise<LockState> {
   return new Promise((resolve) => {
     const socket = connect(path);
-    let said = '';
-    const timer = env?.clock.setTimer(PATIENCE_MS, () => settle('held'));
-    const settle = (standing: Standing) => {
+    let received = '';
+    const timer = env?.clock.setTimer(CONTENTION_TIMEOUT_MS, () => settle('held'));
+    const settle = (state: LockState) => {
       timer?.cancel();
       socket.destroy();
-      resolve(standing);
+      resolve(state);
     };
     socket.once('connect', () => {
       if (env === undefined) settle('held');
     });
     socket.on('data', (bytes) => {
-      said += bytes.toString('latin1');
+      received += bytes.toString('latin1');
     });
-    socket.once('end', () => settle(said === 'wanted' || said === 'held' ? said : 'unclear'));
+    socket.once('end', () => settle(received === 'wanted' || received === 'held' ? received : 'unclear'));
     socket.once('error', (error) => settle(isDead(error) ? 'gone' : 'unclear'));
   });
 }
@@ -163,7 +162,11 @@ function isDead(error: Error): boolean {
 }
 
 /** Calls `act` with a path to the socket that fits in a socket address. */
-async function inPlace<T>(dataDir: string, name: string, act: (path: string) => Promise<T>): Promise<T> {
+async function withSocketPath<T>(
+  dataDir: string,
+  name: string,
+  act: (path: string) => Promise<T>,
+): Promise<T> {
   const isShort = Buffer.byteLength(dataDir) + 1 + MAX_NAME < MAX_SOCKET_PATH;
   if (isShort) return act(join(dataDir, name));
   if (process.platform !== 'linux') return viaSymlink(dataDir, name, act);

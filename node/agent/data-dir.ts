@@ -45,14 +45,14 @@ export function startFailure(dataDir: string | undefined, error: unknown): Error
   const failure = error instanceof Error ? error : new Error(String(error));
   const code = 'code' in failure ? String(failure.code) : '';
   const reason = Object.hasOwn(REASONS, code) ? REASONS[code] : undefined;
-  if (dataDir === undefined || reason === undefined || !isOfFiles(failure)) return failure;
+  if (dataDir === undefined || reason === undefined || !isFileSystemError(failure)) return failure;
   const name = JSON.stringify(dataDir);
   if (reason === 'is not a directory') return new ConfigError(`data_dir ${name} ${reason}`);
   return new ConfigError(`data_dir ${name} is not usable: ${reason} (${failure.message})`);
 }
 
 /** Excludes bind errors, which use the same codes. */
-function isOfFiles(error: Error): boolean {
+function isFileSystemError(error: Error): boolean {
   return !('syscall' in error && (error.syscall === 'listen' || error.syscall === 'bind'));
 }
 
@@ -60,13 +60,13 @@ function isOfFiles(error: Error): boolean {
  * Writes a temporary file and renames it, so that a full disk or a crash cannot leave a partial file that
  * blocks startup.
  */
-export function writeWhole(path: string, content: string): void {
-  const beside = `${path}.tmp`;
+export function writeFileAtomic(path: string, content: string): void {
+  const temporary = `${path}.tmp`;
   try {
-    writeFileSync(beside, content, { mode: 0o600, flush: true });
-    renameSync(beside, path);
+    writeFileSync(temporary, content, { mode: 0o600, flush: true });
+    renameSync(temporary, path);
   } catch (error) {
-    rmSync(beside, { force: true });
+    rmSync(temporary, { force: true });
     throw error;
   }
 }

@@ -12,15 +12,15 @@ test('reports changes to files, directories and symlink targets once they settle
   writeFileSync(at('old.pem'), 'old');
   symlinkSync(at('old.pem'), at('cert.pem'));
   const { clock } = simulatedEnv(1);
-  let told = 0;
+  let notifications = 0;
   const stop = watchFiles(
     () => [configuration, at('cert.pem')],
     clock,
-    () => void told++,
+    () => void notifications++,
   );
   const after = (seconds: number) => {
     for (let i = 0; i < seconds; i++) clock.advance(1000);
-    return told;
+    return notifications;
   };
   expect(after(5)).toBe(0);
   writeFileSync(join(configuration, 'a.hcl'), '');

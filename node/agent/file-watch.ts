@@ -4,7 +4,7 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Clock, Timer } from '../../shared/env.ts';
 
-const LOOK_EVERY_MS = 1000;
+const POLL_INTERVAL_MS = 1000;
 
 /**
  * @param paths files, or directories whose entries are watched
@@ -12,19 +12,19 @@ const LOOK_EVERY_MS = 1000;
  * @returns a stop function
  */
 export function watchFiles(paths: () => readonly string[], clock: Clock, changed: () => void): () => void {
-  let told = signatureOf(paths());
-  let last = told;
+  let reported = signatureOf(paths());
+  let last = reported;
   let timer: Timer;
-  const look = () => {
+  const poll = () => {
     const now = signatureOf(paths());
-    if (now !== told && now === last) {
-      told = now;
+    if (now !== reported && now === last) {
+      reported = now;
       changed();
     }
     last = now;
-    timer = clock.setTimer(LOOK_EVERY_MS, look);
+    timer = clock.setTimer(POLL_INTERVAL_MS, poll);
   };
-  timer = clock.setTimer(LOOK_EVERY_MS, look);
+  timer = clock.setTimer(POLL_INTERVAL_MS, poll);
   return () => timer.cancel();
 }
 

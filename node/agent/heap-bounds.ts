@@ -10,7 +10,7 @@ import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 
 /** Target size of the young generation: both semi-spaces plus V8's overhead. */
-const ENOUGH_BYTES = 12 * 1024 * 1024;
+const YOUNG_GENERATION_BYTES = 12 * 1024 * 1024;
 
 /** Does nothing if the user set V8's semi-space flag. Call once per process. */
 export function boundHeap(): void {
@@ -22,7 +22,7 @@ export function boundHeap(): void {
   // Keep observing: V8 shrinks the young generation when idle, and an undersized one promotes short-lived
   // objects.
   const observer = new PerformanceObserver(() => {
-    const wanted = youngGenerationBytes() < ENOUGH_BYTES ? 2 : 1;
+    const wanted = youngGenerationBytes() < YOUNG_GENERATION_BYTES ? 2 : 1;
     if (wanted !== growth) setFlagsFromString(`--semi-space-growth-factor=${wanted}`);
     growth = wanted;
   });

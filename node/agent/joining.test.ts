@@ -5,11 +5,11 @@ import type { GossipPool } from '../gossip/types.ts';
 import { createJoiner } from './joining.ts';
 
 /** A pool whose `join` returns the given results in order and then repeats the last. */
-function poolAnswering(answers: (number | Error)[]): { pool: GossipPool; calls: (readonly string[])[] } {
+function scriptedPool(results: (number | Error)[]): { pool: GossipPool; calls: (readonly string[])[] } {
   const calls: (readonly string[])[] = [];
   const join = async (addresses: readonly string[]) => {
     calls.push(addresses);
-    const answer = answers.length > 1 ? answers.shift() : answers[0];
+    const answer = results.length > 1 ? results.shift() : results[0];
     if (answer instanceof Error) throw answer;
     return answer ?? 0;
   };
@@ -25,7 +25,7 @@ const settings = {
 
 test('retries all addresses at the interval until the join succeeds', async () => {
   const { clock } = simulatedEnv(1);
-  const { pool, calls } = poolAnswering([new Error('a'), new Error('b'), 2]);
+  const { pool, calls } = scriptedPool([new Error('a'), new Error('b'), 2]);
   createJoiner(pool, 'LAN', settings, clock, silentLogger).startRetrying(() => expect.unreachable());
   await clock.advanceAsync(10_000);
   expect(calls).toEqual(Array.from({ length: 3 }, () => ['10.0.0.2', '10.0.0.3']));
@@ -33,7 +33,7 @@ test('retries all addresses at the interval until the join succeeds', async () =
 
 test('gives up with an error after retry_max attempts', async () => {
   const { clock } = simulatedEnv(1);
-  const { pool, calls } = poolAnswering([new Error('a')]);
+  const { pool, calls } = scriptedPool([new Error('a')]);
   const exhausted: string[] = [];
   const joiner = createJoiner(pool, 'WAN', { ...settings, retryMax: 2 }, clock, silentLogger);
   joiner.startRetrying((error) => exhausted.push(error.message));
@@ -44,7 +44,7 @@ test('gives up with an error after retry_max attempts', async () => {
 
 test('stop cancels retries', async () => {
   const { clock } = simulatedEnv(1);
-  const { pool, calls } = poolAnswering([new Error('a')]);
+  const { pool, calls } = scriptedPool([new Error('a')]);
   const joiner = createJoiner(pool, 'LAN', settings, clock, silentLogger);
   joiner.startRetrying(() => expect.unreachable());
   await clock.advanceAsync(1500);

@@ -9,12 +9,12 @@ import type { Pools } from './pools.ts';
 const KEY = Buffer.alloc(16, 1).toString('base64');
 const LIST: KeyringArgs = { operation: 'list', key: '', relayFactor: 0 };
 
-let asked: unknown[];
+let calls: unknown[];
 let wanResult: KeyOperationResult;
 let lanAnswers: Record<string, Partial<KeyringResult>>;
 let parts: KeyringParts;
 beforeEach(() => {
-  asked = [];
+  calls = [];
   const messages: Record<string, string> = {};
   wanResult = {
     numNodes: 2,
@@ -29,7 +29,7 @@ beforeEach(() => {
   const backend = {
     read: async () => ({ value: Object.keys(lanAnswers) }),
     write: async (_endpoint: unknown, args: unknown, { datacenter }: { datacenter: string }) => {
-      asked.push([datacenter, args]);
+      calls.push([datacenter, args]);
       const answer = lanAnswers[datacenter];
       if (answer === undefined) throw noPathToDatacenter();
       const empty = { WAN: false, Messages: {}, Keys: {}, PrimaryKeys: {}, NumNodes: 1, Error: '' };
@@ -38,7 +38,7 @@ beforeEach(() => {
   } as unknown as Backend;
   const wan = {
     keyOperation: async (...args: unknown[]) => {
-      asked.push(['wan', ...args]);
+      calls.push(['wan', ...args]);
       return wanResult;
     },
   };
@@ -47,19 +47,19 @@ beforeEach(() => {
 
 describe('keyringOperation', () => {
   test('queries the WAN pool first, then each datacenter', async () => {
-    const answers = await keyringOperation(parts, { ...LIST, relayFactor: 3 }, false, '');
-    expect(answers.map(({ Datacenter, WAN }) => [WAN, Datacenter])).toEqual([
+    const responses = await keyringOperation(parts, { ...LIST, relayFactor: 3 }, false, '');
+    expect(responses.map(({ Datacenter, WAN }) => [WAN, Datacenter])).toEqual([
       [true, 'dc1'],
       [false, 'dc1'],
       [false, 'dc2'],
     ]);
-    expect(answers[0]).toMatchObject({ NumNodes: 2, Keys: { [KEY]: 2 }, Error: '' });
-    expect(asked[0]).toEqual(['wan', 'list', Buffer.alloc(0), 3]);
+    expect(responses[0]).toMatchObject({ NumNodes: 2, Keys: { [KEY]: 2 }, Error: '' });
+    expect(calls[0]).toEqual(['wan', 'list', Buffer.alloc(0), 3]);
   });
 
   test('can be limited to the local LAN pool', async () => {
     expect(await keyringOperation(parts, LIST, true, '')).toMatchObject([{ WAN: false, Datacenter: 'dc1' }]);
-    expect(asked).toEqual([['dc1', LIST]]);
+    expect(calls).toEqual([['dc1', LIST]]);
   });
 
   test("queries all pools and then lists their errors in Go's format", async () => {
@@ -72,7 +72,7 @@ describe('keyringOperation', () => {
         '4 errors occurred:\n\t* WAN error: 1/1 nodes reported failure\n' +
         `\t* n1.dc1: ${message}\n\t* dc1 (LAN) error: 1/1 nodes reported failure\n\t* n1: ${message}\n\n`,
     });
-    expect(asked).toHaveLength(3);
+    expect(calls).toHaveLength(3);
   });
 
   test('rejects an invalid base64 key without querying any pool', async () => {
@@ -80,7 +80,7 @@ describe('keyringOperation', () => {
     await expect(keyringOperation(parts, args, true, '')).rejects.toThrow(
       '1 error occurred:\n\t* dc1 (LAN) error: illegal base64 data at input byte 0\n\n',
     );
-    expect(asked).toEqual([]);
+    expect(calls).toEqual([]);
   });
 
   test('requires a server', async () => {

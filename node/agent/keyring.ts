@@ -28,21 +28,21 @@ export async function keyringOperation(
 ): Promise<readonly KeyringResult[]> {
   if (!parts.isServer) throw refused('keyring operations must run against a server node');
   const keyProblem = problemOf(args);
-  const answers: KeyringResult[] = [];
+  const responses: KeyringResult[] = [];
   if (!isLocalOnly && parts.pools.wan !== undefined)
-    answers.push(
+    responses.push(
       keyProblem === undefined ? await onWan(parts, args) : failed(parts.datacenter, true, keyProblem),
     );
   for (const datacenter of isLocalOnly ? [parts.datacenter] : await datacenters(parts.backend)) {
-    answers.push(
+    responses.push(
       keyProblem === undefined
         ? await onLan(parts.backend, datacenter, args, token)
         : failed(datacenter, false, keyProblem),
     );
   }
-  const errors = answers.flatMap(errorsOf);
+  const errors = responses.flatMap(errorsOf);
   if (errors.length > 0) throw refused(listErrors(errors));
-  return answers;
+  return responses;
 }
 
 async function onWan({ datacenter, pools }: KeyringParts, args: KeyringArgs): Promise<KeyringResult> {
@@ -89,9 +89,9 @@ function failed(datacenter: string, isWan: boolean, error: string): KeyringResul
   };
 }
 
-function errorsOf(answer: KeyringResult): string[] {
-  if (answer.Error === '') return [];
-  const pool = answer.WAN ? 'WAN' : `${answer.Datacenter} (LAN)`;
-  const messages = Object.entries(answer.Messages).map(([node, message]) => `${node}: ${message}`);
-  return [`${pool} error: ${answer.Error}`, ...messages];
+function errorsOf(response: KeyringResult): string[] {
+  if (response.Error === '') return [];
+  const pool = response.WAN ? 'WAN' : `${response.Datacenter} (LAN)`;
+  const messages = Object.entries(response.Messages).map(([node, message]) => `${node}: ${message}`);
+  return [`${pool} error: ${response.Error}`, ...messages];
 }

@@ -3,7 +3,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Random, randomUuid } from '../../shared/env.ts';
-import { makeFolder, writeWhole } from './data-dir.ts';
+import { makeFolder, writeFileAtomic } from './data-dir.ts';
 
 const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
@@ -30,6 +30,6 @@ export function resolveNodeId(dataDir: string | undefined, configured: string, r
     );
   }
   const id = configured || randomUuid(random);
-  writeWhole(path, id);
+  writeFileAtomic(path, id);
   return id;
 }

@@ -127,6 +127,6 @@ export function lanMergeProblem(self: Self, members: readonly GossipMember[]): s
 
 /** Only servers belong to the WAN pool. */
 export function wanMergeProblem(members: readonly GossipMember[]): string | undefined {
-  const stranger = members.find((member) => member.tags.role !== 'consul');
-  return stranger === undefined ? undefined : `Member '${stranger.name}' is not a server`;
+  const nonServer = members.find((member) => member.tags.role !== 'consul');
+  return nonServer === undefined ? undefined : `Member '${nonServer.name}' is not a server`;
 }

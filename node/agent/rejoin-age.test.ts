@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { silentLogger } from '../../shared/log.ts';
 import { simulatedEnv } from '../../shared/simulated-env.ts';
-import { keepLastSeen, refuseOldServer } from './rejoin-age.ts';
+import { recordLastSeen, refuseOldServer } from './rejoin-age.ts';
 
 const HOUR_MS = 3_600_000;
 const folder = mkdtempSync(join(tmpdir(), 'rejoin-'));
@@ -14,7 +14,7 @@ test('a server that was offline for too long refuses to start', async () => {
   const { clock } = simulatedEnv(1);
   const start = () => refuseOldServer(folder, 2 * HOUR_MS, clock);
   start();
-  await keepLastSeen(folder, clock, silentLogger)();
+  await recordLastSeen(folder, clock, silentLogger)();
   clock.advance(2 * HOUR_MS);
   start();
   clock.advance(1000);

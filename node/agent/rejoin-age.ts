@@ -22,7 +22,7 @@ export function refuseOldServer(dataDir: string, maxAgeMs: number, clock: Clock)
 }
 
 /** Records a timestamp every hour. @returns a stop function that writes the final timestamp */
-export function keepLastSeen(dataDir: string, clock: Clock, log: Logger): () => Promise<void> {
+export function recordLastSeen(dataDir: string, clock: Clock, log: Logger): () => Promise<void> {
   let timer: Timer | undefined;
   const write = async () => {
     try {

@@ -30,16 +30,20 @@ export function createRpcSecurity(config: Config, { lan, wan }: Pools, tls: Agen
 }
 
 /** Logs a notice if the server accepts unauthenticated RPC connections. */
-export function tellExposure(config: Config, { gossipKeys, tlsProfile }: RpcSecurity, log: Logger): void {
+export function warnIfUnauthenticated(
+  config: Config,
+  { gossipKeys, tlsProfile }: RpcSecurity,
+  log: Logger,
+): void {
   const isProtected =
     tlsProfile().verifyIncoming || (gossipKeys().length > 0 && config.encryptVerifyIncoming);
   if (!config.isServer || isProtected) return;
   const { advertiseAddress, bindAddress, ports } = config;
   const isLocal = inNetworks(['127.0.0.0/8', '::1/128'])(bindAddress);
-  const who = isLocal
+  const exposedTo = isLocal
     ? 'every program on this machine'
     : `any host that reaches ${advertiseAddress}:${ports.server}`;
   log[isLocal ? 'info' : 'warn'](
-    `${who} can read and change everything in this cluster: set encrypt, or tls.internal_rpc.verify_incoming and certificates, to authenticate RPC peers`,
+    `${exposedTo} can read and change everything in this cluster: set encrypt, or tls.internal_rpc.verify_incoming and certificates, to authenticate RPC peers`,
   );
 }

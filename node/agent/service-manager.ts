@@ -13,37 +13,37 @@ type State = 'ready' | 'reloading' | 'stopping';
 
 export interface ServiceManager {
   /** Never blocks. If the socket is full, the message is dropped and an error is logged. */
-  tell(state: State): void;
+  notify(state: State): void;
 }
 
 /** @returns undefined if `NOTIFY_SOCKET` is unset, or if opening the socket fails, which is logged */
-export async function meetServiceManager(
+export async function connectServiceManager(
   { NOTIFY_SOCKET: address = '', WATCHDOG_USEC, WATCHDOG_PID }: NodeJS.ProcessEnv,
   clock: Clock,
   log: Logger,
 ): Promise<ServiceManager | undefined> {
   if (address === '') return undefined;
-  const unheard = (error: unknown) =>
+  const logFailure = (error: unknown) =>
     log.error('Failed to notify the service manager', { address, error: messageOf(error) });
-  const send = await openDatagrams(address).catch(unheard);
+  const send = await openDatagrams(address).catch(logFailure);
   if (send === undefined) return undefined;
-  const say = (text: string) => {
+  const trySend = (text: string) => {
     try {
       send(text);
     } catch (error) {
-      unheard(error);
+      logFailure(error);
     }
   };
   const isWatched = WATCHDOG_PID === undefined || Number(WATCHDOG_PID) === process.pid;
   const watchdogMs = isWatched ? Number(WATCHDOG_USEC ?? 0) / 1000 : 0;
   // Ping at half the watchdog interval, as sd_watchdog_enabled(3) advises.
-  if (watchdogMs > 0) repeat(clock, watchdogMs / 2, () => say('WATCHDOG=1'));
+  if (watchdogMs > 0) repeat(clock, watchdogMs / 2, () => trySend('WATCHDOG=1'));
   let isStopping = false;
   return {
-    tell(state) {
+    notify(state) {
       if (isStopping) return;
       isStopping = state === 'stopping';
-      say(MESSAGES[state]());
+      trySend(MESSAGES[state]());
     },
   };
 }

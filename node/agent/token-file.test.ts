@@ -5,7 +5,7 @@ import { beforeEach, expect, test } from 'vitest';
 import { createLogger, formatLogLine, silentLogger } from '../../shared/log.ts';
 import type { ConfiguredTokens } from '../acl/agent-tokens.ts';
 import { DEFAULT_CONFIG } from '../config/testing.ts';
-import { createAgentTokens, keptTokens } from './token-file.ts';
+import { createAgentTokens, persistedTokens } from './token-file.ts';
 
 let dataDir: string;
 let file: string;
@@ -26,13 +26,13 @@ const open = (...given: Parameters<typeof config>) => createAgentTokens(config(.
 
 test('API-set tokens persist in an owner-only file and override configured ones', () => {
   const tokens = open({ default: 'configured', agent: 'a' });
-  const heard: string[] = [];
-  tokens.subscribe((kind) => heard.push(kind));
+  const notifications: string[] = [];
+  tokens.subscribe((kind) => notifications.push(kind));
   expect([tokens.default, tokens.agent]).toEqual(['configured', 'a']);
   tokens.set('default', 'set');
   tokens.set('agentRecovery', 'r');
   tokens.set('agent', '');
-  expect([tokens.default, tokens.agent, heard]).toEqual([
+  expect([tokens.default, tokens.agent, notifications]).toEqual([
     'set',
     'set',
     ['default', 'agentRecovery', 'agent'],
@@ -55,7 +55,7 @@ test('without persistence, nothing is written and a reload discards API-set toke
   tokens.set('default', 'set');
   expect(() => statSync(file)).toThrow();
   const next = config({ default: 'other' }, false);
-  tokens.configure(next.acl.tokens, keptTokens(next, silentLogger));
+  tokens.configure(next.acl.tokens, persistedTokens(next, silentLogger));
   expect(tokens.default).toBe('other');
 });
 

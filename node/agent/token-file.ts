@@ -8,7 +8,7 @@ import type { Logger } from '../../shared/log.ts';
 import { struct, text } from '../../shared/model/shape.ts';
 import { type AgentTokenKind, AgentTokens, type SetTokens } from '../acl/agent-tokens.ts';
 import type { Config } from '../config/config.ts';
-import { writeWhole } from './data-dir.ts';
+import { writeFileAtomic } from './data-dir.ts';
 
 /** Consul's file format. `agent_master` is the name used before 1.11. */
 const TokenFile = struct(
@@ -39,24 +39,24 @@ type TokenConfig = Pick<Config, 'acl' | 'dataDir'>;
 
 export function createAgentTokens(config: TokenConfig, log: Logger): AgentTokens {
   const file = fileOf(config);
-  const keep = (set: SetTokens) => {
+  const persist = (set: SetTokens) => {
     const entries = KINDS.map((kind) => [NAMES[kind], set[kind] || undefined]);
-    if (file !== undefined) writeWhole(file, JSON.stringify(Object.fromEntries(entries)));
+    if (file !== undefined) writeFileAtomic(file, JSON.stringify(Object.fromEntries(entries)));
   };
-  return new AgentTokens(config.acl.tokens, keptTokens(config, log), keep);
+  return new AgentTokens(config.acl.tokens, persistedTokens(config, log), persist);
 }
 
 /** Loads the persisted tokens. A malformed file is logged and ignored. */
-export function keptTokens(config: TokenConfig, log: Logger): SetTokens {
+export function persistedTokens(config: TokenConfig, log: Logger): SetTokens {
   const file = fileOf(config);
   if (file === undefined) return {};
-  const kept = tokensIn(file, log);
+  const persisted = tokensIn(file, log);
   for (const kind of KINDS)
-    if (kept[kind] !== undefined && config.acl.tokens[kind] !== '')
+    if (persisted[kind] !== undefined && config.acl.tokens[kind] !== '')
       log.warn(
         `"${NAMES[kind]}" token present in both the configuration and persisted token store, using the persisted token`,
       );
-  return kept;
+  return persisted;
 }
 
 function fileOf({ acl, dataDir }: TokenConfig): string | undefined {

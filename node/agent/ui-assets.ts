@@ -18,7 +18,7 @@ const FOLDERS = ['../ui/', '../../dist/ui/'].map((path) => new URL(path, import.
  */
 export function loadUiAssets(root: string, log: Logger, folders: readonly URL[] = FOLDERS): UiFiles {
   for (const folder of folders) {
-    const files = assembleUi((name) => readIfThere(new URL(name, folder)), root);
+    const files = assembleUi((name) => readIfExists(new URL(name, folder)), root);
     if (files !== undefined) return files;
   }
   log.warn('The web UI is enabled but not built; run `npm run build`', {
@@ -27,7 +27,7 @@ export function loadUiAssets(root: string, log: Logger, folders: readonly URL[] 
   return missingUi();
 }
 
-function readIfThere(file: URL): Uint8Array | undefined {
+function readIfExists(file: URL): Uint8Array | undefined {
   try {
     // The single executable embeds the bundle.
     return isSea() ? new Uint8Array(getAsset(basename(file.pathname))) : readFileSync(file);

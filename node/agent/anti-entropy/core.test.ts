@@ -155,8 +155,8 @@ describe('the comparison with the catalog', () => {
     const [operation] = core.take(10);
     expect(operation).toEqual({ kind: 'update-node' });
     expect(core.take(10)).toEqual([]);
-    core.finished({ kind: 'update-node' }, 'done', core.nodeVersionToTell);
-    expect(core.nodeVersionToTell).toBe(0);
+    core.finished({ kind: 'update-node' }, 'done', core.pendingNodeVersion);
+    expect(core.pendingNodeVersion).toBe(0);
     expect(core.take(10)).toEqual([]);
   });
 });

@@ -45,7 +45,7 @@ interface Item {
    * `unverified`: restored, and possibly in the catalog already. `removed`: deleted locally,
    * but not yet in the catalog.
    */
-  wish: 'unverified' | 'changed' | 'synced' | 'removed' | 'refused';
+  syncState: 'unverified' | 'changed' | 'synced' | 'removed' | 'refused';
   /** Incremented on each local change, so that a response for an older version is ignored. */
   version: number;
   /** The version in flight, or 0. */
@@ -76,45 +76,45 @@ export class SyncCore {
   readonly #services = new Map<string, Item>();
   readonly #checks = new Map<string, Item>();
   readonly #dirty = new Set<Unit>();
-  readonly #underWay = new Map<Operation, { readonly unit: Unit; readonly items: readonly Item[] }>();
+  readonly #inFlight = new Map<Operation, { readonly unit: Unit; readonly items: readonly Item[] }>();
   /** Oldest first. */
   readonly #removed = new Set<Item>();
   #node: 'unverified' | 'changed' | 'synced' | 'sending' = 'unverified';
   #nodeVersion = 1;
 
   /** The version of the node entry to include in the next registration, or 0 if it is in sync. */
-  get nodeVersionToTell(): number {
+  get pendingNodeVersion(): number {
     return this.#node === 'synced' ? 0 : this.#nodeVersion;
   }
 
   /** @param isNew false for a restored item, which is not sent before the next comparison */
   serviceSet(id: string, isNew: boolean): void {
-    this.#wish(this.#service(id), isNew ? 'changed' : 'unverified');
+    this.#setSyncState(this.#service(id), isNew ? 'changed' : 'unverified');
   }
 
   checkSet(id: string, serviceId: string, isNew: boolean): void {
-    this.#wish(this.#check(id, serviceId), isNew ? 'changed' : 'unverified');
+    this.#setSyncState(this.#check(id, serviceId), isNew ? 'changed' : 'unverified');
   }
 
   checkRemoved(id: string): void {
-    this.#wish(this.#checks.get(id) ?? this.#check(id, ''), 'removed');
+    this.#setSyncState(this.#checks.get(id) ?? this.#check(id, ''), 'removed');
   }
 
   /** The catalog removes a service's checks with it, so they need no operation of their own. */
   serviceRemoved(id: string, checkIds: readonly string[]): void {
-    for (const checkId of checkIds) this.#wish(this.#check(checkId, id), 'removed');
-    this.#wish(this.#service(id), 'removed');
+    for (const checkId of checkIds) this.#setSyncState(this.#check(checkId, id), 'removed');
+    this.#setSyncState(this.#service(id), 'removed');
   }
 
   /** Marks a service as in sync and discards its pending updates. */
-  serviceKnown(id: string): void {
+  serviceSynced(id: string): void {
     const service = this.#service(id);
-    for (const check of service.unit.checks.values()) if (check.wish === 'removed') this.#drop(check);
-    this.#known(service);
+    for (const check of service.unit.checks.values()) if (check.syncState === 'removed') this.#drop(check);
+    this.#markSynced(service);
   }
 
-  checkKnown(id: string, serviceId: string): void {
-    this.#known(this.#check(id, serviceId));
+  checkSynced(id: string, serviceId: string): void {
+    this.#markSynced(this.#check(id, serviceId));
   }
 
   /** Stops tracking a service without deregistering it from the catalog. */
@@ -155,7 +155,7 @@ export class SyncCore {
       const items = this.#itemsOf(operation);
       for (const item of items) item.sending = item.version;
       unit.isBusy = true;
-      this.#underWay.set(operation, { unit, items });
+      this.#inFlight.set(operation, { unit, items });
       operations.push(operation);
     }
     if (this.#node === 'changed' && operations.length < limit) {
@@ -168,9 +168,9 @@ export class SyncCore {
   /** @param nodeVersion version of the node entry sent with the operation, or 0 */
   finished(operation: Operation, outcome: Outcome, nodeVersion: number): void {
     this.#settleNode(operation, outcome, nodeVersion);
-    const sent = this.#underWay.get(operation);
+    const sent = this.#inFlight.get(operation);
     if (sent === undefined) return;
-    this.#underWay.delete(operation);
+    this.#inFlight.delete(operation);
     sent.unit.isBusy = false;
     this.#dirty.add(sent.unit);
     for (const item of sent.items) this.#settle(item, outcome);
@@ -182,13 +182,13 @@ export class SyncCore {
   abandonWaiters(): void {
     for (const { checks, service } of this.#dirty)
       for (const item of service === undefined ? checks.values() : [service, ...checks.values()])
-        if (item.sending === 0) tellWaiters(item);
+        if (item.sending === 0) notifyWaiters(item);
   }
 
   /** Re-registers a service after the catalog rejected one of its checks because the service was missing. */
   serviceIsMissing(serviceId: string): void {
     const service = this.#services.get(serviceId);
-    if (service !== undefined && service.wish !== 'removed') this.#wish(service, 'changed');
+    if (service !== undefined && service.syncState !== 'removed') this.#setSyncState(service, 'changed');
   }
 
   /**
@@ -224,20 +224,20 @@ export class SyncCore {
   #removeUnknown(local: Inventory, remote: Inventory): void {
     for (const id of remote.services.keys()) {
       if (local.services.has(id) || id === SERVERS_OWN_SERVICE) continue;
-      if (this.#services.get(id)?.wish !== 'removed') this.serviceRemoved(id, []);
+      if (this.#services.get(id)?.syncState !== 'removed') this.serviceRemoved(id, []);
     }
     for (const [id, { ServiceID }] of remote.checks) {
       if (local.checks.has(id) || id === SERVERS_OWN_CHECK) continue;
-      const goesWithService = this.#services.get(ServiceID)?.wish === 'removed';
-      if (!goesWithService && this.#checks.get(id)?.wish !== 'removed')
-        this.#wish(this.#check(id, ServiceID), 'removed');
+      const isRemovedWithService = this.#services.get(ServiceID)?.syncState === 'removed';
+      if (!isRemovedWithService && this.#checks.get(id)?.syncState !== 'removed')
+        this.#setSyncState(this.#check(id, ServiceID), 'removed');
     }
   }
 
   #verified(item: Item, isSame: boolean): void {
     if (isPending(item)) return;
-    if (isSame) item.wish = 'synced';
-    else this.#wish(item, 'changed');
+    if (isSame) item.syncState = 'synced';
+    else this.#setSyncState(item, 'changed');
   }
 
   #service(id: string): Item {
@@ -265,37 +265,37 @@ export class SyncCore {
     return item;
   }
 
-  #wish(item: Item, wish: Item['wish']): void {
-    if (wish === 'unverified' && (item.wish === 'changed' || item.sending !== 0)) return;
-    item.wish = wish;
+  #setSyncState(item: Item, syncState: Item['syncState']): void {
+    if (syncState === 'unverified' && (item.syncState === 'changed' || item.sending !== 0)) return;
+    item.syncState = syncState;
     item.version++;
     this.#dirty.add(item.unit);
     this.#removed.delete(item);
-    if (wish !== 'removed') return;
+    if (syncState !== 'removed') return;
     this.#removed.add(item);
     const [oldest] = this.#removed;
     if (this.#removed.size > MAX_REMOVED && oldest !== undefined) this.#drop(oldest);
   }
 
-  #known(item: Item): void {
+  #markSynced(item: Item): void {
     this.#removed.delete(item);
-    item.wish = 'synced';
+    item.syncState = 'synced';
     // Any operation in flight is now outdated.
     item.version++;
-    tellWaiters(item);
+    notifyWaiters(item);
   }
 
   #forget(item: Item | undefined): void {
     if (item === undefined) return;
-    this.#known(item);
+    this.#markSynced(item);
     this.#drop(item);
   }
 
   /** Dropping a service also drops its checks. The results of their in-flight operations no longer matter. */
   #drop(item: Item): void {
     this.#removed.delete(item);
-    item.wish = 'synced';
-    tellWaiters(item);
+    item.syncState = 'synced';
+    notifyWaiters(item);
     const { checks, service } = item.unit;
     if (item === service) {
       this.#services.delete(item.id);
@@ -310,9 +310,9 @@ export class SyncCore {
     const checks = (ids: readonly string[]) => ids.flatMap((id) => this.#checks.get(id) ?? []);
     if ('check' in operation) return checks([operation.check]);
     const service = this.#service(operation.service);
-    const along =
+    const includedChecks =
       operation.kind === 'register-service' ? checks(operation.checks) : service.unit.checks.values();
-    return [service, ...along];
+    return [service, ...includedChecks];
   }
 
   #settleNode(operation: Operation, outcome: Outcome, nodeVersion: number): void {
@@ -327,10 +327,10 @@ export class SyncCore {
     item.sending = 0;
     this.#dirty.add(item.unit);
     if (!isCurrent) return;
-    tellWaiters(item);
+    notifyWaiters(item);
     if (outcome === 'failed') return;
-    if (item.wish === 'removed') this.#drop(item);
-    else item.wish = outcome === 'refused' ? 'refused' : 'synced';
+    if (item.syncState === 'removed') this.#drop(item);
+    else item.syncState = outcome === 'refused' ? 'refused' : 'synced';
   }
 }
 
@@ -339,14 +339,14 @@ function nextOf({ checks, service }: Unit): ItemOperation | undefined {
   const all = [...checks.values()];
   // A check may still be in flight as part of its previous unit.
   if (all.some((check) => check.sending !== 0)) return undefined;
-  if (service?.wish === 'removed') return { kind: 'deregister-service', service: service.id };
-  const changed = all.filter((check) => check.wish === 'changed').map((check) => check.id);
-  const mayBeMissing = service?.wish === 'unverified' || service?.wish === 'refused';
-  if (service?.wish === 'changed' || (mayBeMissing && changed.length > 0))
+  if (service?.syncState === 'removed') return { kind: 'deregister-service', service: service.id };
+  const changed = all.filter((check) => check.syncState === 'changed').map((check) => check.id);
+  const mayBeMissing = service?.syncState === 'unverified' || service?.syncState === 'refused';
+  if (service?.syncState === 'changed' || (mayBeMissing && changed.length > 0))
     return { kind: 'register-service', service: service.id, checks: changed };
   const at = { service: service?.id ?? '' };
   if (changed[0] !== undefined) return { kind: 'register-check', check: changed[0], ...at };
-  const gone = all.find((check) => check.wish === 'removed');
+  const gone = all.find((check) => check.syncState === 'removed');
   return gone && { kind: 'deregister-check', check: gone.id, ...at };
 }
 
@@ -356,12 +356,12 @@ export function isRegistration(operation: Operation): boolean {
 }
 
 function newItem(id: string, unit: Unit): Item {
-  return { id, unit, wish: 'unverified', version: 0, sending: 0, onTried: [] };
+  return { id, unit, syncState: 'unverified', version: 0, sending: 0, onTried: [] };
 }
 
 /** Whether the item is waiting to be sent or in flight. */
 function isPending(item: Item): boolean {
-  return item.sending !== 0 || item.wish === 'changed' || item.wish === 'removed';
+  return item.sending !== 0 || item.syncState === 'changed' || item.syncState === 'removed';
 }
 
 function addWaiter(item: Item | undefined, tried: () => void): void {
@@ -369,6 +369,6 @@ function addWaiter(item: Item | undefined, tried: () => void): void {
   else item.onTried.push(tried);
 }
 
-function tellWaiters(item: Item): void {
+function notifyWaiters(item: Item): void {
   for (const tried of item.onTried.splice(0)) tried();
 }

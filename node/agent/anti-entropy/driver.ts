@@ -68,7 +68,7 @@ class SyncDriver implements AntiEntropy {
   #isRefusalReported = false;
   #pauses = 0;
   #inFlight = 0;
-  #isAnswering = true;
+  #isReachable = true;
   #isFlushScheduled = false;
   #isComparing = false;
   #compareAgain = false;
@@ -135,7 +135,7 @@ class SyncDriver implements AntiEntropy {
     const isNew = this.#state !== 'new';
     switch (change.kind) {
       case 'service-set':
-        if (change.isKnown) core.serviceKnown(change.id);
+        if (change.isKnown) core.serviceSynced(change.id);
         else core.serviceSet(change.id, isNew);
         break;
       case 'service-removed':
@@ -145,7 +145,7 @@ class SyncDriver implements AntiEntropy {
         break;
       case 'check-set':
         this.#cancelDeferred(change.id);
-        if (change.isKnown) core.checkKnown(change.id, change.serviceId);
+        if (change.isKnown) core.checkSynced(change.id, change.serviceId);
         else core.checkSet(change.id, change.serviceId, isNew);
         break;
       case 'check-removed':
@@ -198,7 +198,7 @@ class SyncDriver implements AntiEntropy {
       this.#core.abandonWaiters();
       return;
     }
-    const limit = (this.#isAnswering ? MAX_IN_FLIGHT : 1) - this.#inFlight;
+    const limit = (this.#isReachable ? MAX_IN_FLIGHT : 1) - this.#inFlight;
     if (limit <= 0) return;
     for (const operation of this.#core.take(limit)) {
       this.#inFlight++;
@@ -216,8 +216,8 @@ class SyncDriver implements AntiEntropy {
   }
 
   async #run(operation: Operation): Promise<void> {
-    const nodeVersion = isRegistration(operation) ? this.#core.nodeVersionToTell : 0;
-    const isProbe = !this.#isAnswering;
+    const nodeVersion = isRegistration(operation) ? this.#core.pendingNodeVersion : 0;
+    const isProbe = !this.#isReachable;
     let outcome: Outcome = 'done';
     let failure: unknown;
     try {
@@ -232,13 +232,13 @@ class SyncDriver implements AntiEntropy {
     // When the servers become unreachable, all in-flight requests fail. Log only the first.
     const isMisplaced = outcome === 'refused' && isNotPlaced(failure);
     if (isMisplaced) this.#options.onMisplaced();
-    else if (outcome !== 'failed' || this.#isAnswering || isProbe)
+    else if (outcome !== 'failed' || this.#isReachable || isProbe)
       logOutcome(this.#options.log, operation, outcome, failure);
     if (outcome === 'failed') {
-      this.#onNoAnswer();
+      this.#onUnreachable();
       return;
     }
-    this.#isAnswering = true;
+    this.#isReachable = true;
     if (outcome === 'done') this.#refusals.delete(subjectOf(operation));
     else if (!isMisplaced && !isMissingService(failure)) this.#refusals.add(subjectOf(operation));
     if (outcome === 'refused') this.#onRefused(operation, failure);
@@ -246,8 +246,8 @@ class SyncDriver implements AntiEntropy {
   }
 
   /** Pending items are retried after a delay, or earlier if a probe triggered by the next change succeeds. */
-  #onNoAnswer(): void {
-    this.#isAnswering = false;
+  #onUnreachable(): void {
+    this.#isReachable = false;
     this.#core.abandonWaiters();
     this.#scheduleFullSync(retryDelayMs(this.#options.env.random));
   }
@@ -273,10 +273,10 @@ class SyncDriver implements AntiEntropy {
     try {
       await this.#compare();
       this.#refusals.clear();
-      this.#isAnswering = true;
+      this.#isReachable = true;
     } catch (error) {
       delayMs = retryDelayMs(env.random);
-      this.#isAnswering = false;
+      this.#isReachable = false;
       if (isDenied(error) && this.#mayRun()) {
         this.#refusals.add('comparison');
         this.#reportRefusals();
@@ -287,7 +287,7 @@ class SyncDriver implements AntiEntropy {
     this.#isComparing = false;
     const again = this.#compareAgain;
     this.#compareAgain = false;
-    if (this.#isAnswering) this.#flush();
+    if (this.#isReachable) this.#flush();
     if (again) void this.#fullSync();
     else this.#scheduleFullSync(delayMs);
   }

@@ -25,12 +25,12 @@ export function isSameCheck(a: HealthCheck, b: HealthCheck, comparison: CheckCom
   );
 }
 
-function compared<Name extends string>(fields: Readonly<Record<Name, unknown>>, ...apart: Name[]): Name[] {
+function compared<Name extends string>(fields: Readonly<Record<Name, unknown>>, ...excluded: Name[]): Name[] {
   const names = Object.keys(fields) as Name[];
-  return names.filter((name) => !(name in INDEXES) && !apart.includes(name));
+  return names.filter((name) => !(name in INDEXES) && !excluded.includes(name));
 }
 
-export interface NodeWish {
+export interface DesiredNode {
   readonly id: string;
   readonly taggedAddresses: Readonly<Record<string, string>>;
   readonly meta: Readonly<Record<string, string>>;
@@ -38,12 +38,12 @@ export interface NodeWish {
 }
 
 /** Compares ID, tagged addresses, metadata and locality. The leader maintains the address. */
-export function isSameNode(wish: NodeWish, node: Node): boolean {
+export function isSameNode(desired: DesiredNode, node: Node): boolean {
   return (
-    wish.id === node.ID &&
-    isSameValue(wish.taggedAddresses, node.TaggedAddresses) &&
-    isSameValue(wish.meta, node.Meta) &&
-    isSameValue(wish.locality, node.Locality)
+    desired.id === node.ID &&
+    isSameValue(desired.taggedAddresses, node.TaggedAddresses) &&
+    isSameValue(desired.meta, node.Meta) &&
+    isSameValue(desired.locality, node.Locality)
   );
 }
 

@@ -20,11 +20,11 @@ export interface LocalView {
 
 type Report = (result: CheckResult) => void;
 
-const MAX_SILENCE_MS = 60_000;
+const REFRESH_INTERVAL_MS = 60_000;
 const REMOTE_MAX_STALE_MS = 15_000;
 /** Consecutive failures before an error is reported. */
 const REPORTED_ATTEMPTS = 2;
-const GATHER_MS = 50;
+const DEBOUNCE_MS = 50;
 
 /** Watches a local service, updating on every change and at least once a minute. @returns a stop function */
 export function watchLocalAlias(env: Env, target: AliasTarget, view: LocalView, report: Report): () => void {
@@ -35,7 +35,7 @@ export function watchLocalAlias(env: Env, target: AliasTarget, view: LocalView, 
     isScheduled = false;
     if (isStopped) return;
     timer?.cancel();
-    timer = env.clock.setTimer(MAX_SILENCE_MS, update);
+    timer = env.clock.setTimer(REFRESH_INTERVAL_MS, update);
     report(aliasResult(target, view.checksFor(target.serviceId), view.hasService(target.serviceId)));
   };
   // A microtask coalesces changes and avoids re-entering the change notification.
@@ -65,8 +65,8 @@ export interface RemoteAliasOptions {
 export function watchRemoteAlias(options: RemoteAliasOptions, report: Report): () => void {
   const controller = new AbortController();
   void follow(options.env, controller.signal, {
-    waitMs: MAX_SILENCE_MS,
-    gatherMs: GATHER_MS,
+    waitMs: REFRESH_INTERVAL_MS,
+    gatherMs: DEBOUNCE_MS,
     query: (blocking) => readChecks(options, blocking),
     onReply: ({ result }) => report(result),
     failed: (error, failures) => {

@@ -65,7 +65,7 @@ export function grpcCheck(options: GrpcCheckOptions): CheckProbe {
     try {
       session = await openSession({ ...target, tls: options.tls, denied: options.denied }, limit.signal);
       const reply = await call(session, service, limit.signal);
-      return judge(reply, options.target);
+      return resultOf(reply, options.target);
     } catch (error) {
       if (limit.isOver())
         return critical('rpc error: code = DeadlineExceeded desc = context deadline exceeded');
@@ -77,7 +77,7 @@ export function grpcCheck(options: GrpcCheckOptions): CheckProbe {
   };
 }
 
-function judge(reply: Reply, shownTarget: string): CheckResult {
+function resultOf(reply: Reply, shownTarget: string): CheckResult {
   if (reply.code === undefined)
     return critical(`rpc error: code = Unknown desc = unexpected HTTP status ${reply.httpStatus}`);
   if (reply.code !== 0) {

@@ -37,13 +37,13 @@ export function decodeHealthResponse(frame: Uint8Array): ServingStatus | undefin
   return STATUSES[status] ?? 'UNKNOWN';
 }
 
-interface Piece {
+interface DecodedField {
   readonly value: number;
   readonly end: number;
 }
 
 /** Reads or skips one field of any wire type. */
-function readField(message: Uint8Array, at: number, wireType: number): Piece | undefined {
+function readField(message: Uint8Array, at: number, wireType: number): DecodedField | undefined {
   if (wireType === 0) return readVarint(message, at);
   if (wireType === 1) return within(message, at + 8);
   if (wireType === 5) return within(message, at + 4);
@@ -52,11 +52,11 @@ function readField(message: Uint8Array, at: number, wireType: number): Piece | u
   return length === undefined ? undefined : within(message, length.end + length.value);
 }
 
-function within(message: Uint8Array, end: number): Piece | undefined {
+function within(message: Uint8Array, end: number): DecodedField | undefined {
   return end <= message.length ? { value: 0, end } : undefined;
 }
 
-function readVarint(message: Uint8Array, from: number): Piece | undefined {
+function readVarint(message: Uint8Array, from: number): DecodedField | undefined {
   let value = 0;
   for (let at = from; at < message.length && at < from + 10; at++) {
     const byte = message[at] ?? 0;

@@ -21,7 +21,7 @@ const DEFAULT_SCRIPT_TIMEOUT_MS = 30_000;
 
 interface Kind {
   /** Truthy if the definition selects this kind. */
-  readonly asked: (definition: CheckDefinition) => unknown;
+  readonly matches: (definition: CheckDefinition) => unknown;
   /** Set for kinds that the agent runs at an interval. */
   readonly probe?: (definition: CheckDefinition, settings: RunSettings) => CheckProbe;
 }
@@ -29,12 +29,12 @@ interface Kind {
 /** In Consul's order; the first match wins. The key becomes the check's `Type`. */
 const KINDS = {
   grpc: {
-    asked: ({ GRPC }) => GRPC,
+    matches: ({ GRPC }) => GRPC,
     probe: ({ GRPC: target = '', GRPCUseTLS }, { tls, ...settings }) =>
       grpcCheck({ ...settings, target, tls: GRPCUseTLS ? tls : undefined }),
   },
   http: {
-    asked: ({ HTTP }) => HTTP,
+    matches: ({ HTTP }) => HTTP,
     probe: ({ HTTP: url = '', Method = '', Header = {}, Body = '', DisableRedirects = false }, settings) =>
       httpCheck({
         ...settings,
@@ -45,35 +45,35 @@ const KINDS = {
         followsRedirects: !DisableRedirects,
       }),
   },
-  ttl: { asked: ({ TTL = 0 }) => TTL > 0 },
+  ttl: { matches: ({ TTL = 0 }) => TTL > 0 },
   tcp: {
-    asked: ({ TCP }) => TCP,
+    matches: ({ TCP }) => TCP,
     probe: ({ TCP: address = '', TCPUseTLS }, { tls, ...settings }) =>
       tcpCheck({ ...settings, address, tls: TCPUseTLS ? tls : undefined }),
   },
   udp: {
-    asked: ({ UDP }) => UDP,
+    matches: ({ UDP }) => UDP,
     probe: ({ UDP: address = '' }, settings) => udpCheck({ ...settings, address }),
   },
   h2ping: {
-    asked: ({ H2PING }) => H2PING,
+    matches: ({ H2PING }) => H2PING,
     probe: ({ H2PING: address = '', H2PingUseTLS = true }, { tls, ...settings }) =>
       h2pingCheck({ ...settings, address, tls: H2PingUseTLS ? tls : undefined }),
   },
-  alias: { asked: ({ AliasNode, AliasService }) => AliasNode || AliasService },
+  alias: { matches: ({ AliasNode, AliasService }) => AliasNode || AliasService },
   docker: {
-    asked: (definition) => isScript(definition) && definition.DockerContainerID,
+    matches: (definition) => isScript(definition) && definition.DockerContainerID,
     probe: ({ DockerContainerID: container = '', ScriptArgs = [], Shell }, settings) => {
       const shell = Shell ? [Shell, '-c', '"$0" "$@"'] : [];
       return dockerCheck(container, { ...settings, args: [...shell, ...ScriptArgs] });
     },
   },
   script: {
-    asked: isScript,
+    matches: isScript,
     probe: ({ ScriptArgs: args = [] }, settings) => scriptCheck({ ...settings, args }),
   },
   os_service: {
-    asked: ({ OSService }) => OSService,
+    matches: ({ OSService }) => OSService,
     // systemctl prints the state and exits with 0 if the unit is active, and above 1 if not.
     probe: ({ OSService: unit = '' }, settings) =>
       scriptCheck({ ...settings, args: ['systemctl', 'is-active', '--', unit] }),
@@ -99,7 +99,9 @@ interface RunSettings extends Omit<ProbeSettings, 'tls'> {
 
 /** Returns undefined if the definition selects no kind. */
 export function checkKind(definition: CheckDefinition): CheckKind | undefined {
-  return Object.entries<Kind>(KINDS).find(([, { asked }]) => asked(definition))?.[0] as CheckKind | undefined;
+  return Object.entries<Kind>(KINDS).find(([, { matches }]) => matches(definition))?.[0] as
+    | CheckKind
+    | undefined;
 }
 
 /** Whether the agent runs the check at an interval. */
@@ -157,7 +159,7 @@ export function checkDefinitionProblem(definition: CheckDefinition): string | un
   const { Interval = 0, TTL = 0, OutputMaxSize = 0 } = definition;
   const { FailuresBeforeWarning = 0, FailuresBeforeCritical = 0 } = definition;
   const isAlias = Boolean(KINDS.alias.asked(definition));
-  const needsInterval = Object.values<Kind>(KINDS).some((kind) => kind.probe && kind.asked(definition));
+  const needsInterval = Object.values<Kind>(KINDS).some((kind) => kind.probe && kind.matches(definition));
   if (Interval > 0 && TTL > 0) return 'Interval and TTL cannot both be specified';
   if (needsInterval && Interval <= 0)
     return 'Interval must be > 0 for Script, HTTP, H2PING, TCP, UDP or OSService checks';
@@ -171,7 +173,7 @@ export function checkDefinitionProblem(definition: CheckDefinition): string | un
 }
 
 /** @throws ConsulError 400 `Invalid check: …` */
-export function requireSoundCheck(definition: CheckDefinition): void {
+export function assertValidCheck(definition: CheckDefinition): void {
   const problem = checkDefinitionProblem(definition);
   if (problem !== undefined) throw badRequest(`Invalid check: ${problem}`);
 }

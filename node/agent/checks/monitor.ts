@@ -10,7 +10,7 @@ import type { Logger } from '../../../shared/log.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { checkKind, isProbed, MIN_INTERVAL_MS } from './kinds.ts';
 import { CheckSchedule, type ScheduleEffect, type ScheduleInput } from './schedule.ts';
-import { type Counters, initialCounters, judge } from './thresholds.ts';
+import { applyThresholds, type Counters, initialCounters } from './thresholds.ts';
 import { TtlDeadlines } from './ttl-deadlines.ts';
 import { type CheckProbe, type CheckResult, critical } from './types.ts';
 
@@ -89,7 +89,7 @@ export function createCheckMonitor(options: CheckMonitorOptions): CheckMonitor {
   }
 
   function conclude(id: string, check: Watched, result: CheckResult): void {
-    const verdict = judge(check.counters, check.definition, result);
+    const verdict = applyThresholds(check.counters, check.definition, result);
     check.counters = verdict.counters;
     logVerdict(log, id, check, result, verdict.reported);
     if (verdict.reported !== undefined) options.report(id, verdict.reported);

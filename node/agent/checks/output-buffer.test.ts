@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { cutTtlOutput, expiredTtlOutput, OutputBuffer } from './output-buffer.ts';
+import { expiredTtlOutput, OutputBuffer, truncateTtlOutput } from './output-buffer.ts';
 
 function collected(limit: number, ...chunks: string[]): OutputBuffer {
   const buffer = new OutputBuffer(limit);
@@ -32,14 +32,14 @@ describe('the buffer of a probe', () => {
 
 describe('the output of a TTL update', () => {
   it('is kept up to the limit', () => {
-    expect(cutTtlOutput('o'.repeat(4096), 4096)).toBe('o'.repeat(4096));
+    expect(truncateTtlOutput('o'.repeat(4096), 4096)).toBe('o'.repeat(4096));
   });
   it('is truncated with a note', () => {
-    expect(cutTtlOutput('o'.repeat(60), 50)).toBe(`${'o'.repeat(50)} ... (captured 50 of 60 bytes)`);
+    expect(truncateTtlOutput('o'.repeat(60), 50)).toBe(`${'o'.repeat(50)} ... (captured 50 of 60 bytes)`);
   });
   it('counts bytes, not characters', () => {
-    expect(cutTtlOutput('ééé', 4)).toBe('éé ... (captured 4 of 6 bytes)');
-    expect(cutTtlOutput('ééé', 6)).toBe('ééé');
+    expect(truncateTtlOutput('ééé', 4)).toBe('éé ... (captured 4 of 6 bytes)');
+    expect(truncateTtlOutput('ééé', 6)).toBe('ééé');
   });
   it('stays visible after the TTL expires', () => {
     expect(expiredTtlOutput('')).toBe('TTL expired');

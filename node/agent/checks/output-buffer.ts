@@ -23,24 +23,24 @@ export class OutputBuffer {
     return this.#total;
   }
 
-  get isCut(): boolean {
+  get isTruncated(): boolean {
     return this.#total > this.#limit;
   }
 
   write(chunk: Uint8Array): void {
     this.#total += chunk.length;
     this.#ring ??= new Uint8Array(this.#limit);
-    const kept = chunk.length > this.#limit ? chunk.subarray(chunk.length - this.#limit) : chunk;
+    const retained = chunk.length > this.#limit ? chunk.subarray(chunk.length - this.#limit) : chunk;
     const untilEnd = this.#limit - this.#next;
-    this.#ring.set(kept.subarray(0, untilEnd), this.#next);
-    if (kept.length > untilEnd) this.#ring.set(kept.subarray(untilEnd), 0);
-    this.#next = (this.#next + kept.length) % this.#limit;
+    this.#ring.set(retained.subarray(0, untilEnd), this.#next);
+    if (retained.length > untilEnd) this.#ring.set(retained.subarray(untilEnd), 0);
+    this.#next = (this.#next + retained.length) % this.#limit;
   }
 
   /** Decodes the buffered bytes. A split character becomes U+FFFD. */
   text(): string {
     if (this.#ring === undefined) return '';
-    if (!this.isCut) return decoder.decode(this.#ring.subarray(0, Math.min(this.#total, this.#limit)));
+    if (!this.isTruncated) return decoder.decode(this.#ring.subarray(0, Math.min(this.#total, this.#limit)));
     const ordered = new Uint8Array(this.#limit);
     ordered.set(this.#ring.subarray(this.#next), 0);
     ordered.set(this.#ring.subarray(0, this.#next), this.#limit - this.#next);
@@ -49,13 +49,13 @@ export class OutputBuffer {
 
   /** Like `text`, with Consul's truncation heading. Used by script checks. */
   textWithHeading(): string {
-    if (!this.isCut) return this.text();
+    if (!this.isTruncated) return this.text();
     return `Captured ${this.#limit} of ${this.#total} bytes\n...\n${this.text()}`;
   }
 }
 
 /** Truncates a TTL update's output to `limit` bytes and appends Consul's note. */
-export function cutTtlOutput(output: string, limit: number): string {
+export function truncateTtlOutput(output: string, limit: number): string {
   // A UTF-16 code unit takes at most three UTF-8 bytes, so short strings need not be encoded.
   if (output.length * 3 <= limit) return output;
   const bytes = new TextEncoder().encode(output);

@@ -14,18 +14,18 @@ export interface ReapCandidate {
 }
 
 /** Raises a configured delay to the minimum. 0 stays disabled. */
-export function deregisterAfterMs(wishedMs: number): number {
-  return wishedMs <= 0 ? 0 : Math.max(wishedMs, MIN_DEREGISTER_AFTER_MS);
+export function deregisterAfterMs(configuredMs: number): number {
+  return configuredMs <= 0 ? 0 : Math.max(configuredMs, MIN_DEREGISTER_AFTER_MS);
 }
 
 /** Maps each overdue service to the first check that triggered it. */
 export function servicesToReap(candidates: Iterable<ReapCandidate>, nowMs: number): Map<string, string> {
-  const condemned = new Map<string, string>();
+  const overdue = new Map<string, string>();
   for (const check of candidates) {
     if (check.serviceId === '' || check.deregisterAfterMs === 0 || check.criticalSinceMs === undefined)
       continue;
     const isOverdue = nowMs - check.criticalSinceMs > check.deregisterAfterMs;
-    if (isOverdue && !condemned.has(check.serviceId)) condemned.set(check.serviceId, check.checkId);
+    if (isOverdue && !overdue.has(check.serviceId)) overdue.set(check.serviceId, check.checkId);
   }
-  return condemned;
+  return overdue;
 }

@@ -124,7 +124,7 @@ describe('UDP', () => {
 });
 
 /** A health service that reports on `web` (SERVING), `db` (NOT_SERVING) and the whole server. */
-function answerHealth(stream: ServerHttp2Stream): void {
+function serveHealth(stream: ServerHttp2Stream): void {
   const chunks: Buffer[] = [];
   stream.on('error', () => {});
   stream.on('data', (chunk: Buffer) => chunks.push(chunk));
@@ -153,7 +153,7 @@ function answerHealth(stream: ServerHttp2Stream): void {
 async function healthServer(server: Http2Server): Promise<string> {
   const sessions = new Set<{ destroy(): void }>();
   server.on('session', (session) => sessions.add(session));
-  server.on('stream', answerHealth);
+  server.on('stream', serveHealth);
   cleanups.push(() => {
     for (const session of sessions) session.destroy();
     return closed(server);

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { CheckStatus } from '../../../shared/model/catalog.ts';
-import { initialCounters, judge } from './thresholds.ts';
+import { applyThresholds, initialCounters } from './thresholds.ts';
 
 /** Feeds in results (p, w, c) and returns the reported statuses, with `-` for none. */
 function applied(results: string, success: number, failures: number, warnings?: number): string {
@@ -13,7 +13,10 @@ function applied(results: string, success: number, failures: number, warnings?: 
   let counters = initialCounters(thresholds);
   let out = '';
   for (const letter of results) {
-    const verdict = judge(counters, thresholds, { status: statuses[letter] ?? 'critical', output: '' });
+    const verdict = applyThresholds(counters, thresholds, {
+      status: statuses[letter] ?? 'critical',
+      output: '',
+    });
     counters = verdict.counters;
     out += verdict.reported?.status.charAt(0) ?? '-';
   }

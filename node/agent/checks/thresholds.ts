@@ -30,7 +30,7 @@ export function initialCounters(thresholds: Thresholds): Counters {
 }
 
 /** Counts one result. A success resets the failure counter and vice versa. */
-export function judge(counters: Counters, thresholds: Thresholds, result: CheckResult): Verdict {
+export function applyThresholds(counters: Counters, thresholds: Thresholds, result: CheckResult): Verdict {
   const { SuccessBeforePassing = 0, FailuresBeforeCritical = 0 } = thresholds;
   const { FailuresBeforeWarning = FailuresBeforeCritical } = thresholds;
   if (result.status !== 'critical') {

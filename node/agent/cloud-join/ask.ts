@@ -20,16 +20,16 @@ export interface Cloud {
  */
 export type FindAgents = (of: (key: string) => string, cloud: Cloud) => Promise<string[]>;
 
-const MOST_BYTES = 64 * 1024 * 1024;
-const MOST_PAGES = 1000;
+const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
+const MAX_PAGES = 1000;
 
 /** @throws Error `GET https://…: 403 Forbidden: …` */
-export async function ask(cloud: Cloud, url: string, request: OutboundRequest = {}): Promise<string> {
+export async function fetchText(cloud: Cloud, url: string, request: OutboundRequest = {}): Promise<string> {
   const { clock, send = sendRequest } = cloud;
   const { origin, pathname } = new URL(url);
   try {
     return successText(
-      await send(url, { maxBytes: MOST_BYTES, clock, ...request }),
+      await send(url, { maxBytes: MAX_RESPONSE_BYTES, clock, ...request }),
       (body) => ['Code', 'Message'].flatMap((name) => xmlTexts(body, name)).join(': ') || body,
     );
   } catch (cause) {
@@ -37,8 +37,8 @@ export async function ask(cloud: Cloud, url: string, request: OutboundRequest = 
   }
 }
 
-export async function askJson(cloud: Cloud, url: string, request?: OutboundRequest): Promise<unknown> {
-  return JSON.parse(await ask(cloud, url, request));
+export async function fetchJson(cloud: Cloud, url: string, request?: OutboundRequest): Promise<unknown> {
+  return JSON.parse(await fetchText(cloud, url, request));
 }
 
 /** A URL-encoded POST for OAuth token endpoints. */
@@ -80,19 +80,19 @@ export function xmlTexts(xml: string, name: string): string[] {
 
 /**
  * Fetches all pages.
- * @param askFor fetches a page by its continuation token, which is '' for the first
+ * @param fetchPage fetches a page by its continuation token, which is '' for the first
  * @param next extracts the next token from a page, or '' from the last
  */
-export async function everyPage<T>(
-  askFor: (next: string) => Promise<T>,
+export async function fetchAllPages<T>(
+  fetchPage: (next: string) => Promise<T>,
   next: (page: T) => string,
 ): Promise<T[]> {
   const pages: T[] = [];
-  for (let token = ''; pages.length < MOST_PAGES; ) {
-    const page = await askFor(token);
+  for (let token = ''; pages.length < MAX_PAGES; ) {
+    const page = await fetchPage(token);
     pages.push(page);
     token = next(page);
     if (token === '') return pages;
   }
-  throw new Error(`more than ${MOST_PAGES} pages`);
+  throw new Error(`more than ${MAX_PAGES} pages`);
 }

@@ -3,7 +3,7 @@
 import { Readable } from 'node:stream';
 import { AwsV4Signer } from 'aws4fetch';
 import { type OutboundRequest, sendRequest } from '../../../shared/node/http-client.ts';
-import { ask, askJson, type Cloud, textAt } from './ask.ts';
+import { type Cloud, fetchJson, fetchText, textAt } from './ask.ts';
 
 export interface AwsCredentials {
   readonly accessKeyId: string;
@@ -50,7 +50,7 @@ export async function awsClient(
       // A file's digest is already in its headers.
       body: typeof body === 'string' ? body : null,
     });
-    return ask(cloud, url, { ...request, headers: Object.fromEntries((await signer.sign()).headers) });
+    return fetchText(cloud, url, { ...request, headers: Object.fromEntries((await signer.sign()).headers) });
   };
 }
 
@@ -58,13 +58,13 @@ export async function awsClient(
 export async function ownRegion(cloud: Cloud): Promise<string> {
   const { env } = cloud;
   if (env.ECS_CONTAINER_METADATA_URI_V4) {
-    const task = await askJson(cloud, `${env.ECS_CONTAINER_METADATA_URI_V4}/task`, { isDirect: true });
+    const task = await fetchJson(cloud, `${env.ECS_CONTAINER_METADATA_URI_V4}/task`, { isDirect: true });
     const region = textAt(task, 'TaskARN').split(':')[3];
     if (region) return region;
   }
   if (env.AWS_EC2_METADATA_DISABLED === 'true') throw new Error('no region is configured: set AWS_REGION');
   const base = new URL('/latest', env.AWS_EC2_METADATA_SERVICE_ENDPOINT || 'http://169.254.169.254');
-  const headers = await ask(cloud, `${base}/api/token`, {
+  const headers = await fetchText(cloud, `${base}/api/token`, {
     method: 'PUT',
     headers: { 'x-aws-ec2-metadata-token-ttl-seconds': '60' },
     timeoutMs: IMDS_TOKEN_TIMEOUT_MS,
@@ -74,7 +74,7 @@ export async function ownRegion(cloud: Cloud): Promise<string> {
     // IMDSv1 needs no token.
     (error: unknown) => (env.AWS_EC2_METADATA_V1_DISABLED === 'true' ? Promise.reject(error) : {}),
   );
-  return ask(cloud, `${base}/meta-data/placement/region`, { headers, isDirect: true });
+  return fetchText(cloud, `${base}/meta-data/placement/region`, { headers, isDirect: true });
 }
 
 /** AWS's default chain, which reads `process.env` and renews credentials before they expire. */

@@ -1,6 +1,6 @@
 /** AWS provider: discovers EC2 instances or ECS tasks by tag. */
 
-import { at, everyPage, type FindAgents, listAt, textAt, xmlTexts } from './ask.ts';
+import { at, type FindAgents, fetchAllPages, listAt, textAt, xmlTexts } from './ask.ts';
 import { awsClient, ownRegion } from './aws-client.ts';
 
 export const findOnAws: FindAgents = async (of, cloud) => {
@@ -45,7 +45,7 @@ const findInstances: Find = async (of, kind, send) => {
     'Filter.2.Name': 'instance-state-name',
     'Filter.2.Value.1': 'running',
   };
-  const pages = await everyPage(
+  const pages = await fetchAllPages(
     (next) => send(String(new URLSearchParams(next === '' ? query : { ...query, NextToken: next }))),
     (page) => xmlTexts(page, 'nextToken')[0] ?? '',
   );
@@ -57,7 +57,7 @@ const findInstances: Find = async (of, kind, send) => {
 };
 
 /** The limit of one DescribeTasks call. */
-const TASKS_AT_ONCE = 100;
+const MAX_TASKS_PER_CALL = 100;
 
 const findTasks: Find = async (of, kind, send) => {
   if (kind !== 'private_v4') throw new Error(`addr_type=${kind}: ECS tasks support only private_v4`);
@@ -67,7 +67,7 @@ const findTasks: Find = async (of, kind, send) => {
     return JSON.parse(await send(JSON.stringify(body), headers));
   };
   const list = async (action: string, key: string, body: object) => {
-    const pages = await everyPage(
+    const pages = await fetchAllPages(
       (next) => call(action, next === '' ? body : { ...body, nextToken: next }),
       (page) => textAt(page, 'nextToken'),
     );
@@ -79,12 +79,12 @@ const findTasks: Find = async (of, kind, send) => {
   const found: string[] = [];
   for (const cluster of clusters) {
     const names = await list('ListTasks', 'taskArns', { cluster, desiredStatus: 'RUNNING', ...family });
-    for (let i = 0; i < names.length; i += TASKS_AT_ONCE) {
-      const tasks = names.slice(i, i + TASKS_AT_ONCE);
+    for (let i = 0; i < names.length; i += MAX_TASKS_PER_CALL) {
+      const tasks = names.slice(i, i + MAX_TASKS_PER_CALL);
       const described = await call('DescribeTasks', { cluster, tasks, include: ['TAGS'] });
       found.push(
         ...listAt(described, 'tasks')
-          .filter((task) => isMeant(task, of))
+          .filter((task) => hasTag(task, of))
           .flatMap(addressOfTask),
       );
     }
@@ -92,7 +92,7 @@ const findTasks: Find = async (of, kind, send) => {
   return found;
 };
 
-const isMeant = (task: unknown, of: (key: string) => string) =>
+const hasTag = (task: unknown, of: (key: string) => string) =>
   listAt(task, 'tags').some(
     (tag) => at(tag, 'key') === of('tag_key') && at(tag, 'value') === of('tag_value'),
   );

@@ -1,7 +1,7 @@
 /** Azure provider: discovers network interfaces by tag or by VM scale set. */
 
 import { readTextFile } from '../../../shared/node/text-file.ts';
-import { askJson, type Cloud, everyPage, type FindAgents, form, listAt, textAt } from './ask.ts';
+import { type Cloud, type FindAgents, fetchAllPages, fetchJson, form, listAt, textAt } from './ask.ts';
 
 const MANAGEMENT = 'https://management.azure.com';
 const AUTHORITY = 'https://login.microsoftonline.com';
@@ -23,9 +23,9 @@ export const findOnAzure: FindAgents = async (of, cloud) => {
   const path = isByTag
     ? `providers/Microsoft.Network/networkInterfaces?api-version=${INTERFACES_VERSION}`
     : `resourceGroups/${group}/providers/Microsoft.Compute/virtualMachineScaleSets/${scaleSet}/networkInterfaces?api-version=${SCALE_SET_VERSION}`;
-  const pages = await everyPage(
+  const pages = await fetchAllPages(
     (next) =>
-      askJson(cloud, next || `${MANAGEMENT}/subscriptions/${subscription}/${path}`, {
+      fetchJson(cloud, next || `${MANAGEMENT}/subscriptions/${subscription}/${path}`, {
         headers: { authorization },
       }),
     (page) => textAt(page, 'nextLink'),
@@ -52,19 +52,19 @@ async function tokenFor(of: (key: string) => string, cloud: Cloud): Promise<stri
     const fields = { grant_type: 'client_credentials', client_id: client, ...proof };
     const url = new URL(`/${tenant}/oauth2/v2.0/token`, env.AZURE_AUTHORITY_HOST || AUTHORITY).href;
     return textAt(
-      await askJson(cloud, url, form({ ...fields, scope: `${MANAGEMENT}/.default` })),
+      await fetchJson(cloud, url, form({ ...fields, scope: `${MANAGEMENT}/.default` })),
       'access_token',
     );
   }
   const query = `api-version=2018-02-01&resource=${MANAGEMENT}/${client ? `&client_id=${client}` : ''}`;
-  return textAt(await ofMachine(cloud, `identity/oauth2/token?${query}`), 'access_token');
+  return textAt(await fetchMetadata(cloud, `identity/oauth2/token?${query}`), 'access_token');
 }
 
 const ownSubscription = async (cloud: Cloud) =>
-  textAt(await ofMachine(cloud, 'instance/compute?api-version=2021-02-01'), 'subscriptionId');
+  textAt(await fetchMetadata(cloud, 'instance/compute?api-version=2021-02-01'), 'subscriptionId');
 
-const ofMachine = (cloud: Cloud, path: string) =>
-  askJson(cloud, `http://169.254.169.254/metadata/${path}`, {
+const fetchMetadata = (cloud: Cloud, path: string) =>
+  fetchJson(cloud, `http://169.254.169.254/metadata/${path}`, {
     headers: { metadata: 'true' },
     isDirect: true,
   });

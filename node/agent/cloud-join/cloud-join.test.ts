@@ -31,24 +31,24 @@ function fileOf(name: string, content: object | string): string {
   return path;
 }
 
-interface Asked {
+interface RecordedRequest {
   /** `GET host/path?query`. */
   readonly what: string;
   readonly body: string;
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
 }
 
-/** @param answers keyed by request prefix; other requests get a 404 */
+/** @param responses keyed by request prefix; other requests get a 404 */
 async function cloud(
-  answers: Readonly<Record<string, string | object | ((asked: Asked) => string | object)>>,
+  responses: Readonly<Record<string, string | object | ((asked: RecordedRequest) => string | object)>>,
   env: NodeJS.ProcessEnv = {},
-): Promise<Cloud & { readonly asked: Asked[]; readonly send: typeof sendRequest }> {
-  const asked: Asked[] = [];
+): Promise<Cloud & { readonly asked: RecordedRequest[]; readonly send: typeof sendRequest }> {
+  const asked: RecordedRequest[] = [];
   const server = createServer(async (request, response) => {
     const body = await text(request);
     const one = { what: `${request.method} ${request.url?.slice(1)}`, body, headers: request.headers };
     asked.push(one);
-    const answer = Object.entries(answers).find(([beginning]) => one.what.startsWith(beginning))?.[1];
+    const answer = Object.entries(responses).find(([beginning]) => one.what.startsWith(beginning))?.[1];
     const said = typeof answer === 'function' ? answer(one) : answer;
     response.statusCode = said === undefined ? 404 : 200;
     response.end(typeof said === 'object' ? JSON.stringify(said) : (said ?? 'unknown'));
@@ -80,7 +80,7 @@ const instance = (ip: string, publicIp: string, v6: string) => `<item><instances
   <privateIpAddress>10.9.9.9</privateIpAddress></item></privateIpAddressesSet>
   <ipv6AddressesSet><item><ipv6Address>${v6}</ipv6Address></item></ipv6AddressesSet></item></networkInterfaceSet>
   </item></instancesSet></item>`;
-const twoPages = ({ body }: Asked) =>
+const twoPages = ({ body }: RecordedRequest) =>
   body.includes('NextToken=more')
     ? `<r>${instance('10.0.0.2', '52.0.0.2', '2600::2')}</r>`
     : `<r>${instance('10.0.0.1', '52.0.0.1', '2600::1')}<nextToken>more</nextToken></r>`;
@@ -130,7 +130,7 @@ test.each([
   expect(machine.asked[1]?.headers['x-aws-ec2-metadata-token']).toBe(token);
 });
 
-function assumedRole({ body }: Asked): string {
+function assumedRole({ body }: RecordedRequest): string {
   const action = new URLSearchParams(body).get('Action');
   return `<${action}Response><${action}Result><Credentials><AccessKeyId>${action}</AccessKeyId>
     <SecretAccessKey>S</SecretAccessKey><SessionToken>T</SessionToken><Expiration>2999-01-01T00:00:00Z</Expiration>
@@ -197,7 +197,7 @@ test('aws: tasks of ECS', async () => {
       },
     ],
   });
-  const answers: Readonly<Record<string, object>> = {
+  const responses: Readonly<Record<string, object>> = {
     ListClusters: { clusterArns: ['c1'] },
     ListTasks: { taskArns: ['t1', 't2'] },
     DescribeTasks: { tasks: [task('10.0.0.1', 'yes'), task('10.0.0.2', 'no')] },
@@ -205,7 +205,7 @@ test('aws: tasks of ECS', async () => {
   const ecs = await cloud(
     {
       'POST ecs.eu-west-1': ({ headers }) =>
-        answers[String(headers['x-amz-target']).split('.')[1] ?? ''] ?? {},
+        responses[String(headers['x-amz-target']).split('.')[1] ?? ''] ?? {},
     },
     { AWS_ACCESS_KEY_ID: 'K', AWS_SECRET_ACCESS_KEY: 'S', AWS_REGION: 'eu-west-1' },
   );

@@ -6,7 +6,17 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { parseJsonFile } from '../../../shared/json-file.ts';
 import { readTextFile } from '../../../shared/node/text-file.ts';
-import { ask, askJson, at, type Cloud, everyPage, type FindAgents, form, listAt, textAt } from './ask.ts';
+import {
+  at,
+  type Cloud,
+  type FindAgents,
+  fetchAllPages,
+  fetchJson,
+  fetchText,
+  form,
+  listAt,
+  textAt,
+} from './ask.ts';
 
 const SCOPE = 'https://www.googleapis.com/auth/compute.readonly';
 const TOKEN_URL = 'https://oauth2.googleapis.com/token';
@@ -14,17 +24,20 @@ const TOKEN_URL = 'https://oauth2.googleapis.com/token';
 export const findOnGoogle: FindAgents = async (of, cloud) => {
   const credentials = credentialsFrom(of('credentials_file'), cloud.env);
   const project =
-    of('project_name') || textAt(credentials, 'project_id') || (await ofMachine(cloud, 'project/project-id'));
+    of('project_name') ||
+    textAt(credentials, 'project_id') ||
+    (await fetchMetadata(cloud, 'project/project-id'));
   const authorization = `Bearer ${await tokenFor(credentials, cloud)}`;
-  const isMeant = new RegExp(`^(?:${of('zone_pattern') || '.*'})$`);
+  const zonePattern = new RegExp(`^(?:${of('zone_pattern') || '.*'})$`);
   const url = `https://compute.googleapis.com/compute/v1/projects/${project}/aggregated/instances`;
-  const pages = await everyPage(
-    (next) => askJson(cloud, `${url}?pageToken=${encodeURIComponent(next)}`, { headers: { authorization } }),
+  const pages = await fetchAllPages(
+    (next) =>
+      fetchJson(cloud, `${url}?pageToken=${encodeURIComponent(next)}`, { headers: { authorization } }),
     (page) => textAt(page, 'nextPageToken'),
   );
   return pages
     .flatMap((page) => Object.entries(at(page, 'items') ?? {}))
-    .filter(([zone]) => isMeant.test(zone.replace('zones/', '')))
+    .filter(([zone]) => zonePattern.test(zone.replace('zones/', '')))
     .flatMap(([, inZone]) => listAt(inZone, 'instances'))
     .filter((instance) => !of('tag_value') || listAt(instance, 'tags', 'items').includes(of('tag_value')))
     .filter((instance) => !of('label_key') || at(instance, 'labels', of('label_key')) === of('label_value'))
@@ -38,15 +51,20 @@ export const findOnGoogle: FindAgents = async (of, cloud) => {
  */
 function credentialsFrom(file: string, env: NodeJS.ProcessEnv): unknown {
   const named = file || env.GOOGLE_APPLICATION_CREDENTIALS;
-  const usual = join(env.HOME ?? homedir(), '.config', 'gcloud', 'application_default_credentials.json');
-  if (!named && !existsSync(usual)) return undefined;
-  return parseJsonFile(readTextFile(named || usual), named || usual);
+  const defaultPath = join(
+    env.HOME ?? homedir(),
+    '.config',
+    'gcloud',
+    'application_default_credentials.json',
+  );
+  if (!named && !existsSync(defaultPath)) return undefined;
+  return parseJsonFile(readTextFile(named || defaultPath), named || defaultPath);
 }
 
 async function tokenFor(credentials: unknown, cloud: Cloud): Promise<string> {
   if (credentials === undefined) {
-    const answer = await ofMachine(cloud, `instance/service-accounts/default/token?scopes=${SCOPE}`);
-    return textAt(JSON.parse(answer), 'access_token');
+    const response = await fetchMetadata(cloud, `instance/service-accounts/default/token?scopes=${SCOPE}`);
+    return textAt(JSON.parse(response), 'access_token');
   }
   const of = (key: string) => textAt(credentials, key);
   const url = of('token_uri') || TOKEN_URL;
@@ -54,14 +72,14 @@ async function tokenFor(credentials: unknown, cloud: Cloud): Promise<string> {
     case 'service_account': {
       const assertion = assertionOf(of, url, Math.floor(cloud.clock.nowMs() / 1000));
       const grant_type = 'urn:ietf:params:oauth:grant-type:jwt-bearer';
-      return textAt(await askJson(cloud, url, form({ grant_type, assertion })), 'access_token');
+      return textAt(await fetchJson(cloud, url, form({ grant_type, assertion })), 'access_token');
     }
     case 'authorized_user': {
       const [client_id, client_secret, refresh_token] = ['client_id', 'client_secret', 'refresh_token'].map(
         of,
       );
       const fields = { grant_type: 'refresh_token', client_id, client_secret, refresh_token };
-      return textAt(await askJson(cloud, url, form(fields as Record<string, string>)), 'access_token');
+      return textAt(await fetchJson(cloud, url, form(fields as Record<string, string>)), 'access_token');
     }
     default:
       throw new Error(`credentials of type "${of('type')}": want service_account or authorized_user`);
@@ -84,8 +102,8 @@ function assertionOf(of: (key: string) => string, audience: string, nowSeconds: 
   return `${text}.${createSign('RSA-SHA256').update(text).sign(of('private_key'), 'base64url')}`;
 }
 
-function ofMachine(cloud: Cloud, path: string): Promise<string> {
+function fetchMetadata(cloud: Cloud, path: string): Promise<string> {
   const host = cloud.env.GCE_METADATA_HOST || 'metadata.google.internal';
   const headers = { 'metadata-flavor': 'Google' };
-  return ask(cloud, `http://${host}/computeMetadata/v1/${path}`, { headers, isDirect: true });
+  return fetchText(cloud, `http://${host}/computeMetadata/v1/${path}`, { headers, isDirect: true });
 }

@@ -6,7 +6,7 @@ import { dirname, join, resolve } from 'node:path';
 import { parse } from 'yaml';
 import { joinHostPort } from '../../../shared/go-errors.ts';
 import { readTextFile } from '../../../shared/node/text-file.ts';
-import { askJson, at, everyPage, type FindAgents, listAt, textAt } from './ask.ts';
+import { at, type FindAgents, fetchAllPages, fetchJson, listAt, textAt } from './ask.ts';
 
 const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount';
 /** Consul's annotation, then the alias that earlier releases read. */
@@ -17,9 +17,9 @@ export const findInKubernetes: FindAgents = async (of, cloud) => {
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
   const search = { labelSelector: of('label_selector'), fieldSelector: of('field_selector'), limit: '500' };
   const pods = `${url.replace(/\/$/, '')}/api/v1/namespaces/${of('namespace') || 'default'}/pods`;
-  const pages = await everyPage(
+  const pages = await fetchAllPages(
     (next) =>
-      askJson(cloud, `${pods}?${new URLSearchParams({ ...search, continue: next })}`, { headers, tls }),
+      fetchJson(cloud, `${pods}?${new URLSearchParams({ ...search, continue: next })}`, { headers, tls }),
     (page) => textAt(page, 'metadata', 'continue'),
   );
   return pages
@@ -64,8 +64,9 @@ function clusterOfFile(path: string): Cluster {
   const user = named('users', textAt(context, 'user'), 'user');
   const url = textAt(cluster, 'server');
   if (url === '') throw new Error(`${path} names no server for its current context`);
-  const odd = ['exec', 'auth-provider', 'username'].find((key) => at(user, key) !== undefined);
-  if (odd !== undefined) throw new Error(`${path} has a user with ${odd}: want a token or a certificate`);
+  const unsupported = ['exec', 'auth-provider', 'username'].find((key) => at(user, key) !== undefined);
+  if (unsupported !== undefined)
+    throw new Error(`${path} has a user with ${unsupported}: want a token or a certificate`);
   /** Reads a value that is given inline as base64 or as a file path. */
   const contentOf = (of: unknown, key: string) => {
     const inline = textAt(of, `${key}-data`);

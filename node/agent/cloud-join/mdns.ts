@@ -14,7 +14,7 @@ import type { FindAgents } from './ask.ts';
 const GROUP = { address: '224.0.0.251', port: 5353 };
 /** The QU bit, which requests unicast responses. */
 const UNICAST_ANSWER = 0x8000;
-const MOST_RECORDS = 10_000;
+const MAX_RECORDS = 10_000;
 
 export const findByMulticast: FindAgents = async (of, { clock, multicastDns = GROUP }) => {
   const name = nameFromText(`${of('service')}.${of('domain') || 'local'}`.replace(/\.?$/, '.'));
@@ -23,7 +23,7 @@ export const findByMulticast: FindAgents = async (of, { clock, multicastDns = GR
   const socket = createSocket('udp4', (bytes) => {
     try {
       const { answers, additional } = decodeMessage(bytes);
-      if (records.length < MOST_RECORDS) records.push(...answers, ...additional);
+      if (records.length < MAX_RECORDS) records.push(...answers, ...additional);
     } catch {
       // Any host on the network can send malformed packets, so ignore them.
     }

@@ -24,8 +24,8 @@ afterEach(async () => {
 async function start(changes: Partial<Config> = {}) {
   const cluster = new TestCluster();
   opened.push({ close: () => cluster.stop() });
-  const standing = new CacheValidity();
-  const { server } = await cluster.addServer('n1', { ...changes, bootstrap: true, standing });
+  const cacheValidity = new CacheValidity();
+  const { server } = await cluster.addServer('n1', { ...changes, bootstrap: true, standing: cacheValidity });
   const [port = 0] = await freePorts(1);
   const config: Config = {
     ...DEFAULT_CONFIG,
@@ -39,7 +39,10 @@ async function start(changes: Partial<Config> = {}) {
   const log = createLogger('agent', [sink], realEnv.clock.nowMs);
   const metrics = new Metrics();
   const open = () =>
-    startAgentDns(config, server, () => shown.token, realEnv, metrics, log, { count: 2, standing });
+    startAgentDns(config, server, () => shown.token, realEnv, metrics, log, {
+      count: 2,
+      standing: cacheValidity,
+    });
   const dns = await open();
   if (dns === undefined) throw new Error('no DNS');
   opened.push(dns);
@@ -52,7 +55,7 @@ async function start(changes: Partial<Config> = {}) {
     open,
     port,
     shown,
-    standing,
+    standing: cacheValidity,
     register: (name: string, address: string, token = '', id = name, meta = {}) =>
       eventually(() =>
         server.write(

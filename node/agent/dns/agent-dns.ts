@@ -64,14 +64,14 @@ export async function startAgentDns(
     log: options.log,
     env,
   });
-  let others: DnsThreads | undefined;
+  let workers: DnsThreads | undefined;
   if (threads !== undefined) {
     // Workers bind with SO_REUSEPORT, which could hide a conflict. The exclusive bind above has ruled one
     // out.
     await server.closeUdp();
     const { addresses } = server;
     try {
-      others = await openDnsThreads(dnsConfigOf(config), { ...options, ...threads, addresses, resolver });
+      workers = await openDnsThreads(dnsConfigOf(config), { ...options, ...threads, addresses, resolver });
     } catch (error) {
       await server.close();
       throw error;
@@ -86,11 +86,11 @@ export async function startAgentDns(
     reload({ dns, recursors }) {
       const next = dnsConfigOf({ ...config, dns, recursors });
       resolver.reconfigure(next);
-      others?.reconfigure(next);
+      workers?.reconfigure(next);
     },
-    logChanged: () => others?.logChanged(),
+    logChanged: () => workers?.logChanged(),
     async close() {
-      await Promise.all([server.close(), others?.close()]);
+      await Promise.all([server.close(), workers?.close()]);
     },
   };
 }

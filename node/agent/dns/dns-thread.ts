@@ -9,18 +9,18 @@ import { DEFAULT_DNS_SERVER_LIMITS } from '../../../shared/node/dns/dns-server.t
 import { listenUdp } from '../../../shared/node/dns/udp-listener.ts';
 import { CacheValidityView } from '../../rpc/standing.ts';
 import { createAgentResolver } from './agent-resolver.ts';
-import { KeptReads } from './kept-reads.ts';
-import type { DnsTask, Failure, Found, FromDns, ToDns, TooLong } from './messages.ts';
+import { ReadCache } from './kept-reads.ts';
+import type { DnsWorkerData, Failure, FromDns, ReadResult, ToDns, TooLong } from './messages.ts';
 
-const TELL_MS = 1000;
+const REPORT_INTERVAL_MS = 1000;
 /** Limit on pending log records. Above it the worker blocks, as the main thread would on its output. */
-const MOST_UNWRITTEN = 1024;
+const MAX_PENDING_LOGS = 1024;
 
 const { clock } = realEnv;
-const task = workerData as DnsTask;
+const task = workerData as DnsWorkerData;
 let { logLevel } = task;
 
-function tell(message: FromDns): void {
+function postToMain(message: FromDns): void {
   parentPort?.postMessage(message);
 }
 
@@ -32,47 +32,47 @@ const log = createLogger(
     {
       wants: (level) => logLevel !== undefined && isAtLeast(level, logLevel),
       write(record) {
-        tell({ kind: 'log', record, written });
+        postToMain({ kind: 'log', record, written });
         logged++;
         const seen = Atomics.load(written, 0);
-        if (logged - seen > MOST_UNWRITTEN) Atomics.wait(written, 0, seen, TELL_MS);
+        if (logged - seen > MAX_PENDING_LOGS) Atomics.wait(written, 0, seen, REPORT_INTERVAL_MS);
       },
     },
   ],
   clock.nowMs,
 );
 
-type Asking = Extract<FromDns, { kind: 'question' | 'message' }>;
+type MainThreadRequest = Extract<FromDns, { kind: 'question' | 'message' }>;
 
 /** Limit on concurrent requests to the main thread, which handles worker messages ahead of its other work. */
-const MOST_ASKED = 32;
-let underWay = 0;
-const unasked: Asking[] = [];
+const MAX_IN_FLIGHT = 32;
+let inFlight = 0;
+const queued: MainThreadRequest[] = [];
 
-function ask(asking: Asking): void {
-  if (underWay === MOST_ASKED) unasked.push(asking);
+function sendRequest(request: MainThreadRequest): void {
+  if (inFlight === MAX_IN_FLIGHT) queued.push(request);
   else {
-    underWay++;
-    tell(asking);
+    inFlight++;
+    postToMain(request);
   }
 }
 
-function askNext(): void {
-  underWay--;
-  const next = unasked.shift();
-  if (next !== undefined) ask(next);
+function sendNext(): void {
+  inFlight--;
+  const next = queued.shift();
+  if (next !== undefined) sendRequest(next);
 }
 
-const waiting = new Map<number, (found: Found | Failure | TooLong) => void>();
-const passedOn = new Map<number, (reply: Uint8Array | undefined) => void>();
-let asked = 0;
-const backend = new KeptReads(
+const waiting = new Map<number, (found: ReadResult | Failure | TooLong) => void>();
+const delegated = new Map<number, (reply: Uint8Array | undefined) => void>();
+let lastRequestId = 0;
+const backend = new ReadCache(
   new CacheValidityView(task.standing),
   clock,
   (question, version) =>
     new Promise((resolve) => {
-      waiting.set(++asked, resolve);
-      ask({ kind: 'question', id: asked, question, version });
+      waiting.set(++lastRequestId, resolve);
+      sendRequest({ kind: 'question', id: lastRequestId, question, version });
     }),
 );
 
@@ -94,8 +94,8 @@ const answer: DnsResolver['answer'] = (message, transport, address, port) =>
     () => resolver.answer(message, transport, address, port),
     () =>
       new Promise((resolve) => {
-        passedOn.set(++asked, resolve);
-        ask({ kind: 'message', id: asked, message, address, port });
+        delegated.set(++lastRequestId, resolve);
+        sendRequest({ kind: 'message', id: lastRequestId, message, address, port });
       }),
   );
 
@@ -105,22 +105,22 @@ async function run(): Promise<void> {
       listenUdp(address, port, { answer }, DEFAULT_DNS_SERVER_LIMITS, log, true),
     ),
   );
-  const tellCounted = () => {
-    if (counted.domain.length + counted.ptr.length > 0) tell({ kind: 'answered', ...counted });
+  const reportMetrics = () => {
+    if (counted.domain.length + counted.ptr.length > 0) postToMain({ kind: 'answered', ...counted });
     counted = { domain: [], ptr: [], stale: 0 };
   };
-  repeat(clock, TELL_MS, tellCounted);
+  repeat(clock, REPORT_INTERVAL_MS, reportMetrics);
   parentPort?.on('message', (message: ToDns) => {
     switch (message.kind) {
       case 'answer':
         waiting.get(message.id)?.(message.found);
         waiting.delete(message.id);
-        askNext();
+        sendNext();
         break;
       case 'reply':
-        passedOn.get(message.id)?.(message.message);
-        passedOn.delete(message.id);
-        askNext();
+        delegated.get(message.id)?.(message.message);
+        delegated.delete(message.id);
+        sendNext();
         break;
       case 'config':
         resolver.reconfigure(message.config);
@@ -129,11 +129,13 @@ async function run(): Promise<void> {
         ({ logLevel } = message);
         break;
       default:
-        tellCounted();
-        void Promise.all(listeners.map((listener) => listener.close())).then(() => tell({ kind: 'closed' }));
+        reportMetrics();
+        void Promise.all(listeners.map((listener) => listener.close())).then(() =>
+          postToMain({ kind: 'closed' }),
+        );
     }
   });
-  tell({ kind: 'listening' });
+  postToMain({ kind: 'listening' });
 }
 
 // A rejection terminates the worker, which the main thread detects.

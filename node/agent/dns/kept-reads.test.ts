@@ -4,8 +4,8 @@ import { realEnv } from '../../../shared/env.ts';
 import type { ReadOptions } from '../../rpc/backend.ts';
 import { catalogServiceAtAddress } from '../../rpc/endpoints.ts';
 import { CacheValidity, CacheValidityView } from '../../rpc/standing.ts';
-import { KeptReads } from './kept-reads.ts';
-import type { Failure, Found, TooLong } from './messages.ts';
+import { ReadCache } from './kept-reads.ts';
+import type { Failure, ReadResult, TooLong } from './messages.ts';
 
 const STALE: ReadOptions = { datacenter: '', token: '', consistency: 'stale', maxStaleMs: 1000 };
 const ARGS = { address: '10.0.0.1' };
@@ -13,25 +13,27 @@ const ARGS = { address: '10.0.0.1' };
 /** Sets up a cache whose main thread responds on the test's command. */
 function start() {
   let nowMs = 5000;
-  const standing = new CacheValidity(() => nowMs);
-  const asked: { readonly version: number; readonly answer: (found: Found | Failure | TooLong) => void }[] =
-    [];
-  const reads = new KeptReads(
-    new CacheValidityView(standing.memory, () => nowMs),
+  const cacheValidity = new CacheValidity(() => nowMs);
+  const asked: {
+    readonly version: number;
+    readonly answer: (found: ReadResult | Failure | TooLong) => void;
+  }[] = [];
+  const reads = new ReadCache(
+    new CacheValidityView(cacheValidity.memory, () => nowMs),
     { ...realEnv.clock, monotonicMs: () => nowMs },
     (_question, version) => new Promise((answer) => asked.push({ version, answer })),
   );
-  const found = (text: string | undefined, version: number, mark?: number): Found => ({
+  const found = (text: string | undefined, version: number, mark?: number): ReadResult => ({
     meta: { index: 1, knownLeader: true, lastContactMs: 0 },
     version,
     text: text === undefined ? undefined : Buffer.from(JSON.stringify(text)),
-    terms: mark === undefined ? undefined : standing.terms(mark),
+    terms: mark === undefined ? undefined : cacheValidity.terms(mark),
   });
-  standing.setLastContact(0);
+  cacheValidity.setLastContact(0);
   return {
     asked,
     found,
-    standing,
+    standing: cacheValidity,
     advance: (ms: number) => {
       nowMs += ms;
     },

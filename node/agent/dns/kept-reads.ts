@@ -7,7 +7,7 @@ import { LruCache } from '../../../shared/lru-cache.ts';
 import type { Backend, ReadMeta, ReadOptions, ReadReply } from '../../rpc/backend.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';
 import type { CacheValidityView, ValidityCheck } from '../../rpc/standing.ts';
-import type { Failure, Found, Question, TooLong } from './messages.ts';
+import type { Failure, ReadRequest, ReadResult, TooLong } from './messages.ts';
 
 const MAX_VALUES = 8192;
 /** Limit on serialized size. Parsed values use several times as much memory. */
@@ -15,23 +15,23 @@ const MAX_BYTES = 8 << 20;
 /** How long an oversized read is delegated to the main thread before it is tried again. */
 const TOO_LONG_MS = 10_000;
 
-interface Kept {
+interface CacheEntry {
   readonly value: unknown;
   readonly meta: ReadMeta;
   readonly version: number;
   readonly bytes: number;
   /** Undefined if the value is not cacheable. */
-  readonly stands: ValidityCheck | undefined;
+  readonly isValid: ValidityCheck | undefined;
 }
 
-type Ask = (question: Question, version: number) => Promise<Found | Failure | TooLong>;
+type ReadFromMain = (request: ReadRequest, version: number) => Promise<ReadResult | Failure | TooLong>;
 
 /** The part of `Backend` that DNS needs. Throws `DelegatedQuery` if a result is too large to cache. */
-export class KeptReads implements Pick<Backend, 'read' | 'readLocal'> {
-  readonly #standing: CacheValidityView;
+export class ReadCache implements Pick<Backend, 'read' | 'readLocal'> {
+  readonly #validity: CacheValidityView;
   readonly #clock: Clock;
-  readonly #ask: Ask;
-  readonly #values = new LruCache<string, Kept>(MAX_VALUES, {
+  readonly #readFromMain: ReadFromMain;
+  readonly #values = new LruCache<string, CacheEntry>(MAX_VALUES, {
     maxBytes: MAX_BYTES,
     bytesOf: ({ bytes }, key) => key.length + bytes,
   });
@@ -40,20 +40,20 @@ export class KeptReads implements Pick<Backend, 'read' | 'readLocal'> {
     maxBytes: MAX_BYTES,
     bytesOf: ({ bytes }, key) => key.length + bytes,
   });
-  readonly #underWay = new Map<string, Promise<Kept>>();
+  readonly #inFlight = new Map<string, Promise<CacheEntry>>();
 
-  /** @param ask reads from the main thread; `version` is that of the cached value, or 0 */
-  constructor(standing: CacheValidityView, clock: Clock, ask: Ask) {
-    this.#standing = standing;
+  /** @param readFromMain reads from the main thread; `version` is that of the cached value, or 0 */
+  constructor(validity: CacheValidityView, clock: Clock, readFromMain: ReadFromMain) {
+    this.#validity = validity;
     this.#clock = clock;
-    this.#ask = ask;
+    this.#readFromMain = readFromMain;
   }
 
   readLocal<Args, Result>({ name }: ReadEndpoint<Args, Result>, args: Args): ReadReply<Result> | undefined {
     const key = keyOf({ name, args, datacenter: '', consistency: 'stale' });
-    this.#passOn(key);
-    const kept = this.#values.get(key);
-    return kept && this.#again(kept);
+    this.#throwIfDelegated(key);
+    const entry = this.#values.get(key);
+    return entry && this.#replyIfValid(entry);
   }
 
   async read<Args, Result>(
@@ -61,41 +61,41 @@ export class KeptReads implements Pick<Backend, 'read' | 'readLocal'> {
     args: Args,
     { consistency, datacenter, maxStaleMs }: ReadOptions,
   ): Promise<ReadReply<Result>> {
-    const question = { name, args, datacenter, consistency, maxStaleMs };
-    const key = keyOf(question);
+    const request = { name, args, datacenter, consistency, maxStaleMs };
+    const key = keyOf(request);
     // A read already in flight may predate this call, so its result is usable only if it is still valid.
-    const earlier = await this.#underWay.get(key)?.catch(() => undefined);
-    const reply = earlier && this.#again<Result>(earlier);
+    const earlier = await this.#inFlight.get(key)?.catch(() => undefined);
+    const reply = earlier && this.#replyIfValid<Result>(earlier);
     if (reply !== undefined && reply.meta.lastContactMs <= (maxStaleMs ?? Number.POSITIVE_INFINITY))
       return reply;
-    this.#passOn(key);
+    this.#throwIfDelegated(key);
     // Any read in flight now started after this call, so it is fresh enough to share.
-    const { meta, value } = await (this.#underWay.get(key) ?? this.#begin(key, question));
+    const { meta, value } = await (this.#inFlight.get(key) ?? this.#begin(key, request));
     return { meta, value: value as Result };
   }
 
-  #passOn(key: string): void {
+  #throwIfDelegated(key: string): void {
     const found = this.#tooLong.get(key);
     if (found !== undefined && this.#clock.monotonicMs() < found.untilMs) throw new DelegatedQuery();
   }
 
-  #begin(key: string, question: Question): Promise<Kept> {
-    const asked = this.#fetch(key, question).finally(() => this.#underWay.delete(key));
-    this.#underWay.set(key, asked);
-    return asked;
+  #begin(key: string, request: ReadRequest): Promise<CacheEntry> {
+    const pending = this.#fetch(key, request).finally(() => this.#inFlight.delete(key));
+    this.#inFlight.set(key, pending);
+    return pending;
   }
 
-  #again<Result>({ meta, stands, value }: Kept): ReadReply<Result> | undefined {
-    if (stands?.() !== true) return undefined;
+  #replyIfValid<Result>({ meta, isValid, value }: CacheEntry): ReadReply<Result> | undefined {
+    if (isValid?.() !== true) return undefined;
     // The key includes the endpoint name, which determines the result type.
-    return { meta: { ...meta, lastContactMs: this.#standing.lastContactMs() }, value: value as Result };
+    return { meta: { ...meta, lastContactMs: this.#validity.lastContactMs() }, value: value as Result };
   }
 
   /** Rejects with a ConsulError. */
-  async #fetch(key: string, question: Question): Promise<Kept> {
-    const taken = this.#standing.capture(true);
-    const known = this.#values.get(key);
-    const found = await this.#ask(question, known?.version ?? 0);
+  async #fetch(key: string, request: ReadRequest): Promise<CacheEntry> {
+    const taken = this.#validity.capture(true);
+    const cached = this.#values.get(key);
+    const found = await this.#readFromMain(request, cached?.version ?? 0);
     if ('isTooLong' in found) {
       this.#values.delete(key);
       this.#tooLong.set(key, { bytes: 0, untilMs: this.#clock.monotonicMs() + TOO_LONG_MS });
@@ -103,17 +103,17 @@ export class KeptReads implements Pick<Backend, 'read' | 'readLocal'> {
     }
     if ('code' in found) throw new ConsulError(found.code, found.status, found.message);
     const { meta, terms, text, version } = found;
-    const stands = terms === undefined ? undefined : taken(terms);
-    const kept: Kept =
-      text === undefined && known !== undefined
-        ? { ...known, meta, stands }
-        : { value: parse(text), meta, version, bytes: text?.length ?? 0, stands };
-    this.#values.set(key, kept);
-    return kept;
+    const isValid = terms === undefined ? undefined : taken(terms);
+    const entry: CacheEntry =
+      text === undefined && cached !== undefined
+        ? { ...cached, meta, isValid }
+        : { value: parse(text), meta, version, bytes: text?.length ?? 0, isValid };
+    this.#values.set(key, entry);
+    return entry;
   }
 }
 
-function keyOf({ args, consistency, datacenter, name }: Omit<Question, 'maxStaleMs'>): string {
+function keyOf({ args, consistency, datacenter, name }: Omit<ReadRequest, 'maxStaleMs'>): string {
   return `${name} ${consistency} ${datacenter} ${JSON.stringify(args)}`;
 }
 

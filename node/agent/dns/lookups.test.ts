@@ -4,7 +4,7 @@ import { SeededRandom } from '../../../shared/simulated-env.ts';
 import type { Backend, ReadOptions } from '../../rpc/backend.ts';
 import { createDnsLookups } from './lookups.ts';
 
-interface Asked {
+interface RecordedRead {
   readonly name: string;
   readonly args: unknown;
   readonly options: ReadOptions | 'local';
@@ -12,13 +12,13 @@ interface Asked {
 
 const MAX_STALE_MS = 10_000;
 /** Recorded in the call list when the stale counter is incremented. */
-const STALE: Asked = { name: 'stale', args: undefined, options: 'local' };
+const STALE: RecordedRead = { name: 'stale', args: undefined, options: 'local' };
 
 /** Stubs endpoints by name. Local reads are available if `lastContactMs` is set. */
 function lookupsOver(answers: Readonly<Record<string, (args: never) => unknown>>, lastContactMs?: number) {
-  const asked: Asked[] = [];
+  const asked: RecordedRead[] = [];
   const meta = { index: 1, knownLeader: true, lastContactMs: lastContactMs ?? 0 };
-  const answer = (name: string, args: unknown, options: Asked['options']) => {
+  const answer = (name: string, args: unknown, options: RecordedRead['options']) => {
     asked.push({ name, args, options });
     const found = answers[name];
     if (found === undefined) throw new Error(`no scripted reply for ${name}`);

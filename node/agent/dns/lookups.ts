@@ -47,7 +47,7 @@ export function createDnsLookups(
 ): DnsLookups {
   const nodesByAddress = new WeakMap<readonly Node[], ReadonlyMap<string, Node>>();
 
-  function ask<Args, Result>(
+  function read<Args, Result>(
     endpoint: ReadEndpoint<Args, Result>,
     args: Args,
     datacenter: string,
@@ -56,7 +56,7 @@ export function createDnsLookups(
     const { allowStale, maxStaleMs } = options.staleness();
     if (isLocal && allowStale) {
       const reply: ReadReply<Result> | undefined = backend.readLocal(endpoint, args, options.token());
-      if (reply !== undefined && reply.meta.lastContactMs <= maxStaleMs) return noted(reply);
+      if (reply !== undefined && reply.meta.lastContactMs <= maxStaleMs) return countIfStale(reply);
     }
     const consistency = allowStale ? 'stale' : 'default';
     return backend
@@ -66,22 +66,22 @@ export function createDnsLookups(
         consistency,
         maxStaleMs,
       })
-      .then(noted);
+      .then(countIfStale);
   }
 
-  function noted<Result>({ meta, value }: ReadReply<Result>): Result {
+  function countIfStale<Result>({ meta, value }: ReadReply<Result>): Result {
     if (meta.lastContactMs > COUNTED_STALE_MS) options.staleQueries?.add();
     return value;
   }
 
   return {
     node(name, datacenter) {
-      const found = ask(catalogNodeServices, { node: name, filter: '' }, datacenter);
+      const found = read(catalogNodeServices, { node: name, filter: '' }, datacenter);
       return chain(found, (value) => value?.Node);
     },
     service({ service, tag, kind, datacenter }: ServiceLookup): MaybePromise<readonly HealthEntry[]> {
       const tags = tag === undefined ? [] : [tag];
-      return ask(
+      return read(
         healthServiceNodes,
         { ...NO_MODIFIERS, service, tags, kind, passingOnly: false },
         datacenter,
@@ -98,17 +98,19 @@ export function createDnsLookups(
         limit: 0,
         connect: false,
       };
-      return executeQuery(ask, execution, options.random);
+      return executeQuery(read, execution, options.random);
     },
     nodeByAddress(address) {
-      return chain(ask(catalogListNodes, NO_MODIFIERS, ''), (nodes) => {
+      return chain(read(catalogListNodes, NO_MODIFIERS, ''), (nodes) => {
         const known = nodesByAddress.get(nodes) ?? indexByAddress(nodes);
         nodesByAddress.set(nodes, known);
         return known.get(address);
       });
     },
     serviceByAddress(address) {
-      return chain(ask(catalogServiceAtAddress, { address }, ''), (name) => (name === '' ? undefined : name));
+      return chain(read(catalogServiceAtAddress, { address }, ''), (name) =>
+        name === '' ? undefined : name,
+      );
     },
   };
 }

@@ -7,7 +7,7 @@ import type { Consistency, ReadMeta } from '../../rpc/backend.ts';
 import type { WorkerLifecycleMessage } from '../../threads.ts';
 
 /** A worker's startup data. */
-export interface DnsTask {
+export interface DnsWorkerData {
   readonly addresses: readonly { readonly address: string; readonly port: number }[];
   readonly config: DnsConfig;
   readonly logLevel: LogLevel | undefined;
@@ -16,7 +16,7 @@ export interface DnsTask {
 }
 
 /** A read of the cluster's state. */
-export interface Question {
+export interface ReadRequest {
   /** The endpoint name. */
   readonly name: string;
   readonly args: unknown;
@@ -25,7 +25,7 @@ export interface Question {
   readonly maxStaleMs: number | undefined;
 }
 
-export interface Found {
+export interface ReadResult {
   readonly meta: ReadMeta;
   /** Identifies the body: equal versions have equal JSON. 0 if unknown. */
   readonly version: number;
@@ -47,7 +47,7 @@ export interface Failure {
 }
 
 export type ToDns =
-  | { readonly kind: 'answer'; readonly id: number; readonly found: Found | Failure | TooLong }
+  | { readonly kind: 'answer'; readonly id: number; readonly found: ReadResult | Failure | TooLong }
   | { readonly kind: 'reply'; readonly id: number; readonly message: Uint8Array | undefined }
   | { readonly kind: 'config'; readonly config: DnsConfig }
   /** The minimum level to log. Undefined disables logging. */
@@ -59,7 +59,7 @@ export type FromDns =
   | {
       readonly kind: 'question';
       readonly id: number;
-      readonly question: Question;
+      readonly question: ReadRequest;
       /** The version that the worker has cached, or 0. */
       readonly version: number;
     }

@@ -13,13 +13,13 @@ import { ChunkedBody } from '../../rpc/long-text.ts';
 import type { CacheValidity } from '../../rpc/standing.ts';
 import { startThread, superviseWorkers, type WorkerLifecycleMessage } from '../../threads.ts';
 import type { AgentResolverOptions } from './agent-resolver.ts';
-import type { DnsTask, Failure, Found, FromDns, Question, ToDns, TooLong } from './messages.ts';
+import type { DnsWorkerData, Failure, FromDns, ReadRequest, ReadResult, ToDns, TooLong } from './messages.ts';
 
 /** Polling interval for log level changes. */
-const LOG_LOOK_MS = 1000;
+const LOG_LEVEL_POLL_MS = 1000;
 
 /** A few hundred instances. Larger results are too costly for every worker to parse on each change. */
-const LONGEST_BYTES = 256 << 10;
+const MAX_RESULT_BYTES = 256 << 10;
 
 const READS = new Map(
   Object.values(declared).flatMap((each) =>
@@ -47,13 +47,13 @@ export interface DnsThreads {
 export async function openDnsThreads(config: DnsConfig, options: DnsThreadsOptions): Promise<DnsThreads> {
   const { addresses, env, log, resolver, staleQueries, standing, times, count } = options;
   const levelNow = () => LOG_LEVELS.find((level) => log.isEnabled(level));
-  const shown = { config, logLevel: levelNow() };
-  const answer = answerer(options);
+  const published = { config, logLevel: levelNow() };
+  const answer = createReadHandler(options);
   const serving = await superviseWorkers<ToDns, FromDns>({
     count,
     clock: env.clock,
     start() {
-      const task: DnsTask = { addresses, ...shown, standing: standing.memory };
+      const task: DnsWorkerData = { addresses, ...published, standing: standing.memory };
       return startThread('./dns-thread.ts', import.meta.url, task);
     },
     onMessage(message: Exclude<FromDns, WorkerLifecycleMessage>, worker) {
@@ -90,33 +90,33 @@ export async function openDnsThreads(config: DnsConfig, options: DnsThreadsOptio
   });
   const logChanged = () => {
     const logLevel = levelNow();
-    if (logLevel === shown.logLevel) return;
-    shown.logLevel = logLevel;
+    if (logLevel === published.logLevel) return;
+    published.logLevel = logLevel;
     serving.broadcast({ kind: 'log-level', logLevel });
   };
-  const look = repeat(env.clock, LOG_LOOK_MS, logChanged);
+  const poll = repeat(env.clock, LOG_LEVEL_POLL_MS, logChanged);
   return {
     reconfigure(next) {
-      shown.config = next;
+      published.config = next;
       serving.broadcast({ kind: 'config', config: next });
       logChanged();
     },
     logChanged,
     close() {
-      look.cancel();
+      poll.cancel();
       return serving.close({ kind: 'close' }, 0);
     },
   };
 }
 
 /** Creates the handler for worker reads. It never rejects. */
-function answerer({
+function createReadHandler({
   backend,
   token,
 }: Pick<DnsThreadsOptions, 'backend' | 'token'>): (
-  question: Question,
-  known: number,
-) => Promise<Found | Failure | TooLong> {
+  question: ReadRequest,
+  cachedVersion: number,
+) => Promise<ReadResult | Failure | TooLong> {
   const versions = new WeakMap<Uint8Array, number>();
   let newest = 0;
   const versionOf = (text: Uint8Array): number => {
@@ -124,17 +124,17 @@ function answerer({
     versions.set(text, version);
     return version;
   };
-  return async ({ args, name, ...options }, known) => {
+  return async ({ args, name, ...options }, cachedVersion) => {
     try {
       const endpoint = READS.get(name);
       if (endpoint === undefined) throw new Error(`unknown read endpoint ${name}`);
       const { consistency, datacenter, maxStaleMs = Number.POSITIVE_INFINITY } = options;
-      const isHere = datacenter === '' && consistency === 'stale';
-      const here = isHere ? await backend.readShared?.(endpoint, args, token()) : undefined;
-      const isNewEnough = here !== undefined && here.meta.lastContactMs <= maxStaleMs;
-      const asked = { ...options, token: token(), pretty: false };
-      const { body, meta, terms } = isNewEnough ? here : await backend.readJson(endpoint, args, asked);
-      if (body instanceof ChunkedBody || body.length > LONGEST_BYTES) {
+      const isLocal = datacenter === '' && consistency === 'stale';
+      const local = isLocal ? await backend.readShared?.(endpoint, args, token()) : undefined;
+      const isNewEnough = local !== undefined && local.meta.lastContactMs <= maxStaleMs;
+      const readOptions = { ...options, token: token(), pretty: false };
+      const { body, meta, terms } = isNewEnough ? local : await backend.readJson(endpoint, args, readOptions);
+      if (body instanceof ChunkedBody || body.length > MAX_RESULT_BYTES) {
         if (body instanceof ChunkedBody) body.leave?.();
         return { isTooLong: true };
       }
@@ -143,8 +143,8 @@ function answerer({
         meta,
         version,
         // Copy the slice: posting a view would clone its whole backing buffer.
-        text: version === known ? undefined : new Uint8Array(body),
-        terms: isHere ? terms : undefined,
+        text: version === cachedVersion ? undefined : new Uint8Array(body),
+        terms: isLocal ? terms : undefined,
       };
     } catch (thrown) {
       const { code, message, status } = toConsulError(thrown);

@@ -10,7 +10,7 @@ import { decodeUserEvent, EVENT_VERSION } from './event-payload.ts';
 /** Prefix of a user event's name in gossip. */
 export const USER_EVENT_PREFIX = 'consul:event:';
 const REMOTE_EXEC = '_rexec';
-const KEPT_EVENTS = 256;
+const MAX_EVENTS = 256;
 
 export interface EventLogOptions {
   readonly nodeName: string;
@@ -23,7 +23,7 @@ export interface EventLogOptions {
 
 export interface EventLog {
   /** Receives a gossip event. Ignores everything except user events that match this node. */
-  hear(event: GossipEvent): void;
+  receive(event: GossipEvent): void;
   /** Oldest first. */
   list(): readonly UserEvent[];
   /** Calls back once, on the next event. @returns a cancel function */
@@ -38,21 +38,21 @@ export function createEventLog(options: EventLogOptions): EventLog {
   function keep(event: UserEvent): void {
     if (event.version > EVENT_VERSION)
       log.warn('Event version may have unsupported features', { event: event.name, version: event.version });
-    if (!isMeantForUs(event, options)) return;
+    if (!matchesFilters(event, options)) return;
     if (event.name === REMOTE_EXEC) {
       if (options.execute !== undefined) options.execute(event);
       else log.info('ignoring remote exec event, disabled.', { event_name: event.name, event_id: event.id });
       return;
     }
     log.debug('new event', { event_name: event.name, event_id: event.id });
-    events = [...events.slice(1 - KEPT_EVENTS), event];
+    events = [...events.slice(1 - MAX_EVENTS), event];
     const woken = waiting;
     waiting = new Set();
     for (const arrived of woken) arrived();
   }
 
   return {
-    hear(event) {
+    receive(event) {
       if (event.kind !== 'user' || !event.name.startsWith(USER_EVENT_PREFIX)) return;
       const decoded = decodeUserEvent(event.payload, event.lTime);
       if (decoded === undefined) log.error('Failed to decode event', { event: event.name });
@@ -70,14 +70,14 @@ export function createEventLog(options: EventLogOptions): EventLog {
  * An invalid filter matches nothing. Agents validate filters before firing, so it comes from a foreign
  * sender.
  */
-function isMeantForUs(event: UserEvent, { nodeName, services, log }: EventLogOptions): boolean {
+function matchesFilters(event: UserEvent, { nodeName, services, log }: EventLogOptions): boolean {
   try {
     if (event.nodeFilter !== '' && !compilePattern(event.nodeFilter)(nodeName)) return false;
     if (event.serviceFilter === '') return true;
-    const fitsService = compilePattern(event.serviceFilter);
-    const fitsTag = event.tagFilter === '' ? undefined : compilePattern(event.tagFilter);
+    const matchesService = compilePattern(event.serviceFilter);
+    const matchesTag = event.tagFilter === '' ? undefined : compilePattern(event.tagFilter);
     for (const [id, { Tags }] of services()) {
-      if (fitsService(id) && (fitsTag === undefined || (Tags ?? []).some(fitsTag))) return true;
+      if (matchesService(id) && (matchesTag === undefined || (Tags ?? []).some(matchesTag))) return true;
     }
     return false;
   } catch (error) {

@@ -84,7 +84,7 @@ describe('the event log', () => {
 
   function hear(event: Partial<UserEvent>, name = `${USER_EVENT_PREFIX}x`): void {
     const payload = encodeUserEvent({ ...BARE, ...event });
-    events.hear({ kind: 'user', lTime: 3n, name, payload });
+    events.receive({ kind: 'user', lTime: 3n, name, payload });
   }
 
   test.each<[string, Partial<UserEvent>, boolean]>([
@@ -119,7 +119,7 @@ describe('the event log', () => {
     cancel();
     hear({ nodeFilter: 'other' });
     hear({}, 'consul:new-leader');
-    events.hear({ kind: 'user', lTime: 1n, name: `${USER_EVENT_PREFIX}x`, payload: Buffer.from('junk') });
+    events.receive({ kind: 'user', lTime: 1n, name: `${USER_EVENT_PREFIX}x`, payload: Buffer.from('junk') });
     expect(woken).toBe(0);
     hear({});
     hear({});

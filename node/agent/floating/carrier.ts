@@ -31,10 +31,10 @@ import {
 } from '../anti-entropy/messages.ts';
 import type { LocalState, ServiceRecord } from '../local/local-state.ts';
 import { maintenanceCheck } from '../local/maintenance.ts';
-import { type CarryOptions, carry, drop } from './carry.ts';
-import { Knowledge } from './knowledge.ts';
+import { applyPlacement, type PlacementOptions, removePlacement } from './carry.ts';
+import { PlacementCache } from './knowledge.ts';
 
-export interface CarrierOptions extends CarryOptions {
+export interface PlacementReconcilerOptions extends PlacementOptions {
   readonly env: Env;
   readonly log: Logger;
   readonly backend: Backend;
@@ -49,38 +49,38 @@ type Credentials = Pick<AgentCaller, 'token' | 'requestId'>;
 /** Blocking query timeout, kept short so that a hung server does not delay updates for long. */
 const WAIT_MS = 15_000;
 /** Debounces bursts, because every response lists all placements on this agent. */
-const GATHER_MS = 100;
-const FETCHED_AT_ONCE = 256;
+const DEBOUNCE_MS = 100;
+const FETCH_BATCH_SIZE = 256;
 /** How long a registration waits for the leader to notice that this agent is back. */
 const REVIVAL_MS = 5000;
 const REVIVAL_PAUSE_MS = 250;
 
 /**
- * Invariant: the registry holds no placement that `#knowledge` records as removed, so neither a stale server
+ * Invariant: the registry holds no placement that `#placements` records as removed, so neither a stale server
  * nor a late response can resurrect one.
  */
-export class Carrier {
-  readonly #o: CarrierOptions;
+export class PlacementReconciler {
+  readonly #o: PlacementReconcilerOptions;
   readonly #controller = new AbortController();
-  readonly #knowledge = new Knowledge();
+  readonly #placements = new PlacementCache();
   /** The number of writes that this agent has committed. */
   #writes = 0;
   #isRefreshing = false;
   #refreshAgain = false;
 
-  constructor(options: CarrierOptions) {
+  constructor(options: PlacementReconcilerOptions) {
     this.#o = options;
   }
 
   start(): void {
     void follow(this.#o.env, this.#controller.signal, {
       waitMs: WAIT_MS,
-      gatherMs: GATHER_MS,
+      gatherMs: DEBOUNCE_MS,
       query: (blocking) => this.#read({ consistency: 'stale', ...blocking }),
       onReply: async ({ meta, value }) => {
         if (!meta.knownLeader) throw new ConsulError('no-leader', 500, 'the queried server has no leader');
-        if (this.#knowledge.isOutdated(meta.index)) await this.#ask();
-        else await this.#learn(value, meta.index);
+        if (this.#placements.isOutdated(meta.index)) await this.#readFromLeader();
+        else await this.#reconcile(value, meta.index);
       },
       failed: (error) =>
         this.#o.log.debug('failed to watch floating services', { error: toConsulError(error).message }),
@@ -190,7 +190,7 @@ export class Carrier {
     do {
       this.#refreshAgain = false;
       try {
-        await this.#ask();
+        await this.#readFromLeader();
       } catch (error) {
         // The background watch catches up once a server responds.
         this.#o.log.debug('failed to refresh floating services', { error: toConsulError(error).message });
@@ -205,10 +205,10 @@ export class Carrier {
     if (index === 0) return false;
     this.#writes++;
     // The caller of a release either drops the service or registers it locally.
-    if (!this.#knowledge.removed(id, index) || release) return true;
+    if (!this.#placements.removed(id, index) || release) return true;
     const floating = this.#o.registry.state.service(id)?.floating;
-    if (floating?.id === id) drop(this.#o.registry, id);
-    else if (floating !== undefined) this.#o.registry.dropCarried(id);
+    if (floating?.id === id) removePlacement(this.#o.registry, id);
+    else if (floating !== undefined) this.#o.registry.removeFloatingService(id);
     return true;
   }
 
@@ -216,11 +216,11 @@ export class Carrier {
    * Reads from the leader. Its response is accepted even at a lower index, which means that the state was
    * replaced.
    */
-  async #ask(): Promise<void> {
+  async #readFromLeader(): Promise<void> {
     const writes = this.#writes;
     const { value, meta } = await this.#read({ consistency: 'default' });
-    if (this.#knowledge.isOutdated(meta.index) && writes !== this.#writes) return;
-    await this.#learn(value, meta.index);
+    if (this.#placements.isOutdated(meta.index) && writes !== this.#writes) return;
+    await this.#reconcile(value, meta.index);
   }
 
   #read(options: Pick<ReadOptions, 'consistency' | 'minIndex' | 'waitMs'>) {
@@ -230,17 +230,17 @@ export class Carrier {
     return this.#o.backend.read(floatingOnNode, { node: nodeName }, call);
   }
 
-  async #learn(places: readonly FloatingPlace[], index: number): Promise<void> {
+  async #reconcile(places: readonly FloatingPlace[], index: number): Promise<void> {
     if (this.#isStopped()) return;
     const { log, registry } = this.#o;
-    this.#knowledge.list(places, index);
-    const plan = planCarriage(registry.state, places);
+    this.#placements.list(places, index);
+    const plan = planReconciliation(registry.state, places);
     for (const id of plan.drop) {
       log.info('floating service is no longer placed on this agent', { service: id });
-      drop(registry, id);
+      removePlacement(registry, id);
     }
-    for (let at = 0; at < plan.fetch.length; at += FETCHED_AT_ONCE)
-      await this.#fetch(plan.fetch.slice(at, at + FETCHED_AT_ONCE));
+    for (let at = 0; at < plan.fetch.length; at += FETCH_BATCH_SIZE)
+      await this.#fetch(plan.fetch.slice(at, at + FETCH_BATCH_SIZE));
   }
 
   async #fetch(places: readonly FloatingPlace[]): Promise<void> {
@@ -249,26 +249,26 @@ export class Carrier {
     const options: ReadOptions = { ...this.#call(this.#o.agentToken()), consistency: 'default', signal };
     const { nodeName: node } = this.#o.node();
     const { value } = await backend.read(floatingGet, { node, ids: places.map(({ id }) => id) }, options);
-    for (const placed of value) this.#take(placed);
+    for (const placed of value) this.#apply(placed);
   }
 
   /** Applies a fetched or written placement, unless newer information has arrived in the meantime. */
-  #take(placed: PlacedService): void {
+  #apply(placed: PlacedService): void {
     const { log, registry } = this.#o;
-    if (this.#isStopped() || !this.#knowledge.isCurrent(placed)) return;
+    if (this.#isStopped() || !this.#placements.isCurrent(placed)) return;
     const known = registry.state.service(placed.id)?.floating;
     if (known !== undefined && known.id === placed.id && known.generation >= placed.generation) return;
     const [own] = ownServices(registry.state, placed);
     if (own !== undefined) {
-      void this.#giveUp(placed, own);
+      void this.#resolveIdConflict(placed, own);
       return;
     }
     if (known === undefined) log.info('floating service placed on this agent', { service: placed.id });
-    carry(this.#o, placed);
+    applyPlacement(this.#o, placed);
   }
 
   /** The agent's own service with this ID replaces the placement if its token allows that, and yields otherwise. */
-  async #giveUp(placed: PlacedService, own: ServiceRecord): Promise<void> {
+  async #resolveIdConflict(placed: PlacedService, own: ServiceRecord): Promise<void> {
     const { backend, fileToken, log, registry } = this.#o;
     const { id, generation } = placed;
     const token = own.token || (own.source === 'file' ? (fileToken?.() ?? '') : '');
@@ -282,14 +282,14 @@ export class Carrier {
       }
       log.warn('removing local service whose ID belongs to a floating service', fields);
       registry.forgetService(own.service.ID);
-      this.#take(placed);
+      this.#apply(placed);
     }
   }
 
   #placed(placed: PlacedService): void {
     this.#writes++;
-    this.#knowledge.wrote(placed.generation);
-    this.#take(placed);
+    this.#placements.wrote(placed.generation);
+    this.#apply(placed);
   }
 
   #callFor({ token, requestId }: Credentials): CallOptions {
@@ -313,13 +313,13 @@ interface Plan {
 }
 
 /** @param places all placements on this agent, newer than those in `state` */
-function planCarriage(state: Pick<LocalState, 'carriages'>, places: readonly FloatingPlace[]): Plan {
-  const carried = new Map([...state.carriages()].map(({ id, generation }) => [id, generation]));
+function planReconciliation(state: Pick<LocalState, 'carriages'>, places: readonly FloatingPlace[]): Plan {
+  const current = new Map([...state.placements()].map(({ id, generation }) => [id, generation]));
   const wanted = new Map(places.map(({ id, generation }) => [id, generation]));
   return {
-    fetch: places.filter(({ id, generation }) => carried.get(id) !== generation),
+    fetch: places.filter(({ id, generation }) => current.get(id) !== generation),
     // A restore can bring back an earlier generation.
-    drop: [...carried].flatMap(([id, generation]) => ((wanted.get(id) ?? 0) < generation ? id : [])),
+    drop: [...current].flatMap(([id, generation]) => ((wanted.get(id) ?? 0) < generation ? id : [])),
   };
 }
 

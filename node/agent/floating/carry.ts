@@ -7,11 +7,11 @@ import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import type { FloatingCheck, FloatingPart, PlacedService } from '../../../shared/model/floating.ts';
 import { upgradedCheck } from '../../../shared/targets/stored.ts';
-import type { Carriage, CheckRecord } from '../local/local-state.ts';
+import type { CheckRecord, LocalPlacement } from '../local/local-state.ts';
 import { requirePermitted } from '../local/prepare.ts';
 import type { Registry } from '../local/registry.ts';
 
-export interface CarryOptions {
+export interface PlacementOptions {
   readonly registry: Registry;
   readonly nodeName: string;
   readonly enableScriptChecks: boolean;
@@ -23,41 +23,48 @@ export interface CarryOptions {
  * Adds or updates a floating service. A newly placed check starts with its catalog status. A check that has
  * run here without interruption keeps its local status, which is more recent.
  */
-export function carry(options: CarryOptions, placed: PlacedService): void {
+export function applyPlacement(options: PlacementOptions, placed: PlacedService): void {
   const { registry } = options;
   const { id, generation, since } = placed;
-  const floating: Carriage = { id, generation, since };
-  for (const serviceId of registry.state.carriedIds(id))
-    if (!placed.parts.some(({ service }) => service.ID === serviceId)) registry.dropCarried(serviceId);
+  const floating: LocalPlacement = { id, generation, since };
+  for (const serviceId of registry.state.placedIds(id))
+    if (!placed.parts.some(({ service }) => service.ID === serviceId))
+      registry.removeFloatingService(serviceId);
   for (const part of placed.parts) {
     const before = registry.state.service(part.service.ID)?.floating;
-    carryPart(options, part, floating, before?.id === id && before.since === since);
+    applyPart(options, part, floating, before?.id === id && before.since === since);
   }
 }
 
 /** Removes a floating service and its sidecar from local state. */
-export function drop(registry: Registry, id: string): void {
-  for (const serviceId of registry.state.carriedIds(id)) registry.dropCarried(serviceId);
+export function removePlacement(registry: Registry, id: string): void {
+  for (const serviceId of registry.state.placedIds(id)) registry.removeFloatingService(serviceId);
 }
 
 /** @param isContinued the service has been placed on this agent without interruption */
-function carryPart(
-  options: CarryOptions,
+function applyPart(
+  options: PlacementOptions,
   part: FloatingPart,
-  floating: Carriage,
+  floating: LocalPlacement,
   isContinued: boolean,
 ): void {
   const { registry } = options;
   const service = { ...part.service, CreateIndex: 0, ModifyIndex: 0 };
-  registry.carryService({ service, token: part.token, source: 'api', isSidecar: part.isSidecar, floating });
+  registry.setFloatingService({
+    service,
+    token: part.token,
+    source: 'api',
+    isSidecar: part.isSidecar,
+    floating,
+  });
   const wanted = new Set(part.checks.map(({ check }) => check.CheckID));
   for (const checkId of registry.state.checkIdsOf(service.ID))
-    if (!wanted.has(checkId)) registry.dropCarriedCheck(checkId);
-  for (const check of part.checks) carryCheck(options, check, service, part.token, isContinued);
+    if (!wanted.has(checkId)) registry.removeFloatingCheck(checkId);
+  for (const check of part.checks) applyCheck(options, check, service, part.token, isContinued);
 }
 
-function carryCheck(
-  options: CarryOptions,
+function applyCheck(
+  options: PlacementOptions,
   { check, definition }: FloatingCheck,
   service: Service,
   token: string,
@@ -67,7 +74,7 @@ function carryCheck(
   const here = registry.state.check(check.CheckID);
   const before = isContinued && here?.check.ServiceID === service.ID ? here : undefined;
   const current = definition === null ? undefined : upgradedCheck(definition);
-  const problem = current && whyNotRunnable(options, current, check.CheckID);
+  const problem = current && unrunnableReason(options, current, check.CheckID);
   const runs = problem === undefined ? current : undefined;
   const wanted: HealthCheck = {
     ...check,
@@ -90,12 +97,12 @@ function carryCheck(
   };
   const restarts = before === undefined || !isDeepStrictEqual(before.definition, runs);
   const isKnown = wanted.Status === check.Status && wanted.Output === check.Output;
-  registry.carryCheck(record, restarts, isKnown);
+  registry.setFloatingCheck(record, restarts, isKnown);
 }
 
 /** The output for a check that this agent may not run, or undefined. */
-function whyNotRunnable(
-  options: CarryOptions,
+function unrunnableReason(
+  options: PlacementOptions,
   definition: CheckDefinition,
   check: string,
 ): string | undefined {

@@ -9,7 +9,7 @@ import type { FloatingPlace } from '../../../shared/model/floating.ts';
  * Invariant: a placement removed at some index is never accepted at that index or an earlier one. `#gone`
  * holds only removals since the last list.
  */
-export class Knowledge {
+export class PlacementCache {
   #listIndex = 0;
   #newest = 0;
   #listed: ReadonlyMap<string, number> = new Map();

@@ -21,8 +21,8 @@ export async function hostFacts(dataDir = '/', clock: Clock): Promise<unknown> {
 }
 
 function processors(cpuinfo: string): readonly unknown[] {
-  const told = cpuFacts(cpuinfo);
-  if (told.length > 0) return told;
+  const parsed = cpuFacts(cpuinfo);
+  if (parsed.length > 0) return parsed;
   return os.cpus().map((cpu, i) => ({ cpu: i, cores: 1, modelName: cpu.model, mhz: cpu.speed }));
 }
 

@@ -56,14 +56,14 @@ export function createCheckRunner(
   const startAlias = (checkId: string, definition: CheckDefinition) => {
     const { AliasNode: node, AliasService: serviceId = '', Token: ownToken } = definition;
     const target = { node: node ?? options.nodeName, serviceId, ownCheckId: checkId };
-    const tell = (result: CheckResult) => report(checkId, result);
+    const reportResult = (result: CheckResult) => report(checkId, result);
     const token = () => ownToken ?? options.defaultToken?.() ?? '';
     const { env, backend, datacenter } = options;
     aliases.set(
       checkId,
       node === undefined
-        ? watchLocalAlias(env, target, view, tell)
-        : watchRemoteAlias({ env, backend, target, datacenter, token }, tell),
+        ? watchLocalAlias(env, target, view, reportResult)
+        : watchRemoteAlias({ env, backend, target, datacenter, token }, reportResult),
     );
   };
 
@@ -104,9 +104,9 @@ function localView(state: LocalState): LocalView {
     hasService: (serviceId) => state.services().has(serviceId),
     onChange: (serviceId, changed) =>
       state.onChange((change) => {
-        const concerned =
+        const affected =
           change.kind === 'service-set' || change.kind === 'service-removed' ? change.id : change.serviceId;
-        if (concerned === serviceId || concerned === '') changed();
+        if (affected === serviceId || affected === '') changed();
       }),
   };
 }

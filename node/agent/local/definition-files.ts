@@ -17,10 +17,10 @@ export interface StoredFile {
  * the number of paths with a pending operation.
  */
 export class DefinitionFiles {
-  readonly #pending = new Map<string, Wish>();
+  readonly #pending = new Map<string, PendingOperation>();
   readonly #active = new Set<string>();
   readonly #folders = new Set<string>();
-  readonly #running = new Map<string, Wish>();
+  readonly #running = new Map<string, PendingOperation>();
   readonly #folderSyncs = new FolderSyncs();
 
   /**
@@ -30,23 +30,23 @@ export class DefinitionFiles {
    * system error
    */
   write(path: string, text: string, isDurable = true): Promise<void> {
-    return this.#want(path, { text, isDurable });
+    return this.#enqueue(path, { text, isDurable });
   }
 
   /** Succeeds if the file does not exist. */
   remove(path: string): Promise<void> {
-    return this.#want(path, { text: undefined, isDurable: true });
+    return this.#enqueue(path, { text: undefined, isDurable: true });
   }
 
   /** Resolves when nothing is pending. */
   async idle(): Promise<void> {
     while (this.#pending.size > 0 || this.#active.size > 0)
       await Promise.allSettled(
-        [...this.#pending.values(), ...this.#running.values()].map((wish) => wish.promise),
+        [...this.#pending.values(), ...this.#running.values()].map((operation) => operation.promise),
       );
   }
 
-  #want(path: string, content: Content): Promise<void> {
+  #enqueue(path: string, content: Content): Promise<void> {
     const before = this.#pending.get(path);
     if (before !== undefined) {
       before.content = { text: content.text, isDurable: content.isDurable || before.content.isDurable };
@@ -61,23 +61,23 @@ export class DefinitionFiles {
   }
 
   #startNext(): void {
-    for (const [path, wish] of this.#pending) {
+    for (const [path, operation] of this.#pending) {
       if (this.#active.size >= MAX_PARALLEL) return;
       if (this.#active.has(path)) continue;
       this.#pending.delete(path);
       this.#active.add(path);
-      this.#running.set(path, wish);
-      void this.#perform(path, wish);
+      this.#running.set(path, operation);
+      void this.#perform(path, operation);
     }
   }
 
-  async #perform(path: string, wish: Wish): Promise<void> {
+  async #perform(path: string, operation: PendingOperation): Promise<void> {
     try {
-      if (wish.content.text === undefined) await this.#removeFile(path);
-      else await this.#replaceFile(path, wish.content.text, wish.content.isDurable);
-      wish.resolve();
+      if (operation.content.text === undefined) await this.#removeFile(path);
+      else await this.#replaceFile(path, operation.content.text, operation.content.isDurable);
+      operation.resolve();
     } catch (error) {
-      wish.reject(error);
+      operation.reject(error);
     }
     this.#active.delete(path);
     this.#running.delete(path);
@@ -147,7 +147,7 @@ interface Content {
   readonly isDurable: boolean;
 }
 
-interface Wish {
+interface PendingOperation {
   content: Content;
   readonly promise: Promise<void>;
   readonly resolve: () => void;

@@ -20,9 +20,9 @@ import type { NodeEntry } from '../anti-entropy/messages.ts';
 import { isDenied } from '../anti-entropy/messages.ts';
 import { FULL_SYNC_INTERVAL_MS } from '../anti-entropy/timing.ts';
 import { outputLimit } from '../checks/kinds.ts';
-import { cutTtlOutput } from '../checks/output-buffer.ts';
+import { truncateTtlOutput } from '../checks/output-buffer.ts';
 import { deregisterAfterMs, REAP_INTERVAL_MS, servicesToReap } from '../checks/reaper.ts';
-import { Carrier } from '../floating/carrier.ts';
+import { PlacementReconciler } from '../floating/carrier.ts';
 import { maintenanceCheck, NODE_MAINTENANCE_ID, serviceMaintenanceId } from './maintenance.ts';
 import { ownDefinition, requireVersion } from './own-definition.ts';
 import { type PreparedService, prepareCheck, prepareService } from './prepare.ts';
@@ -57,7 +57,7 @@ class LocalServices implements LocalAgent {
   readonly #options: LocalAgentOptions;
   readonly #registry: Registry;
   readonly #sync: AntiEntropy;
-  readonly #carrier: Carrier;
+  readonly #reconciler: PlacementReconciler;
   #node: NodeEntry;
   #reapTimer: Timer | undefined;
   #stopCoordinates: (() => void) | undefined;
@@ -80,9 +80,9 @@ class LocalServices implements LocalAgent {
       defaultToken: options.defaultToken ?? (() => ''),
       fileToken: options.fileToken ?? options.defaultToken ?? (() => ''),
       onSyncRefused: options.onSyncRefused,
-      onMisplaced: () => this.#carrier.refresh(),
+      onMisplaced: () => this.#reconciler.refresh(),
     });
-    this.#carrier = new Carrier({
+    this.#reconciler = new PlacementReconciler({
       ...options,
       registry: this.#registry,
       node: () => this.#node,
@@ -96,7 +96,7 @@ class LocalServices implements LocalAgent {
     this.#registry.replaceFileDefinitions(definitions, persisted.ttlStates);
     this.#registry.restore(persisted);
     this.#sync.start();
-    this.#carrier.start();
+    this.#reconciler.start();
     this.#scheduleReap();
     this.#startCoordinates();
   }
@@ -104,7 +104,7 @@ class LocalServices implements LocalAgent {
   async stop(): Promise<void> {
     this.#reapTimer?.cancel();
     this.#stopCoordinates?.();
-    this.#carrier.stop();
+    this.#reconciler.stop();
     this.#registry.runner.close();
     this.#sync.stop();
     await this.#registry.persistence.close();
@@ -144,15 +144,15 @@ class LocalServices implements LocalAgent {
     );
     const mainId = serviceIdOf(definition);
     const { cas } = options;
-    const carriage = registry.state.service(mainId)?.floating;
+    const placement = registry.state.service(mainId)?.floating;
     if (
       (options.isFloating === true || cas !== undefined) &&
-      (carriage !== undefined || registry.state.service(mainId) === undefined)
+      (placement !== undefined || registry.state.service(mainId) === undefined)
     )
-      return this.#carrier.register(floatingParts(prepared), options.replaceExistingChecks, caller, cas);
+      return this.#reconciler.register(floatingParts(prepared), options.replaceExistingChecks, caller, cas);
     if (cas !== undefined) requireVersion(this.ownDefinition(mainId), cas);
     // A direct registration converts a floating service to a local one.
-    if (carriage !== undefined) await this.#carrier.release(carriage.id, caller.token);
+    if (placement !== undefined) await this.#reconciler.release(placement.id, caller.token);
     const isNew = registry.state.service(mainId) === undefined;
     const unwanted = new Set(options.replaceExistingChecks ? registry.state.checkIdsOf(mainId) : []);
     if (cas !== undefined) unwanted.delete(serviceMaintenanceId(mainId));
@@ -188,15 +188,15 @@ class LocalServices implements LocalAgent {
     options?: DeregisterServiceOptions,
   ): Promise<void> {
     const { state } = this.#registry;
-    const isCarried = this.isFloating(serviceId);
-    const isOwn = !isCarried && state.service(serviceId) !== undefined;
+    const isPlacedHere = this.isFloating(serviceId);
+    const isOwn = !isPlacedHere && state.service(serviceId) !== undefined;
     if (options?.cas !== undefined) {
-      if (!isOwn) return this.#carrier.deregisterGeneration(serviceId, options.cas, caller);
+      if (!isOwn) return this.#reconciler.deregisterGeneration(serviceId, options.cas, caller);
       requireVersion(this.ownDefinition(serviceId), options.cas);
-    } else if (isCarried || options?.isFloating === true) {
+    } else if (isPlacedHere || options?.isFloating === true) {
       try {
-        const wasFloating = await this.#carrier.deregister(serviceId, caller);
-        if (isCarried || (wasFloating && !isOwn)) return;
+        const wasFloating = await this.#reconciler.deregister(serviceId, caller);
+        if (isPlacedHere || (wasFloating && !isOwn)) return;
       } catch (error) {
         // Another team's floating service with the same ID must not block the removal of this agent's own.
         if (!isOwn || !isDenied(error)) throw error;
@@ -228,7 +228,7 @@ class LocalServices implements LocalAgent {
     const { CheckID: id } = built.check;
     if (this.isFloating(built.check.ServiceID)) {
       const set = [{ check: built.check, definition: built.definition }];
-      return this.#carrier.changeChecks(built.check.ServiceID, { set }, caller);
+      return this.#reconciler.changeChecks(built.check.ServiceID, { set }, caller);
     }
     const isNew = registry.state.check(id) === undefined;
     registry.applyCheck(built, options.source, undefined);
@@ -243,7 +243,7 @@ class LocalServices implements LocalAgent {
     if (this.#registry.state.check(checkId) === undefined) throw unknownId('check', checkId);
     const service = this.#registry.state.serviceOfCheck(checkId);
     if (service?.floating !== undefined)
-      return this.#carrier.changeChecks(service.service.ID, { remove: [checkId] }, caller);
+      return this.#reconciler.changeChecks(service.service.ID, { remove: [checkId] }, caller);
     const removals = this.#registry.removeCheck(checkId);
     const pushed = this.#sync.pushed([], [checkId]);
     await this.#saved(removals);
@@ -257,13 +257,13 @@ class LocalServices implements LocalAgent {
     if (definition === undefined || !this.#registry.runner.hasTtl(checkId))
       throw refused(`CheckID ${JSON.stringify(checkId)} does not have associated TTL`);
     const limit = outputLimit(definition, this.#options.checkOutputMaxSize);
-    const kept = cutTtlOutput(output, limit);
+    const truncated = truncateTtlOutput(output, limit);
     this.#options.log.debug('Check status updated', { check: checkId, status });
     this.#registry.state.setUpdateToken(checkId, caller.token);
-    this.#registry.runner.renewTtl(checkId, kept);
-    this.#registry.report(checkId, { status, output: kept });
+    this.#registry.runner.renewTtl(checkId, truncated);
+    this.#registry.report(checkId, { status, output: truncated });
     if (!this.isFloating(definition.ServiceID ?? ''))
-      this.#registry.persistence.saveTtlState(checkId, status, kept, (definition.TTL ?? 0) / NS_PER_MS);
+      this.#registry.persistence.saveTtlState(checkId, status, truncated, (definition.TTL ?? 0) / NS_PER_MS);
   }
 
   async setNodeMaintenance(caller: AgentCaller, enable: boolean, reason: string): Promise<void> {
@@ -286,7 +286,7 @@ class LocalServices implements LocalAgent {
     if (
       service === undefined &&
       isFloating &&
-      (await this.#carrier.setMaintenanceElsewhere(serviceId, enable, reason, caller))
+      (await this.#reconciler.setMaintenanceElsewhere(serviceId, enable, reason, caller))
     )
       return;
     if (service === undefined) throw unknownId('service', serviceId);
@@ -369,7 +369,7 @@ class LocalServices implements LocalAgent {
     const { CheckID: id } = check;
     const registry = this.#registry;
     if (this.isFloating(check.ServiceID))
-      return this.#carrier.changeChecks(check.ServiceID, { set: [{ check, definition: null }] }, caller);
+      return this.#reconciler.changeChecks(check.ServiceID, { set: [{ check, definition: null }] }, caller);
     registry.setCheck({
       check,
       definition: undefined,
@@ -422,7 +422,7 @@ class LocalServices implements LocalAgent {
   async #reapService(serviceId: string): Promise<void> {
     const record = this.#registry.state.service(serviceId);
     if (record?.floating === undefined) return this.#removeService(serviceId);
-    await this.#carrier.reap(serviceId, record.floating.generation, record.token);
+    await this.#reconciler.reap(serviceId, record.floating.generation, record.token);
   }
 
   *#reapCandidates() {

@@ -14,11 +14,11 @@ export interface ServiceRecord {
   /** Created for another service's `connect.sidecar_service`, and removed with that service. */
   readonly isSidecar: boolean;
   /** Set for a floating service placed on this agent. Such services are not persisted locally. */
-  readonly floating?: Carriage | undefined;
+  readonly floating?: LocalPlacement | undefined;
 }
 
 /** The placement under which this agent runs a floating service. */
-export interface Carriage {
+export interface LocalPlacement {
   /** The floating service's ID. For a sidecar, the ID of its parent. */
   readonly id: string;
   /** See `FloatingPlace`. */
@@ -70,7 +70,7 @@ export type LocalChange =
 
 /**
  * Invariants: every service check has its service here. `#services` and `#checks` hold exactly the objects of
- * the records, and `#carried` exactly the floating services. Objects are replaced, never mutated, so readers
+ * the records, and `#placed` exactly the floating services. Objects are replaced, never mutated, so readers
  * may retain them.
  */
 export class LocalState {
@@ -81,7 +81,7 @@ export class LocalState {
   /** Check IDs by service ID, '' for the node's. */
   readonly #checkIds = new Map<string, Set<string>>();
   /** Local service IDs by floating service ID. */
-  readonly #carried = new Map<string, Set<string>>();
+  readonly #placed = new Map<string, Set<string>>();
   readonly #serviceSpellings = new Spellings();
   readonly #checkSpellings = new Spellings();
   readonly #listeners = new Set<(change: LocalChange) => void>();
@@ -104,16 +104,16 @@ export class LocalState {
   }
 
   /** The placements of the floating services on this agent. */
-  *carriages(): Iterable<Carriage> {
-    for (const [serviceId] of this.#carried.values()) {
+  *placements(): Iterable<LocalPlacement> {
+    for (const [serviceId] of this.#placed.values()) {
       const floating = serviceId === undefined ? undefined : this.#serviceRecords.get(serviceId)?.floating;
       if (floating !== undefined) yield floating;
     }
   }
 
   /** The local IDs of a floating service and its sidecar. */
-  carriedIds(floatingId: string): readonly string[] {
-    return [...(this.#carried.get(floatingId) ?? [])];
+  placedIds(floatingId: string): readonly string[] {
+    return [...(this.#placed.get(floatingId) ?? [])];
   }
 
   /** The services that share a catalog entry with this ID, because the catalog ignores case. */
@@ -172,11 +172,11 @@ export class LocalState {
   setService(record: ServiceRecord, isKnown = false): void {
     const id = record.service.ID;
     const before = this.#services.get(id);
-    this.#unlinkCarried(id);
+    this.#unlinkPlaced(id);
     this.#services.set(id, record.service);
     this.#serviceRecords.set(id, record);
     this.#serviceSpellings.add(id);
-    if (record.floating !== undefined) this.#linkCarried(id, record.floating.id);
+    if (record.floating !== undefined) this.#linkPlaced(id, record.floating.id);
     this.#emit({ kind: 'service-set', id, isKnown });
     for (const checkId of this.checkIdsOf(id)) this.#renameService(checkId, record.service, isKnown);
     if (before === undefined || !isSameService(before, record.service)) this.#wakeServiceWatchers(id);
@@ -194,7 +194,7 @@ export class LocalState {
 
   /** Removes it with its checks. @returns the checks' IDs, or undefined when there is no such service */
   removeService(id: string, isKnown = false): readonly string[] | undefined {
-    this.#unlinkCarried(id);
+    this.#unlinkPlaced(id);
     if (!this.#serviceRecords.delete(id)) return undefined;
     this.#services.delete(id);
     this.#serviceSpellings.delete(id);
@@ -277,17 +277,17 @@ export class LocalState {
     if (ids?.size === 0) this.#checkIds.delete(serviceId);
   }
 
-  #linkCarried(serviceId: string, floatingId: string): void {
-    const ids = this.#carried.get(floatingId) ?? new Set();
-    this.#carried.set(floatingId, ids.add(serviceId));
+  #linkPlaced(serviceId: string, floatingId: string): void {
+    const ids = this.#placed.get(floatingId) ?? new Set();
+    this.#placed.set(floatingId, ids.add(serviceId));
   }
 
-  #unlinkCarried(serviceId: string): void {
+  #unlinkPlaced(serviceId: string): void {
     const floatingId = this.#serviceRecords.get(serviceId)?.floating?.id;
     if (floatingId === undefined) return;
-    const ids = this.#carried.get(floatingId);
+    const ids = this.#placed.get(floatingId);
     ids?.delete(serviceId);
-    if (ids?.size === 0) this.#carried.delete(floatingId);
+    if (ids?.size === 0) this.#placed.delete(floatingId);
   }
 
   #emit(change: LocalChange): void {

@@ -10,7 +10,7 @@ import type {
 import { checkDefinitionProblem, isScript } from '../checks/kinds.ts';
 import { type BuiltCheck, toOwnCheck, toService, toServiceChecks } from './registration.ts';
 import {
-  requireSoundProxy,
+  assertValidProxy,
   validateApiCheck,
   validateApiService,
   validateFileService,
@@ -112,7 +112,7 @@ function prepareBoth(
   if (source === 'api') validateApiService(definition);
   else validateFileService(definition);
   const sidecar = sidecarDefinition(definition, context.services, context.sidecarPorts);
-  if (sidecar !== undefined) requireSoundProxy(sidecar);
+  if (sidecar !== undefined) assertValidProxy(sidecar);
   const prepared = [prepareOne(definition, source, context, false)];
   if (sidecar !== undefined) prepared.push(prepareOne(sidecar, source, context, true));
   return prepared;

@@ -14,7 +14,7 @@ import {
   prepareContext,
   prepareFileDefinitions,
 } from './file-definitions.ts';
-import { type Carriage, type CheckRecord, LocalState, type ServiceRecord } from './local-state.ts';
+import { type CheckRecord, type LocalPlacement, LocalState, type ServiceRecord } from './local-state.ts';
 import type { TtlState } from './persisted-form.ts';
 import { createPersistence, NO_PERSISTENCE, type Persisted, type Persistence } from './persistence.ts';
 import { type PrepareContext, type PreparedService, requirePermitted } from './prepare.ts';
@@ -48,8 +48,8 @@ export class Registry {
   }
 
   report(checkId: string, result: CheckResult): void {
-    const kept = this.#discardOutput ? { status: result.status, output: '' } : result;
-    this.state.report(checkId, kept, this.#options.env.clock.monotonicMs());
+    const retained = this.#discardOutput ? { status: result.status, output: '' } : result;
+    this.state.report(checkId, retained, this.#options.env.clock.monotonicMs());
   }
 
   prepareContext(): PrepareContext {
@@ -96,7 +96,7 @@ export class Registry {
   /** Removes a service and its checks. @returns the pending file removals */
   removeService(serviceId: string): Promise<void>[] {
     if (this.state.service(serviceId)?.floating !== undefined) {
-      this.dropCarried(serviceId);
+      this.removeFloatingService(serviceId);
       return [];
     }
     const checkIds = this.state.removeService(serviceId) ?? [];
@@ -108,7 +108,7 @@ export class Registry {
   }
 
   /** Sets a floating service, which is already in the catalog and is not persisted locally. */
-  carryService(record: ServiceRecord & { readonly floating: Carriage }): void {
+  setFloatingService(record: ServiceRecord & { readonly floating: LocalPlacement }): void {
     this.state.setService(record, true);
   }
 
@@ -116,7 +116,7 @@ export class Registry {
    * @param restarts whether to restart the check
    * @param isKnown whether the catalog already has this status
    */
-  carryCheck(record: CheckRecord, restarts: boolean, isKnown: boolean): void {
+  setFloatingCheck(record: CheckRecord, restarts: boolean, isKnown: boolean): void {
     const { CheckID: id } = record.check;
     this.state.setCheck(record, isKnown);
     if (!restarts) return;
@@ -125,11 +125,11 @@ export class Registry {
   }
 
   /** Removes a floating service without a sync, since the catalog was updated first. */
-  dropCarried(serviceId: string): void {
+  removeFloatingService(serviceId: string): void {
     for (const id of this.state.removeService(serviceId, true) ?? []) this.runner.stop(id);
   }
 
-  dropCarriedCheck(checkId: string): void {
+  removeFloatingCheck(checkId: string): void {
     this.runner.stop(checkId);
     this.state.removeCheck(checkId, true);
   }

@@ -6,7 +6,7 @@ import { metadataProblem } from '../../../shared/metadata.ts';
 import { type CheckDefinition, checksOf, type ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { portsProblem } from '../../../shared/service-ports.ts';
 import { weightsProblem } from '../../../shared/weights.ts';
-import { requireSoundCheck } from '../checks/kinds.ts';
+import { assertValidCheck } from '../checks/kinds.ts';
 
 const ANY_ADDRESSES: ReadonlySet<string> = new Set(['0.0.0.0', '::', '[::]']);
 const STATUSES: ReadonlySet<string> = new Set(['passing', 'warning', 'critical']);
@@ -26,7 +26,7 @@ export function validateApiService(definition: ServiceDefinition): void {
   if (weights !== undefined) throw badRequest(`Invalid Weights: ${weights}`);
   const meta = metadataProblem(definition.Meta ?? {});
   if (meta !== undefined) throw badRequest(`Invalid Service Meta: ${meta}`);
-  validateParts(definition, requireSoundChecks);
+  validateParts(definition, assertValidChecks);
 }
 
 /** Validates a service from a config file. @throws ConsulError, which the caller prefixes */
@@ -40,16 +40,16 @@ export function validateFileService(definition: ServiceDefinition): void {
   const meta = metadataProblem(Meta);
   if (meta !== undefined) throw refused(`invalid meta for service ${Name}: ${meta}`);
   // Like Consul, files may give any initial status.
-  validateParts(definition, (checks) => checks.forEach(requireSoundCheck));
+  validateParts(definition, (checks) => checks.forEach(assertValidCheck));
 }
 
 type ChecksValidator = (checks: readonly CheckDefinition[]) => void;
 
 function validateParts(definition: ServiceDefinition, validateChecks: ChecksValidator): void {
-  requireSoundProxy(definition);
+  assertValidProxy(definition);
   validateChecks(checksOf(definition));
   const sidecar = definition.Connect?.SidecarService;
-  if (sidecar !== undefined) requireSoundSidecarChecks(checksOf(sidecar), validateChecks);
+  if (sidecar !== undefined) assertValidSidecarChecks(checksOf(sidecar), validateChecks);
 }
 
 /** The last validation step for both sources. @throws ConsulError 500 `Service tagged address …` */
@@ -67,19 +67,19 @@ export function validateTaggedAddresses({ TaggedAddresses }: ServiceDefinition):
 export function validateApiCheck(definition: CheckDefinition): void {
   if (!definition.Name) throw badRequest('Missing check name');
   if (!hasKnownStatus(definition)) throw badRequest('Bad check status');
-  requireSoundCheck(definition);
+  assertValidCheck(definition);
 }
 
 /** @throws ConsulError 400 `1 error occurred:…` for proxies and gateways that cannot work */
-export function requireSoundProxy(definition: ServiceDefinition): void {
+export function assertValidProxy(definition: ServiceDefinition): void {
   const problems = proxyProblems(definition);
   if (problems.length === 0) return;
   const heading = problems.length === 1 ? '1 error occurred:' : `${problems.length} errors occurred:`;
   throw badRequest(`${heading}\n\t* ${problems.join('\n\t* ')}\n\n`);
 }
 
-function requireSoundChecks(checks: readonly CheckDefinition[]): void {
-  for (const check of checks) requireSoundCheck(check);
+function assertValidChecks(checks: readonly CheckDefinition[]): void {
+  for (const check of checks) assertValidCheck(check);
   for (const check of checks)
     if (!hasKnownStatus(check)) throw badRequest("Status for checks must 'passing', 'warning', 'critical'");
 }
@@ -88,10 +88,7 @@ function hasKnownStatus({ Status }: CheckDefinition): boolean {
   return Status === undefined || STATUSES.has(Status);
 }
 
-function requireSoundSidecarChecks(
-  checks: readonly CheckDefinition[],
-  validateChecks: ChecksValidator,
-): void {
+function assertValidSidecarChecks(checks: readonly CheckDefinition[], validateChecks: ChecksValidator): void {
   try {
     validateChecks(checks);
   } catch (error) {

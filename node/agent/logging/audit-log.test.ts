@@ -85,8 +85,12 @@ test('keeps writing when rotation fails', async () => {
 });
 
 test.runIf(existsSync('/dev/full'))('logs a full disk once and does not block', async () => {
-  const told: string[] = [];
-  const log = createLogger('x', [{ wants: () => true, write: ({ message }) => told.push(message) }], () => 0);
+  const messages: string[] = [];
+  const log = createLogger(
+    'x',
+    [{ wants: () => true, write: ({ message }) => messages.push(message) }],
+    () => 0,
+  );
   const metrics = new Metrics();
   metrics.start(clock);
   symlinkSync('/dev/full', join(folder, 'audit.json'));
@@ -97,7 +101,7 @@ test.runIf(existsSync('/dev/full'))('logs a full disk once and does not block', 
     clock.advance(1000);
   }
   await audit?.close();
-  expect(told).toEqual(['the audit log cannot be written']);
+  expect(messages).toEqual(['the audit log cannot be written']);
   clock.advance(10_000);
   const lost = metrics.reports().flatMap(({ Counters }) => Counters.map(({ Name, Sum }) => [Name, Sum]));
   expect(lost).toEqual([['consul.audit.dropped', 3]]);

@@ -43,7 +43,7 @@ interface Kind {
    * @returns a summary of the contents
    * @throws Error describing the defect
    */
-  readonly look: (path: string) => Promise<string>;
+  readonly inspect: (path: string) => Promise<string>;
   /** Set if defects are harmless; describes the automatic repair. */
   readonly repair?: string;
 }
@@ -56,44 +56,44 @@ const KINDS: readonly Kind[] = [
     kind: 'half-written file',
     matches:
       /^(?:(?:services|checks|checks\/state)\/.*\.tmp|serf\/.*\.(?:compact|new)|raft\/peers\.json\.tmp)$/,
-    look: async () => {
+    inspect: async () => {
       throw new Error('temporary file left by an interrupted write; the original file is intact');
     },
     repair: 'it is removed or ignored at the next start',
   },
-  { kind: 'node id', matches: /^node-id$/, look: async (path) => lookAtNodeId(await text(path)) },
+  { kind: 'node id', matches: /^node-id$/, inspect: async (path) => inspectNodeId(await text(path)) },
   {
     kind: 'gossip snapshot',
     matches: /^serf\/(?:local|remote)\.snapshot$/,
-    look: async (path) => lookAtGossipSnapshot(await text(path)),
+    inspect: async (path) => inspectGossipSnapshot(await text(path)),
     repair: 'lines that cannot be read are skipped at the next start',
   },
-  { kind: 'gossip keys', matches: /^serf\/(?:local|remote)\.keyring$/, look: lookAtKeyring },
+  { kind: 'gossip keys', matches: /^serf\/(?:local|remote)\.keyring$/, inspect: inspectKeyring },
   {
     kind: 'service',
     matches: /^services\/[^/]+$/,
-    look: async (path) => `service ${decodeService(await text(path)).service.ID}`,
+    inspect: async (path) => `service ${decodeService(await text(path)).service.ID}`,
   },
   {
     kind: 'check',
     matches: /^checks\/[^/]+$/,
-    look: async (path) => `check ${decodeCheck(await text(path)).check.CheckID}`,
+    inspect: async (path) => `check ${decodeCheck(await text(path)).check.CheckID}`,
   },
   {
     kind: 'check state',
     matches: /^checks\/state\/[^/]+$/,
-    look: async (path) => `check ${decodeTtlState(await text(path)).checkId}`,
+    inspect: async (path) => `check ${decodeTtlState(await text(path)).checkId}`,
     repair: 'the next heartbeat of the check rewrites it',
   },
   {
     kind: 'tokens of the agent',
     matches: /^acl-tokens\.json$/,
-    look: async (path) => `for ${Object.keys(JSON.parse(await text(path))).join(', ')}`,
+    inspect: async (path) => `for ${Object.keys(JSON.parse(await text(path))).join(', ')}`,
   },
   {
     kind: 'last run of the server',
     matches: /^server_metadata\.json$/,
-    look: async (path) => new Date(JSON.parse(await text(path)).last_seen_unix * 1000).toISOString(),
+    inspect: async (path) => new Date(JSON.parse(await text(path)).last_seen_unix * 1000).toISOString(),
     repair: 'the next start rewrites it',
   },
 ];
@@ -118,7 +118,7 @@ async function checkFile(dataDir: string, { path, bytes }: DirectoryEntry, kind:
   const report = { path, kind: kind.kind, bytes };
   try {
     if (bytes > MAX_FILE_BYTES) throw new Error(`is larger than ${MAX_FILE_BYTES} bytes`);
-    return { ...report, detail: await kind.look(join(dataDir, path)), defects: [] };
+    return { ...report, detail: await kind.inspect(join(dataDir, path)), defects: [] };
   } catch (error) {
     return { ...report, detail: '', defects: [defectOf(error, kind.repair)] };
   }
@@ -144,12 +144,12 @@ function text(path: string): Promise<string> {
   return readFile(path, 'utf8');
 }
 
-function lookAtNodeId(content: string): string {
+function inspectNodeId(content: string): string {
   if (!isNodeId(content)) throw new Error('does not hold a node ID');
   return content.trim().toLowerCase();
 }
 
-function lookAtGossipSnapshot(content: string): string {
+function inspectGossipSnapshot(content: string): string {
   let offset = 0;
   let lines = 0;
   for (const line of content.split('\n')) {
@@ -160,7 +160,7 @@ function lookAtGossipSnapshot(content: string): string {
   return `${lines} lines`;
 }
 
-async function lookAtKeyring(path: string): Promise<string> {
+async function inspectKeyring(path: string): Promise<string> {
   const keys = await readKeyringFile(path);
   if (keys === undefined || keys.length === 0) throw new Error('holds no key');
   const wrong = keys.findIndex((key) => !KEY_BYTES.includes(key.length));

@@ -23,20 +23,20 @@ const RECORDS = {
 } as const;
 export type ConsulRecordKind = (typeof RECORDS)[keyof typeof RECORDS];
 
-const isKept = (type: number): type is keyof typeof RECORDS => Object.hasOwn(RECORDS, type);
+const isImportable = (type: number): type is keyof typeof RECORDS => Object.hasOwn(RECORDS, type);
 
 /**
  * Reads the file in one pass.
  *
- * @param take receives each record in file order, with Consul's field names
+ * @param onRecord receives each record in file order, with Consul's field names
  * @throws the errors of `readArchive`, a file system error, or Error if it is not a Consul snapshot
  */
 export async function readConsulSnapshot(
   path: string,
-  take: (kind: ConsulRecordKind, record: Readonly<Record<string, unknown>>) => void,
+  onRecord: (kind: ConsulRecordKind, record: Readonly<Record<string, unknown>>) => void,
 ): Promise<void> {
   const file = await open(path);
-  const records = new RecordReader(take);
+  const records = new RecordReader(onRecord);
   await readArchive(file.createReadStream(), async (chunk) => records.push(chunk));
   records.finish();
 }
@@ -45,14 +45,14 @@ export async function readConsulSnapshot(
  * Invariant: the buffered bytes start at a record boundary and are fewer than `#neededBytes` after each push.
  */
 class RecordReader {
-  readonly #take: Parameters<typeof readConsulSnapshot>[1];
+  readonly #onRecord: Parameters<typeof readConsulSnapshot>[1];
   #held: Uint8Array[] = [];
   #heldBytes = 0;
   #neededBytes = 1;
-  #isBegun = false;
+  #hasStarted = false;
 
-  constructor(take: Parameters<typeof readConsulSnapshot>[1]) {
-    this.#take = take;
+  constructor(onRecord: Parameters<typeof readConsulSnapshot>[1]) {
+    this.#onRecord = onRecord;
   }
 
   push(chunk: Uint8Array): void {
@@ -74,28 +74,28 @@ class RecordReader {
   }
 
   finish(): void {
-    if (!this.#isBegun || this.#heldBytes > 0) throw new Error('the state in the snapshot ends early');
+    if (!this.#hasStarted || this.#heldBytes > 0) throw new Error('the state in the snapshot ends early');
   }
 
   /** @returns the number of bytes consumed */
   #readOne(bytes: Uint8Array): number {
     const reader = new MsgpackReader(bytes);
-    if (!this.#isBegun) {
+    if (!this.#hasStarted) {
       const head = reader.any();
       if (typeof head !== 'object' || head === null || !('LastIndex' in head))
         throw new Error('HashiCorp Consul did not make this snapshot');
-      this.#isBegun = true;
+      this.#hasStarted = true;
       return reader.position;
     }
     const type = reader.verbatim(1)[0] ?? 0;
-    if (!isKept(type)) {
+    if (!isImportable(type)) {
       reader.skip();
       return reader.position;
     }
     const kind = RECORDS[type];
     const value = reader.any();
     const record = kind === 'config-entry' && value instanceof Uint8Array ? entryIn(value) : value;
-    if (typeof record === 'object' && record !== null) this.#take(kind, readable(kind, record));
+    if (typeof record === 'object' && record !== null) this.#onRecord(kind, readable(kind, record));
     return reader.position;
   }
 }

@@ -17,7 +17,7 @@ export async function verifySnapshot(path: string): Promise<ArchiveMeta> {
  * @returns the metadata and the counts of user-visible objects
  * @throws like `verifySnapshot`, or Error if the snapshot is from another program or a newer release
  */
-export async function rehearseRestore(
+export async function dryRunRestore(
   path: string,
 ): Promise<{ meta: ArchiveMeta; counts: Record<string, number> }> {
   const reader = new SnapshotReader();

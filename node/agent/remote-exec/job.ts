@@ -6,7 +6,7 @@ const MIN_WAIT_MS = 100;
 const MAX_WAIT_MS = 600_000;
 
 /** The KV location of the job and its reports. */
-export interface JobPlace {
+export interface JobLocation {
   readonly prefix: string;
   readonly session: string;
 }
@@ -18,7 +18,7 @@ export type Job = { readonly waitMs: number } & (
 );
 
 /** @returns undefined if the untrusted payload is invalid */
-export function readPlace(payload: Uint8Array | null): JobPlace | undefined {
+export function readJobLocation(payload: Uint8Array | null): JobLocation | undefined {
   const given = parseObject(payload);
   if (given === undefined) return undefined;
   const { Prefix, Session } = given;

@@ -6,7 +6,7 @@ import type { ReadReply } from '../../rpc/backend.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';
 import type { KvApplyArgs } from '../../rpc/endpoints.ts';
 import { FakeBackend } from '../testing/fake-backend.ts';
-import { readJob, readPlace } from './job.ts';
+import { readJob, readJobLocation } from './job.ts';
 import { createRemoteExec } from './remote-exec.ts';
 import { startJob } from './running-job.ts';
 
@@ -108,9 +108,9 @@ test('kills the command when the session is lost', async () => {
 });
 
 test('rejects invalid payloads and jobs', () => {
-  expect(readPlace(Buffer.from('{"Prefix":"p"}'))).toBeUndefined();
-  expect(readPlace(Buffer.from('nonsense'))).toBeUndefined();
-  expect(readPlace(null)).toBeUndefined();
+  expect(readJobLocation(Buffer.from('{"Prefix":"p"}'))).toBeUndefined();
+  expect(readJobLocation(Buffer.from('nonsense'))).toBeUndefined();
+  expect(readJobLocation(null)).toBeUndefined();
   expect(readJob(Buffer.from('{"Args":[]}'))).toBeUndefined();
   expect(readJob(Buffer.from('{"Args":[1]}'))).toBeUndefined();
   expect(readJob(Buffer.from('[]'))).toBeUndefined();

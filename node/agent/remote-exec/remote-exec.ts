@@ -12,7 +12,7 @@ import type { Logger } from '../../../shared/log.ts';
 import type { UserEvent } from '../../../shared/model/user-event.ts';
 import type { Backend } from '../../rpc/backend.ts';
 import { kvApply, kvGet } from '../../rpc/endpoints.ts';
-import { type Job, type JobPlace, readJob, readPlace } from './job.ts';
+import { type Job, type JobLocation, readJob, readJobLocation } from './job.ts';
 import { type RunningJob, startJob } from './running-job.ts';
 
 export interface RemoteExecOptions {
@@ -46,9 +46,9 @@ export function createRemoteExec(options: RemoteExecOptions): RemoteExec {
   let jobs = 0;
   let isStopped = false;
 
-  async function report(place: JobPlace, suffix: string, value: Uint8Array): Promise<boolean> {
-    const key = `${folderOf(place)}/${nodeName}/${suffix}`;
-    const lock = { verb: 'lock', flags: 0, index: 0, session: place.session } as const;
+  async function report(location: JobLocation, suffix: string, value: Uint8Array): Promise<boolean> {
+    const key = `${folderOf(location)}/${nodeName}/${suffix}`;
+    const lock = { verb: 'lock', flags: 0, index: 0, session: location.session } as const;
     try {
       if (await backend.write(kvApply, { ...lock, key, value }, call())) return true;
       log.error('failed to write key: lock was not acquired', { key });
@@ -58,30 +58,30 @@ export function createRemoteExec(options: RemoteExecOptions): RemoteExec {
     return false;
   }
 
-  async function readJobAt(place: JobPlace): Promise<Job | undefined> {
+  async function readJobAt(location: JobLocation): Promise<Job | undefined> {
     const read = { ...call(), consistency: 'default' } as const;
-    const { value } = await backend.read(kvGet, { key: `${folderOf(place)}/job` }, read);
+    const { value } = await backend.read(kvGet, { key: `${folderOf(location)}/job` }, read);
     return readJob(Buffer.from(value[0]?.Value ?? '', 'base64'));
   }
 
-  async function take(event: UserEvent): Promise<void> {
-    const place = readPlace(event.payload);
-    if (place === undefined) {
+  async function handleEvent(event: UserEvent): Promise<void> {
+    const location = readJobLocation(event.payload);
+    if (location === undefined) {
       log.error('failed to decode remote exec event', { event_id: event.id });
       return;
     }
-    const job = await readJobAt(place);
+    const job = await readJobAt(location);
     if (job === undefined) {
       log.error('remote exec spec not found or not valid', { event_id: event.id });
       return;
     }
-    if (!(await report(place, 'ack', NOTHING))) return;
+    if (!(await report(location, 'ack', EMPTY_VALUE))) return;
     log.info('remote exec script', { event_id: event.id, kind: job.kind });
-    await report(place, 'exit', Buffer.from(String(await carryOut(place, job))));
+    await report(location, 'exit', Buffer.from(String(await execute(location, job))));
   }
 
   /** @returns the exit code to report */
-  async function carryOut(place: JobPlace, job: Job): Promise<number> {
+  async function execute(location: JobLocation, job: Job): Promise<number> {
     let child: RunningJob;
     try {
       child = await start(job);
@@ -95,7 +95,7 @@ export function createRemoteExec(options: RemoteExecOptions): RemoteExec {
       for (let part = 0; ; part++) {
         const output = await child.next(env.clock, job.waitMs);
         if (output === 'ended') return await child.exitCode;
-        if (await report(place, `out/${String(part).padStart(5, '0')}`, output)) continue;
+        if (await report(location, `out/${String(part).padStart(5, '0')}`, output)) continue;
         child.kill();
         return EXIT_NOT_RUN;
       }
@@ -112,7 +112,7 @@ export function createRemoteExec(options: RemoteExecOptions): RemoteExec {
         return;
       }
       jobs++;
-      take(event)
+      handleEvent(event)
         .catch((error: unknown) => log.error('remote exec failed', { error: messageOf(error) }))
         .finally(() => jobs--);
     },
@@ -123,8 +123,8 @@ export function createRemoteExec(options: RemoteExecOptions): RemoteExec {
   };
 }
 
-const NOTHING = new Uint8Array(0);
+const EMPTY_VALUE = new Uint8Array(0);
 
-function folderOf({ prefix, session }: JobPlace): string {
+function folderOf({ prefix, session }: JobLocation): string {
   return `${prefix}/${session}`;
 }

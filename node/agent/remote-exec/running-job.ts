@@ -20,10 +20,10 @@ export interface RunningJob {
   kill(): void;
 }
 
-const PIECE_BYTES = 4096;
-const PIECE_MS = 500;
+const CHUNK_BYTES = 4096;
+const FLUSH_MS = 500;
 /** Backpressure threshold for unread output. */
-const MAX_UNREAD_BYTES = 16 * PIECE_BYTES;
+const MAX_UNREAD_BYTES = 16 * CHUNK_BYTES;
 const EXIT_BY_SIGNAL = 255;
 
 /** @throws the system's error when the command can't be started */
@@ -98,9 +98,9 @@ function collectOutput(child: ChildProcess): Pick<RunningJob, 'next'> {
   return {
     async next(clock, silenceMs) {
       await until(clock, silenceMs, () => unread.length > 0 || hasEnded);
-      if (unread.length > 0) await until(clock, PIECE_MS, () => unread.length >= PIECE_BYTES || hasEnded);
+      if (unread.length > 0) await until(clock, FLUSH_MS, () => unread.length >= CHUNK_BYTES || hasEnded);
       if (unread.length === 0 && hasEnded) return 'ended';
-      const piece = unread.subarray(0, PIECE_BYTES);
+      const piece = unread.subarray(0, CHUNK_BYTES);
       unread = unread.subarray(piece.length);
       if (unread.length <= MAX_UNREAD_BYTES) for (const stream of streams) stream.resume();
       return piece;

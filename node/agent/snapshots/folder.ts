@@ -16,7 +16,7 @@ export function folderStore(path: string): SnapshotStore {
       return readdir(path);
     },
     save: (name, archive) =>
-      withWholeFile(path, name, archive, async (file) => {
+      withVerifiedArchive(path, name, archive, async (file) => {
         await rename(file, join(path, name));
         await syncDirectory(path);
       }),
@@ -28,7 +28,7 @@ export function folderStore(path: string): SnapshotStore {
  * Writes and verifies a temporary archive, passes it to `use`, and deletes it unless `use` moved it.
  * @param use receives the file's path
  */
-export async function withWholeFile(
+export async function withVerifiedArchive(
   folder: string,
   name: string,
   archive: () => Promise<AsyncIterable<Uint8Array>>,

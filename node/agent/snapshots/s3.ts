@@ -6,9 +6,9 @@ import { isIP } from 'node:net';
 import type { OutboundRequest } from '../../../shared/node/http-client.ts';
 import type { Config } from '../../config/config.ts';
 import type { SnapshotStore } from '../../server/snapshot/snapshot-store.ts';
-import { type Cloud, everyPage, xmlTexts } from '../cloud-join/ask.ts';
+import { type Cloud, fetchAllPages, xmlTexts } from '../cloud-join/ask.ts';
 import { awsClient, ownRegion } from '../cloud-join/aws-client.ts';
-import { withWholeFile } from './folder.ts';
+import { withVerifiedArchive } from './folder.ts';
 
 type S3Settings = Config['snapshotAgent']['awsStorage'];
 
@@ -29,7 +29,7 @@ export function s3Store(settings: S3Settings, scratch: string, cloud: Cloud): Sn
   return {
     async names() {
       const query = { 'list-type': '2', prefix: keyOf('consul-') };
-      const pages = await everyPage(
+      const pages = await fetchAllPages(
         (next) => {
           const from = next === '' ? {} : { 'continuation-token': next };
           return send('GET', `?${new URLSearchParams({ ...query, ...from })}`);
@@ -39,7 +39,7 @@ export function s3Store(settings: S3Settings, scratch: string, cloud: Cloud): Sn
       return pages.flatMap((page) => xmlTexts(page, 'Key').map((key) => key.slice(key.lastIndexOf('/') + 1)));
     },
     save: (name, archive) =>
-      withWholeFile(scratch, name, archive, async (path) => {
+      withVerifiedArchive(scratch, name, archive, async (path) => {
         const headers = {
           'content-type': 'application/gzip',
           ...(await digestHeaders(path)),

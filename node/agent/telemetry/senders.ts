@@ -24,7 +24,7 @@ const RETRY_MS = 5000;
 const MAX_UNSENT_BYTES = 1024 * 1024;
 
 /** A socket that is opened lazily and reopened after a delay if it fails. */
-interface Attempt<S> {
+interface ConnectionState<S> {
   socket: S | undefined;
   isReady: boolean;
   retryAtMs: number;
@@ -32,7 +32,7 @@ interface Attempt<S> {
 
 /** The name is resolved once for each socket, not for each packet. */
 export function udpSender({ host, port }: Collector, clock: Clock, log: Logger): PacketSender {
-  const state: Attempt<UdpSocket> = { socket: undefined, isReady: false, retryAtMs: 0 };
+  const state: ConnectionState<UdpSocket> = { socket: undefined, isReady: false, retryAtMs: 0 };
 
   function open(): void {
     const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
@@ -72,7 +72,7 @@ export function udpSender({ host, port }: Collector, clock: Clock, log: Logger):
 }
 
 export function tcpSender({ host, port }: Collector, clock: Clock, log: Logger): PacketSender {
-  const state: Attempt<Socket> = { socket: undefined, isReady: false, retryAtMs: 0 };
+  const state: ConnectionState<Socket> = { socket: undefined, isReady: false, retryAtMs: 0 };
 
   function open(): void {
     const socket = connect({ host, port, noDelay: true });

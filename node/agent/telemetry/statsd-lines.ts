@@ -76,15 +76,15 @@ export class StatsdLines {
   #name({ name, plainName, labels }: MetricIdentity): { readonly head: string; readonly tail: string } {
     const { tags } = this.#dialect;
     if (tags === undefined)
-      return { head: `${plain([name, ...Object.values(labels)].join('.'))}:`, tail: '' };
+      return { head: `${sanitize([name, ...Object.values(labels)].join('.'))}:`, tail: '' };
     const all = [...tags, ...Object.entries(labels).map(([label, value]) => `${label}:${value}`)];
     const tail = all.length === 0 ? '' : `|#${all.map((tag) => tag.replace(/[\s|,]/g, '_')).join(',')}`;
-    return { head: `${plain(plainName)}:`, tail };
+    return { head: `${sanitize(plainName)}:`, tail };
   }
 }
 
 /** Replaces characters that are reserved in the statsd protocol. */
-function plain(name: string): string {
+function sanitize(name: string): string {
   return name.replace(/[\s:|@#]/g, '_');
 }
 

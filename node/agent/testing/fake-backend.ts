@@ -13,7 +13,7 @@ import type { AgentCaller } from '../../http/agent-api.ts';
 import type { Backend, CallOptions, JsonReply, ReadOptions, ReadReply } from '../../rpc/backend.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../../rpc/endpoint.ts';
 
-export interface WriteSeen {
+export interface RecordedWrite {
   readonly name: string;
   readonly args: unknown;
   readonly token: string;
@@ -23,11 +23,11 @@ export class FakeBackend implements Backend {
   node: Node | null = null;
   readonly services = new Map<string, Service>();
   readonly checks = new Map<string, HealthCheck>();
-  readonly writes: WriteSeen[] = [];
+  readonly writes: RecordedWrite[] = [];
   /** Thrown by every call while set. */
   failure: ConsulError | undefined;
   /** Returns an error to fail a write with, or undefined. */
-  refuse: (write: WriteSeen) => ConsulError | undefined = () => undefined;
+  refuse: (write: RecordedWrite) => ConsulError | undefined = () => undefined;
   /** Writes wait for this when set. */
   gate: Promise<void> | undefined;
   /** Simulated latency before a write takes effect. */

@@ -22,7 +22,7 @@ export async function startObjectStore(secret: string): Promise<ObjectStore> {
   const objects = new Map<string, Buffer>();
   const failures: number[] = [];
 
-  function answer(request: IncomingMessage, body: Buffer): [status: number, text: string] {
+  function respond(request: IncomingMessage, body: Buffer): [status: number, text: string] {
     const failure = failures.shift();
     if (failure !== undefined) return [failure, '<Code>SlowDown</Code>'];
     if (request.headers.authorization?.endsWith(`Signature=${signatureOf(request, secret)}`) !== true)
@@ -51,7 +51,7 @@ export async function startObjectStore(secret: string): Promise<ObjectStore> {
   }
 
   const server = createServer(async (request, response) => {
-    const [status, text] = answer(request, await buffer(request));
+    const [status, text] = respond(request, await buffer(request));
     response.writeHead(status).end(text);
   }).listen(0, '127.0.0.1');
   await once(server, 'listening');

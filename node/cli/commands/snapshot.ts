@@ -86,7 +86,7 @@ const verify = defineCommand({
   maxArgs: 1,
   async run({ args }) {
     const path = fileOf(args);
-    const { rehearseRestore } = await import('../../agent/offline/snapshot-file.ts');
+    const { dryRunRestore: rehearseRestore } = await import('../../agent/offline/snapshot-file.ts');
     const { counts, meta } = await withErrorPrefix('Error verifying snapshot', rehearseRestore(path));
     const rows = Object.entries(counts).map(([what, count]) => [what, String(count)]);
     return `${path} can be restored, to index ${meta.Index}\n\n${table(['Type', 'Count'], ...rows)}`;
