@@ -168,10 +168,10 @@ describe.each([
 
   test('a service is placed on one client, and later calls are routed there', async () => {
     await put('/v1/agent/service/register', { Name: 'web', ID: 'web1', Check: { TTL: '10s' } });
-    const [home] = owner('web1');
-    expect(home).toMatch(/^c[12]$/);
+    const [ownerNode] = owner('web1');
+    expect(ownerNode).toMatch(/^c[12]$/);
     expect((await put('/v1/agent/check/pass/service:web1?note=fine', '')).status).toBe(200);
-    expect(pool.node(home ?? '').checks.get('service:web1')).toMatchObject({
+    expect(pool.node(ownerNode ?? '').checks.get('service:web1')).toMatchObject({
       Status: 'passing',
       Output: 'fine',
     });
@@ -210,12 +210,12 @@ describe.each([
 
   test('a stale owner cache entry is corrected', async () => {
     await put('/v1/agent/service/register', { Name: 'web', ID: 'w', Check: { TTL: '10s' } });
-    const [home = ''] = owner('w');
-    const other = home === 'c1' ? 'c2' : 'c1';
+    const [ownerNode = ''] = owner('w');
+    const other = ownerNode === 'c1' ? 'c2' : 'c1';
     for (const kind of ['services', 'checks'] as const) {
       const key = kind === 'services' ? 'w' : 'service:w';
-      const moved = pool.node(home)[kind].get(key);
-      pool.node(home)[kind].delete(key);
+      const moved = pool.node(ownerNode)[kind].get(key);
+      pool.node(ownerNode)[kind].delete(key);
       (pool.node(other)[kind] as Map<string, unknown>).set(key, moved);
     }
     expect((await put('/v1/agent/check/warn/service:w', '')).status).toBe(200);

@@ -17,7 +17,7 @@ afterEach(async () => {
   await pool.stop();
 });
 
-const questions = (part: string) =>
+const lookups = (part: string) =>
   pool.nodes.flatMap(({ requests }) => requests.filter((line) => line.includes(part)));
 
 test('a watch stream delivers changes, survives a leader crash and ends on shutdown', async () => {
@@ -48,7 +48,7 @@ test('a stream is released when its client disconnects', async () => {
   const response = await fetch(`${gateway.url}/v1/watch?kv=a`, { signal: controller.signal });
   expect(response.status).toBe(200);
   controller.abort();
-  await eventually(() => questions('/v1/kv/a').length > 0, 'the blocking query');
+  await eventually(() => lookups('/v1/kv/a').length > 0, 'the blocking query');
   const metrics = async () => (await fetch(`${gateway.url}/metrics`)).text();
   while (!(await metrics()).includes('proconsul_gateway_streams{state="open"} 0'));
 });
@@ -57,15 +57,15 @@ test('repeated stale reads are served from a view, and from an agent when the vi
   pool.cluster.put('a', 'one');
   const read = (headers: Record<string, string> = {}) => fetch(`${gateway.url}/v1/kv/a?stale`, { headers });
   for (let i = 0; i < 3; i++) await (await read()).text();
-  await eventually(() => questions('index=').length > 0, 'the view’s blocking query');
-  const before = questions('/v1/kv/a').length;
+  await eventually(() => lookups('index=').length > 0, 'the view’s blocking query');
+  const before = lookups('/v1/kv/a').length;
   for (let i = 0; i < 20; i++) expect(await (await read()).text()).toContain(btoa('one'));
-  expect(questions('/v1/kv/a').length).toBe(before);
+  expect(lookups('/v1/kv/a').length).toBe(before);
   const index = pool.cluster.index;
   expect(await (await read({ 'X-Consul-Index': String(index) })).text()).toContain(btoa('one'));
-  expect(questions('/v1/kv/a').length).toBe(before);
+  expect(lookups('/v1/kv/a').length).toBe(before);
   await (await read({ 'X-Proconsul-Min-Index': String(index + 1) })).text();
-  expect(questions('/v1/kv/a')).toContain('GET /v1/kv/a');
+  expect(lookups('/v1/kv/a')).toContain('GET /v1/kv/a');
   expect((await read({ 'X-Proconsul-Min-Index': 'x' })).status).toBe(400);
   pool.cluster.put('a', 'two');
   while (!(await (await read()).text()).includes(btoa('two')));

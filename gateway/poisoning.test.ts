@@ -55,11 +55,11 @@ const dispatch = async (path: string, headers: Record<string, string>) => {
 };
 
 test.each(['', 'stale', 'index=3&wait=1s', 'cached'])('concurrent reads with ?%s', async (mode) => {
-  const asked = [...CALLERS, ...CALLERS, ...CALLERS].map(async ([path, headers, answer]) => {
+  const requested = [...CALLERS, ...CALLERS, ...CALLERS].map(async ([path, headers, response]) => {
     const joined = mode === '' ? path : `${path}${path.includes('?') ? '&' : '?'}${mode}`;
-    return [(await dispatch(joined, headers)).text, answer];
+    return [(await dispatch(joined, headers)).text, response];
   });
-  for (const [text, answer] of await Promise.all(asked)) expect(text).toBe(answer);
+  for (const [text, response] of await Promise.all(requested)) expect(text).toBe(response);
 });
 
 test('stale-if-error responses', async () => {

@@ -45,7 +45,7 @@ const MAX_KEYS = 100_000;
 /** A lease covers this much time at the full rate, capped at a quarter of the burst. */
 const LEASE_MS = 100;
 /** Unused leased tokens expire after this time. */
-const LEASE_LIFE_MS = 1000;
+const LEASE_TTL_MS = 1000;
 /** Maximum number of leases that one request waits for. */
 const MAX_LEASES = 3;
 
@@ -62,7 +62,7 @@ export function createLimiter(limit: RateLimit, shared: SharedBuckets | undefine
     entry.allowance = taken?.got ?? entry.bucket.take(nowMs, wanted);
     const waitMs = Math.max(1, taken?.waitMs ?? entry.bucket.waitMs);
     entry.emptyUntilMs = entry.allowance > 0 ? 0 : nowMs + waitMs;
-    entry.allowanceEndsMs = nowMs + LEASE_LIFE_MS;
+    entry.allowanceEndsMs = nowMs + LEASE_TTL_MS;
   };
   const admitLeased = async (key: string, entry: Entry): Promise<number> => {
     entry.waiting++;

@@ -74,9 +74,9 @@ export function rateLimit(): readonly [string, Parse<RateLimit | 'none'>] {
     'be requests per second and a burst size, such as 100/200, or 0 for no limit',
     (given) => {
       if (given === '' || given === '0') return 'none';
-      const [, rate, most] = /^(\d{1,9}(?:\.\d{1,3})?)(?:\/(\d{1,9}))?$/.exec(given) ?? [];
+      const [, rate, burstText] = /^(\d{1,9}(?:\.\d{1,3})?)(?:\/(\d{1,9}))?$/.exec(given) ?? [];
       const perSecond = Number(rate);
-      const burst = Number(most ?? Math.max(1, Math.ceil(perSecond)));
+      const burst = Number(burstText ?? Math.max(1, Math.ceil(perSecond)));
       return perSecond > 0 && burst >= 1 ? { perSecond, burst } : undefined;
     },
   ];

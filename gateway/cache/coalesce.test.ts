@@ -3,7 +3,7 @@ import { simulatedEnv } from '../../shared/simulated-env.ts';
 import { EMPTY, headerOf, type UpstreamResponse } from '../http/message.ts';
 import { Cancellation } from '../upstream/cancellation.ts';
 import { type Dispatch, internalRead, type PoolRequest } from '../upstream/request.ts';
-import { createCoalescer, SLICE } from './coalesce.ts';
+import { BATCH_SIZE, createCoalescer } from './coalesce.ts';
 
 const settle = async () => {
   for (let i = 0; i < 20; i++) await undefined;
@@ -25,18 +25,21 @@ function sharing(dispatch: Dispatch, changes: { isOn?: boolean; maxUpstreamWaitM
 }
 
 describe('reads', () => {
-  const whole = (text: string): UpstreamResponse => ({
+  const buffered = (text: string): UpstreamResponse => ({
     status: 200,
     headers: [],
     body: new TextEncoder().encode(text),
   });
-  const textOf = async (answer: Promise<UpstreamResponse>) =>
-    new Response((await answer).body as BodyInit).text();
+  const textOf = async (response: Promise<UpstreamResponse>) =>
+    new Response((await response).body as BodyInit).text();
 
   /** An upstream whose requests the test completes manually. */
   function setUp() {
-    const open: { finish(answer: UpstreamResponse): void; fail(error: Error): void; cancel: Cancellation }[] =
-      [];
+    const open: {
+      finish(response: UpstreamResponse): void;
+      fail(error: Error): void;
+      cancel: Cancellation;
+    }[] = [];
     const dispatch: Dispatch = ({ cancel }) =>
       new Promise<UpstreamResponse>((resolve, reject) => {
         open.push({ finish: resolve, fail: reject, cancel });
@@ -52,15 +55,15 @@ describe('reads', () => {
     const first = read();
     const late = [read(), read(), read()];
     expect(open.length).toBe(1);
-    open[0]?.finish(whole('before'));
+    open[0]?.finish(buffered('before'));
     expect(await textOf(first)).toBe('before');
     await settle();
     expect(open.length).toBe(2);
     const later = read();
-    open[1]?.finish(whole('after'));
+    open[1]?.finish(buffered('after'));
     expect(await Promise.all(late.map(textOf))).toEqual(['after', 'after', 'after']);
     await settle();
-    open[2]?.finish(whole('third'));
+    open[2]?.finish(buffered('third'));
     expect(await textOf(later)).toBe('third');
     expect(shared()).toBe(2);
   });
@@ -70,7 +73,7 @@ describe('reads', () => {
     void read();
     void read('other');
     expect(open.length).toBe(2);
-    open[0]?.finish(whole('x'));
+    open[0]?.finish(buffered('x'));
     await settle();
     void read();
     expect(open.length).toBe(3);
@@ -87,7 +90,7 @@ describe('reads', () => {
     open[1]?.fail(new Error('two'));
     for (const each of late) await expect(each).rejects.toThrow('two');
     await settle();
-    open[2]?.finish(whole('fine'));
+    open[2]?.finish(buffered('fine'));
     expect(await textOf(next)).toBe('fine');
   });
 
@@ -96,7 +99,7 @@ describe('reads', () => {
     void read();
     const [a, b] = [new Cancellation(), new Cancellation()];
     const left = [read('k', a), read('k', b)];
-    open[0]?.finish(whole('x'));
+    open[0]?.finish(buffered('x'));
     await settle();
     a.cancel();
     await expect(left[0]).rejects.toThrow();
@@ -114,7 +117,7 @@ describe('reads', () => {
     cancel.cancel();
     await expect(left).rejects.toThrow();
     await settle();
-    open[1]?.finish(whole('fine'));
+    open[1]?.finish(buffered('fine'));
     expect(await textOf(late)).toBe('fine');
   });
 
@@ -122,7 +125,7 @@ describe('reads', () => {
     const { read, open } = setUp();
     void read();
     const late = [read(), read()];
-    open[0]?.finish(whole('x'));
+    open[0]?.finish(buffered('x'));
     await settle();
     open[1]?.finish({
       status: 200,
@@ -131,13 +134,13 @@ describe('reads', () => {
     });
     await settle();
     expect(open.length).toBe(3);
-    open[2]?.finish(whole('own'));
+    open[2]?.finish(buffered('own'));
     expect((await Promise.all(late.map(textOf))).toSorted()).toEqual(['own', 'streamed']);
   });
 });
 
 const SEEN = '5';
-const indexOf = (answer: UpstreamResponse) => headerOf(answer.headers, 'x-consul-index');
+const indexOf = (response: UpstreamResponse) => headerOf(response.headers, 'x-consul-index');
 const at = (index: string, status = 200): UpstreamResponse => ({
   status,
   headers: ['X-Consul-Index', index],
@@ -173,8 +176,8 @@ describe('watchers', () => {
     const { clock, read, shared } = sharing(dispatch);
     const watch = (waitMs: number, cancel?: Cancellation) => {
       const startMs = clock.monotonicMs();
-      return read(internalRead(`/v1/kv/k?index=${SEEN}&wait=${waitMs}ms`, [], cancel)).then((answer) => ({
-        index: indexOf(answer),
+      return read(internalRead(`/v1/kv/k?index=${SEEN}&wait=${waitMs}ms`, [], cancel)).then((response) => ({
+        index: indexOf(response),
         tookMs: Math.round(clock.monotonicMs() - startMs),
       }));
     };
@@ -211,13 +214,13 @@ describe('watchers', () => {
 
   test('every watcher returns within its wait plus the 1/16 jitter', async () => {
     const { clock, waits, watch } = setUp();
-    const answers: Promise<{ tookMs: number }>[] = [];
+    const responses: Promise<{ tookMs: number }>[] = [];
     for (let i = 0; i < 200; i++) {
-      answers.push(watch(10_000));
+      responses.push(watch(10_000));
       await clock.advanceAsync(50);
     }
     await clock.advanceAsync(20_000);
-    for (const { tookMs } of await Promise.all(answers)) {
+    for (const { tookMs } of await Promise.all(responses)) {
       expect(tookMs).toBeGreaterThanOrEqual(10_000);
       expect(tookMs).toBeLessThanOrEqual(10_626);
     }
@@ -241,15 +244,15 @@ describe('watchers', () => {
 
   test('watchers with different waits share one upstream query and miss no change', async () => {
     const { clock, watch, change, waiting } = setUp();
-    const answers: Promise<{ index: string | undefined; tookMs: number }>[] = [];
+    const responses: Promise<{ index: string | undefined; tookMs: number }>[] = [];
     for (let i = 0; i < 300; i++) {
-      answers.push(watch(5000 + ((i * 7919) % 60_000)));
+      responses.push(watch(5000 + ((i * 7919) % 60_000)));
       await clock.advanceAsync(5);
       expect(waiting()).toBe(1);
     }
     change('6');
     await clock.advanceAsync(100);
-    expect(new Set((await Promise.all(answers)).map(({ index }) => index))).toEqual(new Set(['6']));
+    expect(new Set((await Promise.all(responses)).map(({ index }) => index))).toEqual(new Set(['6']));
   });
 
   test('20,000 callers are woken in batches that yield to the event loop', async () => {
@@ -268,7 +271,7 @@ describe('watchers', () => {
     await Promise.all(all);
     expect(waits.length).toBe(2);
     const steps = perTurn.map((n, i) => n - (perTurn[i - 1] ?? 0));
-    expect(Math.max(...steps)).toBeLessThanOrEqual(2 * SLICE);
+    expect(Math.max(...steps)).toBeLessThanOrEqual(2 * BATCH_SIZE);
   });
 
   test('the upstream query is cancelled with its last watcher', async () => {
@@ -291,18 +294,18 @@ describe('the maximum upstream wait', () => {
   /** Each upstream request advances the simulated clock and returns the next scripted response. */
   function scripted(
     maxUpstreamWaitMs: number,
-    answers: readonly UpstreamResponse[],
+    responses: readonly UpstreamResponse[],
     takesMs = maxUpstreamWaitMs,
   ) {
-    const asked: string[] = [];
-    const queue = [...answers];
+    const requested: string[] = [];
+    const queue = [...responses];
     const dispatch: Dispatch = async ({ target }) => {
-      asked.push(target);
+      requested.push(target);
       clock.advance(takesMs);
       return queue.shift() ?? at(SEEN);
     };
     const { clock, read } = sharing(dispatch, { maxUpstreamWaitMs, isOn: false });
-    return { asked, result: read(internalRead('/v1/kv/a?index=5&wait=1s', [])) };
+    return { asked: requested, result: read(internalRead('/v1/kv/a?index=5&wait=1s', [])) };
   }
 
   test('leaves the query unchanged when set to 0', async () => {
@@ -333,10 +336,10 @@ describe('the maximum upstream wait', () => {
 });
 
 test('draining cancels each blocking query and resends it as a non-blocking read', async () => {
-  const asked: string[] = [];
+  const requested: string[] = [];
   const left: string[] = [];
   const dispatch = ({ target, kind, cancel }: PoolRequest): Promise<UpstreamResponse> => {
-    asked.push(target);
+    requested.push(target);
     if (kind.blocking === undefined) return Promise.resolve(at('7'));
     return new Promise((_, reject) => {
       cancel.add(() => {
@@ -352,11 +355,11 @@ test('draining cancels each blocking query and resends it as a non-blocking read
     route('/v1/kv/a?index=7&wait=5m&stale'),
     route('/v1/agent/service/x?hash=abc&wait=1m'),
   ];
-  expect(asked).toEqual(['/v1/kv/a?index=7&wait=5m&stale', '/v1/agent/service/x?hash=abc&wait=1m']);
+  expect(requested).toEqual(['/v1/kv/a?index=7&wait=5m&stale', '/v1/agent/service/x?hash=abc&wait=1m']);
   completeBlockingQueries();
   expect((await Promise.all(waits)).map(indexOf)).toEqual(['7', '7', '7']);
   expect(left).toHaveLength(2);
-  expect(asked.slice(2).toSorted()).toEqual(['/v1/agent/service/x', '/v1/kv/a?stale']);
+  expect(requested.slice(2).toSorted()).toEqual(['/v1/agent/service/x', '/v1/kv/a?stale']);
   await route('/v1/kv/b?%69ndex=7');
-  expect(asked.at(-1)).toBe('/v1/kv/b');
+  expect(requested.at(-1)).toBe('/v1/kv/b');
 });

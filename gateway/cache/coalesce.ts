@@ -65,7 +65,7 @@ interface Flight {
 
 /** A shared empty set, never mutated. Most reads have one caller and need no allocation. */
 const NO_CALLERS = new Set<Caller>();
-const NOTHING = (): void => undefined;
+const NOOP = (): void => undefined;
 
 /** Rejects a disconnected caller. The message is never delivered. */
 const callerLeft = (): ConsulError => new ConsulError('shutting-down', 503, 'The client disconnected.');
@@ -73,7 +73,7 @@ const callerLeft = (): ConsulError => new ConsulError('shutting-down', 503, 'The
 export function createCoalescer(options: CoalescerOptions): Coalescer {
   const { clock, isOn, maxUpstreamWaitMs, onShared } = options;
   const flights = new SlotMap<string | symbol, Flight>();
-  let isEnding = false;
+  let isDraining = false;
 
   const dispatchOnce = (
     dispatch: Dispatch,
@@ -88,7 +88,8 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
       };
       flight.endsMs = clock.monotonicMs() + longestWaitMs(waitMs);
       const { request: original } = flight;
-      const request = isEnding && original.kind.blocking ? withoutWait(original) : withWait(original, waitMs);
+      const request =
+        isDraining && original.kind.blocking ? withoutWait(original) : withWait(original, waitMs);
       dispatch({ ...request, cancel }).then((response) => {
         if (cancel.isCancelled) discard(response);
         resolve(response);
@@ -105,13 +106,13 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
         if (response !== 'given up') {
           const nowMs = clock.monotonicMs();
           // An early, unchanged response means that the endpoint does not block. Resending would busy-loop.
-          const isForAll = isEnding || hasChanged(flight.request, response) || nowMs - startMs < waitMs / 2;
+          const isForAll = isDraining || hasChanged(flight.request, response) || nowMs - startMs < waitMs / 2;
           const served = takeServed(flight, isForAll ? Number.POSITIVE_INFINITY : nowMs);
           if (served.length > 1) onShared(isWatch ? 'watch' : 'read', served.length - 1);
           distribute(response, served, flight.request, dispatch, clock);
         }
       } catch (error) {
-        inSlices(takeServed(flight, Number.POSITIVE_INFINITY), ({ reject }) => reject(error), clock);
+        inBatches(takeServed(flight, Number.POSITIVE_INFINITY), ({ reject }) => reject(error), clock);
       }
     }
     flights.delete(key);
@@ -139,7 +140,7 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
     const key = isShared ? coalescingKey(target, request.headers) : Symbol();
     const known = flights.get(key);
     if (known !== undefined) return join(known, request, clock);
-    const flight: Flight = { request, early: NO_CALLERS, late: NO_CALLERS, endsMs: 0, giveUp: NOTHING };
+    const flight: Flight = { request, early: NO_CALLERS, late: NO_CALLERS, endsMs: 0, giveUp: NOOP };
     flights.set(key, flight);
     if (blocking === undefined) return lead(dispatch, key, flight);
     const response = join(flight, request, clock);
@@ -149,7 +150,7 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
   return {
     layer,
     completeBlockingQueries: () => {
-      isEnding = true;
+      isDraining = true;
       for (const { request, giveUp } of flights.all()) if (request.kind.blocking) giveUp();
     },
   };
@@ -226,15 +227,15 @@ function distribute(
   clock: Clock,
 ): void {
   if (isBuffered(response)) {
-    inSlices(served, ({ resolve }) => resolve(response), clock);
+    inBatches(served, ({ resolve }) => resolve(response), clock);
     return;
   }
   const [first, ...others] = served;
   if (first === undefined) discard(response);
   else first.resolve(response);
-  const again = ({ cancel, resolve, reject }: Caller) =>
+  const resend = ({ cancel, resolve, reject }: Caller) =>
     dispatch({ ...withWait(request, 1), cancel }).then(resolve, reject);
-  inSlices(others, again, clock);
+  inBatches(others, resend, clock);
 }
 
 function discard(response: UpstreamResponse): void {
@@ -243,14 +244,14 @@ function discard(response: UpstreamResponse): void {
 }
 
 /** Responses written per event loop iteration, which takes about 10 ms. */
-export const SLICE = 256;
+export const BATCH_SIZE = 256;
 
 /**
  * Calls `each` for every item in order: the first batch immediately, then one per event loop iteration.
  * `items` must not change meanwhile.
  */
-export function inSlices<T>(items: readonly T[], each: (item: T) => void, clock: Clock, from = 0): void {
-  const end = Math.min(items.length, from + SLICE);
+export function inBatches<T>(items: readonly T[], each: (item: T) => void, clock: Clock, from = 0): void {
+  const end = Math.min(items.length, from + BATCH_SIZE);
   for (let i = from; i < end; i++) each(items[i] as T);
-  if (end < items.length) clock.setTimer(0, () => inSlices(items, each, clock, end), true);
+  if (end < items.length) clock.setTimer(0, () => inBatches(items, each, clock, end), true);
 }

@@ -2,32 +2,32 @@ import { expect, test } from 'vitest';
 import { createHttpLookups } from './dns-lookups.ts';
 
 /** Serves canned responses by target, and 404 otherwise. */
-function setUp(answers: Record<string, unknown>, token = '') {
-  const asked: [target: string, headers: readonly string[]][] = [];
+function setUp(responses: Record<string, unknown>, token = '') {
+  const requested: [target: string, headers: readonly string[]][] = [];
   const lookups = createHttpLookups({
     token,
     maxCached: 10,
     read: async (target, headers) => {
-      asked.push([decodeURIComponent(target), headers]);
-      const value = answers[decodeURIComponent(target)];
+      requested.push([decodeURIComponent(target), headers]);
+      const value = responses[decodeURIComponent(target)];
       const text = typeof value === 'string' ? value : JSON.stringify(value);
       const status = value === undefined ? 404 : typeof value === 'string' ? 500 : 200;
       return { status, headers: [], body: new TextEncoder().encode(text ?? '') };
     },
   });
-  return { asked, lookups };
+  return { asked: requested, lookups };
 }
 
 const NODE = { Node: 'n1', Address: '10.0.0.1' };
 
 test('returns the same object while the response is unchanged', async () => {
   const target = '/v1/health/service/web?stale&tag=v1&dc=dc1';
-  const answers: Record<string, unknown> = { [target]: [{ Service: { Port: 1 } }] };
-  const { lookups } = setUp(answers);
+  const responses: Record<string, unknown> = { [target]: [{ Service: { Port: 1 } }] };
+  const { lookups } = setUp(responses);
   const lookup = { service: 'web', tag: 'v1', kind: 'service', datacenter: 'dc1' } as const;
   const first = await lookups.service(lookup);
   expect(await lookups.service(lookup)).toBe(first);
-  answers[target] = [{ Service: { Port: 2 } }];
+  responses[target] = [{ Service: { Port: 2 } }];
   const second = await lookups.service(lookup);
   expect(second).not.toBe(first);
   expect(second).toEqual([{ Service: { Port: 2 } }]);

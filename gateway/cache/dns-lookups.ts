@@ -42,9 +42,9 @@ export function createHttpLookups({ read, token, maxCached }: HttpLookupsOptions
     const response = await read(target, [...headers, ...extra]);
     if (response.status === 404) return undefined;
     if (response.status !== 200) throw lookupError(response);
-    const known = cache.get(target);
-    const isKnown = known !== undefined && isSameBody(known.body, response.body);
-    const entry = isKnown ? known : { body: response.body, value: jsonOf(response) };
+    const cached = cache.get(target);
+    const isUnchanged = cached !== undefined && isSameBody(cached.body, response.body);
+    const entry = isUnchanged ? cached : { body: response.body, value: jsonOf(response) };
     cache.set(target, entry);
     return entry.value;
   };

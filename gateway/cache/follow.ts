@@ -36,8 +36,8 @@ export interface FollowOptions {
   readonly random: Random;
 }
 
-const FIRST_PAUSE_MS = 250;
-const MAX_PAUSE_MS = 10_000;
+const INITIAL_BACKOFF_MS = 250;
+const MAX_BACKOFF_MS = 10_000;
 /** Minimum interval between requests for rapidly changing data. */
 const MIN_ROUND_MS = 20;
 /** After more early, unchanged responses than this, the endpoint is considered non-blocking. */
@@ -74,7 +74,7 @@ export function follow(options: FollowOptions): () => void {
     const isBlockingQuery = index > 0 && failures === 0 && !needsLeader;
     const wait = isBlockingQuery ? `${target.includes('?') ? '&' : '?'}index=${index}&wait=${waitMs}ms` : '';
     cancel = new Cancellation();
-    const response = await whole(
+    const response = await bufferResponse(
       await options.dispatch(internalRead(target + wait, headers, cancel)),
       limitBytes,
     );
@@ -91,7 +91,7 @@ export function follow(options: FollowOptions): () => void {
     if (needsLeader) return 0;
     index = found;
     options.onResponse(response, index);
-    return earlyReturns > 0 ? FIRST_PAUSE_MS : Math.max(0, MIN_ROUND_MS - tookMs);
+    return earlyReturns > 0 ? INITIAL_BACKOFF_MS : Math.max(0, MIN_ROUND_MS - tookMs);
   };
   const run = async (): Promise<void> => {
     while (!isStopped) {
@@ -100,7 +100,7 @@ export function follow(options: FollowOptions): () => void {
         options.onFailure(
           error instanceof ConsulError ? error : new ConsulError('no-servers', 503, String(error)),
         );
-        return Math.min(MAX_PAUSE_MS, FIRST_PAUSE_MS * 2 ** failures++) * (0.8 + 0.4 * random.next());
+        return Math.min(MAX_BACKOFF_MS, INITIAL_BACKOFF_MS * 2 ** failures++) * (0.8 + 0.4 * random.next());
       });
       if (pauseMs > 0 && !isStopped)
         await new Promise<void>((resolve) => {
@@ -120,7 +120,7 @@ function failed({ status, headers, body }: BufferedResponse): ConsulError {
 }
 
 /** @returns 413 beyond `limitBytes` */
-async function whole(response: UpstreamResponse, limitBytes: number): Promise<BufferedResponse> {
+async function bufferResponse(response: UpstreamResponse, limitBytes: number): Promise<BufferedResponse> {
   const body = await collect(response.body, limitBytes);
   if (body instanceof Uint8Array && body.length <= limitBytes) return { ...response, body };
   if (!(body instanceof Uint8Array)) body.cancel().catch(() => undefined);

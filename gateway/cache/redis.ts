@@ -107,8 +107,8 @@ export function createRedisState(link: RedisLink, local: SharedState): SharedSta
 
 /** A store on the in-process Redis mock. The mock is unbounded, so local evictions also delete from it. */
 export function createEmbeddedState(link: RedisLink, maxBytes: number, nowMs: () => number): SharedState {
-  const forget = (key: string) => void link.attempt((client) => client.del(REDIS_PREFIX + key));
-  return createRedisState(link, createMemoryState(maxBytes, nowMs, forget));
+  const evict = (key: string) => void link.attempt((client) => client.del(REDIS_PREFIX + key));
+  return createRedisState(link, createMemoryState(maxBytes, nowMs, evict));
 }
 
 /** The `TokenBucket` algorithm on Redis's clock. A bucket expires once it would be full. */

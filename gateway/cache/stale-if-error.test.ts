@@ -19,7 +19,7 @@ import { createMemoryState, type SharedState } from './store.ts';
 import { createTokenValidator } from './token-validator.ts';
 
 const bytes = (text: string) => new TextEncoder().encode(text);
-const answer = (text: string, headers: string[] = []): BufferedResponse => ({
+const response = (text: string, headers: string[] = []): BufferedResponse => ({
   status: 200,
   headers,
   body: bytes(text),
@@ -125,12 +125,12 @@ describe('last known good', () => {
 
   test('has stale and Age headers, and no token in its key', async () => {
     const { clock, keys, known } = setUp();
-    await known.remember(
+    await known.store(
       '/v1/x\nx-consul-token:secret',
-      answer('body', ['X-Consul-Index', '5', 'Date', 'then', 'Age', '9']),
+      response('body', ['X-Consul-Index', '5', 'Date', 'then', 'Age', '9']),
     );
     clock.advance(7500);
-    const recalled = await known.recall('/v1/x\nx-consul-token:secret', Number.POSITIVE_INFINITY);
+    const recalled = await known.lookup('/v1/x\nx-consul-token:secret', Number.POSITIVE_INFINITY);
     expect(new TextDecoder().decode(recalled?.body)).toBe('body');
     const header = (name: string) => headerOf(recalled?.headers ?? [], name);
     expect([header('age'), header('x-proconsul-stale'), header('x-consul-index')]).toEqual([
@@ -140,32 +140,32 @@ describe('last known good', () => {
     ]);
     expect([header('date'), header('x-consul-lastcontact')]).toEqual([undefined, '7500']);
     expect(keys.join()).toMatch(/^lkg:[0-9a-f]{64}$/);
-    expect(await known.recall('/v1/x\nx-consul-token:other', Number.POSITIVE_INFINITY)).toBeUndefined();
+    expect(await known.lookup('/v1/x\nx-consul-token:other', Number.POSITIVE_INFINITY)).toBeUndefined();
   });
 
   test('is not older than the caller or the setting allows', async () => {
     const { clock, known } = setUp();
-    await known.remember('k', answer('v'));
+    await known.store('k', response('v'));
     clock.advance(5000);
-    expect(await known.recall('k', 4999)).toBeUndefined();
-    expect(await known.recall('k', 5000)).toBeDefined();
+    expect(await known.lookup('k', 4999)).toBeUndefined();
+    expect(await known.lookup('k', 5000)).toBeDefined();
     clock.advance(60_000);
-    expect(await known.recall('k', Number.POSITIVE_INFINITY)).toBeUndefined();
+    expect(await known.lookup('k', Number.POSITIVE_INFINITY)).toBeUndefined();
   });
 
   test('is written at most once a second for each key', async () => {
     const { clock, keys, known } = setUp();
-    for (let i = 0; i < 5; i++) await known.remember('k', answer('v'));
+    for (let i = 0; i < 5; i++) await known.store('k', response('v'));
     expect(keys.length).toBe(1);
     clock.advance(1000);
-    await known.remember('k', answer('v'));
+    await known.store('k', response('v'));
     expect(keys.length).toBe(2);
   });
 
   test('stores only successful buffered responses', async () => {
     const { keys, known } = setUp();
-    await known.remember('a', { ...answer('v'), status: 404 });
-    await known.remember('b', { status: 200, headers: [], body: new ReadableStream() });
+    await known.store('a', { ...response('v'), status: 404 });
+    await known.store('b', { status: 200, headers: [], body: new ReadableStream() });
     expect(keys).toEqual([]);
   });
 });
@@ -180,8 +180,8 @@ test.each([
     let isGone = false;
     const dispatch: Dispatch = async ({ headers, target }) => {
       if (isGone) throw new ConsulError('no-servers', 503, 'nobody');
-      if (target !== '/v1/acl/token/self') return answer('secret');
-      return headers[1] === 'ann' ? answer('ann: reads') : textResponse(403, 'ACL not found');
+      if (target !== '/v1/acl/token/self') return response('secret');
+      return headers[1] === 'ann' ? response('ann: reads') : textResponse(403, 'ACL not found');
     };
     const read = compose(
       dispatch,
@@ -195,7 +195,7 @@ test.each([
         clock,
       }),
     );
-    const asked = async (token: string) => {
+    const requested = async (token: string) => {
       const given = read(internalRead('/v1/kv/a?stale', ['X-Consul-Token', token])).then(
         textOf,
         () => 'nothing',
@@ -203,10 +203,13 @@ test.each([
       await clock.advanceAsync(10);
       return (await given) === 'secret' ? 'the stored response' : 'nothing';
     };
-    expect([await asked('ann'), await asked('bob')]).toEqual(['the stored response', 'the stored response']);
+    expect([await requested('ann'), await requested('bob')]).toEqual([
+      'the stored response',
+      'the stored response',
+    ]);
     isGone = true;
     await clock.advanceAsync(5000);
-    expect([await asked('ann'), await asked('bob')]).toEqual([found, 'nothing']);
+    expect([await requested('ann'), await requested('bob')]).toEqual([found, 'nothing']);
   },
 );
 
@@ -218,7 +221,7 @@ describe('with ACLs and a long token TTL', () => {
     const dispatch: Dispatch = async ({ target }) => {
       if (!agent.isUp) throw new ConsulError('no-servers', 503, 'unreachable');
       return target === '/v1/acl/token/self'
-        ? answer(token, agent.tokenHeaders)
+        ? response(token, agent.tokenHeaders)
         : textResponse(agent.status, 'secret');
     };
     const memory = createMemoryState(10_000, () => clock.monotonicMs());

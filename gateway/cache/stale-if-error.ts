@@ -57,7 +57,7 @@ const SECRET_PATHS =
 /** Tries the pool briefly, then the stored response, then the pool again until the retry deadline. */
 export function staleIfError(options: StaleIfErrorOptions): Layer {
   const { clock, retryDeadlineMs, tokens, aclCacheTtlMs, onServed } = options;
-  const { evict, remember, recall } = createLastKnownGood(options);
+  const { evict, store: remember, lookup } = createLastKnownGood(options);
   const retryForMs = Math.min(RETRY_FOR_MS, retryDeadlineMs);
   // With a shorter TTL, the token's validation has expired by the time the fallback is needed.
   const storesWithAcls = options.ttlMs > 0 && aclCacheTtlMs > retryForMs;
@@ -90,7 +90,7 @@ export function staleIfError(options: StaleIfErrorOptions): Layer {
     }
     const sinceMs = await tokens.since(request);
     const epochAgeMs = sinceMs === undefined ? -1 : clock.monotonicMs() - sinceMs + CLOCK_SLACK_MS;
-    const stored = await recall(key, Math.min(maxStaleMs, epochAgeMs), tokens.aclsEnabled());
+    const stored = await lookup(key, Math.min(maxStaleMs, epochAgeMs), tokens.aclsEnabled());
     if (stored !== undefined) {
       onServed();
       return stored;
@@ -115,13 +115,13 @@ export function staleIfError(options: StaleIfErrorOptions): Layer {
 
 export interface LastKnownGood {
   /** Stores a successful response, at most once a second per key. Never rejects. */
-  remember(key: string, response: UpstreamResponse, aclsEnabled?: boolean): Promise<void>;
+  store(key: string, response: UpstreamResponse, aclsEnabled?: boolean): Promise<void>;
   /**
    * Returns a recent enough response with `X-Proconsul-Stale: true` and `Age`.
    *
    * @param aclsEnabled unless true, only responses stored without ACLs are returned
    */
-  recall(key: string, maxStaleMs: number, aclsEnabled?: boolean): Promise<BufferedResponse | undefined>;
+  lookup(key: string, maxStaleMs: number, aclsEnabled?: boolean): Promise<BufferedResponse | undefined>;
   /** Removes the response for all gateways that share the store. Never rejects. */
   evict(key: string): Promise<void>;
 }
@@ -142,7 +142,7 @@ export function createLastKnownGood({
   /** When each key was last written, so that a hot read doesn't become a hot write. */
   const writtenMs = new LruCache<string, number>(MAX_KEYS);
   return {
-    remember: async (key, response, aclsEnabled = false) => {
+    store: async (key, response, aclsEnabled = false) => {
       if (
         ttlMs === 0 ||
         response.status !== 200 ||
@@ -169,7 +169,7 @@ export function createLastKnownGood({
       writtenMs.delete(key);
       if (ttlMs > 0) await state.delete(`lkg:${hashed(key)}`);
     },
-    recall: async (key, maxStaleMs, aclsEnabled = false) => {
+    lookup: async (key, maxStaleMs, aclsEnabled = false) => {
       const nowMs = clock.nowMs();
       const stored = await state.get(`lkg:${hashed(key)}`);
       const lineEnd = stored?.indexOf(LINE_FEED) ?? -1;

@@ -21,7 +21,7 @@ export interface SharedState {
 export function createMemoryState(
   maxBytes: number,
   nowMs: () => number,
-  onForgotten: (key: string) => void = () => undefined,
+  onEvicted: (key: string) => void = () => undefined,
 ): SharedState {
   const entries = new LruCache<string, { readonly value: Uint8Array; readonly expiresMs: number }>(
     Number.POSITIVE_INFINITY,
@@ -29,7 +29,7 @@ export function createMemoryState(
       maxBytes,
       bytesOf: ({ value }) => value.length,
       dispose(_entry, key, reason) {
-        if (reason === 'evict') onForgotten(key);
+        if (reason === 'evict') onEvicted(key);
       },
     },
   );
@@ -42,7 +42,7 @@ export function createMemoryState(
     },
     set: async (key, value, ttlMs) => {
       entries.set(key, { value, expiresMs: nowMs() + ttlMs });
-      if (!entries.has(key)) onForgotten(key);
+      if (!entries.has(key)) onEvicted(key);
     },
     delete: async (key) => void entries.delete(key),
     close: async () => entries.clear(),

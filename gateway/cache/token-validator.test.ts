@@ -13,11 +13,11 @@ const caller = { target: '/v1/kv/a?stale', headers: ['X-Consul-Token', 'ann'] };
 describe('a token validation', () => {
   function setUp(ttlMs = 1000) {
     const { clock } = simulatedEnv(1);
-    const asked: string[] = [];
+    const requested: string[] = [];
     const agents = { says: textResponse(200, 'ann: reads') as ReturnType<typeof textResponse> | undefined };
     const tokens = createTokenValidator({
       dispatch: async ({ headers, target }) => {
-        asked.push(`${target} ${headers[1] ?? ''}`);
+        requested.push(`${target} ${headers[1] ?? ''}`);
         if (agents.says === undefined) throw new ConsulError('no-servers', 503, 'nobody');
         return agents.says;
       },
@@ -25,7 +25,7 @@ describe('a token validation', () => {
       sharesWork: true,
       clock,
     });
-    return { agents, asked, clock, tokens };
+    return { agents, asked: requested, clock, tokens };
   }
 
   test('is refreshed once a second, before it expires', async () => {
@@ -53,16 +53,16 @@ describe('a token validation', () => {
   });
 
   test('expires after its TTL while agents are unreachable', async () => {
-    const [strict, kind] = [setUp(), setUp(60_000)];
-    for (const { agents, clock, tokens } of [strict, kind]) {
+    const [strict, lenient] = [setUp(), setUp(60_000)];
+    for (const { agents, clock, tokens } of [strict, lenient]) {
       await tokens.since(caller);
       agents.says = undefined;
       await clock.advanceAsync(1100);
     }
     expect(await strict.tokens.since(caller)).toBeUndefined();
-    expect(await kind.tokens.since(caller)).toEqual(expect.any(Number));
-    await kind.clock.advanceAsync(60_000);
-    expect(await kind.tokens.since(caller)).toBeUndefined();
+    expect(await lenient.tokens.since(caller)).toEqual(expect.any(Number));
+    await lenient.clock.advanceAsync(60_000);
+    expect(await lenient.tokens.since(caller)).toBeUndefined();
   });
 
   test('is not required with ACLs disabled, even while agents are unreachable', async () => {
@@ -103,8 +103,8 @@ describe('through a gateway with ACLs', () => {
   });
 
   const read = async (token: string, target = '/v1/kv/a?stale') => {
-    const answer = await gateway.app.request(target, { headers: { 'X-Consul-Token': token } });
-    return `${answer.status} ${await answer.text()}`;
+    const response = await gateway.app.request(target, { headers: { 'X-Consul-Token': token } });
+    return `${response.status} ${await response.text()}`;
   };
   const aSecond = async () => {
     const { clock } = pool.env;

@@ -27,9 +27,10 @@ function setUp(limits: { maxViews?: number; maxBytes?: number } = {}, read = fak
   return { read, views, get, warm, hits: () => hits };
 }
 
-const text = (answer: BufferedResponse | undefined) =>
-  answer === undefined ? undefined : new TextDecoder().decode(answer.body);
-const header = (answer: BufferedResponse | undefined, name: string) => headerOf(answer?.headers ?? [], name);
+const text = (response: BufferedResponse | undefined) =>
+  response === undefined ? undefined : new TextDecoder().decode(response.body);
+const header = (response: BufferedResponse | undefined, name: string) =>
+  headerOf(response?.headers ?? [], name);
 const down = new ConsulError('no-servers', 503, 'nobody');
 
 describe('a view', () => {
@@ -164,7 +165,7 @@ describe('a held view', () => {
         views.hold(internalRead(`/v1/kv/${name}?stale`, []), HOUR_MS),
       );
       await read.env.clock.advanceAsync(60_000);
-      return (await Promise.all(held)).map((answer) => answer !== undefined);
+      return (await Promise.all(held)).map((response) => response !== undefined);
     };
     for (let i = 0; i < 3; i++) expect(await holdAll()).toEqual([true, true, false]);
     expect(read.asked.filter((target) => !target.includes('index=')).length).toBe(2);

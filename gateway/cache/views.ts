@@ -44,9 +44,9 @@ export interface ViewsOptions {
   readonly random: Random;
 }
 
-/** A view opens after this many reads within `OFTEN_MS`. */
-const OFTEN = 3;
-const OFTEN_MS = 10_000;
+/** A view opens after this many reads within `READ_WINDOW_MS`. */
+const MIN_READS = 3;
+const READ_WINDOW_MS = 10_000;
 const IDLE_MS = 60_000;
 /** Refresh interval of an unchanged view. A shorter one lowers the reported age but adds requests. */
 const WAIT_MS = 10_000;
@@ -59,7 +59,7 @@ const HOT_MS = 5000;
 const REFUSED_MS = 60_000;
 const MAX_COUNTED = 10_000;
 /** Grace period after the wait and its 1/16 jitter, beyond which a view is no longer trusted. */
-const LATE_MS = 2000;
+const GRACE_MS = 2000;
 /** Estimated size of a view's key, headers and bookkeeping. */
 const OVERHEAD_BYTES = 1500;
 
@@ -110,7 +110,7 @@ export function createViews(options: ViewsOptions): Views {
     view.ready.resolve();
     if (views.delete(key)) bytes -= view.bytes;
   };
-  const makeRoom = (count: number): boolean => {
+  const evictTo = (count: number): boolean => {
     const nowMs = clock.monotonicMs();
     for (const [key, view] of views) {
       if (views.size <= count && bytes <= maxBytes) return true;
@@ -122,18 +122,18 @@ export function createViews(options: ViewsOptions): Views {
   const sweep = (): void => {
     const nowMs = clock.monotonicMs();
     for (const [key, view] of views) if (nowMs - view.usedMs > view.idleMs) close(key, view);
-    makeRoom(maxViews());
+    evictTo(maxViews());
     sweeper = views.size === 0 ? undefined : clock.setTimer(SWEEP_MS, sweep);
   };
   const grow = (view: View, by: number): void => {
     view.bytes += by;
     bytes += by;
-    if (bytes > maxBytes) makeRoom(maxViews());
+    if (bytes > maxBytes) evictTo(maxViews());
   };
 
   const open = (query: ViewQuery, idleMs: number, waitMs: number): View | undefined => {
     const { key, isCached } = query;
-    if (isStopped || maxViews() < 1 || !makeRoom(maxViews() - 1)) return undefined;
+    if (isStopped || maxViews() < 1 || !evictTo(maxViews() - 1)) return undefined;
     const view: View = {
       isCached,
       usedMs: clock.monotonicMs(),
@@ -175,13 +175,13 @@ export function createViews(options: ViewsOptions): Views {
     grow(view, OVERHEAD_BYTES);
     return view;
   };
-  const openIfOften = (query: ViewQuery): void => {
+  const openIfFrequent = (query: ViewQuery): void => {
     const nowMs = clock.monotonicMs();
     const known = tallies.get(query.key);
     if (known !== undefined && nowMs < known.refusedUntilMs) return;
-    const isCurrent = known !== undefined && nowMs - known.sinceMs <= OFTEN_MS;
+    const isCurrent = known !== undefined && nowMs - known.sinceMs <= READ_WINDOW_MS;
     const tally = isCurrent ? known : { count: 0, sinceMs: nowMs, refusedUntilMs: 0 };
-    if (++tally.count >= OFTEN) open(query, IDLE_MS, WAIT_MS);
+    if (++tally.count >= MIN_READS) open(query, IDLE_MS, WAIT_MS);
     if (!isCurrent) tallies.set(query.key, tally);
   };
   /** Never evicts, because more held views than capacity would thrash. */
@@ -202,7 +202,7 @@ export function createViews(options: ViewsOptions): Views {
       if (query === undefined) return undefined;
       const view = views.get(query.key);
       if (view === undefined) {
-        openIfOften(query);
+        openIfFrequent(query);
         return undefined;
       }
       const ageMs = allowedAgeMs(request.headers);
@@ -235,7 +235,7 @@ export function createViews(options: ViewsOptions): Views {
 
 /** Returns the maximum trusted age of a view that is refreshed every `waitMs`. */
 function trustedMs(waitMs: number): number {
-  return waitMs * (17 / 16) + LATE_MS;
+  return waitMs * (17 / 16) + GRACE_MS;
 }
 
 /** Headers that are regenerated for each response. */

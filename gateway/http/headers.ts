@@ -41,18 +41,18 @@ const sent = new WeakMap<HeaderList, { readonly clientAddress: string; readonly 
 
 /** Returns the headers to forward. The result is memoized and must not be mutated. */
 export function requestHeaders(headers: HeaderList, clientAddress: string): HeaderList {
-  const known = sent.get(headers);
-  if (known?.clientAddress === clientAddress) return known.list;
+  const cached = sent.get(headers);
+  if (cached?.clientAddress === clientAddress) return cached.list;
   const list = endToEnd(headers, clientAddress);
   sent.set(headers, { clientAddress, list });
   return list;
 }
 
 function endToEnd(headers: HeaderList, clientAddress: string): string[] {
-  const kept = withoutHeaders(headers, namedToo(headers, REQUEST_DROPPED));
+  const forwarded = withoutHeaders(headers, withConnectionOptions(headers, REQUEST_DROPPED));
   const chain = [headerOf(headers, 'x-forwarded-for'), clientAddress].filter(Boolean);
-  if (chain.length > 0) kept.push('X-Forwarded-For', chain.join(', '));
-  return kept;
+  if (chain.length > 0) forwarded.push('X-Forwarded-For', chain.join(', '));
+  return forwarded;
 }
 
 /** Returns the input list itself in the common case that nothing is stripped. */
@@ -60,13 +60,13 @@ export function responseHeaders(headers: HeaderList): HeaderList {
   for (let i = 0; i < headers.length; i += 2) {
     const name = headers[i] ?? '';
     if (DROPPED_LENGTHS.has(name.length) && RESPONSE_DROPPED.has(name.toLowerCase()))
-      return withoutHeaders(headers, namedToo(headers, RESPONSE_DROPPED));
+      return withoutHeaders(headers, withConnectionOptions(headers, RESPONSE_DROPPED));
   }
   return headers;
 }
 
 /** Headers that `Connection` names are hop-by-hop as well. */
-function namedToo(headers: HeaderList, dropped: ReadonlySet<string>): ReadonlySet<string> {
+function withConnectionOptions(headers: HeaderList, dropped: ReadonlySet<string>): ReadonlySet<string> {
   const connection = headerOf(headers, 'connection');
   if (connection === undefined || /^(keep-alive|close)$/i.test(connection)) return dropped;
   return new Set([...dropped, ...connection.split(',').map((name) => name.trim().toLowerCase())]);

@@ -46,11 +46,11 @@ export function queryValue(query: string, key: string): string | undefined {
 export function withoutQuery(target: string, ...names: readonly string[]): string {
   const at = target.indexOf('?');
   if (at === -1) return target;
-  const kept = target
+  const remaining = target
     .slice(at + 1)
     .split('&')
     .filter((pair) => pair !== '' && !names.includes(decodeField(pair.split('=', 1)[0] ?? '') ?? ''));
-  return kept.length === 0 ? target.slice(0, at) : `${target.slice(0, at)}?${kept.join('&')}`;
+  return remaining.length === 0 ? target.slice(0, at) : `${target.slice(0, at)}?${remaining.join('&')}`;
 }
 
 /** Replaces a parameter, appending it at the end. The name and value must not need encoding. */

@@ -60,7 +60,7 @@ export function accessLog(
 
 export function createAccessLog(format: AccessFormat, sink: LineSink): AccessLog {
   const line = format === 'json' ? jsonLine : commonLine;
-  return (record) => sink(line(record, shown(record.target)));
+  return (record) => sink(line(record, loggedTarget(record.target)));
 }
 
 function jsonLine(record: AccessRecord, target: string): string {
@@ -82,7 +82,7 @@ function commonLine(record: AccessRecord, target: string): string {
   return `${address || '-'} - - [${time}] "${request}" ${status} ${bytes ?? '-'}\n`;
 }
 
-function shown(target: string): string {
+function loggedTarget(target: string): string {
   const masked = maskedTarget(target);
   return masked.length > MAX_TARGET ? `${masked.slice(0, MAX_TARGET)}…` : masked;
 }

@@ -150,25 +150,25 @@ describe('429 responses', () => {
     });
     return { limits, refused };
   };
-  const said = (answer: UpstreamResponse | undefined) =>
-    answer === undefined
+  const summarize = (response: UpstreamResponse | undefined) =>
+    response === undefined
       ? 'fine'
       : [
-          answer.status,
-          headerOf(answer.headers, 'retry-after'),
-          isBuffered(answer) && new TextDecoder().decode(answer.body),
+          response.status,
+          headerOf(response.headers, 'retry-after'),
+          isBuffered(response) && new TextDecoder().decode(response.body),
         ];
 
   test('state the subject, limit and retry time', async () => {
     const { limits, refused } = open({ tokenLimit: { perSecond: 0.5, burst: 1 } });
-    expect(said(await limits?.(exchange(['X-Consul-Token', 's3cret'])))).toBe('fine');
-    expect(said(await limits?.(exchange(['X-Consul-Token', 's3cret'])))).toEqual([
+    expect(summarize(await limits?.(exchange(['X-Consul-Token', 's3cret'])))).toBe('fine');
+    expect(summarize(await limits?.(exchange(['X-Consul-Token', 's3cret'])))).toEqual([
       429,
       '2',
       'Too many requests with this ACL token: this gateway allows 0.5 per second with a burst of 1. Try again in 2 s.',
     ]);
-    expect(said(await limits?.(exchange(['X-Consul-Token', 'other'])))).toBe('fine');
-    for (let i = 0; i < 5; i++) expect(said(await limits?.(exchange([])))).toBe('fine');
+    expect(summarize(await limits?.(exchange(['X-Consul-Token', 'other'])))).toBe('fine');
+    for (let i = 0; i < 5; i++) expect(summarize(await limits?.(exchange([])))).toBe('fine');
     expect(refused).toEqual(['token']);
   });
 
@@ -178,10 +178,11 @@ describe('429 responses', () => {
       addressLimit: { perSecond: 1, burst: 3 },
     });
     const outcomes: unknown[] = [];
-    for (let i = 0; i < 4; i++) outcomes.push(said(await limits?.(exchange(['X-Consul-Token', 't'])))[0]);
+    for (let i = 0; i < 4; i++)
+      outcomes.push(summarize(await limits?.(exchange(['X-Consul-Token', 't'])))[0]);
     expect(outcomes).toEqual(['f', 'f', 429, 429]);
     expect(refused).toEqual(['token', 'address']);
-    expect(said(await limits?.(exchange(['X-Consul-Token', 'u'], '2.2.2.2')))).toBe('fine');
+    expect(summarize(await limits?.(exchange(['X-Consul-Token', 'u'], '2.2.2.2')))).toBe('fine');
   });
 
   test('without limits there is nothing to check', () => {

@@ -49,8 +49,8 @@ export function rateLimit({ settings, sharedBuckets, counters, clock }: Services
 /** @returns undefined when nothing is limited */
 export function createRateLimits(options: RateLimitsOptions): CheckLimits | undefined {
   const { trustedProxies, shared, clock, onRefused } = options;
-  const limit = (by: LimitedBy, rate: RateLimit | 'none', whoSends: (exchange: Exchange) => string) =>
-    rate === 'none' ? [] : [{ by, rate, whoSends, admit: createLimiter(rate, shared, clock) }];
+  const limit = (by: LimitedBy, rate: RateLimit | 'none', keyOf: (exchange: Exchange) => string) =>
+    rate === 'none' ? [] : [{ by, rate, whoSends: keyOf, admit: createLimiter(rate, shared, clock) }];
   const limits = [
     ...limit('address', options.addressLimit, ({ clientAddress, headers }) =>
       addressKey(addressOf(clientAddress, headers, trustedProxies)),
@@ -61,8 +61,8 @@ export function createRateLimits(options: RateLimitsOptions): CheckLimits | unde
   if (limits.length === 0) return undefined;
   return async (exchange) => {
     for (const { by, rate, whoSends, admit } of limits) {
-      const who = whoSends(exchange);
-      const waitMs = by === 'token' && who === '' ? 0 : await admit(`${by}:${who}`);
+      const key = whoSends(exchange);
+      const waitMs = by === 'token' && key === '' ? 0 : await admit(`${by}:${key}`);
       if (waitMs === 0) continue;
       onRefused(by);
       const seconds = Math.max(1, Math.ceil(waitMs / 1000));

@@ -11,8 +11,8 @@ if (files !== undefined) app.route('/', uiRoutes(files));
 app.all('*', (c) => c.text('agent'));
 
 test.each(['/', '/ui'])('%s redirects to the UI', async (path) => {
-  const answer = await app.request(path);
-  expect([answer.status, answer.headers.get('Location')]).toEqual([301, '/ui/']);
+  const response = await app.request(path);
+  expect([response.status, response.headers.get('Location')]).toEqual([301, '/ui/']);
 });
 
 test.each([
@@ -22,16 +22,20 @@ test.each([
   ['/ui/app.js', 'app.js', 'text/javascript; charset=utf-8'],
   ['/ui/app.css?x', 'app.css', 'text/css; charset=utf-8'],
 ])('%s is %s', async (path, body, type) => {
-  const answer = await app.request(path);
-  expect([answer.status, await answer.text(), answer.headers.get('Content-Type')]).toEqual([200, body, type]);
-  expect(answer.headers.get('Content-Security-Policy')).toMatch(/^default-src 'self';/);
-  expect(answer.headers.get('X-Content-Type-Options')).toBe('nosniff');
+  const response = await app.request(path);
+  expect([response.status, await response.text(), response.headers.get('Content-Type')]).toEqual([
+    200,
+    body,
+    type,
+  ]);
+  expect(response.headers.get('Content-Security-Policy')).toMatch(/^default-src 'self';/);
+  expect(response.headers.get('X-Content-Type-Options')).toBe('nosniff');
 });
 
 test('a matching ETag gets 304', async () => {
   const etag = (await app.request('/ui/app.js')).headers.get('ETag') ?? '';
-  const answer = await app.request('/ui/app.js', { headers: { 'If-None-Match': etag } });
-  expect([answer.status, await answer.text()]).toEqual([304, '']);
+  const response = await app.request('/ui/app.js', { headers: { 'If-None-Match': etag } });
+  expect([response.status, await response.text()]).toEqual([304, '']);
   expect((await app.request('/ui/app.css', { headers: { 'If-None-Match': etag } })).status).toBe(200);
 });
 
@@ -50,7 +54,7 @@ test('a missing bundle logs the searched directories and serves build instructio
   );
   expect(lines).toEqual([expect.stringContaining('not built')]);
   const bare = uiRoutes(none);
-  const answer = await bare.request('/ui/dc1/services');
-  expect([answer.status, await answer.text()]).toEqual([200, expect.stringContaining('npm run build')]);
+  const response = await bare.request('/ui/dc1/services');
+  expect([response.status, await response.text()]).toEqual([200, expect.stringContaining('npm run build')]);
   expect(loadUiFiles(silentLogger, [])('app.js')).toBeUndefined();
 });

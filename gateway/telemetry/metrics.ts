@@ -17,7 +17,7 @@ export class Counter extends Map<string, number> {
   }
 }
 
-const COUNTED = {
+const COUNTERS = {
   requests: [
     'proconsul_gateway_requests_total',
     'code',
@@ -53,17 +53,17 @@ const COUNTED = {
   ],
   views: ['proconsul_gateway_views_total', 'event', 'requests', 'Reads served from materialized views.'],
 } as const;
-type Counted = keyof typeof COUNTED;
-const NAMES = Object.keys(COUNTED) as readonly Counted[];
+type CounterName = keyof typeof COUNTERS;
+const NAMES = Object.keys(COUNTERS) as readonly CounterName[];
 
-export type Counters = Readonly<Record<Counted, Counter>>;
+export type Counters = Readonly<Record<CounterName, Counter>>;
 
 export function createCounters(): Counters {
   const counters = Object.fromEntries(NAMES.map((name) => [name, new Counter()]));
   return counters as Counters;
 }
 
-export interface Measured {
+export interface MetricSources {
   readonly counters: Counters;
   readonly inFlight: Pick<Gauge, 'total'>;
   readonly pool: Pick<NodePool, 'nodes' | 'usable' | 'dead' | 'leader'>;
@@ -73,7 +73,7 @@ export interface Measured {
 
 /** Collects the current value of every metric. */
 export function metricFamilies(
-  { counters, inFlight, pool, views, changes }: Measured,
+  { counters, inFlight, pool, views, changes }: MetricSources,
   redis: { isDegraded(): boolean } | undefined,
   nowMs: number,
 ): MetricFamily[] {
@@ -88,10 +88,10 @@ export function metricFamilies(
     return { name: `proconsul_gateway_${name}`, unit, help, kind: 'gauge', label, values };
   };
   const [all, usable] = [pool.nodes().length, pool.usable(nowMs).length];
-  const [kept, followed] = [views.size(), changes.size()];
+  const [viewStats, watchStats] = [views.size(), changes.size()];
   const families = [
     ...NAMES.map((key): MetricFamily => {
-      const [name, label, unit, help] = COUNTED[key];
+      const [name, label, unit, help] = COUNTERS[key];
       return { name, unit, help, kind: 'sum', label, values: [...counters[key]] };
     }),
     gauge('in_flight', 'requests', 'Requests in progress.', { '': inFlight.total() }),
@@ -106,14 +106,14 @@ export function metricFamilies(
       isCommon: true,
     },
     gauge('views', 'reads', 'Open materialized views and watched topics.', {
-      views: kept.count,
-      topics: followed.feeds,
+      views: viewStats.count,
+      topics: watchStats.feeds,
     }),
     gauge('view_bytes', 'bytes', 'Memory used by materialized views and watched topics.', {
-      views: kept.bytes,
-      topics: followed.bytes,
+      views: viewStats.bytes,
+      topics: watchStats.bytes,
     }),
-    gauge('streams', 'streams', 'Open watch streams.', { open: followed.streams }),
+    gauge('streams', 'streams', 'Open watch streams.', { open: watchStats.streams }),
   ];
   if (redis === undefined) return families;
   const degraded = redis.isDegraded() ? 1 : 0;

@@ -36,7 +36,7 @@ export interface FakeNode {
 
 const EMPTY_REPLY: FakeReply = { status: 200, text: '' };
 
-export function answerAgent(
+export function serveAgent(
   node: FakeNode,
   method: string,
   path: string,
@@ -55,10 +55,10 @@ export function answerAgent(
     return EMPTY_REPLY;
   }
   if (rest === 'members') return json([{ Name: node.name }], query);
-  return answerForId(node, method, rest, query);
+  return serveById(node, method, rest, query);
 }
 
-function answerForId(
+function serveById(
   node: FakeNode,
   method: string,
   rest: string,

@@ -48,7 +48,7 @@ export class FakeCluster {
     this.wakeAll();
   }
 
-  async answer(
+  async serve(
     _node: string,
     method: string,
     path: string,
@@ -92,9 +92,9 @@ export class FakeCluster {
   }
 
   /** Resolves when the condition is true, or after `limitMs`. */
-  async #until(holds: () => boolean, limitMs: number): Promise<void> {
+  async #until(condition: () => boolean, limitMs: number): Promise<void> {
     const deadline = this.#clock.monotonicMs() + limitMs;
-    while (!holds()) {
+    while (!condition()) {
       const leftMs = deadline - this.#clock.monotonicMs();
       if (leftMs <= 0) return;
       await new Promise<void>((resolve) => {

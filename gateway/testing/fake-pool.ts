@@ -6,7 +6,7 @@ import { gzipSync } from 'node:zlib';
 import { WRITE_SESSION_PATH } from '../../shared/request-id.ts';
 import { stallTolerantEnv } from '../../shared/testing/unhurried-env.ts';
 import { UPGRADE_PATH } from '../../shared/wire/http.ts';
-import { answerAgent, type FakeNode } from './fake-agent.ts';
+import { type FakeNode, serveAgent } from './fake-agent.ts';
 import { FakeCluster, type FakeReply } from './fake-cluster.ts';
 
 /**
@@ -95,22 +95,22 @@ export class FakePool {
   }
 
   async #listen(node: FakeNode, port: number): Promise<void> {
-    const server = createServer((request, response) => void this.#answer(node, request, response));
+    const server = createServer((request, response) => void this.#serve(node, request, response));
     await new Promise<void>((resolve) => server.listen(port, HOST, resolve));
     node.url = `http://${HOST}:${(server.address() as AddressInfo).port}`;
     node.state = 'up';
     this.#servers.set(node, server);
   }
 
-  async #answer(node: FakeNode, request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #serve(node: FakeNode, request: IncomingMessage, response: ServerResponse): Promise<void> {
     if (node.state === 'frozen') return;
     const target = request.url ?? '/';
-    if (target === '/v1/internal/proconsul/pool') return this.#answerPool(response);
+    if (target === '/v1/internal/proconsul/pool') return this.#servePool(response);
     if (target === UPGRADE_PATH || (target === WRITE_SESSION_PATH && !this.hasWriteSessions)) {
       response.writeHead(404).end();
       return;
     }
-    if (target === '/v1/acl/token/self') return this.#answerToken(request, response);
+    if (target === '/v1/acl/token/self') return this.#serveToken(request, response);
     node.requests.push(`${request.method} ${target}`);
     node.lastHeaders = request.headers;
     if (this.override(node, request, response)) return;
@@ -125,19 +125,19 @@ export class FakePool {
   }
 
   async #route(node: FakeNode, method: string, path: string, query: URLSearchParams, body: string) {
-    if (path.startsWith('/v1/agent/')) return answerAgent(node, method, path, query, body);
+    if (path.startsWith('/v1/agent/')) return serveAgent(node, method, path, query, body);
     if (path === '/v1/catalog/datacenters') return { status: 200, text: '["dc1"]' };
     if (path === '/v1/status/leader') {
       const leads = this.cluster.leader !== undefined;
       return { status: 200, text: JSON.stringify(leads ? '127.0.0.1:8300' : '') };
     }
     const [, kind, id = ''] = /^\/v1\/internal\/proconsul\/holders\/(service|check)\/(.+)$/.exec(path) ?? [];
-    if (kind !== undefined && this.hasPoolRoute) return this.#answerHolders(kind, id);
-    return this.#answerCatalog(path, body) ?? this.cluster.answer(node.name, method, path, query, body);
+    if (kind !== undefined && this.hasPoolRoute) return this.#serveHolders(kind, id);
+    return this.#serveCatalog(path, body) ?? this.cluster.serve(node.name, method, path, query, body);
   }
 
   /** The catalog mirrors the agents' state, including that of dead agents. */
-  #answerCatalog(path: string, body: string): FakeReply | undefined {
+  #serveCatalog(path: string, body: string): FakeReply | undefined {
     if (path !== '/v1/catalog/deregister') return undefined;
     const order = JSON.parse(body) as { Node: string; ServiceID?: string; CheckID?: string };
     this.node(order.Node).services.delete(order.ServiceID ?? '');
@@ -145,22 +145,23 @@ export class FakePool {
     return { status: 200, text: 'true' };
   }
 
-  #answerHolders(kind: string, id: string): FakeReply {
-    const carrier = this.placements.get(kind === 'service' ? id : id.replace(/^service:/, '')) ?? null;
+  #serveHolders(kind: string, id: string): FakeReply {
+    const assignedNode = this.placements.get(kind === 'service' ? id : id.replace(/^service:/, '')) ?? null;
     const holders = this.nodes.filter(
-      ({ name, services, checks }) => name === carrier || (kind === 'service' ? services : checks).has(id),
+      ({ name, services, checks }) =>
+        name === assignedNode || (kind === 'service' ? services : checks).has(id),
     );
-    const text = JSON.stringify({ Nodes: holders.map(({ name }) => name), Carrier: carrier });
+    const text = JSON.stringify({ Nodes: holders.map(({ name }) => name), Carrier: assignedNode });
     return { status: 200, text, headers: { 'X-Consul-Index': '7' } };
   }
 
-  #answerToken({ headers }: IncomingMessage, response: ServerResponse): void {
+  #serveToken({ headers }: IncomingMessage, response: ServerResponse): void {
     const found = this.tokens?.get(String(headers['x-consul-token'] ?? ''));
     const status = this.tokens === undefined ? 401 : found === undefined ? 403 : 200;
     response.writeHead(status).end(found ?? (status === 401 ? 'ACL support disabled' : 'ACL not found'));
   }
 
-  #answerPool(response: ServerResponse): void {
+  #servePool(response: ServerResponse): void {
     if (!this.hasPoolRoute) {
       response.writeHead(404).end();
       return;

@@ -9,12 +9,12 @@ import type { Dispatch } from '../upstream/request.ts';
 
 export function fakeRead(first: { index?: number; body?: string; headers?: readonly string[] } = {}) {
   const env = simulatedEnv(1);
-  const asked: string[] = [];
+  const requested: string[] = [];
   const waiting = new Set<() => void>();
   const state = { index: first.index ?? 5, body: first.body ?? '[]', headers: first.headers ?? [] };
   let error: ConsulError | undefined;
   let status = 200;
-  const answer = (): UpstreamResponse => ({
+  const response = (): UpstreamResponse => ({
     status,
     headers: [
       'Content-Type',
@@ -31,13 +31,13 @@ export function fakeRead(first: { index?: number; body?: string; headers?: reado
   });
   const dispatch: Dispatch = ({ target, cancel }) =>
     new Promise((resolve, reject) => {
-      asked.push(target);
+      requested.push(target);
       const seen = Number(/[?&]index=(\d+)/.exec(target)?.[1] ?? 0);
       const settle = () => {
         waiting.delete(wake);
         timer?.cancel();
         if (error !== undefined) reject(error);
-        else resolve(answer());
+        else resolve(response());
       };
       const wake = () => {
         if (error !== undefined || status !== 200 || state.index !== seen) settle();
@@ -58,7 +58,7 @@ export function fakeRead(first: { index?: number; body?: string; headers?: reado
   return {
     env,
     dispatch,
-    asked,
+    asked: requested,
     waits: () => waiting.size,
     change: (index: number, body = state.body) => {
       Object.assign(state, { index, body });

@@ -59,13 +59,13 @@ export class FakeWireAgent {
   }
 
   /** Writes raw frames, bypassing the connection's state. */
-  say(write: (frames: FrameWriter) => void): void {
+  sendFrames(write: (frames: FrameWriter) => void): void {
     const frames = new FrameWriter();
     write(frames);
-    this.sayBytes(Buffer.concat(frames.take()));
+    this.sendBytes(Buffer.concat(frames.take()));
   }
 
-  sayBytes(bytes: Uint8Array): void {
+  sendBytes(bytes: Uint8Array): void {
     this.#socket?.write(bytes);
   }
 

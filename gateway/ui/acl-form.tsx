@@ -21,7 +21,7 @@ export interface AclFormProps {
 }
 
 /** Fields that the form does not edit and sends back unchanged. */
-const KEPT = [
+const PRESERVED_FIELDS = [
   'AccessorID',
   'AuthMethod',
   'Datacenters',
@@ -57,15 +57,15 @@ export function AclForm({ kind, stored = {}, onSaved, onCancel }: AclFormProps) 
     setBusy(true);
     setFailure(undefined);
     try {
-      const answer = await call({
+      const response = await call({
         method: 'PUT',
         path: `/v1/acl/${kind}${id && `/${id}`}`,
         query: { dc },
         body: new TextEncoder().encode(JSON.stringify(bodyOf(kind, stored, draft))),
       });
-      const made = record(parseJson(answer));
+      const saved = record(parseJson(response));
       announce(`Saved ${draft.name || draft.description || `the ${kind}`}`);
-      onSaved(text(kind === 'token' ? made.AccessorID : made.ID));
+      onSaved(text(kind === 'token' ? saved.AccessorID : saved.ID));
     } catch (error) {
       setFailure(error);
       setBusy(false);
@@ -74,8 +74,14 @@ export function AclForm({ kind, stored = {}, onSaved, onCancel }: AclFormProps) 
   return (
     <form class="acl-form" onSubmit={save}>
       <WriteFailure error={failure} />
-      {kind !== 'token' && <Line label="Name" value={draft.name} change={(name) => set({ name })} isNeeded />}
-      <Line label="Description" value={draft.description} change={(description) => set({ description })} />
+      {kind !== 'token' && (
+        <TextField label="Name" value={draft.name} change={(name) => set({ name })} isNeeded />
+      )}
+      <TextField
+        label="Description"
+        value={draft.description}
+        change={(description) => set({ description })}
+      />
       {kind === 'policy' ? (
         <div class="field">
           <label for="rules">Rules</label>
@@ -83,15 +89,17 @@ export function AclForm({ kind, stored = {}, onSaved, onCancel }: AclFormProps) 
         </div>
       ) : (
         <>
-          <Names of="policies" chosen={draft.policies} change={(policies) => set({ policies })} />
-          {kind === 'token' && <Names of="roles" chosen={draft.roles} change={(roles) => set({ roles })} />}
-          <Line
+          <NameSelect of="policies" chosen={draft.policies} change={(policies) => set({ policies })} />
+          {kind === 'token' && (
+            <NameSelect of="roles" chosen={draft.roles} change={(roles) => set({ roles })} />
+          )}
+          <TextField
             label="Service identities, comma-separated"
             value={draft.services}
             change={(services) => set({ services })}
           />
           {kind === 'token' && id === '' && (
-            <Line
+            <TextField
               label="Expires after, such as 8h (empty for no expiry)"
               value={draft.ttl}
               change={(ttl) => set({ ttl })}
@@ -122,14 +130,16 @@ interface Draft {
 }
 
 function bodyOf(kind: AclKind, stored: Fields, draft: Draft): Fields {
-  const kept = Object.fromEntries(KEPT.flatMap((name) => (name in stored ? [[name, stored[name]]] : [])));
+  const preserved = Object.fromEntries(
+    PRESERVED_FIELDS.flatMap((name) => (name in stored ? [[name, stored[name]]] : [])),
+  );
   const named = (names: readonly string[]) => names.map((Name) => ({ Name }));
   if (kind === 'policy')
-    return { ...kept, Name: draft.name, Description: draft.description, Rules: draft.rules };
+    return { ...preserved, Name: draft.name, Description: draft.description, Rules: draft.rules };
   const identities = records(stored.ServiceIdentities);
   const services = draft.services.split(',').flatMap((name) => name.trim() || []);
   return {
-    ...kept,
+    ...preserved,
     Description: draft.description,
     Policies: named(draft.policies),
     ServiceIdentities: services.map(
@@ -140,14 +150,14 @@ function bodyOf(kind: AclKind, stored: Fields, draft: Draft): Fields {
   };
 }
 
-interface LineProps {
+interface TextFieldProps {
   readonly label: string;
   readonly value: string;
   readonly change: (value: string) => void;
   readonly isNeeded?: boolean;
 }
 
-function Line({ label, value, change, isNeeded = false }: LineProps) {
+function TextField({ label, value, change, isNeeded = false }: TextFieldProps) {
   return (
     <label class="field">
       {label}
@@ -162,17 +172,17 @@ function Line({ label, value, change, isNeeded = false }: LineProps) {
   );
 }
 
-interface NamesProps {
+interface NameSelectProps {
   readonly of: 'policies' | 'roles';
   readonly chosen: readonly string[];
   readonly change: (chosen: readonly string[]) => void;
 }
 
 /** A multi-select for policy or role names. */
-function Names({ of, chosen, change }: NamesProps): ComponentChildren {
+function NameSelect({ of, chosen, change }: NameSelectProps): ComponentChildren {
   const { dc } = useScope();
-  const known = useLive({ path: `/v1/acl/${of}`, query: { dc } }, (answer) =>
-    (of === 'policies' ? readPolicies : readRoles)(parseJson(answer)).map(({ name }) => name),
+  const known = useLive({ path: `/v1/acl/${of}`, query: { dc } }, (response) =>
+    (of === 'policies' ? readPolicies : readRoles)(parseJson(response)).map(({ name }) => name),
   );
   const label = of === 'policies' ? 'Policies' : 'Roles';
   return (

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { type Address, addressPath, parseAddress } from './address.ts';
-import { type KvPlace, kvParts, kvPlace } from './kv-key.ts';
+import { type KvLocation, kvParts, parseKvLocation } from './kv-key.ts';
 
 test.each<[string, Address]>([
   ['', { dc: '', section: '', parts: [] }],
@@ -17,7 +17,7 @@ test('names with special characters round-trip through a path', () => {
   expect(parseAddress(addressPath('dc1', 'kv', ...parts))).toEqual({ dc: 'dc1', section: 'kv', parts });
 });
 
-test.each<KvPlace>([
+test.each<KvLocation>([
   { kind: 'folder', folder: '' },
   { kind: 'folder', folder: 'a b/ü/' },
   { kind: 'key', key: 'a/b?c' },
@@ -27,5 +27,5 @@ test.each<KvPlace>([
   { kind: 'new', folder: '' },
   { kind: 'new', folder: 'edit/create/' },
 ])('a KV location round-trips through a path: %o', (place) => {
-  expect(kvPlace(kvParts(place))).toEqual(place);
+  expect(parseKvLocation(kvParts(place))).toEqual(place);
 });

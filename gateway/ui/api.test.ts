@@ -69,19 +69,19 @@ test('rejects a response larger than maxBytes', async () => {
 
 test('times out if the server never responds', async () => {
   const { clock } = simulatedEnv(1);
-  const answer = createApi(() => '', clock)({ path: `${base}/silent` });
+  const result = createApi(() => '', clock)({ path: `${base}/silent` });
   clock.advance(120_000);
-  await expect(answer).rejects.toMatchObject({ name: 'ApiError', status: 0 });
+  await expect(result).rejects.toMatchObject({ name: 'ApiError', status: 0 });
 });
 
 test('an aborted request rejects with an abort error', async () => {
   const controller = new AbortController();
-  const answer = createApi(
+  const result = createApi(
     () => '',
     simulatedEnv(1).clock,
   )({ path: `${base}/silent`, signal: controller.signal });
   controller.abort();
-  await expect(answer).rejects.toMatchObject({ name: 'AbortError' });
+  await expect(result).rejects.toMatchObject({ name: 'AbortError' });
 });
 
 test('encodes query parameters', () => {
@@ -92,9 +92,9 @@ test('encodes query parameters', () => {
 });
 
 test('throws ApiError for a body that is not JSON', () => {
-  const answer = { isFound: true, text: '<html>', index: undefined, isLeaderKnown: true, isPartial: false };
-  expect(() => parseJson(answer)).toThrow(ApiError);
-  expect(parseJson({ ...answer, isFound: false })).toBeUndefined();
+  const result = { isFound: true, text: '<html>', index: undefined, isLeaderKnown: true, isPartial: false };
+  expect(() => parseJson(result)).toThrow(ApiError);
+  expect(parseJson({ ...result, isFound: false })).toBeUndefined();
 });
 
 describe('error explanations', () => {

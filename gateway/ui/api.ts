@@ -3,7 +3,7 @@
 import type { Clock } from '../../shared/env.ts';
 
 /** A response with status 200 or 404. Both describe the state of the requested resource. */
-export interface ApiAnswer {
+export interface ApiResponse {
   readonly isFound: boolean;
   readonly text: string;
   /** X-Consul-Index; undefined where the endpoint doesn't block. */
@@ -50,18 +50,26 @@ export interface ApiRequest {
 }
 
 /** @throws ApiError; DOMException `AbortError` when the signal fired */
-export type CallApi = (request: ApiRequest) => Promise<ApiAnswer>;
+export type CallApi = (request: ApiRequest) => Promise<ApiResponse>;
 
 /** Detects dead connections. Must exceed the wait time of every blocking query. */
-const PATIENCE_MS = 90_000;
+const DEFAULT_TIMEOUT_MS = 90_000;
 
 /** @param prefix the path that precedes `/v1/` */
 export function createApi(token: () => string, clock: Clock, prefix = ''): CallApi {
   return async (request) => {
-    const { answers, method = 'GET', path, query = {}, body, patienceMs = PATIENCE_MS, signal } = request;
-    const silence = new AbortController();
-    const timer = clock.setTimer(patienceMs, () => silence.abort());
-    const stop = () => silence.abort();
+    const {
+      answers,
+      method = 'GET',
+      path,
+      query = {},
+      body,
+      patienceMs = DEFAULT_TIMEOUT_MS,
+      signal,
+    } = request;
+    const controller = new AbortController();
+    const timer = clock.setTimer(patienceMs, () => controller.abort());
+    const stop = () => controller.abort();
     signal?.addEventListener('abort', stop);
     try {
       const response = await fetch(prefix + path + queryText(query), {
@@ -71,7 +79,7 @@ export function createApi(token: () => string, clock: Clock, prefix = ''): CallA
         cache: 'no-store',
         // Following a redirect would address a different resource than the requested one.
         redirect: 'error',
-        signal: silence.signal,
+        signal: controller.signal,
       });
       const text = await textOf(response, request.maxBytes);
       if (!response.ok && response.status !== 404 && response.status !== answers)
@@ -120,7 +128,7 @@ export function queryText(query: Query): string {
 }
 
 /** @throws ApiError if the body is not JSON, for example a proxy's error page */
-export function parseJson({ text, isFound }: ApiAnswer): unknown {
+export function parseJson({ text, isFound }: ApiResponse): unknown {
   if (!isFound) return undefined;
   try {
     return JSON.parse(text);
@@ -135,21 +143,21 @@ export interface Explanation {
   /** A token with more permissions may help. */
   readonly isAboutToken: boolean;
   /** The connection or the cluster has failed, so all pages are affected. */
-  readonly isEverywhere: boolean;
+  readonly isOutage: boolean;
 }
 
 /** Turns an API error into a title and advice for the user. */
 export function explain(error: ApiError): Explanation {
   const { status, message } = error;
   if (status === 0)
-    return everywhere('No response', 'The agent cannot be reached from this browser. Is it running?');
+    return outage('No response', 'The agent cannot be reached from this browser. Is it running?');
   if (/ACL support disabled/i.test(message)) return plain('ACLs are disabled', 'All requests are allowed.');
   if (/ACL not found/i.test(message))
     return aboutToken('Token not found', 'It may have been deleted or mistyped.');
   if (status === 403 || status === 401)
     return aboutToken('Permission denied', 'Set a token with the required permission.');
   if (/no cluster leader/i.test(message))
-    return everywhere('No cluster leader', 'The servers have not elected a leader.');
+    return outage('No cluster leader', 'The servers have not elected a leader.');
   if (status === 429 || status === 503)
     return plain('The agent is busy', 'It is temporarily rejecting requests.');
   if (status === 413) return plain('Too large', 'The agent does not accept values of this size.');
@@ -157,11 +165,11 @@ export function explain(error: ApiError): Explanation {
 }
 
 function plain(title: string, advice: string): Explanation {
-  return { title, advice, isAboutToken: false, isEverywhere: false };
+  return { title, advice, isAboutToken: false, isOutage: false };
 }
 
-function everywhere(title: string, advice: string): Explanation {
-  return { ...plain(title, advice), isEverywhere: true };
+function outage(title: string, advice: string): Explanation {
+  return { ...plain(title, advice), isOutage: true };
 }
 
 function aboutToken(title: string, advice: string): Explanation {

@@ -4,7 +4,7 @@ import { byName } from './format.ts';
 import type { FailingCheck, ServiceRow } from './model.ts';
 
 export interface Cause {
-  /** `alike` groups several services whose checks fail with the same output. */
+  /** `byFailure` groups several services whose checks fail with the same output. */
   readonly kind: 'node' | 'service' | 'alike';
   /** The node or service name. */
   readonly name: string;
@@ -19,7 +19,7 @@ export interface Cause {
 }
 
 /** The minimum number of services with the same failure that form one cause. */
-const ALIKE = 2;
+const MIN_GROUP_SIZE = 2;
 
 /** Returns the causes, sorted by the number of affected services, descending. */
 export function causesOf(checks: readonly FailingCheck[], services: readonly ServiceRow[]): Cause[] {
@@ -44,7 +44,7 @@ export function causesOf(checks: readonly FailingCheck[], services: readonly Ser
       ...mostCommon(failed),
     };
   });
-  const alike = Map.groupBy(ofServices, ({ check, output }) => `${check}\n${output}`);
+  const byFailure = Map.groupBy(ofServices, ({ check, output }) => `${check}\n${output}`);
   return [
     ...[...nodes].map(
       ([name, failed]): Cause => ({
@@ -56,15 +56,15 @@ export function causesOf(checks: readonly FailingCheck[], services: readonly Ser
         ...mostCommon(failed),
       }),
     ),
-    ...[...alike.values()].flatMap((same): Cause[] => {
+    ...[...byFailure.values()].flatMap((same): Cause[] => {
       const [first] = same;
-      if (first === undefined || same.length < ALIKE || first.output === '') return same;
+      if (first === undefined || same.length < MIN_GROUP_SIZE || first.output === '') return same;
       return [
         {
           ...first,
           kind: 'alike',
           name: '',
-          services: same.flatMap((cause) => cause.services).sort(byShare),
+          services: same.flatMap((cause) => cause.services).sort(byHealthyFraction),
           checks: same.flatMap((cause) => cause.checks),
         },
       ];
@@ -77,14 +77,14 @@ export function servicesOn(node: string, services: readonly ServiceRow[]): Servi
 }
 
 /** Sorts by the fraction of healthy instances, ascending. */
-function byShare(a: ServiceRow, b: ServiceRow): number {
+function byHealthyFraction(a: ServiceRow, b: ServiceRow): number {
   return a.healthy / a.instances - b.healthy / b.instances;
 }
 
 function mostCommon(checks: readonly FailingCheck[]): Pick<Cause, 'check' | 'output'> {
   const groups = [...Map.groupBy(checks, ({ name, output }) => `${name}\n${firstLine(output)}`)];
-  const [most] = groups.sort(([, a], [, b]) => b.length - a.length);
-  const [check = '', output = ''] = most?.[0].split('\n') ?? [];
+  const [largest] = groups.sort(([, a], [, b]) => b.length - a.length);
+  const [check = '', output = ''] = largest?.[0].split('\n') ?? [];
   return { check, output };
 }
 

@@ -2,19 +2,19 @@
 
 import { describeHistoryEntry } from '../../shared/history-words.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
-import { type ApiAnswer, parseJson } from './api.ts';
+import { type ApiResponse, parseJson } from './api.ts';
 import { kvParts } from './kv-key.ts';
 import { checkStatus, StatusBadge, StatusIcon } from './parts.tsx';
 import { useLive, useScope } from './scope.ts';
 import { type Column, Table } from './table.tsx';
 
 /** Parses history entries, newest first. Empty if the servers have no history. */
-export function readChanges(answer: ApiAnswer): HistoryEntry[] {
-  const json = parseJson(answer);
+export function readChanges(response: ApiResponse): HistoryEntry[] {
+  const json = parseJson(response);
   return Array.isArray(json) ? json : [];
 }
 
-const LAST = 8;
+const RECENT_LIMIT = 8;
 
 /**
  * Shows the latest changes that match a `/v1/history` filter such as `{ service: 'web' }`, if there are any.
@@ -22,7 +22,7 @@ const LAST = 8;
 export function LastChanges({ of }: { of: Readonly<Record<string, string>> }) {
   const { dc, href } = useScope();
   const changes =
-    useLive({ path: '/v1/history', query: { dc, ...of, limit: LAST } }, readChanges).value ?? [];
+    useLive({ path: '/v1/history', query: { dc, ...of, limit: RECENT_LIMIT } }, readChanges).value ?? [];
   if (changes.length === 0) return null;
   return (
     <>
@@ -42,7 +42,7 @@ export interface ChangesProps {
 
 export function Changes({ caption, items }: ChangesProps) {
   const columns: readonly Column<HistoryEntry>[] = [
-    { title: 'Time', width: '120px', cell: ({ Time }) => <At time={Time} /> },
+    { title: 'Time', width: '120px', cell: ({ Time }) => <Timestamp time={Time} /> },
     { title: 'Subject', width: '28%', class: 'what', cell: (entry) => <Subject {...entry} /> },
     {
       title: 'Change',
@@ -77,7 +77,7 @@ function statusOf({ Kind, To = 'passing' }: HistoryEntry) {
 }
 
 /** A timestamp. Includes the date unless it is today. */
-function At({ time }: { time: string }) {
+function Timestamp({ time }: { time: string }) {
   const { clock } = useScope();
   const at = new Date(time);
   const isToday = at.toDateString() === new Date(clock.nowMs()).toDateString();

@@ -16,14 +16,14 @@ export interface ServerRow {
   /** Replication lag in log entries. */
   readonly behind: number;
   /** Time since the last contact with the leader, as a Go duration. Empty if the server is unreachable. */
-  readonly heard: string;
+  readonly lastContact: string;
 }
 
 export interface ServersHealth {
   readonly servers: readonly ServerRow[];
   readonly term: number;
   /** How many more servers can fail without losing quorum. */
-  readonly tolerated: number;
+  readonly failureTolerance: number;
 }
 
 /** Parses a `/v1/operator/autopilot/health` response. The leader comes first. */
@@ -34,12 +34,12 @@ export function readServersHealth(json: unknown): ServersHealth {
   const servers = rows
     .map((row) => readServer(row, number(leader.LastIndex)))
     .sort((a, b) => Number(b.isLeader) - Number(a.isLeader) || byName(a.name, b.name));
-  return { servers, term: number(leader.LastTerm), tolerated: number(report.FailureTolerance) };
+  return { servers, term: number(leader.LastTerm), failureTolerance: number(report.FailureTolerance) };
 }
 
 function readServer(row: Fields, leaderIndex: number): ServerRow {
   const lastIndex = number(row.LastIndex);
-  const heard = text(row.LastContact);
+  const lastContact = text(row.LastContact);
   return {
     id: text(row.ID),
     name: text(row.Name) || text(row.Address),
@@ -50,7 +50,7 @@ function readServer(row: Fields, leaderIndex: number): ServerRow {
     sinceMs: Date.parse(text(row.StableSince)) || 0,
     lastIndex,
     behind: Math.max(0, leaderIndex - lastIndex),
-    heard: heard.startsWith('-') ? '' : heard.replace(/\.\d+/, ''),
+    lastContact: lastContact.startsWith('-') ? '' : lastContact.replace(/\.\d+/, ''),
   };
 }
 
@@ -103,7 +103,7 @@ export function memberStatus({ state }: Member): Status {
  * Seconds until the agent's earliest certificate expiry, from `/v1/agent/metrics`. Undefined without
  * certificates.
  */
-export function readCertificateLeft(json: unknown): number | undefined {
+export function readCertificateExpiry(json: unknown): number | undefined {
   const gauges = records(record(json).Gauges);
   const gauge = gauges.find(({ Name }) => text(Name).endsWith('.agent.tls.cert.expiry'));
   return gauge && number(gauge.Value);

@@ -1,10 +1,10 @@
 /** A text area with line numbers and syntax highlighting. */
 
-import { partsOf } from './highlight.ts';
+import { tokenizeLine } from './highlight.ts';
 
 /** Longer texts are not highlighted, because every keystroke renders the whole text again. */
-const MOST_CHARACTERS = 100_000;
-const MOST_LINES = 1500;
+const MAX_CHARACTERS = 100_000;
+const MAX_LINES = 1500;
 
 export interface CodeFieldProps {
   readonly id: string;
@@ -17,15 +17,15 @@ export interface CodeFieldProps {
  * copy determines their size.
  */
 export function CodeField({ id, text, change }: CodeFieldProps) {
-  const lines = text.length > MOST_CHARACTERS ? [] : text.split('\n');
-  const isDrawn = lines.length > 0 && lines.length <= MOST_LINES;
+  const lines = text.length > MAX_CHARACTERS ? [] : text.split('\n');
+  const isHighlighted = lines.length > 0 && lines.length <= MAX_LINES;
   return (
-    <div class={isDrawn ? 'code' : 'code long'}>
-      {isDrawn && (
+    <div class={isHighlighted ? 'code' : 'code long'}>
+      {isHighlighted && (
         <pre aria-hidden="true">
           {lines.map((line, i) => (
             <span key={i} class="code-line">
-              {partsOf(line).map(({ kind, text: part }) =>
+              {tokenizeLine(line).map(({ kind, text: part }) =>
                 kind === undefined ? part : <span class={`code-${kind}`}>{part}</span>,
               )}
               {'\n'}

@@ -6,22 +6,22 @@ import { span } from './format.ts';
 import { useLive, useNow, useScope } from './scope.ts';
 
 /** Interval plus timeout is under 3 s, which bounds the time until the banner appears. */
-const LOOK = { everyMs: 1000, patienceMs: 1900 };
+const POLLING = { everyMs: 1000, patienceMs: 1900 };
 
 export function Connection() {
   const { clock } = useScope();
-  const leader = useLive({ path: '/v1/status/leader', ...LOOK }, parseJson);
+  const leader = useLive({ path: '/v1/status/leader', ...POLLING }, parseJson);
   const goodAtMs = useRef(clock.nowMs());
   const isGood = leader.error === undefined && leader.value !== '';
   if (isGood) goodAtMs.current = clock.nowMs();
   return isGood ? null : (
-    <Trouble sinceMs={goodAtMs.current}>
+    <OutageBanner sinceMs={goodAtMs.current}>
       {leader.error === undefined ? 'The cluster has no leader.' : 'No response from the agent.'}
-    </Trouble>
+    </OutageBanner>
   );
 }
 
-function Trouble({ sinceMs, children }: { sinceMs: number; children: string }) {
+function OutageBanner({ sinceMs, children }: { sinceMs: number; children: string }) {
   const nowMs = useNow(1000);
   return (
     <p class="trouble" role="alert">

@@ -19,7 +19,9 @@ export function Copy({ text: given, children = given, isSecret = false, document
   const text = documentName ? given : given.replace(/\p{Cc}/gu, ' ');
   const shown = isSecret ? 'the secret' : (documentName ?? text);
   const onClick = async () => {
-    announce((await copied(text)) ? `Copied: ${shown}` : `The browser refused to copy. Here it is: ${text}`);
+    announce(
+      (await copyToClipboard(text)) ? `Copied: ${shown}` : `The browser refused to copy. Here it is: ${text}`,
+    );
   };
   return (
     <button
@@ -33,7 +35,7 @@ export function Copy({ text: given, children = given, isSecret = false, document
   );
 }
 
-async function copied(text: string): Promise<boolean> {
+async function copyToClipboard(text: string): Promise<boolean> {
   // The Clipboard API is only available in secure contexts (HTTPS or localhost).
   if (navigator.clipboard !== undefined)
     return navigator.clipboard.writeText(text).then(

@@ -2,12 +2,12 @@
 
 import type { ComponentChildren } from 'preact';
 import { useId, useLayoutEffect, useRef } from 'preact/hooks';
-import type { Question } from './scope.ts';
+import type { Confirmation } from './scope.ts';
 
 export interface DialogProps {
   readonly title: string;
   /** Called after the dialog has closed and restored focus, with the button's `value` ('' for Escape). */
-  readonly onClose: (answer: string, form: FormData) => void;
+  readonly onClose: (choice: string, form: FormData) => void;
   readonly children: ComponentChildren;
 }
 
@@ -44,10 +44,10 @@ export function TokenDialog({ token, save, close }: TokenDialogProps) {
   return (
     <Dialog
       title="ACL token"
-      onClose={(answer, form) => {
+      onClose={(choice, form) => {
         close();
-        if (answer === 'use') save(String(form.get('token') ?? '').trim());
-        if (answer === 'forget') save('');
+        if (choice === 'use') save(String(form.get('token') ?? '').trim());
+        if (choice === 'forget') save('');
       }}
     >
       <div class="field">
@@ -82,13 +82,19 @@ export function TokenDialog({ token, save, close }: TokenDialogProps) {
   );
 }
 
-export function QuestionDialog({ title, text, verb, act, close }: Question & { readonly close: () => void }) {
+export function ConfirmationDialog({
+  title,
+  text,
+  verb,
+  act,
+  close,
+}: Confirmation & { readonly close: () => void }) {
   return (
     <Dialog
       title={title}
-      onClose={(answer) => {
+      onClose={(choice) => {
         close();
-        if (answer === 'yes') act();
+        if (choice === 'yes') act();
       }}
     >
       <p>{text}</p>

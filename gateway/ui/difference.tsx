@@ -1,13 +1,13 @@
 /** Renders a line diff of two texts. */
 
 import { useMemo } from 'preact/hooks';
-import { counted } from './format.ts';
+import { pluralize } from './format.ts';
 import { Scroll } from './scroll.tsx';
 import { hunksBetween, type Line } from './text-difference.ts';
 
-const MOST_LINES = 400;
+const MAX_LINES = 400;
 /** Longer lines are truncated to this length, starting shortly before the first difference. */
-const MOST_CHARACTERS = 240;
+const MAX_CHARACTERS = 240;
 const CHARACTERS_BEFORE = 60;
 
 export function Difference({ label, before, after }: { label: string; before: string; after: string }) {
@@ -15,13 +15,13 @@ export function Difference({ label, before, after }: { label: string; before: st
   if (hunks === undefined) return <p class="quiet">Too many changes to show.</p>;
   if (hunks.length === 0) return null;
   const lines = hunks.flat().length;
-  let room = MOST_LINES;
+  let remainingLines = MAX_LINES;
   return (
     <Scroll label={label}>
       <table class="difference">
         {hunks.map((hunk) => {
-          const shown = hunk.slice(0, Math.max(0, room));
-          room -= hunk.length;
+          const shown = hunk.slice(0, Math.max(0, remainingLines));
+          remainingLines -= hunk.length;
           return (
             <tbody key={`${hunk[0]?.sign}${hunk[0]?.number}`}>
               {shown.map((line) => (
@@ -31,7 +31,7 @@ export function Difference({ label, before, after }: { label: string; before: st
           );
         })}
       </table>
-      {lines > MOST_LINES && <p class="quiet">{counted(lines - MOST_LINES, 'more line')}</p>}
+      {lines > MAX_LINES && <p class="quiet">{pluralize(lines - MAX_LINES, 'more line')}</p>}
     </Scroll>
   );
 }
@@ -39,8 +39,8 @@ export function Difference({ label, before, after }: { label: string; before: st
 const WORDS = { '+': 'new', '-': 'old', ' ': '' } as const;
 
 function DifferenceLine({ line: { sign, number, text, from, to } }: { line: Line }) {
-  const start = text.length > MOST_CHARACTERS ? Math.max(0, from - CHARACTERS_BEFORE) : 0;
-  const end = start + MOST_CHARACTERS;
+  const start = text.length > MAX_CHARACTERS ? Math.max(0, from - CHARACTERS_BEFORE) : 0;
+  const end = start + MAX_CHARACTERS;
   return (
     <tr class={WORDS[sign]}>
       <td class="number">{number}</td>

@@ -2,7 +2,7 @@
 
 import { useState } from 'preact/hooks';
 import { useScope } from './scope.ts';
-import { reasonOf } from './why.tsx';
+import { explainPermission } from './why.tsx';
 
 const RESOURCES = [
   'service',
@@ -19,37 +19,42 @@ const RESOURCES = [
   'mesh',
 ];
 /** Resources whose rules take no name. */
-const SINGLE = ['operator', 'acl', 'keyring', 'mesh'];
+const UNNAMED_RESOURCES = ['operator', 'acl', 'keyring', 'mesh'];
 
 /** @param accessor accessor ID of the token to check; defaults to the current token */
 export function Explain({ accessor }: { accessor?: string }) {
   const { call } = useScope();
-  const [right, setRight] = useState({ Resource: 'service', Access: 'read', Segment: '' });
-  const [answer, setAnswer] = useState('');
-  const change = (part: Partial<typeof right>) => {
-    setRight({ ...right, ...part });
-    setAnswer('');
+  const [permission, setPermission] = useState({ Resource: 'service', Access: 'read', Segment: '' });
+  const [explanation, setExplanation] = useState('');
+  const change = (part: Partial<typeof permission>) => {
+    setPermission({ ...permission, ...part });
+    setExplanation('');
   };
-  const ask = async (event: SubmitEvent) => {
+  const submit = async (event: SubmitEvent) => {
     event.preventDefault();
-    const isSingle = SINGLE.includes(right.Resource);
-    setAnswer(await reasonOf(call, isSingle ? { ...right, Segment: '' } : right, accessor));
+    const isUnnamed = UNNAMED_RESOURCES.includes(permission.Resource);
+    setExplanation(
+      await explainPermission(call, isUnnamed ? { ...permission, Segment: '' } : permission, accessor),
+    );
   };
   return (
-    <form class="explain" onSubmit={ask}>
+    <form class="explain" onSubmit={submit}>
       <div class="controls">
         <label>
           <span class="unseen">Access</span>
-          <select value={right.Access} onChange={(event) => change({ Access: event.currentTarget.value })}>
+          <select
+            value={permission.Access}
+            onChange={(event) => change({ Access: event.currentTarget.value })}
+          >
             <option value="read">Read</option>
             <option value="write">Write</option>
-            {right.Resource === 'key' && <option value="list">List</option>}
+            {permission.Resource === 'key' && <option value="list">List</option>}
           </select>
         </label>
         <label>
           <span class="unseen">Resource</span>
           <select
-            value={right.Resource}
+            value={permission.Resource}
             onChange={(event) => change({ Resource: event.currentTarget.value, Access: 'read' })}
           >
             {RESOURCES.map((each) => (
@@ -57,24 +62,24 @@ export function Explain({ accessor }: { accessor?: string }) {
             ))}
           </select>
         </label>
-        {!SINGLE.includes(right.Resource) && (
+        {!UNNAMED_RESOURCES.includes(permission.Resource) && (
           <label class="grow">
             <span class="unseen">Name</span>
             <input
               name="name"
-              placeholder={`Name of a ${right.Resource}`}
+              placeholder={`Name of a ${permission.Resource}`}
               autocomplete="off"
               spellcheck={false}
-              value={right.Segment}
+              value={permission.Segment}
               onInput={(event) => change({ Segment: event.currentTarget.value })}
             />
           </label>
         )}
         <button type="submit">Check</button>
       </div>
-      {answer !== '' && (
+      {explanation !== '' && (
         <div role="status">
-          <pre>{answer}</pre>
+          <pre>{explanation}</pre>
         </div>
       )}
     </form>

@@ -2,7 +2,7 @@
 
 import type { ComponentChildren } from 'preact';
 import { matchesFilter, type Searchable } from './filter.ts';
-import { counted, numbers, STATUSES, type Status } from './format.ts';
+import { numbers, pluralize, STATUSES, type Status } from './format.ts';
 import { EmptyState } from './parts.tsx';
 import { useScope } from './scope.ts';
 
@@ -41,7 +41,7 @@ export function FilteredList<T>({
   );
   const first = items[0];
   const fields = first === undefined ? [] : Object.keys(search(first));
-  const all = counted(items.length, ...noun);
+  const all = pluralize(items.length, ...noun);
   return (
     <>
       <search class="controls">

@@ -3,11 +3,11 @@ import { bestMatches, matchesFilter } from './filter.ts';
 import {
   byName,
   byteSize,
-  counted,
   countStatuses,
   hostPort,
+  pluralize,
   seconds,
-  shellWord,
+  shellQuote,
   span,
   worstStatus,
 } from './format.ts';
@@ -28,12 +28,12 @@ test('an unknown state counts as critical', () => {
 });
 
 test('formats numbers with their units', () => {
-  expect([counted(0, 'node'), counted(1, 'node'), counted(1200, 'node')]).toEqual([
+  expect([pluralize(0, 'node'), pluralize(1, 'node'), pluralize(1200, 'node')]).toEqual([
     '0 nodes',
     '1 node',
     '1,200 nodes',
   ]);
-  expect(counted(2, 'entry', 'entries')).toBe('2 entries');
+  expect(pluralize(2, 'entry', 'entries')).toBe('2 entries');
   expect([0, 1, 1023, 1024, 1536, 524_288, 1_048_576].map(byteSize)).toEqual([
     '0 bytes',
     '1 byte',
@@ -57,8 +57,8 @@ test('sorts names in natural order', () => {
 });
 
 test('quotes shell arguments', () => {
-  expect(shellWord('http://h:1/v1/kv/a')).toBe('http://h:1/v1/kv/a');
-  expect(shellWord("it's $HOME")).toBe("'it'\\''s $HOME'");
+  expect(shellQuote('http://h:1/v1/kv/a')).toBe('http://h:1/v1/kv/a');
+  expect(shellQuote("it's $HOME")).toBe("'it'\\''s $HOME'");
 });
 
 test('a filter requires every word and honours field prefixes', () => {

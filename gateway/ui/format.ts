@@ -32,13 +32,13 @@ export function countStatuses(statuses: readonly string[]): HealthCounts {
 export const numbers = new Intl.NumberFormat('en');
 
 /** `1 node`, `2 nodes`, `1,200 nodes`. */
-export function counted(count: number, one: string, many = `${one}s`): string {
+export function pluralize(count: number, one: string, many = `${one}s`): string {
   return `${numbers.format(count)} ${count === 1 ? one : many}`;
 }
 
 /** `0 bytes`, `12 bytes`, `1.5 KiB`, `512 KiB`. */
 export function byteSize(bytes: number): string {
-  if (bytes < 1024) return counted(bytes, 'byte');
+  if (bytes < 1024) return pluralize(bytes, 'byte');
   const [unit, size] = bytes < 1024 ** 2 ? ['KiB', bytes / 1024] : ['MiB', bytes / 1024 ** 2];
   return `${Number(size.toFixed(size < 10 ? 1 : 0))} ${unit}`;
 }
@@ -75,6 +75,6 @@ export function byName(a: string, b: string): number {
 }
 
 /** Quotes a shell argument if necessary. */
-export function shellWord(text: string): string {
+export function shellQuote(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

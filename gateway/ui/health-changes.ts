@@ -30,8 +30,8 @@ const LIMIT = 1000;
 export function useHealthChanges(state: unknown): HealthChanges | undefined {
   const { dc } = useScope();
   const query = { dc, kind: ['health', 'service'], limit: LIMIT };
-  const live = useLive({ path: '/v1/history', query }, (answer) =>
-    answer.isFound ? healthChanges(readChanges(parseJson(answer))) : undefined,
+  const live = useLive({ path: '/v1/history', query }, (response) =>
+    response.isFound ? healthChanges(readChanges(parseJson(response))) : undefined,
   );
   const shown = useRef(state);
   useEffect(() => {

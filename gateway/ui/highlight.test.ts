@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { partsOf } from './highlight.ts';
+import { tokenizeLine } from './highlight.ts';
 
 /** Wraps highlighted tokens in markers, for example `<key>`. */
 const marked = (line: string) =>
-  partsOf(line)
+  tokenizeLine(line)
     .map(({ kind, text }) => (kind === undefined ? text : `<${kind} ${text}>`))
     .join('');
 
@@ -19,7 +19,7 @@ test.each([
 ])('%s', (line, expected) => {
   expect(marked(line)).toBe(expected);
   expect(
-    partsOf(line)
+    tokenizeLine(line)
       .map(({ text }) => text)
       .join(''),
   ).toBe(line);

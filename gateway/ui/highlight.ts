@@ -19,7 +19,7 @@ const PARTS = new RegExp(
 );
 
 /** @param line one line without its terminator */
-export function partsOf(line: string): Part[] {
+export function tokenizeLine(line: string): Part[] {
   const parts: Part[] = [];
   let at = 0;
   for (const { index, groups, 0: text } of line.matchAll(PARTS)) {

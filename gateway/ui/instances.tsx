@@ -4,7 +4,7 @@ import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { Copy } from './copy.tsx';
 import { FilteredList } from './filtered-list.tsx';
-import { counted, hostPort, severity, worstStatus } from './format.ts';
+import { hostPort, pluralize, severity, worstStatus } from './format.ts';
 import { type HealthChanges, type Onset, useHealthChanges } from './health-changes.ts';
 import { type Check, healthOf, type Instance } from './model.ts';
 import { checkStatus, Facts, Since, StatusIcon, Tags } from './parts.tsx';
@@ -71,7 +71,7 @@ function InstanceRow({ instance, changes, children }: InstanceRowProps) {
           {tags.length > 0 ? <Tags tags={tags} /> : <span />}
           {passing.length + meta.length > 0 && (
             <button class="plain" type="button" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
-              {passing.length === 0 ? 'metadata' : counted(passing.length, 'passing check')}
+              {passing.length === 0 ? 'metadata' : pluralize(passing.length, 'passing check')}
             </button>
           )}
         </div>
@@ -113,10 +113,10 @@ interface CheckLineProps {
 /** Renders a check. A passing check takes a single line. */
 function CheckLine({ check, of, onset }: CheckLineProps) {
   const { id, name, node, status, type, interval, notes, output, serviceId } = check;
-  const whose = serviceId === '' ? 'node check' : 'sidecar check';
+  const owner = serviceId === '' ? 'node check' : 'sidecar check';
   const isFailing = status !== 'passing';
   const facts = [
-    serviceId !== of && whose,
+    serviceId !== of && owner,
     type,
     interval && `every ${interval}`,
     notes,

@@ -2,13 +2,13 @@
  * Editor state for a KV entry that can change concurrently. Neither local edits nor remote writes are lost.
  */
 
-import { base64FromBytes, bytesFromForm, flagsProblem, formFromBytes, type ValueForm } from './kv-value.ts';
+import { base64FromBytes, bytesFromForm, flagsProblem, formFromBytes, type ValueFormat } from './kv-value.ts';
 import type { KvEntry } from './model.ts';
-import { combined } from './text-difference.ts';
+import { mergeTexts } from './text-difference.ts';
 
 /** The contents of the form fields. */
 export interface Draft {
-  readonly form: ValueForm;
+  readonly form: ValueFormat;
   readonly text: string;
   /** A decimal string. */
   readonly flags: string;
@@ -38,7 +38,7 @@ const NO_ENTRY: KvEntry = { key: '', value: '', modifyIndex: 0, createIndex: 0, 
 
 /** Represents a stored value in the first format that is lossless for it. */
 export function storedOf(entry: KvEntry, bytes: Uint8Array, flags: string): Stored {
-  const inForm = (form: ValueForm): Draft | undefined => {
+  const inForm = (form: ValueFormat): Draft | undefined => {
     const text = formFromBytes(form, bytes);
     return text === undefined ? undefined : { form, text, flags };
   };
@@ -49,7 +49,7 @@ export function storedOf(entry: KvEntry, bytes: Uint8Array, flags: string): Stor
 }
 
 /** The state of a key that does not exist. */
-export const NOTHING = storedOf(NO_ENTRY, new Uint8Array(), '0');
+export const MISSING_KEY = storedOf(NO_ENTRY, new Uint8Array(), '0');
 
 export function checkDraft({ form, text, flags }: Draft): CheckedDraft {
   const problem = flagsProblem(flags);
@@ -62,7 +62,7 @@ export function checkDraft({ form, text, flags }: Draft): CheckedDraft {
 }
 
 /** Converts a draft to another format. Returns undefined if the conversion would be lossy. */
-export function convertDraft(draft: Draft, form: ValueForm): Draft | undefined {
+export function convertDraft(draft: Draft, form: ValueFormat): Draft | undefined {
   const checked = checkDraft({ ...draft, flags: '0' });
   const text = 'problem' in checked ? undefined : formFromBytes(form, checked.bytes);
   return text === undefined ? undefined : { ...draft, form, text };
@@ -101,10 +101,10 @@ export function follow(editing: Editing | undefined, latest: Stored): Editing {
  * Merges local and remote changes. Returns undefined on a conflict or if the merge would not change the
  * draft.
  */
-export function combinedDraft({ base, draft }: Editing, latest: Stored): Draft | undefined {
+export function mergedDraft({ base, draft }: Editing, latest: Stored): Draft | undefined {
   if (draft.form !== base.draft.form || draft.form !== latest.draft.form || draft.form === 'base64')
     return undefined;
-  const text = combined(base.draft.text, latest.draft.text, draft.text);
+  const text = mergeTexts(base.draft.text, latest.draft.text, draft.text);
   const flags = draft.flags === base.draft.flags ? latest.draft.flags : draft.flags;
   return text === undefined || (text === draft.text && flags === draft.flags)
     ? undefined

@@ -4,11 +4,11 @@ import type { ComponentChildren } from 'preact';
 import { CodeField } from './code-field.tsx';
 import { byteSize } from './format.ts';
 import { checkDraft, convertDraft, type Draft } from './kv-editing.ts';
-import { hexDump, jsonProblem, type ValueForm } from './kv-value.ts';
+import { hexDump, jsonProblem, type ValueFormat } from './kv-value.ts';
 import { Scroll } from './scroll.tsx';
 
 const DUMP_BYTES = 4096;
-const FORMS: Readonly<Record<ValueForm, string>> = {
+const FORMS: Readonly<Record<ValueFormat, string>> = {
   json: 'Minified JSON',
   text: 'Text',
   crlf: 'Text with CRLF',

@@ -37,14 +37,14 @@ export function splitListing(keys: readonly string[], folder: string): { folders
 }
 
 /** The target of a URL below `kv`. */
-export type KvPlace =
+export type KvLocation =
   /** `folder` is empty or ends with a slash. */
   | { readonly kind: 'folder'; readonly folder: string }
   | { readonly kind: 'new'; readonly folder: string }
   | { readonly kind: 'key'; readonly key: string };
 
 /** Parses a URL below `kv`. Only the final `/edit` is removed, because a key can itself end with `/edit`. */
-export function kvPlace(parts: readonly string[]): KvPlace {
+export function parseKvLocation(parts: readonly string[]): KvLocation {
   const rest = parts.join('/');
   if (rest === '' || rest.endsWith('/')) return { kind: 'folder', folder: rest };
   if (rest.endsWith('/edit')) return { kind: 'key', key: rest.slice(0, -'/edit'.length) };
@@ -53,8 +53,8 @@ export function kvPlace(parts: readonly string[]): KvPlace {
   return { kind: 'key', key: rest };
 }
 
-/** The inverse of `kvPlace`. */
-export function kvParts(place: KvPlace): string[] {
+/** The inverse of `parseKvLocation`. */
+export function kvParts(place: KvLocation): string[] {
   if (place.kind === 'key') return [...place.key.split('/'), 'edit'];
   const parts = place.folder.split('/');
   return place.kind === 'new' ? [...parts.slice(0, -1), 'create'] : parts;

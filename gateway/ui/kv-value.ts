@@ -4,10 +4,10 @@
  * The editing format of a value. `json` is shown indented and stored minified. `crlf` is text with Windows
  * line endings, which a text area would normalize.
  */
-export type ValueForm = 'json' | 'text' | 'crlf' | 'base64';
+export type ValueFormat = 'json' | 'text' | 'crlf' | 'base64';
 
 const CHUNK_BYTES = 8192;
-const BYTES_A_ROW = 16;
+const BYTES_PER_ROW = 16;
 const strictText = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** @throws Error with a user-facing message if the text is not valid base64 */
@@ -32,7 +32,7 @@ export function base64FromBytes(bytes: Uint8Array): string {
  * valid UTF-8 without control characters other than tab and line feed, because a text area does not preserve
  * them.
  */
-export function formFromBytes(form: ValueForm, bytes: Uint8Array): string | undefined {
+export function formFromBytes(form: ValueFormat, bytes: Uint8Array): string | undefined {
   if (form === 'base64') return base64FromBytes(bytes);
   try {
     const decoded = strictText.decode(bytes);
@@ -48,12 +48,12 @@ export function formFromBytes(form: ValueForm, bytes: Uint8Array): string | unde
 }
 
 /** @throws Error with a user-facing message if the text is invalid in this format */
-export function bytesFromForm(form: ValueForm, text: string): Uint8Array<ArrayBuffer> {
+export function bytesFromForm(form: ValueFormat, text: string): Uint8Array<ArrayBuffer> {
   if (form === 'base64') return bytesFromBase64(text);
   if (form === 'json') {
     const problem = jsonProblem(text);
     if (problem !== undefined) throw new Error(`Invalid JSON: ${problem}`);
-    return new TextEncoder().encode(onOneLine(text));
+    return new TextEncoder().encode(minify(text));
   }
   return new TextEncoder().encode(form === 'crlf' ? text.replaceAll('\n', '\r\n') : text);
 }
@@ -74,7 +74,7 @@ export function jsonProblem(text: string): string | undefined {
  */
 const [SHORT_JSON, LONG_JSON] = [60, 100_000];
 /** Caps the indentation, so that deeply nested JSON cannot exhaust memory with spaces. */
-const MOST_LEVELS = 20;
+const MAX_INDENT_LEVELS = 20;
 
 function isOneLineJson(text: string): boolean {
   return (
@@ -82,19 +82,19 @@ function isOneLineJson(text: string): boolean {
     text.length < LONG_JSON &&
     /^[{[]/.test(text) &&
     jsonProblem(text) === undefined &&
-    onOneLine(text) === text
+    minify(text) === text
   );
 }
 
 /** Minifies JSON without parsing it, which would round large numbers. */
-function onOneLine(json: string): string {
+function minify(json: string): string {
   return json.replace(/("(?:[^"\\]|\\.)*")|\s+/g, '$1');
 }
 
 /** @param json minified JSON */
 function indented(json: string): string {
   let depth = 0;
-  const lineStart = () => `\n${'  '.repeat(Math.min(depth, MOST_LEVELS))}`;
+  const lineStart = () => `\n${'  '.repeat(Math.min(depth, MAX_INDENT_LEVELS))}`;
   return json.replace(/"(?:[^"\\]|\\.)*"|\{\}|\[\]|[{}[\],:]/g, (token) => {
     if (token === ':') return ': ';
     if (token === ',') return token + lineStart();
@@ -109,12 +109,12 @@ function indented(json: string): string {
 export function hexDump(bytes: Uint8Array, limit: number): string {
   const rows: string[] = [];
   const shown = bytes.subarray(0, limit);
-  for (let at = 0; at < shown.length; at += BYTES_A_ROW) {
-    const row = [...shown.subarray(at, at + BYTES_A_ROW)];
+  for (let at = 0; at < shown.length; at += BYTES_PER_ROW) {
+    const row = [...shown.subarray(at, at + BYTES_PER_ROW)];
     const hex = row.map((byte) => byte.toString(16).padStart(2, '0')).join(' ');
     const printable = row.map((byte) => (byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : '.'));
     rows.push(
-      `${at.toString(16).padStart(6, '0')}  ${hex.padEnd(BYTES_A_ROW * 3 - 1)}  ${printable.join('')}`,
+      `${at.toString(16).padStart(6, '0')}  ${hex.padEnd(BYTES_PER_ROW * 3 - 1)}  ${printable.join('')}`,
     );
   }
   return rows.join('\n');
@@ -124,8 +124,8 @@ export function hexDump(bytes: Uint8Array, limit: number): string {
  * Validates flags. They are 64-bit integers and stay strings, because a JavaScript number would round them.
  */
 export function flagsProblem(text: string): string | undefined {
-  const isFine = /^\d{1,20}$/.test(text) && BigInt(text) <= 0xffff_ffff_ffff_ffffn;
-  return isFine ? undefined : 'Flags must be an integer from 0 to 18446744073709551615.';
+  const isValid = /^\d{1,20}$/.test(text) && BigInt(text) <= 0xffff_ffff_ffff_ffffn;
+  return isValid ? undefined : 'Flags must be an integer from 0 to 18446744073709551615.';
 }
 
 /**

@@ -3,10 +3,10 @@
 import { useMemo, useState } from 'preact/hooks';
 import type { KvVersion, KvVersions } from '../../shared/model/kv-versions.ts';
 import { parseUint64Json } from '../../shared/uint64-json.ts';
-import { type ApiAnswer, parseJson } from './api.ts';
+import { type ApiResponse, parseJson } from './api.ts';
 import { Difference } from './difference.tsx';
-import { counted } from './format.ts';
-import { NOTHING, type Stored, storedOf } from './kv-editing.ts';
+import { pluralize } from './format.ts';
+import { MISSING_KEY, type Stored, storedOf } from './kv-editing.ts';
 import { keyPath, keyProblem, kvParts } from './kv-key.ts';
 import { WriteFailure } from './kv-parts.tsx';
 import { base64FromBytes, bytesFromBase64 } from './kv-value.ts';
@@ -22,7 +22,7 @@ export function useVersions(name: string): KvVersions | undefined {
   return useLive(request, readVersions).value;
 }
 
-function readVersions({ isFound, text }: ApiAnswer): KvVersions | undefined {
+function readVersions({ isFound, text }: ApiResponse): KvVersions | undefined {
   return isFound ? (parseUint64Json(text) as KvVersions) : undefined;
 }
 
@@ -85,8 +85,8 @@ function Comparison({ current, version }: { current: Stored; version: KvVersion 
   const { draft, isSame } = useMemo(() => {
     const value = version.Value ?? '';
     return {
-      draft: storedOf(NOTHING.entry, bytesFromBase64(value), String(version.Flags)).draft,
-      isSame: current !== NOTHING && value === base64FromBytes(current.bytes),
+      draft: storedOf(MISSING_KEY.entry, bytesFromBase64(value), String(version.Flags)).draft,
+      isSame: current !== MISSING_KEY && value === base64FromBytes(current.bytes),
     };
   }, [current, version]);
   const before = current.draft;
@@ -95,9 +95,9 @@ function Comparison({ current, version }: { current: Stored; version: KvVersion 
       <p class="quiet">
         {isSame
           ? 'This version has the current value.'
-          : `Restoring ${current === NOTHING ? 'creates the key' : 'changes the current value'}.`}
+          : `Restoring ${current === MISSING_KEY ? 'creates the key' : 'changes the current value'}.`}
         {!isSame &&
-          current !== NOTHING &&
+          current !== MISSING_KEY &&
           before.text === draft.text &&
           ' Only whitespace or encoding differs.'}
         {[before.form, draft.form].includes('base64') && ' Binary values are shown as base64.'}
@@ -129,7 +129,7 @@ export function DeletedKeys({ folder }: { folder: string }) {
       </ul>
       {keys.length > MAX_DELETED_KEYS && (
         <p class="quiet">
-          {counted(keys.length - MAX_DELETED_KEYS, 'more key')}.{' '}
+          {pluralize(keys.length - MAX_DELETED_KEYS, 'more key')}.{' '}
           <code>proconsul kv versions -deleted PREFIX</code> lists all.
         </p>
       )}

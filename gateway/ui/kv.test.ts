@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import {
   checkDraft,
-  combinedDraft,
   convertDraft,
   type Editing,
   follow,
   isChanged,
+  mergedDraft,
   type Stored,
   storedOf,
 } from './kv-editing.ts';
@@ -199,10 +199,10 @@ describe('concurrent edits', () => {
   test('a merge takes the flags from the side that changed them', () => {
     const at = (text: string, flags: string, index: number) => storedOf(entry(index), bytes(text), flags);
     const edited = typed(follow(undefined, at('a\nb\nc\n', '1', 1)), 'A\nb\nc\n');
-    expect(combinedDraft(edited, at('a\nb\nc\n', '2', 2))).toMatchObject({ text: 'A\nb\nc\n', flags: '2' });
+    expect(mergedDraft(edited, at('a\nb\nc\n', '2', 2))).toMatchObject({ text: 'A\nb\nc\n', flags: '2' });
     const both = { ...edited, draft: { ...edited.draft, flags: '3' } };
-    expect(combinedDraft(both, at('a\nb\nC\n', '2', 2))).toMatchObject({ text: 'A\nb\nC\n', flags: '3' });
-    expect(combinedDraft(edited, at('X\nb\nc\n', '1', 2))).toBeUndefined();
+    expect(mergedDraft(both, at('a\nb\nC\n', '2', 2))).toMatchObject({ text: 'A\nb\nC\n', flags: '3' });
+    expect(mergedDraft(edited, at('X\nb\nc\n', '1', 2))).toBeUndefined();
   });
 
   test('switching format does not count as a change', () => {

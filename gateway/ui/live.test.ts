@@ -1,16 +1,16 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { simulatedEnv } from '../../shared/simulated-env.ts';
-import { type ApiAnswer, ApiError, type ApiRequest } from './api.ts';
+import { ApiError, type ApiRequest, type ApiResponse } from './api.ts';
 import { type Live, watchLive } from './live.ts';
 
-interface Asked {
+interface PendingRequest {
   readonly request: ApiRequest;
-  answer(text: string, index?: number): Promise<void>;
+  respond(text: string, index?: number): Promise<void>;
   fail(error: ApiError): Promise<void>;
 }
 
 let env: ReturnType<typeof simulatedEnv>;
-let asked: Asked[];
+let requests: PendingRequest[];
 let draws: number;
 let isVisible: boolean;
 let mayWait: boolean;
@@ -18,7 +18,7 @@ let changeVisibility: () => void;
 
 beforeEach(() => {
   env = simulatedEnv(1);
-  asked = [];
+  requests = [];
   draws = 0;
   isVisible = true;
   mayWait = true;
@@ -33,10 +33,10 @@ function watch(): Live<string> {
     request: { path: '/v1/x', query: { dc: 'dc1' } },
     read: ({ text }) => text,
     call: (request) =>
-      new Promise<ApiAnswer>((resolve, reject) => {
-        asked.push({
+      new Promise<ApiResponse>((resolve, reject) => {
+        requests.push({
           request,
-          answer: (text, index) => {
+          respond: (text, index) => {
             resolve({ isFound: true, text, index, isLeaderKnown: true, isPartial: false });
             return settled();
           },
@@ -57,55 +57,55 @@ function watch(): Live<string> {
   });
 }
 
-const last = () => asked.at(-1) as Asked;
+const last = () => requests.at(-1) as PendingRequest;
 
 describe('a watch', () => {
   test('sends a request immediately, then blocks on the response index', async () => {
     const live = watch();
     expect(last().request.query).toEqual({ dc: 'dc1' });
-    await last().answer('one', 7);
+    await last().respond('one', 7);
     expect([live.value, draws]).toEqual(['one', 1]);
     await env.clock.advanceAsync(1000);
     expect(last().request.query).toEqual({ dc: 'dc1', index: 7, wait: '55s' });
-    await last().answer('two', 8);
+    await last().respond('two', 8);
     expect(live.value).toBe('two');
   });
 
   test('polls if blocking is not allowed', async () => {
     mayWait = false;
     watch();
-    await last().answer('one', 7);
+    await last().respond('one', 7);
     await env.clock.advanceAsync(5000);
-    expect(asked).toHaveLength(1);
+    expect(requests).toHaveLength(1);
     await env.clock.advanceAsync(6000);
-    expect([asked.length, last().request.query]).toEqual([2, { dc: 'dc1' }]);
+    expect([requests.length, last().request.query]).toEqual([2, { dc: 'dc1' }]);
   });
 
   test('keeps its value after a failure and reports the retry time', async () => {
     const live = watch();
-    await last().answer('one', 7);
+    await last().respond('one', 7);
     await env.clock.advanceAsync(1000);
     await last().fail(new ApiError(500, 'No cluster leader'));
     expect([live.value, live.error?.message]).toEqual(['one', 'No cluster leader']);
     expect((live.retryAtMs ?? 0) - env.clock.monotonicMs()).toBeGreaterThan(0);
     await env.clock.advanceAsync(1000);
     expect(last().request.query).toEqual({ dc: 'dc1' });
-    await last().answer('one', 7);
+    await last().respond('one', 7);
     expect(live.error).toBeUndefined();
   });
 
   test('pauses while the tab is hidden and refreshes when it becomes visible', async () => {
     watch();
-    await last().answer('one', 7);
+    await last().respond('one', 7);
     await env.clock.advanceAsync(1000);
     isVisible = false;
     changeVisibility();
     expect(last().request.signal?.aborted).toBe(true);
     await env.clock.advanceAsync(600_000);
-    expect(asked).toHaveLength(2);
+    expect(requests).toHaveLength(2);
     isVisible = true;
     changeVisibility();
-    expect(asked).toHaveLength(3);
+    expect(requests).toHaveLength(3);
     expect(last().request.query).toEqual({ dc: 'dc1' });
   });
 
@@ -113,17 +113,17 @@ describe('a watch', () => {
     const live = watch();
     const first = last();
     live.refresh();
-    await last().answer('new', 9);
-    await first.answer('old', 8);
+    await last().respond('new', 9);
+    await first.respond('old', 8);
     expect(live.value).toBe('new');
   });
 
   test('stops when closed', async () => {
     const live = watch();
     live.close();
-    await last().answer('late', 9);
+    await last().respond('late', 9);
     live.refresh();
     await env.clock.advanceAsync(600_000);
-    expect([asked.length, live.value, draws]).toEqual([1, undefined, 0]);
+    expect([requests.length, live.value, draws]).toEqual([1, undefined, 0]);
   });
 });

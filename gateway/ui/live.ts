@@ -1,7 +1,7 @@
 /** Keeps a value current with blocking queries or polling. Pauses while the tab is hidden. */
 
 import type { Env, Timer } from '../../shared/env.ts';
-import { type ApiAnswer, ApiError, type ApiRequest, type CallApi } from './api.ts';
+import { ApiError, type ApiRequest, type ApiResponse, type CallApi } from './api.ts';
 import { nextStep, type Outcome, POLL_MS, START } from './pace.ts';
 
 export interface Live<T> {
@@ -21,7 +21,7 @@ export interface Live<T> {
 export interface LiveOptions<T> {
   readonly request: ApiRequest;
   /** @throws ApiError if the response is malformed */
-  readonly read: (answer: ApiAnswer) => T;
+  readonly read: (response: ApiResponse) => T;
   readonly call: CallApi;
   readonly onChange: () => void;
   /** Whether the watch may occupy a connection with a blocking query. Otherwise it polls. */
@@ -57,12 +57,12 @@ export function watchLive<T>(options: LiveOptions<T>): Live<T> {
   const restart = () => {
     pause();
     pace = START;
-    if (!isClosed && options.isVisible()) void ask();
+    if (!isClosed && options.isVisible()) void send();
   };
-  const ask = async () => {
+  const send = async () => {
     if (pace.index > 0 && !options.mayWait()) {
       pace = START;
-      timer = env.clock.setTimer(POLL_MS, () => void ask());
+      timer = env.clock.setTimer(POLL_MS, () => void send());
       return;
     }
     const attempt = new AbortController();
@@ -71,19 +71,19 @@ export function watchLive<T>(options: LiveOptions<T>): Live<T> {
     const waiting = pace.index === 0 ? {} : { index: pace.index, wait: WAIT };
     let outcome: Outcome;
     try {
-      const answer = await call({
+      const response = await call({
         ...request,
         query: { ...request.query, ...waiting },
         signal: attempt.signal,
       });
       if (current !== attempt) return;
       // An unchanged index means that the blocking query timed out, so there is nothing new to render.
-      if (pace.index === 0 || answer.index !== pace.index || state.error !== undefined) {
-        state.value = options.read(answer);
-        state.isLeaderKnown = answer.isLeaderKnown;
+      if (pace.index === 0 || response.index !== pace.index || state.error !== undefined) {
+        state.value = options.read(response);
+        state.isLeaderKnown = response.isLeaderKnown;
       }
       state.error = undefined;
-      outcome = { kind: 'answer', index: answer.index, length: answer.text.length };
+      outcome = { kind: 'answer', index: response.index, length: response.text.length };
     } catch (error) {
       if (current !== attempt) return;
       state.error = error instanceof ApiError ? error : new ApiError(0, String(error));
@@ -92,18 +92,18 @@ export function watchLive<T>(options: LiveOptions<T>): Live<T> {
     const step = nextStep(pace, outcome, env.random.next(), options.request.everyMs);
     pace = step.pace;
     state.retryAtMs = outcome.kind === 'failure' ? env.clock.monotonicMs() + step.delayMs : undefined;
-    timer = env.clock.setTimer(step.delayMs, () => void ask());
+    timer = env.clock.setTimer(step.delayMs, () => void send());
     onChange();
   };
 
-  const forget = options.onVisibility(() => (options.isVisible() ? restart() : pause()));
+  const unsubscribe = options.onVisibility(() => (options.isVisible() ? restart() : pause()));
   restart();
   return Object.assign(state, {
     refresh: restart,
     close: () => {
       isClosed = true;
       pause();
-      forget();
+      unsubscribe();
     },
   });
 }

@@ -281,7 +281,7 @@ export function isLeaderNode(node: NodeEntry, leader: string): boolean {
 }
 
 /** Reads the names of suspect nodes from a `/v1/internal/proconsul/pool` response. */
-export function readSilentNodes(json: unknown): string[] {
+export function readSuspectNodes(json: unknown): string[] {
   return records(json).flatMap(({ isSuspect, node }) => (isSuspect === true ? text(node) : []));
 }
 

@@ -24,11 +24,11 @@ export const START: Pace = { index: 0, failures: 0 };
  * proportionally.
  */
 const GAP_MS = 250;
-const CHARACTERS_A_MS = 500;
+const CHARACTERS_PER_MS = 500;
 /** Polling interval when a blocking query is not possible. */
 export const POLL_MS = 10_000;
 const FIRST_RETRY_MS = 1000;
-const LAST_RETRY_MS = 30_000;
+const MAX_RETRY_MS = 30_000;
 
 /**
  * Resets an index that goes backwards (a restored snapshot, another cluster). Failures back off exponentially
@@ -39,11 +39,11 @@ const LAST_RETRY_MS = 30_000;
  */
 export function nextStep(pace: Pace, outcome: Outcome, random: number, everyMs?: number): Step {
   if (outcome.kind === 'failure') {
-    const fullMs = Math.min(everyMs ?? LAST_RETRY_MS, FIRST_RETRY_MS * 2 ** Math.min(pace.failures, 10));
+    const fullMs = Math.min(everyMs ?? MAX_RETRY_MS, FIRST_RETRY_MS * 2 ** Math.min(pace.failures, 10));
     return { pace: { index: 0, failures: pace.failures + 1 }, delayMs: fullMs * (1 - random / 2) };
   }
   const { index } = outcome;
   if (index === undefined) return { pace: START, delayMs: everyMs ?? POLL_MS };
-  const delayMs = GAP_MS + outcome.length / CHARACTERS_A_MS;
+  const delayMs = GAP_MS + outcome.length / CHARACTERS_PER_MS;
   return { pace: { index: index < pace.index ? 0 : index, failures: 0 }, delayMs };
 }

@@ -63,13 +63,13 @@ interface FoundProps {
 function Found({ typed, pages, leave }: FoundProps) {
   const { dc } = useScope();
   const query = { dc };
-  const services = useLive({ path: '/v1/catalog/services', query }, (answer) =>
-    Object.keys(parseJson(answer) ?? {}).map(
+  const services = useLive({ path: '/v1/catalog/services', query }, (response) =>
+    Object.keys(parseJson(response) ?? {}).map(
       (name): Target => ({ name, kind: 'service', section: 'services', parts: [name] }),
     ),
   );
-  const nodes = useLive({ path: '/v1/catalog/nodes', query }, (answer) =>
-    readNodeNames(parseJson(answer)).map(
+  const nodes = useLive({ path: '/v1/catalog/nodes', query }, (response) =>
+    readNodeNames(parseJson(response)).map(
       (name): Target => ({ name, kind: 'node', section: 'nodes', parts: [name] }),
     ),
   );
@@ -77,8 +77,8 @@ function Found({ typed, pages, leave }: FoundProps) {
   const folder = keyProblem(`${typedFolder}x`) === undefined ? typedFolder : '';
   const keys = useLive(
     { path: `/v1/kv/${keyPath(folder)}`, query: { dc, keys: true }, maxBytes: MAX_KEYS_BYTES },
-    (answer) =>
-      texts(parseJson(answer)).map(
+    (response) =>
+      texts(parseJson(response)).map(
         (key): Target => ({ name: key, kind: 'key', section: 'kv', parts: kvParts({ kind: 'key', key }) }),
       ),
   );

@@ -8,7 +8,7 @@ import type { Onset } from './health-changes.ts';
 import type { Live } from './live.ts';
 import { useNow, useScope } from './scope.ts';
 import { Scroll } from './scroll.tsx';
-import { Why } from './why.tsx';
+import { DenialReason } from './why.tsx';
 
 const GLYPHS: Readonly<Record<Status, string>> = { none: '', passing: '', warning: '!', critical: '✕' };
 
@@ -55,7 +55,7 @@ export function Tags({ tags }: { tags: readonly string[] }) {
 }
 
 /** The number of healthy instances as a fraction (`1/4`) and a bar. */
-export function Share({ part, all, status }: { part: number; all: number; status: Status }) {
+export function HealthBar({ part, all, status }: { part: number; all: number; status: Status }) {
   return (
     <span class={`share ${status}`}>
       <span class="bar" aria-hidden="true">
@@ -115,8 +115,8 @@ export function Facts({ facts, class: kind = 'facts' }: { facts: readonly Fact[]
 
 /** The page heading. Also sets the document title. */
 export function PageHead({ title, children }: { title: string; children?: ComponentChildren }) {
-  const { entitle } = useScope();
-  useEffect(() => entitle(title), [entitle, title]);
+  const { setTitle } = useScope();
+  useEffect(() => setTitle(title), [setTitle, title]);
   return (
     <div class="head">
       <h1 tabIndex={-1}>{title}</h1>
@@ -131,11 +131,11 @@ export function PageHead({ title, children }: { title: string; children?: Compon
  */
 export function Loaded<T>({ live, children }: { live: Live<T>; children: (value: T) => ComponentChildren }) {
   const { value, error } = live;
-  const trouble = error && explain(error);
-  const isHidden = trouble?.isAboutToken === true;
+  const explanation = error && explain(error);
+  const isHidden = explanation?.isAboutToken === true;
   return (
     <>
-      {(value === undefined || trouble?.isEverywhere === false) && <Failure live={live} />}
+      {(value === undefined || explanation?.isOutage === false) && <Failure live={live} />}
       {value === undefined && error === undefined && (
         <p class="quiet loading" role="status">
           Loading…
@@ -160,7 +160,7 @@ function Failure({ live }: { live: Live<unknown> }) {
         <strong>{title}</strong>
         <p>{advice + wait}</p>
         <ServerText text={error.message} />
-        <Why error={error} />
+        <DenialReason error={error} />
       </div>
       <div class="actions">
         {isAboutToken && (

@@ -3,28 +3,28 @@
 import { useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { Env } from '../../shared/env.ts';
 import { addressPath, parseAddress } from './address.ts';
-import { type ApiAnswer, createApi, queryText } from './api.ts';
-import { QuestionDialog, TokenDialog } from './dialogs.tsx';
+import { type ApiResponse, createApi, queryText } from './api.ts';
+import { ConfirmationDialog, TokenDialog } from './dialogs.tsx';
 import { isPaletteKey, onKey } from './keyboard.ts';
 import { watchLive } from './live.ts';
 import { Palette } from './palette.tsx';
-import { type Question, type Scope, ScopeContext } from './scope.ts';
+import { type Confirmation, type Scope, ScopeContext } from './scope.ts';
 import { Shell } from './shell.tsx';
-import { keep, kept } from './storage.ts';
+import { readStorage, writeStorage } from './storage.ts';
 
 const TOKEN_KEY = 'proconsul.token';
 const NOTICE_MS = 5000;
 /** Size of the response cache, which lets a revisited page render immediately. */
-const MAX_KNOWN = 20;
+const MAX_CACHED_RESPONSES = 20;
 
 /**
  * Browsers open at most six connections per host across all tabs, and each blocking query occupies one. Only
  * a page's first watches block; the others poll, so that connections remain for other requests.
  */
-const MAX_WAITING = 2;
+const MAX_BLOCKING_QUERIES = 2;
 
 /** The scroll position and focus saved in the browser history when the user follows a link. */
-interface Left {
+interface SavedPosition {
   readonly y: number;
   /** The URL of the followed link. */
   readonly address: string;
@@ -40,29 +40,29 @@ interface RootProps {
 
 export function Root({ root, apiPrefix, env }: RootProps) {
   const [place, setPlace] = useState(currentPlace);
-  const [token, setToken] = useState(() => kept('sessionStorage', TOKEN_KEY));
+  const [token, setToken] = useState(() => readStorage('sessionStorage', TOKEN_KEY));
   const [notice, setNotice] = useState('');
-  const [question, setQuestion] = useState<Question>();
+  const [confirmation, setConfirmation] = useState<Confirmation>();
   const [isTokenDialogOpen, setTokenDialogOpen] = useState(false);
   const [isPaletteOpen, setPaletteOpen] = useState(false);
   const [unsaved] = useState((): Scope['unsaved'] => new Map());
-  const isArriving = useRef(false);
+  const isNavigating = useRef(false);
   const address = parseAddress(place.path.slice(root.length));
 
-  const arrive = useCallback(() => {
-    isArriving.current = true;
+  const onNavigate = useCallback(() => {
+    isNavigating.current = true;
     setPlace(currentPlace());
   }, []);
   const go = useCallback(
     (target: string, isReplacing = false) => {
       if (isReplacing) history.replaceState(null, '', target);
       else {
-        history.replaceState({ y: scrollY, address: target } satisfies Left, '');
+        history.replaceState({ y: scrollY, address: target } satisfies SavedPosition, '');
         history.pushState(null, '', target);
       }
-      arrive();
+      onNavigate();
     },
-    [arrive],
+    [onNavigate],
   );
   useEffect(() => {
     history.scrollRestoration = 'manual';
@@ -79,28 +79,29 @@ export function Root({ root, apiPrefix, env }: RootProps) {
       setPaletteOpen(true);
     };
     document.addEventListener('keydown', onKeyDown);
-    addEventListener('popstate', arrive);
+    addEventListener('popstate', onNavigate);
     // Have the browser ask for confirmation before discarding unsaved changes.
     const onUnload = (event: Event) => unsaved.size > 0 && event.preventDefault();
     addEventListener('beforeunload', onUnload);
     return () => {
       document.removeEventListener('click', onClick);
       document.removeEventListener('keydown', onKeyDown);
-      removeEventListener('popstate', arrive);
+      removeEventListener('popstate', onNavigate);
       removeEventListener('beforeunload', onUnload);
     };
-  }, [root, go, arrive, unsaved]);
+  }, [root, go, onNavigate, unsaved]);
   // After navigation, restore the saved scroll position and focus, or reset them as a page load would.
   useLayoutEffect(() => {
-    if (!isArriving.current) return;
-    isArriving.current = false;
-    const left = history.state as Left | null;
-    scrollTo(0, left?.y ?? 0);
+    if (!isNavigating.current) return;
+    isNavigating.current = false;
+    const savedPosition = history.state as SavedPosition | null;
+    scrollTo(0, savedPosition?.y ?? 0);
     const focus = (selector: string) =>
       document.querySelector<HTMLElement>(`main ${selector}`)?.focus({ preventScroll: true });
     focus('h1');
     // Wait one frame for virtualized lists to render the visible rows.
-    if (left !== null) requestAnimationFrame(() => focus(`a[href="${CSS.escape(left.address)}"]`));
+    if (savedPosition !== null)
+      requestAnimationFrame(() => focus(`a[href="${CSS.escape(savedPosition.address)}"]`));
   }, [place]);
   useEffect(() => {
     if (notice === '') return;
@@ -110,30 +111,30 @@ export function Root({ root, apiPrefix, env }: RootProps) {
 
   const api = useMemo(() => {
     const call = createApi(() => token, env.clock, apiPrefix);
-    const known = new Map<string, ApiAnswer>();
-    const remember = (key: string, answer: ApiAnswer) => {
-      known.delete(key);
-      known.set(key, answer);
-      const [oldest] = known.keys();
-      if (oldest !== undefined && known.size > MAX_KNOWN) known.delete(oldest);
+    const cache = new Map<string, ApiResponse>();
+    const remember = (key: string, response: ApiResponse) => {
+      cache.delete(key);
+      cache.set(key, response);
+      const [oldest] = cache.keys();
+      if (oldest !== undefined && cache.size > MAX_CACHED_RESPONSES) cache.delete(oldest);
     };
     let count = 0;
     const waiting = new Set<number>();
     const watch: Scope['watch'] = <T,>(...[request, read, onChange]: Parameters<typeof watch<T>>) => {
       const key = request.path + queryText(request.query ?? {});
-      const last = known.get(key);
+      const last = cache.get(key);
       const order = count++;
       const live = watchLive<T>({
         request,
-        read: (answer) => {
-          remember(key, answer);
-          if (answer.index !== undefined) waiting.add(order);
-          return read(answer);
+        read: (response) => {
+          remember(key, response);
+          if (response.index !== undefined) waiting.add(order);
+          return read(response);
         },
         initial: last && read(last),
         call,
         onChange,
-        mayWait: () => [...waiting].filter((other) => other < order).length < MAX_WAITING,
+        mayWait: () => [...waiting].filter((other) => other < order).length < MAX_BLOCKING_QUERIES,
         env,
         isVisible,
         onVisibility,
@@ -167,18 +168,18 @@ export function Root({ root, apiPrefix, env }: RootProps) {
         history.replaceState(null, '', location.pathname + (query.size > 0 ? `?${query}` : ''));
         setPlace(currentPlace());
       },
-      entitle: (title) => {
+      setTitle: (title) => {
         document.title = [title, address.dc, 'Proconsul'].filter((part) => part !== '').join(' · ');
       },
       openTokenDialog: () => setTokenDialogOpen(true),
-      confirm: setQuestion,
+      confirm: setConfirmation,
       announce: setNotice,
     }),
     [api, address.dc, go, place.search, root, apiPrefix, env, unsaved],
   );
 
   const chooseToken = (chosen: string) => {
-    keep('sessionStorage', TOKEN_KEY, chosen);
+    writeStorage('sessionStorage', TOKEN_KEY, chosen);
     setToken(chosen);
     setNotice(chosen === '' ? 'Token cleared' : 'Token applied');
   };
@@ -199,7 +200,9 @@ export function Root({ root, apiPrefix, env }: RootProps) {
       {isTokenDialogOpen && (
         <TokenDialog token={token} save={chooseToken} close={() => setTokenDialogOpen(false)} />
       )}
-      {question !== undefined && <QuestionDialog {...question} close={() => setQuestion(undefined)} />}
+      {confirmation !== undefined && (
+        <ConfirmationDialog {...confirmation} close={() => setConfirmation(undefined)} />
+      )}
     </ScopeContext.Provider>
   );
 }

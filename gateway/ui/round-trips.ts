@@ -8,8 +8,8 @@ import { useLive, useScope } from './scope.ts';
 /** @returns a function that formats the RTT as `1.2 ms`, or '' if it is unknown or both nodes are the same */
 export function useRoundTrips(): (from: string, to: string) => string {
   const { dc } = useScope();
-  const coordinates = useLive({ path: '/v1/coordinate/nodes', query: { dc } }, (answer) =>
-    readCoordinates(parseJson(answer)),
+  const coordinates = useLive({ path: '/v1/coordinate/nodes', query: { dc } }, (response) =>
+    readCoordinates(parseJson(response)),
   ).value;
   return (from, to) => {
     const [a, b] = [coordinates?.get(from), coordinates?.get(to)];

@@ -3,7 +3,7 @@
 import { createContext } from 'preact';
 import { useContext, useEffect, useLayoutEffect, useMemo, useReducer, useState } from 'preact/hooks';
 import type { Clock } from '../../shared/env.ts';
-import type { ApiAnswer, ApiRequest, CallApi } from './api.ts';
+import type { ApiRequest, ApiResponse, CallApi } from './api.ts';
 import type { Editing } from './kv-editing.ts';
 import type { Live } from './live.ts';
 
@@ -13,7 +13,11 @@ export interface Scope {
   readonly origin: string;
   readonly call: CallApi;
   /** Starts a watch. Pages call it through `useLive`. Its identity changes with the token. */
-  readonly watch: <T>(request: ApiRequest, read: (answer: ApiAnswer) => T, onChange: () => void) => Live<T>;
+  readonly watch: <T>(
+    request: ApiRequest,
+    read: (response: ApiResponse) => T,
+    onChange: () => void,
+  ) => Live<T>;
   /** Builds the encoded URL of a page in this datacenter: `href('services', name)`. */
   href(section: string, ...parts: readonly string[]): string;
   /** Navigates to a page. `isReplacing` replaces the current history entry. */
@@ -25,13 +29,13 @@ export interface Scope {
    */
   narrow(parameters: Readonly<Record<string, string>>): void;
   /** Sets the document title. */
-  entitle(title: string): void;
+  setTitle(title: string): void;
   /** Unsaved KV drafts by datacenter and key. They survive navigation. */
   readonly unsaved: Map<string, Editing>;
   readonly clock: Clock;
   openTokenDialog(): void;
   /** Opens a confirmation dialog for an irreversible action and runs the action if the user confirms. */
-  confirm(question: Question): void;
+  confirm(confirmation: Confirmation): void;
   /** Shows a notice and announces it to screen readers. */
   announce(text: string): void;
 }
@@ -41,7 +45,7 @@ export interface PageProps {
   readonly parts: readonly string[];
 }
 
-export interface Question {
+export interface Confirmation {
   readonly title: string;
   readonly text: string;
   /** The label of the confirm button. */
@@ -58,7 +62,7 @@ export function useScope(): Scope {
 }
 
 /** Watches a request while the component is mounted, and re-renders it on every change. */
-export function useLive<T>(request: ApiRequest, read: (answer: ApiAnswer) => T): Live<T> {
+export function useLive<T>(request: ApiRequest, read: (response: ApiResponse) => T): Live<T> {
   const { watch } = useScope();
   const [, redraw] = useReducer((count: number) => count + 1, 0);
   const live = useMemo(

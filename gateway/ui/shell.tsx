@@ -23,7 +23,7 @@ export interface ShellProps {
 export function Shell({ root, path, section, parts, hasToken, openPalette }: ShellProps) {
   const { dc, href, openTokenDialog } = useScope();
   const routes = useRoutes();
-  const datacenters = useLive({ path: '/v1/catalog/datacenters' }, (answer) => texts(parseJson(answer)));
+  const datacenters = useLive({ path: '/v1/catalog/datacenters' }, (response) => texts(parseJson(response)));
   const hasPanes = ROUTES.some((route) => route.section === section && route.hasPanes);
   // In `/ui/services`, a section takes the place of the datacenter, unless a datacenter has that name.
   const lacksDatacenter = ROUTES.some((route) => route.section === dc) && !datacenters.value?.includes(dc);

@@ -3,7 +3,7 @@
 type Store = 'localStorage' | 'sessionStorage';
 
 /** Returns '' for a missing key. */
-export function kept(store: Store, key: string): string {
+export function readStorage(store: Store, key: string): string {
   try {
     return window[store].getItem(key) ?? '';
   } catch {
@@ -13,7 +13,7 @@ export function kept(store: Store, key: string): string {
 }
 
 /** An empty value removes the key. */
-export function keep(store: Store, key: string, value: string): void {
+export function writeStorage(store: Store, key: string, value: string): void {
   try {
     if (value === '') window[store].removeItem(key);
     else window[store].setItem(key, value);

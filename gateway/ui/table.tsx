@@ -89,19 +89,19 @@ export function useWindow(
   useLayoutEffect(() => {
     const view = place.current?.ownerDocument.defaultView;
     if (!view || count <= 3 * STEP) return;
-    const look = () => {
+    const measure = () => {
       const top = place.current?.getBoundingClientRect().top ?? 0;
       const height = place.current?.querySelector('tbody tr, li')?.getBoundingClientRect().height || 30;
       setRowPx(height);
       setFirst(Math.max(0, Math.floor(-top / height / STEP)) * STEP);
     };
-    look();
+    measure();
     // Listen in the capture phase to include nested scroll containers.
-    view.addEventListener('scroll', look, { capture: true, passive: true });
-    view.addEventListener('resize', look);
+    view.addEventListener('scroll', measure, { capture: true, passive: true });
+    view.addEventListener('resize', measure);
     return () => {
-      view.removeEventListener('scroll', look, { capture: true });
-      view.removeEventListener('resize', look);
+      view.removeEventListener('scroll', measure, { capture: true });
+      view.removeEventListener('resize', measure);
     };
   }, [place, count]);
   if (count <= 3 * STEP) return [0, count, rowPx];

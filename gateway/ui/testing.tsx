@@ -6,20 +6,20 @@ import { useState } from 'preact/hooks';
 import { act } from 'preact/test-utils';
 import { simulatedEnv } from '../../shared/simulated-env.ts';
 import { addressPath } from './address.ts';
-import type { ApiAnswer, ApiRequest } from './api.ts';
+import type { ApiRequest, ApiResponse } from './api.ts';
 import type { Live } from './live.ts';
-import { type Question, type Scope, ScopeContext } from './scope.ts';
+import { type Confirmation, type Scope, ScopeContext } from './scope.ts';
 
 interface Watch {
   readonly request: ApiRequest;
-  readonly read: (answer: ApiAnswer) => unknown;
+  readonly read: (response: ApiResponse) => unknown;
   readonly onChange: () => void;
   readonly live: { -readonly [K in keyof Live<unknown>]: Live<unknown>[K] };
 }
 
 export interface ShownPage {
   /** Delivers a response to the watches of this path. Undefined produces a 404. */
-  give(path: string, json: unknown, more?: Partial<ApiAnswer>): Promise<void>;
+  respond(path: string, json: unknown, more?: Partial<ApiResponse>): Promise<void>;
   /** The parameters of the watches of this path. */
   watched(path: string): ApiRequest['query'][];
   fail(path: string, error: Live<unknown>['error']): Promise<void>;
@@ -41,7 +41,7 @@ export interface ShownPage {
   readonly journal: readonly string[];
   readonly calls: readonly ApiRequest[];
   /** The result of subsequent API calls. */
-  nextAnswer: ApiAnswer | Error;
+  nextResponse: ApiResponse | Error;
 }
 
 /** Renders a page in datacenter `dc1` with the given query string. */
@@ -50,7 +50,7 @@ export async function showPage(page: ComponentChildren, search = ''): Promise<Sh
   const watches = new Set<Watch>();
   const journal: string[] = [];
   const calls: ApiRequest[] = [];
-  let question: Question | undefined;
+  let confirmation: Confirmation | undefined;
 
   const change = async (path: string, alter: (watch: Watch) => void) => {
     const found = [...watches].filter(({ request }) => request.path === path);
@@ -79,9 +79,9 @@ export async function showPage(page: ComponentChildren, search = ''): Promise<Sh
     });
 
   const shown: ShownPage = {
-    give: (path, json, more) =>
+    respond: (path, json, more) =>
       change(path, ({ live, read }) => {
-        live.value = read({ ...answerOf(json), ...more });
+        live.value = read({ ...responseOf(json), ...more });
         live.error = undefined;
       }),
     watched: (path) => [...watches].flatMap(({ request }) => (request.path === path ? [request.query] : [])),
@@ -101,10 +101,10 @@ export async function showPage(page: ComponentChildren, search = ''): Promise<Sh
       return fire(find(selector), 'input');
     },
     submit: () => fire(find('form'), 'submit'),
-    confirm: () => settled(() => question?.act()),
+    confirm: () => settled(() => confirmation?.act()),
     journal,
     calls,
-    nextAnswer: answerOf(true),
+    nextResponse: responseOf(true),
   };
 
   const scope: Omit<Scope, 'query' | 'narrow'> = {
@@ -112,10 +112,10 @@ export async function showPage(page: ComponentChildren, search = ''): Promise<Sh
     origin: 'http://h:1',
     call: async (request) => {
       calls.push(request);
-      if (shown.nextAnswer instanceof Error) throw shown.nextAnswer;
-      return shown.nextAnswer;
+      if (shown.nextResponse instanceof Error) throw shown.nextResponse;
+      return shown.nextResponse;
     },
-    watch: <T,>(request: ApiRequest, read: (answer: ApiAnswer) => T, onChange: () => void) => {
+    watch: <T,>(request: ApiRequest, read: (response: ApiResponse) => T, onChange: () => void) => {
       const live = {
         value: undefined as T | undefined,
         error: undefined,
@@ -131,27 +131,27 @@ export async function showPage(page: ComponentChildren, search = ''): Promise<Sh
     },
     href: (section, ...parts) => `/ui/${addressPath('dc1', section, ...parts)}`,
     go: (address) => journal.push(`go ${address}`),
-    entitle: () => undefined,
+    setTitle: () => undefined,
     unsaved: new Map(),
     clock: simulatedEnv(1).clock,
     openTokenDialog: () => journal.push('token'),
-    confirm: (asked) => {
-      question = asked;
-      journal.push(`${asked.title} ${asked.text}`);
+    confirm: (requested) => {
+      confirmation = requested;
+      journal.push(`${requested.title} ${requested.text}`);
     },
     announce: (text) => journal.push(text),
   };
-  function Around() {
+  function Wrapper() {
     const [query, setQuery] = useState(() => new URLSearchParams(search));
     const narrow = (parameters: Readonly<Record<string, string>>) =>
       setQuery((before) => new URLSearchParams({ ...Object.fromEntries(before), ...parameters }));
     return <ScopeContext.Provider value={{ ...scope, query, narrow }}>{page}</ScopeContext.Provider>;
   }
-  await settled(() => render(<Around />, host));
+  await settled(() => render(<Wrapper />, host));
   return shown;
 }
 
-export function answerOf(json: unknown): ApiAnswer {
+export function responseOf(json: unknown): ApiResponse {
   const text = json === undefined ? '' : JSON.stringify(json);
   return { isFound: json !== undefined, text, index: 1, isLeaderKnown: true, isPartial: false };
 }

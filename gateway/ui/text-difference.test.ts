@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { combined, hunksBetween } from './text-difference.ts';
+import { hunksBetween, mergeTexts } from './text-difference.ts';
 
 /** Renders a diff with `[]` around highlighted ranges. */
 const drawn = (before: string, after: string) =>
@@ -36,8 +36,8 @@ describe('merging two changes', () => {
     ['of which one is at the end', 'a\nb\nc', 'A\nb\nc', 'a\nb\nc\nd', 'A\nb\nc\nd'],
     ['of which one is empty', base, base, 'x', 'x'],
   ])('changes %s merge in either order', (_, before, theirs, mine, both) => {
-    expect(combined(before, theirs, mine)).toBe(both);
-    expect(combined(before, mine, theirs)).toBe(both);
+    expect(mergeTexts(before, theirs, mine)).toBe(both);
+    expect(mergeTexts(before, mine, theirs)).toBe(both);
   });
 
   test.each([
@@ -52,7 +52,7 @@ describe('merging two changes', () => {
       'x\nn: 1\ny\nx\nn: 2\ny\n',
     ],
   ])('changes %s conflict', (_, before, theirs, mine) => {
-    expect(combined(before, theirs, mine)).toBeUndefined();
-    expect(combined(before, mine, theirs)).toBeUndefined();
+    expect(mergeTexts(before, theirs, mine)).toBeUndefined();
+    expect(mergeTexts(before, mine, theirs)).toBeUndefined();
   });
 });

@@ -4,7 +4,7 @@ import { diffLines, structuredPatch } from 'diff';
 
 const CONTEXT_LINES = 2;
 /** The diff gives up beyond this edit distance. */
-const MOST_EDITS = 400;
+const MAX_EDITS = 400;
 const SIGNS = ['+', '-', ' '] as const;
 
 export interface Line {
@@ -19,19 +19,19 @@ export interface Line {
 
 /** Returns hunks with context lines, or undefined if the texts differ too much. */
 export function hunksBetween(before: string, after: string): Line[][] | undefined {
-  const options = { context: CONTEXT_LINES, maxEditLength: MOST_EDITS };
+  const options = { context: CONTEXT_LINES, maxEditLength: MAX_EDITS };
   return structuredPatch('', '', before, after, '', '', options)?.hunks.map(
     ({ oldStart, newStart, lines }) => {
       let [old, now] = [oldStart, newStart];
       // A `\` line marks a missing final newline. It is a change only if exactly one side has it.
-      const isEndNews = lines.filter((line) => line[0] === '\\').length === 1;
+      const isFinalNewlineChanged = lines.filter((line) => line[0] === '\\').length === 1;
       const numbered = lines.flatMap((line, i): Line[] => {
         const sign = SIGNS.find((each) => each === line[0]);
         if (sign === undefined) return [];
         const number = sign === '-' ? old : now;
         if (sign !== '+') old++;
         if (sign !== '-') now++;
-        const isCut = isEndNews && sign !== ' ' && lines[i + 1]?.[0] === '\\';
+        const isCut = isFinalNewlineChanged && sign !== ' ' && lines[i + 1]?.[0] === '\\';
         return [{ sign, number, text: line.slice(1) + (isCut ? ' (no final newline)' : ''), from: 0, to: 0 }];
       });
       return withMarks(numbered);
@@ -82,13 +82,13 @@ interface Edit {
 }
 
 /** A three-way merge. Returns undefined if the changes conflict or the texts differ too much. */
-export function combined(base: string, theirs: string, mine: string): string | undefined {
-  const [ofThem, own] = [editsOf(base, theirs), editsOf(base, mine)];
-  if (ofThem === undefined || own === undefined) return undefined;
+export function mergeTexts(base: string, theirs: string, mine: string): string | undefined {
+  const [theirEdits, own] = [editsOf(base, theirs), editsOf(base, mine)];
+  if (theirEdits === undefined || own === undefined) return undefined;
   const lines = base.match(/[^\n]*\n|[^\n]+$/g) ?? [];
   let text = '';
   let end = -1;
-  for (const edit of [...ofThem, ...own].sort((a, b) => a.from - b.from)) {
+  for (const edit of [...theirEdits, ...own].sort((a, b) => a.from - b.from)) {
     // Adjacent edits also conflict, because one may depend on the lines that the other changes.
     if (edit.from <= end) return undefined;
     text += lines.slice(Math.max(0, end), edit.from).join('') + edit.text;
@@ -98,7 +98,7 @@ export function combined(base: string, theirs: string, mine: string): string | u
 }
 
 function editsOf(before: string, after: string): Edit[] | undefined {
-  const parts = diffLines(before, after, { maxEditLength: MOST_EDITS });
+  const parts = diffLines(before, after, { maxEditLength: MAX_EDITS });
   const edits: Edit[] = [];
   let at = 0;
   for (const { added, removed, count = 0, value } of parts ?? []) {

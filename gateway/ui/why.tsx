@@ -6,13 +6,13 @@ import { useScope } from './scope.ts';
 import { Scroll } from './scroll.tsx';
 
 /** Extracts the missing permission from an error message. */
-const RIGHT = /lacks permission '(\w+):(\w+)'(?: on ("(?:[^"\\]|\\.)*"))?/;
+const MISSING_PERMISSION = /lacks permission '(\w+):(\w+)'(?: on ("(?:[^"\\]|\\.)*"))?/;
 
 /** A button that fetches and shows the explanation. Renders nothing if the error names no permission. */
-export function Why({ error: { message } }: { error: ApiError }) {
+export function DenialReason({ error: { message } }: { error: ApiError }) {
   const { call } = useScope();
   const [known, setKnown] = useState({ message: '', text: '' });
-  const [, Resource, Access, name = '""'] = RIGHT.exec(message) ?? [];
+  const [, Resource, Access, name = '""'] = MISSING_PERMISSION.exec(message) ?? [];
   if (Resource === undefined) return null;
   if (known.message === message)
     return (
@@ -20,18 +20,18 @@ export function Why({ error: { message } }: { error: ApiError }) {
         <pre>{known.text}</pre>
       </Scroll>
     );
-  const ask = async () => {
-    const text = await reasonOf(call, { Resource, Access: Access ?? '', Segment: JSON.parse(name) });
+  const fetchExplanation = async () => {
+    const text = await explainPermission(call, { Resource, Access: Access ?? '', Segment: JSON.parse(name) });
     setKnown({ message, text });
   };
   return (
-    <button type="button" onClick={ask}>
+    <button type="button" onClick={fetchExplanation}>
       Why?
     </button>
   );
 }
 
-export interface Right {
+export interface AclPermission {
   readonly Resource: string;
   readonly Access: string;
   readonly Segment: string;
@@ -42,19 +42,23 @@ export interface Right {
  *
  * @param accessor accessor ID of the token to check; defaults to the current token
  */
-export function reasonOf(call: CallApi, right: Right, accessor?: string): Promise<string> {
+export function explainPermission(
+  call: CallApi,
+  permission: AclPermission,
+  accessor?: string,
+): Promise<string> {
   return call({
     method: 'POST',
     path: '/v1/internal/acl/explain',
     query: { accessor },
-    body: new TextEncoder().encode(JSON.stringify([right])),
+    body: new TextEncoder().encode(JSON.stringify([permission])),
   })
-    .then((answer) => inWords(parseJson(answer)))
+    .then((response) => formatExplanation(parseJson(response)))
     .catch((error: Error) => error.message);
 }
 
-function inWords(answer: unknown): string {
-  const [{ Allow = false, Missing = '', Policies = [], Rule = '' } = {}] = answer as Partial<Explanation>[];
+function formatExplanation(response: unknown): string {
+  const [{ Allow = false, Missing = '', Policies = [], Rule = '' } = {}] = response as Partial<Explanation>[];
   const decides =
     Rule === ''
       ? 'No rule matches, so the default policy applies.'

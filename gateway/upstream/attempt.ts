@@ -48,8 +48,8 @@ export function isBlockingQuery({ kind }: PoolRequest): boolean {
 
 function limitMs({ kind, body, limitMs: givenMs }: PoolRequest, settings: GatewaySettings): number {
   if (body.kind === 'stream' || (kind.isRead && kind.delivery === 'stream')) return STREAM_TIMEOUT_MS;
-  const usualMs = givenMs ?? (kind.isRead ? settings.readTimeoutMs : settings.writeTimeoutMs);
-  return kind.blocking === undefined ? usualMs : longestWaitMs(kind.blocking.waitMs) + usualMs;
+  const baseMs = givenMs ?? (kind.isRead ? settings.readTimeoutMs : settings.writeTimeoutMs);
+  return kind.blocking === undefined ? baseMs : longestWaitMs(kind.blocking.waitMs) + baseMs;
 }
 
 /** The innermost dispatcher. Aborts when the client disconnects or the agent is reported dead. */
@@ -62,23 +62,23 @@ export function overTransport({ transport, settings, sharesWork }: Upstream): Di
     const waits = isBlocking ? load : 0;
     const end = () => {
       node.outstanding -= load;
-      node.waits -= waits;
+      node.blockingQueries -= waits;
     };
-    let clientLeft = NOTHING;
-    let place: number | undefined;
+    let clientLeft = NOOP;
+    let slot: number | undefined;
     const onStart = (abort: (reason: UpstreamError) => void) => {
       if (kind.isRead) {
         clientLeft = () => abort(new UpstreamError('abandoned', 'the client disconnected'));
         cancel.add(clientLeft);
       }
       if (!sharesWork || (kind.replay !== 'always' && kind.replay !== 'once')) return;
-      place = node.abandon.add(() =>
+      slot = node.abandon.add(() =>
         abort(new UpstreamError('broken', 'the agent was reported dead or replaced as leader')),
       );
     };
     node.multiplexedCapacity = transport.maxBlockingQueries?.(node.url) ?? 0;
     node.outstanding += load;
-    node.waits += waits;
+    node.blockingQueries += waits;
     let isStreaming = false;
     try {
       const response = await transport.send(node.url, {
@@ -97,12 +97,12 @@ export function overTransport({ transport, settings, sharesWork }: Upstream): Di
     } finally {
       if (!isStreaming) end();
       cancel.remove(clientLeft);
-      if (place !== undefined) node.abandon.remove(place);
+      if (slot !== undefined) node.abandon.remove(slot);
     }
   };
 }
 
-const NOTHING = (): void => undefined;
+const NOOP = (): void => undefined;
 
 /** Whether the request is a non-blocking, buffered read that any agent can serve. */
 export function isQuickRead({ kind }: PoolRequest): boolean {
@@ -127,8 +127,8 @@ export function recordUpstreamHealth({ pool, latencies, counters, clock }: Upstr
       const nowMs = clock.monotonicMs();
       pool.note(node, 'answered', nowMs);
       if (isQuickRead(request)) {
-        latencies.note(nowMs - startedMs);
-        const slow = slowAgents.note(node, nowMs - startedMs);
+        latencies.record(nowMs - startedMs);
+        const slow = slowAgents.record(node, nowMs - startedMs);
         if (slow !== undefined) note(slow, 'slow');
       }
       if (isFailure(response) && (await isLeadershipLost(response))) node.isLeader = false;

@@ -23,7 +23,7 @@ export type Circuit =
   | { readonly state: 'half-open'; readonly trips: number; readonly trialEndsMs: number };
 
 /**
- * - `answered`: any response.
+ * - `onResponse`: any response.
  * - `broken`: a connection failed or was reset.
  * - `silent`: a timeout.
  * - `slow`: latency far above the other agents'.
@@ -46,7 +46,7 @@ const TRIAL_MS = 10_000;
 export function step(circuit: Circuit, event: CircuitEvent, nowMs: number, jitter: number): Circuit {
   switch (event) {
     case 'answered':
-      return answered(circuit, nowMs);
+      return onResponse(circuit, nowMs);
     case 'silent':
       if (circuit.state === 'closed' && circuit.timeouts + 1 < MAX_TIMEOUTS)
         return { ...circuit, timeouts: circuit.timeouts + 1 };
@@ -66,7 +66,7 @@ export function step(circuit: Circuit, event: CircuitEvent, nowMs: number, jitte
   }
 }
 
-function answered(circuit: Circuit, nowMs: number): Circuit {
+function onResponse(circuit: Circuit, nowMs: number): Circuit {
   if (circuit.state === 'closed') return circuit.timeouts === 0 ? circuit : { ...circuit, timeouts: 0 };
   if (circuit.state === 'open' && circuit.isSlow && nowMs < circuit.untilMs) return circuit;
   return { state: 'closed', timeouts: 0, recoveredAtMs: nowMs };
@@ -99,7 +99,7 @@ export function shareOf(circuit: Circuit, nowMs: number): number {
 }
 
 /** Returns the earliest time of the next attempt. */
-export function triedAgainAtMs(circuit: Circuit): number {
+export function retryAtMs(circuit: Circuit): number {
   if (circuit.state === 'closed') return 0;
   return circuit.state === 'open' ? circuit.untilMs : circuit.trialEndsMs;
 }

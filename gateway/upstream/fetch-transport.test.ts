@@ -15,12 +15,12 @@ const request = (changes: Partial<UpstreamRequest> = {}): UpstreamRequest => ({
   ...changes,
 });
 
-function open(answer: (url: string, init: RequestInit) => Promise<Response>, responseLimitBytes = 100) {
+function open(response: (url: string, init: RequestInit) => Promise<Response>, responseLimitBytes = 100) {
   const { clock } = simulatedEnv(1);
   const transport = createFetchTransport({
     responseLimitBytes,
     clock,
-    fetch: (input, init) => answer(String(input), init ?? {}),
+    fetch: (input, init) => response(String(input), init ?? {}),
   });
   return { clock, transport };
 }
@@ -31,9 +31,9 @@ test('sends the target unchanged and buffers the response', async () => {
     seen.push(url, new Headers(init.headers).get('x-consul-token'), init.redirect);
     return new Response('hello', { status: 404 });
   });
-  const answer = await transport.send('http://a', request());
+  const response = await transport.send('http://a', request());
   expect(seen).toEqual(['http://a/v1/kv/a%2Fb?x', 't', 'manual']);
-  expect([answer.status, isBuffered(answer) && new TextDecoder().decode(answer.body)]).toEqual([
+  expect([response.status, isBuffered(response) && new TextDecoder().decode(response.body)]).toEqual([
     404,
     'hello',
   ]);
@@ -41,9 +41,9 @@ test('sends the target unchanged and buffers the response', async () => {
 
 test('streams a large response without loss', async () => {
   const { transport } = open(async () => new Response('x'.repeat(1000)));
-  const answer = await transport.send('http://a', request());
-  expect(isBuffered(answer)).toBe(false);
-  expect((await new Response(answer.body as BodyInit).text()).length).toBe(1000);
+  const response = await transport.send('http://a', request());
+  expect(isBuffered(response)).toBe(false);
+  expect((await new Response(response.body as BodyInit).text()).length).toBe(1000);
 });
 
 test('bodies are sent whole or as a stream', async () => {

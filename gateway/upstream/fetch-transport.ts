@@ -29,11 +29,11 @@ export function createFetchTransport(options: FetchTransportOptions): Transport 
           throw new Error(`status ${response.status} from a proxy in front of the agent`);
         }
         const body = response.body ?? EMPTY;
-        const isWanted = request.delivery === 'whole';
+        const shouldBuffer = request.delivery === 'whole';
         return {
           status: response.status,
           headers: headersOf(response),
-          body: isWanted ? await collect(body, options.responseLimitBytes) : body,
+          body: shouldBuffer ? await collect(body, options.responseLimitBytes) : body,
         } as UpstreamResponse;
       } catch (error) {
         throw attempt.failure() ?? classify(error);

@@ -32,7 +32,7 @@ async function run(
 ): Promise<string> {
   const pool = new NodePool(Object.keys(agents), env.random);
   const latencies = new RecentLatencies();
-  for (let i = 0; i < 64; i++) latencies.note(10);
+  for (let i = 0; i < 64; i++) latencies.record(10);
   const counters = createCounters();
   const dispatch: Dispatch<Attempt> = ({ node, cancel: ownCancel }) =>
     new Promise((resolve, reject) => {
@@ -97,31 +97,31 @@ describe('a hedged read', () => {
 
 test('p95 tracks recent latencies once there are enough samples', () => {
   const latencies = new RecentLatencies();
-  for (let i = 0; i < 63; i++) latencies.note(1);
-  expect(latencies.highMs).toBeUndefined();
-  for (let i = 0; i < 193; i++) latencies.note(i % 10 === 0 ? 20 : 1);
-  expect(latencies.highMs).toBe(20);
-  for (let i = 0; i < 256; i++) latencies.note(i);
-  expect(latencies.highMs).toBe(243);
+  for (let i = 0; i < 63; i++) latencies.record(1);
+  expect(latencies.p95Ms).toBeUndefined();
+  for (let i = 0; i < 193; i++) latencies.record(i % 10 === 0 ? 20 : 1);
+  expect(latencies.p95Ms).toBe(20);
+  for (let i = 0; i < 256; i++) latencies.record(i);
+  expect(latencies.p95Ms).toBe(243);
 });
 
 describe('slow agents', () => {
-  const judge = (latencyOf: Readonly<Record<string, number>>, rounds = 200) => {
+  const outliersOf = (latencyOf: Readonly<Record<string, number>>, rounds = 200) => {
     const agents = new SlowAgents<string>();
     const found = new Set<string>();
     for (let i = 0; i < rounds; i++)
       for (const [name, ms] of Object.entries(latencyOf)) {
-        const slow = agents.note(name, ms);
+        const slow = agents.record(name, ms);
         if (slow !== undefined) found.add(slow);
       }
     return [...found];
   };
 
   test('are far above the median of at least three agents', () => {
-    expect(judge({ a: 2, b: 3, c: 80 })).toEqual(['c']);
-    expect(judge({ a: 2, b: 3, c: 40 })).toEqual([]);
-    expect(judge({ a: 100, b: 120, c: 400 })).toEqual([]);
-    expect(judge({ a: 2, c: 800 })).toEqual([]);
-    expect(judge({ a: 2, b: 3, c: 80 }, 10)).toEqual([]);
+    expect(outliersOf({ a: 2, b: 3, c: 80 })).toEqual(['c']);
+    expect(outliersOf({ a: 2, b: 3, c: 40 })).toEqual([]);
+    expect(outliersOf({ a: 100, b: 120, c: 400 })).toEqual([]);
+    expect(outliersOf({ a: 2, c: 800 })).toEqual([]);
+    expect(outliersOf({ a: 2, b: 3, c: 80 }, 10)).toEqual([]);
   });
 });

@@ -10,7 +10,7 @@ import { isUsable } from './node-pool.ts';
 import type { Dispatch, Layer } from './request.ts';
 import { isFailure } from './retry-rules.ts';
 
-type Known = Pick<Upstream, 'pool' | 'latencies' | 'budget' | 'counters' | 'clock' | 'sharesWork'>;
+type HedgeContext = Pick<Upstream, 'pool' | 'latencies' | 'budget' | 'counters' | 'clock' | 'sharesWork'>;
 
 /** Minimum hedging delay, because timers are no more precise. */
 const MIN_HEDGE_MS = 5;
@@ -18,19 +18,19 @@ const MIN_HEDGE_MS = 5;
 const UNHEDGED_EVERY = 16;
 
 /** Disabled on Workers, which limit subrequests. */
-export function hedging(upstream: Known): Layer<Attempt> {
+export function hedging(upstream: HedgeContext): Layer<Attempt> {
   const { pool, latencies, budget, clock, sharesWork } = upstream;
   let quickReads = 0;
   return (next) => (request) => {
-    const delayMs = latencies.highMs;
+    const delayMs = latencies.p95Ms;
     if (!sharesWork || delayMs === undefined || !isQuickRead(request) || ++quickReads % UNHEDGED_EVERY === 0)
       return next(request);
-    const another = () => {
+    const pickSecond = () => {
       const nowMs = clock.monotonicMs();
       const node = pool.pick(request.kind.prefer, new Set([request.node]), nowMs, Number.POSITIVE_INFINITY);
       return node !== undefined && isUsable(node, nowMs) && budget.take(nowMs) ? node : undefined;
     };
-    return hedged(next, request, another, Math.max(MIN_HEDGE_MS, delayMs), upstream);
+    return hedged(next, request, pickSecond, Math.max(MIN_HEDGE_MS, delayMs), upstream);
   };
 }
 
@@ -38,28 +38,28 @@ export function hedging(upstream: Known): Layer<Attempt> {
 function hedged(
   dispatch: Dispatch<Attempt>,
   request: Attempt,
-  another: () => Attempt['node'] | undefined,
+  pickSecond: () => Attempt['node'] | undefined,
   delayMs: number,
-  { clock, counters }: Known,
+  { clock, counters }: HedgeContext,
 ): Promise<UpstreamResponse> {
   const { cancel: client } = request;
   return new Promise((resolve, reject) => {
     const open = new Set<Cancellation>();
-    const leave = () => {
+    const cancelAll = () => {
       for (const cancel of open) cancel.cancel();
     };
     const start = (node: Attempt['node'], isSecond: boolean) => {
       const cancel = new Cancellation();
       open.add(cancel);
-      const settle = (isGood: boolean, tell: () => void) => {
-        if (!open.delete(cancel) || (!isGood && open.size > 0)) return;
+      const settle = (isSuccess: boolean, complete: () => void) => {
+        if (!open.delete(cancel) || (!isSuccess && open.size > 0)) return;
         timer.cancel();
-        client.remove(leave);
-        if (isSecond && isGood) counters.hedges.add('won');
+        client.remove(cancelAll);
+        if (isSecond && isSuccess) counters.hedges.add('won');
         const losers = [...open];
         open.clear();
         for (const loser of losers) loser.cancel();
-        tell();
+        complete();
       };
       dispatch({ ...request, node, cancel }).then(
         (response) => settle(!isFailure(response), () => resolve(response)),
@@ -67,12 +67,12 @@ function hedged(
       );
     };
     const timer = clock.setTimer(delayMs, () => {
-      const node = client.isCancelled ? undefined : another();
+      const node = client.isCancelled ? undefined : pickSecond();
       if (node === undefined) return;
       counters.hedges.add('sent');
       start(node, true);
     });
-    client.add(leave);
+    client.add(cancelAll);
     start(request.node, false);
   });
 }

@@ -26,8 +26,8 @@ const reply = (status: number, text: string): UpstreamResponse => ({
   headers: [],
   body: new TextEncoder().encode(text),
 });
-const textOf = (answer: UpstreamResponse) =>
-  isBuffered(answer) ? new TextDecoder().decode(answer.body) : 'stream';
+const textOf = (response: UpstreamResponse) =>
+  isBuffered(response) ? new TextDecoder().decode(response.body) : 'stream';
 const opening = (id: string) => reply(200, `{"ID":"${id}"}`);
 const NO_ROUTE = reply(404, '');
 
@@ -36,14 +36,14 @@ let env: SimulatedEnv;
 let sessions: (UpstreamResponse | ConsulError)[];
 let opened: number;
 let sent: string[];
-let answers: (UpstreamResponse | Promise<UpstreamResponse>)[];
+let responses: (UpstreamResponse | Promise<UpstreamResponse>)[];
 
 beforeEach(() => {
   env = simulatedEnv(1);
   sessions = [opening(FIRST), opening(SECOND)];
   opened = 0;
   sent = [];
-  answers = [];
+  responses = [];
 });
 
 function open(sharesWork = true): Dispatch {
@@ -56,7 +56,7 @@ function open(sharesWork = true): Dispatch {
   };
   const send: Dispatch = async ({ kind, requestId }) => {
     sent.push(`${kind.replay} ${requestId ?? 'none'}`);
-    return answers.shift() ?? reply(200, 'true');
+    return responses.shift() ?? reply(200, 'true');
   };
   return idempotencyKeys(dispatch, { sharesWork, clock: env.clock, token: 'own' })(send);
 }
@@ -66,7 +66,7 @@ describe('request IDs', () => {
     const write = open();
     const finish: (() => void)[] = [];
     for (let i = 0; i < 3; i++)
-      answers.push(new Promise((resolve) => finish.push(() => resolve(reply(200, 'true')))));
+      responses.push(new Promise((resolve) => finish.push(() => resolve(reply(200, 'true')))));
     const [first, second] = [write(WRITE), write(WRITE), write(WRITE)];
     await env.clock.advanceAsync(0);
     expect(sent).toEqual([`once ${FIRST}.1.1`, `once ${FIRST}.2.1`, `once ${FIRST}.3.1`]);
@@ -119,13 +119,13 @@ describe('a write', () => {
   });
 
   test('opens a new session after the old one was evicted', async () => {
-    answers = [reply(409, UNKNOWN_WRITE_SESSION)];
+    responses = [reply(409, UNKNOWN_WRITE_SESSION)];
     expect((await open()(WRITE)).status).toBe(200);
     expect(sent).toEqual([`once ${FIRST}.1.1`, `once ${SECOND}.1.1`]);
   });
 
   test('is sent without an ID if new sessions are rejected too, as by another datacenter', async () => {
-    answers = [
+    responses = [
       reply(409, UNKNOWN_WRITE_SESSION),
       reply(409, `rpc error making call: ${UNKNOWN_WRITE_SESSION}`),
     ];
@@ -137,14 +137,14 @@ describe('a write', () => {
     ['forgotten', FORGOTTEN_REQUEST_ID],
     ['applied without a result', RESULT_NOT_STORED],
   ])('reports an unknown outcome: %s', async (_, text) => {
-    answers = [reply(409, text)];
+    responses = [reply(409, text)];
     const failure = await open()(WRITE).catch((error: unknown) => error);
     expect(failure).toMatchObject({ status: 502, code: 'outcome-unknown', applied: 'unknown' });
     expect(sent).toHaveLength(1);
   });
 
   test('forwards other conflicts, such as a failed transaction', async () => {
-    answers = [reply(409, '{"Results": null}')];
+    responses = [reply(409, '{"Results": null}')];
     expect(textOf(await open()(WRITE))).toBe('{"Results": null}');
   });
 
@@ -154,8 +154,8 @@ describe('a write', () => {
     ['an ID of another form', reply(200, '{"ID":"x"}'), 60_000],
     ['no leader', reply(500, 'No cluster leader'), 1000],
     ['no reachable agent', new ConsulError('no-servers', 503, 'nobody'), 1000],
-  ])('is sent without a session when there is %s', async (_, answer, againMs) => {
-    sessions = [answer, opening(FIRST)];
+  ])('is sent without a session when there is %s', async (_, response, againMs) => {
+    sessions = [response, opening(FIRST)];
     const write = open();
     await write(WRITE);
     env.clock.advance(againMs - 1);

@@ -23,7 +23,7 @@ import {
 import type { Upstream } from './attempt.ts';
 import { Cancellation } from './cancellation.ts';
 import { type Dispatch, kindOf, type Layer, type PoolRequest } from './request.ts';
-import { bareText } from './retry-rules.ts';
+import { unwrappedError } from './retry-rules.ts';
 
 export interface IdempotencyOptions extends Pick<Upstream, 'sharesWork' | 'clock'> {
   readonly token: string;
@@ -86,9 +86,9 @@ export function idempotencyKeys(
       try {
         const requestId = formatRequestId({ session: current.id, sequence, settledBelow });
         const response = await next({ ...request, requestId });
-        const meaning = response.status === 409 ? await bareText(response) : '';
+        const meaning = response.status === 409 ? await unwrappedError(response) : '';
         if (resendsIfEvicted && (meaning === FORGOTTEN_REQUEST_ID || meaning === RESULT_NOT_STORED)) continue;
-        if (meaning === FORGOTTEN_REQUEST_ID) throw new ConsulError('outcome-unknown', 502, FORGOTTEN);
+        if (meaning === FORGOTTEN_REQUEST_ID) throw new ConsulError('outcome-unknown', 502, KEY_EVICTED);
         if (meaning === RESULT_NOT_STORED) throw new ConsulError('outcome-unknown', 502, RESULT_LOST);
         if (meaning !== UNKNOWN_WRITE_SESSION) return response;
         if (session === current) session = undefined;
@@ -134,7 +134,7 @@ function oldestOpen({ open, next }: Session, nowMs: number): number {
   return next;
 }
 
-const FORGOTTEN =
+const KEY_EVICTED =
   'The write was retried, but its idempotency key has expired, so it is unknown whether it was applied. Read it back before sending it again.';
 const RESULT_LOST =
   'The change was made once, but the agent failed before responding and the result was too large to store for replay. Read it back.';

@@ -12,17 +12,17 @@ const PERCENTILE = 0.95;
 export class RecentLatencies {
   readonly #ring = new Float64Array(WINDOW);
   #count = 0;
-  #high: number | undefined;
+  #p95: number | undefined;
 
-  note(tookMs: number): void {
+  record(tookMs: number): void {
     this.#ring[this.#count % WINDOW] = tookMs;
     this.#count++;
-    if (this.#count >= MIN_SAMPLES && this.#count % REFRESH === 0) this.#high = this.#percentile();
+    if (this.#count >= MIN_SAMPLES && this.#count % REFRESH === 0) this.#p95 = this.#percentile();
   }
 
   /** The p95 latency, or undefined with too few samples. */
-  get highMs(): number | undefined {
-    return this.#high;
+  get p95Ms(): number | undefined {
+    return this.#p95;
   }
 
   #percentile(): number {
@@ -44,25 +44,25 @@ const MARGIN_MS = 50;
 /** Detects agents whose read latency is far above the median. */
 export class SlowAgents<Agent> {
   readonly #averages = new Map<Agent, { ms: number; count: number }>();
-  #noted = 0;
+  #samples = 0;
 
   /**
    * @returns the slowest agent if this sample triggered an evaluation and it is an outlier; its average is
    * then reset
    */
-  note(agent: Agent, tookMs: number): Agent | undefined {
+  record(agent: Agent, tookMs: number): Agent | undefined {
     const known = this.#averages.get(agent) ?? { ms: tookMs, count: 0 };
     known.ms += (tookMs - known.ms) * ALPHA;
     known.count++;
     this.#averages.set(agent, known);
-    return ++this.#noted % EVALUATE_EVERY === 0 ? this.#judge() : undefined;
+    return ++this.#samples % EVALUATE_EVERY === 0 ? this.#findOutlier() : undefined;
   }
 
   forget(agent: Agent): void {
     this.#averages.delete(agent);
   }
 
-  #judge(): Agent | undefined {
+  #findOutlier(): Agent | undefined {
     const evaluated = [...this.#averages].filter(([, { count }]) => count >= MIN_AGENT_SAMPLES);
     const sorted = evaluated.toSorted(([, a], [, b]) => a.ms - b.ms);
     const median = sorted[Math.floor((sorted.length - 1) / 2)]?.[1].ms;

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../shared/simulated-env.ts';
-import { triedAgainAtMs } from './circuit-breaker.ts';
+import { retryAtMs } from './circuit-breaker.ts';
 import { MAX_REQUESTS_PER_AGENT, NodePool, type Preference } from './node-pool.ts';
 import type { ListedAgent } from './pool-listing.ts';
 
@@ -66,9 +66,9 @@ describe('agent selection', () => {
   });
 
   test('skips agents at their blocking query limit', () => {
-    node('s1').waits = 3;
+    node('s1').blockingQueries = 3;
     expect(pool.pick({ kind: 'leader' }, new Set(), 0, 3)?.name).not.toBe('s1');
-    for (const each of pool.nodes()) each.waits = 3;
+    for (const each of pool.nodes()) each.blockingQueries = 3;
     expect(pool.pick({ kind: 'leader' }, new Set(), 0, 3)).toBeUndefined();
   });
 });
@@ -76,7 +76,7 @@ describe('agent selection', () => {
 describe('health', () => {
   test('ejection backs off with each failure and ends on success', () => {
     pool.note(node('s1'), 'broken', 0);
-    const until = () => triedAgainAtMs(node('s1').circuit);
+    const until = () => retryAtMs(node('s1').circuit);
     expect(until()).toBeGreaterThanOrEqual(400);
     expect(until()).toBeLessThanOrEqual(600);
     expect(pick({ kind: 'leader' })).not.toBe('s1');
@@ -119,14 +119,14 @@ describe('health', () => {
   test('skips agents at their request limit', () => {
     node('s1').outstanding = MAX_REQUESTS_PER_AGENT;
     expect(pick({ kind: 'leader' })).not.toBe('s1');
-    node('s1').waits = 1;
+    node('s1').blockingQueries = 1;
     expect(pick({ kind: 'leader' })).toBe('s1');
   });
 
   test('a recovered agent ramps up slowly', () => {
     pool.note(node('c1'), 'broken', 0);
     pool.note(node('c1'), 'answered', 1000);
-    for (const name of ['s1', 's2', 's3']) node(name).waits = 9;
+    for (const name of ['s1', 's2', 's3']) node(name).blockingQueries = 9;
     const share = (nowMs: number) => {
       node('c2').outstanding = 2;
       const picks = Array.from({ length: 100 }, () => pool.pick({ kind: 'any' }, new Set(), nowMs, 9)?.name);

@@ -8,9 +8,9 @@ import {
   type Circuit,
   type CircuitEvent,
   CLOSED,
+  retryAtMs,
   shareOf,
   step,
-  triedAgainAtMs,
 } from './circuit-breaker.ts';
 import type { ListedAgent } from './pool-listing.ts';
 
@@ -26,7 +26,7 @@ export interface PoolNode {
   /** In-flight requests. */
   outstanding: number;
   /** In-flight blocking queries and streams. */
-  waits: number;
+  blockingQueries: number;
   /** Blocking query capacity of the multiplexed connection; 0 without one. */
   multiplexedCapacity: number;
   /**
@@ -74,7 +74,7 @@ export class NodePool {
   apply(listing: readonly ListedAgent[], nowMs: number): string[] {
     const listed = new Map(listing.filter(({ url }) => url !== '').map((agent) => [agent.url, agent]));
     for (const [url, agent] of listed) this.#update(url, agent, nowMs);
-    const gone: string[] = [];
+    const removed: string[] = [];
     for (const node of this.#nodes.values()) {
       if (listed.has(node.url)) continue;
       markDead(node);
@@ -82,9 +82,9 @@ export class NodePool {
       node.name = '';
       if (this.#seeds.includes(node.url)) continue;
       this.#nodes.delete(node.url);
-      gone.push(node.url);
+      removed.push(node.url);
     }
-    return gone;
+    return removed;
   }
 
   nodes(): readonly PoolNode[] {
@@ -134,8 +134,8 @@ export class NodePool {
   note(node: PoolNode, event: CircuitEvent, nowMs: number): boolean {
     const { circuit } = node;
     const alive = event === 'slow' ? this.nodes().filter(({ isAlive }) => isAlive) : [];
-    const out = alive.filter((each) => each.circuit.state !== 'closed').length;
-    if (event === 'slow' && out + 1 > alive.length * MAX_SLOW_SHARE) return false;
+    const ejected = alive.filter((each) => each.circuit.state !== 'closed').length;
+    if (event === 'slow' && ejected + 1 > alive.length * MAX_SLOW_SHARE) return false;
     const isGood = event === 'answered' || event === 'trial';
     node.circuit = step(circuit, event, nowMs, isGood ? 0 : this.#random.next());
     return circuit.state === 'closed' && node.circuit.state === 'open';
@@ -169,7 +169,7 @@ export class NodePool {
       (isUsable(node, nowMs) ? open : unhealthy).push(node);
     }
     if (open.length > 0) return this.#choose(prefer, open, nowMs);
-    return unhealthy.sort((a, b) => triedAgainAtMs(a.circuit) - triedAgainAtMs(b.circuit))[0];
+    return unhealthy.sort((a, b) => retryAtMs(a.circuit) - retryAtMs(b.circuit))[0];
   }
 
   #choose(prefer: Exclude<Preference, { kind: 'only' }>, open: readonly PoolNode[], nowMs: number) {
@@ -221,10 +221,13 @@ export function canOwn(node: PoolNode, nowMs: number): boolean {
   return isUsable(node, nowMs) || (node.isAlive && node.circuit.state === 'half-open');
 }
 
-function isFull({ outstanding, waits, multiplexedCapacity }: PoolNode, maxBlockingQueries: number): boolean {
+function isFull(
+  { outstanding, blockingQueries, multiplexedCapacity }: PoolNode,
+  maxBlockingQueries: number,
+): boolean {
   return (
-    waits >= Math.max(maxBlockingQueries, multiplexedCapacity) ||
-    outstanding - waits >= MAX_REQUESTS_PER_AGENT
+    blockingQueries >= Math.max(maxBlockingQueries, multiplexedCapacity) ||
+    outstanding - blockingQueries >= MAX_REQUESTS_PER_AGENT
   );
 }
 
@@ -248,8 +251,8 @@ function loadOf(node: PoolNode, nowMs: number): number {
 
 /** Filters by role, or returns all nodes if none has it. */
 function withRole(nodes: readonly PoolNode[], role: 'server' | 'client'): readonly PoolNode[] {
-  const fitting = nodes.filter((node) => node.role === role);
-  return fitting.length > 0 ? fitting : nodes;
+  const matching = nodes.filter((node) => node.role === role);
+  return matching.length > 0 ? matching : nodes;
 }
 
 /** A seed counts as a live server until the first listing. */
@@ -262,7 +265,7 @@ function newNode(url: string): PoolNode {
     isAlive: true,
     circuit: CLOSED,
     outstanding: 0,
-    waits: 0,
+    blockingQueries: 0,
     multiplexedCapacity: 0,
     abandon: new Slots(),
   };

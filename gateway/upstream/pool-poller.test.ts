@@ -24,19 +24,19 @@ const entry = (node: string, changes: object = {}) => ({
 });
 
 function setUp(
-  answer: (url: string, target: string) => UpstreamResponse | undefined | 'silence',
+  response: (url: string, target: string) => UpstreamResponse | undefined | 'silence',
   seeds = ['http://a', 'http://b'],
 ) {
   const { clock, random } = simulatedEnv(1);
   const pool = new NodePool(seeds, random);
-  const asked: string[] = [];
+  const requested: string[] = [];
   const poller = createPoolPoller({
     token: '',
     pool,
     transport: {
       send: async (url, { target, timeoutMs }) => {
-        asked.push(url);
-        const result = answer(url, target);
+        requested.push(url);
+        const result = response(url, target);
         if (result === 'silence') {
           await sleep(clock, timeoutMs);
           throw new UpstreamError('timeout', 'response timed out');
@@ -54,7 +54,7 @@ function setUp(
     random,
     logger: silentLogger,
   });
-  return { clock, pool, poller, asked };
+  return { clock, pool, poller, asked: requested };
 }
 
 test('prefers a listing with a leader over one without', async () => {

@@ -179,7 +179,7 @@ async function pollAgents(options: Polling, open: PendingPolls): Promise<PoolLis
     tried.add(node);
     if (open.has(node)) continue;
     const polled = startPoll(node, options, open);
-    const listing = await (options.sharesWork ? within(polled, HEDGE_AFTER_MS, clock) : polled);
+    const listing = await (options.sharesWork ? withTimeout(polled, HEDGE_AFTER_MS, clock) : polled);
     if (listing?.hasLeader) return listing;
     fallback ??= listing;
   }
@@ -198,7 +198,7 @@ function startPoll(node: PoolNode, options: Polling, open: PendingPolls): Promis
 }
 
 /** @returns undefined on timeout */
-function within<T>(work: Promise<T>, limitMs: number, clock: Clock): Promise<T | undefined> {
+function withTimeout<T>(work: Promise<T>, limitMs: number, clock: Clock): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
     const limit = clock.setTimer(limitMs, () => resolve(undefined));
     work.then(resolve, reject).finally(() => limit.cancel());

@@ -107,7 +107,7 @@ export function longestWaitMs(waitMs: number): number {
 const STREAMS = /^\/v1\/(agent\/(monitor|metrics\/stream)|snapshot)$|^\/ui\/|^\/debug\/pprof\//;
 
 /** Endpoints whose responses vary by caller or by call. */
-const PERSONAL = /^\/v1\/query\/.+\/(execute|explain)$/;
+const CALLER_SPECIFIC = /^\/v1\/query\/.+\/(execute|explain)$/;
 
 /** Endpoints that any agent serves without the leader. */
 const LOCAL_READS = /^\/v1\/(status\/|catalog\/datacenters$|coordinate\/datacenters$)/;
@@ -116,12 +116,12 @@ const LOCAL_READS = /^\/v1\/(status\/|catalog\/datacenters$|coordinate\/datacent
 const STICKY_READS = /^\/v1\/(event\/list$|agent\/)/;
 
 /** Memoizes the classification, because hot reads repeat the same target. */
-const known = new LruCache<string, RequestKind>(4096);
-const MAX_KNOWN_TARGET = 256;
+const kindCache = new LruCache<string, RequestKind>(4096);
+const MAX_CACHED_TARGET_LENGTH = 256;
 
 export function kindOf(method: string, target: string): RequestKind {
-  if (method !== 'GET' || target.length > MAX_KNOWN_TARGET) return newKindOf(method, target);
-  return known.get(target) ?? known.put(target, newKindOf(method, target));
+  if (method !== 'GET' || target.length > MAX_CACHED_TARGET_LENGTH) return newKindOf(method, target);
+  return kindCache.get(target) ?? kindCache.put(target, newKindOf(method, target));
 }
 
 function newKindOf(method: string, target: string): RequestKind {
@@ -145,12 +145,12 @@ function newKindOf(method: string, target: string): RequestKind {
     isAgentCall: path.startsWith('/v1/agent/'),
   };
   if (method !== 'GET' || !path.startsWith('/v1/') || delivery === 'stream') return kind;
-  const isPersonal = PERSONAL.test(path);
+  const isCallerSpecific = CALLER_SPECIFIC.test(path);
   return {
     ...kind,
     blocking: blockingOf(path, query),
-    isShareable: !isPersonal && !kind.isAgentCall,
-    maxStaleMs: isPersonal ? undefined : maxStaleMs(query),
+    isShareable: !isCallerSpecific && !kind.isAgentCall,
+    maxStaleMs: isCallerSpecific ? undefined : maxStaleMs(query),
   };
 }
 

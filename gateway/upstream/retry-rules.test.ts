@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { UpstreamResponse } from '../http/message.ts';
-import { bareText, type Failure, isLeadershipLost, mayHaveApplied, verdictOf } from './retry-rules.ts';
+import { type Failure, isLeadershipLost, mayHaveApplied, unwrappedError, verdictOf } from './retry-rules.ts';
 
 const answer = (text: string): Failure => ({ kind: 'answer', text });
 
@@ -53,9 +53,9 @@ test.each([
   [500, 'Must provide node', 'Must provide node', false],
   [200, 'No cluster leader', 'No cluster leader', false],
 ])('%i %s', async (status, text, bare, isLost) => {
-  const told: UpstreamResponse = { status, headers: [], body: new TextEncoder().encode(text) };
-  expect(await bareText(told)).toBe(bare);
-  expect(await isLeadershipLost(told)).toBe(isLost);
+  const response: UpstreamResponse = { status, headers: [], body: new TextEncoder().encode(text) };
+  expect(await unwrappedError(response)).toBe(bare);
+  expect(await isLeadershipLost(response)).toBe(isLost);
 });
 
 test('only unsent requests and early rejections are known to have had no effect', () => {

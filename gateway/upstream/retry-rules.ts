@@ -74,7 +74,7 @@ export function verdictOf(failure: Failure, replay: Replay): Verdict {
 /** Whether the response reports a missing or changing leader. */
 export async function isLeadershipLost(response: UpstreamResponse): Promise<boolean> {
   if (!isFailure(response)) return false;
-  const text = await bareText(response);
+  const text = await unwrappedError(response);
   return isNotApplied(text) || LEADER_CHANGES.has(text);
 }
 
@@ -88,6 +88,6 @@ function isNotApplied(text: string): boolean {
 }
 
 /** Returns the error message without its wrapping prefixes. */
-export async function bareText(response: UpstreamResponse): Promise<string> {
+export async function unwrappedError(response: UpstreamResponse): Promise<string> {
   return (await errorText(response)).trim().replace(PREFIXES, '');
 }

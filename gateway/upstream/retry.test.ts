@@ -35,8 +35,8 @@ const reply = (status: number, text = ''): UpstreamResponse => ({
   headers: [],
   body: new TextEncoder().encode(text),
 });
-const textOf = (answer: UpstreamResponse) =>
-  isBuffered(answer) ? new TextDecoder().decode(answer.body) : 'stream';
+const textOf = (response: UpstreamResponse) =>
+  isBuffered(response) ? new TextDecoder().decode(response.body) : 'stream';
 const NO_LEADER = reply(500, 'rpc error making call: No cluster leader');
 
 let env: SimulatedEnv;
@@ -44,14 +44,14 @@ let pool: NodePool;
 let counters: Counters;
 let leader: string | undefined;
 let script: Script;
-let asked: string[];
+let requested: string[];
 let sharesWork: boolean;
 
 /** Polls report `leader`; all other requests follow the script. */
 const transport: Transport = {
   send: async (url, request) => {
     const outcome = request.target === POOL_PATH ? listing() : script(url, request);
-    if (request.target !== POOL_PATH) asked.push(url.slice(7));
+    if (request.target !== POOL_PATH) requested.push(url.slice(7));
     if (typeof outcome === 'string') throw new UpstreamError(outcome, `scripted ${outcome}`);
     return outcome;
   },
@@ -120,12 +120,12 @@ beforeEach(() => {
   counters = createCounters();
   leader = 'http://s1';
   script = () => reply(200, 'true');
-  asked = [];
+  requested = [];
   sharesWork = true;
 });
 
 /** Runs simulated time until the promise is settled. */
-async function inTime<T>(promise: Promise<T>): Promise<T> {
+async function runUntilSettled<T>(promise: Promise<T>): Promise<T> {
   let isSettled = false;
   const done = promise.finally(() => {
     isSettled = true;
@@ -139,14 +139,14 @@ describe('a write', () => {
   test('goes to the leader', async () => {
     const send = await setUp();
     expect(textOf(await send(request()))).toBe('true');
-    expect(asked).toEqual(['s1']);
+    expect(requested).toEqual(['s1']);
   });
 
   test('that was never sent is retried on another agent immediately', async () => {
     const send = await setUp();
     script = (url) => (url === 'http://s1' ? 'not-sent' : reply(200, 'true'));
     expect(textOf(await send(request()))).toBe('true');
-    expect(asked.length).toBe(2);
+    expect(requested.length).toBe(2);
     expect(counters.retries.get('not-sent')).toBe(1);
   });
 
@@ -158,18 +158,18 @@ describe('a write', () => {
       leader = 'http://s2';
     });
     script = (url) => (url === leader ? reply(200, 'true') : NO_LEADER);
-    expect(textOf(await inTime(send(request())))).toBe('true');
-    expect(asked.at(-1)).toBe('s2');
+    expect(textOf(await runUntilSettled(send(request())))).toBe('true');
+    expect(requested.at(-1)).toBe('s2');
     expect(env.clock.monotonicMs() - electedMs).toBeLessThan(1000);
-    expect(asked.length).toBeLessThan(30);
+    expect(requested.length).toBeLessThan(30);
   });
 
   test("returns the agent's error if there is no leader by the deadline", async () => {
     const send = await setUp();
     script = () => NO_LEADER;
     const startMs = env.clock.monotonicMs();
-    const answer = await inTime(send(request()));
-    expect([answer.status, textOf(answer)]).toEqual([500, 'rpc error making call: No cluster leader']);
+    const response = await runUntilSettled(send(request()));
+    expect([response.status, textOf(response)]).toEqual([500, 'rpc error making call: No cluster leader']);
     expect(env.clock.monotonicMs() - startMs).toBeGreaterThanOrEqual(10_000);
   });
 
@@ -180,7 +180,7 @@ describe('a write', () => {
     const send = await setUp();
     script = () => kind;
     await expect(send(request())).rejects.toMatchObject({ status, applied: 'unknown' });
-    expect(asked).toEqual(['s1']);
+    expect(requested).toEqual(['s1']);
   });
 
   test('that is idempotent is retried', async () => {
@@ -199,7 +199,7 @@ describe('a write', () => {
       reply(503, 'Agent is shutting down'),
     ];
     script = () => outcomes.shift() ?? reply(200, 'true');
-    expect(textOf(await inTime(send(request({ replay: 'once' }))))).toBe('true');
+    expect(textOf(await runUntilSettled(send(request({ replay: 'once' }))))).toBe('true');
   });
 
   test.each<[string, UpstreamResponse | UpstreamErrorKind, number]>([
@@ -208,8 +208,8 @@ describe('a write', () => {
     ['retries time out', 'timeout', 504],
   ])('with a request ID has an unknown outcome after a broken attempt if %s', async (_, after, status) => {
     const send = await setUp();
-    script = () => (asked.length === 0 ? 'broken' : after);
-    await expect(inTime(send(request({ replay: 'once' })))).rejects.toMatchObject({
+    script = () => (requested.length === 0 ? 'broken' : after);
+    await expect(runUntilSettled(send(request({ replay: 'once' })))).rejects.toMatchObject({
       status,
       applied: 'unknown',
     });
@@ -219,15 +219,15 @@ describe('a write', () => {
     const send = await setUp();
     script = () => 'not-sent';
     const failure = { status: 503, applied: 'no' };
-    await expect(inTime(send(request({ replay: 'once' })))).rejects.toMatchObject(failure);
+    await expect(runUntilSettled(send(request({ replay: 'once' })))).rejects.toMatchObject(failure);
     script = () => NO_LEADER;
-    expect((await inTime(send(request({ replay: 'once' })))).status).toBe(500);
+    expect((await runUntilSettled(send(request({ replay: 'once' })))).status).toBe(500);
   });
 
   test('with a request ID has an unknown outcome if its session is evicted between attempts', async () => {
     const send = await setUp();
     const gone = reply(409, `rpc error making call: ${UNKNOWN_WRITE_SESSION}`);
-    const once = () => inTime(send(request({ replay: 'once' }, { requestId: 'x.1.1' })));
+    const once = () => runUntilSettled(send(request({ replay: 'once' }, { requestId: 'x.1.1' })));
     const outcomes: (UpstreamResponse | UpstreamErrorKind)[] = ['broken', gone];
     script = () => outcomes.shift() ?? reply(200, 'true');
     await expect(once()).rejects.toMatchObject({ status: 502, applied: 'unknown' });
@@ -241,7 +241,7 @@ describe('a write', () => {
     const send = await setUp();
     script = () => reply(500, 'Must provide node');
     expect(textOf(await send(request()))).toBe('Must provide node');
-    expect(asked).toEqual(['s1']);
+    expect(requested).toEqual(['s1']);
   });
 });
 
@@ -257,24 +257,24 @@ describe('a read', () => {
         first ??= url;
         return url === first ? kind : reply(200, 'fine');
       };
-      expect(textOf(await inTime(send(read())))).toBe('fine');
+      expect(textOf(await runUntilSettled(send(read())))).toBe('fine');
     }
   });
 
   test('gets 503 at the deadline if no agent is reachable', async () => {
     const send = await setUp();
     script = () => 'not-sent';
-    await expect(inTime(send(read()))).rejects.toMatchObject({ status: 503, applied: 'no' });
-    expect(asked.length).toBeGreaterThan(3);
-    expect(asked.length).toBeLessThan(200);
+    await expect(runUntilSettled(send(read()))).rejects.toMatchObject({ status: 503, applied: 'no' });
+    expect(requested.length).toBeGreaterThan(3);
+    expect(requested.length).toBeLessThan(200);
   });
 
   test('has an attempt limit on Workers', async () => {
     sharesWork = false;
     const send = await setUp();
     script = () => 'not-sent';
-    await expect(inTime(send(read()))).rejects.toMatchObject({ status: 503 });
-    expect(asked).toHaveLength(20);
+    await expect(runUntilSettled(send(read()))).rejects.toMatchObject({ status: 503 });
+    expect(requested).toHaveLength(20);
   });
 
   test('to a specific agent is attempted once', async () => {
@@ -282,7 +282,7 @@ describe('a read', () => {
     script = () => 'not-sent';
     const only = read({ prefer: { kind: 'only', url: 'http://s2' } }, { retryForMs: 0 });
     await expect(send(only)).rejects.toMatchObject({ applied: 'no' });
-    expect(asked).toEqual(['s2']);
+    expect(requested).toEqual(['s2']);
   });
 
   test('is hedged when slow, cancelling the loser and ejecting the slow agent', async () => {
@@ -298,25 +298,25 @@ describe('a read', () => {
           reject(reason);
         });
       });
-    for (let i = 0; i < 100; i++) await inTime(send(read()));
+    for (let i = 0; i < 100; i++) await runUntilSettled(send(read()));
     expect(counters.hedges.get('sent')).toBe(0);
     slow = 'http://s2';
-    for (let i = 0; i < 1500; i++) await inTime(send(read()));
+    for (let i = 0; i < 1500; i++) await runUntilSettled(send(read()));
     const won = counters.hedges.get('won');
     expect(won).toBeGreaterThan(5);
     expect([counters.hedges.get('sent'), cancelled]).toEqual([won, won]);
     expect(counters.ejections.get('slow')).toBeGreaterThan(0);
     // Without ejection, a third of all reads would start at the slow agent.
     const before = counters.hedges.get('won');
-    for (let i = 0; i < 300; i++) await inTime(send(read()));
+    for (let i = 0; i < 300; i++) await runUntilSettled(send(read()));
     expect(counters.hedges.get('won') - before).toBeLessThan(60);
   });
 
   test('that requires the leader is never hedged', async () => {
     const send = await setUp();
     script = () => new Promise((resolve) => env.clock.setTimer(50, () => resolve(reply(200, 'fine'))));
-    for (let i = 0; i < 80; i++) await inTime(send(read({ prefer: { kind: 'leader' } })));
-    expect(asked.filter((url) => url !== 's1')).toEqual([]);
+    for (let i = 0; i < 80; i++) await runUntilSettled(send(read({ prefer: { kind: 'leader' } })));
+    expect(requested.filter((url) => url !== 's1')).toEqual([]);
   });
 
   test('is cancelled when its caller disconnects', async () => {
@@ -327,7 +327,7 @@ describe('a read', () => {
       return 'abandoned';
     };
     await expect(send(read({}, { cancel }))).rejects.toThrow();
-    expect(asked.length).toBe(1);
+    expect(requested.length).toBe(1);
   });
 });
 
@@ -337,21 +337,21 @@ test('blocking queries are limited per agent, with an error when all are full', 
   script = () => new Promise((resolve) => finishers.push(() => resolve(reply(200, 'done'))));
   const wait = () => send(internalRead('/v1/kv/a?index=5', []));
   const waiting = Array.from({ length: 6 }, wait);
-  expect(asked.toSorted()).toEqual(['s1', 's1', 's2', 's2', 's3', 's3']);
+  expect(requested.toSorted()).toEqual(['s1', 's1', 's2', 's2', 's3', 's3']);
   await expect(wait()).rejects.toThrow('Too many blocking queries');
   for (const finish of finishers) finish();
   await Promise.all(waiting);
   void wait();
-  expect(asked.length).toBe(7);
+  expect(requested.length).toBe(7);
 });
 
 test('streams count toward the blocking query limit until they end', async () => {
   const send = await setUp();
   script = () => ({ status: 200, headers: [], body: new Response('line').body ?? new ReadableStream() });
-  const answer = await send({ ...internalRead('/v1/snapshot', []) });
-  expect(pool.byName('s1')?.waits).toBe(1);
-  expect(await new Response(answer.body as ReadableStream<Uint8Array>).text()).toBe('line');
-  expect(pool.byName('s1')?.waits).toBe(0);
+  const response = await send({ ...internalRead('/v1/snapshot', []) });
+  expect(pool.byName('s1')?.blockingQueries).toBe(1);
+  expect(await new Response(response.body as ReadableStream<Uint8Array>).text()).toBe('line');
+  expect(pool.byName('s1')?.blockingQueries).toBe(0);
 });
 
 test('a retried blocking query uses the remaining wait', async () => {
@@ -366,6 +366,6 @@ test('a retried blocking query uses the remaining wait', async () => {
     env.clock.advance(600);
     throw new UpstreamError('broken', 'gone');
   };
-  expect(textOf(await inTime(send(internalRead('/v1/kv/a?index=7&wait=1s', []))))).toBe('done');
+  expect(textOf(await runUntilSettled(send(internalRead('/v1/kv/a?index=7&wait=1s', []))))).toBe('done');
   expect(targets).toEqual(['/v1/kv/a?index=7&wait=1s', '/v1/kv/a?index=7&wait=400ms']);
 });

@@ -7,7 +7,7 @@ import type { UpstreamResponse } from '../http/message.ts';
 import { type Attempt, isBlockingQuery, type Upstream } from './attempt.ts';
 import { isUsable, type NodePool, type PoolNode } from './node-pool.ts';
 import { type Dispatch, type PoolRequest, withWait } from './request.ts';
-import { bareText, type Failure, isFailure, mayHaveApplied, verdictOf } from './retry-rules.ts';
+import { type Failure, isFailure, mayHaveApplied, unwrappedError, verdictOf } from './retry-rules.ts';
 import { UpstreamError } from './transport.ts';
 
 /** An attempt's response or error, and its failure classification. */
@@ -18,20 +18,20 @@ interface Outcome {
 }
 
 /** Workers allow 50 subrequests, and each attempt may also poll the pool. */
-const MAX_ATTEMPTS_COUNTED = 20;
+const MAX_WORKERS_ATTEMPTS = 20;
 /** Retry budget added by each request. */
-const EARNED = 0.2;
-const PAUSE_MIN_MS = 20;
-const PAUSE_MAX_MS = 500;
+const RETRY_RATIO = 0.2;
+const MIN_BACKOFF_MS = 20;
+const MAX_BACKOFF_MS = 500;
 /** A blocking query that ran this long before failing resets the retry deadline. */
 const SETTLED_MS = 1000;
 
 export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispatch {
   const { pool, poller, budget, clock, random, counters, settings } = upstream;
-  const maxAttempts = upstream.sharesWork ? Number.POSITIVE_INFINITY : MAX_ATTEMPTS_COUNTED;
+  const maxAttempts = upstream.sharesWork ? Number.POSITIVE_INFINITY : MAX_WORKERS_ATTEMPTS;
 
   const pause = async (pauses: number, deadlineMs: number): Promise<void> => {
-    const fullMs = Math.min(PAUSE_MAX_MS, PAUSE_MIN_MS * 2 ** pauses) * (0.5 + random.next());
+    const fullMs = Math.min(MAX_BACKOFF_MS, MIN_BACKOFF_MS * 2 ** pauses) * (0.5 + random.next());
     const leftMs = Math.max(0, deadlineMs - clock.monotonicMs());
     await Promise.all([poller.refresh(), sleep(clock, Math.min(fullMs, leftMs))]);
   };
@@ -39,7 +39,7 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
   return async (request) => {
     const { kind, cancel } = request;
     const { prefer, blocking } = kind;
-    const isOpenLong = isBlockingQuery(request);
+    const isLongLived = isBlockingQuery(request);
     const retryForMs = request.retryForMs ?? settings.retryDeadlineMs;
     const startedMs = clock.monotonicMs();
     const tried = new Set<PoolNode>();
@@ -47,10 +47,10 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
     let last: Outcome | undefined;
     let isTainted = false;
     let attempts = 0;
-    budget.add(EARNED);
+    budget.add(RETRY_RATIO);
     for (let pauses = 0; ; ) {
       const nowMs = clock.monotonicMs();
-      const maxBlockingQueries = isOpenLong ? settings.maxBlockingQueries : Number.POSITIVE_INFINITY;
+      const maxBlockingQueries = isLongLived ? settings.maxBlockingQueries : Number.POSITIVE_INFINITY;
       const node = pool.pick(prefer, tried, nowMs, maxBlockingQueries);
       if (node !== undefined && (last === undefined || budget.take(nowMs) > 0)) {
         if (last !== undefined) counters.retries.add(last.failure?.kind ?? 'none');
@@ -69,11 +69,11 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
         if (isGivenUp || verdict === 'answer' || attempts >= maxAttempts) break;
         poller.nudge();
         const endedMs = clock.monotonicMs();
-        if (endedMs - nowMs >= SETTLED_MS && isOpenLong) deadlineMs = endedMs + retryForMs;
+        if (endedMs - nowMs >= SETTLED_MS && isLongLived) deadlineMs = endedMs + retryForMs;
         const hasAlternative = verdict === 'elsewhere' && hasUntried(pool, tried, endedMs);
         if (hasAlternative && prefer.kind !== 'only' && endedMs <= deadlineMs) continue;
       } else if (node === undefined && tried.size === 0 && prefer.kind !== 'only') {
-        throw tooMany(isOpenLong);
+        throw tooMany(isLongLived);
       }
       if (clock.monotonicMs() >= deadlineMs) break;
       await pause(pauses++, deadlineMs);
@@ -89,7 +89,7 @@ async function outcomeOf(attempt: Dispatch<Attempt>, request: Attempt): Promise<
     const response = await attempt(request);
     const mayBeFailure = isFailure(response) || (response.status === 409 && request.requestId !== undefined);
     if (!mayBeFailure) return { response, failure: undefined };
-    const text = await bareText(response);
+    const text = await unwrappedError(response);
     const hasFailed = isFailure(response) || text === UNKNOWN_WRITE_SESSION;
     return { response, failure: hasFailed ? { kind: 'answer', text } : undefined };
   } catch (error) {
@@ -145,8 +145,8 @@ function outcomeUnknown(where: string, cause?: UpstreamError): ConsulError {
   return new ConsulError('outcome-unknown', 502, text, { cause });
 }
 
-function tooMany(isOpenLong: boolean): ConsulError {
-  const text = isOpenLong
+function tooMany(isLongLived: boolean): ConsulError {
+  const text = isLongLived
     ? 'Too many blocking queries are waiting through this gateway. Raise GATEWAY_MAX_BLOCKING_QUERIES (-max-blocking-queries) or add gateways.'
     : 'Every agent has too many requests of this gateway in progress. Try again, or add agents.';
   return new ConsulError('rate-limited', 503, text);

@@ -44,14 +44,14 @@ const dispatch = (changes: Partial<UpstreamRequest> = {}): Promise<UpstreamRespo
     ...changes,
   });
 
-const kindOf = (answer: Promise<UpstreamResponse>) =>
-  answer.then(
+const kindOf = (response: Promise<UpstreamResponse>) =>
+  response.then(
     () => 'answered',
     (error: unknown) => (error instanceof UpstreamError ? error.kind : String(error)),
   );
 
-const textOf = (answer: UpstreamResponse) =>
-  isBuffered(answer) ? Buffer.from(answer.body).toString() : 'a stream';
+const textOf = (response: UpstreamResponse) =>
+  isBuffered(response) ? Buffer.from(response.body).toString() : 'a stream';
 const arrived = (count: number) => eventually(() => agent.requests.length === count, `${count} requests`);
 const echo = ({ stream, head }: AgentRequest) =>
   stream.send(200, 'X-Consul-Index\n7', Buffer.from(`wire ${head[1]}`));
@@ -67,11 +67,11 @@ async function connected(): Promise<void> {
 describe('requests', () => {
   test('share one connection and preserve HTTP semantics', async () => {
     agent.onRequest = echo;
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       ['/v1/kv/a', '/v1/kv/b?x', '/v1/kv/c'].map((target) => dispatch({ target })),
     );
-    expect(answers.map(textOf)).toEqual(['wire /v1/kv/a', 'wire /v1/kv/b?x', 'wire /v1/kv/c']);
-    expect(answers[0]?.headers).toEqual(['X-Consul-Index', '7']);
+    expect(responses.map(textOf)).toEqual(['wire /v1/kv/a', 'wire /v1/kv/b?x', 'wire /v1/kv/c']);
+    expect(responses[0]?.headers).toEqual(['X-Consul-Index', '7']);
     expect(agent.connections).toBe(1);
     const bytes = Buffer.from('abc');
     await dispatch({ method: 'PUT', body: { kind: 'bytes', bytes, isChunked: false } });
@@ -89,12 +89,12 @@ describe('requests', () => {
       { kind: 'stream', chunks: pieces(long), length: undefined },
     ];
     for (const [i, body] of bodies.entries()) {
-      const answer = dispatch({ method: 'PUT', body });
+      const response = dispatch({ method: 'PUT', body });
       await eventually(() => agent.requests[i]?.isComplete === true, 'the whole body');
       const request = agent.requests[i];
       expect(request?.body).toBe(long);
       if (request !== undefined) echo(request);
-      await answer;
+      await response;
     }
   });
 
@@ -108,18 +108,18 @@ describe('requests', () => {
 
 describe('responses', () => {
   test('are reassembled from chunks', async () => {
-    const answer = dispatch();
+    const response = dispatch();
     await arrived(1);
     const stream = agent.requests[0]?.stream;
     stream?.send(200, '', 'a', false);
     stream?.write(Buffer.from('b'));
     stream?.write(Buffer.from('c'));
     stream?.end();
-    expect(textOf(await answer)).toBe('abc');
+    expect(textOf(await response)).toBe('abc');
   });
 
   test('are streamed with backpressure on request or over the limit', async () => {
-    const answer = dispatch({ delivery: 'stream' });
+    const response = dispatch({ delivery: 'stream' });
     await arrived(1);
     const long = Buffer.alloc(4 * WINDOW_BYTES, 's');
     let isGone = false;
@@ -129,7 +129,7 @@ describe('responses', () => {
       stream.onDrain = () => {
         isGone = true;
       };
-    const { body } = await answer;
+    const { body } = await response;
     if (body instanceof Uint8Array) throw new Error('no stream');
     // An unread stream does not block other responses.
     const other = dispatch();
@@ -165,10 +165,10 @@ describe('failures', () => {
 
   test('a connection reset after sending may have been applied', async () => {
     await connected();
-    const answer = kindOf(dispatch());
+    const response = kindOf(dispatch());
     await arrived(1);
     agent.breakConnections();
-    expect(await answer).toBe('broken');
+    expect(await response).toBe('broken');
     agent.onRequest = echo;
     expect(textOf(await dispatch())).toBe('wire /v1/kv/a');
     expect(agent.connections).toBe(2);
@@ -178,7 +178,7 @@ describe('failures', () => {
     await connected();
     const refused = kindOf(dispatch());
     await arrived(1);
-    agent.say((frames) => frames.number(KIND.reset, agent.requests[0]?.stream.id ?? 0, RESET.refused));
+    agent.sendFrames((frames) => frames.number(KIND.reset, agent.requests[0]?.stream.id ?? 0, RESET.refused));
     expect(await refused).toBe('not-sent');
     const served = dispatch();
     await arrived(2);
@@ -193,19 +193,19 @@ describe('failures', () => {
   });
 
   test('the agent aborts its response', async () => {
-    const answer = kindOf(dispatch());
+    const response = kindOf(dispatch());
     await arrived(1);
     agent.requests[0]?.stream.send(200, '', 'half', false);
     agent.requests[0]?.stream.cancel();
-    expect(await answer).toBe('broken');
+    expect(await response).toBe('broken');
   });
 
   test('a timeout resets the stream on the agent', async () => {
     await connected();
-    const answer = kindOf(dispatch({ timeoutMs: 1000 }));
+    const response = kindOf(dispatch({ timeoutMs: 1000 }));
     await arrived(1);
     env.clock.advance(1200);
-    expect(await answer).toBe('timeout');
+    expect(await response).toBe('timeout');
     await eventually(() => agent.requests[0]?.error !== undefined, 'the reset');
   });
 
@@ -228,18 +228,18 @@ describe('failures', () => {
 
   test('missed keepalives close the connection', async () => {
     await connected();
-    const answer = kindOf(dispatch({ isBlockingQuery: true, timeoutMs: 0 }));
+    const response = kindOf(dispatch({ isBlockingQuery: true, timeoutMs: 0 }));
     await arrived(1);
     agent.hang();
     env.clock.advance(20_000);
-    expect(await answer).toBe('broken');
+    expect(await response).toBe('broken');
   });
 
   test('invalid frames close the connection', async () => {
-    const answer = kindOf(dispatch());
+    const response = kindOf(dispatch());
     await arrived(1);
-    agent.sayBytes(Buffer.alloc(64, 0xff));
-    expect(await answer).toBe('broken');
+    agent.sendBytes(Buffer.alloc(64, 0xff));
+    expect(await response).toBe('broken');
   });
 });
 

@@ -30,7 +30,7 @@ const UPGRADE_RETRY_MS = 60_000;
 /** Resolution of the single timer that checks all deadlines. */
 const TICK_MS = 100;
 /** Size of the response header cache. Headers vary by index, so this covers a few thousand hot objects. */
-const MAX_KNOWN_HEADS = 4096;
+const MAX_CACHED_HEADS = 4096;
 
 interface AgentLink {
   connection: Connection | undefined;
@@ -55,7 +55,7 @@ export function createWireTransport(options: WireTransportOptions): Transport {
   });
   const links = new Map<string, AgentLink>();
   const connections = new Set<Connection>();
-  const lists = new HeaderLists(MAX_KNOWN_HEADS);
+  const lists = new HeaderLists(MAX_CACHED_HEADS);
   const sentHeads = new WeakMap<HeaderList, string>();
   const deadlines = new Slots<Deadline>();
   let isTicking = false;
@@ -73,8 +73,8 @@ export function createWireTransport(options: WireTransportOptions): Transport {
    * headers.
    */
   const headersText = (headers: HeaderList): string => {
-    const known = sentHeads.get(headers);
-    if (known !== undefined) return known;
+    const cached = sentHeads.get(headers);
+    if (cached !== undefined) return cached;
     const text = headers.length === 0 ? '' : `\n${headText(headers)}`;
     sentHeads.set(headers, text);
     return text;
@@ -100,11 +100,11 @@ export function createWireTransport(options: WireTransportOptions): Transport {
         stream.cancel();
       };
       request.onStart?.((reason) => abandon(reason));
-      const late: Deadline = { atMs: clock.monotonicMs() + timeoutMs, abandon };
-      let place: number | undefined;
+      const deadline: Deadline = { atMs: clock.monotonicMs() + timeoutMs, abandon };
+      let slot: number | undefined;
       const listener: StreamListener = {
         answered(status, text, response) {
-          late.atMs = Number.POSITIVE_INFINITY;
+          deadline.atMs = Number.POSITIVE_INFINITY;
           const found = { status, headers: lists.parse(text) };
           if (response instanceof Uint8Array || delivery === 'stream')
             resolve({ ...found, body: response } as UpstreamResponse);
@@ -115,7 +115,7 @@ export function createWireTransport(options: WireTransportOptions): Transport {
             );
         },
         closed(error) {
-          if (place !== undefined) deadlines.remove(place);
+          if (slot !== undefined) deadlines.remove(slot);
           const onStart = (own: typeof abandon) => {
             abandon = own;
           };
@@ -131,7 +131,7 @@ export function createWireTransport(options: WireTransportOptions): Transport {
         isBuffered,
       );
       if (timeoutMs > 0 && !stream.isClosed) {
-        place = deadlines.add(late);
+        slot = deadlines.add(deadline);
         if (!isTicking) tick();
       }
       if (!isBuffered)

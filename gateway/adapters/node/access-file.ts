@@ -14,14 +14,15 @@ export interface AccessFile {
 
 /** @param path '' for standard output */
 export function openAccessFile(path: string, clock: Clock, logger: Logger): AccessFile {
-  const tell = (droppedLines: number) => logger.warn('the access log could not keep up', { droppedLines });
+  const onDropped = (droppedLines: number) =>
+    logger.warn('the access log could not keep up', { droppedLines });
   if (path === '') {
-    const { flush, write } = collectLines(process.stdout, clock, tell);
+    const { flush, write } = collectLines(process.stdout, clock, onDropped);
     return { write, close: async () => flush() };
   }
   const stream = createWriteStream(path, { flags: 'a' });
   stream.on('error', (error) => logger.error('failed to write the access log', { error: error.message }));
-  const { flush, write } = collectLines(stream, clock, tell);
+  const { flush, write } = collectLines(stream, clock, onDropped);
   return {
     write: (line) => {
       if (!stream.destroyed) write(line);

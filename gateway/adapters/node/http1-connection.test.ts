@@ -13,11 +13,11 @@ let fastPath: FastPath;
 let port: number;
 let env: ReturnType<typeof simulatedEnv>;
 /** Requests received by the fast path and by node:http, in order. */
-let plain: Http1Exchange[];
-let odd: string[];
+let fastPathRequests: Http1Exchange[];
+let fallbackRequests: string[];
 /** The server's side of the last connection. */
 let accepted: Socket | undefined;
-let answer: (exchange: Http1Exchange) => Promise<unknown>;
+let respond: (exchange: Http1Exchange) => Promise<unknown>;
 const clients: Client[] = [];
 
 class Client {
@@ -37,23 +37,23 @@ class Client {
     clients.push(this);
   }
 
-  say(text: string): this {
+  send(text: string): this {
     this.socket.write(text, 'latin1');
     return this;
   }
 
-  async sees(text: string): Promise<void> {
+  async waitForText(text: string): Promise<void> {
     await eventually(() => this.seen.includes(text), `${text} in ${this.seen}`);
   }
 }
 
 beforeEach(async () => {
   env = simulatedEnv(1);
-  plain = [];
-  odd = [];
-  answer = async (exchange) => exchange.send(textResponse(200, `plain ${exchange.target}`));
+  fastPathRequests = [];
+  fallbackRequests = [];
+  respond = async (exchange) => exchange.send(textResponse(200, `plain ${exchange.target}`));
   server = createServer((incoming, outgoing) => {
-    odd.push(`${incoming.method} ${incoming.url}`);
+    fallbackRequests.push(`${incoming.method} ${incoming.url}`);
     incoming.resume();
     incoming.on('end', () => outgoing.end(`odd ${incoming.url}`));
   });
@@ -64,8 +64,8 @@ beforeEach(async () => {
     maxHeaderBytes: 1024 * 1024,
     clock: env.clock,
     onExchange: (exchange) => {
-      plain.push(exchange);
-      return answer(exchange);
+      fastPathRequests.push(exchange);
+      return respond(exchange);
     },
     handOver: (socket: Socket) => {
       for (const listener of listeners) listener.call(server, socket);
@@ -91,88 +91,88 @@ const get = (path: string) => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`;
 
 describe('a connection', () => {
   test('serves sequential and pipelined requests in order', async () => {
-    const client = new Client().say(get('/v1/a') + get('/v1/b') + get('/v1/c'));
-    await client.sees('plain /v1/c');
+    const client = new Client().send(get('/v1/a') + get('/v1/b') + get('/v1/c'));
+    await client.waitForText('plain /v1/c');
     expect(client.seen.match(/plain \/v1\/\w/g)).toEqual(['plain /v1/a', 'plain /v1/b', 'plain /v1/c']);
-    client.say(get('/v1/d'));
-    await client.sees('plain /v1/d');
-    expect(odd).toEqual([]);
+    client.send(get('/v1/d'));
+    await client.waitForText('plain /v1/d');
+    expect(fallbackRequests).toEqual([]);
   });
 
   test('parses a request split at any byte', async () => {
     const client = new Client();
     for (const character of 'PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nabc') {
-      client.say(character);
+      client.send(character);
       await new Promise((resolve) => setImmediate(resolve));
     }
-    await client.sees('plain /v1/kv/a');
-    expect(plain[0]?.openBody()).toEqual(Buffer.from('abc'));
+    await client.waitForText('plain /v1/kv/a');
+    expect(fastPathRequests[0]?.openBody()).toEqual(Buffer.from('abc'));
   });
 
   test('is handed to node:http with its unread bytes at the first unsupported request', async () => {
-    const client = new Client().say(get('/v1/a') + get('/metrics') + get('/v1/b'));
-    await client.sees('odd /v1/b');
-    expect(plain).toHaveLength(1);
-    expect(odd).toEqual(['GET /metrics', 'GET /v1/b']);
+    const client = new Client().send(get('/v1/a') + get('/metrics') + get('/v1/b'));
+    await client.waitForText('odd /v1/b');
+    expect(fastPathRequests).toHaveLength(1);
+    expect(fallbackRequests).toEqual(['GET /metrics', 'GET /v1/b']);
   });
 
   test('hands chunked and large bodies to node:http intact', async () => {
     const chunked =
       'PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n';
-    await new Client().say(chunked).sees('odd /v1/kv/a');
+    await new Client().send(chunked).waitForText('odd /v1/kv/a');
     const long = `PUT /v1/kv/b HTTP/1.1\r\nHost: x\r\nContent-Length: 100000\r\n\r\n${'x'.repeat(100_000)}`;
-    await new Client().say(long).sees('odd /v1/kv/b');
+    await new Client().send(long).waitForText('odd /v1/kv/b');
   });
 
   test('never forwards a request smuggled behind ambiguous framing', async () => {
-    const client = new Client().say(
+    const client = new Client().send(
       'PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\nGET /v1/kv/b HTTP/1.1\r\nHost: x\r\n\r\n',
     );
-    await client.sees('HTTP/1.1 400');
-    expect(plain).toEqual([]);
+    await client.waitForText('HTTP/1.1 400');
+    expect(fastPathRequests).toEqual([]);
   });
 
   test('signals a client disconnect once, and not after the response', async () => {
     let gone = 0;
-    answer = (exchange) => {
+    respond = (exchange) => {
       exchange.gone.add(() => gone++);
       return new Promise(() => undefined);
     };
-    const client = new Client().say(get('/v1/a'));
-    await eventually(() => plain.length === 1, 'the request');
+    const client = new Client().send(get('/v1/a'));
+    await eventually(() => fastPathRequests.length === 1, 'the request');
     client.socket.destroy();
     await eventually(() => gone === 1, 'the client disconnect');
-    answer = async (exchange) => {
+    respond = async (exchange) => {
       exchange.gone.add(() => gone++);
       return exchange.send(textResponse(200, 'done'));
     };
-    const other = new Client().say(get('/v1/b'));
-    await other.sees('done');
+    const other = new Client().send(get('/v1/b'));
+    await other.waitForText('done');
     other.socket.destroy();
     await eventually(() => other.isClosed, 'the second disconnect');
     expect(gone).toBe(1);
   });
 
   test('stops reading when too many bytes are pipelined', async () => {
-    answer = () => new Promise(() => undefined);
-    const client = new Client().say(get('/v1/a'));
-    await eventually(() => plain.length === 1, 'the request');
-    for (let i = 0; i < 400; i++) client.say(get(`/v1/${'x'.repeat(50_000)}`));
+    respond = () => new Promise(() => undefined);
+    const client = new Client().send(get('/v1/a'));
+    await eventually(() => fastPathRequests.length === 1, 'the request');
+    for (let i = 0; i < 400; i++) client.send(get(`/v1/${'x'.repeat(50_000)}`));
     await eventually(() => client.socket.writableLength > 0, 'backpressure');
-    expect(plain).toHaveLength(1);
+    expect(fastPathRequests).toHaveLength(1);
   });
 });
 
 describe('a response', () => {
-  const answers = (given: BufferedResponse) => {
-    answer = async (exchange) => exchange.send(given);
+  const respondWith = (given: BufferedResponse) => {
+    respond = async (exchange) => exchange.send(given);
   };
 
   test("has Content-Length, Date and the agent's headers", async () => {
     const body = Buffer.from('body');
-    answers({ status: 404, headers: ['X-Consul-Index', '7', 'Content-Length', '99'], body });
-    const client = new Client().say(get('/v1/a'));
-    await client.sees('body');
+    respondWith({ status: 404, headers: ['X-Consul-Index', '7', 'Content-Length', '99'], body });
+    const client = new Client().send(get('/v1/a'));
+    await client.waitForText('body');
     expect(client.seen).toBe(
       'HTTP/1.1 404 Not Found\r\nX-Consul-Index: 7\r\nDate: Thu, 01 Jan 1970 00:00:00 GMT\r\nConnection: keep-alive\r\nKeep-Alive: timeout=120\r\nContent-Length: 4\r\n\r\nbody'.replace(
         /Date: [^\r]*/,
@@ -182,42 +182,42 @@ describe('a response', () => {
   });
 
   test('has no body or computed length with status 204 or 304', async () => {
-    answers({ status: 204, headers: [], body: Buffer.from('lost') });
-    const client = new Client().say(get('/v1/a'));
-    await client.sees('\r\n\r\n');
+    respondWith({ status: 204, headers: [], body: Buffer.from('lost') });
+    const client = new Client().send(get('/v1/a'));
+    await client.waitForText('\r\n\r\n');
     expect(client.seen).not.toMatch(/lost|Content-Length/);
   });
 
   test('cannot inject a header or a second response', async () => {
-    answers({
+    respondWith({
       status: 200,
       headers: ['X-Reason', 'a\r\nSet-Cookie: b', 'X-Good', 'c'],
       body: Buffer.from('ok'),
     });
-    const client = new Client().say(get('/v1/a'));
-    await client.sees('ok');
+    const client = new Client().send(get('/v1/a'));
+    await client.waitForText('ok');
     expect(client.seen).toContain('X-Good: c');
     expect(client.seen).not.toContain('Set-Cookie');
   });
 
   test('closes the connection on Connection: close or during shutdown', async () => {
-    answers({ status: 200, headers: ['Connection', 'close'], body: Buffer.from('bye') });
-    const client = new Client().say(get('/v1/a') + get('/v1/b'));
+    respondWith({ status: 200, headers: ['Connection', 'close'], body: Buffer.from('bye') });
+    const client = new Client().send(get('/v1/a') + get('/v1/b'));
     await eventually(() => client.isClosed, 'the end');
     expect(client.seen.match(/bye/g)).toHaveLength(1);
     expect(client.seen).toContain('Connection: close');
 
     let finish: () => void = () => undefined;
-    answer = (exchange) =>
+    respond = (exchange) =>
       new Promise<void>((resolve) => {
         finish = () => {
           exchange.send(textResponse(200, 'late'));
           resolve();
         };
       });
-    const waiting = new Client().say(get('/v1/a'));
-    const idle = new Client().say('');
-    await eventually(() => plain.length === 2, 'the request');
+    const waiting = new Client().send(get('/v1/a'));
+    const idle = new Client().send('');
+    await eventually(() => fastPathRequests.length === 2, 'the request');
     fastPath.close();
     await eventually(() => idle.isClosed, 'the idle one');
     finish();
@@ -227,19 +227,19 @@ describe('a response', () => {
 
   test('is serialized once when shared, and again when it differs', async () => {
     const shared = { status: 200, headers: ['A', '1'], body: Buffer.from('shared') };
-    answers(shared);
-    const many = Array.from({ length: 5 }, () => new Client().say(get('/v1/a')));
-    for (const client of many) await client.sees('shared');
-    answers({ ...shared, headers: ['A', '2'] });
-    const other = new Client().say(get('/v1/a'));
-    await other.sees('A: 2');
-    answers({ ...shared, status: 500 });
-    await other.say(get('/v1/a')).sees('HTTP/1.1 500');
+    respondWith(shared);
+    const many = Array.from({ length: 5 }, () => new Client().send(get('/v1/a')));
+    for (const client of many) await client.waitForText('shared');
+    respondWith({ ...shared, headers: ['A', '2'] });
+    const other = new Client().send(get('/v1/a'));
+    await other.waitForText('A: 2');
+    respondWith({ ...shared, status: 500 });
+    await other.send(get('/v1/a')).waitForText('HTTP/1.1 500');
   });
 
   test('is chunked when streamed, and aborted when the upstream fails', async () => {
     let sink: ReadableStreamDefaultController<Uint8Array> | undefined;
-    answer = async (exchange) =>
+    respond = async (exchange) =>
       exchange.send({
         status: 200,
         headers: [],
@@ -249,13 +249,13 @@ describe('a response', () => {
           },
         }),
       });
-    const client = new Client().say(get('/v1/agent/monitor'));
-    await client.sees('\r\n\r\n');
+    const client = new Client().send(get('/v1/agent/monitor'));
+    await client.waitForText('\r\n\r\n');
     sink?.enqueue(Buffer.from('line\n'));
-    await client.sees('5\r\nline\n\r\n');
+    await client.waitForText('5\r\nline\n\r\n');
     sink?.close();
-    await client.sees('0\r\n\r\n');
-    await client.say(get('/v1/agent/monitor')).sees('0\r\n\r\nHTTP/1.1 200');
+    await client.waitForText('0\r\n\r\n');
+    await client.send(get('/v1/agent/monitor')).waitForText('0\r\n\r\nHTTP/1.1 200');
     sink?.error(new Error('broken'));
     await eventually(() => client.isClosed, 'the aborted connection');
   });
@@ -264,9 +264,9 @@ describe('a response', () => {
 describe('timeouts', () => {
   test('idle connections close after two minutes, unused ones and incomplete requests after one', async () => {
     const mute = new Client();
-    const slow = new Client().say('GET /v1/a HTTP/1.1\r\n');
-    const idle = new Client().say(get('/v1/a'));
-    await idle.sees('plain');
+    const slow = new Client().send('GET /v1/a HTTP/1.1\r\n');
+    const idle = new Client().send(get('/v1/a'));
+    await idle.waitForText('plain');
     env.clock.advance(59_000);
     expect(slow.isClosed).toBe(false);
     env.clock.advance(7000);
@@ -290,15 +290,15 @@ describe('timeouts', () => {
     const before = accepted;
     const client = new Client();
     await eventually(() => accepted !== before, 'the connection');
-    client.say(get('/v1/a'));
+    client.send(get('/v1/a'));
     clock.advance(65_000);
-    await client.sees('plain /v1/a');
+    await client.waitForText('plain /v1/a');
   });
 
   test('an in-flight request does not time out', async () => {
-    answer = () => new Promise(() => undefined);
-    const client = new Client().say(get('/v1/a'));
-    await eventually(() => plain.length === 1, 'the request');
+    respond = () => new Promise(() => undefined);
+    const client = new Client().send(get('/v1/a'));
+    await eventually(() => fastPathRequests.length === 1, 'the request');
     env.clock.advance(600_000);
     await new Promise((resolve) => setImmediate(resolve));
     expect(client.isClosed).toBe(false);
@@ -306,11 +306,11 @@ describe('timeouts', () => {
 
   test('a client that reads nothing for a minute is disconnected', async () => {
     const body = new Uint8Array(32 * 1024 * 1024);
-    answer = async (exchange) => exchange.send({ status: 200, headers: [], body });
+    respond = async (exchange) => exchange.send({ status: 200, headers: [], body });
     const client = new Client();
     client.socket.pause();
-    client.say(get('/v1/a'));
-    await eventually(() => plain.length === 1, 'the request');
+    client.send(get('/v1/a'));
+    await eventually(() => fastPathRequests.length === 1, 'the request');
     env.clock.advance(55_000);
     expect(accepted?.destroyed).toBe(false);
     env.clock.advance(15_000);
@@ -329,5 +329,5 @@ test('the node:http client uses the fast path', async () => {
   const [response] = await once(outgoing, 'response');
   let text = '';
   for await (const chunk of response) text += chunk;
-  expect([text, plain.length]).toEqual(['plain /v1/kv/a', 1]);
+  expect([text, fastPathRequests.length]).toEqual(['plain /v1/kv/a', 1]);
 });

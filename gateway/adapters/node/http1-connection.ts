@@ -31,12 +31,12 @@ export interface FastPath {
 /** Exceeds clients' idle timeouts (Go: 90 s), so that closing a connection cannot race with a new request. */
 const IDLE_MS = 120_000;
 /** Time allowed to receive a request, or to start the first one. Matches node:http's header timeout. */
-const ARRIVAL_MS = 60_000;
+const RECEIVE_TIMEOUT_MS = 60_000;
 const SWEEP_MS = 5000;
 /** A client that reads nothing for this long is disconnected to free its buffers. */
 const STALL_MS = 60_000;
 /** The socket is paused when pipelined requests exceed this size. */
-const MAX_AHEAD_BYTES = 64 * 1024;
+const MAX_PIPELINED_BYTES = 64 * 1024;
 
 export function createFastPath(options: FastPathOptions): FastPath {
   const shared: Shared = {
@@ -44,9 +44,9 @@ export function createFastPath(options: FastPathOptions): FastPath {
     reader: new Http1Parser(options.maxHeaderBytes),
     open: new Set(),
     isClosing: false,
-    arrivalMs: Math.min(ARRIVAL_MS, options.requestTimeoutMs),
+    receiveTimeoutMs: Math.min(RECEIVE_TIMEOUT_MS, options.requestTimeoutMs),
   };
-  const sweepMs = Math.min(SWEEP_MS, shared.arrivalMs);
+  const sweepMs = Math.min(SWEEP_MS, shared.receiveTimeoutMs);
   let sweeping: Timer | undefined;
   // After an event loop stall, timers fire before pending data is read. Defer the check until sockets were
   // polled.
@@ -68,7 +68,7 @@ export function createFastPath(options: FastPathOptions): FastPath {
     },
     close: () => {
       shared.isClosing = true;
-      for (const connection of [...shared.open]) connection.leave();
+      for (const connection of [...shared.open]) connection.closeWhenIdle();
     },
     destroyAll: () => {
       sweeping?.cancel();
@@ -81,7 +81,7 @@ interface Shared extends FastPathOptions {
   readonly reader: Http1Parser;
   readonly open: Set<Http1Connection>;
   isClosing: boolean;
-  readonly arrivalMs: number;
+  readonly receiveTimeoutMs: number;
 }
 
 const CONNECTION = Symbol('fast path connection');
@@ -103,8 +103,8 @@ class Http1Connection {
   /** When the connection became idle, or the incomplete request began. */
   #sinceMs: number;
   /** Response bytes flushed so far, and the time of the last progress. */
-  #takenBytes = 0;
-  #takenAtMs = 0;
+  #flushedBytes = 0;
+  #flushedAtMs = 0;
 
   constructor(socket: Http1Socket, shared: Shared) {
     this.#socket = socket;
@@ -123,7 +123,7 @@ class Http1Connection {
     const bytes = this.#unread === undefined ? chunk : Buffer.concat([this.#unread, chunk]);
     this.#unread = bytes;
     if (this.#exchange === undefined) this.#next(bytes);
-    else if (bytes.length > MAX_AHEAD_BYTES) this.#socket.pause();
+    else if (bytes.length > MAX_PIPELINED_BYTES) this.#socket.pause();
   }
 
   /** As in node:http, a half-close by the client aborts the in-flight request. */
@@ -139,7 +139,7 @@ class Http1Connection {
     this.#unread = undefined;
   }
 
-  leave(): void {
+  closeWhenIdle(): void {
     if (this.#exchange === undefined) this.#socket.end();
     else this.#exchange.closesAfter = true;
   }
@@ -154,7 +154,7 @@ class Http1Connection {
       return;
     }
     if (this.#exchange !== undefined) return;
-    const limitMs = this.#unread === undefined && this.#hasServed ? IDLE_MS : this.#shared.arrivalMs;
+    const limitMs = this.#unread === undefined && this.#hasServed ? IDLE_MS : this.#shared.receiveTimeoutMs;
     if (nowMs - this.#sinceMs < limitMs) return;
     if (this.#unread !== undefined)
       this.#socket.write('HTTP/1.1 408 Request Timeout\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
@@ -163,13 +163,13 @@ class Http1Connection {
 
   #isStalled(nowMs: number): boolean {
     const { bytesWritten, writableLength } = this.#socket;
-    const takenBytes = bytesWritten - writableLength;
-    if (writableLength === 0 || takenBytes !== this.#takenBytes) {
-      this.#takenBytes = takenBytes;
-      this.#takenAtMs = nowMs;
+    const flushedBytes = bytesWritten - writableLength;
+    if (writableLength === 0 || flushedBytes !== this.#flushedBytes) {
+      this.#flushedBytes = flushedBytes;
+      this.#flushedAtMs = nowMs;
       return false;
     }
-    return nowMs - this.#takenAtMs >= STALL_MS;
+    return nowMs - this.#flushedAtMs >= STALL_MS;
   }
 
   #next(bytes: Buffer): void {
@@ -200,15 +200,15 @@ class Http1Connection {
     exchange.closesAfter = this.#shared.isClosing;
     this.#exchange = exchange;
     this.#hasServed = true;
-    void this.#shared.onExchange(exchange).then(() => this.#answered(exchange));
+    void this.#shared.onExchange(exchange).then(() => this.#onResponseSent(exchange));
   }
 
-  #answered(exchange: Http1Exchange): void {
+  #onResponseSent(exchange: Http1Exchange): void {
     if (this.#exchange !== exchange) return;
     const socket = this.#socket;
     // Apply backpressure to a client that pipelines requests without reading responses.
     if (socket.writableNeedDrain && this.#unread !== undefined && !exchange.closesAfter) {
-      socket.once('drain', () => this.#answered(exchange));
+      socket.once('drain', () => this.#onResponseSent(exchange));
       return;
     }
     this.#exchange = undefined;

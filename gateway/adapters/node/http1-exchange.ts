@@ -25,11 +25,11 @@ export interface Http1Parts {
 }
 
 /** The same headers as node:http sends. The timeout matches the connection's idle timeout. */
-const KEEP = 'Connection: keep-alive\r\nKeep-Alive: timeout=120\r\n';
+const KEEP_ALIVE = 'Connection: keep-alive\r\nKeep-Alive: timeout=120\r\n';
 const CLOSE = 'Connection: close\r\n';
 
 /** Bodies of at least this size are written without copying. Smaller ones share a buffer with the headers. */
-const OWN_PIECE_FROM_BYTES = 16 * 1024;
+const ZERO_COPY_MIN_BYTES = 16 * 1024;
 
 export class Http1Exchange implements Exchange {
   readonly method: string;
@@ -103,7 +103,7 @@ export class Http1Exchange implements Exchange {
     const head = this.#head(status, fields, second) + lengthField(status === 304 ? fields.length : length);
     const end = '\r\n';
     const sent = isBodiless ? 0 : body.length;
-    if (sent >= OWN_PIECE_FROM_BYTES) {
+    if (sent >= ZERO_COPY_MIN_BYTES) {
       this.#socket.cork();
       this.#socket.write(head + end, 'latin1');
       this.#socket.write(body);
@@ -119,7 +119,7 @@ export class Http1Exchange implements Exchange {
 
   #head(status: number, fields: Fields, second: number): string {
     const date = fields.hasDate ? '' : `Date: ${dateOf(second)}\r\n`;
-    const keep = this.closesAfter ? CLOSE : KEEP;
+    const keep = this.closesAfter ? CLOSE : KEEP_ALIVE;
     return `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n${fields.text}${date}${keep}`;
   }
 
@@ -175,10 +175,10 @@ interface Fields {
 }
 
 /** Keyed by list identity, because the transport reuses the list while an agent's headers are unchanged. */
-const known = new WeakMap<HeaderList, Fields>();
+const fieldsCache = new WeakMap<HeaderList, Fields>();
 
 function fieldsOf(headers: HeaderList): Fields {
-  const found = known.get(headers);
+  const found = fieldsCache.get(headers);
   if (found !== undefined) return found;
   let text = '';
   let hasDate = false;
@@ -202,7 +202,7 @@ function fieldsOf(headers: HeaderList): Fields {
     text += `${name}: ${value}\r\n`;
   }
   const fields = { text, hasDate, length, closes };
-  known.set(headers, fields);
+  fieldsCache.set(headers, fields);
   return fields;
 }
 

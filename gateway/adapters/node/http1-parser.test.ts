@@ -88,7 +88,7 @@ describe('unsupported requests, left to node:http', () => {
     ['a connection header with names', `${GET}${HOST}Connection: keep-alive, X-Consul-Token\r\n\r\n`],
     ['unterminated headers', `${GET}${HOST}A: ${'x'.repeat(20_000)}`],
     ['oversized headers', `${GET}${HOST}A: ${'x'.repeat(20_000)}\r\n\r\n`],
-  ])('%s', (_what, text) => expect(read(text)).toBe('unsupported'));
+  ])('%s', (_label, text) => expect(read(text)).toBe('unsupported'));
 
   test('headers over the configured limit', () => {
     const small = new Http1Parser(1024);

@@ -54,8 +54,8 @@ interface HeaderBlock {
   readonly contentLength: number;
 }
 
-const MAX_KNOWN_BLOCKS = 1024;
-const MAX_KNOWN_TEXT = 2048;
+const MAX_CACHED_BLOCKS = 1024;
+const MAX_CACHED_BLOCK_LENGTH = 2048;
 
 /** Caches parsed header blocks, because clients repeat them. */
 export class Http1Parser {
@@ -90,11 +90,11 @@ export class Http1Parser {
   }
 
   #block(text: string): HeaderBlock | 'unsupported' {
-    const known = this.#young.get(text);
-    if (known !== undefined) return known;
+    const cached = this.#young.get(text);
+    if (cached !== undefined) return cached;
     const block = this.#old.get(text) ?? parseBlock(text);
-    if (text.length > MAX_KNOWN_TEXT) return block;
-    if (this.#young.size >= MAX_KNOWN_BLOCKS / 2) {
+    if (text.length > MAX_CACHED_BLOCK_LENGTH) return block;
+    if (this.#young.size >= MAX_CACHED_BLOCKS / 2) {
       this.#old = this.#young;
       this.#young = new Map();
     }

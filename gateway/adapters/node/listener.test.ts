@@ -101,14 +101,14 @@ describe('one port', () => {
     expect(pool.cluster.keys.get('a')?.value).toBe('b');
     const settingsFrame = '\0\0\0\u0004\0\0\0\0\0';
     const preface = ['PRI * HT', 'TP/2.0\r\n', '\r\nSM\r\n\r\n', settingsFrame];
-    const answer = await raw(preface, (bytes) => bytes.length > 3);
+    const response = await raw(preface, (bytes) => bytes.length > 3);
     // The gateway starts with a SETTINGS frame; the fourth byte is the frame type.
-    expect(answer[3]).toBe(4);
+    expect(response[3]).toBe(4);
   });
 
   test('closes a connection with a corrupt preface and keeps serving', async () => {
-    const answer = await raw(['PRI * HTTP/2.0\r\n\r\nXX\r\n\r\n']);
-    expect(answer.toString('latin1')).not.toContain('HTTP/1.1');
+    const response = await raw(['PRI * HTTP/2.0\r\n\r\nXX\r\n\r\n']);
+    expect(response.toString('latin1')).not.toContain('HTTP/1.1');
     expect((await raw(['\u0016\u0003\u0001 no http at all\r\n\r\n'])).toString()).toMatch(/^HTTP\/1.1 400 /);
     expect((await dispatch('/health')).text).toBe('ok\n');
   });

@@ -43,7 +43,7 @@ export interface Listener {
 const KEEP_ALIVE_MS = 120_000;
 const HANDSHAKE_MS = 10_000;
 /** Time allowed to receive the request headers. */
-const HEAD_MS = 60_000;
+const HEADERS_TIMEOUT_MS = 60_000;
 /** Matches Go's server. Clients queue further requests. */
 const MAX_STREAMS_PER_SESSION = 250;
 
@@ -109,7 +109,7 @@ function openHttp1Server(
     keepAliveTimeout: KEEP_ALIVE_MS,
     noDelay: true,
     requestTimeout: requestTimeoutMs,
-    headersTimeout: Math.min(HEAD_MS, requestTimeoutMs),
+    headersTimeout: Math.min(HEADERS_TIMEOUT_MS, requestTimeoutMs),
     connectionsCheckingInterval: Math.min(30_000, requestTimeoutMs),
   };
   const onOrdered = inOrder(onRequest);

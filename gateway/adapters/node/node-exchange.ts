@@ -141,15 +141,15 @@ export async function copyBody(
   const reader = body.getReader();
   let isGone = false;
   let resume = (): void => undefined;
-  const taken = () => resume();
-  const leave = () => {
+  const onDrain = () => resume();
+  const onClose = () => {
     isGone = true;
     resume();
     // The stream is being discarded, so its errors are irrelevant.
     reader.cancel().catch(() => undefined);
   };
-  sink.on('close', leave);
-  sink.on('drain', taken);
+  sink.on('close', onClose);
+  sink.on('drain', onDrain);
   try {
     for (let part = await reader.read(); !part.done && !isGone; part = await reader.read())
       if (!write(part.value) && !isGone)
@@ -157,8 +157,8 @@ export async function copyBody(
           resume = resolve;
         });
   } finally {
-    sink.off('close', leave);
-    sink.off('drain', taken);
+    sink.off('close', onClose);
+    sink.off('drain', onDrain);
   }
 }
 
@@ -203,7 +203,7 @@ function hasBody(incoming: AnyRequest): boolean {
 // Header conversion between HTTP/2 and the HTTP/1.1 that agents use (RFC 9113 §8).
 
 /** Connection-specific headers, which HTTP/2 forbids. */
-const CONNECTION_BOUND: ReadonlySet<string> = new Set([
+const CONNECTION_HEADERS: ReadonlySet<string> = new Set([
   'connection',
   'http2-settings',
   'keep-alive',
@@ -214,29 +214,29 @@ const CONNECTION_BOUND: ReadonlySet<string> = new Set([
 
 /** Removes pseudo-headers from a request and joins split cookie fields (§8.2.3). */
 export function endToEndHeaders(headers: readonly string[]): string[] {
-  const kept: string[] = [];
+  const result: string[] = [];
   let cookieAt = -1;
   for (let i = 0; i < headers.length; i += 2) {
     const name = headers[i] as string;
     const value = headers[i + 1] as string;
-    if (name === ':authority') kept.push('host', value);
+    if (name === ':authority') result.push('host', value);
     if (name.startsWith(':')) continue;
     if (name === 'cookie' && cookieAt !== -1) {
-      kept[cookieAt] += `; ${value}`;
+      result[cookieAt] += `; ${value}`;
       continue;
     }
-    if (name === 'cookie') cookieAt = kept.length + 1;
-    kept.push(name, value);
+    if (name === 'cookie') cookieAt = result.length + 1;
+    result.push(name, value);
   }
-  return kept;
+  return result;
 }
 
 /** Converts response headers for HTTP/2: lowercase names and no connection-specific headers. */
 export function sendableHeaders(headers: readonly string[]): string[] {
-  const kept: string[] = [];
+  const result: string[] = [];
   for (let i = 0; i < headers.length; i += 2) {
     const name = (headers[i] as string).toLowerCase();
-    if (!CONNECTION_BOUND.has(name)) kept.push(name, headers[i + 1] as string);
+    if (!CONNECTION_HEADERS.has(name)) result.push(name, headers[i + 1] as string);
   }
-  return kept;
+  return result;
 }

@@ -58,10 +58,10 @@ class IpcChannel {
     return new Promise((resolve) => {
       const settle = (reply: unknown) => {
         this.#pending.delete(id);
-        late.cancel();
+        timeout.cancel();
         resolve(reply);
       };
-      const late = this.#clock.setTimer(IPC_TIMEOUT_MS, () => settle(undefined));
+      const timeout = this.#clock.setTimer(IPC_TIMEOUT_MS, () => settle(undefined));
       this.#pending.set(id, settle);
       this.#peer.send({ id, request });
     });
@@ -112,7 +112,7 @@ export async function runProcesses(count: number, clock: Clock, logger: Logger):
   const buckets = new LruCache<string, TokenBucket>(MAX_KEYS);
   const ended = Promise.withResolvers<number>();
   let isStopping = false;
-  let hasBegun = false;
+  let hasStarted = false;
   /** Exit status of the first worker that failed to start. */
   let failure = 0;
   const reply = async (request: IpcRequest, from: Worker): Promise<unknown> => {
@@ -129,12 +129,12 @@ export async function runProcesses(count: number, clock: Clock, logger: Logger):
     const worker = cluster.fork();
     // Not the `listening` event: the DNS port may be bound and the HTTP port then turn out to be taken.
     worker.on('message', (message: unknown) => {
-      hasBegun ||= message === STARTED;
+      hasStarted ||= message === STARTED;
     });
     channels.set(worker, new IpcChannel(worker, clock, (request) => reply(request, worker)));
     worker.on('exit', async (status) => {
       channels.delete(worker);
-      if (!isStopping && hasBegun) {
+      if (!isStopping && hasStarted) {
         logger.error('worker process exited; restarting it', { status });
         await sleep(clock, RESTART_MS);
         if (!isStopping) start();

@@ -78,8 +78,8 @@ test('worker processes share the port, rate limits and metrics', async () => {
   );
   expect(others).toEqual([]);
   const dispatch = () => fetch(`${url}/v1/catalog/nodes`, { headers: { Connection: 'close' } });
-  const answers = await Promise.all(Array.from({ length: 60 }, dispatch));
-  const statuses = Map.groupBy(answers, ({ status }) => status);
+  const responses = await Promise.all(Array.from({ length: 60 }, dispatch));
+  const statuses = Map.groupBy(responses, ({ status }) => status);
   expect([statuses.get(200)?.length, statuses.get(429)?.length]).toEqual([20, 40]);
   const metrics = await (await fetch(`${url}/metrics`)).text();
   expect(metrics).toContain('proconsul_gateway_rate_limited_total{by="address"} 40');

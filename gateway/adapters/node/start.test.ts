@@ -69,10 +69,10 @@ describe('on the wire', () => {
   });
 
   test('header names keep their case, the client’s address is appended', async () => {
-    const answer = await raw(
+    const response = await raw(
       'GET /v1/kv/none HTTP/1.1\r\nHost: x\r\nConnection: close\r\nX-Forwarded-For: 192.0.2.1\r\n\r\n',
     );
-    expect(answer).toContain('X-Consul-KnownLeader: true');
+    expect(response).toContain('X-Consul-KnownLeader: true');
     expect(pool.node('s1').lastHeaders['x-forwarded-for']).toBe('192.0.2.1, 127.0.0.1');
   });
 
@@ -177,8 +177,8 @@ describe('blocking queries', () => {
     }
     await eventually(() => pool.node('s1').requests.length > 0, 'the upstream blocking query');
     pool.cluster.put('k', 'new');
-    const answers = await Promise.all(waiting);
-    expect(new Set(answers.map(({ status }) => status))).toEqual(new Set([200]));
+    const responses = await Promise.all(waiting);
+    expect(new Set(responses.map(({ status }) => status))).toEqual(new Set([200]));
     expect(pool.node('s1').requests.length).toBe(2);
   });
 
@@ -246,11 +246,11 @@ describe('failures', () => {
   test('a service registration survives a crash of its owner', async () => {
     const body = JSON.stringify({ Name: 'web', ID: 'web1' });
     await put('/v1/agent/service/register', body);
-    const home = pool.nodes.find(({ services }) => services.has('web1'))?.name ?? '';
-    await pool.kill(home);
+    const ownerNode = pool.nodes.find(({ services }) => services.has('web1'))?.name ?? '';
+    await pool.kill(ownerNode);
     expect((await put('/v1/agent/service/register', body)).status).toBe(200);
     expect(pool.nodes.filter(({ services }) => services.has('web1')).map(({ name }) => name)).not.toEqual([
-      home,
+      ownerNode,
     ]);
     const lists = await get('/v1/agent/services');
     expect(Object.keys((await lists.json()) as object)).toEqual(['web1']);

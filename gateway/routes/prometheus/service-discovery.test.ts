@@ -80,10 +80,10 @@ describe('labels', () => {
 
 /** Agents with these services, one instance each. */
 function setUp(services: Readonly<Record<string, readonly string[]>>) {
-  const asked: string[] = [];
+  const requested: string[] = [];
   const bodies = new Map<string, Uint8Array>();
-  const answer = (target: string): UpstreamResponse => {
-    asked.push(target);
+  const response = (target: string): UpstreamResponse => {
+    requested.push(target);
     const [path = ''] = target.split('?');
     const name = decodeURIComponent(path.split('/').at(-1) ?? '');
     const value =
@@ -93,7 +93,7 @@ function setUp(services: Readonly<Record<string, readonly string[]>>) {
     return { status: 200, headers: [], body };
   };
   let refusal: UpstreamResponse | undefined;
-  const discover = createServiceDiscovery(async (target) => refusal ?? answer(target));
+  const discover = createServiceDiscovery(async (target) => refusal ?? response(target));
   const get = async (query: string, method = 'GET') => {
     const { status, body } = await discover({ method, target: `/v1/prometheus/sd?${query}`, headers: [] });
     if (!(body instanceof Uint8Array)) throw new Error('a stream');
@@ -107,7 +107,7 @@ function setUp(services: Readonly<Record<string, readonly string[]>>) {
   const refuse = (given: UpstreamResponse) => {
     refusal = given;
   };
-  return { asked, get, refuse };
+  return { asked: requested, get, refuse };
 }
 
 const servicesIn = (groups: readonly { labels: Record<string, string> }[]) =>

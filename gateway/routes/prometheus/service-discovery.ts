@@ -69,12 +69,12 @@ export function createServiceDiscovery(read: ReadHeld, logger: Logger = silentLo
       logged.set(name, true);
       return '';
     }
-    const { body } = expectGood(response);
-    const known = rendered.get(body) ?? new Map<string, string>();
-    rendered.set(body, known);
+    const { body } = expectOk(response);
+    const cached = rendered.get(body) ?? new Map<string, string>();
+    rendered.set(body, cached);
     const key = `${service}\n${selection.datacenter}\n${selection.separator}`;
-    const found = known.get(key) ?? renderTargets(service, body, selection);
-    if (known.size < 16) known.set(key, found);
+    const found = cached.get(key) ?? renderTargets(service, body, selection);
+    if (cached.size < 16) cached.set(key, found);
     return found;
   };
 
@@ -84,7 +84,7 @@ export function createServiceDiscovery(read: ReadHeld, logger: Logger = silentLo
     const sent = onlyHeaders(headers, CREDENTIALS);
     try {
       const catalog = () => read(`/v1/catalog/services?${selection.catalogQuery}`, sent, IDLE_MS);
-      const services = selection.services ?? servicesOf(expectGood(await catalog()), selection.tags);
+      const services = selection.services ?? servicesOf(expectOk(await catalog()), selection.tags);
       const texts = await inParallel(services, CONCURRENCY, (service) =>
         targetsText(service, selection, sent),
       );
@@ -166,8 +166,8 @@ class UnexpectedResponse extends Error {
   }
 }
 
-function expectGood(response: UpstreamResponse): BufferedResponse {
-  const whole = expectBuffered(response);
-  if (whole.status !== 200) throw new UnexpectedResponse(whole);
-  return whole;
+function expectOk(response: UpstreamResponse): BufferedResponse {
+  const buffered = expectBuffered(response);
+  if (buffered.status !== 200) throw new UnexpectedResponse(buffered);
+  return buffered;
 }

@@ -50,7 +50,12 @@ export function nameOf(node: PoolNode): string {
 }
 
 /** Content headers of the caller's request, which do not apply to an internal request. */
-const OWN: ReadonlySet<string> = new Set(['accept', 'accept-encoding', 'content-type', 'content-encoding']);
+const CONTENT_HEADERS: ReadonlySet<string> = new Set([
+  'accept',
+  'accept-encoding',
+  'content-type',
+  'content-encoding',
+]);
 
 /** Builds a gateway-originated request that carries the caller's token and address. */
 export function internalRequest(
@@ -62,7 +67,7 @@ export function internalRequest(
   // Copy the token parameter verbatim.
   const token = /[?&](token=[^&]*)/.exec(caller.target)?.[1];
   const target = token === undefined ? path : `${path}${path.includes('?') ? '&' : '?'}${token}`;
-  const query = internalRead(target, withoutHeaders(caller.headers, OWN));
+  const query = internalRead(target, withoutHeaders(caller.headers, CONTENT_HEADERS));
   if (method === 'GET') return query;
   const bytes = new TextEncoder().encode(JSON.stringify(body));
   return {

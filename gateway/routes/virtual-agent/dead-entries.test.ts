@@ -22,25 +22,26 @@ const put = (path: string, body: unknown = '') =>
     body: JSON.stringify(body),
     headers: { 'X-Consul-Token': 't' },
   });
-const homesOf = (id: string) => pool.nodes.filter(({ services }) => services.has(id)).map(({ name }) => name);
+const ownersOf = (id: string) =>
+  pool.nodes.filter(({ services }) => services.has(id)).map(({ name }) => name);
 
 /** Kills the service's agent and waits until the gateway notices. */
-async function killHome(id: string): Promise<string> {
-  const [home = ''] = homesOf(id);
-  await pool.kill(home);
+async function killOwner(id: string): Promise<string> {
+  const [ownerNode = ''] = ownersOf(id);
+  await pool.kill(ownerNode);
   await eventually(async () =>
     (await (await gateway.app.request('/metrics')).text()).includes('state="unusable"} 1'),
   );
-  return home;
+  return ownerNode;
 }
 
 test('a service whose agent died is deregistered from the catalog, with the caller’s token', async () => {
   await put('/v1/agent/service/register', { Name: 'web', ID: 'w' });
-  const home = await killHome('w');
-  expect(homesOf('w')).toEqual([home]);
+  const ownerNode = await killOwner('w');
+  expect(ownersOf('w')).toEqual([ownerNode]);
   const response = await put('/v1/agent/service/deregister/w?token=q');
   expect([response.status, await response.text()]).toEqual([200, '']);
-  expect(homesOf('w')).toEqual([]);
+  expect(ownersOf('w')).toEqual([]);
   const leader = pool.node('s1');
   expect(leader.requests).toContain('PUT /v1/catalog/deregister?token=q');
   expect(leader.lastHeaders['x-consul-token']).toBe('t');
@@ -48,15 +49,15 @@ test('a service whose agent died is deregistered from the catalog, with the call
 
 test('a check of a dead agent is deregistered from the catalog', async () => {
   await put('/v1/agent/service/register', { Name: 'web', ID: 'w', Check: { TTL: '10s' } });
-  const home = await killHome('w');
+  const ownerNode = await killOwner('w');
   expect((await put('/v1/agent/check/deregister/service:w')).status).toBe(200);
-  expect(pool.node(home).checks.size).toBe(0);
-  expect(homesOf('w')).toEqual([home]);
+  expect(pool.node(ownerNode).checks.size).toBe(0);
+  expect(ownersOf('w')).toEqual([ownerNode]);
 });
 
 test("returns the catalog's error", async () => {
   await put('/v1/agent/service/register', { Name: 'web', ID: 'w' });
-  await killHome('w');
+  await killOwner('w');
   pool.override = (_node, request, response) => {
     if (!request.url?.startsWith('/v1/catalog/deregister')) return false;
     response.writeHead(403).end('Permission denied');
@@ -68,14 +69,14 @@ test("returns the catalog's error", async () => {
 
 test('registering again leaves one entry, on a live agent', async () => {
   await put('/v1/agent/service/register', { Name: 'web', ID: 'w' });
-  const home = await killHome('w');
+  const ownerNode = await killOwner('w');
   expect((await put('/v1/agent/service/register', { Name: 'web', ID: 'w' })).status).toBe(200);
-  expect(homesOf('w')).toEqual([home === 'c1' ? 'c2' : 'c1']);
+  expect(ownersOf('w')).toEqual([ownerNode === 'c1' ? 'c2' : 'c1']);
 });
 
 test('an ID that no dead agent has leaves the catalog unchanged', async () => {
   await put('/v1/agent/service/register', { Name: 'web', ID: 'w' });
-  await killHome('w');
+  await killOwner('w');
   expect((await put('/v1/agent/service/deregister/other')).status).toBe(200);
   expect(pool.nodes.flatMap(({ requests }) => requests).join()).not.toContain('catalog/deregister');
 });

@@ -24,7 +24,7 @@ export interface FanOut {
   /** Merges health by service name: all instances, with the worst status. */
   mergeHealth(request: PoolRequest): Promise<UpstreamResponse>;
   /** Sends to every agent and returns the first error response, or else the first response. */
-  tell(request: PoolRequest): Promise<UpstreamResponse>;
+  broadcast(request: PoolRequest): Promise<UpstreamResponse>;
 }
 
 const PARALLEL = 64;
@@ -34,7 +34,7 @@ const MAX_NAMED = 64;
 const FILTERED = 'X-Consul-Results-Filtered-By-Acls';
 export const isFiltered = ({ headers }: UpstreamResponse): boolean =>
   headerOf(headers, FILTERED.toLowerCase()) !== undefined;
-const NOBODY =
+const NO_AGENT_REACHABLE =
   'No Consul agent could be reached through this gateway. Check that the agents run and that GATEWAY_NODES (-nodes) names at least one of them.';
 
 /** Headers that no longer apply to a merged body. */
@@ -65,7 +65,7 @@ export function createFanOut(
     );
     const given = responses.filter((response) => response !== undefined);
     const [first] = given;
-    if (first === undefined) return textResponse(503, NOBODY);
+    if (first === undefined) return textResponse(503, NO_AGENT_REACHABLE);
     const chosen = choose(given) ?? first;
     const headers = [...chosen.headers];
     const missing = nodes.filter((_, i) => responses[i] === undefined).map(nameOf);
@@ -92,14 +92,14 @@ export function createFanOut(
         // 429 and 503 encode health states, and 404 means that the agent lacks the service.
         const refusal = responses.find(({ status }) => ![200, 404, 429, 503].includes(status));
         const found = responses.filter(({ status }) => status !== 404);
-        const merge = wantsWord(request) ? mergeHealthWords : mergeHealth;
+        const merge = wantsText(request) ? mergeHealthText : mergeHealth;
         const health = refusal === undefined ? merge(found.map(textOf)) : undefined;
         if (health === undefined) return refusal;
         const { status, reason, text } = health;
         return reframed(found[0], status, text, ['X-Consul-Reason', reason]);
       }),
     // Include agents that appear to be down, because a missed command is never replayed.
-    tell: (request) => {
+    broadcast: (request) => {
       const refusal = (responses: readonly UpstreamResponse[]) =>
         responses.find(({ status }) => status !== 200);
       return sendToAll(request, refusal, allAgents(pool));
@@ -118,7 +118,7 @@ function reframed(
 }
 
 /** Whether the request selects the health endpoints' plain-text format. */
-function wantsWord({ target, headers }: PoolRequest): boolean {
+function wantsText({ target, headers }: PoolRequest): boolean {
   if (queryValue(splitTarget(target).query, 'format') === 'text') return true;
   return (headerOf(headers, 'accept') ?? '').startsWith('text/plain');
 }
@@ -181,7 +181,7 @@ export function mergeHealth(texts: readonly string[]): Health | undefined {
 }
 
 /** Merges `format=text` responses, each of which is a status name. */
-export function mergeHealthWords(texts: readonly string[]): Health | undefined {
+export function mergeHealthText(texts: readonly string[]): Health | undefined {
   return worstOf(texts.map((text) => text.trim()));
 }
 

@@ -20,10 +20,11 @@ const put = (path: string, body?: string, headers: Record<string, string> = {}) 
   gateway.app.request(path, { method: 'PUT', headers, ...(body === undefined ? {} : { body }) });
 const register = (body = '{"ID":"web","Name":"web","Check":{"TTL":"1m"}}') =>
   put('/v1/agent/service/register', body);
-const carriers = () => pool.nodes.filter(({ services }) => services.has('web')).map(({ name }) => name);
-const asked = (name: string) => pool.node(name).requests.filter((line) => line.startsWith('GET /v1/agent/'));
+const assignedAgents = () => pool.nodes.filter(({ services }) => services.has('web')).map(({ name }) => name);
+const requested = (name: string) =>
+  pool.node(name).requests.filter((line) => line.startsWith('GET /v1/agent/'));
 
-function carry(name: string): void {
+function assignTo(name: string): void {
   const service = { ID: 'web', Service: 'web', Port: 0 };
   const check = { Node: name, CheckID: 'service:web', ServiceID: 'web', Status: 'passing', Output: '' };
   pool.node(name).services.set('web', service);
@@ -48,7 +49,7 @@ async function die(name: string): Promise<void> {
 
 test('the gateway marks registrations as floating, and clients cannot set the header', async () => {
   await register();
-  const [home = ''] = carriers();
+  const [home = ''] = assignedAgents();
   expect(pool.node(home).lastHeaders['x-proconsul-floating']).toBe('1');
   const headers = { 'X-Proconsul-Floating': '1', 'X-Proconsul-Node': 'c1' };
   await put('/v1/agent/service/register', '{"Name":"own"}', headers);
@@ -58,22 +59,22 @@ test('the gateway marks registrations as floating, and clients cannot set the he
 
 test('sessions are marked as floating, and writes carry the client address', async () => {
   await put('/v1/session/create', '{}', { 'X-Proconsul-Client-Address': '10.9.9.9' });
-  const asked = pool.nodes.filter(({ requests }) => requests.includes('PUT /v1/session/create'));
-  expect(asked.map(({ lastHeaders }) => lastHeaders['x-proconsul-floating'])).toEqual(['1']);
-  expect(asked[0]?.lastHeaders['x-proconsul-client-address']).not.toBe('10.9.9.9');
+  const requested = pool.nodes.filter(({ requests }) => requests.includes('PUT /v1/session/create'));
+  expect(requested.map(({ lastHeaders }) => lastHeaders['x-proconsul-floating'])).toEqual(['1']);
+  expect(requested[0]?.lastHeaders['x-proconsul-client-address']).not.toBe('10.9.9.9');
 });
 
 test("finds a service's agent without querying every agent", async () => {
-  carry('c2');
+  assignTo('c2');
   expect((await put('/v1/agent/check/pass/service:web')).status).toBe(200);
   expect((await gateway.app.request('/v1/agent/service/web')).status).toBe(200);
   expect((await register()).status).toBe(200);
-  expect(carriers()).toEqual(['c2']);
-  expect([...asked('c1'), ...asked('c3')]).toEqual([]);
+  expect(assignedAgents()).toEqual(['c2']);
+  expect([...requested('c1'), ...requested('c3')]).toEqual([]);
 });
 
 test('a heartbeat waits until its service is reassigned from a dead agent', async () => {
-  carry('c2');
+  assignTo('c2');
   expect((await put('/v1/agent/check/pass/service:web')).status).toBe(200);
   await die('c2');
   const beat = put('/v1/agent/check/pass/service:web?note=later');
@@ -83,39 +84,41 @@ test('a heartbeat waits until its service is reassigned from a dead agent', asyn
     () => pool.node('c3').requests.some((line) => line.includes('/check/pass/')),
     'a first try',
   );
-  carry('c3');
+  assignTo('c3');
   expect([(await beat).status, (await check).status]).toEqual([200, 200]);
   expect(pool.node('c3').checks.get('service:web')).toMatchObject({ Status: 'passing', Output: 'later' });
   expect(pool.node('c3').checks.has('more')).toBe(true);
 });
 
 test('a heartbeat that times out reports the pending reassignment', async () => {
-  carry('c2');
+  assignTo('c2');
   await die('c2');
-  const answer = await put('/v1/agent/check/pass/service:web');
-  expect(answer.status).toBe(503);
-  expect(await answer.text()).toBe(
+  const response = await put('/v1/agent/check/pass/service:web');
+  expect(response.status).toBe(503);
+  expect(await response.text()).toBe(
     'The agent of check "service:web" is unavailable, and no other has taken it over yet.',
   );
 });
 
 test('re-registering moves a service off a dead agent immediately', async () => {
-  carry('c2');
+  assignTo('c2');
   await die('c2');
   expect((await register()).status).toBe(200);
-  expect(carriers().filter((name) => name !== 'c2')).toHaveLength(1);
+  expect(assignedAgents().filter((name) => name !== 'c2')).toHaveLength(1);
 });
 
 test('deregistering removes the placement even if its agent is dead', async () => {
-  carry('c2');
+  assignTo('c2');
   await die('c2');
   expect((await put('/v1/agent/service/deregister/web')).status).toBe(200);
-  const told = pool.nodes.filter(({ requests }) => requests.includes('PUT /v1/agent/service/deregister/web'));
-  expect(told).toHaveLength(1);
+  const reported = pool.nodes.filter(({ requests }) =>
+    requests.includes('PUT /v1/agent/service/deregister/web'),
+  );
+  expect(reported).toHaveLength(1);
 });
 
 test("an unknown check gets an agent's error regardless of placements", async () => {
-  carry('c2');
+  assignTo('c2');
   expect((await put('/v1/agent/check/pass/none')).status).toBe(500);
 });
 

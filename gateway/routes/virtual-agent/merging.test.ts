@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { mergeHealth, mergeHealthWords, mergeObjects } from './fan-out.ts';
+import { mergeHealth, mergeHealthText, mergeObjects } from './fan-out.ts';
 
 test('objects merge by key; for duplicates the worst status wins, then the first agent', () => {
   const merged = mergeObjects([
@@ -24,10 +24,10 @@ test('health by name is the status of the worst instance', () => {
 });
 
 test('merges plain-text health statuses', () => {
-  expect(mergeHealthWords(['passing', 'maintenance'])).toEqual({
+  expect(mergeHealthText(['passing', 'maintenance'])).toEqual({
     status: 503,
     reason: 'maintenance',
     text: 'maintenance',
   });
-  expect(mergeHealthWords([])).toBeUndefined();
+  expect(mergeHealthText([])).toBeUndefined();
 });

@@ -27,7 +27,7 @@ export interface OwnerResult {
   readonly abandoned: readonly string[];
   /** For a floating service, whether its assigned agent is usable ('here') or not ('away'). */
   readonly carrier: 'here' | 'away' | undefined;
-  /** Whether the result came from the servers, which makes `carrier` reliable. */
+  /** Whether the result came from the servers, which makes `assignedNode` reliable. */
   readonly knowsPlacements?: boolean;
   /** The ID is in use, but only by services that the caller may not read, let alone write. */
   readonly isForbidden?: boolean;
@@ -45,22 +45,24 @@ export function findOwnerViaServers(pool: NodePool, dispatch: Dispatch, nowMs: (
     const holders = response.status === 200 ? jsonOf(response) : undefined;
     if (!isRecord(holders) || !Array.isArray(holders.Nodes)) return undefined;
     const names = holders.Nodes.map(String);
-    const carrier = typeof holders.Carrier === 'string' ? holders.Carrier : undefined;
+    const assignedNode = typeof holders.Carrier === 'string' ? holders.Carrier : undefined;
     // An empty name stands for a hidden service, or for a node's check, which never floats.
     const mayBeNodeCheck =
-      kind === 'check' && !id.startsWith('service:') && names.some((name) => name !== carrier);
+      kind === 'check' && !id.startsWith('service:') && names.some((name) => name !== assignedNode);
     const isReadable = mayBeNodeCheck || (Array.isArray(holders.Services) && holders.Services.some(Boolean));
     const usable = (name: string) => {
       const node = pool.byName(name);
       return node !== undefined && canOwn(node, nowMs()) ? node : undefined;
     };
-    const carried = carrier === undefined ? undefined : usable(carrier);
-    const others = names.flatMap((name) => usable(name) ?? []).filter((node) => node !== carried);
+    const assigned = assignedNode === undefined ? undefined : usable(assignedNode);
+    const others = names.flatMap((name) => usable(name) ?? []).filter((node) => node !== assigned);
     return {
-      agents: [...(carried === undefined ? [] : [carried]), ...byRendezvous(id, others, nameOf)],
+      agents: [...(assigned === undefined ? [] : [assigned]), ...byRendezvous(id, others, nameOf)],
       // A floating service's entry is removed by the leader or by its next registration.
-      abandoned: pool.dead().flatMap(({ name }) => (names.includes(name) && name !== carrier ? [name] : [])),
-      carrier: carrier === undefined ? undefined : carried === undefined ? 'away' : 'here',
+      abandoned: pool
+        .dead()
+        .flatMap(({ name }) => (names.includes(name) && name !== assignedNode ? [name] : [])),
+      carrier: assignedNode === undefined ? undefined : assigned === undefined ? 'away' : 'here',
       knowsPlacements: true,
       isForbidden: isFiltered(response) && !isReadable,
     };

@@ -4,7 +4,7 @@ import { type Env, sleep } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import type { UpstreamResponse } from '../../http/message.ts';
 import type { PoolRequest } from '../../upstream/request.ts';
-import { bareText, isLeadershipLost, mayHaveApplied } from '../../upstream/retry-rules.ts';
+import { isLeadershipLost, mayHaveApplied, unwrappedError } from '../../upstream/retry-rules.ts';
 
 export interface OperationRetryOptions extends Env {
   readonly retryDeadlineMs: number;
@@ -34,7 +34,7 @@ export async function retryOperation(
     try {
       const response = await outcome;
       if (request.kind.isRead || !(await isLeadershipLost(response))) return response;
-      if (mayHaveApplied({ kind: 'answer', text: await bareText(response) })) {
+      if (mayHaveApplied({ kind: 'answer', text: await unwrappedError(response) })) {
         if (!hasKey) return response;
         uncertain = outcome;
       }

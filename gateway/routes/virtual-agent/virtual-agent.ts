@@ -68,15 +68,15 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
     return node !== undefined && canOwn(node, clock.monotonicMs()) ? node : undefined;
   };
   /** Chooses the agent for a new ID. Undefined if the pool is empty. */
-  const chosen = (id: string): PoolNode | undefined => {
+  const chooseOwner = (id: string): PoolNode | undefined => {
     const nodes = pool.owners(clock.monotonicMs());
     return byRendezvous(id, nodes.length > 0 ? nodes : pool.nodes(), nameOf)[0];
   };
   const removeAbandoned = (kind: OwnedKind, id: string, nodes: readonly string[], caller: PoolRequest) =>
     Promise.all(
       nodes.map((node) => {
-        const order = { Node: node, [kind === 'service' ? 'ServiceID' : 'CheckID']: id };
-        return dispatch(internalRequest(caller, 'PUT', '/v1/catalog/deregister', order));
+        const body = { Node: node, [kind === 'service' ? 'ServiceID' : 'CheckID']: id };
+        return dispatch(internalRequest(caller, 'PUT', '/v1/catalog/deregister', body));
       }),
     );
 
@@ -103,7 +103,7 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
     retryOperation(options, request, async (mayBeReplay) => {
       const known = cachedOwner(kind, id);
       const { agents, abandoned } = await find({ kind, id, caller: request, known, needsLeader: true });
-      const first = agents[0] ?? chosen(id);
+      const first = agents[0] ?? chooseOwner(id);
       if (first === undefined) return dispatch(request);
       const [node, response] = await sendToPermitted(first, agents.slice(1), request);
       if (response.status !== 200) return response;
@@ -129,7 +129,7 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
       const { agents, carrier, isForbidden } = await find({ kind, id, caller: request, needsLeader: false });
       if (isForbidden) return FORBIDDEN;
       if (carrier === 'away') throw reassignmentPending(kind, id);
-      const first = agents[0] ?? known ?? chosen(id);
+      const first = agents[0] ?? known ?? chooseOwner(id);
       if (first === undefined) return dispatch(request);
       const [node, response] = await sendToPermitted(first, agents.slice(1), request);
       const isUnknown = await isUnknownId(response);
@@ -153,7 +153,7 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
       if (isNomadId(serviceOfCheck(kind, id) || id) && found.knowsPlacements && carrier === undefined)
         return textResponse(404, unknownNomadId(kind, id).message);
       if (kind === 'check' && carrier === 'away') throw reassignmentPending(kind, id);
-      const other = found.agents.length === 0 ? chosen(id) : undefined;
+      const other = found.agents.length === 0 ? chooseOwner(id) : undefined;
       const nodes = other === undefined ? found.agents : [other];
       const responses = await Promise.all(nodes.map((node) => sendTo(node, request)));
       // The assigned agent may not have learned of the placement yet.
@@ -191,7 +191,7 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
       'check owner': (id, request) => sendToOwner('check', id, request),
       'merge services': (_, request) => fanOut.mergeLists(floating(request)),
       'merge health': (_, request) => fanOut.mergeHealth(request),
-      every: (_, request) => fanOut.tell(request),
+      every: (_, request) => fanOut.broadcast(request),
       refuse: async () => textResponse(403, LEAVE_REFUSED),
       one: (_, request) => dispatch(request),
     };
@@ -235,10 +235,10 @@ type AgentCall = (typeof CALLS)[keyof typeof CALLS] | 'one';
  * @returns 'one' for unlisted endpoints, wrong methods and empty IDs, which any agent can handle
  */
 export function agentCall(method: string, path: string): readonly [call: AgentCall, id: string] {
-  const asked = `${method} ${path.slice('/v1/agent/'.length)}`;
+  const endpoint = `${method} ${path.slice('/v1/agent/'.length)}`;
   for (const [known, call] of CALL_ENTRIES)
-    if (known.endsWith('/') ? asked.startsWith(known) && asked !== known : asked === known)
-      return [call, asked.slice(known.length)];
+    if (known.endsWith('/') ? endpoint.startsWith(known) && endpoint !== known : endpoint === known)
+      return [call, endpoint.slice(known.length)];
   return ['one', ''];
 }
 

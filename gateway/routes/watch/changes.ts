@@ -4,7 +4,7 @@ import type { Clock, Random, Timer } from '../../../shared/env.ts';
 import { badRequest } from '../../../shared/errors.ts';
 import { PREFETCH_MS } from '../../../shared/permission-epoch.ts';
 import { credentialHash } from '../../cache/cache-key.ts';
-import { inSlices } from '../../cache/coalesce.ts';
+import { inBatches } from '../../cache/coalesce.ts';
 import type { TokenValidator } from '../../cache/token-validator.ts';
 import {
   CREDENTIALS,
@@ -49,7 +49,7 @@ export interface ChangesOptions {
 }
 
 /** Keepalive interval, below the 30 s idle timeout of some proxies. */
-const BEAT_MS = 15_000;
+const KEEPALIVE_MS = 15_000;
 /**
  * How long a feed may take to reach the client's index. After that, indexes are assumed to have been reset
  * and a snapshot is sent.
@@ -60,7 +60,7 @@ export function createChanges(options: ChangesOptions): Changes {
   const { clock } = options;
   const feeds = new Map<string, Feed>();
   const streams = new Set<Stream>();
-  let pulse: Timer | undefined;
+  let keepaliveTimer: Timer | undefined;
   let isStopped = false;
 
   const bytes = () => [...feeds.values()].reduce((sum, { history }) => sum + history.bytes, 0);
@@ -73,10 +73,10 @@ export function createChanges(options: ChangesOptions): Changes {
       feed.close();
     }
   };
-  const beat = (): void => {
+  const tick = (): void => {
     dropIdle(bytes() > options.maxBytes ? 0 : options.lingerMs);
-    inSlices([...streams], (stream) => stream.beat(), clock);
-    pulse = feeds.size === 0 ? undefined : clock.setTimer(BEAT_MS, beat);
+    inBatches([...streams], (stream) => stream.keepalive(), clock);
+    keepaliveTimer = feeds.size === 0 ? undefined : clock.setTimer(KEEPALIVE_MS, tick);
   };
   /** @returns undefined when at capacity */
   const hold = (topic: Topic, headers: HeaderList, epoch: string): Feed | undefined => {
@@ -87,7 +87,7 @@ export function createChanges(options: ChangesOptions): Changes {
       if (isFull()) return undefined;
       feed = new Feed(topic, headers, { ...options, limitBytes: options.maxBytes / 4 });
       feeds.set(key, feed);
-      pulse ??= clock.setTimer(BEAT_MS, beat);
+      keepaliveTimer ??= clock.setTimer(KEEPALIVE_MS, tick);
     }
     feed.users++;
     return feed;
@@ -142,7 +142,7 @@ export function createChanges(options: ChangesOptions): Changes {
     size: () => ({ feeds: feeds.size, streams: streams.size, bytes: bytes() }),
     stop: () => {
       isStopped = true;
-      pulse?.cancel();
+      keepaliveTimer?.cancel();
       for (const stream of [...streams]) stream.end();
       for (const feed of feeds.values()) feed.close();
       feeds.clear();

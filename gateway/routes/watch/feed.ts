@@ -1,7 +1,7 @@
 /** The upstream watch of one topic for one token, shared by all of its streams. */
 
 import type { Clock, Random } from '../../../shared/env.ts';
-import { inSlices } from '../../cache/coalesce.ts';
+import { inBatches } from '../../cache/coalesce.ts';
 import { follow } from '../../cache/follow.ts';
 import { type BufferedResponse, type HeaderList, textResponse } from '../../http/message.ts';
 import type { Dispatch } from '../../upstream/request.ts';
@@ -40,13 +40,13 @@ export class Feed {
     this.topic = topic;
     this.history = new History(topic.name, BOUNDS);
     this.#clock = clock;
-    const tell = (problem: BufferedResponse | undefined) => {
+    const notify = (problem: BufferedResponse | undefined) => {
       this.problem = problem;
-      inSlices([...this.listeners], (listener) => listener(), clock);
+      inBatches([...this.listeners], (listener) => listener(), clock);
     };
     const refuse = (response: BufferedResponse) => {
       this.isRefused = true;
-      tell(response);
+      notify(response);
     };
     this.close = follow({
       ...options,
@@ -60,9 +60,9 @@ export class Feed {
           return refuse(textResponse(502, `The agent's response for ${topic.name} is not valid JSON.`));
         }
         this.history.apply(index, entries);
-        tell(undefined);
+        notify(undefined);
       },
-      onFailure: ({ status, message }) => tell(textResponse(status, message)),
+      onFailure: ({ status, message }) => notify(textResponse(status, message)),
       onRefusal: refuse,
     });
   }
@@ -73,19 +73,19 @@ export class Feed {
   }
 
   /** Resolves when the condition is true, or after `limitMs`. */
-  until(holds: () => boolean, limitMs: number): Promise<void> {
+  until(condition: () => boolean, limitMs: number): Promise<void> {
     return new Promise((resolve) => {
       const done = () => {
-        this.listeners.delete(look);
+        this.listeners.delete(check);
         limit.cancel();
         resolve();
       };
-      const look = () => {
-        if (holds()) done();
+      const check = () => {
+        if (condition()) done();
       };
       const limit = this.#clock.setTimer(limitMs, done);
-      this.listeners.add(look);
-      look();
+      this.listeners.add(check);
+      check();
     });
   }
 }

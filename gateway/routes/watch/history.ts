@@ -117,8 +117,8 @@ export class History {
       this.#batches.length > this.#bounds.maxBatches ||
       (this.#historyBytes > this.#bounds.maxBytes && this.#batches.length > 1)
     ) {
-      const gone = this.#batches.shift();
-      this.#historyBytes -= (gone?.head.length ?? 0) + (gone?.last.length ?? 0);
+      const evicted = this.#batches.shift();
+      this.#historyBytes -= (evicted?.head.length ?? 0) + (evicted?.last.length ?? 0);
     }
   }
 }

@@ -15,7 +15,7 @@ export interface Position {
 export interface Stream {
   readonly body: ReadableStream<Uint8Array>;
   /** Sends a keepalive comment if the stream is idle. */
-  beat(): void;
+  keepalive(): void;
   /** Ends the stream. The client reconnects with its last event ID. */
   end(): void;
 }
@@ -23,8 +23,8 @@ export interface Stream {
 const encoder = new TextEncoder();
 /** Sets the reconnection delay of EventSource clients. */
 const OPENING = encoder.encode('retry: 1000\n\n');
-const BEAT = encoder.encode(': alive\n\n');
-const WAITING_BEAT = encoder.encode(': no agent answers\n\n');
+const KEEPALIVE = encoder.encode(': alive\n\n');
+const KEEPALIVE_UPSTREAM_DOWN = encoder.encode(': no agent answers\n\n');
 
 /**
  * @param idPrefix identifies the topic set, so that IDs of other streams are not accepted
@@ -96,9 +96,9 @@ export function openStream(idPrefix: string, positions: readonly Position[], onE
   );
   return {
     body,
-    beat: () => {
+    keepalive: () => {
       if (resume !== undefined && !isEnded)
-        put(positions.every(({ feed }) => feed.isLive) ? BEAT : WAITING_BEAT);
+        put(positions.every(({ feed }) => feed.isLive) ? KEEPALIVE : KEEPALIVE_UPSTREAM_DOWN);
     },
     end: close,
   };

@@ -9,7 +9,7 @@ import {
   setMaintenance,
 } from '../../../shared/targets/registry.ts';
 import { Dialog } from '../dialogs.tsx';
-import { counted } from '../format.ts';
+import { pluralize } from '../format.ts';
 import { useScope } from '../scope.ts';
 import type { Writer } from './plan.tsx';
 
@@ -39,7 +39,7 @@ export function InstanceActions({ instances, writer, onDone }: InstanceActionsPr
   const remove = (): void => {
     const hasOwner = instances.some(({ Definition }) => ownerOf(Definition) !== '');
     confirm({
-      title: `Deregister ${counted(instances.length, 'instance')}?`,
+      title: `Deregister ${pluralize(instances.length, 'instance')}?`,
       text: `This removes ${namesOf(instances)}.${hasOwner ? ' Instances with an owner return with its next apply.' : ''}`,
       verb: 'Deregister',
       act: async () => onDone(await run(instances, deregister)),
@@ -59,7 +59,7 @@ export function InstanceActions({ instances, writer, onDone }: InstanceActionsPr
       )}
       {isAskingReason && (
         <Dialog
-          title={`Start maintenance for ${counted(active.length, 'instance')}`}
+          title={`Start maintenance for ${pluralize(active.length, 'instance')}`}
           onClose={(choice, form) => {
             setAskingReason(false);
             if (choice === 'start') void maintain(true, String(form.get('reason')));

@@ -13,7 +13,7 @@ import {
   rowOf,
   rowProblems,
 } from '../../../shared/targets/row.ts';
-import { counted } from '../format.ts';
+import { pluralize } from '../format.ts';
 import { cloneOf, retargetedChecks } from './edits.ts';
 import { MetaFields, metaOf, type Pairs, TextField } from './fields.tsx';
 import { PlanPreview } from './plan.tsx';
@@ -54,7 +54,7 @@ export function BulkForm({ mode, selected, all, apply, close }: BulkFormProps) {
     <form class="card instance-form" onSubmit={(event) => event.preventDefault()}>
       <div class="label-row">
         <h2>
-          {mode} {counted(selected.length, 'instance')}
+          {mode} {pluralize(selected.length, 'instance')}
         </h2>
         <button type="button" onClick={close}>
           Cancel

@@ -5,7 +5,7 @@ import { writeCsv } from '../../../shared/targets/csv.ts';
 import { fileForm } from '../../../shared/targets/definition.ts';
 import { obstacleOf } from '../../../shared/targets/plan.ts';
 import type { RegisteredInstance } from '../../../shared/targets/registry.ts';
-import { counted } from '../format.ts';
+import { pluralize } from '../format.ts';
 import { useScope } from '../scope.ts';
 
 /** Browsers read the URL after the click has returned. */
@@ -21,12 +21,12 @@ export function ExportButtons({ instances }: { instances: readonly RegisteredIns
       const href = URL.createObjectURL(new Blob([write(definitions)]));
       Object.assign(document.createElement('a'), { href, download: fileName }).click();
       clock.setTimer(URL_LIFETIME_MS, () => URL.revokeObjectURL(href));
-      announce(`Exported ${counted(definitions.length, 'instance')}`);
+      announce(`Exported ${pluralize(definitions.length, 'instance')}`);
     };
     if (definitions.length === instances.length) act();
     else
       confirm({
-        title: `Export ${definitions.length} of ${counted(instances.length, 'instance')}?`,
+        title: `Export ${definitions.length} of ${pluralize(instances.length, 'instance')}?`,
         text: `The others could not be imported again. For example: ${instances.map(obstacleOf).find(Boolean)}`,
         verb: 'Export',
         act,

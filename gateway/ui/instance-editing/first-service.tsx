@@ -1,6 +1,6 @@
 /** The empty state of the registry. */
 
-import { shellWord } from '../format.ts';
+import { shellQuote } from '../format.ts';
 import type { ServiceRow } from '../model.ts';
 import { EmptyState } from '../parts.tsx';
 import { useScope } from '../scope.ts';
@@ -12,7 +12,7 @@ export function FirstServiceIfEmpty({ services }: { services: readonly ServiceRo
 
 export function FirstService() {
   const { href, origin } = useScope();
-  const body = shellWord('{"Name":"web","Address":"10.0.0.21","Port":80}');
+  const body = shellQuote('{"Name":"web","Address":"10.0.0.21","Port":80}');
   return (
     <EmptyState
       title="Add your first service"

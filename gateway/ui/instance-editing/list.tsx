@@ -5,7 +5,7 @@ import { defaultPort } from '../../../shared/service-ports.ts';
 import { idOf, ownerOf } from '../../../shared/targets/definition.ts';
 import { instanceKey, type RegisteredInstance, readOnlyReason } from '../../../shared/targets/registry.ts';
 import { FilteredList } from '../filtered-list.tsx';
-import { counted, hostPort, type Status } from '../format.ts';
+import { hostPort, pluralize, type Status } from '../format.ts';
 import { checkStatus, Loaded, PageHead, StatusIcon, Tags } from '../parts.tsx';
 import { useScope } from '../scope.ts';
 import { type Column, Table } from '../table.tsx';
@@ -165,7 +165,7 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
             indeterminate={selected.length > 0 && !isAll}
             onChange={() => setChecked(new Set(isAll ? [] : writable.map(instanceKey)))}
           />
-          {selected.length === 0 ? 'Select all' : `${counted(selected.length, 'instance')} selected`}
+          {selected.length === 0 ? 'Select all' : `${pluralize(selected.length, 'instance')} selected`}
         </label>
         <ExportButtons instances={selected.length > 0 ? selected : found} />
         {selected.length > 0 && (

@@ -4,7 +4,7 @@ import type { ComponentChildren } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { writeAll } from '../../../shared/targets/bulk.ts';
 import { type Plan, planSummary, type ServiceStep } from '../../../shared/targets/plan.ts';
-import { counted } from '../format.ts';
+import { pluralize } from '../format.ts';
 import { Rows } from '../rows.tsx';
 import { useScope } from '../scope.ts';
 import { useSend } from './registry.ts';
@@ -28,7 +28,7 @@ export function useWriter(): Writer {
   const [state, setState] = useState({ isRunning: false, written: 0, total: 0, failures: [] as string[] });
   useEffect(() => () => controller.abort(), [controller]);
   const summary = (written: number, total: number): string =>
-    `Applied ${written} of ${counted(total, 'change')}`;
+    `Applied ${written} of ${pluralize(total, 'change')}`;
   const title = summary(state.written, state.total);
   return {
     isRunning: state.isRunning,
@@ -96,12 +96,12 @@ export function Messages({ title, lines, status = 'critical', children }: Messag
 export function PlanPreview({ plan, apply }: { plan: Plan; apply: () => void }) {
   const { steps, problems } = plan;
   if (problems.length > 0)
-    return <Messages title={`${counted(problems.length, 'problem')} to fix first`} lines={problems} />;
+    return <Messages title={`${pluralize(problems.length, 'problem')} to fix first`} lines={problems} />;
   return (
     <section class="plan" aria-label="Preview">
       <div class="actions">
         <button class="primary" type="button" disabled={steps.length === 0} onClick={apply}>
-          Apply {counted(steps.length, 'change')}
+          Apply {pluralize(steps.length, 'change')}
         </button>
         <p role="status">{planSummary(plan)}</p>
       </div>

@@ -11,7 +11,7 @@ import {
   type Send,
   UNSUPPORTED,
 } from '../../../shared/targets/registry.ts';
-import { type ApiAnswer, ApiError, parseJson, type Query } from '../api.ts';
+import { ApiError, type ApiResponse, parseJson, type Query } from '../api.ts';
 import type { Live } from '../live.ts';
 import { texts } from '../model.ts';
 import { useLive, useScope } from '../scope.ts';
@@ -83,6 +83,6 @@ export function instancePath({ Definition, Source, Node }: InstanceDefinition): 
   return Source === 'floating' ? [idOf(Definition)] : [idOf(Definition), Node];
 }
 
-function readDefinitions(response: ApiAnswer): InstanceDefinition[] | null {
+function readDefinitions(response: ApiResponse): InstanceDefinition[] | null {
   return response.isFound ? Object.values(parseJson(response) as Record<string, InstanceDefinition>) : null;
 }

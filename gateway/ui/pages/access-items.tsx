@@ -13,18 +13,18 @@ import { type Fields, record, records } from '../model.ts';
 import { Ago, EmptyState, Facts, Loaded, PageHead } from '../parts.tsx';
 import { useLive, useScope } from '../scope.ts';
 import { Scroll } from '../scroll.tsx';
-import { Ends, Holders } from './access-lists.tsx';
+import { Expiry, Holders } from './access-lists.tsx';
 
 export function TokenPage({ accessor }: { accessor: string }) {
   const { dc } = useScope();
   const path = `/v1/acl/token/${encodeURIComponent(accessor)}`;
-  const live = useLive({ path, query: { dc, expanded: true } }, (answer) => {
-    const row = record(parseJson(answer));
+  const live = useLive({ path, query: { dc, expanded: true } }, (response) => {
+    const row = record(parseJson(response));
     return { row, token: readToken(row), policies: records(row.ExpandedPolicies).map(readPolicy) };
   });
   return (
     <>
-      <Up to="tokens">Tokens</Up>
+      <BackLink to="tokens">Tokens</BackLink>
       <Loaded live={live}>
         {({ policies, row, token }) => (
           <Item
@@ -52,7 +52,7 @@ export function TokenPage({ accessor }: { accessor: string }) {
                     <Ago timeMs={token.createdMs} /> ago{token.method && `, by ${token.method}`}
                   </span>,
                 ],
-                ['Expires', <Ends key="ends" timeMs={token.endsMs} />],
+                ['Expires', <Expiry key="ends" timeMs={token.endsMs} />],
               ]}
             />
             <h2>Check permissions</h2>
@@ -73,10 +73,10 @@ export function TokenPage({ accessor }: { accessor: string }) {
 export function PolicyPage({ id }: { id: string }) {
   const { dc } = useScope();
   const path = `/v1/acl/policy/${encodeURIComponent(id)}`;
-  const live = useLive({ path, query: { dc } }, (answer) => record(parseJson(answer)));
+  const live = useLive({ path, query: { dc } }, (response) => record(parseJson(response)));
   return (
     <>
-      <Up to="policies">Policies</Up>
+      <BackLink to="policies">Policies</BackLink>
       <Loaded live={live}>
         {(row) => {
           const { description, name, rules } = readPolicy(row);
@@ -96,10 +96,10 @@ export function PolicyPage({ id }: { id: string }) {
 export function RolePage({ id }: { id: string }) {
   const { dc } = useScope();
   const path = `/v1/acl/role/${encodeURIComponent(id)}`;
-  const live = useLive({ path, query: { dc } }, (answer) => record(parseJson(answer)));
+  const live = useLive({ path, query: { dc } }, (response) => record(parseJson(response)));
   return (
     <>
-      <Up to="roles">Roles</Up>
+      <BackLink to="roles">Roles</BackLink>
       <Loaded live={live}>
         {(row) => {
           const role = readRole(row);
@@ -188,7 +188,7 @@ function Item({ kind, path, title, row, refresh, children }: ItemProps) {
   );
 }
 
-function Up({ to, children }: { to: string; children: string }) {
+function BackLink({ to, children }: { to: string; children: string }) {
   const { href } = useScope();
   return (
     <p class="up">
@@ -221,14 +221,14 @@ function Delete({ path, what, list }: DeleteProps) {
       go(href('acls', list), true);
     }, setFailure);
   };
-  const question = {
+  const confirmation = {
     title: `Delete the ${what}?`,
     text: 'Clients that depend on it lose its permissions immediately.',
   };
   return (
     <>
       <WriteFailure error={failure} />
-      <button class="danger" type="button" onClick={() => confirm({ ...question, verb: 'Delete', act })}>
+      <button class="danger" type="button" onClick={() => confirm({ ...confirmation, verb: 'Delete', act })}>
         Delete
       </button>
     </>

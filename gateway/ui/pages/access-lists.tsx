@@ -11,8 +11,8 @@ import { type Column, Table } from '../table.tsx';
 
 export function Tokens() {
   const { dc } = useScope();
-  const tokens = useLive({ path: '/v1/acl/tokens', query: { dc } }, (answer) =>
-    readTokens(parseJson(answer)),
+  const tokens = useLive({ path: '/v1/acl/tokens', query: { dc } }, (response) =>
+    readTokens(parseJson(response)),
   );
   return (
     <Loaded live={tokens}>
@@ -37,8 +37,8 @@ export function Tokens() {
 
 export function Policies() {
   const { dc, href } = useScope();
-  const policies = useLive({ path: '/v1/acl/policies', query: { dc } }, (answer) =>
-    readPolicies(parseJson(answer)),
+  const policies = useLive({ path: '/v1/acl/policies', query: { dc } }, (response) =>
+    readPolicies(parseJson(response)),
   );
   const columns: readonly Column<Policy>[] = [
     {
@@ -75,7 +75,9 @@ export function Policies() {
 
 export function Roles() {
   const { dc } = useScope();
-  const roles = useLive({ path: '/v1/acl/roles', query: { dc } }, (answer) => readRoles(parseJson(answer)));
+  const roles = useLive({ path: '/v1/acl/roles', query: { dc } }, (response) =>
+    readRoles(parseJson(response)),
+  );
   return (
     <Loaded live={roles}>
       {(all) =>
@@ -105,9 +107,9 @@ export function Roles() {
 export function Holders({ of, id }: { of: 'policy' | 'role'; id: string }) {
   const { dc } = useScope();
   const query = { dc, [of]: id };
-  const tokens = useLive({ path: '/v1/acl/tokens', query }, (answer) => readTokens(parseJson(answer)));
-  const roles = useLive({ path: '/v1/acl/roles', query }, (answer) =>
-    of === 'role' ? [] : readRoles(parseJson(answer)),
+  const tokens = useLive({ path: '/v1/acl/tokens', query }, (response) => readTokens(parseJson(response)));
+  const roles = useLive({ path: '/v1/acl/roles', query }, (response) =>
+    of === 'role' ? [] : readRoles(parseJson(response)),
   );
   return (
     <Loaded live={tokens}>
@@ -157,13 +159,13 @@ function TokenTable({ tokens }: { tokens: readonly Token[] }) {
       title: 'Expires',
       width: '160px',
       class: 'number aside',
-      cell: ({ endsMs }) => <Ends timeMs={endsMs} />,
+      cell: ({ endsMs }) => <Expiry timeMs={endsMs} />,
     },
   ];
   return <Table caption="Tokens" columns={columns} items={tokens} keyOf={({ accessor }) => accessor} />;
 }
 
-export function Ends({ timeMs }: { timeMs: number | undefined }) {
+export function Expiry({ timeMs }: { timeMs: number | undefined }) {
   if (timeMs === undefined) return <span class="quiet">never</span>;
   return <>{new Date(timeMs).toLocaleString([], { dateStyle: 'medium', timeStyle: 'short' })}</>;
 }

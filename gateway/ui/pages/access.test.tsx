@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { ApiError } from '../api.ts';
-import { answerOf, showPage } from '../testing.tsx';
+import { responseOf, showPage } from '../testing.tsx';
 import { Access } from './access.tsx';
 
 const policy = { ID: 'p-1', Name: 'deploy' };
@@ -15,7 +15,7 @@ const token = {
 
 test('lists tokens with their links and without secrets', async () => {
   const page = await showPage(<Access parts={[]} />);
-  await page.give('/v1/acl/tokens', [{ AccessorID: 'a-2', Roles: [{ ID: 'r-1', Name: 'dev' }] }, token]);
+  await page.respond('/v1/acl/tokens', [{ AccessorID: 'a-2', Roles: [{ ID: 'r-1', Name: 'dev' }] }, token]);
   expect(page.text()).toMatch(/Pipeline deploy service web .* never a-2 role dev/);
   expect(page.links()).toEqual([
     ...['tokens/create', 'tokens', 'policies', 'roles', 'explain'].map((list) => `/ui/dc1/acls/${list}`),
@@ -28,10 +28,10 @@ test('lists tokens with their links and without secrets', async () => {
 test("the token page explains the token's permissions", async () => {
   const page = await showPage(<Access parts={['tokens', 'a-1']} />);
   const rules = { Name: 'deploy', Rules: 'key_prefix "" { policy = "write" }' };
-  await page.give('/v1/acl/token/a-1', { ...token, ExpandedPolicies: [rules] });
+  await page.respond('/v1/acl/token/a-1', { ...token, ExpandedPolicies: [rules] });
   expect(page.text()).toContain(rules.Rules);
   expect(page.find('.head').innerHTML).not.toContain('s-1');
-  page.nextAnswer = answerOf([{ Allow: false, Rule: '', Policies: [], Missing: 'service "db" {}' }]);
+  page.nextResponse = responseOf([{ Allow: false, Rule: '', Policies: [], Missing: 'service "db" {}' }]);
   await page.type('[name=name]', 'db');
   await page.submit();
   expect(page.calls[0]).toMatchObject({ path: '/v1/internal/acl/explain', query: { accessor: 'a-1' } });
@@ -43,10 +43,10 @@ test("the token page explains the token's permissions", async () => {
 
 test('the policy page lists linked tokens and deletes after confirmation', async () => {
   const page = await showPage(<Access parts={['policies', 'p-1']} />);
-  await page.give('/v1/acl/policy/p-1', { ...policy, Rules: 'operator = "read"' });
+  await page.respond('/v1/acl/policy/p-1', { ...policy, Rules: 'operator = "read"' });
   expect(page.watched('/v1/acl/tokens')).toEqual([{ dc: 'dc1', policy: 'p-1' }]);
-  await page.give('/v1/acl/tokens', []);
-  await page.give('/v1/acl/roles', [{ ID: 'r-1', Name: 'dev', Policies: [policy] }]);
+  await page.respond('/v1/acl/tokens', []);
+  await page.respond('/v1/acl/roles', [{ ID: 'r-1', Name: 'dev', Policies: [policy] }]);
   expect(page.text()).toMatch(/operator = "read" No token links directly to this policy Linked roles .* dev/);
   await page.press('Delete');
   expect(page.calls).toEqual([]);
@@ -63,7 +63,12 @@ const sent = (page: Awaited<ReturnType<typeof showPage>>) => {
 test('editing a token preserves fields that the form does not show', async () => {
   const page = await showPage(<Access parts={['tokens', 'a-1']} />);
   const identities = [{ ServiceName: 'web', Datacenters: ['dc1'] }, { ServiceName: 'api' }];
-  await page.give('/v1/acl/token/a-1', { ...token, Local: true, Hash: 'x', ServiceIdentities: identities });
+  await page.respond('/v1/acl/token/a-1', {
+    ...token,
+    Local: true,
+    Hash: 'x',
+    ServiceIdentities: identities,
+  });
   await page.press('Edit');
   await page.type('.acl-form label input', 'Builds');
   await page.press('deploy ✕');
@@ -88,10 +93,10 @@ test('creates a policy or shows the error', async () => {
   const page = await showPage(<Access parts={['policies', 'create']} />);
   await page.type('.acl-form label input', 'keys');
   await page.type('textarea', 'key "a" { policy = "read" }');
-  page.nextAnswer = new ApiError(500, 'Invalid Policy: A Policy with Name "keys" already exists');
+  page.nextResponse = new ApiError(500, 'Invalid Policy: A Policy with Name "keys" already exists');
   await page.submit();
   expect(page.text()).toContain('already exists');
-  page.nextAnswer = answerOf({ ID: 'p-2' });
+  page.nextResponse = responseOf({ ID: 'p-2' });
   await page.submit();
   expect(sent(page)).toEqual([
     'PUT /v1/acl/policy',

@@ -29,7 +29,7 @@ test("shows the leader and the followers' replication lag", async () => {
     server('s1', { Leader: true }),
     server('s4', {}),
   );
-  await page.give('/v1/operator/autopilot/health', report);
+  await page.respond('/v1/operator/autopilot/health', report);
   expect(page.text()).toContain('s1 is the leader in term 7 Failure tolerance: 1 of 3 voters');
   expect(page.text()).toMatch(
     /s1 leader s1:8300 yes 1,000 healthy for .*s2 s2:8300 yes 1,000 0 52ms healthy .*critical s3 s3:8300 no 400 600 unreachable down or too far behind/,
@@ -41,7 +41,7 @@ test.each([
   [[server('s1', { Leader: true }), server('s2', {})], 'Another server failure will lose quorum'],
 ])('reports a failure tolerance of zero', async (servers, words) => {
   const page = await showPage(<Cluster />);
-  await page.give('/v1/operator/autopilot/health', health(0, ...servers));
+  await page.respond('/v1/operator/autopilot/health', health(0, ...servers));
   expect(page.text()).toContain(words);
 });
 
@@ -50,7 +50,7 @@ test('without operator:read, shows a hint instead of an error and still lists me
   await page.fail('/v1/operator/autopilot/health', new ApiError(403, 'Permission denied'));
   expect(page.text()).toContain('Viewing server health requires a token with operator:read');
   expect(page.text()).not.toContain('Permission denied');
-  await page.give('/v1/agent/members', []);
+  await page.respond('/v1/agent/members', []);
   expect(page.text()).toContain('Viewing members requires a token with node:read');
   const member = (Name: string, Status: number, role: string) => ({
     Name,
@@ -59,12 +59,12 @@ test('without operator:read, shows a hint instead of an error and still lists me
     Status,
     Tags: { role, id: Name, build: '1.16.4:abc' },
   });
-  await page.give('/v1/agent/members', [
+  await page.respond('/v1/agent/members', [
     member('c1', 1, 'node'),
     member('s1', 1, 'consul'),
     member('c2', 4, 'node'),
   ]);
-  await page.give('/v1/internal/proconsul/pool', [{ id: 's1', version: '0.1.0' }]);
+  await page.respond('/v1/internal/proconsul/pool', [{ id: 's1', version: '0.1.0' }]);
   expect(page.text()).toMatch(
     /critical c2 10\.0\.0\.1:8301 client 1\.16\.4 failed .*s1 .*server 0\.1\.0 alive .*c1 .*client/,
   );
@@ -75,8 +75,8 @@ test.each([
   [-5, 'has expired'],
 ])('certificates with %i s left', async (Value, words) => {
   const page = await showPage(<Cluster />);
-  await page.give('/v1/agent/members', [{ Name: 'n1' }]);
+  await page.respond('/v1/agent/members', [{ Name: 'n1' }]);
   expect(page.text()).not.toContain('certificate');
-  await page.give('/v1/agent/metrics', { Gauges: [{ Name: 'consul.agent.tls.cert.expiry', Value }] });
+  await page.respond('/v1/agent/metrics', { Gauges: [{ Name: 'consul.agent.tls.cert.expiry', Value }] });
   expect(page.text()).toContain(words);
 });

@@ -4,7 +4,7 @@ import { explain, parseJson } from '../api.ts';
 import {
   type Member,
   memberStatus,
-  readCertificateLeft,
+  readCertificateExpiry,
   readMembers,
   readServersHealth,
   type ServerRow,
@@ -19,7 +19,7 @@ import { useLive, useScope } from '../scope.ts';
 import { type Column, Table } from '../table.tsx';
 
 /** Replication progress is polled more often than other non-blocking endpoints. */
-const EVERY_MS = 2000;
+const POLL_INTERVAL_MS = 2000;
 /** The same warning threshold as in `proconsul doctor`. */
 const CERTIFICATE_DAYS = 30;
 
@@ -27,15 +27,15 @@ export function Cluster() {
   const { dc } = useScope();
   const health = useLive(
     // The endpoint responds with 429 if a server is unhealthy.
-    { path: '/v1/operator/autopilot/health', query: { dc }, answers: 429, everyMs: EVERY_MS },
-    (answer) => readServersHealth(parseJson(answer)),
+    { path: '/v1/operator/autopilot/health', query: { dc }, answers: 429, everyMs: POLL_INTERVAL_MS },
+    (response) => readServersHealth(parseJson(response)),
   );
   const leader = health.value?.servers.find(({ isLeader }) => isLeader);
   return (
     <>
       <PageHead title="Cluster" />
       {health.error !== undefined && explain(health.error).isAboutToken ? (
-        <Hidden subject="server health" resource="operator" />
+        <PermissionHint subject="server health" resource="operator" />
       ) : (
         <Loaded live={health}>
           {(found) => (
@@ -58,7 +58,7 @@ export function Cluster() {
 }
 
 /** Names a missing permission. Most users do not need it, so it is not shown as an error. */
-function Hidden({ subject, resource }: { subject: string; resource: string }) {
+function PermissionHint({ subject, resource }: { subject: string; resource: string }) {
   const { openTokenDialog } = useScope();
   return (
     <p class="quiet">
@@ -70,7 +70,7 @@ function Hidden({ subject, resource }: { subject: string; resource: string }) {
   );
 }
 
-function Quorum({ health: { servers, term, tolerated } }: { health: ServersHealth }) {
+function Quorum({ health: { servers, term, failureTolerance } }: { health: ServersHealth }) {
   const leader = servers.find(({ isLeader }) => isLeader);
   const voters = servers.filter(({ isVoter }) => isVoter).length;
   return (
@@ -80,13 +80,13 @@ function Quorum({ health: { servers, term, tolerated } }: { health: ServersHealt
           {leader.name} is the leader in term {numbers.format(term)}
         </span>
       )}
-      {tolerated > 0 && (
+      {failureTolerance > 0 && (
         <span>
-          Failure tolerance: {tolerated} of {voters} voters
+          Failure tolerance: {failureTolerance} of {voters} voters
         </span>
       )}
-      {tolerated === 0 && voters === 1 && <span>A single server cannot tolerate a failure</span>}
-      {tolerated === 0 && voters > 1 && (
+      {failureTolerance === 0 && voters === 1 && <span>A single server cannot tolerate a failure</span>}
+      {failureTolerance === 0 && voters > 1 && (
         <strong class="badge critical">Another server failure will lose quorum</strong>
       )}
     </p>
@@ -113,7 +113,7 @@ const SERVER_COLUMNS: readonly Column<ServerRow>[] = [
     title: 'Last contact',
     width: '100px',
     class: 'number aside',
-    cell: ({ heard, isLeader }) => (isLeader ? '' : heard || 'unreachable'),
+    cell: ({ lastContact, isLeader }) => (isLeader ? '' : lastContact || 'unreachable'),
   },
   {
     title: 'State',
@@ -177,7 +177,7 @@ function Members({ leader }: { leader: string }) {
       {(json) => {
         const items = readMembers(json, pool.value);
         // The responding agent is always a member, so an empty list was filtered by ACLs.
-        if (items.length === 0) return <Hidden subject="members" resource="node" />;
+        if (items.length === 0) return <PermissionHint subject="members" resource="node" />;
         return (
           <FilteredList
             items={items}
@@ -213,7 +213,9 @@ function Members({ leader }: { leader: string }) {
  * metrics.
  */
 function Certificates() {
-  const metrics = useLive({ path: '/v1/agent/metrics' }, (answer) => readCertificateLeft(parseJson(answer)));
+  const metrics = useLive({ path: '/v1/agent/metrics' }, (response) =>
+    readCertificateExpiry(parseJson(response)),
+  );
   const leftMs = (metrics.value ?? Number.POSITIVE_INFINITY) * 1000;
   if (leftMs === Number.POSITIVE_INFINITY || metrics.error !== undefined) return null;
   const isSoon = leftMs < CERTIFICATE_DAYS * 86_400_000;

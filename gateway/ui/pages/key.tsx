@@ -4,19 +4,19 @@
  */
 
 import { useRef, useState } from 'preact/hooks';
-import { type ApiAnswer, ApiError, parseJson } from '../api.ts';
+import { ApiError, type ApiResponse, parseJson } from '../api.ts';
 import { readChanges } from '../changes.tsx';
 import { Copy } from '../copy.tsx';
 import { Difference } from '../difference.tsx';
-import { byteSize, shellWord } from '../format.ts';
+import { byteSize, shellQuote } from '../format.ts';
 import {
   checkDraft,
-  combinedDraft,
   type Draft,
   type Editing,
   follow,
   isChanged,
-  NOTHING,
+  MISSING_KEY,
+  mergedDraft,
   type Stored,
   storedOf,
 } from '../kv-editing.ts';
@@ -31,7 +31,7 @@ import { useLive, useScope } from '../scope.ts';
 import { readSessions } from '../sessions.ts';
 
 /** Larger values are not loaded into the editor. */
-const MOST_BYTES = 2 * 1024 * 1024;
+const MAX_BYTES = 2 * 1024 * 1024;
 
 export interface KeyProps {
   readonly name: string;
@@ -45,17 +45,17 @@ export function Key({ name, onUnsaved }: KeyProps) {
   const path = `/v1/kv/${keyPath(name)}`;
   const live = useLive({ path, query: { dc } }, readStored);
   const versions = useVersions(name);
-  const url = shellWord(`${origin}${path}`);
+  const url = shellQuote(`${origin}${path}`);
   const id = `${dc} ${name}`;
   const remove = async ({ entry }: Stored) => {
     setFailure(undefined);
-    const answer = await call({ method: 'DELETE', path, query: { dc, cas: entry.modifyIndex } });
-    if (answer.text.trim() !== 'true') return announce(`Not deleted: ${name} was modified concurrently`);
+    const response = await call({ method: 'DELETE', path, query: { dc, cas: entry.modifyIndex } });
+    if (response.text.trim() !== 'true') return announce(`Not deleted: ${name} was modified concurrently`);
     unsaved.delete(id);
     announce(`Deleted ${name}`);
     go(href('kv', ...kvParts({ kind: 'folder', folder: parentFolder(name) })));
   };
-  const askToRemove = (stored: Stored) =>
+  const confirmRemoval = (stored: Stored) =>
     confirm({
       title: 'Delete this key?',
       text: `“${name}” and its value will be deleted. ${versions?.Enabled ? 'The value is kept as a version, within the budget of its prefix.' : 'This cannot be undone.'}`,
@@ -65,10 +65,10 @@ export function Key({ name, onUnsaved }: KeyProps) {
   return (
     <>
       <PageHead title={lastPart(name)}>
-        {live.value !== undefined && live.value !== NOTHING && (
+        {live.value !== undefined && live.value !== MISSING_KEY && (
           <div class="actions">
-            <Copy text={`curl ${shellWord(`${origin}${path}?raw&dc=${dc}`)}`}>curl</Copy>
-            <button class="danger" type="button" onClick={() => live.value && askToRemove(live.value)}>
+            <Copy text={`curl ${shellQuote(`${origin}${path}?raw&dc=${dc}`)}`}>curl</Copy>
+            <button class="danger" type="button" onClick={() => live.value && confirmRemoval(live.value)}>
               Delete key
             </button>
           </div>
@@ -77,14 +77,14 @@ export function Key({ name, onUnsaved }: KeyProps) {
       <WriteFailure error={failure} />
       <Loaded live={live}>
         {(latest) =>
-          latest === NOTHING && !unsaved.has(id) ? (
+          latest === MISSING_KEY && !unsaved.has(id) ? (
             <EmptyState title="No such key" command={`curl -X PUT --data 'hello' ${url}`}>
               It was deleted, never existed, or the token cannot read it. Store a value:
             </EmptyState>
-          ) : latest.bytes.length > MOST_BYTES ? (
+          ) : latest.bytes.length > MAX_BYTES ? (
             <EmptyState
               title={`${byteSize(latest.bytes.length)} is too large to edit here`}
-              command={`curl -o value ${shellWord(`${origin}${path}?raw`)}`}
+              command={`curl -o value ${shellQuote(`${origin}${path}?raw`)}`}
             >
               Download the value to a file:
             </EmptyState>
@@ -115,19 +115,19 @@ interface EditorProps extends KeyProps {
 function Editor({ name, latest, refresh, onUnsaved, setFailure }: EditorProps) {
   const { announce, call, dc, unsaved } = useScope();
   const id = `${dc} ${name}`;
-  const kept = useRef(unsaved.get(id));
+  const editingRef = useRef(unsaved.get(id));
   const [, redraw] = useState<Editing>();
   const [isRefused, setRefused] = useState(false);
   const [isBusy, setBusy] = useState(false);
   const path = `/v1/kv/${keyPath(name)}`;
-  const editing = follow(kept.current, latest);
-  kept.current = editing;
+  const editing = follow(editingRef.current, latest);
+  editingRef.current = editing;
   const { base, draft } = editing;
   const isTouched = isChanged(editing);
   const isOutdated = isTouched && !isBusy && latest.entry.modifyIndex !== base.entry.modifyIndex;
 
   const set = (next: Editing) => {
-    kept.current = next;
+    editingRef.current = next;
     const wasUnsaved = unsaved.has(id);
     if (next.saved !== next.draft && isChanged(next)) unsaved.set(id, next);
     else unsaved.delete(id);
@@ -135,7 +135,7 @@ function Editor({ name, latest, refresh, onUnsaved, setFailure }: EditorProps) {
     redraw(next);
   };
   /** Continues editing with the latest stored version as the base. */
-  const goOn = (next: Draft) => {
+  const rebase = (next: Draft) => {
     setRefused(false);
     setFailure(undefined);
     set({ base: latest, draft: next, saved: undefined });
@@ -149,9 +149,9 @@ function Editor({ name, latest, refresh, onUnsaved, setFailure }: EditorProps) {
     setRefused(false);
     try {
       const query = { dc, cas: seen.entry.modifyIndex, flags: checked.flags };
-      const answer = await call({ method: 'PUT', path, query, body: checked.bytes });
-      if (answer.text.trim() === 'true') {
-        set({ ...(kept.current ?? editing), saved: draft });
+      const response = await call({ method: 'PUT', path, query, body: checked.bytes });
+      if (response.text.trim() === 'true') {
+        set({ ...(editingRef.current ?? editing), saved: draft });
         announce(`Saved ${name}`);
       } else setRefused(true);
       refresh();
@@ -162,7 +162,7 @@ function Editor({ name, latest, refresh, onUnsaved, setFailure }: EditorProps) {
     }
   };
 
-  const both = isOutdated ? combinedDraft(editing, latest) : undefined;
+  const merged = isOutdated ? mergedDraft(editing, latest) : undefined;
   return (
     <>
       <About name={name} stored={latest} />
@@ -176,7 +176,7 @@ function Editor({ name, latest, refresh, onUnsaved, setFailure }: EditorProps) {
               Save
             </button>
             {isTouched && !isOutdated && (
-              <button type="button" onClick={() => goOn(latest.draft)}>
+              <button type="button" onClick={() => rebase(latest.draft)}>
                 Discard changes
               </button>
             )}
@@ -188,21 +188,21 @@ function Editor({ name, latest, refresh, onUnsaved, setFailure }: EditorProps) {
           <div class="note warning" role="alert">
             <div>
               <strong>
-                Not saved: the key was {latest === NOTHING ? 'deleted' : 'changed'} while you were editing
+                Not saved: the key was {latest === MISSING_KEY ? 'deleted' : 'changed'} while you were editing
               </strong>
               <p>The diff below compares the stored value with your version.</p>
             </div>
             {isOutdated && (
               <div class="actions">
-                {both !== undefined && (
-                  <button class="primary" type="button" onClick={() => goOn(both)}>
+                {merged !== undefined && (
+                  <button class="primary" type="button" onClick={() => rebase(merged)}>
                     Merge changes
                   </button>
                 )}
                 <button type="button" onClick={() => void save(latest)}>
                   Overwrite with mine
                 </button>
-                <button type="button" onClick={() => goOn(latest.draft)}>
+                <button type="button" onClick={() => rebase(latest.draft)}>
                   Take theirs
                 </button>
               </div>
@@ -226,11 +226,11 @@ function Editor({ name, latest, refresh, onUnsaved, setFailure }: EditorProps) {
   );
 }
 
-function readStored(answer: ApiAnswer): Stored {
-  const entry = answer.isFound ? readKvEntry(parseJson(answer)) : undefined;
-  if (entry === undefined) return NOTHING;
+function readStored(response: ApiResponse): Stored {
+  const entry = response.isFound ? readKvEntry(parseJson(response)) : undefined;
+  if (entry === undefined) return MISSING_KEY;
   try {
-    return storedOf(entry, bytesFromBase64(entry.value), exactFlags(answer.text));
+    return storedOf(entry, bytesFromBase64(entry.value), exactFlags(response.text));
   } catch {
     throw new ApiError(502, 'The value in the response is not base64.');
   }
@@ -259,7 +259,7 @@ function About({ name, stored: { entry } }: { name: string; stored: Stored }) {
 function Holder({ session }: { session: string }) {
   const { dc, href } = useScope();
   const path = `/v1/session/info/${session}`;
-  const found = useLive({ path, query: { dc } }, (answer) => readSessions(parseJson(answer))[0]);
+  const found = useLive({ path, query: { dc } }, (response) => readSessions(parseJson(response))[0]);
   const { name = '', node = '' } = found.value ?? {};
   return (
     <>

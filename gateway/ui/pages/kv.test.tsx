@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { ApiError } from '../api.ts';
-import { answerOf, type ShownPage, showPage } from '../testing.tsx';
+import { responseOf, type ShownPage, showPage } from '../testing.tsx';
 import { KeyValue } from './kv.tsx';
 
 describe('keys', () => {
@@ -9,12 +9,12 @@ describe('keys', () => {
   ];
   const opened = async () => {
     const page = await showPage(<KeyValue parts={['a', 'b', 'edit']} />);
-    await page.give('/v1/kv/a/b', entry('b25l', 7));
+    await page.respond('/v1/kv/a/b', entry('b25l', 7));
     return page;
   };
   test('folder: lists subfolders first and does not link keys that a URL cannot represent', async () => {
     const page = await showPage(<KeyValue parts={['a', '']} />, 'filter=/');
-    await page.give('/v1/kv/a/', ['a/k', 'a/f/', 'a//']);
+    await page.respond('/v1/kv/a/', ['a/k', 'a/f/', 'a//']);
     expect(page.links()).toEqual(['/ui/dc1/kv/', '/ui/dc1/kv/a/create', '/ui/dc1/kv/a/f/']);
     expect(page.find('li span').title).toContain('two slashes');
     await page.type('input', 'k');
@@ -23,7 +23,7 @@ describe('keys', () => {
 
   test('folder: virtualizes long lists and marks the open key', async () => {
     const page = await showPage(<KeyValue parts={['a', '7', 'edit']} />);
-    await page.give(
+    await page.respond(
       '/v1/kv/a/',
       Array.from({ length: 10_000 }, (_, i) => `a/${i}`),
     );
@@ -48,41 +48,41 @@ describe('keys', () => {
     expect(page.calls[0]).toMatchObject({ method: 'PUT', query: { cas: 7, flags: '42' } });
     expect(new TextDecoder().decode(page.calls[0]?.body)).toBe('two');
     expect(page.journal).toEqual(['Saved a/b', 'refresh /v1/kv/a/b']);
-    await page.give('/v1/kv/a/b', entry('dHdv', 8));
+    await page.respond('/v1/kv/a/b', entry('dHdv', 8));
     expect(page.button('Save').disabled).toBe(true);
   });
 
   describe('concurrent changes', () => {
-    const met = async (mine: string, theirs: string) => {
+    const openConflict = async (mine: string, theirs: string) => {
       const page = await showPage(<KeyValue parts={['a', 'b', 'edit']} />);
-      await page.give('/v1/kv/a/b', entry(btoa('one\ntwo\nthree\nfour\n'), 7));
+      await page.respond('/v1/kv/a/b', entry(btoa('one\ntwo\nthree\nfour\n'), 7));
       await page.type('#value', mine);
-      await page.give('/v1/kv/a/b', entry(btoa(theirs), 9));
+      await page.respond('/v1/kv/a/b', entry(btoa(theirs), 9));
       expect(page.text()).toContain('the key was changed while you were editing');
       return page;
     };
     const value = (page: ShownPage) => (page.find('textarea') as HTMLTextAreaElement).value;
 
     test('shows a diff against the stored value and overwrites only that version', async () => {
-      const page = await met('mine', 'theirs');
+      const page = await openConflict('mine', 'theirs');
       expect(page.text()).toMatch(/1 − old theirs.* 1 \+ new mine/);
-      page.nextAnswer = answerOf(false);
+      page.nextResponse = responseOf(false);
       await page.press('Overwrite with mine');
       expect(page.calls[0]).toMatchObject({ query: { cas: 9 } });
-      await page.give('/v1/kv/a/b', entry(btoa('theirs again'), 10));
+      await page.respond('/v1/kv/a/b', entry(btoa('theirs again'), 10));
       expect(page.text()).toContain('old theirs again');
       expect(value(page)).toBe('mine');
     });
 
     test('the stored value can replace the draft', async () => {
-      const page = await met('mine', 'theirs');
+      const page = await openConflict('mine', 'theirs');
       await page.press('Take theirs');
       expect(value(page)).toBe('theirs');
       expect(page.button('Save').disabled).toBe(true);
     });
 
     test('merges non-overlapping changes and saves them after review', async () => {
-      const page = await met('ONE\ntwo\nthree\nfour\n', 'one\ntwo\nthree\nFOUR\n');
+      const page = await openConflict('ONE\ntwo\nthree\nfour\n', 'one\ntwo\nthree\nFOUR\n');
       await page.press('Merge changes');
       expect(value(page)).toBe('ONE\ntwo\nthree\nFOUR\n');
       expect(page.calls).toEqual([]);
@@ -93,7 +93,7 @@ describe('keys', () => {
     test('a deleted key can be recreated', async () => {
       const page = await opened();
       await page.type('#value', 'mine');
-      await page.give('/v1/kv/a/b', undefined);
+      await page.respond('/v1/kv/a/b', undefined);
       expect(page.text()).toContain('the key was deleted while you were editing');
       await page.press('Overwrite with mine');
       expect(page.calls[0]).toMatchObject({ query: { cas: 0 } });
@@ -102,7 +102,7 @@ describe('keys', () => {
 
   test('warns when an edit makes a JSON value invalid', async () => {
     const page = await showPage(<KeyValue parts={['a', 'b', 'edit']} />);
-    await page.give('/v1/kv/a/b', entry(btoa('{"a": 1}'), 7));
+    await page.respond('/v1/kv/a/b', entry(btoa('{"a": 1}'), 7));
     await page.type('#value', '{"a": 1');
     expect(page.text()).toContain('Invalid JSON');
   });
@@ -110,7 +110,7 @@ describe('keys', () => {
   test("shows the server's error when a write is rejected", async () => {
     const page = await opened();
     await page.type('#value', 'two');
-    page.nextAnswer = new ApiError(403, 'Permission denied: token lacks key:write');
+    page.nextResponse = new ApiError(403, 'Permission denied: token lacks key:write');
     await page.submit();
     expect(page.text()).toContain('token lacks key:write');
     expect(page.journal).toEqual([]);
@@ -126,7 +126,7 @@ describe('keys', () => {
 
   test('binary values are edited as base64 and shown as a hex dump', async () => {
     const page = await showPage(<KeyValue parts={['a', 'b', 'edit']} />);
-    await page.give('/v1/kv/a/b', entry('/wAB', 7));
+    await page.respond('/v1/kv/a/b', entry('/wAB', 7));
     expect((page.find('textarea') as HTMLTextAreaElement).value).toBe('/wAB');
     expect(page.text()).toContain('ff 00 01');
     expect(page.find('#form').textContent).toBe('Base64');
@@ -134,7 +134,7 @@ describe('keys', () => {
 
   test('a missing key shows the command that creates it', async () => {
     const page = await showPage(<KeyValue parts={['a', 'b', 'edit']} />);
-    await page.give('/v1/kv/a/b', undefined);
+    await page.respond('/v1/kv/a/b', undefined);
     expect(page.text()).toContain("curl -X PUT --data 'hello' http://h:1/v1/kv/a/b");
   });
 
@@ -145,11 +145,11 @@ describe('keys', () => {
     await page.submit();
     expect(page.calls).toEqual([]);
     await page.type('#name', 'x');
-    page.nextAnswer = answerOf(false);
+    page.nextResponse = responseOf(false);
     await page.submit();
     expect(page.calls[0]).toMatchObject({ path: '/v1/kv/a/x', query: { cas: 0, flags: '0' } });
     expect(page.text()).toContain('The key already exists');
-    page.nextAnswer = answerOf(true);
+    page.nextResponse = responseOf(true);
     await page.submit();
     expect(page.journal).toEqual(['Created a/x', 'go /ui/dc1/kv/a/x/edit']);
   });

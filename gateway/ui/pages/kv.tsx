@@ -1,11 +1,19 @@
 /** The KV browser: a folder listing next to the key or creation form selected by the URL. */
 
 import { useLayoutEffect, useReducer, useRef, useState } from 'preact/hooks';
-import { type ApiAnswer, parseJson } from '../api.ts';
+import { type ApiResponse, parseJson } from '../api.ts';
 import { LastChanges } from '../changes.tsx';
 import { FilteredList } from '../filtered-list.tsx';
-import { shellWord } from '../format.ts';
-import { keyPath, keyProblem, kvParts, kvPlace, lastPart, parentFolder, splitListing } from '../kv-key.ts';
+import { shellQuote } from '../format.ts';
+import {
+  keyPath,
+  keyProblem,
+  kvParts,
+  lastPart,
+  parentFolder,
+  parseKvLocation,
+  splitListing,
+} from '../kv-key.ts';
 import { Crumbs, WriteFailure } from '../kv-parts.tsx';
 import { DeletedKeys } from '../kv-versions.tsx';
 import { texts } from '../model.ts';
@@ -17,7 +25,7 @@ import { NewKey } from './new-key.tsx';
 
 export function KeyValue({ parts }: PageProps) {
   const [, redraw] = useReducer((count: number) => count + 1, 0);
-  const place = kvPlace(parts);
+  const place = parseKvLocation(parts);
   const folder = place.kind === 'key' ? parentFolder(place.key) : place.folder;
   return (
     <>
@@ -65,7 +73,7 @@ function FolderHead({ folder }: { folder: string }) {
       setFailure,
     );
   };
-  const askToRemove = () =>
+  const confirmRemoval = () =>
     confirm({
       title: 'Delete this folder?',
       text: `Every key that begins with “${folder}” will be deleted. Only versioned keys can be restored.`,
@@ -76,7 +84,7 @@ function FolderHead({ folder }: { folder: string }) {
     <>
       <PageHead title={folder === '' ? 'Key/Value' : lastPart(folder)}>
         {folder !== '' && (
-          <button class="danger" type="button" onClick={askToRemove}>
+          <button class="danger" type="button" onClick={confirmRemoval}>
             Delete folder
           </button>
         )}
@@ -97,8 +105,8 @@ interface ListingProps {
 function Listing({ folder, open, isAlone }: ListingProps) {
   const { dc, href, origin } = useScope();
   const path = `/v1/kv/${keyPath(folder)}`;
-  const listing = useLive({ path, query: { dc, keys: true, separator: '/' } }, (answer) =>
-    readListing(answer, folder),
+  const listing = useLive({ path, query: { dc, keys: true, separator: '/' } }, (response) =>
+    readListing(response, folder),
   );
   const newKey = (
     <a class="button" href={href('kv', ...kvParts({ kind: 'new', folder }))}>
@@ -113,7 +121,7 @@ function Listing({ folder, open, isAlone }: ListingProps) {
         ) : keys.length === 0 ? (
           <EmptyState
             title={folder === '' ? 'No keys' : 'This folder is empty'}
-            command={`curl -X PUT --data 'hello' ${shellWord(`${origin}${path}greeting`)}`}
+            command={`curl -X PUT --data 'hello' ${shellQuote(`${origin}${path}greeting`)}`}
           >
             Nothing is stored here, or the token cannot read it. Store a value: {newKey}
           </EmptyState>
@@ -132,9 +140,9 @@ function Listing({ folder, open, isAlone }: ListingProps) {
   );
 }
 
-function readListing(answer: ApiAnswer, folder: string): string[] {
-  if (!answer.isFound) return [];
-  const { folders, keys } = splitListing(texts(parseJson(answer)), folder);
+function readListing(response: ApiResponse, folder: string): string[] {
+  if (!response.isFound) return [];
+  const { folders, keys } = splitListing(texts(parseJson(response)), folder);
   return [...folders, ...keys];
 }
 
@@ -183,11 +191,11 @@ function Entry({ name, isOpen, place, count }: EntryProps) {
   const parts = kvParts(isFolder ? { kind: 'folder', folder: name } : { kind: 'key', key: name });
   const filter = query.get('filter') ?? '';
   // Preserve the filter when a key is opened.
-  const narrowed = isFolder || filter === '' ? '' : `?filter=${encodeURIComponent(filter)}`;
+  const filterQuery = isFolder || filter === '' ? '' : `?filter=${encodeURIComponent(filter)}`;
   return (
     <li class="row" aria-posinset={place} aria-setsize={count}>
       {problem === undefined ? (
-        <a class="title" href={href('kv', ...parts) + narrowed} aria-current={isOpen ? 'page' : undefined}>
+        <a class="title" href={href('kv', ...parts) + filterQuery} aria-current={isOpen ? 'page' : undefined}>
           {lastPart(name)}
         </a>
       ) : (

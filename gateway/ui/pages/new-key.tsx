@@ -34,13 +34,13 @@ export function NewKey({ folder }: { folder: string }) {
     try {
       // With cas=0, the write succeeds only if the key does not exist.
       const query = { dc, cas: 0, flags: checked.flags };
-      const answer = await call({
+      const response = await call({
         method: 'PUT',
         path: `/v1/kv/${keyPath(key)}`,
         query,
         body: checked.bytes,
       });
-      if (answer.text.trim() === 'true') {
+      if (response.text.trim() === 'true') {
         announce(`Created ${key}`);
         go(hrefOfKey);
       } else setTaken(hrefOfKey);

@@ -14,8 +14,8 @@ import { readSessions } from '../sessions.ts';
 export function NodePage({ parts: [name = ''] }: PageProps) {
   const { dc, href } = useScope();
   const path = `/v1/internal/ui/node/${encodeURIComponent(name)}`;
-  const node = useLive({ path, query: { dc } }, (answer) =>
-    answer.isFound ? readNode(parseJson(answer)) : 'none',
+  const node = useLive({ path, query: { dc } }, (response) =>
+    response.isFound ? readNode(parseJson(response)) : 'none',
   );
   return (
     <>
@@ -76,7 +76,10 @@ function NodeBody({ node }: { node: NodeEntry }) {
 function useSessionCount(node: string): Fact[] {
   const { dc, href } = useScope();
   const path = `/v1/session/node/${encodeURIComponent(node)}`;
-  const count = useLive({ path, query: { dc } }, (answer) => readSessions(parseJson(answer)).length).value;
+  const count = useLive(
+    { path, query: { dc } },
+    (response) => readSessions(parseJson(response)).length,
+  ).value;
   if (!count) return [];
   const link = `${href('sessions')}?filter=${encodeURIComponent(`node:${node}`)}`;
   return [

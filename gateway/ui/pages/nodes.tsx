@@ -3,7 +3,7 @@
 import { parseJson } from '../api.ts';
 import { Copy } from '../copy.tsx';
 import { FilteredList } from '../filtered-list.tsx';
-import { counted, severity, worstStatus } from '../format.ts';
+import { pluralize, severity, worstStatus } from '../format.ts';
 import { useLeader } from '../leader.ts';
 import { healthOf, isLeaderNode, type NodeEntry, readNodes } from '../model.ts';
 import { EmptyState, Loaded, PageHead, StatusIcon } from '../parts.tsx';
@@ -14,8 +14,8 @@ import { type Column, Table } from '../table.tsx';
 export function Nodes() {
   const { dc, href } = useScope();
   const leader = useLeader();
-  const nodes = useLive({ path: '/v1/internal/ui/nodes', query: { dc } }, (answer) =>
-    readNodes(parseJson(answer)).sort((a, b) => troubleOf(b) - troubleOf(a)),
+  const nodes = useLive({ path: '/v1/internal/ui/nodes', query: { dc } }, (response) =>
+    readNodes(parseJson(response)).sort((a, b) => nodeSeverity(b) - nodeSeverity(a)),
   );
   const roundTrip = useRoundTrips();
   const leading = nodes.value?.find((node) => isLeaderNode(node, leader))?.name ?? '';
@@ -79,7 +79,7 @@ export function Nodes() {
 }
 
 /** The sort key of a node. Node checks take precedence, and service checks break ties. */
-function troubleOf({ ownChecks, checks }: NodeEntry): number {
+function nodeSeverity({ ownChecks, checks }: NodeEntry): number {
   return severity(worstStatus(healthOf(ownChecks))) + severity(worstStatus(healthOf(checks))) / 10;
 }
 
@@ -88,5 +88,5 @@ function Failing({ ownChecks, instances }: NodeEntry) {
   if (own !== undefined)
     return <span class="mono">{own.output.trimStart().split('\n', 1)[0] || own.name}</span>;
   const failing = instances.filter(({ checks }) => worstStatus(healthOf(checks)) === 'critical').length;
-  return failing === 0 ? null : <span class="quiet">{counted(failing, 'service')}</span>;
+  return failing === 0 ? null : <span class="quiet">{pluralize(failing, 'service')}</span>;
 }

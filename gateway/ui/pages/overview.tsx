@@ -4,32 +4,32 @@ import type { HistoryEntry } from '../../../shared/model/history.ts';
 import { parseJson } from '../api.ts';
 import { type Cause, causesOf, servicesOn } from '../causes.ts';
 import { Changes, readChanges } from '../changes.tsx';
-import { counted } from '../format.ts';
+import { pluralize } from '../format.ts';
 import { type HealthChanges, type Onset, useHealthChanges } from '../health-changes.ts';
 import { FirstServiceIfEmpty } from '../instance-editing/first-service.tsx';
-import { SOON_MS, usePeers } from '../leader.ts';
+import { SERVER_POLL_MS, usePeers } from '../leader.ts';
 import {
   type FailingCheck,
   readFailingChecks,
   readServices,
-  readSilentNodes,
+  readSuspectNodes,
   readToleratedFailures,
   type ServiceRow,
 } from '../model.ts';
 import { Loaded, PageHead, Since, StatusBadge, StatusIcon } from '../parts.tsx';
 import { Rows } from '../rows.tsx';
 import { useLive, useScope } from '../scope.ts';
-import { ON_PURPOSE } from '../service-changes.tsx';
+import { DELIBERATE_KINDS } from '../service-changes.tsx';
 
 export function Overview() {
   const { dc } = useScope();
   const query = { dc };
-  const failing = useLive({ path: '/v1/health/state/critical', query }, (answer) => ({
-    checks: readFailingChecks(parseJson(answer)),
-    isPartial: answer.isPartial,
+  const failing = useLive({ path: '/v1/health/state/critical', query }, (response) => ({
+    checks: readFailingChecks(parseJson(response)),
+    isPartial: response.isPartial,
   }));
-  const services = useLive({ path: '/v1/internal/ui/services', query }, (answer) =>
-    readServices(parseJson(answer)),
+  const services = useLive({ path: '/v1/internal/ui/services', query }, (response) =>
+    readServices(parseJson(response)),
   );
   return (
     <>
@@ -51,16 +51,21 @@ export function Overview() {
 function Cluster({ services }: { services: readonly ServiceRow[] }) {
   const { dc, href } = useScope();
   const { value: peers } = usePeers();
-  const request = { path: '/v1/operator/autopilot/health', query: { dc }, answers: 429, everyMs: SOON_MS };
-  const tolerated = useLive(request, (answer) => readToleratedFailures(parseJson(answer)));
+  const request = {
+    path: '/v1/operator/autopilot/health',
+    query: { dc },
+    answers: 429,
+    everyMs: SERVER_POLL_MS,
+  };
+  const tolerated = useLive(request, (response) => readToleratedFailures(parseJson(response)));
   const count = (status: string) => services.filter((service) => service.status === status).length;
   const [critical, warning] = [count('critical'), count('warning')];
   const leader = peers?.find(({ isLeader }) => isLeader);
   const facts = [
-    peers && counted(peers.length, 'server'),
+    peers && pluralize(peers.length, 'server'),
     leader && `leader ${leader.node}`,
     tolerated.value !== undefined && `failure tolerance ${tolerated.value}`,
-    counted(services.length - critical, 'healthy', 'healthy'),
+    pluralize(services.length - critical, 'healthy', 'healthy'),
     critical > 0 && `${critical} failing`,
   ];
   return (
@@ -71,7 +76,7 @@ function Cluster({ services }: { services: readonly ServiceRow[] }) {
           <StatusBadge status="warning">another server failure will lose quorum</StatusBadge>
         </a>
       )}
-      {warning > 0 && <a href={`${href('services')}?status=warning`}>{counted(warning, 'warning')}</a>}
+      {warning > 0 && <a href={`${href('services')}?status=warning`}>{pluralize(warning, 'warning')}</a>}
     </p>
   );
 }
@@ -86,11 +91,11 @@ interface CausesProps {
 function Causes({ checks, isPartial, services }: CausesProps) {
   const causes = causesOf(checks, services);
   const changes = useHealthChanges(checks);
-  const silent = useSilentNodes().filter(
+  const suspects = useSuspectNodes().filter(
     (node) => !causes.some(({ kind, name }) => kind === 'node' && name === node),
   );
-  if (causes.length === 0 && silent.length === 0 && isPartial) return <NothingSeen />;
-  if (causes.length === 0 && silent.length === 0)
+  if (causes.length === 0 && suspects.length === 0 && isPartial) return <NoVisibleFailures />;
+  if (causes.length === 0 && suspects.length === 0)
     return (
       <p class="calm" role="status">
         <span aria-hidden="true">✓</span>
@@ -101,13 +106,13 @@ function Causes({ checks, isPartial, services }: CausesProps) {
   const known = onsets.filter(({ isBefore }) => !isBefore).map(({ timeMs }) => timeMs);
   return (
     <>
-      {silent.length > 0 && (
-        <Rows items={silent} step={SHOWN_CAUSES}>
+      {suspects.length > 0 && (
+        <Rows items={suspects} step={SHOWN_CAUSES}>
           {(node) => (
             <li class="row" key={node}>
               <StatusIcon status="warning" />
               <div class="main">
-                <NodeTrouble name={node} says="is not responding" services={servicesOn(node, services)} />
+                <NodeFailure name={node} summary="is not responding" services={servicesOn(node, services)} />
                 <code class="quiet">It will be marked as failed in a few seconds</code>
               </div>
             </li>
@@ -128,23 +133,23 @@ function Causes({ checks, isPartial, services }: CausesProps) {
           </li>
         )}
       </Rows>
-      {known.length > 0 && <JustBefore timeMs={known.reduce((a, b) => Math.max(a, b))} />}
+      {known.length > 0 && <PrecedingChanges timeMs={known.reduce((a, b) => Math.max(a, b))} />}
     </>
   );
 }
 
 /** Nodes that gossip suspects but has not yet declared failed, which takes several seconds. */
-function useSilentNodes(): readonly string[] {
-  const pool = useLive({ path: '/v1/internal/proconsul/pool', everyMs: MOMENT_MS }, (answer) =>
-    readSilentNodes(parseJson(answer)),
+function useSuspectNodes(): readonly string[] {
+  const pool = useLive({ path: '/v1/internal/proconsul/pool', everyMs: SUSPECT_POLL_MS }, (response) =>
+    readSuspectNodes(parseJson(response)),
   );
   return pool.value ?? [];
 }
 
-const MOMENT_MS = 1000;
+const SUSPECT_POLL_MS = 1000;
 
 /** Replaces the all-clear message when ACLs may hide failures. */
-function NothingSeen() {
+function NoVisibleFailures() {
   const { openTokenDialog } = useScope();
   return (
     <div class="note">
@@ -160,16 +165,16 @@ function NothingSeen() {
 const SHOWN_CAUSES = 12;
 const SHOWN_CHANGES = 8;
 /** The number of changes to fetch before filtering. */
-const ASKED_CHANGES = 200;
+const FETCHED_CHANGES = 200;
 /** A key written this many times in a minute is assumed to be written by a program. */
-const BUSY = 3;
+const FREQUENT_WRITE_COUNT = 3;
 
 /** Lists the changes that preceded the most recent check failure. */
-function JustBefore({ timeMs }: { timeMs: number }) {
+function PrecedingChanges({ timeMs }: { timeMs: number }) {
   const { dc, href } = useScope();
   const until = new Date(timeMs).toISOString();
-  const query = { dc, until, kind: ON_PURPOSE, limit: ASKED_CHANGES };
-  const changes = withoutBusy(useLive({ path: '/v1/history', query }, readChanges).value ?? []);
+  const query = { dc, until, kind: DELIBERATE_KINDS, limit: FETCHED_CHANGES };
+  const changes = withoutFrequentWrites(useLive({ path: '/v1/history', query }, readChanges).value ?? []);
   if (changes.length === 0) return null;
   return (
     <>
@@ -186,12 +191,12 @@ function JustBefore({ timeMs }: { timeMs: number }) {
  * Keeps the last change per object. Drops frequently written keys such as locks and counters, which would
  * crowd out the rest.
  */
-function withoutBusy(changes: readonly HistoryEntry[]): HistoryEntry[] {
-  const things = Map.groupBy(changes, ({ Key, Kind, Node, ServiceID }) =>
+function withoutFrequentWrites(changes: readonly HistoryEntry[]): HistoryEntry[] {
+  const byObject = Map.groupBy(changes, ({ Key, Kind, Node, ServiceID }) =>
     [Kind, Key, Node, ServiceID].join('\n'),
   );
-  return [...things.values()].flatMap((all) =>
-    all.some(({ Count = 1 }) => Count >= BUSY) ? [] : all.slice(0, 1),
+  return [...byObject.values()].flatMap((all) =>
+    all.some(({ Count = 1 }) => Count >= FREQUENT_WRITE_COUNT) ? [] : all.slice(0, 1),
   );
 }
 
@@ -203,30 +208,30 @@ function onsetOf({ checks }: Cause, changes: HealthChanges): Onset {
 }
 
 /** The maximum number of services named in a group with the same failure. */
-const NAMED = 8;
+const MAX_NAMED_SERVICES = 8;
 
 function Headline({ cause: { kind, name, services, isDown } }: { cause: Cause }) {
   const { href } = useScope();
   if (kind === 'alike')
     return (
       <p>
-        <strong>{counted(services.length, 'service')}</strong> with the same failure:{' '}
-        {services.slice(0, NAMED).map((service, i) => (
+        <strong>{pluralize(services.length, 'service')}</strong> with the same failure:{' '}
+        {services.slice(0, MAX_NAMED_SERVICES).map((service, i) => (
           <span key={service.name}>
             {i > 0 && ', '}
             <a href={href('services', service.name)}>{service.name}</a> {service.healthy}/{service.instances}
           </span>
         ))}
-        {services.length > NAMED && (
+        {services.length > MAX_NAMED_SERVICES && (
           <>
             {' and '}
-            <a href={`${href('services')}?status=critical`}>{services.length - NAMED} more</a>
+            <a href={`${href('services')}?status=critical`}>{services.length - MAX_NAMED_SERVICES} more</a>
           </>
         )}
       </p>
     );
   if (kind === 'node')
-    return <NodeTrouble name={name} says={isDown ? 'is down' : 'is unhealthy'} services={services} />;
+    return <NodeFailure name={name} summary={isDown ? 'is down' : 'is unhealthy'} services={services} />;
   const [service] = services;
   return (
     <p>
@@ -238,22 +243,22 @@ function Headline({ cause: { kind, name, services, isDown } }: { cause: Cause })
   );
 }
 
-interface NodeTroubleProps {
+interface NodeFailureProps {
   readonly name: string;
-  readonly says: string;
+  readonly summary: string;
   readonly services: readonly ServiceRow[];
 }
 
-function NodeTrouble({ name, says, services }: NodeTroubleProps) {
+function NodeFailure({ name, summary, services }: NodeFailureProps) {
   const { href } = useScope();
   return (
     <p>
       <a class="title" href={href('nodes', name)}>
         {name}
       </a>{' '}
-      {says}:{' '}
+      {summary}:{' '}
       <a href={`${href('services')}?filter=${encodeURIComponent(`node:${name}`)}`}>
-        {counted(services.length, 'service')}
+        {pluralize(services.length, 'service')}
       </a>
     </p>
   );

@@ -27,7 +27,7 @@ describe('services', () => {
   test('are listed worst first, with the failing check', async () => {
     const page = await showPage(<Services />);
     expect(page.text()).toContain('Loading');
-    await page.give('/v1/internal/ui/services', [
+    await page.respond('/v1/internal/ui/services', [
       summary('a/b'),
       summary('db', 1, { FailingCheck: 'alive' }),
       summary('web', 3, { FailingCheck: 'HTTP', FailingOutput: 'refused' }),
@@ -38,9 +38,9 @@ describe('services', () => {
 
   test('show their last change if it is in the history', async () => {
     const page = await showPage(<Services />);
-    await page.give('/v1/internal/ui/services', [summary('web'), summary('db', 0, { Nodes: ['n2'] })]);
+    await page.respond('/v1/internal/ui/services', [summary('web'), summary('db', 0, { Nodes: ['n2'] })]);
     expect(page.text()).not.toContain('Changed');
-    await page.give('/v1/history', [
+    await page.respond('/v1/history', [
       { Time: minutesAgo(3), Node: 'n2', CheckID: 'serfHealth' },
       { Time: minutesAgo(18), Node: 'n1', Service: 'web', CheckID: 'c' },
       { Time: minutesAgo(30), Node: 'n1', Service: 'web', CheckID: 'c' },
@@ -51,13 +51,13 @@ describe('services', () => {
   test('include their sidecars', async () => {
     const page = await showPage(<Services />);
     const sidecar = { Kind: 'connect-proxy', ProxyFor: 'web', FailingOutput: 'not listening' };
-    await page.give('/v1/internal/ui/services', [summary('web'), summary('web-proxy', 1, sidecar)]);
+    await page.respond('/v1/internal/ui/services', [summary('web'), summary('web-proxy', 1, sidecar)]);
     expect(page.text()).toMatch(/All 1 Critical 1 .*critical web 3\/4 not listening/);
   });
 
   test('are filtered by words, by status and by a tag', async () => {
     const page = await showPage(<Services />);
-    await page.give('/v1/internal/ui/services', [summary('web', 1), summary('db', 0, { Tags: ['v2'] })]);
+    await page.respond('/v1/internal/ui/services', [summary('web', 1), summary('db', 0, { Tags: ['v2'] })]);
     await page.type('input', 'name:DB');
     expect([page.links(), page.text()]).toEqual([
       ['/ui/dc1/services/db'],
@@ -73,7 +73,7 @@ describe('services', () => {
 
   test('long lists render only rows near the viewport', async () => {
     const page = await showPage(<Services />);
-    await page.give(
+    await page.respond(
       '/v1/internal/ui/services',
       Array.from({ length: 3000 }, (_, i) => summary(`s${i}`)),
     );
@@ -83,7 +83,7 @@ describe('services', () => {
 
   test('an empty list shows the command that registers a service', async () => {
     const page = await showPage(<Services />);
-    await page.give('/v1/internal/ui/services', []);
+    await page.respond('/v1/internal/ui/services', []);
     expect(page.text()).toContain(`curl -X PUT --data '{"Name":"web"`);
     expect(page.text()).toContain('http://h:1/v1/agent/service/register');
   });
@@ -106,7 +106,7 @@ test('overview: groups failures by cause, largest impact first, with check outpu
     ChecksCritical: InstancesCritical,
     InstancesCritical,
   });
-  await page.give('/v1/internal/ui/services', [
+  await page.respond('/v1/internal/ui/services', [
     service('web', ['n1', 'n2'], 1),
     service('db', ['n1'], 1),
     service('cache', ['n1'], 1),
@@ -115,11 +115,11 @@ test('overview: groups failures by cause, largest impact first, with check outpu
     service('mail', ['n2'], 1),
     service('fine', ['n2'], 0),
   ]);
-  await page.give('/v1/operator/raft/configuration', {
+  await page.respond('/v1/operator/raft/configuration', {
     Servers: [{ Node: 's1' }, { Node: 's2', Leader: true }],
   });
-  await page.give('/v1/operator/autopilot/health', { FailureTolerance: 1 });
-  await page.give('/v1/health/state/critical', [
+  await page.respond('/v1/operator/autopilot/health', { FailureTolerance: 1 });
+  await page.respond('/v1/health/state/critical', [
     check('n1', '', 'Agent not live or unreachable'),
     check('n1', 'web', 'connection refused'),
     check('n3', 'payments', 'connection to postgres refused\nat line 3'),
@@ -130,7 +130,7 @@ test('overview: groups failures by cause, largest impact first, with check outpu
   expect(page.text()).toMatch(
     /n1 is down: 3 services Agent not live or unreachable .*2 services with the same failure: payments 1\/3 , ledger 1\/2 connection to postgres refused .*mail 0 of 1 healthy alive$/,
   );
-  await page.give('/v1/history', [
+  await page.respond('/v1/history', [
     { Time: minutesAgo(3), Node: 'n3', Service: 'payments', CheckID: 'payments-alive' },
     { Time: minutesAgo(18), Node: 'n3', Service: 'ledger', CheckID: 'ledger-alive' },
   ]);
@@ -146,10 +146,10 @@ test('overview: groups failures by cause, largest impact first, with check outpu
       Service: 'mail',
     },
   ];
-  await page.give('/v1/history', registered);
+  await page.respond('/v1/history', registered);
   expect(page.text()).toMatch(/alive since [\d: APM]+\( 9 min \)/);
   // The history is fetched again, up to the time of the failure.
-  await page.give('/v1/history', registered);
+  await page.respond('/v1/history', registered);
   expect(page.text()).toMatch(/Preceding changes .*mail-1 registered on n2/);
   const changed = (Key: string, Count?: number) => ({
     Time: minutesAgo(9),
@@ -159,30 +159,30 @@ test('overview: groups failures by cause, largest impact first, with check outpu
     Count,
   });
   const busy = Array.from({ length: 20 }, (_, i) => [changed('lock'), changed('lock', 30 + i)]).flat();
-  await page.give('/v1/history', [...busy, changed('limits'), changed('limits'), ...registered]);
+  await page.respond('/v1/history', [...busy, changed('limits'), changed('limits'), ...registered]);
   expect(page.text()).toMatch(/Change By [\d:]+ limits changed [\d:]+ mail-1 registered/);
   expect(page.text()).not.toContain('will lose quorum');
-  await page.give('/v1/operator/autopilot/health', { FailureTolerance: 0 });
+  await page.respond('/v1/operator/autopilot/health', { FailureTolerance: 0 });
   expect(page.text()).toContain('another server failure will lose quorum');
   const pool = (isSuspect: boolean) => [
     { node: 'n2', isSuspect },
     { node: 'n1', isSuspect: true },
     { node: 'n3' },
   ];
-  await page.give('/v1/internal/proconsul/pool', pool(true));
+  await page.respond('/v1/internal/proconsul/pool', pool(true));
   expect(page.text()).toMatch(/warning n2 is not responding: 5 services .*n1 is down/);
-  await page.give('/v1/health/state/critical', []);
+  await page.respond('/v1/health/state/critical', []);
   expect(page.text()).toMatch(/n2 is not responding: 5 services .*n1 is not responding: 3 services/);
-  await page.give('/v1/internal/proconsul/pool', []);
+  await page.respond('/v1/internal/proconsul/pool', []);
   expect(page.text()).toContain('No check is critical.');
-  await page.give('/v1/health/state/critical', [], { isPartial: true });
+  await page.respond('/v1/health/state/critical', [], { isPartial: true });
   expect(page.text()).toContain('No visible problems.');
 });
 
 describe('failed requests', () => {
   test('the last result stays visible', async () => {
     const page = await showPage(<Nodes />);
-    await page.give('/v1/internal/ui/nodes', [{ Node: 'n1', Address: '10.0.0.1' }]);
+    await page.respond('/v1/internal/ui/nodes', [{ Node: 'n1', Address: '10.0.0.1' }]);
     await page.fail('/v1/internal/ui/nodes', new ApiError(500, 'No cluster leader'));
     expect(page.text()).toContain('n1');
     await page.fail('/v1/internal/ui/nodes', new ApiError(500, 'out of memory'));
@@ -192,7 +192,7 @@ describe('failed requests', () => {
 
   test('a permission error hides the last result and offers the token dialog', async () => {
     const page = await showPage(<Nodes />);
-    await page.give('/v1/internal/ui/nodes', [{ Node: 'n1', Address: '10.0.0.1' }]);
+    await page.respond('/v1/internal/ui/nodes', [{ Node: 'n1', Address: '10.0.0.1' }]);
     await page.fail('/v1/internal/ui/nodes', new ApiError(403, 'Permission denied'));
     expect(page.text()).not.toContain('10.0.0.1');
     await page.press('Set token');
@@ -202,7 +202,7 @@ describe('failed requests', () => {
 
 test('service: lists failing instances first and collapses passing checks', async () => {
   const page = await showPage(<Service parts={['web']} />);
-  await page.give('/v1/health/service/web', [
+  await page.respond('/v1/health/service/web', [
     {
       Node: { Node: 'n1', Address: '10.0.0.1' },
       Service: { ID: 'web-1', Service: 'web', Port: 80, Tags: ['v1'], Meta: { team: 'x' } },
@@ -229,7 +229,7 @@ test('service: lists failing instances first and collapses passing checks', asyn
   expect(page.links()).toContain('/ui/dc1/nodes/n1');
   await page.press('1 passing check');
   expect(page.text()).toMatch(/boom.*TCP connected team x/);
-  await page.give('/v1/health/connect/web', [
+  await page.respond('/v1/health/connect/web', [
     {
       Node: { Node: 'n0', Address: '10.0.0.0' },
       Service: { ID: 'proxy', Service: 'web-proxy', Proxy: { DestinationServiceID: 'web-0' } },
@@ -249,7 +249,7 @@ test('service: outputs of checks with the same name have unique labels', async (
     ],
   });
   const instances = [instance('n1', 'a'), instance('n1', 'b'), instance('n2', 'a')];
-  await page.give('/v1/health/service/web', instances);
+  await page.respond('/v1/health/service/web', instances);
   const labels = page
     .attributes('section.scroll', 'aria-label')
     .filter((label) => label?.startsWith('Output'));
@@ -264,7 +264,7 @@ test('service: copied commands are safe from shell injection', async () => {
     "Copy curl 'http://h:1/v1/health/service/%24(id)?passing&dc=dc1'",
   ]);
   const instance = { ID: 'a', Service: '$(id)', Address: '10.0.0.1\nid\u0003' };
-  await page.give('/v1/health/service/%24(id)', [{ Node: { Node: 'n1' }, Service: instance, Checks: [] }]);
+  await page.respond('/v1/health/service/%24(id)', [{ Node: { Node: 'n1' }, Service: instance, Checks: [] }]);
   expect(copies()).toContain('Copy 10.0.0.1 id ');
 });
 
@@ -275,14 +275,14 @@ test('nodes: marks the leader in the list and on its page', async () => {
     Services: [{ ID: 'consul', Service: 'consul', Port: 8300 }],
   };
   const list = await showPage(<Nodes />);
-  await list.give('/v1/internal/ui/nodes', [node, { ...node, Node: 'n2', Address: '10.0.0.2' }]);
+  await list.respond('/v1/internal/ui/nodes', [node, { ...node, Node: 'n2', Address: '10.0.0.2' }]);
   expect(list.text()).not.toContain('n1 leader');
-  await list.give('/v1/status/leader', '10.0.0.1:8300');
+  await list.respond('/v1/status/leader', '10.0.0.1:8300');
   expect(list.text()).toMatch(/n1 leader 10.* n2 10/);
   const page = await showPage(<NodePage parts={['n1']} />);
-  await page.give('/v1/internal/ui/node/n1', node);
-  await page.give('/v1/status/leader', '10.0.0.1:8300');
+  await page.respond('/v1/internal/ui/node/n1', node);
+  await page.respond('/v1/status/leader', '10.0.0.1:8300');
   expect(page.text()).toContain('leader');
-  await page.give('/v1/internal/ui/node/n1', undefined);
+  await page.respond('/v1/internal/ui/node/n1', undefined);
   expect(page.text()).toContain('No such node');
 });

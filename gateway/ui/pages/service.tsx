@@ -3,21 +3,21 @@
 import { parseJson } from '../api.ts';
 import { LastChanges } from '../changes.tsx';
 import { Copy } from '../copy.tsx';
-import { byName, counted, STATUSES, shellWord, worstStatus } from '../format.ts';
+import { byName, pluralize, STATUSES, shellQuote, worstStatus } from '../format.ts';
 import { useCatalogInstances } from '../instance-editing/registry.ts';
 import { Instances } from '../instances.tsx';
 import { LastDay, type LastDayProps } from '../last-day.tsx';
 import { healthOf, readDns, readInstances, withSidecars } from '../model.ts';
-import { EmptyState, Loaded, PageHead, Share } from '../parts.tsx';
+import { EmptyState, HealthBar, Loaded, PageHead } from '../parts.tsx';
 import { type PageProps, useLive, useScope } from '../scope.ts';
-import { JustBefore } from '../service-changes.tsx';
+import { ChangesBeforeFailure } from '../service-changes.tsx';
 
 export function Service({ parts: [name = ''] }: PageProps) {
   const { dc, href, origin } = useScope();
   const path = `/v1/health/service/${encodeURIComponent(name)}`;
-  const instances = useLive({ path, query: { dc } }, (answer) => readInstances(parseJson(answer)));
-  const mesh = useLive({ path: path.replace('service', 'connect'), query: { dc } }, (answer) =>
-    readInstances(parseJson(answer)).filter(({ proxyFor }) => proxyFor !== ''),
+  const instances = useLive({ path, query: { dc } }, (response) => readInstances(parseJson(response)));
+  const mesh = useLive({ path: path.replace('service', 'connect'), query: { dc } }, (response) =>
+    readInstances(parseJson(response)).filter(({ proxyFor }) => proxyFor !== ''),
   );
   const definitions = useCatalogInstances({ 'service-name': name }).value ?? [];
   const floating = new Set(
@@ -25,7 +25,7 @@ export function Service({ parts: [name = ''] }: PageProps) {
       Source === 'floating' ? `${Node}/${Definition.ID}` : [],
     ),
   );
-  const body = shellWord(JSON.stringify({ Name: name, Port: 80 }));
+  const body = shellQuote(JSON.stringify({ Name: name, Port: 80 }));
   return (
     <>
       <p class="up">
@@ -47,7 +47,7 @@ export function Service({ parts: [name = ''] }: PageProps) {
           ) : (
             <>
               <Summary service={name} instances={found} hasFloating={floating.size > 0} />
-              <JustBefore service={name} instances={found} />
+              <ChangesBeforeFailure service={name} instances={found} />
               <Instances
                 instances={floating.size > 0 ? found.toSorted((a, b) => byName(a.id, b.id)) : found}
                 title={({ node, id }) =>
@@ -80,14 +80,14 @@ export function Service({ parts: [name = ''] }: PageProps) {
 /** Copyable `dig` and `curl` commands that look up the healthy instances, and a link to edit them. */
 function Commands({ name, path }: { name: string; path: string }) {
   const { dc, href, origin } = useScope();
-  const dns = useLive({ path: '/v1/agent/self' }, (answer) => readDns(parseJson(answer)));
+  const dns = useLive({ path: '/v1/agent/self' }, (response) => readDns(parseJson(response)));
   const { port, domain } = dns.value ?? readDns(undefined);
   const host = new URL(origin).hostname;
-  const domainName = shellWord(`${name}.service.${dc}.${domain}`);
+  const domainName = shellQuote(`${name}.service.${dc}.${domain}`);
   return (
     <div class="actions">
       <Copy text={`dig @${host} -p ${port} ${domainName} SRV`}>dig</Copy>
-      <Copy text={`curl ${shellWord(`${origin}${path}?passing&dc=${dc}`)}`}>curl</Copy>
+      <Copy text={`curl ${shellQuote(`${origin}${path}?passing&dc=${dc}`)}`}>curl</Copy>
       {name !== 'consul' && (
         <a class="button" href={`${href('instances')}?service=${encodeURIComponent(name)}`}>
           Manage instances
@@ -104,8 +104,8 @@ function Summary({ service, instances, hasFloating }: LastDayProps & { readonly 
   const worst = STATUSES.findLast((status) => statuses.includes(status)) ?? 'none';
   return (
     <div class="summary">
-      <Share part={healthy} all={instances.length} status={worst} />
-      <span class="quiet">healthy{!hasFloating && `, on ${counted(nodes, 'node')}`}</span>
+      <HealthBar part={healthy} all={instances.length} status={worst} />
+      <span class="quiet">healthy{!hasFloating && `, on ${pluralize(nodes, 'node')}`}</span>
       <LastDay service={service} instances={instances} />
     </div>
   );

@@ -6,14 +6,14 @@ import { severity } from '../format.ts';
 import { useHealthChanges } from '../health-changes.ts';
 import { FirstServiceIfEmpty } from '../instance-editing/first-service.tsx';
 import { readServices, type ServiceRow } from '../model.ts';
-import { Ago, Loaded, PageHead, Share, StatusIcon, Tags } from '../parts.tsx';
+import { Ago, HealthBar, Loaded, PageHead, StatusIcon, Tags } from '../parts.tsx';
 import { useLive, useScope } from '../scope.ts';
 import { type Column, Table } from '../table.tsx';
 
 export function Services() {
   const { dc, href } = useScope();
-  const services = useLive({ path: '/v1/internal/ui/services', query: { dc } }, (answer) =>
-    readServices(parseJson(answer)).sort(worstFirst),
+  const services = useLive({ path: '/v1/internal/ui/services', query: { dc } }, (response) =>
+    readServices(parseJson(response)).sort(worstFirst),
   );
   const changes = useHealthChanges(services.value);
   const columns: readonly Column<ServiceRow>[] = [
@@ -33,7 +33,7 @@ export function Services() {
     {
       title: 'Healthy',
       width: '120px',
-      cell: ({ healthy, instances, status }) => <Share part={healthy} all={instances} status={status} />,
+      cell: ({ healthy, instances, status }) => <HealthBar part={healthy} all={instances} status={status} />,
     },
     {
       title: 'Failures',

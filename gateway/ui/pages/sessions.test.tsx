@@ -16,14 +16,14 @@ const session = (ID: string, rest: object) => ({
 
 const opened = async (search = '') => {
   const page = await showPage(<Sessions />, search);
-  await page.give('/v1/session/list', [
+  await page.respond('/v1/session/list', [
     session('a1', { Name: 'idle' }),
     session('b2', { Name: 'export', Behavior: 'delete' }),
     session('c3', { Node: '', LockDelay: 0 }),
   ]);
   // A session cannot be released until its locks have loaded.
   expect(page.text()).not.toContain('Release');
-  await page.give('/v1/internal/ui/locks', [
+  await page.respond('/v1/internal/ui/locks', [
     { Key: 'k/1', Session: 'b2' },
     { Key: 'k/2', Session: 'b2' },
     { Key: 'leader', Session: 'c3' },
@@ -49,7 +49,7 @@ test('destroys a session only after its consequences are confirmed', async () =>
     'Destroy export? It holds k/1, k/2. This deletes them, with the stored values. No session can lock them again for 15 s.',
   ]);
   expect(page.calls).toEqual([]);
-  page.nextAnswer = new ApiError(403, 'Permission denied: session:write');
+  page.nextResponse = new ApiError(403, 'Permission denied: session:write');
   await page.confirm();
   expect(page.calls[0]).toMatchObject({ method: 'PUT', path: '/v1/session/destroy/b2' });
   expect(page.text()).toContain('session:write');

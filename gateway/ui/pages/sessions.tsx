@@ -5,7 +5,7 @@ import { parseJson } from '../api.ts';
 import { readChanges } from '../changes.tsx';
 import { Copy } from '../copy.tsx';
 import { FilteredList } from '../filtered-list.tsx';
-import { counted, seconds } from '../format.ts';
+import { pluralize, seconds } from '../format.ts';
 import { keyProblem, kvParts } from '../kv-key.ts';
 import { WriteFailure } from '../kv-parts.tsx';
 import { Ago, EmptyState, Facts, Loaded, PageHead } from '../parts.tsx';
@@ -26,8 +26,12 @@ interface Row extends SessionRow {
 export function Sessions() {
   const { dc, origin } = useScope();
   const query = { dc };
-  const sessions = useLive({ path: '/v1/session/list', query }, (answer) => readSessions(parseJson(answer)));
-  const locks = useLive({ path: '/v1/internal/ui/locks', query }, (answer) => readLocks(parseJson(answer)));
+  const sessions = useLive({ path: '/v1/session/list', query }, (response) =>
+    readSessions(parseJson(response)),
+  );
+  const locks = useLive({ path: '/v1/internal/ui/locks', query }, (response) =>
+    readLocks(parseJson(response)),
+  );
   const changes = useLive({ path: '/v1/history', query: { dc, kind: 'session', limit: 1000 } }, readChanges);
   const begun = new Map(
     changes.value?.map(({ Action, Session = '', Time }) => [`${Action} ${Session}`, Date.parse(Time)]),
@@ -128,7 +132,7 @@ function SessionLink({ id, name }: Row) {
 function Details({ session: { checks, id, keys, lockDelayMs } }: { session: Row }) {
   return (
     <>
-      <h2>{keys.length === 0 ? 'No keys' : counted(keys.length, 'key')}</h2>
+      <h2>{keys.length === 0 ? 'No keys' : pluralize(keys.length, 'key')}</h2>
       <Rows items={keys}>
         {(key) => (
           <li class="row" key={key}>
@@ -204,7 +208,7 @@ function consequences({ deletes, keys, lockDelayMs }: Row): string {
   if (keys.length === 0) return 'It holds no key that your token can read.';
   const more = keys.length > SHOWN_KEYS ? ` and ${keys.length - SHOWN_KEYS} more` : '';
   const them = keys.length === 1 ? 'it' : 'them';
-  const fate = deletes ? `This deletes ${them}, with the stored values.` : `This releases ${them}.`;
+  const consequence = deletes ? `This deletes ${them}, with the stored values.` : `This releases ${them}.`;
   const delay = lockDelayMs > 0 ? ` No session can lock ${them} again for ${seconds(lockDelayMs)}.` : '';
-  return `It holds ${keys.slice(0, SHOWN_KEYS).join(', ')}${more}. ${fate}${delay}`;
+  return `It holds ${keys.slice(0, SHOWN_KEYS).join(', ')}${more}. ${consequence}${delay}`;
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { JustBefore } from '../service-changes.tsx';
+import { ChangesBeforeFailure } from '../service-changes.tsx';
 import { showPage } from '../testing.tsx';
 import { Timeline } from './timeline.tsx';
 
@@ -13,7 +13,11 @@ const other = { Index: 7, Time, Kind: 'key', Action: 'changed', Key: 'jobs/7', C
 
 test('the timeline lists changes and links to their subjects', async () => {
   const page = await showPage(<Timeline />);
-  await page.give('/v1/history', [failed, changed, { Index: 1, Time, Kind: 'leader', Node: 'n1', To: 'n1' }]);
+  await page.respond('/v1/history', [
+    failed,
+    changed,
+    { Index: 1, Time, Kind: 'leader', Node: 'n1', To: 'n1' },
+  ]);
   expect(page.text()).toContain('web-1 passing → critical connection refused');
   expect(page.text()).toContain('config/web/db changed Deployer');
   expect(page.links()).toEqual(['/ui/dc1/services/web', '/ui/dc1/kv/config/web/db/edit', '/ui/dc1/nodes/n1']);
@@ -24,36 +28,38 @@ test('the timeline lists changes and links to their subjects', async () => {
 test('the timeline sends kind and name filters to the server until they are removed', async () => {
   const page = await showPage(<Timeline />, 'service=web&limit=5');
   expect(page.watched('/v1/history')).toEqual([{ dc: 'dc1', service: 'web', limit: 1000 }]);
-  await page.give('/v1/history', [failed]);
+  await page.respond('/v1/history', [failed]);
   await page.press('Health');
   expect(page.watched('/v1/history')).toEqual([{ dc: 'dc1', service: 'web', kind: 'health', limit: 1000 }]);
-  await page.give('/v1/history', []);
+  await page.respond('/v1/history', []);
   expect(page.text()).toContain('No changes');
 });
 
 test('the timeline can load older changes and search for names outside the loaded page', async () => {
   const page = await showPage(<Timeline />);
   const newest = Array.from({ length: 999 }, (_, i) => ({ ...other, Key: `jobs/${i}` }));
-  await page.give('/v1/history', [...newest, { ...other, Time: '2020-01-02T12:00:00Z' }]);
+  await page.respond('/v1/history', [...newest, { ...other, Time: '2020-01-02T12:00:00Z' }]);
   await page.press('Older changes');
   expect(page.watched('/v1/history')).toMatchObject([{ until: '2020-01-02T12:00:00.000Z' }]);
-  await page.give('/v1/history', [...newest, { ...other, Key: 'last' }]);
+  await page.respond('/v1/history', [...newest, { ...other, Key: 'last' }]);
   await page.press('Older changes');
   expect(page.watched('/v1/history')).toMatchObject([{ until: '2020-01-02T12:00:11.122Z' }]);
-  await page.give('/v1/history', [...newest, other]);
+  await page.respond('/v1/history', [...newest, other]);
   await page.type('[type=search]', 'web');
   expect(page.text()).toContain('Nothing matches');
   await page.press('All changes to service web');
   expect(page.watched('/v1/history')).toMatchObject([{ service: 'web' }]);
-  await page.give('/v1/history', [failed]);
+  await page.respond('/v1/history', [failed]);
   expect(page.text()).toContain('1 change ');
 });
 
 test('a failing service shows related changes that preceded the failure', async () => {
   const checks = [{ status: 'critical' }];
-  const page = await showPage(<JustBefore service="web" instances={[{ node: 'n1', checks }] as never} />);
-  await page.give('/v1/history', [failed, changed, other]);
-  await page.give('/v1/history', [failed, changed, other]);
+  const page = await showPage(
+    <ChangesBeforeFailure service="web" instances={[{ node: 'n1', checks }] as never} />,
+  );
+  await page.respond('/v1/history', [failed, changed, other]);
+  await page.respond('/v1/history', [failed, changed, other]);
   expect(page.watched('/v1/history')[1]).toMatchObject({ since: '2020-01-02T11:45:11.123Z', until: Time });
   expect(page.text()).toContain('config/web/db');
   expect(page.text()).not.toContain('jobs/7');

@@ -10,17 +10,17 @@ import { useLive, useScope } from '../scope.ts';
 /** The largest limit that `/v1/history` accepts. */
 const LIMIT = 1000;
 /** Filters that the servers apply to the whole history. */
-const NAMED = ['service', 'node', 'key', 'since', 'until'] as const;
+const SERVER_FILTERS = ['service', 'node', 'key', 'since', 'until'] as const;
 
 export function Timeline() {
   const { dc, narrow, query } = useScope();
-  const named = NAMED.flatMap((name) => {
+  const named = SERVER_FILTERS.flatMap((name) => {
     const value = query.get(name);
     return value ? [[name, value] as const] : [];
   });
   const kind = query.get('kind') || undefined;
-  const asked = { dc, limit: LIMIT, kind, ...Object.fromEntries(named) };
-  const changes = useLive({ path: '/v1/history', query: asked }, readChanges);
+  const historyQuery = { dc, limit: LIMIT, kind, ...Object.fromEntries(named) };
+  const changes = useLive({ path: '/v1/history', query: historyQuery }, readChanges);
   return (
     <>
       <PageHead title="Timeline" />
