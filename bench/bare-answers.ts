@@ -19,14 +19,14 @@ const server = createServer({ noDelay: true }, (socket) => {
       return;
     }
     if (request.startsWith('PUT')) index++;
-    const answer = Buffer.from(
+    const response = Buffer.from(
       `HTTP/1.1 200 OK\r\nX-Consul-Index: ${index}\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
     );
-    socket.write(answer);
+    socket.write(response);
     if (!request.startsWith('PUT')) return;
     const woken = waiting;
     waiting = [];
-    for (const each of woken) each.write(answer);
+    for (const each of woken) each.write(response);
   });
 });
 server.listen(0, '127.0.0.1', () => console.log((server.address() as AddressInfo).port));

@@ -29,7 +29,7 @@ export function runDnsLoad(load: DnsLoad): Promise<LoadResult> {
   const started = performance.now();
   const until = started + load.durationMs;
 
-  const ask = (slot: number) => {
+  const sendQuery = (slot: number) => {
     sentAt[slot] = performance.now();
     query.writeUInt16BE(slot, 0);
     socket.send(Buffer.from(query), load.port, load.host);
@@ -44,7 +44,7 @@ export function runDnsLoad(load: DnsLoad): Promise<LoadResult> {
       histogram[bucket] = (histogram[bucket] ?? 0) + 1;
       counts.done++;
       if ((answer.readUInt16BE(2) & 0xf) !== 0) counts.errors++;
-      if (now < until) ask(slot);
+      if (now < until) sendQuery(slot);
     });
     const check = setInterval(() => {
       const now = performance.now();
@@ -56,10 +56,10 @@ export function runDnsLoad(load: DnsLoad): Promise<LoadResult> {
         return;
       }
       sentAt.forEach((at, slot) => {
-        if (now - at > LOST_AFTER_MS) ask(slot);
+        if (now - at > LOST_AFTER_MS) sendQuery(slot);
       });
     }, 50);
-    for (let slot = 0; slot < load.inFlight; slot++) ask(slot);
+    for (let slot = 0; slot < load.inFlight; slot++) sendQuery(slot);
   });
 }
 

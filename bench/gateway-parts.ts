@@ -7,7 +7,7 @@ import type { LocalAgentProcess, LocalPool } from '../launch/pool.ts';
 import { fetchJson, waitUntilReady } from '../launch/pool.ts';
 import { httpRequestBytes, type LoadResult, runHttpLoad } from './http-load.ts';
 import { cpuUs, residentKib } from './process-use.ts';
-import { affordableWatchers, quantileOf, WatchCrowd } from './watch-crowd.ts';
+import { maxWatchers, quantileOf, WatcherGroup } from './watch-crowd.ts';
 import {
   always,
   changeWatched,
@@ -20,7 +20,7 @@ import {
 import { startWriters, type WriteGaps } from './write-gaps.ts';
 
 /** The front end that clients connect to: the gateway, nginx or a peer. */
-export interface Front {
+export interface FrontEnd {
   readonly name: string;
   readonly url: URL;
   /** Its processes on this machine; empty for a peer. */
@@ -59,14 +59,14 @@ interface Round extends LoadResult {
 }
 
 /** Runs each workload through all front ends in alternating rounds and reports the medians. */
-export async function measureRequests(fronts: readonly Front[], options: RequestOptions): Promise<void> {
+export async function measureRequests(fronts: readonly FrontEnd[], options: RequestOptions): Promise<void> {
   console.log(
     `\n${options.connections} connections, ${options.rounds} rounds of ${options.seconds} s through each in turn; the median round`,
   );
   console.log(tableRow(HEAD));
   for (const workload of WORKLOADS) {
     if (options.only.length > 0 && !options.only.includes(workload.name)) continue;
-    const results = new Map<Front, Round[]>(fronts.map((front) => [front, []]));
+    const results = new Map<FrontEnd, Round[]>(fronts.map((front) => [front, []]));
     // The first round warms up and doesn't count.
     for (let round = 0; round <= options.rounds; round++) {
       // Alternating the order cancels drift.
@@ -90,7 +90,7 @@ function load(
 }
 
 /** Ratios are the gateway's to each of the others. */
-function printWorkload(workload: string, results: ReadonlyMap<Front, readonly Round[]>): void {
+function printWorkload(workload: string, results: ReadonlyMap<FrontEnd, readonly Round[]>): void {
   const rows = [...results].map(([front, rounds]) => ({
     front,
     rate: median(rounds.map(({ perSecond }) => perSecond)),
@@ -118,29 +118,35 @@ function printWorkload(workload: string, results: ReadonlyMap<Front, readonly Ro
 export interface WatcherOptions {
   readonly watchers: number;
   readonly rounds: number;
-  readonly say: (line: string) => void;
+  readonly progress: (line: string) => void;
 }
 
 /** Measures blocking-query fan-out through each front end in turn. */
 export async function measureWatchers(
-  fronts: readonly Front[],
+  fronts: readonly FrontEnd[],
   pool: LocalPool,
   options: WatcherOptions,
 ): Promise<void> {
-  const watchers = affordableWatchers(options.watchers);
-  if (watchers < options.watchers) options.say(`the file descriptor limit allows only ${watchers} watchers`);
+  const watchers = maxWatchers(options.watchers);
+  if (watchers < options.watchers)
+    options.progress(`the file descriptor limit allows only ${watchers} watchers`);
   console.log(`\n${watchers} watchers of one service, woken ${options.rounds} times`);
   const agentPids = pool.agents.map((agent) => agent.process.pid);
   let port = 1;
   for (const front of fronts) {
     await changeWatched(front.url, ++port);
-    const crowd = new WatchCrowd({ url: front.url, path: WATCHED_PATH, watchers, say: options.say });
+    const group = new WatcherGroup({
+      url: front.url,
+      path: WATCHED_PATH,
+      watchers,
+      progress: options.progress,
+    });
     const pids = front.pids();
     const poolPids = front.isOurs ? [...pids, ...agentPids] : [];
     const before = [residentOf(pids), residentOf(poolPids)];
     try {
-      await crowd.open();
-      await untilQuiet(poolPids);
+      await group.open();
+      await untilIdle(poolPids);
       const [own = 0, whole = 0] = [residentOf(pids), residentOf(poolPids)].map(
         (kib, i) => (kib - (before[i] ?? 0)) / watchers,
       );
@@ -149,18 +155,18 @@ export async function measureWatchers(
           `${front.name.padEnd(14)} ${own.toFixed(1)} KiB per watcher, ${whole.toFixed(1)} including agents`,
         );
       for (let round = 1; round <= options.rounds; round++) {
-        const { woken, tookMs } = await crowd.wake(() => changeWatched(front.url, ++port));
+        const { woken, tookMs } = await group.wake(() => changeWatched(front.url, ++port));
         const [p50, p99, last] = [0.5, 0.99, 1].map((q) => quantileOf(tookMs, q).toFixed(0));
         console.log(
           `${front.name.padEnd(14)} round ${round}: ${woken} woken; ms after the change was sent: p50 ${p50}, p99 ${p99}, last ${last}`,
         );
-        await crowd.watch();
-        await untilQuiet(poolPids);
+        await group.watch();
+        await untilIdle(poolPids);
       }
     } finally {
-      crowd.close();
+      group.close();
     }
-    await untilQuiet(poolPids);
+    await untilIdle(poolPids);
   }
 }
 
@@ -174,7 +180,7 @@ const QUIET_WITHIN_MS = 60_000;
 const PEER_PAUSE_MS = 5000;
 
 /** Waits until the processes are mostly idle, or for a fixed time if their PIDs are unknown. */
-async function untilQuiet(pids: readonly number[]): Promise<void> {
+async function untilIdle(pids: readonly number[]): Promise<void> {
   if (pids.length === 0) return pause(PEER_PAUSE_MS);
   const until = performance.now() + QUIET_WITHIN_MS;
   for (let share = 1; share > QUIET_SHARE && performance.now() < until; ) {
@@ -186,10 +192,10 @@ async function untilQuiet(pids: readonly number[]): Promise<void> {
 
 export interface FailoverOptions {
   readonly writers: number;
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
   /** The number of leader failures per front end. */
   readonly failures: number;
-  readonly say: (line: string) => void;
+  readonly progress: (line: string) => void;
 }
 
 /** `killed` sends SIGKILL. `hung` sends SIGSTOP, which leaves connections open but unresponsive. */
@@ -202,13 +208,13 @@ const SETTLE_MS = 3000;
 
 export async function measureFailover(
   fault: LeaderFault,
-  fronts: readonly Front[],
+  fronts: readonly FrontEnd[],
   pool: LocalPool,
   options: FailoverOptions,
 ): Promise<void> {
-  const { writers, patienceMs, failures, say } = options;
+  const { writers, timeoutMs, failures, progress } = options;
   console.log(
-    `\nleader ${fault} ${failures} times under ${writers} writers with a ${patienceMs / 1000} s timeout`,
+    `\nleader ${fault} ${failures} times under ${writers} writers with a ${timeoutMs / 1000} s timeout`,
   );
   for (let failure = 1; failure <= failures; failure++) {
     for (const front of fronts) {
@@ -216,18 +222,18 @@ export async function measureFailover(
       console.log(
         `${front.name.padEnd(14)} ${acknowledged} acknowledged, ${errors} errors, longest gap ${longestGapMs.toFixed(0)} ms`,
       );
-      for (const reason of reasons) say(reason);
+      for (const reason of reasons) progress(reason);
     }
   }
 }
 
 async function underFault(
   fault: LeaderFault,
-  front: Front,
+  front: FrontEnd,
   pool: LocalPool,
-  { writers, patienceMs }: FailoverOptions,
+  { writers, timeoutMs }: FailoverOptions,
 ): Promise<WriteGaps> {
-  const running = startWriters({ url: front.url, writers, patienceMs });
+  const running = startWriters({ url: front.url, writers, timeoutMs });
   await pause(BEFORE_FAULT_MS);
   const leader = await leaderOf(pool);
   if (fault === 'killed') await leader.process.stop('SIGKILL');

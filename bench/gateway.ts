@@ -20,14 +20,14 @@ import { parseArgs } from 'node:util';
 import { freePorts, startPool, waitUntilReady } from '../launch/pool.ts';
 import { startTestGateway, type TestGateway } from '../test/e2e/gateway-process.ts';
 import { RELEASES, releaseBuild } from '../test/releases.ts';
-import { type Front, measureFailover, measureRequests, measureWatchers } from './gateway-parts.ts';
+import { type FrontEnd, measureFailover, measureRequests, measureWatchers } from './gateway-parts.ts';
 import { isNginxInstalled, type Nginx, startNginx } from './nginx.ts';
 import { childrenOf } from './process-use.ts';
 import { fill, parsePeer } from './workloads.ts';
 
 const PARTS = ['requests', 'watchers', 'killed', 'hung'];
 const WRITERS = 8;
-const PATIENCE_MS = 5000;
+const WRITE_TIMEOUT_MS = 5000;
 
 const { values: flags } = parseArgs({
   options: {
@@ -47,13 +47,13 @@ const parts = flags.part.length === 0 ? PARTS : flags.part;
 const unknown = parts.find((part) => !PARTS.includes(part));
 if (unknown !== undefined) throw new Error(`unknown part ${unknown}; expected one of ${PARTS.join(', ')}`);
 const watchers = Number(flags.watchers);
-const say = (line: string) => console.error(`  … ${line}`);
+const progress = (line: string) => console.error(`  … ${line}`);
 
 const baselineProgram = flags.baseline === undefined ? undefined : gatewayOf(flags.baseline);
 const dataRoot = mkdtempSync(join(tmpdir(), 'proconsul-bench-gateway-'));
 const portsOf = await freePorts(7);
 const gatewayEnv = Object.fromEntries(flags['gateway-env'].map((pair) => pair.split(/=(.*)/s).slice(0, 2)));
-say('starting 3 servers, 2 clients and the gateway');
+progress('starting 3 servers, 2 clients and the gateway');
 const pool = startPool({
   servers: 3,
   clients: 2,
@@ -87,7 +87,7 @@ try {
   const [first] = fronts;
   for (const front of [first, ...peers]) {
     if (front === undefined) continue;
-    say(`writing the test data through ${front.name}`);
+    progress(`writing the test data through ${front.name}`);
     await fill(front.url);
   }
   const requests = {
@@ -96,10 +96,15 @@ try {
     seconds: Number(flags.seconds),
     rounds: Number(flags.rounds),
   };
-  const failover = { writers: WRITERS, patienceMs: PATIENCE_MS, failures: Number(flags.failures), say };
+  const failover = {
+    writers: WRITERS,
+    patienceMs: WRITE_TIMEOUT_MS,
+    failures: Number(flags.failures),
+    say: progress,
+  };
   if (parts.includes('requests')) await measureRequests([...fronts, ...peers], requests);
   if (parts.includes('watchers'))
-    await measureWatchers([...fronts, ...peers], pool, { watchers, rounds: requests.rounds, say });
+    await measureWatchers([...fronts, ...peers], pool, { watchers, rounds: requests.rounds, progress });
   // Peers are excluded, because only the local cluster's leader can be made to fail.
   if (parts.includes('killed')) await measureFailover('killed', fronts, pool, failover);
   if (parts.includes('hung')) await measureFailover('hung', fronts, pool, failover);
@@ -112,7 +117,7 @@ try {
 
 async function startNginxIfInstalled(): Promise<Nginx | undefined> {
   if (!isNginxInstalled()) {
-    say('skipping nginx, which is not installed (set NGINX to its path)');
+    progress('skipping nginx, which is not installed (set NGINX to its path)');
     return undefined;
   }
   return startNginx({
@@ -129,7 +134,7 @@ function gatewayOf(version: string): string {
   return releaseBuild(version as keyof typeof RELEASES).gateway;
 }
 
-function gatewayFront(name: string, gateway: TestGateway): Front {
+function gatewayFront(name: string, gateway: TestGateway): FrontEnd {
   return {
     name,
     url: new URL(gateway.url),
@@ -138,6 +143,6 @@ function gatewayFront(name: string, gateway: TestGateway): Front {
   };
 }
 
-function nginxFront({ url, pids }: Nginx): Front {
+function nginxFront({ url, pids }: Nginx): FrontEnd {
   return { name: 'nginx', url, pids, isOurs: true };
 }

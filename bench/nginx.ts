@@ -44,10 +44,10 @@ export async function startNginx(options: NginxOptions): Promise<Nginx> {
   const child = spawn(PROGRAM, ['-c', file, '-p', folder, '-e', join(folder, 'error.log')], {
     stdio: ['ignore', 'ignore', 'pipe'],
   });
-  let said = '';
+  let stderr = '';
   let isOver = false;
   child.stderr.on('data', (text: Buffer) => {
-    said += text.toString();
+    stderr += text.toString();
   });
   const exited = new Promise<void>((resolve) => {
     const over = () => {
@@ -59,7 +59,7 @@ export async function startNginx(options: NginxOptions): Promise<Nginx> {
   const until = performance.now() + READY_WITHIN_MS;
   while (!(await listens(port))) {
     if (isOver || performance.now() > until)
-      throw new Error(`nginx does not listen: ${said}${lastWords(folder)}`);
+      throw new Error(`nginx does not listen: ${stderr}${logTail(folder)}`);
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
   const { pid } = child;
@@ -93,7 +93,7 @@ ${servers}
 `;
 }
 
-function lastWords(folder: string): string {
+function logTail(folder: string): string {
   const path = join(folder, 'error.log');
   return existsSync(path) ? readFileSync(path, 'utf8').slice(-2000) : '';
 }

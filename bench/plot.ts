@@ -24,7 +24,10 @@ const STYLE = `text { font: 13px system-ui, sans-serif; fill: #1f2328 }
 export function writeChart(file: string, { groups, isLogarithmic = false, title, unit }: Chart): void {
   const series = [...new Set(groups.flatMap(({ values }) => [...values.keys()]))];
   const scaled = (value: number) => (isLogarithmic ? Math.log10(Math.max(value, 1)) : value);
-  const most = Math.max(...groups.flatMap(({ values }) => [...values.values()].map(scaled)), Number.EPSILON);
+  const maximum = Math.max(
+    ...groups.flatMap(({ values }) => [...values.values()].map(scaled)),
+    Number.EPSILON,
+  );
   const groupHeight = series.length * (BAR + 2) + GAP;
   const height = TOP + groups.length * groupHeight;
   const colourOf = (name: string) => COLOURS[series.indexOf(name) % COLOURS.length];
@@ -37,7 +40,7 @@ export function writeChart(file: string, { groups, isLogarithmic = false, title,
     const label = `<text x="${LABEL - 10}" y="${y + groupHeight / 2 - GAP / 2 + 4}" text-anchor="end">${escaped(name)}</text>`;
     const drawn = [...values].map(([of, value]) => {
       const top = y + series.indexOf(of) * (BAR + 2);
-      const length = Math.max(1, (scaled(value) / most) * (WIDTH - LABEL - 90));
+      const length = Math.max(1, (scaled(value) / maximum) * (WIDTH - LABEL - 90));
       return `<rect x="${LABEL}" y="${top}" width="${length.toFixed(1)}" height="${BAR}" fill="${colourOf(of)}"/><text x="${(LABEL + length + 6).toFixed(1)}" y="${top + 11}">${shown(value)}</text>`;
     });
     return [label, ...drawn];

@@ -16,7 +16,7 @@ export interface PartOptions {
   readonly seconds: number;
   readonly connections: number;
   readonly keys: number;
-  readonly say: (line: string) => void;
+  readonly progress: (line: string) => void;
 }
 
 export const VALUE = Buffer.alloc(128, 'x');
@@ -29,7 +29,7 @@ const QUIET_CONNECTIONS = 8;
 /** The time after which a new process has started all its threads. */
 const STARTED_MS = 200;
 /** Log messages that both Proconsul and Consul write for automatic snapshots. */
-const SNAPSHOT_BEGUN = 'starting snapshot up to';
+const SNAPSHOT_STARTED = 'starting snapshot up to';
 const SNAPSHOT_COMPLETE = 'snapshot complete up to';
 
 export async function measurePuts(
@@ -103,7 +103,7 @@ export async function measureFailover(pool: BenchPool, options: PartOptions, rep
     await leader.crash();
     while (!(await succeeds(survivor, i))) await new Promise((resolve) => setTimeout(resolve, 5));
     times.push(performance.now() - start);
-    options.say(`killed ${leader.name}: ${times.at(-1)?.toFixed(0)} ms`);
+    options.progress(`killed ${leader.name}: ${times.at(-1)?.toFixed(0)} ms`);
     leader.restart();
     // Wait until it has caught up, so that the next kill leaves a quorum.
     await untilApplied(leader, await appliedIndex(survivor));
@@ -130,13 +130,13 @@ export async function measureSnapshot(pool: BenchPool, options: PartOptions, rep
   report.set('fill, keys', { value: options.keys / seconds, unit: '/s' });
   report.set('longest pause while filling', { value: probe.takeLongestMs(), unit: 'ms' });
   const taken = countOf(leader, SNAPSHOT_COMPLETE);
-  await untilNothingIsWritten(leader);
+  await untilSnapshotsFinish(leader);
   probe.takeLongestMs();
-  options.say(`${taken} snapshots while filling; triggering one by entry count`);
+  options.progress(`${taken} snapshots while filling; triggering one by entry count`);
   await putUntilSnapshot(leader);
   report.set('longest pause during a snapshot', { value: probe.takeLongestMs(), unit: 'ms' });
-  options.say('saving an archive');
-  await untilNothingIsWritten(leader);
+  options.progress('saving an archive');
+  await untilSnapshotsFinish(leader);
   probe.takeLongestMs();
   const start = performance.now();
   const response = await fetch(`${leader.url}/v1/snapshot`);
@@ -164,9 +164,9 @@ async function putUntilSnapshot(leader: BenchServer): Promise<void> {
 }
 
 /** Waits until no snapshot is in progress. */
-async function untilNothingIsWritten(leader: BenchServer): Promise<void> {
+async function untilSnapshotsFinish(leader: BenchServer): Promise<void> {
   const until = performance.now() + 60_000;
-  while (countOf(leader, SNAPSHOT_COMPLETE) < countOf(leader, SNAPSHOT_BEGUN)) {
+  while (countOf(leader, SNAPSHOT_COMPLETE) < countOf(leader, SNAPSHOT_STARTED)) {
     if (performance.now() > until) throw new Error('timed out waiting for a snapshot to finish');
     await new Promise((resolve) => setTimeout(resolve, 100));
   }
@@ -174,13 +174,13 @@ async function untilNothingIsWritten(leader: BenchServer): Promise<void> {
 }
 
 /** @returns seconds */
-async function fill(leader: BenchServer, { keys, say }: PartOptions): Promise<number> {
+async function fill(leader: BenchServer, { keys, progress }: PartOptions): Promise<number> {
   const url = new URL(leader.url);
   const start = performance.now();
   const value = VALUE.toString('base64');
   const requests = Math.ceil(keys / TXN_OPS);
   const told = setInterval(() => {
-    say(`filling: ${((performance.now() - start) / 1000).toFixed(0)} s`);
+    progress(`filling: ${((performance.now() - start) / 1000).toFixed(0)} s`);
   }, 5000);
   await runHttpLoad({
     url,
@@ -204,7 +204,7 @@ function countOf(server: BenchServer, text: string): number {
 export async function measureRestart(pool: BenchPool, options: PartOptions, report: Report): Promise<void> {
   const leader = await pool.leader();
   const url = new URL(leader.url);
-  options.say(`${ENTRIES_BEFORE_RESTART} further entries`);
+  options.progress(`${ENTRIES_BEFORE_RESTART} further entries`);
   await runHttpLoad({
     url,
     connections: options.connections,
@@ -255,12 +255,12 @@ export async function measureFollower(pool: BenchPool, options: PartOptions, rep
   const url = new URL(leader.url);
   const request = (n: number) => httpRequestBytes('PUT', url, `/v1/kv/bench/${n % KEYS}`, VALUE);
   const load = { url, connections: QUIET_CONNECTIONS, request };
-  const calm = await runHttpLoad({ ...load, durationMs: options.seconds * 1000 });
+  const baseline = await runHttpLoad({ ...load, durationMs: options.seconds * 1000 });
   const index = await appliedIndex(leader);
-  options.say('a fourth server joins');
+  options.progress('a fourth server joins');
   const start = performance.now();
   const server = await pool.addServer();
-  setTimeout(() => leaveCoresToOthers(server.pid()), STARTED_MS);
+  setTimeout(() => lowerPriority(server.pid()), STARTED_MS);
   let isCaughtUp = false;
   const caughtUp = untilApplied(server, index).then(() => {
     isCaughtUp = true;
@@ -271,7 +271,7 @@ export async function measureFollower(pool: BenchPool, options: PartOptions, rep
   while (!isCaughtUp) histories.push((await runHttpLoad({ ...load, durationMs: 1000 })).p99);
   const took = ((await caughtUp) - start) / 1000;
   report.set('new follower caught up, process start included', { value: took, unit: 's' });
-  report.set('put p99, baseline', { value: calm.p99, unit: 'ms' });
+  report.set('put p99, baseline', { value: baseline.p99, unit: 'ms' });
   report.set('put p99 during catch-up, median second', { value: median(histories), unit: 'ms' });
   report.set('put p99 during catch-up, worst second', { value: Math.max(...histories), unit: 'ms' });
 }
@@ -281,7 +281,7 @@ export async function measureFollower(pool: BenchPool, options: PartOptions, rep
  * for CPU, which does not happen on separate machines. The measurement then shows only the leader's cost of
  * the transfer.
  */
-function leaveCoresToOthers(pid: number): void {
+function lowerPriority(pid: number): void {
   const tasks = `/proc/${pid}/task`;
   if (!existsSync(tasks)) return;
   for (const thread of readdirSync(tasks)) setPriority(Number(thread), constants.priority.PRIORITY_LOW);

@@ -119,11 +119,11 @@ export async function startConsul(
     ];
     args.push('-client=127.0.0.1', `-retry-join=127.0.0.1:${portsOf(0).serfLan}`);
     args.push('-retry-interval=1s', '-log-level=info', ...portFlags(ports));
-    let kept = '';
+    let recentOutput = '';
     const start = () => {
       const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] });
       child.stdout.on('data', (text: Buffer) => {
-        kept = (kept + text.toString()).slice(-256 * 1024);
+        recentOutput = (recentOutput + text.toString()).slice(-256 * 1024);
       });
       child.stderr.resume();
       children.push(child);
@@ -135,8 +135,8 @@ export async function startConsul(
       url: `http://127.0.0.1:${ports.http}`,
       dataDir,
       pid: () => child.pid ?? 0,
-      output: () => kept,
-      crash: () => ended(child),
+      output: () => recentOutput,
+      crash: () => killAndWait(child),
       restart() {
         child = start();
       },
@@ -154,7 +154,7 @@ export async function startConsul(
     leader: () => findLeader(servers, (i) => portsOf(i)),
     addServer: async () => launch(3, []),
     async stop() {
-      await Promise.all(children.map(ended));
+      await Promise.all(children.map(killAndWait));
     },
   };
 }
@@ -167,7 +167,7 @@ export function consulSettings(program: string): object {
   return { disable_update_check: true, ...(minor >= 14 && { ports: { grpc_tls: -1 } }) };
 }
 
-async function ended(child: ChildProcess): Promise<void> {
+async function killAndWait(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;
   const exited = new Promise((resolve) => child.once('exit', resolve));
   child.kill('SIGKILL');
@@ -181,8 +181,8 @@ async function findLeader(
 ): Promise<BenchServer> {
   const until = performance.now() + 30_000;
   while (performance.now() < until) {
-    for (const asked of servers) {
-      const address = await fetchJson<string>(`${asked.url}/v1/status/leader`);
+    for (const server of servers) {
+      const address = await fetchJson<string>(`${server.url}/v1/status/leader`);
       const found = servers.find((_, i) => address?.endsWith(`:${portsOf(i).server}`) === true);
       if (found !== undefined) return found;
     }

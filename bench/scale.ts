@@ -72,13 +72,13 @@ async function register(i: number, port = 8000): Promise<void> {
     Service: { ID: id, Service: `service-${i % services}`, Tags: ['v1'], Port: port },
     Check: { CheckID: `check-${id}`, Name: 'alive', Status: 'passing', ServiceID: id },
   };
-  const answer = await request(`${base}/v1/catalog/register`, {
+  const response = await request(`${base}/v1/catalog/register`, {
     method: 'PUT',
     body: JSON.stringify(body),
     dispatcher: writers,
   });
-  const text = await answer.body.text();
-  if (answer.statusCode !== 200) throw new Error(`register ${id}: ${answer.statusCode} ${text}`);
+  const text = await response.body.text();
+  if (response.statusCode !== 200) throw new Error(`register ${id}: ${response.statusCode} ${text}`);
 }
 
 async function listAll(): Promise<void> {
@@ -89,8 +89,8 @@ async function listAll(): Promise<void> {
     '/v1/health/service/service-1',
   ]) {
     const started = performance.now();
-    const answer = await request(`${base}${path}`, { dispatcher: writers });
-    const { byteLength } = await answer.body.arrayBuffer();
+    const response = await request(`${base}${path}`, { dispatcher: writers });
+    const { byteLength } = await response.body.arrayBuffer();
     console.log(
       `${path}: ${(byteLength / 1024).toFixed(0)} KiB in ${(performance.now() - started).toFixed(0)} ms`,
     );
@@ -109,8 +109,8 @@ async function watchAll(filledMib: number): Promise<void> {
     const index = String(first.headers['x-consul-index']);
     const waiting = request(`${path}?index=${index}&wait=10m`, { dispatcher: listeners });
     waits.push(
-      waiting.then(async (answer) => {
-        await answer.body.dump();
+      waiting.then(async (response) => {
+        await response.body.dump();
         woken.push(performance.now());
       }),
     );

@@ -21,7 +21,7 @@ export class Probe {
     this.#ownDelay.enable();
     this.#socket = net.connect({ host: url.hostname, port: Number(url.port), noDelay: true });
     this.#socket.on('connect', () => this.#send());
-    this.#socket.on('data', () => this.#answered());
+    this.#socket.on('data', () => this.#onResponse());
     this.#socket.on('error', () => {
       // The server has exited. Earlier measurements remain valid.
     });
@@ -47,7 +47,7 @@ export class Probe {
     this.#socket.write(this.#request);
   }
 
-  #answered(): void {
+  #onResponse(): void {
     const ownMs = this.#ownDelay.max / NS_PER_MS;
     const tookMs = performance.now() - this.#sentAt - (Number.isFinite(ownMs) ? ownMs : 0);
     this.#longestMs = Math.max(this.#longestMs, tookMs);

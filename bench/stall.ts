@@ -53,7 +53,7 @@ const READ_EACH_LINE =
 const dispatcher = new Agent({ connections: WRITERS });
 
 /** The p99.9 latency of short reads, by expensive request and product. */
-const waited = new Map<string, Map<string, number>>();
+const tailLatencies = new Map<string, Map<string, number>>();
 await measure('proconsul');
 if (flags.consul !== undefined) await measure('consul', flags.consul);
 if (flags.plot !== undefined)
@@ -61,7 +61,7 @@ if (flags.plot !== undefined)
     title: `Short-read p99.9 latency: ${instances} instances, ${keys} keys`,
     unit: 'milliseconds, logarithmic',
     isLogarithmic: true,
-    groups: [...waited].map(([name, values]) => ({ name, values })),
+    groups: [...tailLatencies].map(([name, values]) => ({ name, values })),
   });
 await dispatcher.destroy();
 
@@ -75,8 +75,8 @@ async function measure(name: string, program?: string): Promise<void> {
     await fill(base);
     console.log(`\n${name}, ${instances} instances, ${keys} keys`);
     console.log('short read: p50, p99, p99.9, longest ms | own p99.9, longest ms | long request: ms each');
-    for (const [long, asked] of Object.entries(LONG_REQUESTS))
-      await compete(base, agent.pid, long, asked, name);
+    for (const [long, longRequest] of Object.entries(LONG_REQUESTS))
+      await compete(base, agent.pid, long, longRequest, name);
   } finally {
     await agent.stop('SIGKILL');
   }
@@ -90,20 +90,20 @@ async function compete(
   base: string,
   pid: number,
   name: string,
-  asked: string,
+  longRequest: string,
   product: string,
 ): Promise<void> {
   const endMs = performance.now() + Number(flags.seconds) * 1000;
   const longMs: number[] = [];
   const long = async () => {
-    const [path = '', method = 'GET'] = asked.split(' ').reverse();
+    const [path = '', method = 'GET'] = longRequest.split(' ').reverse();
     if (path === '') return;
     const reader = spawn('sh', ['-c', READ_EACH_LINE], { stdio: ['pipe', 'pipe', 'inherit'] });
-    const ask = () => reader.stdin.write(`${method} ${base}${path}\n`);
-    ask();
+    const send = () => reader.stdin.write(`${method} ${base}${path}\n`);
+    send();
     for await (const seconds of createInterface(reader.stdout)) {
       longMs.push(Number(seconds) * 1000);
-      if (performance.now() < endMs) ask();
+      if (performance.now() < endMs) send();
       else reader.stdin.end();
     }
   };
@@ -131,7 +131,10 @@ async function compete(
   for (const times of [shortMs, ownMs]) times.sort((a, b) => a - b);
   const at = (share: number, times = shortMs) =>
     (times[Math.floor(share * (times.length - 1))] ?? 0).toFixed(1);
-  waited.set(name, (waited.get(name) ?? new Map<string, number>()).set(product, Number(at(0.999))));
+  tailLatencies.set(
+    name,
+    (tailLatencies.get(name) ?? new Map<string, number>()).set(product, Number(at(0.999))),
+  );
   const each = longMs.length === 0 ? '' : (longMs.reduce((a, b) => a + b) / longMs.length).toFixed(0);
   console.log(
     `${at(0.5)}, ${at(0.99)}, ${at(0.999)}, ${at(1)} | ${at(0.999, ownMs)}, ${at(1, ownMs)} | ${each} | ${name}`,
@@ -139,8 +142,10 @@ async function compete(
 }
 
 async function fill(base: string): Promise<void> {
-  await together(instances, (i) => put(`${base}/v1/catalog/register`, registration(i, 'HTTP GET: 200 OK')));
-  await together(Math.ceil(keys / OPERATIONS), (i) =>
+  await runConcurrently(instances, (i) =>
+    put(`${base}/v1/catalog/register`, registration(i, 'HTTP GET: 200 OK')),
+  );
+  await runConcurrently(Math.ceil(keys / OPERATIONS), (i) =>
     put(
       `${base}/v1/txn`,
       Array.from({ length: Math.min(OPERATIONS, keys - i * OPERATIONS) }, (_, j) => ({
@@ -160,7 +165,7 @@ function registration(i: number, output: string) {
   };
 }
 
-async function together(count: number, write: (i: number) => Promise<void>): Promise<void> {
+async function runConcurrently(count: number, write: (i: number) => Promise<void>): Promise<void> {
   let next = 0;
   const writer = async () => {
     for (let i = next++; i < count; i = next++) await write(i);
@@ -169,7 +174,7 @@ async function together(count: number, write: (i: number) => Promise<void>): Pro
 }
 
 async function put(url: string, body: unknown): Promise<void> {
-  const answer = await request(url, { method: 'PUT', body: JSON.stringify(body), dispatcher });
-  const text = await answer.body.text();
-  if (answer.statusCode !== 200) throw new Error(`${url}: ${answer.statusCode} ${text}`);
+  const response = await request(url, { method: 'PUT', body: JSON.stringify(body), dispatcher });
+  const text = await response.body.text();
+  if (response.statusCode !== 200) throw new Error(`${url}: ${response.statusCode} ${text}`);
 }

@@ -40,8 +40,8 @@ async function measure(threads: string): Promise<void> {
       await report(name, (share) =>
         runHttpLoad({ url, connections, requests: requests * share, request: requestsTo(url) }),
       );
-    await report('dns-a', (share) => askDns(agent.dnsPort, 1, DNS_MS * share));
-    await report('dns-srv', (share) => askDns(agent.dnsPort, 33, DNS_MS * share));
+    await report('dns-a', (share) => queryDns(agent.dnsPort, 1, DNS_MS * share));
+    await report('dns-srv', (share) => queryDns(agent.dnsPort, 33, DNS_MS * share));
   } finally {
     await agent.process.stop('SIGKILL');
   }
@@ -67,7 +67,7 @@ async function measure(threads: string): Promise<void> {
 /**
  * Uses one socket per in-flight query, because the source address and port determine the receiving thread.
  */
-async function askDns(port: number, type: number, durationMs: number): ReturnType<Run> {
+async function queryDns(port: number, type: number, durationMs: number): ReturnType<Run> {
   const load = { host: '127.0.0.1', port, name: 'bench.service.consul', type, inFlight: 1, durationMs };
   const results = await Promise.all(Array.from({ length: connections }, () => runDnsLoad(load)));
   const sum = (key: 'requests' | 'perSecond') => results.reduce((total, result) => total + result[key], 0);

@@ -3,12 +3,12 @@
 import { readFileSync } from 'node:fs';
 import net from 'node:net';
 
-export interface CrowdOptions {
+export interface WatcherGroupOptions {
   readonly url: URL;
   /** The path to watch, without a query string. */
   readonly path: string;
   readonly watchers: number;
-  readonly say: (line: string) => void;
+  readonly progress: (line: string) => void;
 }
 
 export interface Wake {
@@ -24,14 +24,14 @@ const SPARE_DESCRIPTORS = 100;
 const WOKEN_WITHIN_MS = 30_000;
 
 /** Caps the number of watchers at the process's file descriptor limit. */
-export function affordableWatchers(wanted: number): number {
+export function maxWatchers(wanted: number): number {
   const limit = Number(/Max open files\s+(\d+)/.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1]);
   return Math.min(wanted, limit - SPARE_DESCRIPTORS);
 }
 
 /** Invariant: each socket has one request open, except between a wake and `watch`. */
-export class WatchCrowd {
-  readonly #options: CrowdOptions;
+export class WatcherGroup {
+  readonly #options: WatcherGroupOptions;
   readonly #sockets: net.Socket[] = [];
   #index = '';
   #changedMs = 0;
@@ -39,7 +39,7 @@ export class WatchCrowd {
   #errors = 0;
   readonly #tookMs: Float64Array;
 
-  constructor(options: CrowdOptions) {
+  constructor(options: WatcherGroupOptions) {
     this.#options = options;
     this.#tookMs = new Float64Array(options.watchers);
   }
@@ -54,7 +54,7 @@ export class WatchCrowd {
       const batch = Array.from({ length: Math.min(OPENING, watchers - opened) }, () => this.#connect());
       for (const socket of await Promise.all(batch)) {
         this.#sockets.push(socket);
-        socket.write(this.#question());
+        socket.write(this.#request());
       }
     }
   }
@@ -67,7 +67,7 @@ export class WatchCrowd {
     let isChanged = true;
     const changed = change().catch((error: unknown) => {
       isChanged = false;
-      this.#options.say(`the change failed: ${error instanceof Error ? error.message : String(error)}`);
+      this.#options.progress(`the change failed: ${error instanceof Error ? error.message : String(error)}`);
     });
     const until = this.#changedMs + WOKEN_WITHIN_MS;
     while (isChanged && this.#woken + this.#errors < this.#options.watchers && performance.now() < until)
@@ -81,7 +81,7 @@ export class WatchCrowd {
   /** Sends a new blocking query on every connection. */
   async watch(): Promise<void> {
     this.#index = await this.#currentIndex();
-    for (const socket of this.#sockets) if (!socket.destroyed) socket.write(this.#question());
+    for (const socket of this.#sockets) if (!socket.destroyed) socket.write(this.#request());
   }
 
   close(): void {
@@ -91,7 +91,7 @@ export class WatchCrowd {
     }
   }
 
-  #question(): Buffer {
+  #request(): Buffer {
     const { path, url } = this.#options;
     return Buffer.from(
       `GET ${path}?index=${this.#index}&wait=10m HTTP/1.1\r\nHost: ${url.host}\r\n\r\n`,
@@ -132,8 +132,9 @@ export class WatchCrowd {
         missing = Number(/content-length: (\d+)/i.exec(head)?.[1]) - (head.length - end - 4);
       }
       if (missing > 0) return true;
-      const isNews = head.startsWith('HTTP/1.1 200 ') && !head.includes(`X-Consul-Index: ${this.#index}\r\n`);
-      if (isNews) this.#tookMs[this.#woken++] = performance.now() - this.#changedMs;
+      const hasNewIndex =
+        head.startsWith('HTTP/1.1 200 ') && !head.includes(`X-Consul-Index: ${this.#index}\r\n`);
+      if (hasNewIndex) this.#tookMs[this.#woken++] = performance.now() - this.#changedMs;
       else this.#errors++;
       head = '';
       missing = 0;

@@ -21,7 +21,7 @@ import { freePorts, startPool, waitUntilReady } from '../launch/pool.ts';
 import { startProcess } from '../launch/process.ts';
 import { isNginxInstalled, startNginx } from './nginx.ts';
 import { childrenOf, cpuUs, residentKib } from './process-use.ts';
-import { affordableWatchers, quantileOf, WatchCrowd } from './watch-crowd.ts';
+import { maxWatchers, quantileOf, WatcherGroup } from './watch-crowd.ts';
 import { changeWatched, WATCHED_PATH } from './workloads.ts';
 
 const { values: flags } = parseArgs({
@@ -32,14 +32,14 @@ const { values: flags } = parseArgs({
     'gateway-env': { type: 'string', multiple: true, default: [] },
   },
 });
-const watchers = affordableWatchers(Number(flags.watchers));
+const watchers = maxWatchers(Number(flags.watchers));
 if (watchers < Number(flags.watchers))
   console.log(`the file descriptor limit allows only ${watchers} watchers`);
 
 /** Time for the server to receive all queries and start blocking. */
 const SETTLE_MS = 2000;
 const settled = () => new Promise<void>((resolve) => setTimeout(resolve, SETTLE_MS));
-const BARE_ANSWERS = fileURLToPath(new URL('./bare-answers.ts', import.meta.url));
+const BASELINE_SERVER = fileURLToPath(new URL('./bare-answers.ts', import.meta.url));
 
 await measureAgent('one agent');
 if (flags.consul !== undefined) {
@@ -97,7 +97,7 @@ async function measureGateway(): Promise<void> {
 /** Measures the lower bound: only writing a response of typical size to each socket. */
 async function measureSystem(): Promise<void> {
   const port = Promise.withResolvers<string>();
-  const sender = startProcess({ name: 'sender', args: [BARE_ANSWERS, '1000'], onOutput: port.resolve });
+  const sender = startProcess({ name: 'sender', args: [BASELINE_SERVER, '1000'], onOutput: port.resolve });
   try {
     const url = new URL(`http://127.0.0.1:${Number(await port.promise)}`);
     await wakeAll('bare sockets', url, sender.pid, settled);
@@ -112,9 +112,9 @@ async function wakeAll(name: string, url: URL, pid: number, settled: () => Promi
   const pids = [pid, ...childrenOf(pid)];
   const usedKib = () => pids.reduce((sum, each) => sum + residentKib(each), 0);
   const idleKib = usedKib();
-  const crowd = new WatchCrowd({ url, path: WATCHED_PATH, watchers, say: console.log });
+  const group = new WatcherGroup({ url, path: WATCHED_PATH, watchers, progress: console.log });
   try {
-    await crowd.open();
+    await group.open();
     await settled();
     const waitingKib = usedKib();
     const each = ((waitingKib - idleKib) / watchers).toFixed(1);
@@ -123,17 +123,17 @@ async function wakeAll(name: string, url: URL, pid: number, settled: () => Promi
     );
     for (let n = 1; n <= Number(flags.rounds); n++) {
       const spentUs = cpuUs(pids);
-      const { woken, tookMs } = await crowd.wake(() => changeWatched(url, n + 1));
+      const { woken, tookMs } = await group.wake(() => changeWatched(url, n + 1));
       const wakeUs = ((cpuUs(pids) - spentUs) / Math.max(1, woken)).toFixed(0);
       const at = (q: number) => quantileOf(tookMs, q).toFixed(0);
       console.log(
         `${woken} woken; ms after the change was sent: p50 ${at(0.5)}, p99 ${at(0.99)}, last ${at(1)}; ${wakeUs} µs of CPU each`,
       );
-      await crowd.watch();
+      await group.watch();
       await settled();
     }
   } finally {
-    crowd.close();
+    group.close();
   }
 }
 

@@ -15,7 +15,7 @@ export interface WriteGaps {
 export interface WritersOptions {
   readonly url: URL;
   readonly writers: number;
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
 }
 
 /** Backoff after a failed write. */
@@ -28,7 +28,7 @@ export interface Writers {
 }
 
 /** Each writer has its own connection and key. */
-export function startWriters({ url, writers, patienceMs }: WritersOptions): Writers {
+export function startWriters({ url, writers, timeoutMs }: WritersOptions): Writers {
   const agent = new http.Agent({ keepAlive: true, maxSockets: writers });
   const counts = { acknowledged: 0, errors: 0, longestGapMs: 0, lastMs: performance.now() };
   const reasons = new Map<string, number>();
@@ -41,7 +41,7 @@ export function startWriters({ url, writers, patienceMs }: WritersOptions): Writ
   };
   const write = async (writer: number): Promise<void> => {
     for (let turn = 0; !isOver; turn++) {
-      const failure = await put(agent, new URL(`/v1/kv/gaps/${writer}`, url), String(turn), patienceMs);
+      const failure = await put(agent, new URL(`/v1/kv/gaps/${writer}`, url), String(turn), timeoutMs);
       if (failure === undefined) {
         acknowledge();
         continue;
@@ -74,7 +74,7 @@ export function startWriters({ url, writers, patienceMs }: WritersOptions): Writ
 }
 
 /** @returns an error message, or undefined on success */
-function put(agent: http.Agent, url: URL, value: string, patienceMs: number): Promise<string | undefined> {
+function put(agent: http.Agent, url: URL, value: string, timeoutMs: number): Promise<string | undefined> {
   return new Promise((resolve) => {
     const headers = { 'Content-Length': value.length };
     const request = http.request(url, { method: 'PUT', agent, headers }, (response) => {
@@ -91,8 +91,8 @@ function put(agent: http.Agent, url: URL, value: string, patienceMs: number): Pr
       });
     });
     const limit = setTimeout(
-      () => request.destroy(new Error(`no response within ${patienceMs} ms`)),
-      patienceMs,
+      () => request.destroy(new Error(`no response within ${timeoutMs} ms`)),
+      timeoutMs,
     );
     request.on('error', (error) => {
       clearTimeout(limit);
