@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { fetchJson } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { cli, startAgent, type TestAgent, temporaryFolder, untilLed } from '../e2e/agent-process.ts';
+import { cli, startAgent, type TestAgent, temporaryFolder, waitForLeader } from '../e2e/agent-process.ts';
 import { createToken, putJson, useSecuredCluster } from '../e2e/security.ts';
 import { TOKENS } from '../secured-config.ts';
 
@@ -16,12 +16,12 @@ let token: string;
 
 beforeAll(async () => {
   server = await startAgent(folder.path, 'server', ['-server', '-bootstrap']);
-  await untilLed(server);
+  await waitForLeader(server);
   client = await startAgent(folder.path, 'client', [
     '-bind=127.0.0.2',
     `-retry-join=127.0.0.1:${server.ports.serfLan}`,
   ]);
-  await untilLed(client);
+  await waitForLeader(client);
   const rules = 'operator = "read" agent_prefix "" { policy = "read" } node_prefix "" { policy = "read" }';
   token = (await createToken(server.url, rules)).secret;
 });

@@ -176,6 +176,6 @@ test('no missing or null field causes a JavaScript exception', async () => {
   ])
     expect(await send(GATEWAY, 'GET', path), path).toMatchObject({ status: 200 });
   expect(failures).toEqual([]);
-  expect(target.complaints()).toEqual([]);
+  expect(target.loggedErrors()).toEqual([]);
   expect(accepted).toBeGreaterThan(300);
 });

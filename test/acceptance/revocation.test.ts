@@ -4,7 +4,7 @@ import { Resolver } from 'node:dns/promises';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { fetchJson } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { startAgent, type TestAgent, temporaryFolder, untilLed } from '../e2e/agent-process.ts';
+import { startAgent, type TestAgent, temporaryFolder, waitForLeader } from '../e2e/agent-process.ts';
 import { startTestGateway, type TestGateway } from '../e2e/gateway-process.ts';
 import { createToken, putJson, useSecuredCluster } from '../e2e/security.ts';
 import { TOKENS } from '../secured-config.ts';
@@ -21,9 +21,9 @@ let gateway: TestGateway;
 
 beforeAll(async () => {
   server = await startAgent(folder.path, 'server', ['-server', '-bootstrap']);
-  await untilLed(server);
+  await waitForLeader(server);
   client = await startAgent(folder.path, 'client', [`-retry-join=127.0.0.1:${server.ports.serfLan}`]);
-  await untilLed(client);
+  await waitForLeader(client);
   gateway = await startTestGateway(server.url, { GATEWAY_ACL_CACHE_TTL: '1h', GATEWAY_RETRY_DEADLINE: '5s' });
   await putJson(`${client.url}/v1/agent/service/register`, { Name: 'pay', Address: ADDRESS, Port: 80 });
   const query = { Name: 'find-pay', Service: { Service: 'pay' } };

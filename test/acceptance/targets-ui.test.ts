@@ -268,6 +268,6 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
     await shows('The token lacks service:write');
     expect(await page.evaluate('document.body.textContent')).not.toContain('hunter2');
     await expectAccessible();
-    expect(page.complaints.filter((text) => !/status of 40[34]/.test(text))).toEqual([]);
+    expect(page.consoleErrors.filter((text) => !/status of 40[34]/.test(text))).toEqual([]);
   });
 });

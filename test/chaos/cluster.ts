@@ -26,7 +26,7 @@ export interface ClusterOptions {
   readonly logs: string | undefined;
 }
 
-interface Place {
+interface ServerLocation {
   readonly address: string;
   readonly ports: AgentPorts;
   readonly wrapper: readonly string[];
@@ -49,7 +49,7 @@ export class Cluster {
   private constructor(
     dataRoot: string,
     logs: string | undefined,
-    places: readonly Place[],
+    places: readonly ServerLocation[],
     gatewayPort: number | undefined,
   ) {
     this.#dataRoot = dataRoot;
@@ -66,7 +66,7 @@ export class Cluster {
   static async start(options: ClusterOptions): Promise<Cluster> {
     const { servers, network, hasGateway } = options;
     const portsOf = await freePorts(servers + 1);
-    const places = Array.from({ length: servers }, (_, server): Place => {
+    const places = Array.from({ length: servers }, (_, server): ServerLocation => {
       if (network === undefined) return { address: '127.0.0.1', ports: portsOf(server), wrapper: [] };
       const wrapper = ['ip', 'netns', 'exec', network.namespaceOf(server)];
       return { address: serverAddress(server), ports: CONSUL_PORTS, wrapper };
@@ -100,12 +100,12 @@ export class Cluster {
 
   /** Returns the leader reported by most responding servers, or undefined if none reports one. */
   async leader(): Promise<number | undefined> {
-    const answers = await Promise.all(
+    const reports = await Promise.all(
       this.servers.map((_, server) => (this.#killed.has(server) ? undefined : this.#leaderAsSeenBy(server))),
     );
     const votes = Map.groupBy(
-      answers.filter((answer) => answer !== undefined),
-      (answer) => answer,
+      reports.filter((reported) => reported !== undefined),
+      (reported) => reported,
     );
     return [...votes].sort(([, a], [, b]) => b.length - a.length)[0]?.[0];
   }
@@ -163,8 +163,8 @@ export class Cluster {
   }
 
   #startServer(
-    places: readonly Place[],
-    { address, ports, wrapper }: Place,
+    places: readonly ServerLocation[],
+    { address, ports, wrapper }: ServerLocation,
     server: number,
   ): LocalAgentProcess {
     const name = `server${server + 1}`;

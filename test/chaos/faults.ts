@@ -13,14 +13,14 @@ export type FaultKind = (typeof FAULT_KINDS)[number];
  * The kind of partition. `deaf` drops the victim's incoming packets, `mute` its outgoing ones, and `apart`
  * separates it from one other server.
  */
-export type Cut = 'isolate' | 'deaf' | 'mute' | 'split' | 'apart' | 'unplug';
-const CUTS: readonly Cut[] = ['isolate', 'isolate', 'deaf', 'mute', 'split', 'apart', 'unplug'];
+export type Partition = 'isolate' | 'deaf' | 'mute' | 'split' | 'apart' | 'unplug';
+const PARTITIONS: readonly Partition[] = ['isolate', 'isolate', 'deaf', 'mute', 'split', 'apart', 'unplug'];
 
 export type Victims = 'leader' | 'follower' | 'majority' | 'all';
 
 export type Fault =
   | { readonly kind: 'kill' | 'pause'; readonly victims: Victims }
-  | { readonly kind: 'cut'; readonly cut: Cut; readonly victims: Victims };
+  | { readonly kind: 'cut'; readonly cut: Partition; readonly victims: Victims };
 
 export interface FaultStep {
   /** Faults that are injected together. */
@@ -45,7 +45,7 @@ function randomFault(random: Random, kinds: readonly FaultKind[]): Fault {
   const kind = kinds[randomInt(random, kinds.length)] ?? 'kill';
   const chance = random.next();
   if (kind === 'cut') {
-    const cut = CUTS[randomInt(random, CUTS.length)] ?? 'isolate';
+    const cut = PARTITIONS[randomInt(random, PARTITIONS.length)] ?? 'isolate';
     return { kind, cut, victims: chance < 0.6 ? 'leader' : 'follower' };
   }
   const victims = chance < 0.5 ? 'leader' : chance < 0.75 ? 'follower' : chance < 0.9 ? 'majority' : 'all';
@@ -94,10 +94,10 @@ async function apply(injector: Injector, fault: Fault): Promise<() => void> {
   const { cluster, recorder } = injector;
   const order = await inOrder(injector);
   const victims = choose(order, fault.victims);
-  const whom = `${fault.victims}: ${victims.map((server) => `server${server + 1}`).join(', ')}`;
+  const description = `${fault.victims}: ${victims.map((server) => `server${server + 1}`).join(', ')}`;
   switch (fault.kind) {
     case 'kill': {
-      recorder.fault(`kill -9 ${whom}`);
+      recorder.fault(`kill -9 ${description}`);
       const isKilled = await Promise.all(victims.map((server) => cluster.kill(server)));
       return () => {
         // Only the fault that actually killed a server restarts it.
@@ -105,14 +105,14 @@ async function apply(injector: Injector, fault: Fault): Promise<() => void> {
       };
     }
     case 'pause':
-      recorder.fault(`SIGSTOP ${whom}`);
+      recorder.fault(`SIGSTOP ${description}`);
       for (const server of victims) cluster.pause(server);
       return () => {
         for (const server of victims) cluster.resume(server);
       };
     case 'cut':
-      recorder.fault(`cut ${fault.cut} ${whom}`);
-      return applyCut(injector, fault.cut, order, victims);
+      recorder.fault(`cut ${fault.cut} ${description}`);
+      return applyPartition(injector, fault.cut, order, victims);
     default:
       throw new Error(`no such fault: ${fault satisfies never}`);
   }
@@ -143,9 +143,9 @@ function choose(order: readonly number[], victims: Victims): readonly number[] {
   }
 }
 
-function applyCut(
+function applyPartition(
   { network }: Injector,
-  cut: Cut,
+  cut: Partition,
   order: readonly number[],
   victims: readonly number[],
 ): () => void {
@@ -159,13 +159,13 @@ function applyCut(
   const links = linksOf(cut, order, victims);
   for (const [from, to] of links) network.cut(from, to);
   return () => {
-    for (const [from, to] of links) network.mend(from, to);
+    for (const [from, to] of links) network.heal(from, to);
   };
 }
 
 /** The directed links whose packets are dropped. */
 function linksOf(
-  cut: Exclude<Cut, 'unplug'>,
+  cut: Exclude<Partition, 'unplug'>,
   order: readonly number[],
   victims: readonly number[],
 ): [number, number][] {

@@ -14,7 +14,7 @@ const READS = [
   '/v1/health/state/any?filter=Output+matches+".*x.*"',
 ];
 /** Fault-free period. An election during it means that a read stalled a server. */
-const CALM_MS = 10_000;
+const FAULT_FREE_MS = 10_000;
 
 /** @returns a description of the election that the reads caused, if any */
 export async function readHeavily(cluster: Cluster, stop: AbortSignal): Promise<string | undefined> {
@@ -22,7 +22,7 @@ export async function readHeavily(cluster: Cluster, stop: AbortSignal): Promise<
   for (let i = 0; i < KEYS; i += OPERATIONS) await fill(url, i);
   for (let reader = 0; reader < READERS; reader++) void read(cluster, reader, stop);
   const before = await cluster.term();
-  await pause(CALM_MS);
+  await pause(FAULT_FREE_MS);
   const after = await cluster.term();
   return before === after ? undefined : `election without an injected fault: term ${before} became ${after}`;
 }
@@ -31,24 +31,24 @@ async function fill(url: string, first: number): Promise<void> {
   const body = Array.from({ length: OPERATIONS }, (_, i) => ({
     KV: { Verb: 'set', Key: `heavy/${first + i}`, Value: 'eHh4eHh4eHh4eHh4eHh4eA==' },
   }));
-  const answer = await fetch(`${url}/v1/txn`, {
+  const response = await fetch(`${url}/v1/txn`, {
     method: 'PUT',
     headers: operatorHeaders(),
     body: JSON.stringify(body),
   });
-  if (!answer.ok) throw new Error(`${answer.status} ${await answer.text()}`);
-  await answer.arrayBuffer();
+  if (!response.ok) throw new Error(`${response.status} ${await response.text()}`);
+  await response.arrayBuffer();
 }
 
 async function read(cluster: Cluster, reader: number, stop: AbortSignal): Promise<void> {
   for (let turn = reader; !stop.aborted; turn++) {
     const urls = cluster.urls();
     try {
-      const answer = await fetch(`${urls[turn % urls.length]}${READS[turn % READS.length]}`, {
+      const response = await fetch(`${urls[turn % urls.length]}${READS[turn % READS.length]}`, {
         headers: operatorHeaders(),
         signal: stop,
       });
-      for await (const _ of answer.body ?? []) if (stop.aborted) return;
+      for await (const _ of response.body ?? []) if (stop.aborted) return;
     } catch {
       // Requests are expected to fail during fault injection.
       await pause(100);

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { judge } from './judge.ts';
+import { verifyHistory } from './judge.ts';
 import type { ChaosOperation, RunHistory } from './run-history.ts';
 import { readHistory, writeHistory } from './run-history.ts';
 
@@ -23,7 +23,7 @@ const lazyRead = { kind: 'get' } as const;
 const done = { kind: 'done', applied: true } as const;
 const is = (value: string, modifyIndex: number) => ({ kind: 'value', value, modifyIndex }) as const;
 
-const TRUE_HISTORY: RunHistory = {
+const VALID_HISTORY: RunHistory = {
   seed: 1,
   servers: 3,
   through: 'servers',
@@ -60,54 +60,57 @@ const TRUE_HISTORY: RunHistory = {
 };
 
 /** The names of the failed checks. */
-const wrong = (history: RunHistory) => judge(history).flatMap(({ name, isFine }) => (isFine ? [] : [name]));
+const failedChecks = (history: RunHistory) =>
+  verifyHistory(history).flatMap(({ name, passed }) => (passed ? [] : [name]));
 const withOperation = (...more: ChaosOperation[]): RunHistory => ({
-  ...TRUE_HISTORY,
-  operations: [...TRUE_HISTORY.operations, ...more],
+  ...VALID_HISTORY,
+  operations: [...VALID_HISTORY.operations, ...more],
 });
 
 test('a valid history passes, also after a round trip through a file', () => {
-  expect(wrong(TRUE_HISTORY)).toEqual([]);
+  expect(failedChecks(VALID_HISTORY)).toEqual([]);
   const file = join(folder, 'history.json');
-  writeHistory(file, TRUE_HISTORY);
-  expect(readHistory(file)).toEqual(TRUE_HISTORY);
+  writeHistory(file, VALID_HISTORY);
+  expect(readHistory(file)).toEqual(VALID_HISTORY);
   writeFileSync(file, '{"operations": 3}');
   expect(() => readHistory(file)).toThrow('holds no history of a run');
 });
 
 test('a stale consistent read, a lost write and a lost registration are found', () => {
-  expect(wrong(withOperation(op('kv/a', [20, 21], read, is('a1', 5))))).toEqual([
+  expect(failedChecks(withOperation(op('kv/a', [20, 21], read, is('a1', 5))))).toEqual([
     'keys: writes and consistent reads',
     'keys: default reads too',
   ]);
   expect(
-    wrong(withOperation(op('kv/a', [20, 21], read, { kind: 'value', value: null, modifyIndex: 0 }))),
+    failedChecks(withOperation(op('kv/a', [20, 21], read, { kind: 'value', value: null, modifyIndex: 0 }))),
   ).toContain('keys: writes and consistent reads');
   expect(
-    wrong(withOperation(op('service/web', [20, 21], read, { kind: 'value', value: null, modifyIndex: 0 }))),
+    failedChecks(
+      withOperation(op('service/web', [20, 21], read, { kind: 'value', value: null, modifyIndex: 0 })),
+    ),
   ).toContain('catalog: writes and consistent reads');
 });
 
 test('reports a stale default read separately', () => {
-  expect(wrong(withOperation(op('kv/a', [20, 21], lazyRead, is('a1', 5))))).toEqual([
+  expect(failedChecks(withOperation(op('kv/a', [20, 21], lazyRead, is('a1', 5))))).toEqual([
     'keys: default reads too',
   ]);
 });
 
 test('detects a lock granted twice, in the responses and in the hold intervals', () => {
   const twice = op('lock/l', [2, 3], { kind: 'acquire', value: 'z', session: 's3' }, done);
-  expect(wrong(withOperation(twice))).toEqual(['locks: acquire, release, consistent reads']);
-  const holds = [...TRUE_HISTORY.holds, { session: 's3', key: 'lock/l', from: 3, to: 4 }];
-  expect(wrong({ ...TRUE_HISTORY, holds })).toEqual(['locks: one holder at a time']);
+  expect(failedChecks(withOperation(twice))).toEqual(['locks: acquire, release, consistent reads']);
+  const holds = [...VALID_HISTORY.holds, { session: 's3', key: 'lock/l', from: 3, to: 4 }];
+  expect(failedChecks({ ...VALID_HISTORY, holds })).toEqual(['locks: one holder at a time']);
 });
 
 test('detects a watcher that missed the final state and a service in an unexpected state', () => {
-  const watches = TRUE_HISTORY.watches.map((watch) => ({ ...watch, final: {} }));
-  expect(wrong({ ...TRUE_HISTORY, watches })).toEqual(['watch /v1/kv/a']);
+  const watches = VALID_HISTORY.watches.map((watch) => ({ ...watch, final: {} }));
+  expect(failedChecks({ ...VALID_HISTORY, watches })).toEqual(['watch /v1/kv/a']);
   for (const found of [[], [82], [80, 81]]) {
     const agentServices = [{ id: 'one', allowed: [80, 81], found }];
-    expect(wrong({ ...TRUE_HISTORY, agentServices })).toEqual(['services of agents']);
+    expect(failedChecks({ ...VALID_HISTORY, agentServices })).toEqual(['services of agents']);
   }
   const gone = [{ id: 'one', allowed: [null], found: [] }];
-  expect(wrong({ ...TRUE_HISTORY, agentServices: gone })).toEqual([]);
+  expect(failedChecks({ ...VALID_HISTORY, agentServices: gone })).toEqual([]);
 });

@@ -5,11 +5,11 @@ import { checkLinearizable } from '../history/linearizable.ts';
 import { checkLocks } from '../history/locks.ts';
 import { checkWatch } from '../history/watch.ts';
 import type { ChaosOperation, RunHistory } from './run-history.ts';
-import { isAsTold } from './service-clients.ts';
+import { hasAllowedState } from './service-clients.ts';
 
-export interface Judgement {
+export interface CheckResult {
   readonly name: string;
-  readonly isFine: boolean;
+  readonly passed: boolean;
   /** A summary of the check, or its violations. */
   readonly text: string;
 }
@@ -17,50 +17,52 @@ export interface Judgement {
 /** Violations beyond this number are counted but not shown. */
 const SHOWN = 5;
 
-export function judge(history: RunHistory): Judgement[] {
+export function verifyHistory(history: RunHistory): CheckResult[] {
   const { operations } = history;
   const strict = operations.filter(({ input }) => input.kind !== 'get' || input.isConsistent === true);
   const isLock = ({ key }: ChaosOperation) => key.startsWith('lock/');
   const isService = ({ key }: ChaosOperation) => key.startsWith('service/');
   const isKey = (op: ChaosOperation) => !isLock(op) && !isService(op);
   return [
-    judgeOrder('keys: writes and consistent reads', strict.filter(isKey)),
-    judgeOrder('keys: default reads too', operations.filter(isKey)),
-    judgeOrder('catalog: writes and consistent reads', strict.filter(isService)),
-    judgeOrder('catalog: default reads too', operations.filter(isService)),
-    judgeOrder('locks: acquire, release, consistent reads', strict.filter(isLock), { hasLockDelays: true }),
-    judgeHolds(history),
-    ...history.watches.map(judgeWatch),
-    judgeAgentServices(history),
+    verifyLinearizable('keys: writes and consistent reads', strict.filter(isKey)),
+    verifyLinearizable('keys: default reads too', operations.filter(isKey)),
+    verifyLinearizable('catalog: writes and consistent reads', strict.filter(isService)),
+    verifyLinearizable('catalog: default reads too', operations.filter(isService)),
+    verifyLinearizable('locks: acquire, release, consistent reads', strict.filter(isLock), {
+      hasLockDelays: true,
+    }),
+    verifyLockHolds(history),
+    ...history.watches.map(verifyWatch),
+    verifyAgentServices(history),
   ];
 }
 
-function judgeOrder(
+function verifyLinearizable(
   name: string,
   operations: readonly ChaosOperation[],
   options?: KvModelOptions,
-): Judgement {
+): CheckResult {
   const result = checkLinearizable(kvModel(options), operations);
   const keys = new Set(operations.map(({ key }) => key)).size;
   switch (result.verdict) {
     case 'linearizable':
-      return { name, isFine: true, text: `linearizable (${operations.length} operations on ${keys})` };
+      return { name, passed: true, text: `linearizable (${operations.length} operations on ${keys})` };
     case 'undecided':
       // An undecided check counts as a failure.
-      return { name, isFine: false, text: `undecided for ${result.key}: too many open outcomes` };
+      return { name, passed: false, text: `undecided for ${result.key}: too many open outcomes` };
     case 'violation':
-      return { name, isFine: false, text: result.text };
+      return { name, passed: false, text: result.text };
     default:
       throw new Error(`no such verdict: ${result satisfies never}`);
   }
 }
 
-function judgeHolds({ holds }: RunHistory): Judgement {
+function verifyLockHolds({ holds }: RunHistory): CheckResult {
   const violations = checkLocks(holds);
   const time = holds.reduce((sum, { from, to }) => sum + Math.max(0, to - from), 0);
   return {
     name: 'locks: one holder at a time',
-    isFine: violations.length === 0,
+    passed: violations.length === 0,
     text:
       violations.length === 0
         ? `${holds.length} holds, ${Math.round(time / 1000)} s held for certain`
@@ -68,12 +70,12 @@ function judgeHolds({ holds }: RunHistory): Judgement {
   };
 }
 
-function judgeWatch({ target, watchers, final }: RunHistory['watches'][number]): Judgement {
+function verifyWatch({ target, watchers, final }: RunHistory['watches'][number]): CheckResult {
   const violations = checkWatch(watchers, final);
   const events = Object.values(watchers).reduce((sum, each) => sum + each.length, 0);
   return {
     name: `watch ${target}`,
-    isFine: violations.length === 0,
+    passed: violations.length === 0,
     text:
       violations.length === 0
         ? `${events} events to ${Object.keys(watchers).length} watchers, none lost, twice or backward`
@@ -81,11 +83,11 @@ function judgeWatch({ target, watchers, final }: RunHistory['watches'][number]):
   };
 }
 
-function judgeAgentServices({ agentServices }: RunHistory): Judgement {
-  const wrong = agentServices.filter((service) => !isAsTold(service));
+function verifyAgentServices({ agentServices }: RunHistory): CheckResult {
+  const wrong = agentServices.filter((service) => !hasAllowedState(service));
   return {
     name: 'services of agents',
-    isFine: wrong.length === 0,
+    passed: wrong.length === 0,
     text:
       wrong.length === 0
         ? `${agentServices.length} in the expected state`

@@ -33,8 +33,8 @@ export async function runLockClient(workload: Workload, client: number): Promise
     if (session === undefined) await pause(200);
     else {
       const key = `lock/${Math.floor(recorder.now() / GENERATION_MS)}/${randomInt(random, LOCKS)}`;
-      const lives = await tryLock(workload, client, session, key, turn);
-      if (!lives) session = undefined;
+      const isValid = await tryLock(workload, client, session, key, turn);
+      if (!isValid) session = undefined;
     }
     await pause(random.next() * 2 * PAUSE_MS);
   }
@@ -80,31 +80,37 @@ async function hold(
   const { recorder, random, stop } = workload;
   const from = recorder.now();
   const until = from + random.next() * 3000;
-  let lives = true;
-  while (lives && recorder.now() < until && !stop.aborted) {
+  let isValid = true;
+  while (isValid && recorder.now() < until && !stop.aborted) {
     await pause(RENEWAL_MS * random.next());
-    if (random.next() < 0.5) lives = await renew(workload, session);
+    if (random.next() < 0.5) isValid = await renew(workload, session);
     else await sendKv(workload, client, key, { kind: 'get', isConsistent: true });
   }
-  const asked = recorder.now();
-  if (!lives || random.next() < 0.3) {
-    claim(workload, session, key, from, asked);
+  const releaseStart = recorder.now();
+  if (!isValid || random.next() < 0.3) {
+    claim(workload, session, key, from, releaseStart);
     await endSession(workload, session);
     return false;
   }
   const input: ChaosInput = { kind: 'release', value: `r${client}-${turn}`, session: session.id };
   const output = await sendKv(workload, client, key, input);
   // A successful release proves that the lock was held throughout.
-  if (output?.kind === 'done' && output.applied) session.provenAt = asked;
-  claim(workload, session, key, from, asked);
+  if (output?.kind === 'done' && output.applied) session.provenAt = releaseStart;
+  claim(workload, session, key, from, releaseStart);
   if (output !== undefined) return true;
   await endSession(workload, session);
   return false;
 }
 
-function claim({ recorder }: Workload, session: Session, key: string, from: number, asked: number): void {
+function claim(
+  { recorder }: Workload,
+  session: Session,
+  key: string,
+  from: number,
+  releaseStart: number,
+): void {
   const byTtl = session.endsByTtlOnly ? session.provenAt + TTL_SECONDS * 1000 : 0;
-  const to = Math.min(asked, Math.max(session.provenAt, byTtl));
+  const to = Math.min(releaseStart, Math.max(session.provenAt, byTtl));
   recorder.holds.push({ session: session.id, key, from, to });
 }
 

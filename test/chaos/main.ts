@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { SeededRandom } from '../../shared/simulated-env.ts';
 import { FAULT_KINDS, type FaultKind, type FaultStep, randomFaults } from './faults.ts';
-import { judge } from './judge.ts';
+import { verifyHistory } from './judge.ts';
 import { canMakeNamespaces, Network } from './network.ts';
 import { progressLine, summary, verdictLines } from './report.ts';
 import { runChaos } from './run.ts';
@@ -66,9 +66,9 @@ try {
 
 function check(file: string): number {
   const history = readHistory(file);
-  const judgements = judge(history);
-  console.log(`${summary(history)}\n${verdictLines(judgements)}`);
-  return judgements.every(({ isFine }) => isFine) ? 0 : 1;
+  const results = verifyHistory(history);
+  console.log(`${summary(history)}\n${verdictLines(results)}`);
+  return results.every(({ passed }) => passed) ? 0 : 1;
 }
 
 async function start(): Promise<number> {
@@ -99,20 +99,20 @@ async function start(): Promise<number> {
     onProgress: (recorder) => console.log(progressLine(recorder)),
     signal: stop.signal,
   });
-  const judgements = judge(history);
-  const isFine = crashes.length === 0 && judgements.every((each) => each.isFine);
+  const results = verifyHistory(history);
+  const passed = crashes.length === 0 && results.every((each) => each.passed);
   console.log(summary(history));
   for (const [reason, count] of [...reasons].sort(([, a], [, b]) => b - a).slice(0, 12)) {
     console.log(`  ${count} × ${reason}`);
   }
   for (const crash of crashes) console.log(`VIOLATION ${crash}`);
-  console.log(verdictLines(judgements));
-  const file = values.keep ?? (isFine ? undefined : join(tmpdir(), `chaos-${seed}-${process.pid}.json`));
+  console.log(verdictLines(results));
+  const file = values.keep ?? (passed ? undefined : join(tmpdir(), `chaos-${seed}-${process.pid}.json`));
   if (file !== undefined) {
     writeHistory(file, history);
     console.log(`the history is in ${file}; npm run chaos -- --check ${file} verifies it again`);
   }
-  return isFine ? 0 : 1;
+  return passed ? 0 : 1;
 }
 
 /** Runs this program in new network namespaces and always removes them afterwards. */

@@ -2,7 +2,7 @@ import { execFile, execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { canCutNetworks } from '../e2e/tools.ts';
+import { canUseNamespaces } from '../e2e/tools.ts';
 import { Network, serverAddress } from './network.ts';
 
 const PORT = 7000;
@@ -25,7 +25,7 @@ async function untilReached(namespace: string, server: number): Promise<void> {
   );
 }
 
-test.skipIf(!canCutNetworks())(
+test.skipIf(!canUseNamespaces())(
   'a partition silently drops one direction, spares other links and is cleaned up',
   async () => {
     let listener: LocalProcess;
@@ -42,13 +42,13 @@ test.skipIf(!canCutNetworks())(
       expect(await reaches(second, 0)).toBe(false);
       await untilReached(third, 0);
       await untilReached(network.hub, 0);
-      network.mend(1, 0);
+      network.heal(1, 0);
       await untilReached(second, 0);
 
       // The request arrives, but the response is dropped.
       network.cut(0, 1);
       expect(await reaches(second, 0)).toBe(false);
-      network.mend(0, 1);
+      network.heal(0, 1);
       await untilReached(second, 0);
 
       network.plug(0, false);

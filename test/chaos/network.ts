@@ -12,7 +12,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
  * The address of the harness and gateway. Servers start at .1. These addresses exist only in the namespaces.
  */
 const HUB_ADDRESS = '10.254.77.254';
-const NOBODY = '02:00:00:00:00:01';
+const UNUSED_MAC = '02:00:00:00:00:01';
 
 export function serverAddress(server: number): string {
   return `10.254.77.${server + 1}`;
@@ -60,10 +60,21 @@ export class Network implements Disposable {
 
   /** Drops packets from `from` to `to`. -1 denotes the harness. */
   cut(from: number, to: number): void {
-    this.#ip(from, 'neigh', 'replace', addressOf(to), 'lladdr', NOBODY, 'dev', 'eth0', 'nud', 'permanent');
+    this.#ip(
+      from,
+      'neigh',
+      'replace',
+      addressOf(to),
+      'lladdr',
+      UNUSED_MAC,
+      'dev',
+      'eth0',
+      'nud',
+      'permanent',
+    );
   }
 
-  mend(from: number, to: number): void {
+  heal(from: number, to: number): void {
     // Deleting the entry restores ARP resolution. Failure is ignored, because the entry may have disappeared
     // with its link.
     spawnSync('ip', ['-n', this.#spaceOf(from), 'neigh', 'del', addressOf(to), 'dev', 'eth0']);

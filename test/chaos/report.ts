@@ -1,6 +1,6 @@
 /** Formats a run's progress lines, summary and check results. */
 
-import type { Judgement } from './judge.ts';
+import type { CheckResult } from './judge.ts';
 import type { Recorder } from './recorder.ts';
 import type { ChaosOperation, RunHistory } from './run-history.ts';
 
@@ -26,18 +26,18 @@ export function summary(history: RunHistory): string {
   ].join('\n');
 }
 
-export function verdictLines(judgements: readonly Judgement[]): string {
-  return judgements
-    .map(({ name, isFine, text }) => `${isFine ? 'ok       ' : 'VIOLATION'} ${name}: ${text}`)
+export function verdictLines(results: readonly CheckResult[]): string {
+  return results
+    .map(({ name, passed, text }) => `${passed ? 'ok       ' : 'VIOLATION'} ${name}: ${text}`)
     .join('\n');
 }
 
 function countOutcomes(operations: readonly ChaosOperation[]) {
   // Exclude implicit releases by session invalidation, which are recorded as operations but are not requests.
-  const asked = operations.filter(({ input }) => input.kind !== 'release' || input.value !== undefined);
-  const ok = asked.filter(({ output }) => output !== undefined);
+  const requested = operations.filter(({ input }) => input.kind !== 'release' || input.value !== undefined);
+  const ok = requested.filter(({ output }) => output !== undefined);
   const acknowledged = ok.filter(({ output }) => output?.kind === 'done' && output.applied).length;
-  return { ok: ok.length, unknown: asked.length - ok.length, acknowledged };
+  return { ok: ok.length, unknown: requested.length - ok.length, acknowledged };
 }
 
 function longestGap(operations: readonly ChaosOperation[]): { readonly ms: number; readonly until: number } {

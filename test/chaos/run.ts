@@ -15,7 +15,7 @@ import type { RunHistory } from './run-history.ts';
 import {
   AgentServiceClient,
   catalogRequest,
-  isAsTold,
+  hasAllowedState,
   parseCatalog,
   runCatalogClient,
 } from './service-clients.ts';
@@ -166,8 +166,8 @@ async function readBack(
   const keys = new Set(workload.recorder.operations.map(({ key }) => key));
   for (const key of keys) await readOnce(workload, key);
   if (cluster.gateway !== undefined) await Promise.all(agentClients.map((client) => client.settle()));
-  const told = await Promise.all(watches.map((group) => group.finish(SETTLE_MS)));
-  return { watches: told, agentServices: await untilAsTold(agentClients) };
+  const finished = await Promise.all(watches.map((group) => group.finish(SETTLE_MS)));
+  return { watches: finished, agentServices: await untilConverged(agentClients) };
 }
 
 async function readOnce(workload: Workload, key: string): Promise<void> {
@@ -190,11 +190,11 @@ async function readOnce(workload: Workload, key: string): Promise<void> {
   throw new Error(`${key} could not be read after all faults were healed`);
 }
 
-async function untilAsTold(clients: readonly AgentServiceClient[]): Promise<RunHistory['agentServices']> {
+async function untilConverged(clients: readonly AgentServiceClient[]): Promise<RunHistory['agentServices']> {
   const until = performance.now() + SETTLE_MS;
   for (;;) {
     const services = await Promise.all(clients.map((client) => client.result()));
-    if (services.every(isAsTold) || performance.now() > until) return services;
+    if (services.every(hasAllowedState) || performance.now() > until) return services;
     await pause(300);
   }
 }

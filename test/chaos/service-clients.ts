@@ -97,7 +97,7 @@ export class AgentServiceClient {
   readonly #workload: Workload;
   readonly #server: number;
   /** The port of the last acknowledged request. */
-  #told: number | null = null;
+  #acknowledgedPort: number | null = null;
   /** The ports of requests with an unknown outcome. */
   #open: { readonly port: number | null; readonly at: number }[] = [];
   #port = 1000;
@@ -111,7 +111,7 @@ export class AgentServiceClient {
   async run(): Promise<void> {
     const { random, stop } = this.#workload;
     while (!stop.aborted) {
-      await this.#tell(random.next() < 0.2 ? null : this.#port++);
+      await this.#setPort(random.next() < 0.2 ? null : this.#port++);
       await pause(200 + random.next() * 600);
     }
   }
@@ -121,7 +121,7 @@ export class AgentServiceClient {
    * up with the service if its owner was considered failed. The deregistration removes every copy.
    */
   async settle(): Promise<void> {
-    for (const port of [null, this.#port++]) while (!(await this.#tell(port))) await pause(200);
+    for (const port of [null, this.#port++]) while (!(await this.#setPort(port))) await pause(200);
     this.#open = [];
   }
 
@@ -129,14 +129,14 @@ export class AgentServiceClient {
     const { target, timeoutMs } = this.#workload;
     const path = `/v1/catalog/service/${this.id}?consistent`;
     const outcome = await target.send({ method: 'GET', path, timeoutMs });
-    const allowed = [...new Set([this.#told, ...this.#open.map(({ port }) => port)])];
+    const allowed = [...new Set([this.#acknowledgedPort, ...this.#open.map(({ port }) => port)])];
     if (outcome.kind !== 'answered' || outcome.status !== 200) return { id: this.id, allowed, found: [-1] };
     const entries = JSON.parse(outcome.text) as { ServicePort: number }[];
     return { id: this.id, allowed, found: entries.map(({ ServicePort }) => ServicePort) };
   }
 
   /** @returns whether it was acknowledged */
-  async #tell(port: number | null): Promise<boolean> {
+  async #setPort(port: number | null): Promise<boolean> {
     const { target, timeoutMs, recorder } = this.#workload;
     const [path, body] =
       port === null
@@ -153,14 +153,14 @@ export class AgentServiceClient {
     const isDone =
       outcome.kind === 'answered' && (outcome.status === 200 || (port === null && outcome.status === 404));
     if (!isDone) return false;
-    this.#told = port;
+    this.#acknowledgedPort = port;
     this.#open = this.#open.filter((each) => at - each.at < LATE_MS);
     return true;
   }
 }
 
 /** Whether the catalog's state is one that the requests allow. */
-export function isAsTold({ allowed, found }: AgentService): boolean {
+export function hasAllowedState({ allowed, found }: AgentService): boolean {
   const [port, ...more] = found;
   return more.length === 0 && allowed.includes(port ?? null);
 }

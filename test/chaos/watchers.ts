@@ -8,15 +8,15 @@ import { serviceRecord, WATCHED_SERVICE } from './service-clients.ts';
 
 const WAIT_SECONDS = 5;
 /** Allows for the wait time, the server's jitter of up to 1/16, and a leader election. */
-const ANSWER_LIMIT_MS = 20_000;
+const RESPONSE_TIMEOUT_MS = 20_000;
 
-interface WatchedThing {
+interface WatchTarget {
   readonly path: string;
   /** Returns undefined for an error response. */
   viewOf(status: number, text: string): WatchView | undefined;
 }
 
-const WATCHED: readonly WatchedThing[] = [
+const WATCHED: readonly WatchTarget[] = [
   { path: `/v1/kv/${WATCHED_PREFIX}?recurse`, viewOf: keysView },
   { path: `/v1/kv/${WATCHED_PREFIX}0`, viewOf: keysView },
   { path: `/v1/health/service/${WATCHED_SERVICE}`, viewOf: serviceView },
@@ -24,15 +24,15 @@ const WATCHED: readonly WatchedThing[] = [
 
 /** All watchers of one path. */
 export class WatchGroup {
-  readonly #thing: WatchedThing;
+  readonly #watchTarget: WatchTarget;
   readonly #workload: Workload;
   readonly #events = new Map<string, WatchEvent[]>();
   readonly #end = new AbortController();
   readonly #running: Promise<void>[] = [];
 
-  constructor(workload: Workload, thing: WatchedThing, watchers: number) {
+  constructor(workload: Workload, watchTarget: WatchTarget, watchers: number) {
     this.#workload = workload;
-    this.#thing = thing;
+    this.#watchTarget = watchTarget;
     for (let number = 0; number < watchers; number++) this.#running.push(this.#watch(number));
   }
 
@@ -49,7 +49,7 @@ export class WatchGroup {
     }
     this.end();
     await Promise.all(this.#running);
-    return { target: this.#thing.path, watchers: Object.fromEntries(this.#events), final: final ?? {} };
+    return { target: this.#watchTarget.path, watchers: Object.fromEntries(this.#events), final: final ?? {} };
   }
 
   end(): void {
@@ -63,10 +63,10 @@ export class WatchGroup {
 
   async #read(): Promise<WatchView | undefined> {
     const { target, timeoutMs } = this.#workload;
-    const { path } = this.#thing;
+    const { path } = this.#watchTarget;
     const consistent = `${path}${path.includes('?') ? '&' : '?'}consistent`;
     const outcome = await target.send({ method: 'GET', path: consistent, timeoutMs });
-    return outcome.kind === 'answered' ? this.#thing.viewOf(outcome.status, outcome.text) : undefined;
+    return outcome.kind === 'answered' ? this.#watchTarget.viewOf(outcome.status, outcome.text) : undefined;
   }
 
   async #watch(number: number): Promise<void> {
@@ -75,13 +75,14 @@ export class WatchGroup {
     this.#events.set(`watcher ${number}`, events);
     let server = number;
     while (!this.#end.signal.aborted) {
-      const asked = events.at(-1)?.index ?? 0;
+      const lastIndex = events.at(-1)?.index ?? 0;
       const startedAt = recorder.now();
-      const outcome = await this.#ask(server, asked);
+      const outcome = await this.#query(server, lastIndex);
       if (this.#end.signal.aborted) return;
-      const view = outcome.kind === 'answered' ? this.#thing.viewOf(outcome.status, outcome.text) : undefined;
+      const view =
+        outcome.kind === 'answered' ? this.#watchTarget.viewOf(outcome.status, outcome.text) : undefined;
       if (outcome.kind === 'answered' && view !== undefined) {
-        const isTimeUp = outcome.index === asked && recorder.now() - startedAt >= WAIT_SECONDS * 1000;
+        const isTimeUp = outcome.index === lastIndex && recorder.now() - startedAt >= WAIT_SECONDS * 1000;
         if (!isTimeUp) events.push({ index: outcome.index, view });
         else if (JSON.stringify(view) !== JSON.stringify(events.at(-1)?.view)) {
           events.push({ index: outcome.index, view });
@@ -94,20 +95,20 @@ export class WatchGroup {
     }
   }
 
-  #ask(server: number, index: number): Promise<Outcome> {
-    const { path } = this.#thing;
+  #query(server: number, index: number): Promise<Outcome> {
+    const { path } = this.#watchTarget;
     const query = `${path.includes('?') ? '&' : '?'}index=${index}&wait=${WAIT_SECONDS}s`;
     return this.#workload.target.sendTo(server, {
       method: 'GET',
       path: `${path}${index === 0 ? '' : query}`,
-      timeoutMs: ANSWER_LIMIT_MS,
+      timeoutMs: RESPONSE_TIMEOUT_MS,
       signal: this.#end.signal,
     });
   }
 }
 
 export function startWatchGroups(workload: Workload, watchers: number): WatchGroup[] {
-  return WATCHED.map((thing) => new WatchGroup(workload, thing, watchers));
+  return WATCHED.map((watchTarget) => new WatchGroup(workload, watchTarget, watchers));
 }
 
 function keysView(status: number, text: string): WatchView | undefined {

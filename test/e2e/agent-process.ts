@@ -47,7 +47,7 @@ export async function startAgent(folder: string, name: string, flags: readonly s
 }
 
 /** Waits until the agent serves reads that require a leader. */
-export async function untilLed(agent: TestAgent): Promise<void> {
+export async function waitForLeader(agent: TestAgent): Promise<void> {
   await eventually(
     () => fetchJson<unknown[]>(`${agent.url}/v1/catalog/nodes`),
     `a leader for ${agent.name}: ${agent.process.output().slice(-500)}`,

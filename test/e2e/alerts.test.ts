@@ -13,7 +13,7 @@ const RULES = join(import.meta.dirname, '../../monitoring/alerts.yml');
 
 const agent = '{instance="n1"}';
 const gateway = 'instance="g1"';
-const WELL: Readonly<Record<string, string>> = {
+const HEALTHY_SERIES: Readonly<Record<string, string>> = {
   [`consul_autopilot_healthy${agent}`]: '1x60',
   [`consul_autopilot_failure_tolerance${agent}`]: '1x60',
   'up{job="proconsul-agents",instance="n1"}': '1x60',
@@ -78,7 +78,7 @@ describe.runIf(prometheus !== undefined)('alerts', () => {
   /** @param firing the alerts expected after 30 minutes, in PromQL notation */
   function check(changes: Readonly<Record<string, string>>, firing: readonly string[]): void {
     const file = join(folder.path, 'test.yml');
-    const series = Object.entries({ ...WELL, ...changes }).map(([name, values]) => ({
+    const series = Object.entries({ ...HEALTHY_SERIES, ...changes }).map(([name, values]) => ({
       series: name,
       values,
     }));

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { fetchJson } from '../../launch/pool.ts';
 import { SeededRandom } from '../../shared/simulated-env.ts';
-import { startAgent, type TestAgent, temporaryFolder, untilLed } from './agent-process.ts';
+import { startAgent, type TestAgent, temporaryFolder, waitForLeader } from './agent-process.ts';
 
 const folder = temporaryFolder();
 let agents: TestAgent[] = [];
@@ -46,7 +46,7 @@ describe('random bytes on every port', () => {
   let agent: TestAgent;
   beforeAll(async () => {
     agent = await startAgent(folder.path, 'noise', ['-server', '-bootstrap']);
-    await untilLed(agent);
+    await waitForLeader(agent);
   });
   afterAll(() => agent?.process.stop('SIGKILL'));
 
@@ -111,7 +111,7 @@ describe('random bytes on every port', () => {
 describe('startup errors', () => {
   test('a corrupt log reports the file, offset and remedy', async () => {
     const agent = await start('damaged', '-server', '-bootstrap');
-    await untilLed(agent);
+    await waitForLeader(agent);
     for (let i = 0; i < 20; i++)
       await fetch(`${agent.url}/v1/kv/k${i}`, { method: 'PUT', body: 'v'.repeat(200) });
     await agent.process.stop('SIGKILL');
@@ -126,7 +126,7 @@ describe('startup errors', () => {
 
   test('an invalid node-id file', async () => {
     const agent = await start('nameless', '-server', '-bootstrap');
-    await untilLed(agent);
+    await waitForLeader(agent);
     await agent.process.stop('SIGKILL');
     writeFileSync(join(agent.dataDir, 'node-id'), 'not an id');
     agent.start();
@@ -136,7 +136,7 @@ describe('startup errors', () => {
 
   test('a port in use', async () => {
     const first = await start('taker', '-server', '-bootstrap');
-    await untilLed(first);
+    await waitForLeader(first);
     const second = await start('late', '-server', '-bootstrap', `-http-port=${first.ports.http}`);
     expect((await second.process.exited).code).toBe(1);
     expect(second.process.output()).toContain(`127.0.0.1:${first.ports.http}: bind: address already in use`);

@@ -14,7 +14,7 @@ export interface BrowserPage {
    */
   evaluate<T>(expression: string): Promise<T>;
   /** Waits until the expression is true in the page. */
-  until(what: string, expression: string): Promise<void>;
+  until(description: string, expression: string): Promise<void>;
   /** Types into the element, replacing its value. */
   type(selector: string, text: string): Promise<void>;
   /** Waits for the element and clicks it. */
@@ -22,7 +22,7 @@ export interface BrowserPage {
   /** Sends a raw DevTools command. */
   send(method: string, parameters?: Readonly<Record<string, unknown>>): Promise<Record<string, unknown>>;
   /** Errors, warnings and Content Security Policy violations reported so far. */
-  readonly complaints: readonly string[];
+  readonly consoleErrors: readonly string[];
 }
 
 export interface Browser {
@@ -107,11 +107,11 @@ async function connect(address: string): Promise<BrowserPage> {
     socket.addEventListener('error', () => reject(new Error(`no connection to ${address}`)), { once: true });
   });
   const pending = new Map<number, Pending>();
-  const complaints: string[] = [];
+  const consoleErrors: string[] = [];
   let lastId = 0;
   socket.addEventListener('message', ({ data }) => {
     const message = JSON.parse(String(data)) as Message;
-    if (message.id === undefined) noteComplaint(message, complaints);
+    if (message.id === undefined) recordConsoleError(message, consoleErrors);
     else settle(pending, message.id, message);
   });
   socket.addEventListener('close', () => {
@@ -124,7 +124,7 @@ async function connect(address: string): Promise<BrowserPage> {
       socket.send(JSON.stringify({ id: lastId, method, params }));
     });
   await Promise.all(['Page.enable', 'Runtime.enable', 'Log.enable'].map((method) => send(method)));
-  return createPage(send, complaints);
+  return createPage(send, consoleErrors);
 }
 
 function settle(pending: Map<number, Pending>, id: number, { result, error }: Message): void {
@@ -134,14 +134,14 @@ function settle(pending: Map<number, Pending>, id: number, { result, error }: Me
   else waiting?.reject(new Error(error.message));
 }
 
-function noteComplaint({ method, params }: Message, complaints: string[]): void {
-  if (method === 'Runtime.exceptionThrown') complaints.push(JSON.stringify(params?.exceptionDetails));
+function recordConsoleError({ method, params }: Message, consoleErrors: string[]): void {
+  if (method === 'Runtime.exceptionThrown') consoleErrors.push(JSON.stringify(params?.exceptionDetails));
   if (method !== 'Log.entryAdded' || params === undefined) return;
   const { level, text, url } = params.entry as { level: string; text: string; url?: string };
-  if (level === 'error' || level === 'warning') complaints.push(`${level}: ${text} ${url ?? ''}`);
+  if (level === 'error' || level === 'warning') consoleErrors.push(`${level}: ${text} ${url ?? ''}`);
 }
 
-function createPage(send: BrowserPage['send'], complaints: readonly string[]): BrowserPage {
+function createPage(send: BrowserPage['send'], consoleErrors: readonly string[]): BrowserPage {
   const evaluate = async <T>(expression: string): Promise<T> => {
     const options = { expression, awaitPromise: true, returnByValue: true };
     const { result, exceptionDetails } = (await send('Runtime.evaluate', options)) as {
@@ -152,8 +152,8 @@ function createPage(send: BrowserPage['send'], complaints: readonly string[]): B
       throw new Error(exceptionDetails.exception?.description ?? exceptionDetails.text);
     return result.value as T;
   };
-  const until = (what: string, expression: string) =>
-    eventually(() => evaluate<boolean>(`Boolean(${expression})`), what).then(() => undefined);
+  const until = (description: string, expression: string) =>
+    eventually(() => evaluate<boolean>(`Boolean(${expression})`), description).then(() => undefined);
   // Query and click in one step, because layout shifts would make a pointer miss.
   const click = (selector: string) =>
     until(
@@ -180,6 +180,6 @@ function createPage(send: BrowserPage['send'], complaints: readonly string[]): B
       await send('Input.insertText', { text });
     },
     send,
-    complaints,
+    consoleErrors,
   };
 }

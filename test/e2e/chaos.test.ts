@@ -10,7 +10,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type RunHistory, readHistory, writeHistory } from '../chaos/run-history.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { useSecuredCluster } from './security.ts';
-import { canCutNetworks } from './tools.ts';
+import { canUseNamespaces } from './tools.ts';
 
 useSecuredCluster({ httpThreads: true });
 
@@ -92,7 +92,7 @@ test('survives kill -9, SIGSTOP and a crash of all servers, and detects an injec
   expect(ended.output).toMatch(/^VIOLATION keys: writes and consistent reads: key .*: of \d+ operations/m);
 });
 
-test.skipIf(!canCutNetworks())('survives network partitions', async () => {
+test.skipIf(!canUseNamespaces())('survives network partitions', async () => {
   const { history } = await run('network');
   expect(faultsOf(history)).toEqual([
     'cut isolate leader',

@@ -75,8 +75,8 @@ describe('the client through the gateway', () => {
     const refused = await client.txn([{ KV: { Verb: 'check-not-exists', Key: 't' } }]);
     expect(refused).toMatchObject({ Results: null, Errors: [{ OpIndex: 0, What: 'key "t" exists' }] });
     const { ID } = await client.event.fire('deploy', '42');
-    const heard = await eventually(async () => (await client.event.list('deploy'))[0], 'the event');
-    expect(heard).toMatchObject({ ID, Payload: btoa('42') });
+    const received = await eventually(async () => (await client.event.list('deploy'))[0], 'the event');
+    expect(received).toMatchObject({ ID, Payload: btoa('42') });
     const error = await client.session.create({ Node: 'nowhere' }).catch((reason: unknown) => reason);
     expect(error).toBeInstanceOf(RequestError);
     expect(error).toMatchObject({

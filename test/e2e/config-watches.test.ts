@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { TOKENS } from '../secured-config.ts';
-import { cli, startAgent, type TestAgent, temporaryFolder, untilLed } from './agent-process.ts';
+import { cli, startAgent, type TestAgent, temporaryFolder, waitForLeader } from './agent-process.ts';
 
 const folder = temporaryFolder();
 let agent: TestAgent | undefined;
@@ -38,7 +38,7 @@ test('script and HTTP handlers receive changes, and a reload replaces the watche
   writeFileSync(config, `watches = [${keyWatch('app/a', seen)}, ${hookWatch}]\n`);
   agent = await startAgent(folder.path, 'watcher', ['-server', '-bootstrap', `-config-file=${config}`]);
   const { url } = agent;
-  await untilLed(agent);
+  await waitForLeader(agent);
   await fetch(`${url}/v1/kv/app/a`, { method: 'PUT', body: 'one' });
   await eventually(
     async () => existsSync(seen) && readFileSync(seen, 'utf8').includes(btoa('one')),

@@ -19,8 +19,10 @@ describe.runIf(consul !== undefined)('three Consul servers behind the gateway', 
   let gateway: TestGateway;
   const urlOf = (index: number) => `http://127.0.0.1:${ports[index]?.http}`;
   const leader = async () => {
-    const answers = await Promise.all(ports.map((_, i) => fetchJson<string>(`${urlOf(i)}/v1/status/leader`)));
-    const address = answers.find(Boolean);
+    const responses = await Promise.all(
+      ports.map((_, i) => fetchJson<string>(`${urlOf(i)}/v1/status/leader`)),
+    );
+    const address = responses.find(Boolean);
     const index = ports.findIndex(({ server }) => address === `127.0.0.1:${server}`);
     return index === -1 ? undefined : index;
   };
@@ -75,9 +77,9 @@ describe.runIf(consul !== undefined)('three Consul servers behind the gateway', 
     isOver = true;
     await Promise.all(clients);
     // An in-flight write may have been applied. Consul has no idempotency keys, so it is not retried.
-    const isOpen = (failure: string) =>
+    const isIndeterminate = (failure: string) =>
       /^write 50\d .*(may or may not|: EOF$|: stream closed$)/.test(failure);
-    expect(failures.filter((failure) => !isOpen(failure))).toEqual([]);
+    expect(failures.filter((failure) => !isIndeterminate(failure))).toEqual([]);
     expect(failures.length).toBeLessThanOrEqual(CLIENTS);
   });
 });

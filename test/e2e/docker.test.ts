@@ -16,12 +16,12 @@ import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
 import { Network } from '../chaos/network.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { documentedCommands } from './documented-commands.ts';
-import { canCutNetworks, DEBIAN_MIRRORS, hasTool } from './tools.ts';
+import { canUseNamespaces, DEBIAN_MIRRORS, hasTool } from './tools.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const CERTIFICATES = '/etc/ssl/certs/ca-certificates.crt';
 /** The host's address as seen from the containers. */
-const OUTSIDE = '10.254.78.1';
+const HOST_ADDRESS = '10.254.78.1';
 const PROXY_PORT = 18_128;
 
 const [, cluster = ''] = documentedCommands('../README.md', 'A cluster on this machine');
@@ -62,7 +62,7 @@ echo "open, without a token: $(curl -X PUT -d yes http://127.0.0.1:8500/v1/kv/op
 
 const canRun =
   process.platform === 'linux' &&
-  canCutNetworks() &&
+  canUseNamespaces() &&
   ['dockerd', 'docker', 'docker-compose', 'iptables', 'mmdebstrap', 'dig', 'curl'].every(hasTool);
 
 describe.runIf(canRun)('Docker', () => {
@@ -87,7 +87,7 @@ describe.runIf(canRun)('Docker', () => {
     const ip = (args: string) => execFileSync('ip', args.split(' '));
     const link = `pc-out${process.pid}`;
     ip(`link add ${link} type veth peer name out netns ${network.hub}`);
-    ip(`address add ${OUTSIDE}/30 dev ${link}`);
+    ip(`address add ${HOST_ADDRESS}/30 dev ${link}`);
     ip(`link set ${link} up`);
     ip(`-n ${network.hub} address add 10.254.78.2/30 dev out`);
     ip(`-n ${network.hub} link set out up`);
@@ -132,7 +132,7 @@ describe.runIf(canRun)('Docker', () => {
     if (existsSync(CERTIFICATES)) put(CERTIFICATES, CERTIFICATES);
     await run('tar', ['--create', `--file=${base}.tar`, `--directory=${base}`, '.']);
     await docker('import', `--change=ENV NODE_EXTRA_CA_CERTS=${CERTIFICATES}`, `${base}.tar`, 'stand-in');
-    const args = ['BASE_IMAGE=stand-in', `HTTPS_PROXY=http://${OUTSIDE}:${PROXY_PORT}`];
+    const args = ['BASE_IMAGE=stand-in', `HTTPS_PROXY=http://${HOST_ADDRESS}:${PROXY_PORT}`];
     await docker('build', ...args.map((arg) => `--build-arg=${arg}`), '--tag=proconsul:local', '.');
     expect((await docker('run', '--rm', 'proconsul:local', 'version')).stdout).toContain(manifest.version);
   });
@@ -169,7 +169,7 @@ async function startProxy(): Promise<Server> {
     client.on('error', () => upstream.destroy());
   });
   const { promise, resolve, reject } = Promise.withResolvers<void>();
-  server.once('error', reject).listen(PROXY_PORT, OUTSIDE, resolve);
+  server.once('error', reject).listen(PROXY_PORT, HOST_ADDRESS, resolve);
   await promise;
   return server;
 }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { fetchJson } from '../../launch/pool.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
-import { cli, startAgent, type TestAgent, temporaryFolder, untilLed } from './agent-process.ts';
+import { cli, startAgent, type TestAgent, temporaryFolder, waitForLeader } from './agent-process.ts';
 import { createToken, putJson } from './security.ts';
 
 const folder = temporaryFolder();
@@ -25,7 +25,7 @@ test('exec runs on the nodes that allow it and reports their output and exit cod
     `-config-file=${allowed}`,
   ]);
   agents.push(server);
-  await untilLed(server);
+  await waitForLeader(server);
   const join1 = `-join=127.0.0.1:${server.ports.serfLan}`;
   agents.push(await startAgent(folder.path, 'worker', [join1, `-config-file=${allowed}`]));
   agents.push(await startAgent(folder.path, 'closed', [join1]));

@@ -29,9 +29,9 @@ afterAll(async () => {
 });
 
 async function put<T>(path: string, body: unknown): Promise<T> {
-  const answer = await fetch(`${server.address}/v1/${path}`, { method: 'PUT', body: JSON.stringify(body) });
-  const text = await answer.text();
-  if (!answer.ok) throw new Error(`${path}: ${answer.status} ${text}`);
+  const response = await fetch(`${server.address}/v1/${path}`, { method: 'PUT', body: JSON.stringify(body) });
+  const text = await response.text();
+  if (!response.ok) throw new Error(`${path}: ${response.status} ${text}`);
   return JSON.parse(text) as T;
 }
 

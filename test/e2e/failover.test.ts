@@ -23,12 +23,12 @@ const FAULTS_EACH = 2;
 const ROUNDS_BETWEEN = 30;
 
 /** SIGKILL resets the leader's connections immediately; SIGSTOP leaves them open and unresponsive. */
-const FAULTS: readonly (readonly [name: string, strike: Strike, mend: Mend])[] = [
+const FAULTS: readonly (readonly [name: string, strike: InjectFault, mend: Recover])[] = [
   ['kill -9', (leader) => leader.process.stop('SIGKILL'), (leader) => leader.restart()],
   ['SIGSTOP', (leader) => leader.process.kill('SIGSTOP'), (leader) => leader.process.kill('SIGCONT')],
 ];
-type Strike = (leader: LocalAgentProcess) => Promise<void> | void;
-type Mend = (leader: LocalAgentProcess) => void;
+type InjectFault = (leader: LocalAgentProcess) => Promise<void> | void;
+type Recover = (leader: LocalAgentProcess) => void;
 
 const folder = temporaryFolder();
 let pool: LocalPool;
@@ -68,16 +68,16 @@ const entryOf = async (key: string) => (JSON.parse(await send('GET', `/v1/kv/${k
  */
 async function round(writer: string, turn: number, index: number): Promise<number> {
   const key = `counter-${writer}`;
-  const answer = await send('PUT', `/v1/kv/${key}?cas=${index}`, String(turn));
-  if (answer !== 'true') throw new Error(`${key} was changed unexpectedly at ${index}`);
+  const response = await send('PUT', `/v1/kv/${key}?cas=${index}`, String(turn));
+  if (response !== 'true') throw new Error(`${key} was changed unexpectedly at ${index}`);
   const log = `log-${writer}-${turn}`;
   const ops = [{ KV: { Verb: 'set', Key: log, Value: '' } }];
   const { Results } = JSON.parse(await send('PUT', '/v1/txn', JSON.stringify(ops))) as {
     Results: { KV: Entry }[];
   };
-  const told = Results[0]?.KV.ModifyIndex;
+  const reported = Results[0]?.KV.ModifyIndex;
   const stored = (await entryOf(log))?.ModifyIndex;
-  if (told !== stored) throw new Error(`${log} was written at ${told} and again at ${stored}`);
+  if (reported !== stored) throw new Error(`${log} was written at ${reported} and again at ${stored}`);
   await send('PUT', '/v1/session/create', JSON.stringify({ Name: log, TTL: '60s' }));
   await send('PUT', `/v1/kv/plain-${writer}`, String(turn));
   await send('DELETE', `/v1/kv/${log}`);
@@ -91,7 +91,7 @@ async function leaderOf(): Promise<LocalAgentProcess> {
   return leader;
 }
 
-test.each(FAULTS)('%s of the leader under write load', async (name, strike, mend) => {
+test.each(FAULTS)('%s of the leader under write load', async (name, inject, recover) => {
   let isOver = false;
   const errors: string[] = [];
   const done = { rounds: 0 };
@@ -117,13 +117,13 @@ test.each(FAULTS)('%s of the leader under write load', async (name, strike, mend
     const before = done.rounds;
     await eventually(async () => done.rounds > before + ROUNDS_BETWEEN, 'writes');
     const leader = await leaderOf();
-    await strike(leader);
+    await inject(leader);
     const struck = done.rounds;
     await eventually(
       async () => done.rounds > struck + ROUNDS_BETWEEN || errors.length > 0,
       'writes after the fault',
     );
-    mend(leader);
+    recover(leader);
     await waitUntilReady(pool);
   }
   isOver = true;

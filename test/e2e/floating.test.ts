@@ -57,7 +57,7 @@ const put = async (path: string, body?: unknown): Promise<number> => {
 };
 const instances = async (name: string, query = '') =>
   (await fetchJson<Entry[]>(`${gateway}/v1/health/service/${name}${query}`)) ?? [];
-const homesOf = async (name: string) => (await instances(name)).map(({ Node }) => Node.Node);
+const ownersOf = async (name: string) => (await instances(name)).map(({ Node }) => Node.Node);
 const heartbeat = (id: string) => put(`/v1/agent/check/pass/${id}-ttl`);
 
 function register(name: string): Promise<number> {
@@ -75,8 +75,8 @@ function register(name: string): Promise<number> {
 }
 
 async function agentOf(name: string): Promise<LocalAgentProcess> {
-  const [home] = await homesOf(name);
-  const agent = pool.agents.find((candidate) => candidate.name === home);
+  const [owner] = await ownersOf(name);
+  const agent = pool.agents.find((candidate) => candidate.name === owner);
   if (agent === undefined) throw new Error(`no agent owns ${name}`);
   return agent;
 }
@@ -112,10 +112,10 @@ function watch(name: string) {
   };
 }
 
-async function movedFrom(name: string, home: string): Promise<string> {
+async function movedFrom(name: string, owner: string): Promise<string> {
   return eventually(
-    async () => (await homesOf(name)).find((node) => node !== home),
-    `${name} to leave ${home}`,
+    async () => (await ownersOf(name)).find((node) => node !== owner),
+    `${name} to leave ${owner}`,
   );
 }
 
@@ -126,7 +126,7 @@ const kill = async (agent: LocalAgentProcess) => {
 
 test('a service is in the catalog and on its agent when registration returns', async () => {
   expect(await register('api')).toBe(200);
-  expect(await homesOf('api')).toHaveLength(1);
+  expect(await ownersOf('api')).toHaveLength(1);
   expect(Object.keys((await fetchJson<object>(`${gateway}/v1/agent/services`)) ?? {})).toEqual(['api']);
   await passing('api');
 });
@@ -140,9 +140,9 @@ test('a service survives its agent, always appears exactly once and is still che
   const next = await movedFrom('api', dead.name);
   expect(await beat).toBe(200);
   expect(await put('/v1/agent/service/maintenance/api?enable=false')).toBe(200);
-  const carrier = pool.agents.find(({ name }) => name === next);
+  const assignedNode = pool.agents.find(({ name }) => name === next);
   await eventually(async () => {
-    const checks = await fetchJson<Record<string, object>>(`${carrier?.url}/v1/agent/checks`);
+    const checks = await fetchJson<Record<string, object>>(`${assignedNode?.url}/v1/agent/checks`);
     return checks !== undefined && 'api-http' in checks && 'api-ttl' in checks;
   }, 'its checks run at the next agent');
   expect(await put('/v1/agent/check/fail/api-ttl')).toBe(200);
@@ -157,8 +157,8 @@ test('a service survives its agent, always appears exactly once and is still che
 });
 
 test('a restarted agent does not reclaim the service', async () => {
-  const [home = ''] = await homesOf('api');
-  const back = pool.agents.find(({ role, name }) => role === 'client' && name !== home);
+  const [owner = ''] = await ownersOf('api');
+  const back = pool.agents.find(({ role, name }) => role === 'client' && name !== owner);
   if (back === undefined) throw new Error('a second client is expected');
   back.restart();
   await waitUntilReady(pool);
@@ -166,7 +166,7 @@ test('a restarted agent does not reclaim the service', async () => {
     const checks = await fetchJson<Entry['Checks']>(`${gateway}/v1/health/node/${back.name}`);
     return checks?.some(({ CheckID, Status }) => CheckID === 'serfHealth' && Status === 'passing');
   }, 'it is alive again');
-  expect(await homesOf('api')).toEqual([home]);
+  expect(await ownersOf('api')).toEqual([owner]);
   expect(Object.keys((await fetchJson<object>(`${back.url}/v1/agent/services`)) ?? {})).toEqual([]);
 });
 

@@ -16,7 +16,7 @@ const folder = temporaryFolder();
 let agent: TestAgent;
 let gateway: TestGateway;
 
-async function ask(url: string, token: string, path: string, method = 'GET', body?: unknown) {
+async function request(url: string, token: string, path: string, method = 'GET', body?: unknown) {
   const headers: Record<string, string> = token === '' ? {} : { 'X-Consul-Token': token };
   const sent = body === undefined ? {} : { body: JSON.stringify(body) };
   const response = await fetch(url + path, { method, headers, ...sent });
@@ -25,9 +25,9 @@ async function ask(url: string, token: string, path: string, method = 'GET', bod
 
 async function createToken(secret: string, rules: string): Promise<string> {
   const name = `for-${secret.slice(-1)}`;
-  await ask(agent.url, ROOT, '/v1/acl/policy', 'PUT', { Name: name, Rules: rules });
+  await request(agent.url, ROOT, '/v1/acl/policy', 'PUT', { Name: name, Rules: rules });
   const wish = { SecretID: secret, Policies: [{ Name: name }] };
-  const { text } = await ask(agent.url, ROOT, '/v1/acl/token', 'PUT', wish);
+  const { text } = await request(agent.url, ROOT, '/v1/acl/token', 'PUT', wish);
   return (JSON.parse(text) as { AccessorID: string }).AccessorID;
 }
 
@@ -37,7 +37,7 @@ beforeAll(async () => {
   writeFileSync(config, JSON.stringify({ acl: { enabled: true, default_policy: 'deny', tokens } }));
   agent = await startAgent(folder.path, 's1', ['-server', '-bootstrap', `-config-file=${config}`]);
   await eventually(
-    async () => (await ask(agent.url, ROOT, '/v1/kv/a', 'PUT', 'secret')).text === 'true',
+    async () => (await request(agent.url, ROOT, '/v1/kv/a', 'PUT', 'secret')).text === 'true',
     'a leader',
   );
   await createToken(OWN, 'node_prefix "" { policy = "read" } session "gateway" { policy = "write" }');
@@ -52,34 +52,34 @@ afterAll(async () => {
 
 test('the gateway discovers the pool with its own token and restricts built-in endpoints to operators', async () => {
   expect(gateway.process.output()).not.toMatch(/lacks permission to list the pool/);
-  const metrics = async (token: string) => (await ask(gateway.url, token, '/metrics')).status;
+  const metrics = async (token: string) => (await request(gateway.url, token, '/metrics')).status;
   expect([await metrics(ROOT), await metrics(OWN), await metrics('')]).toEqual([200, 200, 403]);
-  expect((await ask(gateway.url, '', '/v1/kv/a')).status).toBe(403);
-  expect((await ask(gateway.url, '', '/v1/agent/members')).text).toBe('[]');
+  expect((await request(gateway.url, '', '/v1/kv/a')).status).toBe(403);
+  expect((await request(gateway.url, '', '/v1/agent/members')).text).toBe('[]');
 });
 
 test('a narrowed policy also applies to cached responses', async () => {
   await createToken(CHANGING, 'key_prefix "" { policy = "read" }');
-  const read = async () => (await ask(gateway.url, CHANGING, '/v1/kv/a?stale')).status;
+  const read = async () => (await request(gateway.url, CHANGING, '/v1/kv/a?stale')).status;
   for (let i = 0; i < 50; i++) expect(await read()).toBe(200);
-  const { text } = await ask(agent.url, ROOT, '/v1/acl/policy/name/for-4');
+  const { text } = await request(agent.url, ROOT, '/v1/acl/policy/name/for-4');
   const policy = { ...(JSON.parse(text) as object), Rules: 'key_prefix "" { policy = "deny" }' };
   const { ID } = policy as unknown as { ID: string };
-  expect((await ask(agent.url, ROOT, `/v1/acl/policy/${ID}`, 'PUT', policy)).status).toBe(200);
+  expect((await request(agent.url, ROOT, `/v1/acl/policy/${ID}`, 'PUT', policy)).status).toBe(200);
   await eventually(async () => (await read()) === 403, 'the key to be hidden');
 });
 
 test('cached responses are denied to revoked tokens, and to all tokens while the agents are down', async () => {
   const accessor = await createToken(READER, 'key_prefix "" { policy = "read" }');
-  const read = async () => (await ask(gateway.url, READER, '/v1/kv/a?stale')).status;
+  const read = async () => (await request(gateway.url, READER, '/v1/kv/a?stale')).status;
   await eventually(async () => {
     expect(await read()).toBe(200);
-    const { text } = await ask(gateway.url, ROOT, '/metrics');
+    const { text } = await request(gateway.url, ROOT, '/metrics');
     return /views_total\{event="hit"\} [1-9]/.test(text);
   }, 'a cached response');
-  await ask(agent.url, ROOT, `/v1/acl/token/${accessor}`, 'DELETE');
+  await request(agent.url, ROOT, `/v1/acl/token/${accessor}`, 'DELETE');
   await eventually(async () => (await read()) === 403, 'the token to be refused');
-  expect((await ask(gateway.url, READER, '/v1/watch?kv=a')).status).toBe(403);
+  expect((await request(gateway.url, READER, '/v1/watch?kv=a')).status).toBe(403);
   await agent.process.stop('SIGKILL');
   expect(await read()).toBeGreaterThanOrEqual(403);
 });

@@ -123,7 +123,7 @@ describe.runIf(hasTool('openssl'))('over TLS', () => {
   });
 
   test.runIf(hasTool('curl'))('the API is served over HTTP/2 and HTTP/1.1', () => {
-    const ask = (version: string) =>
+    const request = (version: string) =>
       execFileSync(
         'curl',
         [
@@ -137,8 +137,8 @@ describe.runIf(hasTool('openssl'))('over TLS', () => {
         ],
         { encoding: 'utf8' },
       );
-    expect(ask('--http2')).toBe(' 2');
-    expect(ask('--http1.1')).toBe(' 1.1');
+    expect(request('--http2')).toBe(' 2');
+    expect(request('--http1.1')).toBe(' 1.1');
   });
 });
 

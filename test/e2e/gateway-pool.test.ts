@@ -60,11 +60,11 @@ const register = (ID: string, Port = 80) =>
 const listed = async (url: string) =>
   Object.keys((await fetchJson<object>(`${url}/v1/agent/services`)) ?? {});
 const catalog = async () => (await fetchJson<Instance[]>(`${gateway}/v1/catalog/service/api`)) ?? [];
-const homesOf = async (id: string) =>
+const ownersOf = async (id: string) =>
   (await catalog()).filter(({ ServiceID }) => ServiceID === id).map(({ Node }) => Node);
 const clients = () => pool.agents.filter(({ role }) => role === 'client');
 
-async function homeOf(id: string): Promise<LocalAgentProcess> {
+async function ownerOf(id: string): Promise<LocalAgentProcess> {
   for (const agent of pool.agents) if ((await listed(agent.url)).includes(id)) return agent;
   throw new Error(`no agent has ${id}`);
 }
@@ -79,13 +79,13 @@ test('services are distributed across all client agents and listed together', as
 });
 
 test('re-registering updates a service on its current agent', async () => {
-  const home = await homeOf('api-0');
+  const owner = await ownerOf('api-0');
   expect(await register('api-0', 81)).toBe(200);
   await eventually(async () => {
-    const service = await fetchJson<{ Port: number }>(`${home.url}/v1/agent/service/api-0`);
+    const service = await fetchJson<{ Port: number }>(`${owner.url}/v1/agent/service/api-0`);
     return service?.Port === 81;
   }, 'the new port');
-  expect(await homesOf('api-0')).toEqual([home.name]);
+  expect(await ownersOf('api-0')).toEqual([owner.name]);
 });
 
 test('a heartbeat reaches the agent that has the check', async () => {
@@ -104,7 +104,7 @@ test('a heartbeat reaches the agent that has the check', async () => {
 
 test('a deregistered service is gone everywhere', async () => {
   expect(await put('/v1/agent/service/deregister/api-19')).toBe(200);
-  await eventually(async () => (await homesOf('api-19')).length === 0, 'gone');
+  await eventually(async () => (await ownersOf('api-19')).length === 0, 'gone');
   expect(await listed(gateway)).not.toContain('api-19');
 });
 
@@ -125,16 +125,16 @@ test('a crashed client blocks no requests, and its services move to another agen
     );
   });
   expect(await register('api-20')).toBe(200);
-  expect((await homeOf('api-20')).name).toBe(survivor.name);
+  expect((await ownerOf('api-20')).name).toBe(survivor.name);
 
   await eventually(async () => {
-    const homes = await Promise.all(lost.map(homesOf));
-    return homes.every((nodes) => nodes.join() === survivor.name);
+    const owners = await Promise.all(lost.map(ownersOf));
+    return owners.every((nodes) => nodes.join() === survivor.name);
   }, 'everything it had to be on the survivor');
   expect(await register(moved)).toBe(200);
-  expect(await homesOf(moved)).toEqual([survivor.name]);
+  expect(await ownersOf(moved)).toEqual([survivor.name]);
   expect(await put(`/v1/agent/service/deregister/${removed}`)).toBe(200);
-  expect(await homesOf(removed)).toEqual([]);
+  expect(await ownersOf(removed)).toEqual([]);
 });
 
 test('a restarted agent rejoins the virtual agent', async () => {

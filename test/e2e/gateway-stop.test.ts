@@ -11,7 +11,7 @@ import { eventually } from '../../shared/testing/eventually.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
 
 const CONNECTIONS = 64;
-const WAITS = 16;
+const BLOCKING_QUERIES = 16;
 
 let agent: DevAgent;
 let gateway: TestGateway;
@@ -31,7 +31,7 @@ interface Reply {
   readonly headers: http.IncomingHttpHeaders;
 }
 
-function ask(connection: http.Agent, method: string, path: string, body = ''): Promise<Reply> {
+function request(connection: http.Agent, method: string, path: string, body = ''): Promise<Reply> {
   return new Promise((resolve, reject) => {
     const options = {
       method,
@@ -60,14 +60,14 @@ function ask(connection: http.Agent, method: string, path: string, body = ''): P
 
 test('graceful shutdown drops no requests', async () => {
   const errors: string[] = [];
-  const answered = { count: 0, last: 0 };
+  const responses = { count: 0, last: 0 };
   const client = async (i: number) => {
     const connection = new http.Agent({ keepAlive: true, maxSockets: 1 });
     const key = `/v1/kv/stop-${i}`;
     try {
       for (let turn = 0; ; turn++) {
         const [method, path] = turn % 2 === 0 ? ['PUT', key] : ['GET', `${key}?raw`];
-        const { status, text, headers } = await ask(
+        const { status, text, headers } = await request(
           connection,
           method,
           path,
@@ -75,9 +75,9 @@ test('graceful shutdown drops no requests', async () => {
         );
         if (status !== 200) errors.push(`${status} ${text}`);
         if (turn % 2 === 1 && text !== `${turn - 1}`) errors.push(`read ${text} after ${turn - 1}`);
-        answered.count++;
+        responses.count++;
         if (headers.connection === 'close') {
-          answered.last++;
+          responses.last++;
           return;
         }
       }
@@ -90,25 +90,25 @@ test('graceful shutdown drops no requests', async () => {
   const waiting = { count: 0 };
   const waiter = async () => {
     const connection = new http.Agent({ keepAlive: true, maxSockets: 1 });
-    const { headers } = await ask(connection, 'GET', '/v1/catalog/datacenters');
+    const { headers } = await request(connection, 'GET', '/v1/catalog/datacenters');
     expect(headers.connection).not.toBe('close');
-    const before = await ask(connection, 'GET', '/v1/kv/waited-for');
+    const before = await request(connection, 'GET', '/v1/kv/waited-for');
     const index = String(before.headers['x-consul-index']);
     waiting.count++;
-    const after = await ask(connection, 'GET', `/v1/kv/waited-for?index=${index}&wait=5m`);
+    const after = await request(connection, 'GET', `/v1/kv/waited-for?index=${index}&wait=5m`);
     expect(after).toMatchObject({ status: 200, text: before.text });
     expect(after.headers).toMatchObject({ 'x-consul-index': index, connection: 'close' });
     connection.destroy();
   };
   await fetch(`${gateway.url}/v1/kv/waited-for`, { method: 'PUT', body: 'still' });
-  const waiters = Array.from({ length: WAITS }, waiter);
+  const waiters = Array.from({ length: BLOCKING_QUERIES }, waiter);
   const clients = Array.from({ length: CONNECTIONS }, (_, i) => client(i));
-  await eventually(async () => answered.count > 1000, 'load');
-  await eventually(async () => waiting.count === WAITS, 'waits');
+  await eventually(async () => responses.count > 1000, 'load');
+  await eventually(async () => waiting.count === BLOCKING_QUERIES, 'waits');
   gateway.process.kill('SIGTERM');
   await Promise.all([...clients, ...waiters]);
   expect(errors).toEqual([]);
-  expect(answered.last).toBe(CONNECTIONS);
+  expect(responses.last).toBe(CONNECTIONS);
   await gateway.process.exited;
   expect(gateway.process.output()).toContain('gateway stopped');
   expect(gateway.process.output()).not.toContain('aborted in-flight');

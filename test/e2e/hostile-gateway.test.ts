@@ -82,29 +82,29 @@ describe('smuggling', () => {
     ['another version', `GET /v1/kv/outer HTTP/9.9\r\n${HOST}\r\n`],
     ['an unknown method', `SMUGGLE /v1/kv/outer HTTP/1.1\r\n${HOST}\r\n`],
   ])('%s is rejected and the remaining bytes are ignored', async (_, bytes) => {
-    const answer = await raw(bytes);
-    expect(statuses(answer)).toEqual([400]);
+    const response = await raw(bytes);
+    expect(statuses(response)).toEqual([400]);
     expect(await keys('smuggled')).toEqual([]);
   });
 
   test('a folded header is treated as one value or rejected', async () => {
-    const answer = await raw(
+    const response = await raw(
       put(`X-A: a\r\n Transfer-Encoding: chunked\r\nContent-Length: ${INNER.length}`, INNER) + LAST,
     );
-    expect([[200, 200], [400]]).toContainEqual(statuses(answer));
+    expect([[200, 200], [400]]).toContainEqual(statuses(response));
     expect(await keys('smuggled')).toEqual([]);
   });
 
   test('pipelined requests get responses in order', async () => {
     const first = put('Content-Length: 5', 'first');
     const second = put('Transfer-Encoding: chunked', '6;x=y\r\nsecond\r\n0\r\nTrailer: x\r\n\r\n');
-    const answer = await raw(first + second + LAST);
-    expect(statuses(answer)).toEqual([200, 200, 200]);
-    expect(answer.endsWith('second')).toBe(true);
+    const response = await raw(first + second + LAST);
+    expect(statuses(response)).toEqual([200, 200, 200]);
+    expect(response.endsWith('second')).toBe(true);
   });
 
   /** Pipelines 100 reads behind a blocking query. */
-  async function manyBehindAWait(fields: string): Promise<number[]> {
+  async function pipelineBehindBlockingQuery(fields: string): Promise<number[]> {
     const index = (await fetch(`${agent.url}/v1/kv/outer`)).headers.get('x-consul-index');
     const wait = `GET /v1/kv/outer?index=${index}&wait=300ms HTTP/1.1\r\n${HOST}${fields}\r\n`;
     const read = `GET /v1/status/leader HTTP/1.1\r\n${HOST}${fields}\r\n`;
@@ -115,7 +115,7 @@ describe('smuggling', () => {
   test.each(['', 'TE: trailers\r\n'])(
     'requests pipelined behind a blocking query complete after it (%j)',
     async (fields) => {
-      expect(await manyBehindAWait(fields)).toEqual(Array.from({ length: 101 }, () => 200));
+      expect(await pipelineBehindBlockingQuery(fields)).toEqual(Array.from({ length: 101 }, () => 200));
     },
   );
 
@@ -161,11 +161,13 @@ describe('resource limits', () => {
 
 describe('slow clients', () => {
   test('incomplete headers and bodies time out with 408', async () => {
-    const hasty = await startTestGateway(agent.url, { GATEWAY_REQUEST_TIMEOUT: '500ms' });
-    onTestFinished(() => hasty.process.stop('SIGKILL'));
+    const shortTimeoutGateway = await startTestGateway(agent.url, { GATEWAY_REQUEST_TIMEOUT: '500ms' });
+    onTestFinished(() => shortTimeoutGateway.process.stop('SIGKILL'));
     // Retry, because the gateway closes silently if even the first byte misses the timeout.
     for (const unfinished of [`GET / HTTP/1.1\r\n${HOST}X-A: `, put('Content-Length: 100', 'x')])
-      await eventuallyHolds(async () => expect(statuses(await raw(unfinished, hasty))).toEqual([408]));
+      await eventuallyHolds(async () =>
+        expect(statuses(await raw(unfinished, shortTimeoutGateway))).toEqual([408]),
+      );
   });
 
   test('response buffering is bounded for clients that stop reading', async () => {
@@ -233,8 +235,8 @@ describe('paths', () => {
   test.each(['/health/', '/metrics%00', '//metrics', '/%6detrics/../health', '/dns-query/../metrics'])(
     'GET %s does not reach a built-in endpoint',
     async (path) => {
-      const answer = await raw(`GET ${path} HTTP/1.1\r\n${HOST}Connection: close\r\n\r\n`);
-      expect(answer).not.toContain('proconsul_gateway_requests_total');
+      const response = await raw(`GET ${path} HTTP/1.1\r\n${HOST}Connection: close\r\n\r\n`);
+      expect(response).not.toContain('proconsul_gateway_requests_total');
     },
   );
 
@@ -282,8 +284,8 @@ describe('DNS over HTTPS', () => {
     ['a long name', () => fetch(`${gateway.url}/resolve?name=${'a'.repeat(3000)}`), 400],
     ['an unknown record type', () => fetch(`${gateway.url}/resolve?name=a.consul&type=NO-SUCH`), 400],
     ['another method', () => fetch(`${gateway.url}/dns-query`, { method: 'PUT', body: 'x' }), 405],
-  ])('%s', async (_, ask, status) => {
-    const response = await ask();
+  ])('%s', async (_, request, status) => {
+    const response = await request();
     await response.arrayBuffer();
     expect(response.status).toBe(status);
   });

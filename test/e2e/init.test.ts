@@ -13,11 +13,11 @@ import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { Network, serverAddress } from '../chaos/network.ts';
 import { cli, temporaryFolder } from './agent-process.ts';
-import { canCutNetworks } from './tools.ts';
+import { canUseNamespaces } from './tools.ts';
 
 const SERVERS = ['server1', 'server2', 'server3'];
 
-describe.skipIf(!canCutNetworks())('a secured cluster', () => {
+describe.skipIf(!canUseNamespaces())('a secured cluster', () => {
   const folder = temporaryFolder();
   const out = join(folder.path, 'cluster');
   const tokenOf = (name: string) => readFileSync(join(out, `${name}.token`), 'utf8').trim();
@@ -56,7 +56,7 @@ describe.skipIf(!canCutNetworks())('a secured cluster', () => {
   });
 
   /** Requests a gateway path with curl and returns the body followed by the status. */
-  function ask(path: string, token: string, ...options: string[]): Promise<string> {
+  function request(path: string, token: string, ...options: string[]): Promise<string> {
     const header = token === '' ? [] : ['-H', `X-Consul-Token: ${token}`];
     const url = `http://127.0.0.1:8500${path}`;
     const args = ['netns', 'exec', network.hub, 'curl', '-s', '-w', ' %{http_code}', ...header, ...options];
@@ -65,7 +65,7 @@ describe.skipIf(!canCutNetworks())('a secured cluster', () => {
     });
   }
   const register = (token: string) =>
-    ask(
+    request(
       '/v1/agent/service/register',
       token,
       '-X',
@@ -81,27 +81,27 @@ describe.skipIf(!canCutNetworks())('a secured cluster', () => {
   test('all agents join, and token holders register and discover services', async () => {
     const management = tokenOf('management');
     await eventually(async () => {
-      const nodes = await ask('/v1/catalog/nodes', management);
+      const nodes = await request('/v1/catalog/nodes', management);
       if ([...SERVERS, 'client1'].every((name) => nodes.includes(`"Node":"${name}"`))) return true;
       throw new Error(`${nodes}\n${processes.map((each) => each.output().slice(-1500)).join('\n\n')}`);
     }, 'all nodes');
     expect(await register(management)).toBe(' 200');
     await eventually(
-      async () => (await ask('/v1/health/service/web?passing', management)).includes('"Port":80'),
+      async () => (await request('/v1/health/service/web?passing', management)).includes('"Port":80'),
       'the service to be healthy',
     );
-    expect(await ask('/v1/catalog/service/web', tokenOf('discovery'))).toContain('"ServicePort":80');
+    expect(await request('/v1/catalog/service/web', tokenOf('discovery'))).toContain('"ServicePort":80');
   });
 
   test('anonymous requests see nothing, and the discovery token cannot write', async () => {
     for (const path of ['/v1/catalog/nodes', '/v1/catalog/service/web', '/v1/health/service/web'])
-      expect(await ask(path, '')).toBe('[] 200');
-    for (const answer of [
-      await ask('/v1/kv/a', ''),
+      expect(await request(path, '')).toBe('[] 200');
+    for (const response of [
+      await request('/v1/kv/a', ''),
       await register(''),
       await register(tokenOf('discovery')),
     ])
-      expect(answer).toMatch(/ 403$/);
+      expect(response).toMatch(/ 403$/);
   });
 
   test('agents reject plaintext and unauthenticated connections from the network', async () => {

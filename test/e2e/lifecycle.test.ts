@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
 import { fetchJson } from '../../launch/pool.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
-import { cli, startAgent, type TestAgent, temporaryFolder, untilLed } from './agent-process.ts';
+import { cli, startAgent, type TestAgent, temporaryFolder, waitForLeader } from './agent-process.ts';
 import { dig, hasTool } from './tools.ts';
 
 const folder = temporaryFolder();
@@ -51,8 +51,15 @@ describe('one server with a config directory', () => {
     }, 'web in the catalog');
     expect(web).toMatchObject({ ServicePort: 80, ServiceTags: ['rails'] });
     if (hasTool('dig')) {
-      const answer = dig('@127.0.0.1', '-p', String(server.ports.dns), '+short', 'web.service.consul', 'SRV');
-      expect(answer).toBe('1 1 80 solo.node.dc1.consul.');
+      const response = dig(
+        '@127.0.0.1',
+        '-p',
+        String(server.ports.dns),
+        '+short',
+        'web.service.consul',
+        'SRV',
+      );
+      expect(response).toBe('1 1 80 solo.node.dc1.consul.');
     }
 
     writeFileSync(
@@ -79,7 +86,7 @@ describe('one server with a config directory', () => {
 
   test("prints the banner and log lines in Consul's format", async () => {
     const server = await start('banner', '-server', '-bootstrap');
-    await untilLed(server);
+    await waitForLeader(server);
     await eventually(
       async () => server.process.output().includes('==> Consul agent running!'),
       'startup to finish',
@@ -127,7 +134,7 @@ describe('one server with a config directory', () => {
     };
     writeFileSync(file, JSON.stringify(settings));
     const server = await start('keeper', `-config-file=${file}`);
-    await untilLed(server);
+    await waitForLeader(server);
     expect(await raw(server, 'PUT', '/v1/kv/kept', 'value')).toBe('true');
     const before = await raw(server, 'GET', '/v1/kv/kept');
     server.process.kill('SIGTERM');
@@ -135,7 +142,7 @@ describe('one server with a config directory', () => {
     expect(server.process.output()).toContain('Graceful shutdown disabled. Exiting');
 
     server.start();
-    await untilLed(server);
+    await waitForLeader(server);
     expect(await raw(server, 'GET', '/v1/kv/kept')).toBe(before);
     const written = readFileSync(join(logs, 'consul.log'), 'utf8');
     expect(written).toMatch(/^\d{4}-.* \[INFO\] {2}agent: /);
@@ -145,9 +152,9 @@ describe('one server with a config directory', () => {
 
 test('leave returns only after releasing the ports and data directory, allowing an immediate restart', async () => {
   const server = await start('again', '-server', '-bootstrap');
-  await untilLed(server);
+  await waitForLeader(server);
   const client = await start('again-too', `-retry-join=127.0.0.1:${server.ports.serfLan}`);
-  await untilLed(client);
+  await waitForLeader(client);
   const before = await nodeId(client);
   for (const agent of [client, server]) {
     const { process } = agent;
@@ -163,7 +170,7 @@ test('leave returns only after releasing the ports and data directory, allowing 
 describe('manual bootstrapping', () => {
   test('a bootstrap server adds joining servers and restarts without -bootstrap, and the cluster survives a leader crash', async () => {
     const first = await start('web', '-server', '-bootstrap');
-    await untilLed(first);
+    await waitForLeader(first);
     const others = [await start('web1', '-server'), await start('web2', '-server')];
     for (const other of others) {
       await eventually(() => fetchJson<unknown>(`${other.url}/v1/agent/self`), `${other.name} to listen`);
@@ -184,7 +191,7 @@ describe('manual bootstrapping', () => {
     first.start(['-server']);
     await eventually(() => fetchJson<unknown>(`${first.url}/v1/agent/self`), 'web to be back');
     await cli(first, 'join', `127.0.0.1:${others[0]?.ports.serfLan}`);
-    await untilLed(first);
+    await waitForLeader(first);
     await eventuallyHolds(async () =>
       expect(await members(first)).toEqual({ web: 'alive', web1: 'alive', web2: 'alive' }),
     );
@@ -193,9 +200,9 @@ describe('manual bootstrapping', () => {
 
     const leader = await raw(first, 'GET', '/v1/status/leader');
     const dying = [first, ...others].find((agent) => leader.includes(`:${agent.ports.server}"`));
-    const staying = [first, ...others].filter((agent) => agent !== dying);
+    const remaining = [first, ...others].filter((agent) => agent !== dying);
     await dying?.process.stop('SIGKILL');
-    const [survivor] = staying;
+    const [survivor] = remaining;
     if (survivor === undefined) throw new Error('no survivor');
     await eventually(async () => {
       const now = await raw(survivor, 'GET', '/v1/status/leader');
@@ -220,9 +227,9 @@ describe('manual bootstrapping', () => {
       await eventually(() => fetchJson<unknown>(`${other.url}/v1/agent/self`), `${other.name} to listen`);
       await cli(other, 'join', `127.0.0.1:${s1.ports.serfLan}`);
     }
-    await untilLed(s1);
+    await waitForLeader(s1);
     const client = await start('c1', `-retry-join=127.0.0.1:${s1.ports.serfLan}`);
-    await untilLed(client);
+    await waitForLeader(client);
     expect(await raw(client, 'PUT', '/v1/kv/a', '1')).toBe('true');
     client.process.kill('SIGTERM');
     expect(await client.process.exited).toEqual({ code: 0, signal: null });
@@ -231,8 +238,8 @@ describe('manual bootstrapping', () => {
     for (const server of servers) server.process.kill('SIGKILL');
     await Promise.all(servers.map((server) => server.process.exited));
     for (const server of servers) server.start();
-    await untilLed(s1);
-    await untilLed(s2);
+    await waitForLeader(s1);
+    await waitForLeader(s2);
     expect(await raw(s2, 'GET', '/v1/kv/a?raw')).toBe('1');
 
     const { id } = await nodeId(s1);
@@ -241,7 +248,7 @@ describe('manual bootstrapping', () => {
     const peers = [{ id, address: `127.0.0.1:${s1.ports.server}`, non_voter: false }];
     writeFileSync(join(s1.dataDir, 'raft', 'peers.json'), JSON.stringify(peers));
     s1.start();
-    await untilLed(s1);
+    await waitForLeader(s1);
     expect(await raw(s1, 'GET', '/v1/kv/a?raw')).toBe('1');
     expect(s1.process.output()).toContain('found peers.json file, recovering Raft configuration...');
   });

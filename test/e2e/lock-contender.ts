@@ -46,7 +46,7 @@ interface Reply {
 
 /** Session renewal interval. */
 export const RENEWAL_MS = 3000;
-const INSIDE_MS = 15;
+const HOLD_MS = 15;
 
 export function writeLog(file: string, line: LogLine): void {
   appendFileSync(file, `${JSON.stringify(line)}\n`);
@@ -102,7 +102,7 @@ class Contender {
       const { LockIndex: lockIndex, ModifyIndex: modifyIndex } = entry;
       writeLog(this.#log, { what: 'fence', session, lockIndex, modifyIndex });
     }
-    await new Promise((resolve) => setTimeout(resolve, INSIDE_MS));
+    await new Promise((resolve) => setTimeout(resolve, HOLD_MS));
     writeLog(this.#log, { what: 'leave', client: this.#client, session });
     const released = await this.#send('PUT', `/v1/kv/${LOCK_KEY}?release=${session}`, 'free');
     if (released.status === 200 && released.text === 'true') return true;

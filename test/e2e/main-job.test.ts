@@ -111,8 +111,8 @@ describe('a registration through the gateway', () => {
   test.runIf(hasTool('dig'))('resolves with dig on every agent and with DoH on the gateway', async () => {
     const name = `${SERVICE}.service.consul`;
     for (const agent of pool.agents) {
-      const answer = dig('@127.0.0.1', '-p', String(agent.ports.dns), '+short', name, 'SRV');
-      expect(answer).toBe(`1 10 ${exporterPort} 7f000001.addr.dc1.consul.`);
+      const response = dig('@127.0.0.1', '-p', String(agent.ports.dns), '+short', name, 'SRV');
+      expect(response).toBe(`1 10 ${exporterPort} 7f000001.addr.dc1.consul.`);
     }
     const port = String(pool.gateway?.port);
     const overHttp = () => dig('@127.0.0.1', '-p', port, '+http-plain=/dns-query', '+short', name, 'SRV');

@@ -27,8 +27,8 @@ describe('two of three servers are permanently lost', () => {
     group = createServerGroup();
     [survivor, ...others] = await startThree(group);
     await ledger.write(survivor, 20);
-    await untilAllHold(ledger, survivor);
-    await Promise.all(others.map((server) => server.die()));
+    await waitForReplication(ledger, survivor);
+    await Promise.all(others.map((server) => server.crash()));
   });
   afterAll(() => group?.close());
 
@@ -53,7 +53,7 @@ describe('two of three servers are permanently lost', () => {
   });
 
   test('a dry run prints the plan and changes nothing', async () => {
-    await survivor.die();
+    await survivor.crash();
     const check = await survivor.cli('operator', 'storage', 'check', `-data-dir=${survivor.dataDir}`);
     expect(check.code).toBeLessThanOrEqual(1);
     const dry = await survivor.cli(
@@ -98,7 +98,7 @@ describe('two of three servers are permanently lost', () => {
 
   test('two of three servers recover with the same peers.json', async () => {
     const [four, lost] = others as [GroupServer, GroupServer];
-    await Promise.all([survivor, four, lost].map((server) => server.die()));
+    await Promise.all([survivor, four, lost].map((server) => server.crash()));
     const rows = [survivor, four].map((server) => ({
       id: readFileSync(join(server.dataDir, 'node-id'), 'utf8'),
       address: server.rpcAddress,
@@ -113,7 +113,7 @@ describe('two of three servers are permanently lost', () => {
 });
 
 /** Waits for replication to `server`, because an acknowledged write may be on only two of three servers. */
-async function untilAllHold(ledger: Ledger, server: GroupServer): Promise<void> {
+async function waitForReplication(ledger: Ledger, server: GroupServer): Promise<void> {
   await eventually(
     async () => (await ledger.missing(server, 'stale')).length === 0,
     'replication to the survivor',

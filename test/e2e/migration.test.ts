@@ -144,11 +144,11 @@ describe.runIf(consul !== undefined)('a Consul cluster with two machines', () =>
     (await fetchJson<HealthEntry[]>(`${url}/v1/health/service/web?passing`)) ?? [];
 
   /** Starts two closed-loop clients: one increments a key and one looks up instances. */
-  function useOnAndOn() {
+  function startLoad() {
     const failures: string[] = [];
     let count = 0;
     let isOver = false;
-    const ask = async (url: string, body?: string) => {
+    const request = async (url: string, body?: string) => {
       try {
         const response = await fetch(url, body === undefined ? {} : { method: 'PUT', body });
         const text = await response.text();
@@ -162,14 +162,14 @@ describe.runIf(consul !== undefined)('a Consul cluster with two machines', () =>
     const counting = (async () => {
       while (!isOver) {
         const at = gateway;
-        await ask(`${at}/v1/kv/count`, String(++count));
-        const found = await ask(`${at}/v1/kv/count?raw`);
+        await request(`${at}/v1/kv/count`, String(++count));
+        const found = await request(`${at}/v1/kv/count?raw`);
         if (found !== String(count)) failures.push(`wrote ${count}, read ${found}`);
       }
     })();
     const looking = (async () => {
       while (!isOver) {
-        const found = await ask(`${gateway}/v1/health/service/web?passing`);
+        const found = await request(`${gateway}/v1/health/service/web?passing`);
         if (!found.includes('"Service":"web"')) failures.push(`no instance found: ${found}`);
       }
     })();
@@ -185,7 +185,7 @@ describe.runIf(consul !== undefined)('a Consul cluster with two machines', () =>
   test('migrates without client errors', async () => {
     const nodes = 'http://10.0.0.1:8500,http://10.0.0.2:8500,http://10.0.0.3:8500';
     gateway = await startGateway(gatewayForOld, { [nodes]: urlOf('old') });
-    const use = useOnAndOn();
+    const use = startLoad();
 
     expect(await shell(look)).toMatchObject({
       code: 0,

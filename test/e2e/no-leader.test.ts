@@ -28,7 +28,7 @@ afterAll(async () => {
   folder.remove();
 });
 
-async function ask(url: string, method: string, path: string, body?: string) {
+async function request(url: string, method: string, path: string, body?: string) {
   const response = await fetch(`${url}${path}`, { method, ...(body === undefined ? {} : { body }) });
   return { status: response.status, text: await response.text(), headers: response.headers };
 }
@@ -39,27 +39,27 @@ test.each(['server1', 'client1'])('at %s', async (name) => {
   if (running === 4) {
     for (const agent of pool.agents) {
       for (const mode of ['', '&stale', '&consistent']) {
-        await ask(url, 'PUT', '/v1/kv/kept', 'value');
+        await request(url, 'PUT', '/v1/kv/kept', 'value');
         const read = eventually(async () => {
-          const { text } = await ask(agent.url, 'GET', `/v1/kv/kept?raw${mode}`);
+          const { text } = await request(agent.url, 'GET', `/v1/kv/kept?raw${mode}`);
           return text === 'value';
         }, `${agent.name}${mode}`);
         expect(await read).toBe(true);
       }
     }
     await Promise.all([pool.agents[1]?.process.stop('SIGKILL'), pool.agents[2]?.process.stop('SIGKILL')]);
-    await eventually(async () => (await ask(url, 'GET', '/v1/status/leader')).text === '""', 'no leader');
+    await eventually(async () => (await request(url, 'GET', '/v1/status/leader')).text === '""', 'no leader');
   }
   const refusal = { status: 500, text: 'No cluster leader' };
-  expect(await ask(url, 'GET', '/v1/kv/kept')).toMatchObject(refusal);
-  expect(await ask(url, 'GET', '/v1/kv/kept?consistent')).toMatchObject(refusal);
-  expect(await ask(url, 'PUT', '/v1/kv/kept', 'other')).toMatchObject(refusal);
-  const stale = await ask(url, 'GET', '/v1/kv/kept?raw&stale');
+  expect(await request(url, 'GET', '/v1/kv/kept')).toMatchObject(refusal);
+  expect(await request(url, 'GET', '/v1/kv/kept?consistent')).toMatchObject(refusal);
+  expect(await request(url, 'PUT', '/v1/kv/kept', 'other')).toMatchObject(refusal);
+  const stale = await request(url, 'GET', '/v1/kv/kept?raw&stale');
   expect(stale).toMatchObject({ status: 200, text: 'value' });
   expect(stale.headers.get('x-consul-knownleader')).toBe('false');
   // Agent-local endpoints keep working.
-  expect(await ask(url, 'PUT', '/v1/agent/service/register', '{"Name": "local"}')).toMatchObject({
+  expect(await request(url, 'PUT', '/v1/agent/service/register', '{"Name": "local"}')).toMatchObject({
     status: 200,
   });
-  expect((await ask(url, 'GET', '/v1/agent/services')).text).toContain('"local"');
+  expect((await request(url, 'GET', '/v1/agent/services')).text).toContain('"local"');
 });

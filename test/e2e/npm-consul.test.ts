@@ -338,11 +338,11 @@ describe('events and queries', () => {
     const fired = await consul.event.fire('deploy', 'build 42');
     expect(fired).toMatchObject({ Name: 'deploy', Payload: 'build 42', Version: 1 });
     expect(fired.ID).toMatch(UUID);
-    const heard = await eventually(async () => {
+    const received = await eventually(async () => {
       const list = await consul.event.list('deploy');
       return list.length > 0 ? list : undefined;
     }, 'the event');
-    expect(heard).toMatchObject([{ ID: fired.ID, Payload: 'build 42' }]);
+    expect(received).toMatchObject([{ ID: fired.ID, Payload: 'build 42' }]);
     expect(await consul.event.list('other')).toEqual([]);
   });
 
@@ -357,8 +357,8 @@ describe('events and queries', () => {
     expect(await consul.query.get(ID)).toMatchObject({ Name: 'find-cache', DNS: { TTL: '10s' } });
     expect(await consul.query.list()).toMatchObject([{ ID }]);
     const found = await eventually(async () => {
-      const answer = await consul.query.execute('find-cache');
-      return answer.Nodes.length === 1 ? answer : undefined;
+      const response = await consul.query.execute('find-cache');
+      return response.Nodes.length === 1 ? response : undefined;
     }, 'cache to be found');
     expect(found).toMatchObject({ Service: 'cache', Datacenter: 'dc1', DNS: { TTL: '10s' } });
     expect(found.Nodes[0].Service).toMatchObject({ Port: 6379, Tags: ['hot'] });

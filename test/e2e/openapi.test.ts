@@ -52,11 +52,11 @@ beforeAll(async () => {
   const bootstrap = { method: 'PUT', body: JSON.stringify({ BootstrapSecret: SECRET }) };
   first = await (await fetch(`${agent.url}/v1/acl/bootstrap`, bootstrap)).json();
   // The CA is initialized shortly after startup.
-  const authority = async () =>
+  const caStatus = async () =>
     (await fetch(`${agent.url}/v1/connect/ca/configuration`, { headers }))
       .json()
       .then((found) => found !== null);
-  await eventually(authority, 'the certificate authority');
+  await eventually(caStatus, 'the certificate authority');
   const web = {
     ID: 'web-1',
     Name: 'web',
@@ -91,7 +91,7 @@ beforeAll(async () => {
   await put('/v1/event/fire/deploy', 'payload');
   await put('/v1/config', { Kind: 'service-defaults', Name: 'web', Protocol: 'http' });
   Object.assign(samples, { session, 'query/id': id });
-  await closeDoors();
+  await createAclObjects();
   await eventually(async () => {
     const response = await fetch(`${agent.url}/v1/catalog/service/web`);
     return ((await response.json()) as unknown[]).length === 2;
@@ -103,7 +103,7 @@ beforeAll(async () => {
   }, 'metrics of a whole interval, and a coordinate');
 });
 /** Creates one ACL object of each kind. */
-async function closeDoors(): Promise<void> {
+async function createAclObjects(): Promise<void> {
   const create = async (path: string, body: object) => (await put(path, body)) as Record<string, string>;
   const ids = {
     ServiceIdentities: [{ ServiceName: 'web' }],
@@ -143,11 +143,11 @@ afterAll(async () => {
 });
 
 /** Skipped endpoints: streams and those that need a service mesh or extra settings. */
-const NOT_HERE = /\/stream$|^\/debug|\/discovery-chain\//;
+const SKIPPED_PATHS = /\/stream$|^\/debug|\/discovery-chain\//;
 
 const READS = Object.values(OPERATIONS).filter(
   ({ method, path, response }) =>
-    method === 'GET' && response !== undefined && !('bytes' in response) && !NOT_HERE.test(path),
+    method === 'GET' && response !== undefined && !('bytes' in response) && !SKIPPED_PATHS.test(path),
 );
 
 const collection = new SchemaCollection();
@@ -188,13 +188,13 @@ describe('the OpenAPI document', () => {
 
   test.each(['agent', 'gateway'] as const)('matches every read response of the %s', async (which) => {
     const base = which === 'agent' ? agent.url : gateway.url;
-    const found: SchemaCheck = { faults: [], met: new Set() };
+    const found: SchemaCheck = { errors: [], covered: new Set() };
     for (const operation of READS) await checkRead(operation, base, found);
-    expect(found.faults).toEqual([]);
+    expect(found.errors).toEqual([]);
   });
 
   test('matches write responses, covering every response schema', async () => {
-    const found: SchemaCheck = { faults: [], met: new Set() };
+    const found: SchemaCheck = { errors: [], covered: new Set() };
     for (const operation of READS) await checkRead(operation, gateway.url, found);
     const check = (value: unknown, name: string) =>
       checkSchema(value, { $ref: `#/components/schemas/${name}` }, SCHEMAS, found, name);
@@ -211,19 +211,19 @@ describe('the OpenAPI document', () => {
     check(first, 'BootstrapToken');
     const questions = [{ Resource: 'key', Access: 'write', Segment: 'a' }];
     const [may] = (await put('/v1/internal/acl/authorize', questions, 'POST')) as unknown[];
-    const [why] = (await put('/v1/internal/acl/explain', questions, 'POST')) as unknown[];
+    const [reason] = (await put('/v1/internal/acl/explain', questions, 'POST')) as unknown[];
     check(may, 'AuthorizationAnswer');
-    check(why, 'AuthorizationExplanation');
-    expect(found.faults).toEqual([]);
-    const unmet = Object.keys(SCHEMAS).filter((name) => !found.met.has(name));
+    check(reason, 'AuthorizationExplanation');
+    expect(found.errors).toEqual([]);
+    const unmet = Object.keys(SCHEMAS).filter((name) => !found.covered.has(name));
     expect(unmet).toEqual([]);
   });
 
   test('the validator reports mismatches', () => {
-    const found: SchemaCheck = { faults: [], met: new Set() };
+    const found: SchemaCheck = { errors: [], covered: new Set() };
     const node = { Node: 1, Extra: true, TaggedAddresses: null, Meta: { a: 'b' } };
     checkSchema([node], { type: 'array', items: { $ref: '#/components/schemas/Node' } }, SCHEMAS, found);
-    expect(found.faults).toEqual([
+    expect(found.errors).toEqual([
       '$[0].ID is missing',
       '$[0].Address is missing',
       '$[0].Datacenter is missing',

@@ -14,7 +14,7 @@ import { eventually } from '../../shared/testing/eventually.ts';
 import { Network, serverAddress } from '../chaos/network.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { documentedCommands } from './documented-commands.ts';
-import { canCutNetworks, DEBIAN_MIRRORS, hasTool } from './tools.ts';
+import { canUseNamespaces, DEBIAN_MIRRORS, hasTool } from './tools.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const PACKAGES = join(ROOT, 'dist/packages');
@@ -32,14 +32,16 @@ const CLIENT = 4;
 const GATEWAY = 5;
 const address = (machine: number) => serverAddress(machine - 1);
 /** Substitutes the test's addresses. */
-const here = (text: string) =>
+const localize = (text: string) =>
   text
     .replaceAll(/\b10\.0\.0\.(\d)/g, (_, n: string) => address(Number(n)))
     .replaceAll('10.0.0.$n', address(0).replace(/0$/, '$n'));
 
-const [init = '', toServers = '', firstLook = ''] = documentedCommands('operations.md', 'Day one').map(here);
-const [cron = '', rehearsal = ''] = documentedCommands('backups.md').map(here);
-const [install = '', restarts = ''] = documentedCommands('upgrading.md', 'Rolling upgrade').map(here);
+const [init = '', toServers = '', verifyCommands = ''] = documentedCommands('operations.md', 'Day one').map(
+  localize,
+);
+const [cron = '', rehearsal = ''] = documentedCommands('backups.md').map(localize);
+const [install = '', restarts = ''] = documentedCommands('upgrading.md', 'Rolling upgrade').map(localize);
 const [, backup = ''] = /^[\d*/ ]+ root (.*)$/m.exec(cron) ?? [];
 const forClient = (text: string) => text.replace('1 2 3', `${CLIENT}`).replaceAll('server$n', 'client');
 const forGateway = (text: string) =>
@@ -54,14 +56,14 @@ const STEPS = `
 exec 3>&1 >/share/log 2>&1
 set -ex
 say() { echo "$*" >&3; }
-for n in 1 2 3 ${CLIENT} ${GATEWAY}; do until ssh ${here('root@10.0.0.$n')} true; do sleep 1; done; done
+for n in 1 2 3 ${CLIENT} ${GATEWAY}; do until ssh ${localize('root@10.0.0.$n')} true; do sleep 1; done; done
 systemctl start proconsul proconsul-gateway
 say "without a configuration: $(systemctl is-active proconsul proconsul-gateway | xargs)"
 
 ${init}
 ${toServers}
 ${forClient(toServers)}
-until (${firstLook}); do sleep 1; done
+until (${verifyCommands}); do sleep 1; done
 . /etc/proconsul/env
 say "servers: $(proconsul operator raft list-peers | grep -c true)"
 
@@ -151,7 +153,7 @@ const canInstall =
   hasTool('mmdebstrap') &&
   hasTool('systemd-nspawn') &&
   hasTool('ssh-keygen') &&
-  canCutNetworks();
+  canUseNamespaces();
 
 test.skipIf(!canInstall)(
   'a cluster on clean Debian systems is installed, backed up, restored and upgraded',

@@ -23,7 +23,7 @@ interface CountingProxy {
   /** In-flight blocking queries, by path. */
   waits(): ReadonlyMap<string, number>;
   /** Peak number of concurrent blocking queries for any one path. */
-  mostAtOnce(): number;
+  peakConcurrency(): number;
   requests(): number;
   close(): void;
 }
@@ -63,7 +63,7 @@ async function startCountingProxy(target: string): Promise<CountingProxy> {
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     waits: () => new Map([...waiting].filter(([, count]) => count > 0)),
-    mostAtOnce: () => most,
+    peakConcurrency: () => most,
     requests: () => requests,
     close: () => {
       server.closeAllConnections();
@@ -194,7 +194,7 @@ describe.runIf(withConsul !== undefined)('consul_sd_configs', () => {
       expect(waits.get('/v1/catalog/services')).toBe(1);
       expect([...waits.values()].every((count) => count === 1)).toBe(true);
       // A blocking query may briefly overlap with its successor.
-      expect(proxy.mostAtOnce()).toBeLessThanOrEqual(2);
+      expect(proxy.peakConcurrency()).toBeLessThanOrEqual(2);
     });
     await eventually(async () => proxy.waits().size === 0, 'all blocking queries to end');
   });

@@ -47,8 +47,9 @@ export function startPrometheusWith(program: string, config: string, port: numbe
   const exited = new Promise((resolve) => child.once('exit', resolve));
   return {
     async targets() {
-      type Answer = { data: { activeTargets: Target[] } };
-      return (await fetchJson<Answer>(`http://127.0.0.1:${port}/api/v1/targets`))?.data.activeTargets;
+      type TargetsResponse = { data: { activeTargets: Target[] } };
+      return (await fetchJson<TargetsResponse>(`http://127.0.0.1:${port}/api/v1/targets`))?.data
+        .activeTargets;
     },
     async discovered() {
       const text = await fetchText(`http://127.0.0.1:${port}/metrics`);

@@ -52,8 +52,8 @@ describe.skipIf(python === undefined)('python3-consul', () => {
 
 function run(program: string, args: string[]): Promise<{ steps: string[]; errors: string }> {
   // These variables would override the client's arguments.
-  const kept = Object.entries(process.env).filter(([name]) => !/^CONSUL_|_proxy$/i.test(name));
-  const options = { env: Object.fromEntries(kept), timeout: 80_000 };
+  const inherited = Object.entries(process.env).filter(([name]) => !/^CONSUL_|_proxy$/i.test(name));
+  const options = { env: Object.fromEntries(inherited), timeout: 80_000 };
   return new Promise((resolve) => {
     execFile(program, args, options, (error, stdout, stderr) => {
       const errors = error === null ? '' : `${error.message}\n${stderr}`;

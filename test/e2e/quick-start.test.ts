@@ -8,11 +8,11 @@ import { startProcess } from '../../launch/process.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { Network } from '../chaos/network.ts';
 import { temporaryFolder } from './agent-process.ts';
-import { canCutNetworks } from './tools.ts';
+import { canUseNamespaces } from './tools.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 
-describe.skipIf(!canCutNetworks())('in a private network namespace', () => {
+describe.skipIf(!canUseNamespaces())('in a private network namespace', () => {
   const folder = temporaryFolder();
   let network: Network;
   beforeAll(() => {

@@ -26,7 +26,7 @@ describe('one of three servers is permanently lost', () => {
     await ledger.write(one, 20);
     const set = await one.cli('operator', 'autopilot', 'set-config', '-min-quorum=3');
     expect(set).toMatchObject({ code: 0, stdout: 'Configuration updated!\n' });
-    await lost.die();
+    await lost.crash();
     // A replacement with the same name starts immediately and must wait for the name to be released.
     successor = await group.place({ name: lost.name, address: '127.0.0.21', disk: 'disk3-new' });
     successor.start(joinFlags([one, two], successor));
@@ -57,7 +57,7 @@ describe('one of three servers is permanently lost', () => {
   });
 
   test('a server with a new name and address replaces a second lost server', async () => {
-    await two.die();
+    await two.crash();
     const other = await group.place({ name: 's4', address: '127.0.0.22', disk: 'disk4' });
     other.start(joinFlags([one, successor], other));
 

@@ -44,7 +44,7 @@ describe('restarting all three servers', () => {
     const stop = ledger.keepWriting(await leaderOf(servers));
     const before = ledger.size;
     await eventually(async () => ledger.size > before + 20, 'some writes');
-    await Promise.all(servers.map((server) => server.die()));
+    await Promise.all(servers.map((server) => server.crash()));
     await stop();
 
     startAll(servers);
@@ -54,7 +54,7 @@ describe('restarting all three servers', () => {
   });
 
   test('servers keep their identity and data at new addresses', async () => {
-    await Promise.all(servers.map((server) => server.die()));
+    await Promise.all(servers.map((server) => server.crash()));
     for (const [i, server] of servers.entries()) await server.moveTo(`127.0.0.${11 + i}`);
 
     startAll(servers);
@@ -64,7 +64,7 @@ describe('restarting all three servers', () => {
   });
 
   test('servers keep their identity and data after swapping addresses', async () => {
-    await Promise.all(servers.map((server) => server.die()));
+    await Promise.all(servers.map((server) => server.crash()));
     const places = servers.map(({ address, ports }) => ({ address, ports }));
     for (const [i, server] of servers.entries()) Object.assign(server, places[(i + 1) % 3]);
 
@@ -76,7 +76,7 @@ describe('restarting all three servers', () => {
 
   test('a server reports the location of log corruption, and rejoins empty under its old name and address', async () => {
     const victim = servers[2];
-    await victim.die();
+    await victim.crash();
     const log = join(victim.dataDir, 'raft', 'log-0000000000000001.wal');
     const bytes = readFileSync(log);
     bytes[200] = (bytes[200] ?? 0) ^ 1;

@@ -19,24 +19,24 @@ import { eventually } from '../../shared/testing/eventually.ts';
 import { Network, serverAddress } from '../chaos/network.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { documentedCommands } from './documented-commands.ts';
-import { canCutNetworks, findPrometheus } from './tools.ts';
+import { canUseNamespaces, findPrometheus } from './tools.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const SERVERS = ['server1', 'server2', 'server3'];
 const prometheus = findPrometheus();
 
 // The second block needs systemd and is covered by packages.test.ts.
-const [init = '', , firstLook = ''] = documentedCommands('operations.md', 'Day one');
+const [init = '', , verifyCommands = ''] = documentedCommands('operations.md', 'Day one');
 const [monitoring = ''] = documentedCommands('monitoring.md', 'Alerts and dashboard');
 
-describe.runIf(canCutNetworks() && prometheus !== undefined)('the runbook', () => {
+describe.runIf(canUseNamespaces() && prometheus !== undefined)('the runbook', () => {
   const folder = temporaryFolder();
   const out = join(folder.path, 'etc');
   const processes: LocalProcess[] = [];
   let network: Network;
 
   /** Substitutes the test's addresses and directories. */
-  const here = (text: string) =>
+  const localize = (text: string) =>
     text
       .replaceAll(/\b10\.0\.0\.(\d)/g, (_, n: string) => serverAddress(Number(n) - 1))
       .replaceAll('/etc/proconsul', out)
@@ -46,7 +46,7 @@ describe.runIf(canCutNetworks() && prometheus !== undefined)('the runbook', () =
   /** Runs commands on the operator's machine. */
   function shell(commands: string): Promise<{ readonly code: number; readonly output: string }> {
     const { promise, resolve } = Promise.withResolvers<{ code: number; output: string }>();
-    const args = ['netns', 'exec', network.hub, 'sh', '-ec', here(commands)];
+    const args = ['netns', 'exec', network.hub, 'sh', '-ec', localize(commands)];
     execFile('ip', args, { cwd: folder.path, env: env() }, (error, stdout, stderr) =>
       resolve({ code: error === null ? 0 : Number(error.code), output: stdout + stderr }),
     );
@@ -108,7 +108,7 @@ describe.runIf(canCutNetworks() && prometheus !== undefined)('the runbook', () =
 
   test('initial setup yields three servers and no doctor findings', async () => {
     const looked = await eventually(async () => {
-      const { output } = await shell(firstLook);
+      const { output } = await shell(verifyCommands);
       return (output.match(/ (?:leader|follower) +true /g)?.length === 3 && output) || undefined;
     }, 'three voters');
     for (const name of SERVERS) expect(looked).toContain(name);
@@ -119,19 +119,19 @@ describe.runIf(canCutNetworks() && prometheus !== undefined)('the runbook', () =
     mkdirSync(join(folder.path, 'monitoring'));
     copyFileSync(join(ROOT, 'monitoring/alerts.yml'), join(folder.path, 'monitoring/alerts.yml'));
     const config = readFileSync(join(ROOT, 'monitoring/prometheus.yml'), 'utf8');
-    writeFileSync(join(folder.path, 'monitoring/prometheus.yml'), here(config).replace('15s', '1s'));
+    writeFileSync(join(folder.path, 'monitoring/prometheus.yml'), localize(config).replace('15s', '1s'));
     processes.push(
       startProcess({
         name: 'prometheus',
         program: 'ip',
-        args: ['netns', 'exec', network.hub, 'sh', '-ec', `cd ${folder.path}\n${here(monitoring)}`],
+        args: ['netns', 'exec', network.hub, 'sh', '-ec', `cd ${folder.path}\n${localize(monitoring)}`],
         env: { PATH: env().PATH },
       }),
     );
     // The shell creates the file before the token is written.
     const token = join(out, 'monitoring.token');
     await eventually(() => existsSync(token) && statSync(token).size > 0, 'the token');
-    const ask = async <T>(path: string, ...args: string[]): Promise<T | undefined> => {
+    const request = async <T>(path: string, ...args: string[]): Promise<T | undefined> => {
       const { promise, resolve } = Promise.withResolvers<string>();
       const url = `http://127.0.0.1:9090/api/v1/${path}`;
       execFile('ip', ['netns', 'exec', network.hub, 'curl', '-sG', ...args, url], (_, text) => resolve(text));
@@ -149,9 +149,9 @@ describe.runIf(canCutNetworks() && prometheus !== undefined)('the runbook', () =
       for (const i of [0, 1])
         await shell(`curl -sk -X PUT -d no https://${serverAddress(i)}:8501/v1/kv/forbidden`);
       const known = [
-        ...((await ask<string[]>('label/__name__/values')) ?? []),
+        ...((await request<string[]>('label/__name__/values')) ?? []),
         // Metric families without samples.
-        ...Object.keys((await ask<object>('metadata')) ?? {}),
+        ...Object.keys((await request<object>('metadata')) ?? {}),
       ];
       const missing = [...named].filter((name) => !known.includes(name));
       if (missing.length > 0) throw new Error(`not there: ${missing.join(', ')}`);
@@ -163,7 +163,7 @@ describe.runIf(canCutNetworks() && prometheus !== undefined)('the runbook', () =
     );
     expect(expressions.length).toBeGreaterThan(20);
     for (const expression of expressions)
-      expect(await ask('query', '--data-urlencode', `query=${expression}`), expression).toMatchObject({
+      expect(await request('query', '--data-urlencode', `query=${expression}`), expression).toMatchObject({
         resultType: 'vector',
       });
   });

@@ -4,9 +4,9 @@ import type { JsonSchema, JsonType } from '../../shared/model/api/json-schema.ts
 
 export interface SchemaCheck {
   /** The path and description of each mismatch. */
-  readonly faults: string[];
+  readonly errors: string[];
   /** Names of the schemas exercised so far. */
-  readonly met: Set<string>;
+  readonly covered: Set<string>;
 }
 
 const PREFIX = '#/components/schemas/';
@@ -23,7 +23,7 @@ export function checkSchema(
     const name = schema.$ref.slice(PREFIX.length);
     const target = schemas[name];
     if (target === undefined) throw new Error(`no schema ${name}`);
-    found.met.add(name);
+    found.covered.add(name);
     checkSchema(value, target, schemas, found, at);
     return;
   }
@@ -32,11 +32,11 @@ export function checkSchema(
     return;
   }
   if (schema.type !== undefined && !hasType(value, [schema.type].flat())) {
-    found.faults.push(`${at} is ${JSON.stringify(value)}, not ${[schema.type].flat().join(' or ')}`);
+    found.errors.push(`${at} is ${JSON.stringify(value)}, not ${[schema.type].flat().join(' or ')}`);
     return;
   }
   if (schema.enum !== undefined && !schema.enum.includes(String(value)))
-    found.faults.push(`${at} is ${JSON.stringify(value)}, not one of ${schema.enum}`);
+    found.errors.push(`${at} is ${JSON.stringify(value)}, not one of ${schema.enum}`);
   const { items } = schema;
   if (Array.isArray(value) && items !== undefined)
     value.forEach((each, i) => void checkSchema(each, items, schemas, found, `${at}[${i}]`));
@@ -51,13 +51,13 @@ function checkAnyOf(
   at: string,
 ): void {
   const tries = choices.map((choice) => {
-    const one: SchemaCheck = { faults: [], met: new Set() };
+    const one: SchemaCheck = { errors: [], covered: new Set() };
     checkSchema(value, choice, schemas, one, at);
     return one;
   });
-  const fitting = tries.find(({ faults }) => faults.length === 0);
-  if (fitting === undefined) found.faults.push(...tries.flatMap(({ faults }) => faults));
-  for (const name of fitting?.met ?? []) found.met.add(name);
+  const matching = tries.find(({ errors }) => errors.length === 0);
+  if (matching === undefined) found.errors.push(...tries.flatMap(({ errors }) => errors));
+  for (const name of matching?.covered ?? []) found.covered.add(name);
 }
 
 function checkObject(
@@ -68,11 +68,11 @@ function checkObject(
   at: string,
 ): void {
   for (const name of required ?? [])
-    if (!Object.hasOwn(value, name)) found.faults.push(`${at}.${name} is missing`);
+    if (!Object.hasOwn(value, name)) found.errors.push(`${at}.${name} is missing`);
   if (properties === undefined && additionalProperties === undefined) return;
   for (const [name, each] of Object.entries(value)) {
     const schema = properties?.[name] ?? additionalProperties;
-    if (schema === undefined) found.faults.push(`${at}.${name} is not described`);
+    if (schema === undefined) found.errors.push(`${at}.${name} is not described`);
     else checkSchema(each, schema, schemas, found, `${at}.${name}`);
   }
 }

@@ -68,7 +68,7 @@ function leaks(text: string): string[] {
 }
 
 /** Sends the token in every supported location, including a percent-encoded query key. */
-async function askEverywhere(path: string): Promise<void> {
+async function sendTokenVariants(path: string): Promise<void> {
   const join = path.includes('?') ? '&' : '?';
   const bearer = { Authorization: `Bearer ${CANARY}` };
   for (const [target, headers] of [
@@ -84,9 +84,9 @@ test('tokens never leak', async () => {
   await fetch(`${gateway.url}/v1/kv/a?token=${CANARY}`, { method: 'PUT', body: 'v' });
   await fetch(`${gateway.url}/v1/acl/info/${CANARY}`);
   await fetch(`${gateway.url}/v1/acl/destroy/${CANARY}`, { method: 'PUT' });
-  for (const path of PATHS) await askEverywhere(path);
+  for (const path of PATHS) await sendTokenVariants(path);
   await agent.process.stop('SIGTERM', 5000);
-  for (const path of PATHS.slice(0, 4)) await askEverywhere(path);
+  for (const path of PATHS.slice(0, 4)) await sendTokenVariants(path);
 
   const metrics = await (await fetch(`${gateway.url}/metrics`)).text();
   expect(metrics).toContain('proconsul_gateway_requests_total');

@@ -97,11 +97,11 @@ async function configureAndRestart(tree: Tree): Promise<void> {
 }
 
 /** Starts one writer and one reader in closed loops. */
-function useOnAndOn() {
+function startLoad() {
   const failures: string[] = [];
   let done = 0;
   let isOver = false;
-  async function ask(path: string, body?: string): Promise<string> {
+  async function request(path: string, body?: string): Promise<string> {
     const headers: Record<string, string> = known.token === '' ? {} : { 'X-Consul-Token': known.token };
     const method = body === undefined ? 'GET' : 'PUT';
     try {
@@ -121,15 +121,15 @@ function useOnAndOn() {
   const writing = (async () => {
     while (!isOver) {
       const text = String(++done);
-      await ask('/v1/kv/count', text);
-      const found = await ask('/v1/kv/count?raw');
+      await request('/v1/kv/count', text);
+      const found = await request('/v1/kv/count?raw');
       if (found !== text) failures.push(`wrote ${text}, read ${found}`);
-      await ask('/v1/agent/service/register', '{"Name":"web","Port":80}');
+      await request('/v1/agent/service/register', '{"Name":"web","Port":80}');
     }
   })();
   const reading = (async () => {
     while (!isOver) {
-      const found = await ask('/v1/health/service/consul?passing');
+      const found = await request('/v1/health/service/consul?passing');
       if (!found.includes('"ServiceName":"consul"') && !found.includes('"Service":"consul"'))
         failures.push(found);
     }
@@ -145,13 +145,13 @@ function useOnAndOn() {
 
 test('no request fails during the rollout, and anonymous requests are denied afterwards', async () => {
   const [first] = pool.agents as [LocalAgentProcess];
-  const use = useOnAndOn();
+  const use = startLoad();
   const key = (await shell(first, 'proconsul keygen')).trim();
   await configureAndRestart(settingsAt(1, key));
 
-  const said = await shell(first, `${makeTokens}\necho "management: $CONSUL_HTTP_TOKEN"`);
-  const management = /^management: (.+)$/m.exec(said)?.[1] ?? expect.fail(said);
-  const ofGateways = /^SecretID: +(.+)$/m.exec(said)?.[1] ?? expect.fail(said);
+  const output = await shell(first, `${makeTokens}\necho "management: $CONSUL_HTTP_TOKEN"`);
+  const management = /^management: (.+)$/m.exec(output)?.[1] ?? expect.fail(output);
+  const ofGateways = /^SecretID: +(.+)$/m.exec(output)?.[1] ?? expect.fail(output);
   for (const agent of pool.agents) await shell(agent, giveToken, management);
   const port = (await freePorts(1))(0).http;
   const gateway = startProcess({

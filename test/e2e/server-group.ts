@@ -9,13 +9,13 @@ import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
 import { type CliResult, cli } from './agent-process.ts';
 
 /** Settings that detect failures within a second or two, to keep tests short. */
-export const QUICK = [
+export const FAST_TIMING_FLAGS = [
   '-hcl=performance { raft_multiplier = 1, leave_drain_time = "500ms" }',
   '-hcl=autopilot { server_stabilization_time = "500ms" }',
   '-hcl=gossip_lan { probe_interval = "500ms", probe_timeout = "250ms", suspicion_mult = 2 }',
 ];
 
-export interface ServerPlace {
+export interface ServerSpec {
   /** Node name. */
   readonly name: string;
   /** Loopback address to bind and to advertise: 127.0.0.N. */
@@ -41,7 +41,7 @@ export class GroupServer {
   #process: LocalProcess | undefined;
   #isRetired = false;
 
-  constructor(place: ServerPlace, dataDir: string, ports: AgentPorts) {
+  constructor(place: ServerSpec, dataDir: string, ports: AgentPorts) {
     this.name = place.name;
     this.address = place.address;
     this.dataDir = dataDir;
@@ -85,14 +85,14 @@ export class GroupServer {
         `-serf-lan-port=${this.ports.serfLan}`,
         `-serf-wan-port=${this.ports.serfWan}`,
         '-retry-interval=1s',
-        ...QUICK,
+        ...FAST_TIMING_FLAGS,
         ...flags,
       ],
     });
   }
 
   /** Simulates a crash. */
-  async die(): Promise<void> {
+  async crash(): Promise<void> {
     this.process.kill('SIGKILL');
     await this.process.exited;
   }
@@ -100,7 +100,7 @@ export class GroupServer {
   /** Kills the server and prevents restarts. */
   async retire(): Promise<void> {
     this.#isRetired = true;
-    if (this.#process?.isRunning()) await this.die();
+    if (this.#process?.isRunning()) await this.crash();
   }
 
   /** Assigns a new address and ports to a stopped server. */
@@ -115,16 +115,16 @@ export class GroupServer {
 
   /** Returns the Raft configuration through this server, or undefined while there is no leader. */
   async peers(query = ''): Promise<readonly RaftPeerRow[] | undefined> {
-    const answer = await fetchJson<{ Servers: RaftPeerRow[] }>(
+    const response = await fetchJson<{ Servers: RaftPeerRow[] }>(
       `${this.url}/v1/operator/raft/configuration${query}`,
     );
-    return answer?.Servers;
+    return response?.Servers;
   }
 }
 
 export interface ServerGroup {
   readonly root: string;
-  place(place: ServerPlace): Promise<GroupServer>;
+  place(place: ServerSpec): Promise<GroupServer>;
   /** Kills the remaining processes and removes their data. */
   close(): Promise<void>;
 }
@@ -186,8 +186,8 @@ export async function untilVoters(
         if (!view.process.isRunning()) throw new AbortPolling(`${view.name} ended`);
         seen = await view.peers();
         const rows = seen?.map((row) => `${row.Node} ${row.Address} ${row.Voter}`).sort();
-        const isLed = seen?.some((row) => row.Leader) ?? false;
-        return isLed && JSON.stringify(rows) === JSON.stringify(wanted);
+        const hasLeader = seen?.some((row) => row.Leader) ?? false;
+        return hasLeader && JSON.stringify(rows) === JSON.stringify(wanted);
       },
       `${view.name} to see the voters ${wanted.join(', ')}`,
     ).catch((error: unknown) => {

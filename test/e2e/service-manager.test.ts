@@ -32,11 +32,11 @@ test.skipIf(!hasTool('python3') || process.platform !== 'linux').each(addresses)
   'sends ready, reloading, watchdog and stopping notifications to %s',
   async (address) => {
     const listener = spawn('python3', ['-c', LISTENER, address], { stdio: ['ignore', 'pipe', 'inherit'] });
-    let heard = '';
+    let received = '';
     listener.stdout.on('data', (chunk: Buffer) => {
-      heard += chunk;
+      received += chunk;
     });
-    await eventually(async () => heard.startsWith('listening'), 'the listener');
+    await eventually(async () => received.startsWith('listening'), 'the listener');
     const ports = (await freePorts(1))(0);
     const url = `http://127.0.0.1:${ports.http}`;
     const agent = startProcess({
@@ -44,24 +44,29 @@ test.skipIf(!hasTool('python3') || process.platform !== 'linux').each(addresses)
       args: [AGENT_PROGRAM, 'agent', '-dev', ...portFlags(ports)],
       env: { NOTIFY_SOCKET: address, WATCHDOG_USEC: '400000' },
     });
-    const said = () =>
-      heard
+    const messages = () =>
+      received
         .split('\n')
         .slice(1, -1)
         .map((line) => line.replace(`${agent.pid} `, ''))
         .filter((line) => line !== '"WATCHDOG=1"')
         .map((line) => line.replace(/USEC=\d+/, 'USEC=…'));
     try {
-      await eventually(async () => said().includes('"READY=1"'), 'READY=1');
+      await eventually(async () => messages().includes('"READY=1"'), 'READY=1');
       expect(await fetchJson(`${url}/v1/agent/self`)).toHaveProperty('Config');
       await eventually(
-        async () => heard.split(`${agent.pid} "WATCHDOG=1"`).length > 3,
+        async () => received.split(`${agent.pid} "WATCHDOG=1"`).length > 3,
         'watchdog notifications',
       );
       expect(await cli({ url }, 'reload')).toMatchObject({ code: 0 });
       await agent.stop();
-      await eventually(async () => said().includes('"STOPPING=1"'), 'the end');
-      expect(said()).toEqual(['"READY=1"', '"RELOADING=1\\nMONOTONIC_USEC=…"', '"READY=1"', '"STOPPING=1"']);
+      await eventually(async () => messages().includes('"STOPPING=1"'), 'the end');
+      expect(messages()).toEqual([
+        '"READY=1"',
+        '"RELOADING=1\\nMONOTONIC_USEC=…"',
+        '"READY=1"',
+        '"STOPPING=1"',
+      ]);
     } finally {
       await agent.stop('SIGKILL');
       const ended = once(listener, 'exit');

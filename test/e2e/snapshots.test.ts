@@ -28,7 +28,7 @@ test('the leader and its successor save snapshots to a bucket', async () => {
   const newest = () => [...bucket.objects.keys()].sort().at(-1) ?? '';
   const untilNewer = async (than: string) => eventually(() => newest() > than, 'another snapshot');
   await untilNewer(newest());
-  await leader.die();
+  await leader.crash();
   const others = servers.filter((server) => server !== leader);
   await ledger.write(await leaderOf(others), 5);
   await untilNewer(newest());

@@ -2,7 +2,7 @@
 
 import { Resolver } from 'node:dns/promises';
 import { afterAll, test } from 'vitest';
-import { startAgent, temporaryFolder, untilLed } from './agent-process.ts';
+import { startAgent, temporaryFolder, waitForLeader } from './agent-process.ts';
 
 const folder = temporaryFolder();
 afterAll(() => folder.remove());
@@ -12,16 +12,16 @@ test('a log monitor sees every request made after it starts', async () => {
   const agent = await startAgent(folder.path, 'threaded', flags);
   const reader = new AbortController();
   try {
-    await untilLed(agent);
+    await waitForLeader(agent);
     const resolver = new Resolver();
     resolver.setServers([`127.0.0.1:${agent.ports.dns}`]);
-    const ask = async () => {
+    const request = async () => {
       await (await fetch(`${agent.url}/v1/catalog/services`)).text();
       await resolver.resolve4('consul.service.consul');
     };
-    for (let i = 0; i < 5; i++) await ask();
+    for (let i = 0; i < 5; i++) await request();
     const log = await fetch(`${agent.url}/v1/agent/monitor?loglevel=debug`, { signal: reader.signal });
-    for (let i = 0; i < 3; i++) await ask();
+    for (let i = 0; i < 3; i++) await request();
     let text = '';
     const lines = (part: string) => text.split('\n').filter((line) => line.includes(part)).length;
     for await (const piece of log.body ?? []) {

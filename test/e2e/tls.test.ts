@@ -93,7 +93,7 @@ beforeAll(async () => {
 });
 
 test('TLS is enabled on a running cluster without a failed write', async () => {
-  const writes = writeOnAndOn(pool.gateway?.url ?? '');
+  const writes = startWriteLoad(pool.gateway?.url ?? '');
   for (const step of ['able', 'outgoing', 'strict'] as const) {
     for (const agent of pool.agents) {
       configure(agent.name, step);
@@ -124,8 +124,8 @@ test('unauthenticated peers are rejected, and client certificates cannot send Ra
   expect(await call(address, certified.client)).toBe('heard');
   const self = await fetchJson<{ Config: { NodeID: string } }>(`${server.url}/v1/agent/self`);
   const id = self?.Config.NodeID ?? expect.fail();
-  expect(await speaksRaft(address, certified.client, id)).toBe(false);
-  expect(await speaksRaft(address, certified.server, id)).toBe(true);
+  expect(await acceptsRaft(address, certified.client, id)).toBe(false);
+  expect(await acceptsRaft(address, certified.server, id)).toBe(true);
   await eventuallyHolds(() =>
     expect(server.process.output()).toContain('Non-TLS connection attempted with VerifyIncoming set'),
   );
@@ -154,7 +154,7 @@ test('a gateway with a certificate discovers all agents from one seed over HTTPS
   expect(await fetchJson<unknown[]>(`${url}/v1/catalog/nodes`)).toHaveLength(NAMES.length);
 });
 
-function writeOnAndOn(url: string) {
+function startWriteLoad(url: string) {
   const failures: string[] = [];
   let written = 0;
   let isOver = false;
@@ -176,7 +176,7 @@ function writeOnAndOn(url: string) {
 }
 
 function networkOf(own: CertifiedKey | undefined) {
-  const manner = {
+  const tlsPolicy = {
     own,
     authorities: [ca.cert],
     serverAuthorities: [ca.cert],
@@ -187,7 +187,7 @@ function networkOf(own: CertifiedKey | undefined) {
   };
   return secureNetwork({
     clock: realEnv.clock,
-    tlsProfile: () => manner,
+    tlsProfile: () => tlsPolicy,
     gossipKeys: () => [],
     usesGossipKey: false,
     datacenterOf: () => 'dc1',
@@ -211,7 +211,7 @@ async function call(address: string, own: CertifiedKey | undefined): Promise<str
 }
 
 /** Whether the port accepts Raft messages from a peer that claims the server's own ID. */
-async function speaksRaft(address: string, own: CertifiedKey, id: string): Promise<boolean> {
+async function acceptsRaft(address: string, own: CertifiedKey, id: string): Promise<boolean> {
   let isClosed = false;
   const connection = new Connection({
     clock: realEnv.clock,

@@ -11,11 +11,11 @@ export const DEBIAN_MIRRORS: readonly string[] = process.env.PROCONSUL_DEBIAN_MI
 
 /** Whether the program is installed. Throws in CI if it is not. */
 export function hasTool(name: string): boolean {
-  const isThere = spawnSync('sh', ['-c', `command -v ${name}`]).status === 0;
-  if (!isThere && process.env.PROCONSUL_REQUIRE_TOOLS === '1')
+  const isInstalled = spawnSync('sh', ['-c', `command -v ${name}`]).status === 0;
+  if (!isInstalled && process.env.PROCONSUL_REQUIRE_TOOLS === '1')
     throw new Error(`${name} must be installed here`);
-  if (!isThere) process.stderr.write(`skipping tests that need ${name}: it is not installed\n`);
-  return isThere;
+  if (!isInstalled) process.stderr.write(`skipping tests that need ${name}: it is not installed\n`);
+  return isInstalled;
 }
 
 /**
@@ -24,7 +24,7 @@ export function hasTool(name: string): boolean {
  */
 export function findPrometheus(): string | undefined {
   const program = process.env.PROCONSUL_PROMETHEUS ?? 'prometheus';
-  if (takesDiscovery(program, "consul_sd_configs: [{server: 'localhost:8500'}]")) return program;
+  if (supportsDiscovery(program, "consul_sd_configs: [{server: 'localhost:8500'}]")) return program;
   return missing('a Prometheus with consul_sd_configs (PROCONSUL_PROMETHEUS)');
 }
 
@@ -32,12 +32,12 @@ export function findPrometheus(): string | undefined {
 export function findPrometheusWithHttp(): string | undefined {
   const programs = [process.env.PROCONSUL_PROMETHEUS ?? 'prometheus', 'prometheus', '/usr/bin/prometheus'];
   const found = programs.find((each) =>
-    takesDiscovery(each, "http_sd_configs: [{url: 'http://localhost/'}]"),
+    supportsDiscovery(each, "http_sd_configs: [{url: 'http://localhost/'}]"),
   );
   return found ?? missing('a Prometheus with http_sd_configs (2.28 or later)');
 }
 
-function takesDiscovery(program: string, config: string): boolean {
+function supportsDiscovery(program: string, config: string): boolean {
   const dir = mkdtempSync(join(tmpdir(), 'promtool-'));
   try {
     const file = join(dir, 'prometheus.yml');
@@ -67,15 +67,15 @@ export function findPythonConsul(): string | undefined {
 }
 
 /** Whether this process can create and link network namespaces (requires iproute2 and root). */
-export function canCutNetworks(): boolean {
+export function canUseNamespaces(): boolean {
   const isPermitted = canMakeNamespaces();
   if (!isPermitted) missing('permission to create network namespaces (iproute2, root)');
   return isPermitted;
 }
 
-function missing(what: string): undefined {
-  if (process.env.PROCONSUL_REQUIRE_TOOLS === '1') throw new Error(`${what} is required`);
-  process.stderr.write(`skipping tests that need ${what}: not available\n`);
+function missing(dependency: string): undefined {
+  if (process.env.PROCONSUL_REQUIRE_TOOLS === '1') throw new Error(`${dependency} is required`);
+  process.stderr.write(`skipping tests that need ${dependency}: not available\n`);
   return undefined;
 }
 

@@ -84,7 +84,7 @@ test.each(['stale', 'cached'])(
 
 /** Collects watch events from the currently selected gateway. */
 function follow() {
-  const told: Change[] = [];
+  const reported: Change[] = [];
   const caller = new AbortController();
   let at = 0;
   const retries: unknown[] = [];
@@ -95,10 +95,11 @@ function follow() {
   const topics = { keys: ['told/'], health: ['told'], services: ['told'] };
   const over = (async () => {
     const onRetry = (error: unknown) => retries.push(error);
-    for await (const change of client.changes(topics, { signal: caller.signal, onRetry })) told.push(change);
+    for await (const change of client.changes(topics, { signal: caller.signal, onRetry }))
+      reported.push(change);
   })();
   return {
-    told,
+    told: reported,
     retries,
     /** Directs new connections to the other gateway. */
     move: () => {
@@ -108,7 +109,7 @@ function follow() {
       caller.abort();
       await over;
     },
-    of: (topic: string) => told.filter((change) => change.topic === topic && change.kind !== 'snapshot'),
+    of: (topic: string) => reported.filter((change) => change.topic === topic && change.kind !== 'snapshot'),
   };
 }
 
@@ -192,11 +193,11 @@ test('service registration, health changes and deregistration produce events', a
   await put('/v1/agent/service/deregister/told-1');
   await last('delete');
   // Events are ordered only within a topic.
-  const told = await eventually(() => {
+  const reported = await eventually(() => {
     const changes = following.of('service:told');
     return changes.length > 1 && changes;
   }, 'its end');
-  expect(told.map((change) => [change.kind, 'key' in change ? change.key : ''])).toEqual([
+  expect(reported.map((change) => [change.kind, 'key' in change ? change.key : ''])).toEqual([
     ['put', 'client1/told-1'],
     ['delete', 'client1/told-1'],
   ]);

@@ -8,7 +8,7 @@ import { freePorts, startPool, waitUntilReady } from '../../launch/pool.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { type Browser, type BrowserPage, startBrowser } from './browser.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
-import { QUICK } from './server-group.ts';
+import { FAST_TIMING_FLAGS } from './server-group.ts';
 import { hasTool } from './tools.ts';
 
 describe.skipIf(!hasTool('chromium'))('the web UI', () => {
@@ -153,17 +153,17 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
   });
 
   test('the theme choice persists', async () => {
-    const ground = () => page.evaluate('getComputedStyle(document.documentElement).backgroundColor');
-    const before = await ground();
+    const background = () => page.evaluate('getComputedStyle(document.documentElement).backgroundColor');
+    const before = await background();
     await page.click('button[title="Toggle theme"]');
-    const after = await ground();
+    const after = await background();
     expect(after).not.toBe(before);
     expect(await violations(page)).toEqual([]);
     await page.open(`${agent.url}/ui/dc1/services`);
     await shows('redis');
-    expect(await ground()).toBe(after);
+    expect(await background()).toBe(after);
     await page.click('button[title="Toggle theme"]');
-    expect(await ground()).toBe(before);
+    expect(await background()).toBe(before);
   });
 
   test('lists nodes and members through the gateway', async () => {
@@ -286,7 +286,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
 
   test('the browser logged no errors or policy violations', () => {
     // The browser logs the expected 404 of a missing key as an error.
-    expect(page.complaints.filter((text) => !text.includes('status of 404'))).toEqual([]);
+    expect(page.consoleErrors.filter((text) => !text.includes('status of 404'))).toEqual([]);
   });
 
   test('reports an unresponsive agent and the age of the data', async () => {
@@ -309,7 +309,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
 
   test('the overview shows a failed node and the changes that preceded the failure', async () => {
     const dataRoot = temporaryFolder();
-    const extraAgentArgs = ['-ui', ...QUICK];
+    const extraAgentArgs = ['-ui', ...FAST_TIMING_FLAGS];
     const portsOf = await freePorts(2);
     const pool = startPool({
       servers: 1,

@@ -13,13 +13,13 @@ import {
 } from './server-group.ts';
 
 /** Long timeouts prevent spurious elections, which would fail writes on a busy machine. */
-const PATIENT = ['-hcl=performance { raft_multiplier = 5, rpc_hold_timeout = "1m" }'];
+const LONG_TIMEOUT_FLAGS = ['-hcl=performance { raft_multiplier = 5, rpc_hold_timeout = "1m" }'];
 
 let group: ServerGroup;
 let servers: [GroupServer, GroupServer, GroupServer];
 beforeAll(async () => {
   group = createServerGroup();
-  servers = await startThree(group, PATIENT);
+  servers = await startThree(group, LONG_TIMEOUT_FLAGS);
 });
 afterAll(() => group?.close());
 
@@ -38,7 +38,7 @@ test('no write fails when each server is stopped after the safety check passes',
     await server.process.exited;
     const refused = await other.cli('upgrade', 'check', other.name);
     expect([refused.code, refused.stdout]).toEqual([1, expect.stringContaining(`${server.name} is down`)]);
-    startAll(servers, PATIENT, [server]);
+    startAll(servers, LONG_TIMEOUT_FLAGS, [server]);
     const before = ledger.size;
     await eventually(() => ledger.size > before + 10, 'some writes');
     await stopWriting();

@@ -12,7 +12,7 @@ import { messageOf } from '../../shared/errors.ts';
 import type { Operation } from '../../shared/model/api/operation.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { Dice } from '../fuzz/dice.ts';
-import { ask, DESCRIBED, randomRequest } from '../fuzz/http-inputs.ts';
+import { DESCRIBED, randomRequest, sendRequest } from '../fuzz/http-inputs.ts';
 import { ENDPOINTS, networkOf } from '../fuzz/rpc-inputs.ts';
 import { startTarget, type Target } from '../fuzz/target.ts';
 import { randomValue } from '../fuzz/values.ts';
@@ -43,7 +43,7 @@ const NAMES = Object.keys(PUBLIC).flatMap((names) => names.split(' '));
 
 let target: Target;
 const manage = (path: string, method = 'GET', body?: object, port = target.http[0]) =>
-  ask(
+  sendRequest(
     port ?? 0,
     { method, target: path, body: body && Buffer.from(JSON.stringify(body)) },
     { 'X-Consul-Token': target.token },
@@ -67,11 +67,11 @@ beforeAll(async () => {
   // Let the cluster's background writes finish before comparing state.
   await manage('/v1/kv/a', 'PUT', {}, target.http.at(-1));
   await manage('/v1/agent/service/deregister/none', 'PUT', {}, target.http.at(-1));
-  const isThere = async (path: string, text: string, times = 1) =>
+  const exists = async (path: string, text: string, times = 1) =>
     (await manage(path)).text.split(text).length > times;
-  await eventually(() => isThere('/v1/catalog/nodes', '"consul-version"', 2));
-  await eventually(() => isThere('/v1/health/checks/web', SECRET));
-  await eventually(() => isThere('/v1/connect/ca/roots', 'CERTIFICATE'));
+  await eventually(() => exists('/v1/catalog/nodes', '"consul-version"', 2));
+  await eventually(() => exists('/v1/health/checks/web', SECRET));
+  await eventually(() => exists('/v1/connect/ca/roots', 'CERTIFICATE'));
 });
 afterAll(() => target?.stop());
 
@@ -105,20 +105,22 @@ test('over HTTP', async () => {
   const talkative = new Set<string>();
   for (const [name, operation] of Object.entries<Operation>({ ...DESCRIBED, ...GATEWAY_OPERATIONS })) {
     const isEndless = name === 'watch';
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       Array.from({ length: TIMES }, () => randomRequest(dice, operation)).flatMap((request) => {
         // The first `wait` parameter wins, so no request blocks.
         const target = request.target.replace('?', '?wait=1ms&');
-        return ports.map((port) => ask(port, { ...request, target }, {}, isEndless ? undefined : HANG_MS));
+        return ports.map((port) =>
+          sendRequest(port, { ...request, target }, {}, isEndless ? undefined : HANG_MS),
+        );
       }),
     );
     expect(
-      answers.some(({ status }) => status !== 0),
+      responses.some(({ status }) => status !== 0),
       name,
     ).toBe(true);
-    for (const { status, text } of answers) {
+    for (const { status, text } of responses) {
       expect(text, name).not.toContain(SECRET);
-      if (status < 300 && !isSilent(text)) talkative.add(name);
+      if (status < 300 && !isEmptyResponse(text)) talkative.add(name);
     }
   }
   expect([...talkative].filter((name) => !NAMES.includes(name))).toEqual([]);
@@ -132,9 +134,9 @@ test('over RPC from a cluster member', async () => {
   const talkative = new Set<string>();
   for (const { args, kind, name } of ENDPOINTS) {
     const options = { datacenter: '', token: '', consistency: 'default', maxStaleMs: undefined } as const;
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       Array.from({ length: TIMES }, async () => {
-        const given = randomValue(dice, args, { isJson: false, oddity: 0 });
+        const given = randomValue(dice, args, { isJson: false, mutationRate: 0 });
         const request = requestOf(kind === 'write' ? 'write' : 'json', name, given, options);
         const reply = await pool.call(`127.0.0.1:${target.port}`, request).catch(messageOf);
         if (typeof reply === 'string') return '';
@@ -143,9 +145,9 @@ test('over RPC from a cluster member', async () => {
           : JSON.stringify(reply.kind === 'write' && reply.result);
       }),
     );
-    for (const text of answers) {
+    for (const text of responses) {
       expect(text, name).not.toContain(SECRET);
-      if (!isSilent(text)) talkative.add(name);
+      if (!isEmptyResponse(text)) talkative.add(name);
     }
   }
   expect([...talkative].filter((name) => !NAMES.includes(name))).toEqual([]);
@@ -153,11 +155,11 @@ test('over RPC from a cluster member', async () => {
 });
 
 /** Whether a response contains only empty values. */
-function isSilent(text: string): boolean {
-  const isNothing = (value: unknown): boolean =>
-    typeof value === 'object' && value !== null ? Object.values(value).every(isNothing) : !value;
+function isEmptyResponse(text: string): boolean {
+  const isEmptyValue = (value: unknown): boolean =>
+    typeof value === 'object' && value !== null ? Object.values(value).every(isEmptyValue) : !value;
   try {
-    return text === '' || isNothing(JSON.parse(text));
+    return text === '' || isEmptyValue(JSON.parse(text));
   } catch {
     return false;
   }

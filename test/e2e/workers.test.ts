@@ -7,7 +7,7 @@ import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { GATEWAY_PROGRAM } from '../../launch/pool.ts';
-import { startAgent, type TestAgent, temporaryFolder, untilLed } from './agent-process.ts';
+import { startAgent, type TestAgent, temporaryFolder, waitForLeader } from './agent-process.ts';
 
 const WORKER_BUNDLE = GATEWAY_PROGRAM.replace('server.js', 'worker.js');
 const WORKERD = fileURLToPath(new URL('../../node_modules/.bin/workerd', import.meta.url));
@@ -19,7 +19,7 @@ let url: string;
 
 beforeAll(async () => {
   agent = await startAgent(folder.path, 'behind-workers', ['-server', '-bootstrap']);
-  await untilLed(agent);
+  await waitForLeader(agent);
   copyFileSync(WORKER_BUNDLE, join(folder.path, 'worker.js'));
   writeFileSync(join(folder.path, 'config.capnp'), workerdConfig(agent.url));
   workerd = spawn(WORKERD, ['serve', join(folder.path, 'config.capnp'), '--control-fd=3'], {
@@ -68,9 +68,9 @@ async function listeningPort(control: Readable): Promise<number> {
 test('serves a registration, a catalog query and a DoH lookup', async () => {
   const body = JSON.stringify({ Name: 'web', Port: 80, Address: '10.1.2.3' });
   expect((await fetch(`${url}/v1/agent/service/register`, { method: 'PUT', body })).status).toBe(200);
-  const answer = await fetch(`${url}/v1/catalog/service/web`);
-  expect(answer.headers.get('x-consul-index')).toMatch(/^\d+$/);
-  expect(await answer.json()).toMatchObject([
+  const response = await fetch(`${url}/v1/catalog/service/web`);
+  expect(response.headers.get('x-consul-index')).toMatch(/^\d+$/);
+  expect(await response.json()).toMatchObject([
     { Node: 'behind-workers', ServiceName: 'web', ServicePort: 80 },
   ]);
   const resolved = await fetch(`${url}/resolve?name=web.service.consul&type=A`);

@@ -29,8 +29,8 @@ export class Dice {
   }
 
   /** A random count: usually below 4, occasionally very large. */
-  count(most = 3000): number {
-    return this.chance(0.01) ? this.below(most) : this.below(4);
+  count(limit = 3000): number {
+    return this.chance(0.01) ? this.below(limit) : this.below(4);
   }
 
   /** Returns a corrupted copy: truncated, or with bytes duplicated, inserted, removed or replaced. */

@@ -8,7 +8,7 @@ import { sendTcp } from './http-inputs.ts';
 import type { Input } from './input.ts';
 import { randomText } from './values.ts';
 
-const PLACES = [
+const KEYWORDS = [
   'service',
   'node',
   'query',
@@ -28,7 +28,7 @@ const socket = createSocket('udp4').unref();
 /** @param gateway the gateway's URL */
 export function dnsInput(dice: Dice, port: number, gateway: string): Input {
   const labels = Array.from({ length: dice.below(8) + 1 }, () =>
-    Buffer.from(dice.chance(0.5) ? dice.one(PLACES) : `${dice.one(['', '_'])}${randomText(dice)}`).subarray(
+    Buffer.from(dice.chance(0.5) ? dice.one(KEYWORDS) : `${dice.one(['', '_'])}${randomText(dice)}`).subarray(
       0,
       63,
     ),
@@ -48,16 +48,16 @@ export function dnsInput(dice: Dice, port: number, gateway: string): Input {
     }),
   });
   const bytes = dice.chance(0.3) ? dice.damaged(query) : query;
-  const [way, send] = dice.one<readonly [string, () => Promise<string>]>([
+  const [transport, send] = dice.one<readonly [string, () => Promise<string>]>([
     ['UDP', () => new Promise((resolve) => socket.send(bytes, port, '127.0.0.1', () => resolve('')))],
     ['TCP', () => sendTcp(port, Buffer.concat([Buffer.of(bytes.length >> 8, bytes.length), bytes]))],
-    ['HTTPS', () => askOverHttp(`${gateway}/dns-query?dns=${Buffer.from(bytes).toString('base64url')}`)],
+    ['HTTPS', () => queryOverHttp(`${gateway}/dns-query?dns=${Buffer.from(bytes).toString('base64url')}`)],
   ]);
-  return { what: `DNS over ${way} ${Buffer.from(bytes).toString('latin1')}`, send };
+  return { what: `DNS over ${transport} ${Buffer.from(bytes).toString('latin1')}`, send };
 }
 
-async function askOverHttp(url: string): Promise<string> {
-  const answer = await fetch(url);
-  const text = await answer.text();
-  return answer.status === 500 ? text : '';
+async function queryOverHttp(url: string): Promise<string> {
+  const response = await fetch(url);
+  const text = await response.text();
+  return response.status === 500 ? text : '';
 }

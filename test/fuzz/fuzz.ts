@@ -16,13 +16,13 @@ const BATCH = 40;
  */
 const MAX_LOOP_MS = 100;
 
-export const WAYS = ['http', 'raw', 'rpc', 'gossip', 'dns'] as const;
+export const PROTOCOLS = ['http', 'raw', 'rpc', 'gossip', 'dns'] as const;
 
 export interface FuzzOptions {
   readonly seed: number;
   /** A batch is determined by the seed and its number, so it can be replayed alone. */
   readonly batches: { readonly first: number; readonly count: number };
-  readonly ways: readonly (typeof WAYS)[number][];
+  readonly ways: readonly (typeof PROTOCOLS)[number][];
   readonly tell?: (line: string) => void;
 }
 
@@ -34,7 +34,7 @@ export async function fuzz(target: Target, options: FuzzOptions): Promise<readon
   const { batches, seed, tell = () => undefined, ways } = options;
   const { dns, gateway, gossip, gossipKey, http, processes, token } = target;
   /** `turn` increments with each input, so that generators cycle through all operations. */
-  const inputs: Readonly<Record<(typeof WAYS)[number], (dice: Dice, turn: number) => Input>> = {
+  const inputs: Readonly<Record<(typeof PROTOCOLS)[number], (dice: Dice, turn: number) => Input>> = {
     http: (dice, turn) => httpInput(dice, turn, dice.one(http), token),
     raw: (dice) => rawHttpInput(dice, dice.one(http), token),
     rpc: rpcInputs(target),
@@ -44,11 +44,11 @@ export async function fuzz(target: Target, options: FuzzOptions): Promise<readon
   const problems: string[] = [];
   for (let batch = batches.first; batch < batches.first + batches.count; batch++) {
     const dice = new Dice(seed * 1_000_003 + batch);
-    const way = ways[batch % ways.length] ?? 'http';
+    const protocol = ways[batch % ways.length] ?? 'http';
     const round = Math.floor(batch / ways.length);
-    const sent = Array.from({ length: BATCH }, (_, i) => inputs[way](dice, round * BATCH + i));
+    const sent = Array.from({ length: BATCH }, (_, i) => inputs[protocol](dice, round * BATCH + i));
     const listed = sent.map(({ what }) => `  ${what.slice(0, 300)}`).join('\n');
-    const name = `${way}, --seed ${seed} --first ${batch}`;
+    const name = `${protocol}, --seed ${seed} --first ${batch}`;
 
     const { errors, tookMs } = await send(target, sent).catch((cause: unknown) => {
       throw new Error(`${name}: ${cause}\nafter\n${listed}`, { cause });
@@ -57,13 +57,13 @@ export async function fuzz(target: Target, options: FuzzOptions): Promise<readon
 
     const found = [
       ...errors.flatMap((error, i) => (UNEXPECTED.test(error) ? [`${error}\n  ${sent[i]?.what}`] : [])),
-      ...target.complaints(),
-      ...(Math.max(...tookMs) > MAX_LOOP_MS ? await holdUps(target, sent) : []),
+      ...target.loggedErrors(),
+      ...(Math.max(...tookMs) > MAX_LOOP_MS ? await findStalls(target, sent) : []),
       ...(Math.max(...heldMb) > MAX_MB ? [`resident memory is ${heldMb} MB\n${listed}`] : []),
     ].map((problem) => `${name}: ${problem.slice(0, 20_000)}`);
     problems.push(...found);
     for (const line of found) tell(line);
-    tell(`${batch} ${way}: ${tookMs} ms, ${heldMb} MB`);
+    tell(`${batch} ${protocol}: ${tookMs} ms, ${heldMb} MB`);
   }
   return problems;
 }
@@ -80,7 +80,7 @@ async function send(target: Target, inputs: readonly Input[]) {
 }
 
 /** Finds the inputs that reproducibly block an event loop for too long when sent alone. */
-async function holdUps(target: Target, inputs: readonly Input[]): Promise<readonly string[]> {
+async function findStalls(target: Target, inputs: readonly Input[]): Promise<readonly string[]> {
   const found: string[] = [];
   for (const input of inputs) {
     let tookMs: readonly number[] = [];

@@ -73,7 +73,7 @@ function randomPacket(dice: Dice): Uint8Array {
  */
 const incarnation = (dice: Dice) => dice.one([0, 1, 2, 1000, 2 ** 31]);
 const port = (dice: Dice) => dice.one([0, 1, dice.below(65_536)]);
-const stranger = (dice: Dice) => `x${randomText(dice)}`;
+const unknownMember = (dice: Dice) => `x${randomText(dice)}`;
 const number = (dice: Dice) => dice.one([0, 1, 2, 1000, 2 ** 31, 2 ** 32 - 1]);
 const lamport = (dice: Dice) => dice.one([0n, 1n, 50n, 2n ** 53n, 2n ** 64n - 1n]);
 const name = (dice: Dice) =>
@@ -151,7 +151,7 @@ function randomSerf(dice: Dice): SerfMessage {
     timeoutNs: dice.one([0n, -1n, 10n ** 9n, 2n ** 63n - 1n]),
   };
   return dice.one<SerfMessage>([
-    { type: 'leave', lTime, node: stranger(dice), prune: dice.chance(0.5) },
+    { type: 'leave', lTime, node: unknownMember(dice), prune: dice.chance(0.5) },
     { type: 'join', lTime, node: name(dice) },
     {
       type: 'user-event',
@@ -187,7 +187,7 @@ function randomState(dice: Dice): Uint8Array {
     eventLTime: lamport(dice),
     events: [{ events: [{ name: randomText(dice), payload: NO_BYTES }], lTime: lamport(dice) }],
     lTime: lamport(dice),
-    leftMembers: [stranger(dice)],
+    leftMembers: [unknownMember(dice)],
     queryLTime: lamport(dice),
     statusLTimes: new Map([[name(dice), lamport(dice)]]),
   });

@@ -12,17 +12,17 @@ import type { Input } from './input.ts';
 import { IDS, largeValue, randomFilter, randomText, randomValue } from './values.ts';
 
 /** Excluded operations that by design stop, isolate or slow down an agent. */
-const DEADLY = /^(?:agentLeave|agentToken|operatorKeyring|debug\w+Profile)/;
+const DISRUPTIVE = /^(?:agentLeave|agentToken|operatorKeyring|debug\w+Profile)/;
 export const DESCRIBED: Readonly<Record<string, Operation>> = {
   ...OPERATIONS,
   // The API table describes this body as any object, because the full schema is too large for OpenAPI.
   configPut: { ...OPERATIONS.configPut, body: ConfigEntryDefinition },
 };
-const ASKED = Object.entries(DESCRIBED).filter(([name]) => !DEADLY.test(name));
+const FUZZED_OPERATIONS = Object.entries(DESCRIBED).filter(([name]) => !DISRUPTIVE.test(name));
 const QUERY_NAMES = Object.keys(QUERY_PARAMETERS) as QueryParameter[];
 
 /** Valid values for parameters that random strings would rarely satisfy. */
-const FITTING: Readonly<Record<string, readonly string[]>> = {
+const VALID_VALUES: Readonly<Record<string, readonly string[]>> = {
   ...Object.fromEntries(['dc', 'datacenter', 'peer', 'segment'].map((name) => [name, ['']])),
   ...Object.fromEntries(['id', 'accessor', 'session', 'acquire', 'release'].map((name) => [name, IDS])),
   ...Object.fromEntries(
@@ -38,7 +38,7 @@ const FITTING: Readonly<Record<string, readonly string[]>> = {
 const EMPTY_SETTINGS = Buffer.of(0, 0, 0, 4, 0, 0, 0, 0, 0);
 
 /** Blocking queries and streams are abandoned after this time, which is not a failure. */
-const PATIENCE_MS = 300;
+const TIMEOUT_MS = 300;
 const connections = new Agent({ keepAlive: true, maxSockets: 64 });
 
 export interface Request {
@@ -50,7 +50,9 @@ export interface Request {
 
 /** Builds a request for the next operation, with a management token or anonymously. */
 export function httpInput(dice: Dice, turn: number, port: number, token: string): Input {
-  const [name, operation] = ASKED[turn % ASKED.length] as (typeof ASKED)[number];
+  const [name, operation] = FUZZED_OPERATIONS[
+    turn % FUZZED_OPERATIONS.length
+  ] as (typeof FUZZED_OPERATIONS)[number];
   const { body, method, target } = randomRequest(dice, operation);
   const headers: Record<string, string> = dice.chance(0.85) ? { 'X-Consul-Token': token } : {};
   if (dice.chance(0.05)) headers['Accept-Encoding'] = 'gzip';
@@ -59,35 +61,35 @@ export function httpInput(dice: Dice, turn: number, port: number, token: string)
   return {
     what: `${name}: ${method} :${port}${target} ${body?.subarray(0, 1000).toString('latin1') ?? ''}`,
     send: async () => {
-      const answer = await ask(port, { body, method, target }, headers);
-      return answer.status === 500 ? answer.text : '';
+      const response = await sendRequest(port, { body, method, target }, headers);
+      return response.status === 500 ? response.text : '';
     },
   };
 }
 
 /** @returns the response received before the timeout; the status is 0 if there was none */
-export function ask(
+export function sendRequest(
   port: number,
   { body, method, target: path }: Request,
   headers: Readonly<Record<string, string>> = {},
-  patienceMs = PATIENCE_MS,
+  timeoutMs = TIMEOUT_MS,
 ): Promise<{ readonly status: number; readonly text: string }> {
   return new Promise((resolve) => {
-    const asked = request(
+    const outgoing = request(
       { port, host: '127.0.0.1', method, path, headers, agent: connections },
-      (answer) => {
+      (response) => {
         const chunks: Buffer[] = [];
-        answer.on('data', (chunk: Buffer) => chunks.push(chunk));
-        answer.on('close', () =>
-          resolve({ status: answer.statusCode ?? 0, text: Buffer.concat(chunks).toString() }),
+        response.on('data', (chunk: Buffer) => chunks.push(chunk));
+        response.on('close', () =>
+          resolve({ status: response.statusCode ?? 0, text: Buffer.concat(chunks).toString() }),
         );
       },
     );
-    asked.on('error', () => resolve({ status: 0, text: '' }));
-    asked.setTimeout(patienceMs, () => asked.destroy());
-    const limit = setTimeout(() => asked.destroy(), 3 * patienceMs);
-    asked.on('close', () => clearTimeout(limit));
-    asked.end(body);
+    outgoing.on('error', () => resolve({ status: 0, text: '' }));
+    outgoing.setTimeout(timeoutMs, () => outgoing.destroy());
+    const limit = setTimeout(() => outgoing.destroy(), 3 * timeoutMs);
+    outgoing.on('close', () => clearTimeout(limit));
+    outgoing.end(body);
   });
 }
 
@@ -116,7 +118,7 @@ export function rawHttpInput(dice: Dice, port: number, token: string): Input {
     const bytes = Buffer.concat([Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'), EMPTY_SETTINGS, ...frames]);
     return { what: `HTTP/2 :${port} ${bytes.toString('hex')}`, send: () => sendTcp(port, bytes) };
   }
-  const [, { method, path }] = dice.one(ASKED);
+  const [, { method, path }] = dice.one(FUZZED_OPERATIONS);
   const fields = Array.from(
     { length: dice.count(5000) },
     () =>
@@ -132,7 +134,7 @@ export function sendTcp(port: number, bytes: Uint8Array): Promise<string> {
   return new Promise((resolve) => {
     const socket = new Socket();
     socket.on('error', () => undefined).on('close', () => resolve(''));
-    socket.setTimeout(PATIENCE_MS / 10, () => socket.destroy());
+    socket.setTimeout(TIMEOUT_MS / 10, () => socket.destroy());
     socket.connect(port, '127.0.0.1', () => socket.write(bytes)).resume();
   });
 }
@@ -141,23 +143,25 @@ function randomQuery(dice: Dice, operation: Operation): string {
   const names: readonly QueryParameter[] = operation.query.length > 0 ? operation.query : QUERY_NAMES;
   const pairs = Array.from({ length: dice.count(2000) }, () => {
     const name = dice.chance(0.95) ? dice.one(names) : dice.one(QUERY_NAMES);
-    const shape: Schema = QUERY_PARAMETERS[name];
-    return `${shape.notes.json ?? name}=${escaped(randomParameter(dice, name))}`;
+    const schema: Schema = QUERY_PARAMETERS[name];
+    return `${schema.notes.json ?? name}=${escaped(randomParameter(dice, name))}`;
   });
   return pairs.join('&');
 }
 
 /** @param name the name of a query or path parameter */
 function randomParameter(dice: Dice, name: string): string {
-  const isFitting = dice.chance(0.9);
-  if (isFitting && name === 'filter') return randomFilter(dice);
-  return isFitting && Object.hasOwn(FITTING, name) ? dice.one(FITTING[name] ?? []) : randomText(dice);
+  const isWellTyped = dice.chance(0.9);
+  if (isWellTyped && name === 'filter') return randomFilter(dice);
+  return isWellTyped && Object.hasOwn(VALID_VALUES, name)
+    ? dice.one(VALID_VALUES[name] ?? [])
+    : randomText(dice);
 }
 
 function randomBody(dice: Dice, content: Content): Buffer {
   if ('bytes' in content) return dice.bytes(dice.count(4000) * 4);
-  const manner = { isJson: true, oddity: dice.one([0, 0, 0.05]) };
-  const value = (dice.chance(0.05) ? largeValue : randomValue)(dice, content, manner);
+  const valueOptions = { isJson: true, oddity: dice.one([0, 0, 0.05]) };
+  const value = (dice.chance(0.05) ? largeValue : randomValue)(dice, content, valueOptions);
   const text = Buffer.from(JSON.stringify(value) ?? '');
   if (dice.chance(0.01)) return Buffer.from(dice.one(['[', '{"a":']).repeat(100_000));
   return dice.chance(0.1) ? dice.damaged(text) : text;

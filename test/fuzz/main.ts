@@ -1,12 +1,12 @@
 /** The fuzzer from the command line: `npm run fuzz -- --help`. */
 
 import { parseArgs } from 'node:util';
-import { fuzz, WAYS } from './fuzz.ts';
+import { fuzz, PROTOCOLS } from './fuzz.ts';
 import { startTarget } from './target.ts';
 
 const HELP = `Sends random HTTP requests, RPCs, gossip messages and DNS queries to a server, a client agent and a gateway.
 
-  npm run fuzz -- [--seed S] [--batches N] [--first B] [--only ${WAYS.join('|')}]
+  npm run fuzz -- [--seed S] [--batches N] [--first B] [--only ${PROTOCOLS.join('|')}]
 
 The seed is random by default. Each problem is reported with the --seed and --first values that reproduce it.
 `;
@@ -29,7 +29,7 @@ else {
     const problems = await fuzz(target, {
       seed: Number(values.seed),
       batches: { first: Number(values.first), count: Number(values.batches) },
-      ways: WAYS.filter((way) => values.only === undefined || way === values.only),
+      ways: PROTOCOLS.filter((protocol) => values.only === undefined || protocol === values.only),
       tell: console.log,
     });
     console.log(`${problems.length} problems`);

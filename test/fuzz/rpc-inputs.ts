@@ -23,8 +23,8 @@ import { randomJson, randomText, randomValue } from './values.ts';
 
 export const ENDPOINTS = Object.values<unknown>(declared).filter(isEndpoint);
 /** Keyring operations are excluded, because they change the cluster's encryption keys. */
-const ASKED = ENDPOINTS.filter(({ name }) => name !== 'Internal.KeyringOperation');
-const PATIENCE_MS = 300;
+const FUZZED_ENDPOINTS = ENDPOINTS.filter(({ name }) => name !== 'Internal.KeyringOperation');
+const TIMEOUT_MS = 300;
 const NO_BYTES = new Uint8Array(0);
 const KINDS = Object.values(KIND);
 /** A decompression bomb. */
@@ -66,17 +66,17 @@ export function rpcInputs({
   );
   const networkFor = (dice: Dice): RpcNetwork => (dice.chance(0.9) ? member : tcpNetwork);
 
-  const ask = (dice: Dice, what: string, body: Uint8Array): Input => {
+  const rpcInput = (dice: Dice, what: string, body: Uint8Array): Input => {
     const pool = pools.get(networkFor(dice)) as ConnectionPool;
     return {
       what,
-      send: () => pool.request(address, '', body, AbortSignal.timeout(PATIENCE_MS)).then(() => '', messageOf),
+      send: () => pool.request(address, '', body, AbortSignal.timeout(TIMEOUT_MS)).then(() => '', messageOf),
     };
   };
 
   const call = (dice: Dice, turn: number): Input => {
-    const endpoint = ASKED[turn % ASKED.length] as (typeof ASKED)[number];
-    const args = randomValue(dice, endpoint.args, { isJson: false, oddity: dice.one([0, 0, 0.05]) });
+    const endpoint = FUZZED_ENDPOINTS[turn % FUZZED_ENDPOINTS.length] as (typeof FUZZED_ENDPOINTS)[number];
+    const args = randomValue(dice, endpoint.args, { isJson: false, mutationRate: dice.one([0, 0, 0.05]) });
     const kind = endpoint.kind === 'write' ? 'write' : dice.one(['read', 'json'] as const);
     const options = {
       datacenter: dice.chance(0.95) ? '' : randomText(dice),
@@ -89,13 +89,13 @@ export function rpcInputs({
     };
     const request = packRequest(requestOf(kind, endpoint.name, args, options, dice.chance(0.2)));
     const bytes = dice.chance(0.1) ? dice.damaged(request) : request;
-    return ask(dice, `${endpoint.name} ${show(args)} ${show(options)}`, bytes);
+    return rpcInput(dice, `${endpoint.name} ${show(args)} ${show(options)}`, bytes);
   };
 
   const claim = (dice: Dice): Input => {
     const nested = Array.from({ length: dice.count(20_000) + 1 }, () => dice.one(CLAIMS)).join('');
     const bytes = Buffer.from(dice.one(['', '9b00', '9b00a16ac0']) + nested, 'hex');
-    return ask(dice, `msgpack ${bytes.toString('hex').slice(0, 200)}`, bytes);
+    return rpcInput(dice, `msgpack ${bytes.toString('hex').slice(0, 200)}`, bytes);
   };
 
   const snapshot = (dice: Dice): Input => {
@@ -128,7 +128,7 @@ export function rpcInputs({
       send: () =>
         new Promise((resolve) => {
           const socket = network.connect('127.0.0.1', port);
-          const limit = setTimeout(() => socket.destroy(), PATIENCE_MS / 3);
+          const limit = setTimeout(() => socket.destroy(), TIMEOUT_MS / 3);
           socket.on('error', () => undefined);
           socket.on('data', () => undefined);
           socket.on('close', () => {
@@ -178,7 +178,7 @@ export function rpcInputs({
 
 /** A network that authenticates with the gossip key, like a cluster member. */
 export function networkOf(gossipKey: Uint8Array): RpcNetwork {
-  const manner = {
+  const tlsPolicy = {
     authorities: [],
     serverAuthorities: [],
     own: undefined,
@@ -189,7 +189,7 @@ export function networkOf(gossipKey: Uint8Array): RpcNetwork {
   };
   return secureNetwork({
     clock: realEnv.clock,
-    tlsProfile: () => manner,
+    tlsProfile: () => tlsPolicy,
     gossipKeys: () => [gossipKey],
     usesGossipKey: true,
     datacenterOf: () => 'dc1',

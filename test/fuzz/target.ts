@@ -37,7 +37,7 @@ export interface Target extends RpcTarget {
   readonly gateway: string;
   readonly processes: readonly LocalProcess[];
   /** Returns the unexpected errors logged since the last call. */
-  complaints(): readonly string[];
+  loggedErrors(): readonly string[];
   /** Resolves when all processes respond. Rejects if one has exited or hangs. */
   alive(): Promise<void>;
   stop(): Promise<void>;
@@ -47,7 +47,7 @@ export async function startTarget(): Promise<Target> {
   const dataRoot = mkdtempSync(join(tmpdir(), 'proconsul-fuzz-'));
   const portsOf = await freePorts(3);
   const gatewayPort = portsOf(2).http;
-  const complaints: string[] = [];
+  const loggedErrors: string[] = [];
   const acl = `disable_coordinates = true acl { enabled = true, default_policy = "deny", tokens { initial_management = "${TOKEN}", agent = "${TOKEN}" } }`;
   const pool = startPool({
     servers: 1,
@@ -63,14 +63,14 @@ export async function startTarget(): Promise<Target> {
     },
     onOutput(name, text) {
       const lines = text.split('\n').filter((line) => UNEXPECTED.test(line));
-      complaints.push(...lines.map((line) => `${name}: ${line}`));
+      loggedErrors.push(...lines.map((line) => `${name}: ${line}`));
     },
   });
   const processes = [...pool.agents, pool.gateway].flatMap((each) =>
     each === undefined ? [] : [each.process],
   );
   const urls = [...pool.agents, pool.gateway].map((each) => each?.url ?? '');
-  const ask = (url: string, init: RequestInit = {}) =>
+  const request = (url: string, init: RequestInit = {}) =>
     fetch(url, { ...init, headers: { 'X-Consul-Token': TOKEN }, signal: AbortSignal.timeout(20_000) });
   const [server] = pool.agents;
   const target = {
@@ -82,7 +82,7 @@ export async function startTarget(): Promise<Target> {
     dns: pool.agents.map(({ ports }) => ports.dns),
     gateway: urls.at(-1) ?? '',
     processes,
-    complaints: () => complaints.splice(0),
+    complaints: () => loggedErrors.splice(0),
     alive: async () => {
       for (const url of urls)
         await eventually(async () => {
@@ -91,7 +91,7 @@ export async function startTarget(): Promise<Target> {
             throw new AbortPolling(
               `${ended.name} ended (${JSON.stringify(await ended.exited)}):\n${ended.output().slice(-3000)}`,
             );
-          const nodes = await (await ask(`${url}/v1/catalog/nodes`)).json();
+          const nodes = await (await request(`${url}/v1/catalog/nodes`)).json();
           return Array.isArray(nodes) && nodes.length >= 1;
         }, `a response from ${url}`);
     },
@@ -103,11 +103,11 @@ export async function startTarget(): Promise<Target> {
   try {
     await target.alive();
     for (const [method, path, body] of OBJECTS) {
-      const answer = await ask(`${urls[0]}/v1/${path}`, { method, body: JSON.stringify(body) });
-      IDS.push(((await answer.json()) as { readonly ID: string }).ID);
+      const response = await request(`${urls[0]}/v1/${path}`, { method, body: JSON.stringify(body) });
+      IDS.push(((await response.json()) as { readonly ID: string }).ID);
     }
     const serverId = readFileSync(join(server?.dataDir ?? '', 'node-id'), 'utf8').trim();
-    const archive = Buffer.from(await (await ask(`${urls[0]}/v1/snapshot`)).arrayBuffer());
+    const archive = Buffer.from(await (await request(`${urls[0]}/v1/snapshot`)).arrayBuffer());
     return { ...target, serverId, archive };
   } catch (error) {
     await target.stop();

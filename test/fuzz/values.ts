@@ -68,9 +68,9 @@ export function randomJson(dice: Dice, depth = 3): unknown {
   }
 }
 
-export interface Manner {
+export interface ValueOptions {
   /** The probability that a value has the wrong type. */
-  readonly oddity: number;
+  readonly mutationRate: number;
   /** Use the JSON body encoding for names, bytes and durations. */
   readonly isJson: boolean;
   /** The maximum length of top-level lists. Nested lists are short. */
@@ -78,34 +78,34 @@ export interface Manner {
 }
 
 /** @param name the name of the field being generated */
-export function randomValue(dice: Dice, shape: Schema, manner: Manner, name = ''): unknown {
-  if (dice.chance(manner.oddity)) return randomJson(dice);
-  if (shape.is === 'text' && MOSTLY_EMPTY.test(name) && dice.chance(0.7))
+export function randomValue(dice: Dice, schema: Schema, options: ValueOptions, name = ''): unknown {
+  if (dice.chance(options.mutationRate)) return randomJson(dice);
+  if (schema.is === 'text' && MOSTLY_EMPTY.test(name) && dice.chance(0.7))
     return name.toLowerCase() === 'id' && dice.chance(0.7) ? dice.one(IDS) : '';
   if (name === 'filter') return dice.chance(0.5) ? '' : randomFilter(dice);
-  if (shape.isNullable === true && dice.chance(0.3)) return null;
-  const inner = (of: Schema) => randomValue(dice, of, { ...manner, longest: 10 });
-  if (isUnion(shape)) return randomValue(dice, dice.one(shape.of), manner);
-  if (isList(shape)) return Array.from({ length: dice.count(manner.longest) }, () => inner(shape.of));
-  if (isMap(shape)) return record(dice, dice.count(manner.longest), () => inner(shape.of));
-  if (!isStruct(shape)) return randomScalar(dice, shape, manner);
-  const fields = Object.entries(shape.fields).filter(
-    ([, field]) => (!manner.isJson && field.isOptional !== true) || field.isNeeded || dice.chance(0.5),
+  if (schema.isNullable === true && dice.chance(0.3)) return null;
+  const inner = (of: Schema) => randomValue(dice, of, { ...options, longest: 10 });
+  if (isUnion(schema)) return randomValue(dice, dice.one(schema.of), options);
+  if (isList(schema)) return Array.from({ length: dice.count(options.longest) }, () => inner(schema.of));
+  if (isMap(schema)) return record(dice, dice.count(options.longest), () => inner(schema.of));
+  if (!isStruct(schema)) return randomScalar(dice, schema, options);
+  const fields = Object.entries(schema.fields).filter(
+    ([, field]) => (!options.isJson && field.isOptional !== true) || field.isNeeded || dice.chance(0.5),
   );
   return Object.fromEntries(
     fields.map(([name, field]) => [
-      manner.isJson ? (field.notes.json ?? name) : name,
-      randomValue(dice, field, manner, name),
+      options.isJson ? (field.notes.json ?? name) : name,
+      randomValue(dice, field, options, name),
     ]),
   );
 }
 
-function randomScalar(dice: Dice, { is, notes }: Schema, { isJson, oddity }: Manner): unknown {
+function randomScalar(dice: Dice, { is, notes }: Schema, { isJson, mutationRate }: ValueOptions): unknown {
   const { max = Number.MAX_SAFE_INTEGER, min = isJson ? -1 : Number.MIN_SAFE_INTEGER, oneOf } = notes;
   const known = oneOf ?? notes.known;
   switch (is) {
     case 'text':
-      if (known !== undefined && !dice.chance(oddity)) return dice.one(known);
+      if (known !== undefined && !dice.chance(mutationRate)) return dice.one(known);
       return notes.pattern === undefined
         ? randomText(dice)
         : dice.one(WORDS.filter((each) => notes.pattern?.test(each)));
@@ -135,19 +135,21 @@ function record(dice: Dice, size: number, value: () => unknown): Record<string, 
 }
 
 /** A value in which one random part has thousands of elements or up to a million characters. */
-export function largeValue(dice: Dice, shape: Schema, manner: Manner): unknown {
-  const inner = (of: Schema) => largeValue(dice, of, manner);
-  if (isUnion(shape)) return inner(dice.one(shape.of));
-  if (isStruct(shape)) {
-    const [name, field] = dice.one(Object.entries(shape.fields));
-    const others = randomValue(dice, shape, manner) as object;
-    return { ...others, [manner.isJson ? (field.notes.json ?? name) : name]: inner(field) };
+export function largeValue(dice: Dice, schema: Schema, options: ValueOptions): unknown {
+  const inner = (of: Schema) => largeValue(dice, of, options);
+  if (isUnion(schema)) return inner(dice.one(schema.of));
+  if (isStruct(schema)) {
+    const [name, field] = dice.one(Object.entries(schema.fields));
+    const others = randomValue(dice, schema, options) as object;
+    return { ...others, [options.isJson ? (field.notes.json ?? name) : name]: inner(field) };
   }
-  if (isList(shape) || isMap(shape)) {
-    const samples = Array.from({ length: 20 }, () => randomValue(dice, shape.of, { ...manner, longest: 2 }));
+  if (isList(schema) || isMap(schema)) {
+    const samples = Array.from({ length: 20 }, () =>
+      randomValue(dice, schema.of, { ...options, longest: 2 }),
+    );
     const length = Math.floor((20 * 4000) / JSON.stringify(samples).split(',').length);
     const entries = Array.from({ length }, (_, i) => [`k${i}`, samples[i % 20]] as const);
-    return isMap(shape) ? Object.fromEntries(entries) : entries.map(([, value]) => value);
+    return isMap(schema) ? Object.fromEntries(entries) : entries.map(([, value]) => value);
   }
-  return shape.is === 'text' ? dice.one(WORDS).repeat(50_000) : randomValue(dice, shape, manner);
+  return schema.is === 'text' ? dice.one(WORDS).repeat(50_000) : randomValue(dice, schema, options);
 }

@@ -37,7 +37,7 @@ const agent = [process.execPath, join(folder, '../../dist/node/main.js')] as con
 try {
   unpack();
   makeCertificates();
-  process.exitCode = judge(runTests()) ? 0 : 1;
+  process.exitCode = reportResults(runTests()) ? 0 : 1;
 } finally {
   rmSync(work, { recursive: true, force: true });
 }
@@ -54,14 +54,14 @@ function unpack(): void {
   // Go keeps its modules read-only.
   execFileSync('chmod', ['-R', 'u+w', work]);
   go('mod', 'edit', '-replace', `${SDK}=../sdk`, join(work, 'api/go.mod'));
-  waitUntilReady(join(work, 'sdk/testutil/server.go'));
+  patchStartupWait(join(work, 'sdk/testutil/server.go'));
   cpSync(join(folder, 'esm_test.go'), join(work, 'api/esm_test.go'));
 }
 
 /**
  * Replaces the test server's fixed two-second startup wait with polling that ends when the agent is ready.
  */
-function waitUntilReady(source: string): void {
+function patchStartupWait(source: string): void {
   let text = readFileSync(source, 'utf8');
   for (const [from, to] of [
     ['retry.TwoSeconds()', '&retry.Timer{Timeout: time.Minute, Wait: 25 * time.Millisecond}'],
@@ -128,7 +128,7 @@ function runTests(): TestEvent[] {
 }
 
 /** Prints unexpected results and a summary line. A test that did not finish counts as failed. */
-function judge(events: readonly TestEvent[]): boolean {
+function reportResults(events: readonly TestEvent[]): boolean {
   const excepted: readonly string[] =
     readFileSync(join(folder, 'exceptions.txt'), 'utf8').match(/^Test\S+/gm) ?? [];
   const verdicts = new Map<string, string>();
@@ -137,8 +137,8 @@ function judge(events: readonly TestEvent[]): boolean {
   }
   const hasFailed = (name: string) => !['pass', 'skip'].includes(verdicts.get(name) ?? '');
   // A failing subtest also fails or aborts its parent.
-  const within = (name: string) => [...verdicts.keys()].filter((other) => other.startsWith(`${name}/`));
-  const failed = [...verdicts.keys()].filter((name) => hasFailed(name) && !within(name).some(hasFailed));
+  const subtestsOf = (name: string) => [...verdicts.keys()].filter((other) => other.startsWith(`${name}/`));
+  const failed = [...verdicts.keys()].filter((name) => hasFailed(name) && !subtestsOf(name).some(hasFailed));
   const unexpected = failed.filter((name) => !excepted.includes(name));
   const obsolete = excepted.filter((name) => verdicts.get(name) === 'pass');
   const print = (line: string) => process.stdout.write(`${line}\n`);

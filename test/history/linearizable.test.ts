@@ -9,7 +9,7 @@ import { SeededRandom } from '../../shared/simulated-env.ts';
 import { isLinearizableByBruteForce } from './brute-force.ts';
 import { type KvInput, type KvOperation, type KvOutput, kvModel } from './kv-model.ts';
 import { checkLinearizable, type Model } from './linearizable.ts';
-import { randomHistory, withOneLie } from './random-history.ts';
+import { randomHistory, withCorruptedOutput } from './random-history.ts';
 
 const model = kvModel();
 
@@ -41,7 +41,7 @@ test('agrees with brute force on small valid and corrupted histories', () => {
     const random = new SeededRandom(seed);
     const shape = { operations: 3 + (seed % 4), concurrency: 1 + (seed % 4), lossRate: (seed % 3) * 0.2 };
     const made = randomHistory(random, shape);
-    const history = seed % 4 === 0 ? made : withOneLie(random, made);
+    const history = seed % 4 === 0 ? made : withCorruptedOutput(random, made);
     const expected = isLinearizableByBruteForce(model, history) ? 'linearizable' : 'violation';
     expect([seed, verdictOf(history)]).toEqual([seed, expected]);
     counts[expected]++;

@@ -53,14 +53,14 @@ export function checkLinearizable<S, I, O>(
   operations: readonly Operation<I, O>[],
   options: CheckOptions = {},
 ): Verdict {
-  let doubt: Verdict | undefined;
+  let undecided: Verdict | undefined;
   for (const [key, ofKey] of Map.groupBy(operations, (op) => op.key)) {
     const search = new Search(model, key, ofKey, options.maxSteps ?? DEFAULT_MAX_STEPS);
     const verdict = search.run();
     if (verdict.verdict === 'violation') return verdict;
-    if (verdict.verdict === 'undecided') doubt ??= verdict;
+    if (verdict.verdict === 'undecided') undecided ??= verdict;
   }
-  return doubt ?? { verdict: 'linearizable' };
+  return undecided ?? { verdict: 'linearizable' };
 }
 
 /**
@@ -194,11 +194,11 @@ class Search<S, I, O> {
 
   #add(attempt: Attempt<S>): void {
     const { state, low, ahead, spent } = attempt;
-    const likeness = `${low} ${ahead.join()} ${this.#model.stateKey(state)}`;
-    const tried = this.#tried.get(likeness);
-    if (tried === undefined) this.#tried.set(likeness, [spent]);
+    const memoKey = `${low} ${ahead.join()} ${this.#model.stateKey(state)}`;
+    const tried = this.#tried.get(memoKey);
+    if (tried === undefined) this.#tried.set(memoKey, [spent]);
     else if (tried.some((earlier) => isSubset(earlier, spent))) return;
-    else this.#tried.set(likeness, [...tried.filter((earlier) => !isSubset(spent, earlier)), spent]);
+    else this.#tried.set(memoKey, [...tried.filter((earlier) => !isSubset(spent, earlier)), spent]);
     if (countKnown(attempt) > countKnown(this.#best)) this.#best = attempt;
     this.#wait(attempt, 'known');
   }
@@ -206,9 +206,9 @@ class Search<S, I, O> {
   #wait(attempt: Attempt<S>, next: Waiting<S>['next']): void {
     // Continuing with an unknown operation spends one more.
     const spends = attempt.spent.length + (next === 'unknown' ? 1 : 0);
-    const promise = countKnown(attempt) + PRICE_OF_UNKNOWN * (this.#unknown.length - spends);
-    this.#waiting[promise] ??= [];
-    this.#waiting[promise]?.push({ attempt, next });
+    const priority = countKnown(attempt) + PRICE_OF_UNKNOWN * (this.#unknown.length - spends);
+    this.#waiting[priority] ??= [];
+    this.#waiting[priority]?.push({ attempt, next });
   }
 
   /** Takes the newest attempt with the highest priority. */

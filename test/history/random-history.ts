@@ -100,16 +100,16 @@ export function randomHistory(random: Random, shape: HistoryShape): KvOperation[
 }
 
 /** Corrupts one random output. The history may still be linearizable. */
-export function withOneLie(random: Random, history: readonly KvOperation[]): KvOperation[] {
-  const answered = history.flatMap(({ output }, at) => (output === undefined ? [] : [at]));
-  const at = answered[randomInt(random, Math.max(1, answered.length))];
+export function withCorruptedOutput(random: Random, history: readonly KvOperation[]): KvOperation[] {
+  const completed = history.flatMap(({ output }, at) => (output === undefined ? [] : [at]));
+  const at = completed[randomInt(random, Math.max(1, completed.length))];
   const others = history.flatMap(({ output }) => (output?.kind === 'value' ? [output] : []));
   return history.map((op, i) =>
-    i !== at || op.output === undefined ? op : { ...op, output: lie(random, op.output, others) },
+    i !== at || op.output === undefined ? op : { ...op, output: corrupt(random, op.output, others) },
   );
 }
 
-function lie(random: Random, output: KvOutput, others: readonly KvOutput[]): KvOutput {
+function corrupt(random: Random, output: KvOutput, others: readonly KvOutput[]): KvOutput {
   if (output.kind === 'done') return { kind: 'done', applied: !output.applied };
   const other = others[randomInt(random, others.length)] ?? output;
   switch (randomInt(random, 3)) {

@@ -93,9 +93,9 @@ export async function startCluster(
   const url = `http://${first}:8500`;
   const request = async (path: string, init: RequestInit = {}, token = SECRET): Promise<unknown> => {
     const response = await fetch(`${url}/v1/${path}`, { ...init, headers: { 'X-Consul-Token': token } });
-    const answer = await response.text();
-    if (!response.ok) throw new Error(`${path}: ${response.status} ${answer}`);
-    return answer === '' ? undefined : JSON.parse(answer);
+    const text = await response.text();
+    if (!response.ok) throw new Error(`${path}: ${response.status} ${text}`);
+    return text === '' ? undefined : JSON.parse(text);
   };
   const cluster: Cluster = {
     url,

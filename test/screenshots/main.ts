@@ -4,13 +4,13 @@
  */
 
 import { startCluster } from './cluster.ts';
-import { HOSTS, liveThrough, SERVERS, START } from './night.ts';
-import { takePictures } from './pictures.ts';
+import { HOSTS, playScenario, SERVERS, START } from './night.ts';
+import { takeScreenshots } from './pictures.ts';
 
 const cluster = await startCluster(SERVERS, HOSTS, START);
 try {
-  await liveThrough(cluster);
-  await takePictures(cluster.url, process.argv.slice(2));
+  await playScenario(cluster);
+  await takeScreenshots(cluster.url, process.argv.slice(2));
 } finally {
   await cluster.stop();
 }

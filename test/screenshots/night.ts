@@ -217,9 +217,9 @@ const sidecarOf = ({ service, id, host, port }: Instance) => ({
 });
 
 /** Plays the scenario and leaves the clock at `NOW`. */
-export async function liveThrough({ setTime, put, get, fail }: Cluster): Promise<void> {
+export async function playScenario({ setTime, put, get, fail }: Cluster): Promise<void> {
   const at = (time: string) => setTime(`2026-03-${time}Z`);
-  const says = async ({ id, host }: Instance, status: string, output: string) => {
+  const setCheck = async ({ id, host }: Instance, status: string, output: string) => {
     const { name: Node, address: Address } = host;
     await put(
       'catalog/register',
@@ -270,13 +270,13 @@ export async function liveThrough({ setTime, put, get, fail }: Cluster): Promise
   );
   const [, second, third, fourth] = PAYMENTS as [Instance, Instance, Instance, Instance];
   at('11T16:22:45');
-  await says(second, 'warning', 'p99 latency 1840 ms, expected below 800 ms');
+  await setCheck(second, 'warning', 'p99 latency 1840 ms, expected below 800 ms');
   at('11T17:05:10');
-  await says(second, 'passing', 'ready');
+  await setCheck(second, 'passing', 'ready');
   at('11T21:10:02');
-  await says(third, 'critical', 'adyen: 503 Service Unavailable');
+  await setCheck(third, 'critical', 'adyen: 503 Service Unavailable');
   at('11T21:34:40');
-  await says(third, 'passing', 'ready');
+  await setCheck(third, 'passing', 'ready');
 
   at('12T01:00:00');
   const job = { TTL: '6h', LockDelay: '15s' };
@@ -290,9 +290,9 @@ export async function liveThrough({ setTime, put, get, fail }: Cluster): Promise
     jobs.SecretID,
   );
   at('12T02:06:14');
-  await says(SEARCH_INDEX[1] as Instance, 'critical', 'index is 65 min old, expected below 60 min');
+  await setCheck(SEARCH_INDEX[1] as Instance, 'critical', 'index is 65 min old, expected below 60 min');
   at('12T02:14:52');
-  await says(EXPORT[0] as Instance, 'warning', 'disk 91 % full');
+  await setCheck(EXPORT[0] as Instance, 'warning', 'disk 91 % full');
   at('12T02:28:17');
   await put('kv/features/same-day-delivery', 'on', checkoutTeam.SecretID);
   at('12T02:31:03');
@@ -301,10 +301,10 @@ export async function liveThrough({ setTime, put, get, fail }: Cluster): Promise
   await put('kv/config/postgres/max_connections', '100', databaseTeam.SecretID);
   const refused = 'connection to postgres refused: too many clients already';
   at('12T02:38:05');
-  for (const instance of [second, third]) await says(instance, 'critical', refused);
+  for (const instance of [second, third]) await setCheck(instance, 'critical', refused);
   at('12T02:38:15');
   for (const instance of [fourth, LEDGER[1] as Instance, REFUNDS[0] as Instance])
-    await says(instance, 'critical', refused);
+    await setCheck(instance, 'critical', refused);
   at('12T02:41:30');
   await fail('app-7');
   setTime(NOW);

@@ -80,7 +80,7 @@ const WIDE = { width: 1280, height: 800, deviceScaleFactor: 1.5, mobile: false }
 const PHONE = { width: 390, height: 800, deviceScaleFactor: 1.5, mobile: true };
 
 /** @param only the screenshots to take; empty takes all, plus the dark and phone contact sheets */
-export async function takePictures(url: string, only: readonly string[]): Promise<void> {
+export async function takeScreenshots(url: string, only: readonly string[]): Promise<void> {
   const shots = SHOTS.filter(({ name }) => only.length === 0 || only.includes(name));
   const { page, close } = await startBrowser();
   try {
@@ -97,33 +97,33 @@ export async function takePictures(url: string, only: readonly string[]): Promis
         sheet.replaceSync('html { font-family: Inter, system-ui, sans-serif; caret-color: transparent }');
         document.adoptedStyleSheets = [sheet];`,
     });
-    const look = async (scheme: string, metrics: object) => {
+    const emulate = async (scheme: string, metrics: object) => {
       await page.send('Emulation.setDeviceMetricsOverride', { ...metrics });
       await page.send('Emulation.setEmulatedMedia', {
         features: [{ name: 'prefers-color-scheme', value: scheme }],
       });
-      const pictures: string[] = [];
-      for (const shot of shots) pictures.push(await take(page, url, shot));
-      return pictures;
+      const screenshots: string[] = [];
+      for (const shot of shots) screenshots.push(await take(page, url, shot));
+      return screenshots;
     };
-    const light = await look('light', WIDE);
+    const light = await emulate('light', WIDE);
     shots.forEach(({ name }, i) => {
       write(name, light[i] ?? '');
     });
     if (only.length > 0) return;
-    for (const [name, pictures, width, columns] of [
-      ['dark', await look('dark', WIDE), 640, 3],
-      ['phone', await look('light', PHONE), 400, 4],
+    for (const [name, screenshots, width, columns] of [
+      ['dark', await emulate('dark', WIDE), 640, 3],
+      ['phone', await emulate('light', PHONE), 400, 4],
     ] as const)
-      write(name, await sheetOf(page, pictures, width, columns));
+      write(name, await sheetOf(page, screenshots, width, columns));
   } finally {
     await close();
   }
 }
 
-function write(name: string, picture: string): void {
+function write(name: string, screenshot: string): void {
   // A 256-colour palette is sufficient and cuts the file size to a third.
-  const options = { input: Buffer.from(picture, 'base64'), maxBuffer: 10_000_000 };
+  const options = { input: Buffer.from(screenshot, 'base64'), maxBuffer: 10_000_000 };
   writeFileSync(
     `${FOLDER}${name}.png`,
     execFileSync('pngquant', ['--speed=1', '--strip', '256', '-'], options),
@@ -149,14 +149,14 @@ async function capture(page: BrowserPage): Promise<string> {
 /** Combines the screenshots into one contact sheet. */
 async function sheetOf(
   page: BrowserPage,
-  pictures: readonly string[],
+  screenshots: readonly string[],
   width: number,
   columns: number,
 ): Promise<string> {
   await page.open('about:blank');
   await page.evaluate(`(async () => {
     document.body.style = 'margin: 0; padding: 16px; display: grid; gap: 16px; background: #8a93a3; grid-template-columns: repeat(${columns}, ${width}px)';
-    for (const picture of ${JSON.stringify(pictures)}) {
+    for (const picture of ${JSON.stringify(screenshots)}) {
       const image = new Image(${width});
       image.src = 'data:image/png;base64,' + picture;
       await image.decode();

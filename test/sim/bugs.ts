@@ -36,14 +36,14 @@ const RAFT_SAFETY = /election safety|leader completeness|state-machine safety|lo
  * Makes most faults drop the leader's incoming traffic. The leader then fails writes that the followers go on
  * to commit.
  */
-const DEAF_LEADERS: Edit = {
+const DROP_LEADER_INBOUND: Edit = {
   file: 'test/sim/world/faults.ts',
   find: 'const favourite = random.next() < 0.4 ? pick(random, KINDS) : undefined;',
   replace: `const favourite: MakeFault = () => ({ kind: 'isolate', target: 'leader', direction: 'in', forMs: 1500 });`,
 };
 
 /** A very short write timeout loses many responses, which exposes retry bugs quickly. */
-const IMPATIENT: Edit = {
+const SHORT_WRITE_TIMEOUT: Edit = {
   file: 'test/sim/world/gateways.ts',
   find: 'parseSettings({ GATEWAY_NODES: nodes, ...variables })',
   replace: "parseSettings({ GATEWAY_NODES: nodes, GATEWAY_WRITE_TIMEOUT: '100ms' })",
@@ -212,7 +212,7 @@ export const BUGS: readonly Bug[] = [
     caughtBy: /linearizability/,
     within: 30,
     edits: [
-      DEAF_LEADERS,
+      DROP_LEADER_INBOUND,
       {
         file: 'node/rpc/rpc-errors.ts',
         find: "return kind === 'read' || error.applied === 'no';",
@@ -233,7 +233,7 @@ export const BUGS: readonly Bug[] = [
     caughtBy: /linearizability/,
     within: 20,
     edits: [
-      IMPATIENT,
+      SHORT_WRITE_TIMEOUT,
       {
         file: 'gateway/upstream/retry-rules.ts',
         find: "case 'timeout':\n      return isIdempotent ? 'elsewhere' : 'answer';",
@@ -254,7 +254,7 @@ export const BUGS: readonly Bug[] = [
     caughtBy: /linearizability/,
     within: 20,
     edits: [
-      IMPATIENT,
+      SHORT_WRITE_TIMEOUT,
       {
         file: 'node/server/writes/once.ts',
         find: "if (memory.kind === 'known') return memory.result;",
@@ -274,7 +274,7 @@ export const BUGS: readonly Bug[] = [
     caughtBy: /linearizability/,
     within: 10,
     edits: [
-      DEAF_LEADERS,
+      DROP_LEADER_INBOUND,
       {
         file: 'node/raft/driver/errors.ts',
         find: "'leadership lost while committing log'",

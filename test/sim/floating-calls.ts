@@ -68,12 +68,12 @@ export function createCalls(options: CallsOptions): Backend {
     }
   };
 
-  const answersOf = async (isStale: boolean): Promise<ReadCache> => {
+  const readCacheOf = async (isStale: boolean): Promise<ReadCache> => {
     const endMs = clock.monotonicMs() + HOLD_MS;
     for (;;) {
       const server = isStale ? randomInt(random, log.replicas.length) : log.leader;
-      const answers = server === undefined ? undefined : log.replicas[server]?.answers;
-      if (answers !== undefined) return answers;
+      const readCache = server === undefined ? undefined : log.replicas[server]?.answers;
+      if (readCache !== undefined) return readCache;
       if (clock.monotonicMs() > endMs) throw noClusterLeader();
       await sleep(clock, RETRY_MS);
     }
@@ -87,14 +87,14 @@ export function createCalls(options: CallsOptions): Backend {
     ): Promise<ReadReply<Result>> {
       await travel();
       if (!arrives()) return lost();
-      const answers = await answersOf(read.consistency === 'stale');
+      const readCache = await readCacheOf(read.consistency === 'stale');
       const { minIndex = 0, waitMs = 0, signal } = read;
       const block = { minIndex, waitMs: minIndex > 0 ? waitMs : 0, needsLeader: false, signal };
-      const answer = await answers.block(readHandler(endpoint), args, block);
-      const meta = { index: answer.index, knownLeader: log.leader !== undefined, lastContactMs: 0 };
+      const result = await readCache.block(readHandler(endpoint), args, block);
+      const meta = { index: result.index, knownLeader: log.leader !== undefined, lastContactMs: 0 };
       await travel();
       // The endpoint's name fixes the type of its result.
-      return arrives() ? (answer.read(meta) as ReadReply<Result>) : lost();
+      return arrives() ? (result.read(meta) as ReadReply<Result>) : lost();
     },
     readJson: () => Promise.reject(noClusterLeader()),
     readLocal: () => undefined,

@@ -5,9 +5,9 @@ import { instancesOn } from '../../node/state/instances.ts';
 import type { Store } from '../../node/state/store.ts';
 
 /** How long a request with an unknown outcome may still take effect. */
-const DOUBT_MS = 20_000;
+const UNKNOWN_OUTCOME_MS = 20_000;
 
-interface Asked {
+interface RecordedRequest {
   readonly kind: 'register' | 'deregister';
   readonly startMs: number;
   endMs: number;
@@ -22,7 +22,7 @@ export class Violation extends Error {
  * Tracks floating services by ID. Acknowledged requests must persist, and unrequested changes must not occur.
  */
 export class History {
-  readonly #asked = new Map<string, Asked[]>();
+  readonly #requests = new Map<string, RecordedRequest[]>();
   readonly #ids: readonly string[];
   readonly #nowMs: () => number;
 
@@ -32,17 +32,22 @@ export class History {
   }
 
   /** Records a request and its outcome. */
-  async follow(kind: Asked['kind'], id: string, request: Promise<unknown>): Promise<boolean> {
-    const asked: Asked = { kind, startMs: this.#nowMs(), endMs: Number.POSITIVE_INFINITY, isDone: false };
-    this.#asked.set(id, [...(this.#asked.get(id) ?? []), asked]);
+  async follow(kind: RecordedRequest['kind'], id: string, request: Promise<unknown>): Promise<boolean> {
+    const recorded: RecordedRequest = {
+      kind,
+      startMs: this.#nowMs(),
+      endMs: Number.POSITIVE_INFINITY,
+      isDone: false,
+    };
+    this.#requests.set(id, [...(this.#requests.get(id) ?? []), recorded]);
     try {
       await request;
-      asked.isDone = true;
-      asked.endMs = this.#nowMs();
+      recorded.isDone = true;
+      recorded.endMs = this.#nowMs();
     } catch {
-      asked.endMs = this.#nowMs() + DOUBT_MS;
+      recorded.endMs = this.#nowMs() + UNKNOWN_OUTCOME_MS;
     }
-    return asked.isDone;
+    return recorded.isDone;
   }
 
   /**
@@ -50,26 +55,27 @@ export class History {
    * an opposite request overlaps.
    */
   expectation(id: string): 'gone' | 'there' | undefined {
-    const asked = this.#asked.get(id) ?? [];
-    if (asked.length === 0) return 'gone';
+    const recorded = this.#requests.get(id) ?? [];
+    if (recorded.length === 0) return 'gone';
     for (const [kind, other, expected] of [
       ['deregister', 'register', 'gone'],
       ['register', 'deregister', 'there'],
     ] as const) {
-      const done = asked.findLast((request) => request.kind === kind && request.isDone);
+      const done = recorded.findLast((request) => request.kind === kind && request.isDone);
       if (done === undefined) continue;
-      if (!asked.some((request) => request.kind === other && request.endMs > done.startMs)) return expected;
+      if (!recorded.some((request) => request.kind === other && request.endMs > done.startMs))
+        return expected;
     }
     return undefined;
   }
 
   /** @throws Violation */
   check({ tables }: Store): void {
-    const homes = new Map<string, string[]>();
+    const owners = new Map<string, string[]>();
     tables.nodes.scan({ from: '', to: undefined }, ({ key, node, checks }) => {
       for (const { service, checks: own } of instancesOn(tables, key)) {
         if (!this.#ids.includes(service.ID)) continue;
-        homes.set(service.ID, [...(homes.get(service.ID) ?? []), node.Node]);
+        owners.set(service.ID, [...(owners.get(service.ID) ?? []), node.Node]);
         const critical = [...checks, ...own].find(({ Status }) => Status === 'critical');
         if (critical !== undefined)
           throw new Violation(`${service.ID} is critical on ${node.Node} by ${critical.CheckID}`);
@@ -77,7 +83,7 @@ export class History {
       return true;
     });
     for (const id of this.#ids) {
-      const found = homes.get(id) ?? [];
+      const found = owners.get(id) ?? [];
       const placed = tables.floating.get(nameKey(id))?.node;
       if (found.length > 1) throw new Violation(`${id} is doubled: ${found.join(', ')}`);
       if (found[0] !== placed) throw new Violation(`${id} is at ${found[0]} and placed at ${placed}`);

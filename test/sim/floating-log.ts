@@ -67,10 +67,10 @@ export class ReplicatedLog {
    */
   depose(): void {
     this.leader = undefined;
-    const kept = randomInt(this.#env.random, this.#pending.length + 1);
+    const surviving = randomInt(this.#env.random, this.#pending.length + 1);
     const lost = new ConsulError('outcome-unknown', 500, 'leadership lost while committing log');
     for (const entry of this.#pending) entry.fail(lost);
-    this.#pending = this.#pending.slice(0, kept);
+    this.#pending = this.#pending.slice(0, surviving);
   }
 
   elect(server: number): void {

@@ -60,7 +60,7 @@ const AGENTS = ['c1', 'c2', 'c3'];
 const IDS = ['f1', 'f2', 'f3', 'f4'];
 const CHAOS_MS = 12_000;
 /** The fault-free period, which covers the longest anti-entropy backoff. */
-const CALM_MS = 35_000;
+const RECOVERY_MS = 35_000;
 
 interface SimulatedAgent {
   readonly name: string;
@@ -129,7 +129,7 @@ class FloatingWorld {
     this.#elect();
     for (const agent of this.#agents) this.#startAgent(agent);
     await this.#advance(2000);
-    this.#scheduleTrouble();
+    this.#scheduleFault();
     this.#scheduleElection();
     this.#scheduleRequest();
     await this.#advance(this.#run.chaosMs ?? CHAOS_MS);
@@ -138,11 +138,11 @@ class FloatingWorld {
       agent.isCutOff = false;
       agent.life++;
       if (agent.local === undefined) this.#startAgent(agent);
-      else this.#tell(agent, 'alive', 500);
+      else this.#gossipStatus(agent, 'alive', 500);
     }
     if (this.#log.leader === undefined) this.#elect();
-    await this.#advance(CALM_MS);
-    this.#checkCalm();
+    await this.#advance(RECOVERY_MS);
+    this.#checkConverged();
     const [commands, registered] = [this.#commands, this.#registered];
     return { commands, registered, deregistered: this.#deregistered, moved: this.#moved };
   }
@@ -193,11 +193,11 @@ class FloatingWorld {
     });
     agent.local = local;
     void local.start({ services: [], checks: [] });
-    this.#tell(agent, 'alive', 300);
+    this.#gossipStatus(agent, 'alive', 300);
   }
 
   /** Updates an agent's gossip status after a delay, unless its state has changed by then. */
-  #tell(agent: SimulatedAgent, status: MemberStatus, afterMs: number): void {
+  #gossipStatus(agent: SimulatedAgent, status: MemberStatus, afterMs: number): void {
     const { life } = agent;
     this.#env.clock.setTimer(afterMs, () => {
       if (agent.life !== life) return;
@@ -206,24 +206,24 @@ class FloatingWorld {
     });
   }
 
-  #scheduleTrouble(): void {
+  #scheduleFault(): void {
     this.#later(2500, 200, () => {
       const agent = this.#pick(this.#agents);
-      if (this.#canSpare(agent)) this.#trouble(agent);
-      this.#scheduleTrouble();
+      if (this.#canSpare(agent)) this.#injectFault(agent);
+      this.#scheduleFault();
     });
   }
 
   #canSpare(agent: SimulatedAgent): boolean {
-    return this.#isWell(agent) && this.#agents.some((other) => other !== agent && this.#isWell(other));
+    return this.#isHealthy(agent) && this.#agents.some((other) => other !== agent && this.#isHealthy(other));
   }
 
-  #isWell({ name, local, isCutOff }: SimulatedAgent): boolean {
+  #isHealthy({ name, local, isCutOff }: SimulatedAgent): boolean {
     const status = this.#lan.members().find((member) => member.name === name)?.status;
     return local !== undefined && !isCutOff && status === 'alive';
   }
 
-  #trouble(agent: SimulatedAgent): void {
+  #injectFault(agent: SimulatedAgent): void {
     const detectMs = 500 + this.#env.random.next() * 3500;
     const kind = this.#pick(['crash', 'crash', 'cut', 'cut', 'leave'] as const);
     this.#logger.info('trouble', { agent: agent.name, kind });
@@ -239,14 +239,14 @@ class FloatingWorld {
       this.#later(9000, 200, () => {
         if (agent.life !== life) return;
         agent.isCutOff = false;
-        this.#tell(agent, 'alive', 300);
+        this.#gossipStatus(agent, 'alive', 300);
       });
       return;
     }
     const { local } = agent;
     agent.local = undefined;
     void local?.stop();
-    this.#tell(agent, kind === 'leave' ? 'left' : 'failed', kind === 'leave' ? 50 : detectMs);
+    this.#gossipStatus(agent, kind === 'leave' ? 'left' : 'failed', kind === 'leave' ? 50 : detectMs);
     const { life } = agent;
     this.#later(9000, 200, () => {
       if (agent.life === life) this.#startAgent(agent);
@@ -283,8 +283,8 @@ class FloatingWorld {
 
   #leaderState(server: number, term: number): LocalState {
     const [log, env] = [this.#log, this.#env];
-    const answers = log.replicas[server]?.answers;
-    if (answers === undefined) throw new Error(`no server ${server}`);
+    const queryCache = log.replicas[server]?.answers;
+    if (queryCache === undefined) throw new Error(`no server ${server}`);
     const write: LocalState['write'] = async (endpoint, args) => {
       const result = await writeAt(
         log,
@@ -296,7 +296,8 @@ class FloatingWorld {
       if (endpoint.name === floatingAssign.name) this.#moved += (result as unknown as string[]).length;
       return result;
     };
-    const read: LocalState['read'] = (endpoint, args) => answers.value(readHandler(endpoint), args) as never;
+    const read: LocalState['read'] = (endpoint, args) =>
+      queryCache.value(readHandler(endpoint), args) as never;
     if (this.#run.bug === 'death-before-move') return { read, write: lateMoves(write, this.#env) };
     if (this.#run.bug === 'move-in-two-commands') return { read, write: this.#splitMoves(write, server) };
     return { read, write };
@@ -337,8 +338,8 @@ class FloatingWorld {
     if (kind === 'register') void this.#register(local, id);
     else if (kind === 'deregister') void this.#deregister(local, id);
     else
-      for (const { local: carrier } of this.#agents)
-        if (carrier?.services().has(id)) this.#touch(carrier, id, kind);
+      for (const { local: owner } of this.#agents)
+        if (owner?.services().has(id)) this.#touch(owner, id, kind);
   }
 
   async #register(local: LocalAgent, id: string): Promise<void> {
@@ -376,7 +377,7 @@ class FloatingWorld {
   /**
    * Checks convergence: each service runs only on its assigned agent, and the catalog agrees with that agent.
    */
-  #checkCalm(): void {
+  #checkConverged(): void {
     const leader = this.#log.leader;
     const store = leader === undefined ? undefined : this.#log.replicas[leader]?.store;
     if (store === undefined) throw new Violation('no leader at the end of the run');
@@ -389,8 +390,8 @@ class FloatingWorld {
           throw new Violation(`${name} ${isHere ? 'still carries' : 'does not carry'} ${id} in the end`);
         if (!isHere || record === undefined) continue;
         const held = placedService(store.tables, record).parts.flatMap(({ checks }) => checks);
-        const said = [...(local?.checks().values() ?? [])].filter(({ ServiceID }) => ServiceID === id);
-        const texts = [held.map(({ check }) => statusText(check)), said.map(statusText)];
+        const localChecks = [...(local?.checks().values() ?? [])].filter(({ ServiceID }) => ServiceID === id);
+        const texts = [held.map(({ check }) => statusText(check)), localChecks.map(statusText)];
         const [catalog, agent] = texts.map((lines) => lines.toSorted().join());
         if (catalog !== agent)
           throw new Violation(`${id} is ${agent} at ${name} and ${catalog} in the catalog`);

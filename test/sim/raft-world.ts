@@ -58,7 +58,7 @@ class World {
   readonly #invariants = new Invariants();
   readonly #initialSize: number;
   /** Kills leaders soon after their election, which produces many short terms with divergent log tails. */
-  readonly #isHuntingLeaders: boolean;
+  readonly #targetsLeaders: boolean;
   #violation: unknown;
   #isQuiet = false;
   #commands = 0;
@@ -74,12 +74,12 @@ class World {
   constructor(options: WorldOptions) {
     this.#options = options;
     this.#random = new SeededRandom(options.seed * 7919 + 1);
-    this.#isHuntingLeaders = options.seed % 2 === 0;
-    this.#initialSize = this.#isHuntingLeaders ? 5 : 3 + randomInt(this.#random, 3);
+    this.#targetsLeaders = options.seed % 2 === 0;
+    this.#initialSize = this.#targetsLeaders ? 5 : 3 + randomInt(this.#random, 3);
     this.#cluster = new Cluster({
       seed: options.seed,
       size: this.#initialSize,
-      maxDiskDelayMs: this.#isHuntingLeaders ? 0.5 : this.#pick([0.5, 2, 8, 25]),
+      maxDiskDelayMs: this.#targetsLeaders ? 0.5 : this.#pick([0.5, 2, 8, 25]),
       clockError: CLOCK_ERROR,
       onApply: (server, applied) =>
         this.#guard(() =>
@@ -88,7 +88,7 @@ class World {
       onLog: (server, record) =>
         this.#trace(`${server.peer.id} ${record.message} ${JSON.stringify(record.fields)}`),
       node: {
-        maxEntriesPerAppend: this.#isHuntingLeaders ? 1 : this.#pick([1, 2, 8, 64]),
+        maxEntriesPerAppend: this.#targetsLeaders ? 1 : this.#pick([1, 2, 8, 64]),
         segmentBytes: this.#pick([300, 1500, 100_000]),
         snapshotThreshold: this.#pick([10, 40, 1000]),
         snapshotIntervalMs: this.#pick([100, 400]),
@@ -102,9 +102,9 @@ class World {
     await this.#begin();
     const end = this.#now() + (this.#options.chaosMs ?? DEFAULT_CHAOS_MS);
     while (this.#now() < end) {
-      if (this.#isHuntingLeaders) await this.#hunt();
-      else this.#disturb();
-      await this.#pass(5 + this.#random.next() * 120);
+      if (this.#targetsLeaders) await this.#killNextLeader();
+      else this.#injectFault();
+      await this.#advance(5 + this.#random.next() * 120);
     }
     await this.#recover();
   }
@@ -127,7 +127,7 @@ class World {
   async #begin(): Promise<void> {
     const first = this.#cluster.servers.slice(0, this.#initialSize);
     for (const server of this.#cluster.servers) this.#launch(server);
-    while (this.#live().length < this.#cluster.servers.length) await this.#pass(50);
+    while (this.#live().length < this.#cluster.servers.length) await this.#advance(50);
     const peers = first.map((server) => server.peer);
     let ready = 0;
     for (const server of first)
@@ -135,7 +135,7 @@ class World {
         () => ready++,
         (error: unknown) => this.#trace(`bootstrap: ${String(error)}`),
       );
-    while (ready === 0) await this.#pass(10);
+    while (ready === 0) await this.#advance(10);
   }
 
   #launch(server: Server): void {
@@ -149,15 +149,15 @@ class World {
   }
 
   /** Waits for a leader, lets it send for a moment over a slow network, and kills it. */
-  async #hunt(): Promise<void> {
+  async #killNextLeader(): Promise<void> {
     const { network } = this.#cluster;
     network.faults = { ...NO_FAULTS, maxDelayMs: 40, reordering: this.#random.next() < 0.5 };
-    for (let i = 0; i < 100 && this.#cluster.leader() === undefined; i++) await this.#pass(4);
-    await this.#pass(this.#random.next() * 50);
+    for (let i = 0; i < 100 && this.#cluster.leader() === undefined; i++) await this.#advance(4);
+    await this.#advance(this.#random.next() * 50);
     const leader = this.#cluster.leader();
     if (leader !== undefined && this.#live().length > 3) this.#crash(leader);
     if (this.#random.next() < 0.7) this.#restartSome();
-    if (this.#random.next() < 0.2) this.#disturb();
+    if (this.#random.next() < 0.2) this.#injectFault();
   }
 
   #observe(server: Server, life: number, event: RaftEvent): void {
@@ -170,7 +170,7 @@ class World {
   }
 
   /** Advances time with clients running, and checks the invariants after every event. */
-  async #pass(ms: number): Promise<void> {
+  async #advance(ms: number): Promise<void> {
     const { clock, servers } = this.#cluster;
     const end = clock.monotonicMs() + ms;
     let nextClient = clock.monotonicMs() + this.#random.next() * 30;
@@ -234,13 +234,13 @@ class World {
   }
 
   /** Injects or heals one random fault. */
-  #disturb(): void {
+  #injectFault(): void {
     const choice = this.#random.next();
     if (choice < 0.16) this.#crashSome();
     else if (choice < 0.45) this.#restartSome();
     else if (choice < 0.6) this.#partition();
     else if (choice < 0.7) this.#heal();
-    else if (choice < 0.8) this.#changeWeather();
+    else if (choice < 0.8) this.#changeNetworkConditions();
     else if (choice < 0.86) this.#changeMembership();
     else if (choice < 0.91) this.#transfer();
     else if (choice < 0.95) this.#failDisk();
@@ -289,7 +289,7 @@ class World {
     this.#cluster.network.heal();
   }
 
-  #changeWeather(): void {
+  #changeNetworkConditions(): void {
     const faults: NetworkFaults = {
       minDelayMs: 0.1,
       maxDelayMs: this.#pick([1, 10, 60, 200]),
@@ -381,7 +381,7 @@ class World {
     while (!condition()) {
       if (this.#now() >= end)
         throw new Violation(`liveness: ${otherwise} within ${RECOVERY_MS} ms: ${this.#describe()}`);
-      await this.#pass(100);
+      await this.#advance(100);
     }
   }
 

@@ -8,7 +8,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { parseArgs } from 'node:util';
 import { BUGS, type Bug, bugNamed, plant } from './bugs.ts';
-import { keptSeeds } from './kept-seeds.ts';
+import { regressionSeeds } from './kept-seeds.ts';
 import type { Shrunk } from './shrink.ts';
 import type { WorldOptions, WorldResult } from './world/world.ts';
 
@@ -48,7 +48,7 @@ const PROGRESS_MS = 5000;
 const TRACE_LINES = 400;
 
 if (values.help) console.log(HELP);
-else if (values.bugs) await hunt(BUGS);
+else if (values.bugs) await verifyBugsDetected(BUGS);
 else await simulate();
 
 async function simulate(): Promise<void> {
@@ -67,7 +67,7 @@ async function simulate(): Promise<void> {
   const endMs = performance.now() + Number(values.minutes ?? 'Infinity') * 60_000;
   const totals = new Map<string, number>();
   let count = 0;
-  let toldMs = performance.now();
+  let lastProgressMs = performance.now();
   for (const history of histories()) {
     if (performance.now() > endMs) break;
     const world = { ...options, ...history };
@@ -80,8 +80,8 @@ async function simulate(): Promise<void> {
     count++;
     for (const name of Object.keys(result) as (keyof WorldResult)[])
       totals.set(name, (totals.get(name) ?? 0) + result[name]);
-    if (performance.now() - toldMs < PROGRESS_MS) continue;
-    toldMs = performance.now();
+    if (performance.now() - lastProgressMs < PROGRESS_MS) continue;
+    lastProgressMs = performance.now();
     console.log(`${count} histories, seed ${world.seed}: ${show(totals)}`);
   }
   console.log(`${count} histories, no violation: ${show(totals)}`);
@@ -109,7 +109,7 @@ async function simulateRaft(): Promise<void> {
 
 function* histories(): Generator<Pick<WorldOptions, 'seed' | 'chaosMs'>> {
   if (values.kept) {
-    yield* keptSeeds();
+    yield* regressionSeeds();
     return;
   }
   const isOne = values.seed !== undefined && values.seeds === undefined;
@@ -161,7 +161,7 @@ async function explain(world: WorldOptions, message: string): Promise<void> {
 }
 
 /** Runs each bug in its own process, because a planted bug cannot be unloaded. */
-async function hunt(bugs: readonly Bug[]): Promise<void> {
+async function verifyBugsDetected(bugs: readonly Bug[]): Promise<void> {
   let isMissed = false;
   for (const bug of bugs) {
     const flags = [

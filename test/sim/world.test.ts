@@ -9,7 +9,7 @@ import { createHash } from 'node:crypto';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { BUGS } from './bugs.ts';
-import { keptSeeds } from './kept-seeds.ts';
+import { regressionSeeds } from './kept-seeds.ts';
 import { shrink } from './shrink.ts';
 import { runWorld } from './world/world.ts';
 
@@ -53,7 +53,7 @@ describe('a cluster under faults', () => {
 });
 
 describe('regression seeds', () => {
-  it.each(keptSeeds())('seed $seed: $why', async ({ chaosMs, seed }) => {
+  it.each(regressionSeeds())('seed $seed: $why', async ({ chaosMs, seed }) => {
     expect((await checked(seed, chaosMs)).operations).toBeGreaterThan(0);
   });
 });
@@ -84,8 +84,8 @@ describe('shrinking', () => {
       'first',
       async ({ faults, operations }) => {
         tried.push(faults.length);
-        const isThere = needs.every((atMs) => faults.some((each) => each.atMs === atMs));
-        return isThere && operations >= 10 ? 'again' : undefined;
+        const exists = needs.every((atMs) => faults.some((each) => each.atMs === atMs));
+        return exists && operations >= 10 ? 'again' : undefined;
       },
       () => true,
     );

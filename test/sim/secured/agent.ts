@@ -24,7 +24,7 @@ import type { DnsResolver } from '../../../shared/dns/resolver.ts';
 import type { Env } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { Metrics } from '../../../shared/metrics.ts';
-import { logOf, type Surroundings, USUAL_DISK_MS } from '../world/agents.ts';
+import { logOf, type SimulationContext, USUAL_DISK_MS } from '../world/agents.ts';
 import type { Host } from '../world/host.ts';
 
 export interface SimulatedAgent {
@@ -35,7 +35,7 @@ export interface SimulatedAgent {
 }
 
 interface Machine {
-  readonly around: Surroundings;
+  readonly around: SimulationContext;
   readonly host: Host;
   readonly env: Env;
   readonly lan: GossipPool;

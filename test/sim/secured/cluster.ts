@@ -10,8 +10,8 @@ import { clientTags, serverTags } from '../../../node/server/testing/fake-gossip
 import { sendQuery } from '../../../shared/dns/testing.ts';
 import { randomUuid, sleep } from '../../../shared/env.ts';
 import { SeededRandom, SimulatedClock } from '../../../shared/simulated-env.ts';
-import { endProcess, type Surroundings } from '../world/agents.ts';
-import { directAccess, Gateway, type HttpAnswer, type HttpRequestText } from '../world/gateways.ts';
+import { endProcess, type SimulationContext } from '../world/agents.ts';
+import { directAccess, Gateway, type HttpRequestText, type HttpResponseText } from '../world/gateways.ts';
 import { Host } from '../world/host.ts';
 import { HTTP_PORT, HttpNetwork } from '../world/http.ts';
 import { Links } from '../world/links.ts';
@@ -50,7 +50,7 @@ export interface Call {
 export class SecuredCluster {
   readonly #clock = new SimulatedClock();
   readonly #random = new SeededRandom(1);
-  readonly #around: Surroundings;
+  readonly #around: SimulationContext;
   readonly #agents = new Map<string, SimulatedAgent>();
   readonly #listeners = new Set<(event: GossipEvent) => void>();
   readonly #user: Host;
@@ -113,7 +113,7 @@ export class SecuredCluster {
     return agent;
   }
 
-  call(method: HttpRequestText['method'], path: string, call: Call = {}): Promise<HttpAnswer> {
+  call(method: HttpRequestText['method'], path: string, call: Call = {}): Promise<HttpResponseText> {
     const { via = 'gateway', token = MANAGEMENT, body, headers = [] } = call;
     const access =
       (via === 'gateway' && this.#gateway) ||

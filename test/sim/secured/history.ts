@@ -10,10 +10,10 @@ import {
   expectedAddresses,
   expectedCatalog,
   FLOATING_IDS,
-  HOMES,
   IDS,
   type Model,
   type Operation,
+  OWNER_NODES,
 } from './model.ts';
 import {
   createTeams,
@@ -204,10 +204,10 @@ class History {
 
   /** Any agent registers or deregisters a floating service; other direct calls go to the agent that has the service. */
   #route({ id, role, verb, via }: Request): Call {
-    const home = HOMES[id];
+    const ownerNode = OWNER_NODES[id];
     // The gateway makes a new floating service of an ID that the caller cannot see.
     const wouldFloat = verb === 'register' && (role === 'rival' || !this.#state.instances.has(id));
-    if (home !== undefined) return { via: via === 'gateway' && !wouldFloat ? via : home };
+    if (ownerNode !== undefined) return { via: via === 'gateway' && !wouldFloat ? via : ownerNode };
     if (via === 'gateway') return { via };
     return verb === 'register' || verb === 'deregister'
       ? { via, headers: FLOATING }
@@ -273,7 +273,8 @@ class History {
 
   #kill(node: string): void {
     this.#cluster.kill(node);
-    for (const [id, home] of Object.entries(HOMES)) if (home === node) this.#state.instances.delete(id);
+    for (const [id, ownerNode] of Object.entries(OWNER_NODES))
+      if (ownerNode === node) this.#state.instances.delete(id);
   }
 
   async #restore(lost: readonly string[]): Promise<void> {
@@ -285,8 +286,8 @@ class History {
     // Agents remain the authority on their own services.
     const restored = structuredClone(this.#backup.state);
     const instances = new Map([
-      ...[...restored.instances].filter(([id]) => !(id in HOMES)),
-      ...[...this.#state.instances].filter(([id]) => id in HOMES),
+      ...[...restored.instances].filter(([id]) => !(id in OWNER_NODES)),
+      ...[...this.#state.instances].filter(([id]) => id in OWNER_NODES),
     ]);
     this.#state = { ...restored, instances };
     await cluster.sleep(REVOCATION_MS);
@@ -295,10 +296,10 @@ class History {
       const request = { id, team, role: 'management' } as const;
       const valid = [MANAGEMENT, restored.mayWrite[team] && restored.tokens[team].SecretID];
       // As in Consul, an agent cannot sync its own service without a valid token.
-      if (id in HOMES && !valid.includes(this.#registeredWith.get(id) ?? ''))
+      if (id in OWNER_NODES && !valid.includes(this.#registeredWith.get(id) ?? ''))
         await this.#call({ ...request, verb: 'register', via: 'client1' });
       // A floating check has its saved status or a newer one, until the next heartbeat.
-      if (!(id in HOMES) && status !== undefined)
+      if (!(id in OWNER_NODES) && status !== undefined)
         await this.#call({ ...request, verb: status === 'passing' ? 'pass' : 'fail', via: 'gateway' });
     }
   }

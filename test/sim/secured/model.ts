@@ -29,8 +29,8 @@ export interface Operation {
 
 export const FLOATING_IDS = ['p1', 'p2'];
 /** Services that belong to one agent, and that agent. */
-export const HOMES: Readonly<Record<string, string>> = { own: 'client1', '_nomad-task-1': 'client2' };
-export const IDS = [...FLOATING_IDS, ...Object.keys(HOMES)];
+export const OWNER_NODES: Readonly<Record<string, string>> = { own: 'client1', '_nomad-task-1': 'client2' };
+export const IDS = [...FLOATING_IDS, ...Object.keys(OWNER_NODES)];
 
 export const addressOf = (id: string): string => `192.0.2.${IDS.indexOf(id) + 1}`;
 

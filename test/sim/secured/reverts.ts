@@ -13,7 +13,7 @@ export interface Revert {
 
 const edit = (file: string, find: string, replace: string): Edit => ({ file, find, replace });
 const LOCAL_AGENT = 'node/agent/local/local-agent.ts';
-const CARRIER = 'node/agent/floating/carrier.ts';
+const RECONCILER = 'node/agent/floating/carrier.ts';
 const SYNC = 'node/agent/anti-entropy/catalog-requests.ts';
 const NEEDS = 'node/rpc/needs.ts';
 
@@ -67,7 +67,7 @@ export const REVERTS: readonly Revert[] = [
     name: 'reap-with-stored-token',
     caughtBy: /^abandoned instances/,
     skip: 2,
-    edits: [edit(CARRIER, '[this.#o.agentToken(), registeredWith]', '[registeredWith]')],
+    edits: [edit(RECONCILER, '[this.#o.agentToken(), registeredWith]', '[registeredWith]')],
   },
   {
     name: 'unrunnable-check-passes',
@@ -91,7 +91,7 @@ export const REVERTS: readonly Revert[] = [
     name: 'restored-placement-ignored',
     caughtBy: /^(catalog|status)/,
     skip: 1,
-    edits: [edit(CARRIER, '(wanted.get(id) ?? 0) < generation', '!wanted.has(id)')],
+    edits: [edit(RECONCILER, '(wanted.get(id) ?? 0) < generation', '!wanted.has(id)')],
   },
   {
     name: 'nomad-unprotected',

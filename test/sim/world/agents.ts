@@ -30,7 +30,7 @@ import type { PoolOracle } from './pool-view.ts';
 import type { SocketNetwork } from './sockets.ts';
 
 /** The context shared by all agents of a simulation. */
-export interface Surroundings {
+export interface SimulationContext {
   readonly clock: SimulatedClock;
   readonly random: Random;
   readonly sockets: SocketNetwork;
@@ -71,7 +71,7 @@ export class ServerAgent {
   readonly disk: SimulatedDisk;
   /** The maximum disk latency. It can be changed at any time. */
   readonly disks = { maxDelayMs: USUAL_DISK_MS };
-  readonly #around: Surroundings;
+  readonly #context: SimulationContext;
   readonly #observer: ServerObserver;
   readonly #expect: number;
   readonly peer: { readonly id: string };
@@ -79,16 +79,16 @@ export class ServerAgent {
   #machine: StateMachine | undefined;
   isReady = false;
 
-  constructor(host: Host, around: Surroundings, observer: ServerObserver, expect: number) {
+  constructor(host: Host, context: SimulationContext, observer: ServerObserver, expect: number) {
     this.host = host;
-    this.#around = around;
+    this.#context = context;
     this.#observer = observer;
     this.#expect = expect;
-    this.peer = { id: randomUuid(around.random) };
+    this.peer = { id: randomUuid(context.random) };
     const { disks } = this;
     this.disk = new SimulatedDisk({
-      clock: around.clock,
-      random: around.random,
+      clock: context.clock,
+      random: context.random,
       get maxDelayMs() {
         return disks.maxDelayMs;
       },
@@ -119,7 +119,7 @@ export class ServerAgent {
   /** Starts a new process. Startup failures are reported to the observer. */
   boot(): void {
     const { host } = this;
-    const { http, oracle, sockets, sizes } = this.#around;
+    const { http, oracle, sockets, sizes } = this.#context;
     const env = host.boot();
     const { life } = host;
     this.isReady = false;
@@ -141,7 +141,7 @@ export class ServerAgent {
       lan,
       wan: undefined,
       env,
-      log: logOf(host, 'agent.server', this.#around),
+      log: logOf(host, 'agent.server', this.#context),
       autopilot: { ...DEFAULT_AUTOPILOT, ServerStabilizationTime: 500 },
       sessionTtlMinMs: SESSION_TTL_MIN_MS,
       metrics: new Metrics(),
@@ -167,7 +167,7 @@ export class ServerAgent {
       () => {
         if (host.life !== life) return;
         this.isReady = true;
-        http.listen(host, dispatcherOf(host, server, lan, env, this.#around));
+        http.listen(host, dispatcherOf(host, server, lan, env, this.#context));
       },
       (error: unknown) => {
         if (host.life === life)
@@ -180,7 +180,7 @@ export class ServerAgent {
   end(): void {
     this.isReady = false;
     this.#server = undefined;
-    endProcess(this.host, this.#around);
+    endProcess(this.host, this.#context);
     this.disk.crash();
   }
 
@@ -205,16 +205,16 @@ export class ServerAgent {
 /** An agent without state of its own. */
 export class ClientAgent {
   readonly host: Host;
-  readonly #around: Surroundings;
+  readonly #context: SimulationContext;
 
-  constructor(host: Host, around: Surroundings) {
+  constructor(host: Host, context: SimulationContext) {
     this.host = host;
-    this.#around = around;
+    this.#context = context;
   }
 
   boot(): void {
     const { host } = this;
-    const { http, oracle, random, sockets } = this.#around;
+    const { http, oracle, random, sockets } = this.#context;
     const env = host.boot();
     const tags = { ...clientTags(randomUuid(random)), ...httpTag(host) };
     const lan = oracle.join(host, member(host, tags));
@@ -222,26 +222,26 @@ export class ClientAgent {
       datacenter: 'dc1',
       lan,
       env,
-      log: logOf(host, 'agent.client', this.#around),
+      log: logOf(host, 'agent.client', this.#context),
       network: sockets.of(host),
     });
     backend.start();
-    http.listen(host, dispatcherOf(host, backend, lan, env, this.#around));
+    http.listen(host, dispatcherOf(host, backend, lan, env, this.#context));
   }
 
   end(): void {
-    endProcess(this.host, this.#around);
+    endProcess(this.host, this.#context);
   }
 }
 
 /** Ends a host's process and closes its connections. */
-export function endProcess(host: Host, { http, sockets }: Surroundings): void {
+export function endProcess(host: Host, { http, sockets }: SimulationContext): void {
   host.end();
   sockets.ended(host);
   http.ended(host);
 }
 
-export function announceRestart(host: Host, { http, sockets }: Surroundings): void {
+export function announceRestart(host: Host, { http, sockets }: SimulationContext): void {
   sockets.restarted(host);
   http.restarted(host);
 }
@@ -255,7 +255,7 @@ function httpTag(host: Host): Record<string, string> {
   return { pc_http: `${host.ip}:${HTTP_PORT}` };
 }
 
-export function logOf(host: Host, name: string, { clock, log }: Surroundings): Logger {
+export function logOf(host: Host, name: string, { clock, log }: SimulationContext): Logger {
   if (log === undefined) return silentLogger;
   const sink = {
     wants: () => true,
@@ -270,7 +270,7 @@ function dispatcherOf(
   backend: Backend,
   lan: GossipPool,
   env: Env,
-  around: Surroundings,
+  context: SimulationContext,
 ): Dispatcher {
   const agent: Pick<AgentApi, 'pool'> = { pool: () => listPool(backend, lan) };
   const dependencies = {
@@ -278,7 +278,7 @@ function dispatcherOf(
     // Only the parts that the gateway calls exist. Local services and checks are not simulated.
     agent: agent as AgentApi,
     env,
-    log: logOf(host, 'agent.http', around),
+    log: logOf(host, 'agent.http', context),
     ...NO_ACCESS_CONTROL,
   };
   const config = { ...DEFAULT_HTTP_CONFIG, nodeName: host.name };

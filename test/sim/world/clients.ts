@@ -4,13 +4,13 @@ import { headerOf } from '../../../gateway/http/message.ts';
 import { type Random, sleep } from '../../../shared/env.ts';
 import type { SimulatedClock } from '../../../shared/simulated-env.ts';
 import type { KvInput, KvOperation, KvOutput } from '../../history/kv-model.ts';
-import { type Access, type HttpAnswer, type HttpRequestText, NotSent } from './gateways.ts';
+import { type Access, type HttpRequestText, type HttpResponseText, NotSent } from './gateways.ts';
 
 /** The client's request timeout. */
-const PATIENCE_MS = 12_000;
+const TIMEOUT_MS = 12_000;
 
-export type Answered =
-  | { readonly kind: 'answer'; readonly answer: HttpAnswer }
+export type RequestOutcome =
+  | { readonly kind: 'answer'; readonly answer: HttpResponseText }
   /** The request was not sent. */
   | { readonly kind: 'not-sent' }
   /** The outcome is unknown. */
@@ -25,18 +25,18 @@ export interface Recorder {
 }
 
 /** Sends a request with a timeout. */
-export async function ask(
+export async function sendRequest(
   { clock }: Pick<Recorder, 'clock'>,
   access: Access,
   request: HttpRequestText,
-  patienceMs = PATIENCE_MS,
-): Promise<Answered> {
-  const answered = access.call(request).then(
-    (answer) => ({ kind: 'answer', answer }) as const,
+  timeoutMs = TIMEOUT_MS,
+): Promise<RequestOutcome> {
+  const outcome = access.call(request).then(
+    (response) => ({ kind: 'answer', answer: response }) as const,
     (error: unknown) => ({ kind: error instanceof NotSent ? 'not-sent' : 'unknown' }) as const,
   );
-  const tired = sleep(clock, patienceMs).then(() => ({ kind: 'unknown' }) as const);
-  return Promise.race([answered, tired]);
+  const timedOut = sleep(clock, timeoutMs).then(() => ({ kind: 'unknown' }) as const);
+  return Promise.race([outcome, timedOut]);
 }
 
 export interface KvClientOptions {
@@ -93,11 +93,11 @@ export async function operate(
   const { access, number, random, recorder } = options;
   const { clock } = recorder;
   const start = clock.monotonicMs();
-  const answered = await ask(recorder, access, requestFor(key, input, random));
-  const output = outputOf(input, answered);
+  const outcome = await sendRequest(recorder, access, requestFor(key, input, random));
+  const output = outputOf(input, outcome);
   recorder.trace(
     `client ${number} ${input.kind} ${key} ${input.value ?? ''}${input.index === undefined ? '' : ` at ${input.index}`}` +
-      ` via ${access.name} since ${start.toFixed(1)}: ${describe(answered)}`,
+      ` via ${access.name} since ${start.toFixed(1)}: ${describe(outcome)}`,
   );
   if (output === 'nothing-done') return undefined;
   // A failed read does not constrain the history.
@@ -145,9 +145,9 @@ function requestFor(key: string, input: KvInput, random: Random): HttpRequestTex
 const NOTHING_DONE =
   /^(?:rpc error making call: )*(?:No cluster leader|No known Consul servers)$|Nothing was changed/;
 
-function outputOf(input: KvInput, answered: Answered): KvOutput | 'nothing-done' | undefined {
-  if (answered.kind !== 'answer') return answered.kind === 'unknown' ? undefined : 'nothing-done';
-  const { status, text, headers } = answered.answer;
+function outputOf(input: KvInput, outcome: RequestOutcome): KvOutput | 'nothing-done' | undefined {
+  if (outcome.kind !== 'answer') return outcome.kind === 'unknown' ? undefined : 'nothing-done';
+  const { status, text, headers } = outcome.answer;
   if (input.kind === 'get') {
     if (status === 404) {
       // A 404 without an index did not come from the KV store.
@@ -180,8 +180,8 @@ export function entriesOf(text: string): readonly ListedEntry[] {
   return JSON.parse(text) as ListedEntry[];
 }
 
-export function describe(answered: Answered): string {
-  if (answered.kind !== 'answer') return answered.kind === 'unknown' ? 'no answer' : 'not sent';
-  const { status, text } = answered.answer;
+export function describe(outcome: RequestOutcome): string {
+  if (outcome.kind !== 'answer') return outcome.kind === 'unknown' ? 'no answer' : 'not sent';
+  const { status, text } = outcome.answer;
   return `${status} ${text.slice(0, 160)}`;
 }

@@ -4,7 +4,7 @@
 
 import { type Random, randomInt } from '../../../shared/env.ts';
 import { SeededRandom } from '../../../shared/simulated-env.ts';
-import { CALM, type Weather } from './links.ts';
+import { HEALTHY_NETWORK, type NetworkConditions } from './links.ts';
 
 /** A server, selected by its current role or by index. */
 export type Target = 'leader' | 'follower' | number;
@@ -43,7 +43,7 @@ export type Fault = { readonly atMs: number } & (
       readonly extraMs: number;
       readonly forMs: number;
     }
-  | { readonly kind: 'weather'; readonly weather: Weather; readonly forMs: number }
+  | { readonly kind: 'weather'; readonly weather: NetworkConditions; readonly forMs: number }
   | { readonly kind: 'skew'; readonly machine: number; readonly error: number }
   | { readonly kind: 'jump'; readonly machine: number; readonly byMs: number }
   | {
@@ -125,7 +125,7 @@ const pause: MakeFault = (random, { servers }) => ({
 const weather: MakeFault = (random) => ({
   kind: 'weather',
   weather: {
-    minDelayMs: CALM.minDelayMs,
+    minDelayMs: HEALTHY_NETWORK.minDelayMs,
     maxDelayMs: pick(random, [2, 20, 80, 250]),
     loss: pick(random, [0, 0.02, 0.1, 0.3]),
     duplication: pick(random, [0, 0.05, 0.3]),

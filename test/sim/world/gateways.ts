@@ -17,7 +17,7 @@ import { createServices } from '../../../gateway/services.ts';
 import { parseSettings } from '../../../gateway/settings.ts';
 import { Cancellation } from '../../../gateway/upstream/cancellation.ts';
 import { UpstreamError } from '../../../gateway/upstream/transport.ts';
-import { endProcess, logOf, type Surroundings } from './agents.ts';
+import { endProcess, logOf, type SimulationContext } from './agents.ts';
 import type { Host } from './host.ts';
 import { HTTP_PORT } from './http.ts';
 
@@ -28,7 +28,7 @@ export interface HttpRequestText {
   readonly body?: string | undefined;
 }
 
-export interface HttpAnswer {
+export interface HttpResponseText {
   readonly status: number;
   readonly headers: HeaderList;
   readonly text: string;
@@ -42,21 +42,21 @@ export class NotSent extends Error {
 /** A client's route to the cluster. If the outcome is unknown, `call` rejects or never settles. */
 export interface Access {
   readonly name: string;
-  call(request: HttpRequestText): Promise<HttpAnswer>;
+  call(request: HttpRequestText): Promise<HttpResponseText>;
 }
 
 /** Clients run on the gateway's machine, so only the links to the agents can fail. */
 export class Gateway implements Access {
   readonly host: Host;
-  readonly #around: Surroundings;
+  readonly #context: SimulationContext;
   readonly #agents: readonly Host[];
   #app: Hono | undefined;
   /** The reject functions of pending requests. */
   readonly #waiting = new Set<(error: Error) => void>();
 
-  constructor(host: Host, around: Surroundings, agents: readonly Host[]) {
+  constructor(host: Host, context: SimulationContext, agents: readonly Host[]) {
     this.host = host;
-    this.#around = around;
+    this.#context = context;
     this.#agents = agents;
   }
 
@@ -69,11 +69,11 @@ export class Gateway implements Access {
     const nodes = this.#agents.map(({ ip }) => `http://${ip}:${HTTP_PORT}`).join(',');
     const services = createServices({
       settings: parseSettings({ GATEWAY_NODES: nodes, ...variables }),
-      transport: this.#around.http.transportOf(this.host),
+      transport: this.#context.http.transportOf(this.host),
       sharedState: createMemoryState(1_000_000, () => env.clock.monotonicMs()),
       sharesWork: true,
       env,
-      logger: logOf(this.host, 'gateway', this.#around),
+      logger: logOf(this.host, 'gateway', this.#context),
     });
     this.#app = createApp(services);
     services.poller.start();
@@ -81,12 +81,12 @@ export class Gateway implements Access {
 
   end(): void {
     this.#app = undefined;
-    endProcess(this.host, this.#around);
+    endProcess(this.host, this.#context);
     for (const reject of this.#waiting) reject(new Error('the gateway died'));
     this.#waiting.clear();
   }
 
-  call(request: HttpRequestText): Promise<HttpAnswer> {
+  call(request: HttpRequestText): Promise<HttpResponseText> {
     const { host } = this;
     const app = this.#app;
     if (app === undefined) return Promise.reject(new NotSent('the gateway is down'));
@@ -123,7 +123,7 @@ export class Gateway implements Access {
  *
  * @param agentNow returns the agent, which changes only if the previous one is permanently gone
  */
-export function directAccess(host: Host, agentNow: () => Host, { http }: Surroundings): Access {
+export function directAccess(host: Host, agentNow: () => Host, { http }: SimulationContext): Access {
   const transport = http.transportOf(host);
   return {
     get name() {
@@ -162,6 +162,6 @@ function whole(answer: UpstreamResponse): BufferedResponse {
   return { ...answer, body: EMPTY };
 }
 
-function textOf({ status, headers, body }: BufferedResponse): HttpAnswer {
+function textOf({ status, headers, body }: BufferedResponse): HttpResponseText {
   return { status, headers, text: Buffer.from(body).toString('utf8') };
 }

@@ -92,7 +92,7 @@ class HttpCall {
   readonly #clock: SimulatedClock;
   readonly #links: Links;
   readonly #parts: CallParts;
-  #resolve: (answer: BufferedResponse) => void = () => {};
+  #resolve: (result: BufferedResponse) => void = () => {};
   #reject: (error: UpstreamError) => void = () => {};
   #isSettled = false;
   #servedBy: { readonly host: Host; readonly life: number } | undefined;
@@ -105,7 +105,7 @@ class HttpCall {
     this.#parts = parts;
   }
 
-  start(resolve: (answer: BufferedResponse) => void, reject: (error: UpstreamError) => void): void {
+  start(resolve: (result: BufferedResponse) => void, reject: (error: UpstreamError) => void): void {
     this.#resolve = resolve;
     this.#reject = reject;
     const { host, ip, request } = this.#parts;
@@ -118,7 +118,7 @@ class HttpCall {
     const connect = () => {
       const target = this.#network.hostAt(ip);
       if (this.#isSettled) return;
-      if (target === undefined || !target.hasPower || !this.#links.isWhole(host.ip, ip)) {
+      if (target === undefined || !target.hasPower || !this.#links.isConnected(host.ip, ip)) {
         if (this.#clock.monotonicMs() >= refusedAtMs)
           this.#fail(new UpstreamError('not-sent', `connect to ${ip} timed out`));
         else this.#later(RETRANSMIT_MS, connect);
@@ -146,8 +146,8 @@ class HttpCall {
     this.#servedBy = { host: target, life };
     target.run(life, () => {
       const { host, request } = this.#parts;
-      const response = new SimulatedResponse((answer) =>
-        this.#travel(target.ip, host.ip, () => this.#answered(answer)),
+      const response = new SimulatedResponse((result) =>
+        this.#travel(target.ip, host.ip, () => this.#onResponse(result)),
       );
       this.#response = response;
       const incoming = new SimulatedRequest(request, host.ip);
@@ -160,9 +160,9 @@ class HttpCall {
     });
   }
 
-  #answered(answer: BufferedResponse): void {
+  #onResponse(result: BufferedResponse): void {
     const { host, life } = this.#parts;
-    host.run(life, () => this.#settle(() => this.#resolve(answer)));
+    host.run(life, () => this.#settle(() => this.#resolve(result)));
   }
 
   #fail(error: UpstreamError): void {
@@ -177,11 +177,11 @@ class HttpCall {
     );
   }
 
-  #settle(tell: () => void): void {
+  #settle(notify: () => void): void {
     if (this.#isSettled) return;
     this.#isSettled = true;
     this.#network.settled(this);
-    tell();
+    notify();
   }
 
   /** Delivers a message reliably, retransmitting until the link is up. */
@@ -233,13 +233,13 @@ class SimulatedResponse extends EventEmitter {
   destroyed = false;
   headersSent = false;
   writableFinished = false;
-  readonly #answered: (answer: BufferedResponse) => void;
+  readonly #onResponse: (result: BufferedResponse) => void;
   #status = 0;
   #headers: HeaderList = [];
 
-  constructor(answered: (answer: BufferedResponse) => void) {
+  constructor(onResponse: (result: BufferedResponse) => void) {
     super();
-    this.#answered = answered;
+    this.#onResponse = onResponse;
   }
 
   writeHead(status: number, headers: HeaderList): void {
@@ -252,7 +252,7 @@ class SimulatedResponse extends EventEmitter {
     if (this.destroyed || this.writableFinished) return;
     this.writableFinished = true;
     const bytes = typeof body === 'string' ? Buffer.from(body, encoding) : Buffer.from(body);
-    this.#answered({ status: this.#status, headers: this.#headers, body: bytes });
+    this.#onResponse({ status: this.#status, headers: this.#headers, body: bytes });
     this.emit('close');
   }
 

@@ -2,7 +2,7 @@
 
 import type { Random } from '../../../shared/env.ts';
 
-export interface Weather {
+export interface NetworkConditions {
   readonly minDelayMs: number;
   readonly maxDelayMs: number;
   /** Probabilities per message. On TCP, loss causes a delay instead. */
@@ -12,7 +12,13 @@ export interface Weather {
   readonly reordering: boolean;
 }
 
-export const CALM: Weather = { minDelayMs: 0.2, maxDelayMs: 0.8, loss: 0, duplication: 0, reordering: false };
+export const HEALTHY_NETWORK: NetworkConditions = {
+  minDelayMs: 0.2,
+  maxDelayMs: 0.8,
+  loss: 0,
+  duplication: 0,
+  reordering: false,
+};
 
 /** The retransmission timeout, without backoff. */
 export const RETRANSMIT_MS = 200;
@@ -20,7 +26,7 @@ export const RETRANSMIT_MS = 200;
 /** Invariant: cuts are reference-counted per direction, so they can overlap. */
 export class Links {
   readonly random: Random;
-  weather: Weather = CALM;
+  weather: NetworkConditions = HEALTHY_NETWORK;
   readonly #cuts = new Map<string, number>();
   readonly #clogs = new Map<string, number>();
 
@@ -32,7 +38,7 @@ export class Links {
     this.#change(this.#cuts, `${from}>${to}`, 1);
   }
 
-  mend(from: string, to: string): void {
+  heal(from: string, to: string): void {
     this.#change(this.#cuts, `${from}>${to}`, -1);
   }
 
@@ -45,7 +51,7 @@ export class Links {
     return (this.#cuts.get(`${from}>${to}`) ?? 0) > 0;
   }
 
-  isWhole(a: string, b: string): boolean {
+  isConnected(a: string, b: string): boolean {
     return !this.isCut(a, b) && !this.isCut(b, a);
   }
 

@@ -3,7 +3,7 @@
 import { type Random, randomInt, sleep } from '../../../shared/env.ts';
 import type { Hold } from '../../history/locks.ts';
 import { SESSION_TTL_MS } from './agents.ts';
-import { ask, describe, inMicroseconds, type Recorder } from './clients.ts';
+import { describe, inMicroseconds, type Recorder, sendRequest } from './clients.ts';
 import { type Access, Gateway } from './gateways.ts';
 
 export const LOCK_NODE = 'lock-holders';
@@ -36,18 +36,18 @@ async function oneRound(options: LockerOptions): Promise<void> {
   const session = await createSession(options);
   if (session === undefined) return;
   if (!(await acquire(options, session))) {
-    await ask(recorder, access, { method: 'PUT', target: `/v1/session/destroy/${session}` });
+    await sendRequest(recorder, access, { method: 'PUT', target: `/v1/session/destroy/${session}` });
     return;
   }
   const from = clock.monotonicMs();
   // A renewal counts from the time its request was sent.
   let end = await holdUntil(options, renewedAtMs);
   for (let i = randomInt(options.random, 4); i > 0 && clock.monotonicMs() < end; i--) {
-    const askedAtMs = clock.monotonicMs();
+    const sentAtMs = clock.monotonicMs();
     const target = `/v1/session/renew/${session}`;
-    const renewed = await ask(recorder, access, { method: 'PUT', target }, CERTAIN_MS);
+    const renewed = await sendRequest(recorder, access, { method: 'PUT', target }, CERTAIN_MS);
     if (renewed.kind !== 'answer' || renewed.answer.status !== 200) break;
-    renewedAtMs = askedAtMs;
+    renewedAtMs = sentAtMs;
     end = await holdUntil(options, renewedAtMs);
   }
   const to = Math.min(end, clock.monotonicMs());
@@ -59,7 +59,7 @@ async function oneRound(options: LockerOptions): Promise<void> {
     options.random.next() < 0.5
       ? `/v1/session/destroy/${session}`
       : `/v1/kv/${options.key}?release=${session}`;
-  await ask(recorder, access, { method: 'PUT', target, body: 'free' });
+  await sendRequest(recorder, access, { method: 'PUT', target, body: 'free' });
 }
 
 /**
@@ -81,10 +81,10 @@ async function createSession({ access, number, recorder }: LockerOptions): Promi
     TTL: `${SESSION_TTL_MS}ms`,
     LockDelay: '0s',
   });
-  const answered = await ask(recorder, access, { method: 'PUT', target: '/v1/session/create', body });
-  if (answered.kind === 'answer' && answered.answer.status === 200)
-    return (JSON.parse(answered.answer.text) as { ID: string }).ID;
-  recorder.trace(`locker ${number} gets no session: ${describe(answered)}`);
+  const outcome = await sendRequest(recorder, access, { method: 'PUT', target: '/v1/session/create', body });
+  if (outcome.kind === 'answer' && outcome.answer.status === 200)
+    return (JSON.parse(outcome.answer.text) as { ID: string }).ID;
+  recorder.trace(`locker ${number} gets no session: ${describe(outcome)}`);
   return undefined;
 }
 
@@ -92,10 +92,10 @@ async function acquire(options: LockerOptions, session: string): Promise<boolean
   const { access, key, number, recorder } = options;
   for (let attempt = 0; attempt < 3; attempt++) {
     const request = { method: 'PUT', target: `/v1/kv/${key}?acquire=${session}`, body: `${number}` } as const;
-    const answered = await ask(recorder, access, request);
-    recorder.trace(`locker ${number} acquires by ${session.slice(0, 8)}: ${describe(answered)}`);
-    if (answered.kind !== 'answer' || answered.answer.status !== 200) return false;
-    if (answered.answer.text === 'true') return true;
+    const outcome = await sendRequest(recorder, access, request);
+    recorder.trace(`locker ${number} acquires by ${session.slice(0, 8)}: ${describe(outcome)}`);
+    if (outcome.kind !== 'answer' || outcome.answer.status !== 200) return false;
+    if (outcome.answer.text === 'true') return true;
     await sleep(recorder.clock, 100 + randomInt(options.random, 200));
   }
   return false;

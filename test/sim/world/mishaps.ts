@@ -5,13 +5,13 @@ import {
   announceRestart,
   type ClientAgent,
   type ServerAgent,
-  type Surroundings,
+  type SimulationContext,
   USUAL_DISK_MS,
 } from './agents.ts';
 import { describeFault, type Fault, type Target } from './faults.ts';
 import type { Gateway } from './gateways.ts';
 import type { Host } from './host.ts';
-import { CALM, type Links } from './links.ts';
+import { HEALTHY_NETWORK, type Links } from './links.ts';
 
 export interface Process {
   readonly host: Host;
@@ -19,8 +19,8 @@ export interface Process {
   end(): void;
 }
 
-export interface Stage {
-  readonly around: Surroundings;
+export interface SimulatedCluster {
+  readonly around: SimulationContext;
   readonly links: Links;
   readonly servers: readonly ServerAgent[];
   readonly agents: readonly ClientAgent[];
@@ -35,36 +35,36 @@ export interface Stage {
 /** The supervisor's restart delay after a process exits. */
 const SUPERVISOR_MS = 400;
 /** The minimum number of voters that remain after a server is removed. */
-const LEAST_MEMBERS = 3;
+const MIN_VOTERS = 3;
 
 /**
  * Invariant: `#undo` has one entry per active fault. After `heal`, no fault is active and every process is
  * running.
  */
-export class Mishaps {
-  readonly #stage: Stage;
+export class FaultInjector {
+  readonly #cluster: SimulatedCluster;
   readonly #undo = new Set<() => void>();
   /** Servers with an injected disk fault, which are expected to fail. */
-  readonly #sick = new Set<ServerAgent>();
+  readonly #failingDisks = new Set<ServerAgent>();
   /** Servers with a flipped bit, each with a function that restores the file. */
   readonly #damaged = new Map<ServerAgent, () => void>();
   /** Servers that are permanently down. */
-  readonly #ruined = new Set<ServerAgent>();
+  readonly #decommissioned = new Set<ServerAgent>();
   #isOver = false;
 
-  constructor(stage: Stage) {
-    this.#stage = stage;
+  constructor(cluster: SimulatedCluster) {
+    this.#cluster = cluster;
   }
 
   schedule(faults: readonly Fault[]): void {
     for (const fault of faults)
-      this.#stage.around.clock.setTimer(fault.atMs, () => {
-        if (!this.#isOver) this.#carryOut(fault);
+      this.#cluster.around.clock.setTimer(fault.atMs, () => {
+        if (!this.#isOver) this.#inject(fault);
       });
   }
 
-  isRuined(server: ServerAgent): boolean {
-    return this.#ruined.has(server);
+  isDecommissioned(server: ServerAgent): boolean {
+    return this.#decommissioned.has(server);
   }
 
   /**
@@ -80,7 +80,7 @@ export class Mishaps {
       else this.#replace(server);
       return true;
     }
-    if (!this.#sick.delete(server)) return false;
+    if (!this.#failingDisks.delete(server)) return false;
     this.#restart(server, SUPERVISOR_MS, false);
     return true;
   }
@@ -88,17 +88,17 @@ export class Mishaps {
   /** Heals all faults and restarts all stopped processes. */
   heal(): void {
     this.#isOver = true;
-    this.#stage.links.weather = CALM;
+    this.#cluster.links.weather = HEALTHY_NETWORK;
     for (const undo of [...this.#undo]) undo();
-    for (const server of [...this.#sick]) {
-      this.#sick.delete(server);
+    for (const server of [...this.#failingDisks]) {
+      this.#failingDisks.delete(server);
       server.end();
     }
-    for (const process of this.#stage.machines) if (!process.host.isUp) this.#boot(process);
+    for (const process of this.#cluster.machines) if (!process.host.isUp) this.#boot(process);
   }
 
-  #carryOut(fault: Fault): void {
-    this.#stage.trace(describeFault(fault));
+  #inject(fault: Fault): void {
+    this.#cluster.trace(describeFault(fault));
     // The table has an entry for each kind, which takes the faults of that kind.
     const act = this.#acts[fault.kind] as (fault: Fault) => void;
     act(fault);
@@ -108,36 +108,36 @@ export class Mishaps {
     crash: ({ downMs, losesPower, target }) =>
       this.#onServer(target, (server) => this.#restart(server, downMs, losesPower)),
     'crash-all': ({ downMs, losesPower }) => {
-      for (const server of this.#stage.servers)
-        if (!this.isRuined(server)) this.#restart(server, downMs, losesPower);
+      for (const server of this.#cluster.servers)
+        if (!this.isDecommissioned(server)) this.#restart(server, downMs, losesPower);
     },
-    'crash-agent': ({ agent, downMs }) => this.#restartSome(this.#stage.agents[agent], downMs),
-    'crash-gateway': ({ downMs, gateway }) => this.#restartSome(this.#stage.gateways[gateway], downMs),
+    'crash-agent': ({ agent, downMs }) => this.#restartSome(this.#cluster.agents[agent], downMs),
+    'crash-gateway': ({ downMs, gateway }) => this.#restartSome(this.#cluster.gateways[gateway], downMs),
     pause: ({ forMs, target }) => this.#onServer(target, ({ host }) => host.pause(forMs)),
     isolate: ({ direction, forMs, target }) =>
       this.#onServer(target, (server) => this.#isolate(server, direction, forMs)),
     cut: ({ forMs, from, isOneWay, to }) =>
       this.#onPair(from, to, (a, b) => this.#cut(a, b, isOneWay, forMs)),
     partition: ({ forMs, side }) => {
-      const { machines } = this.#stage;
+      const { machines } = this.#cluster;
       const near = machines.filter((_, i) => side.includes(i));
       const rest = machines.filter((_, i) => !side.includes(i));
       for (const a of near) for (const b of rest) this.#cut(a.host, b.host, false, forMs);
     },
     clog: ({ extraMs, forMs, from, to }) =>
       this.#onPair(from, to, (a, b) => {
-        this.#stage.links.clog(a.ip, b.ip, extraMs);
-        this.#later(forMs, () => this.#stage.links.clog(a.ip, b.ip, -extraMs));
+        this.#cluster.links.clog(a.ip, b.ip, extraMs);
+        this.#later(forMs, () => this.#cluster.links.clog(a.ip, b.ip, -extraMs));
       }),
     weather: ({ forMs, weather }) => {
-      const { links } = this.#stage;
+      const { links } = this.#cluster;
       links.weather = weather;
       this.#later(forMs, () => {
-        if (links.weather === weather) links.weather = CALM;
+        if (links.weather === weather) links.weather = HEALTHY_NETWORK;
       });
     },
-    skew: ({ error, machine }) => this.#stage.machines[machine]?.host.skew(error),
-    jump: ({ byMs, machine }) => this.#stage.machines[machine]?.host.jump(byMs),
+    skew: ({ error, machine }) => this.#cluster.machines[machine]?.host.skew(error),
+    jump: ({ byMs, machine }) => this.#cluster.machines[machine]?.host.jump(byMs),
     'slow-disk': ({ forMs, maxDelayMs, target }) =>
       this.#onServer(target, ({ disks }) => {
         disks.maxDelayMs = maxDelayMs;
@@ -147,12 +147,12 @@ export class Mishaps {
       }),
     'full-disk': ({ leftBytes, target }) =>
       this.#onServer(target, (server) => {
-        this.#sick.add(server);
+        this.#failingDisks.add(server);
         server.disk.fillUpAfter(leftBytes);
       }),
     'failing-sync': ({ afterSyncs, target }) =>
       this.#onServer(target, (server) => {
-        this.#sick.add(server);
+        this.#failingDisks.add(server);
         server.disk.failSyncAfter(afterSyncs);
       }),
     'bit-flip': ({ at, downMs, target }) =>
@@ -165,23 +165,25 @@ export class Mishaps {
     transfer: () => this.#onServer('leader', ({ node }) => this.#note(node?.transferLeadership())),
     snapshot: ({ target }) => this.#onServer(target, ({ node }) => this.#note(node?.takeSnapshot())),
     'remove-server': ({ target }) => this.#onServer(target, (server) => this.#remove(server)),
-    'add-server': () => this.#stage.addServer(),
+    'add-server': () => this.#cluster.addServer(),
   };
 
   #note(work: Promise<unknown> | undefined): void {
-    work?.catch((error: unknown) => this.#stage.trace(`  ${String(error)}`));
+    work?.catch((error: unknown) => this.#cluster.trace(`  ${String(error)}`));
   }
 
   #remove(server: ServerAgent): void {
-    const leader = this.#stage.servers.find((each) => each.isLeader)?.node;
+    const leader = this.#cluster.servers.find((each) => each.isLeader)?.node;
     const voters = leader?.status().peers.filter((peer) => peer.isVoter) ?? [];
-    if (leader === undefined || voters.length <= LEAST_MEMBERS) return;
+    if (leader === undefined || voters.length <= MIN_VOTERS) return;
     // An operator would not remove a server if the remaining ones could never form a quorum.
-    const staying = voters.filter(({ id }) => id !== asNodeId(server.peer.id)).map(({ id }) => id as string);
-    const sound = this.#stage.servers.filter(
-      (each) => staying.includes(each.peer.id) && !this.#ruined.has(each),
+    const remaining = voters
+      .filter(({ id }) => id !== asNodeId(server.peer.id))
+      .map(({ id }) => id as string);
+    const healthy = this.#cluster.servers.filter(
+      (each) => remaining.includes(each.peer.id) && !this.#decommissioned.has(each),
     );
-    if (2 * sound.length <= staying.length) return;
+    if (2 * healthy.length <= remaining.length) return;
     this.#note(leader.changeMembership({ kind: 'remove', id: asNodeId(server.peer.id) }));
   }
 
@@ -200,7 +202,7 @@ export class Mishaps {
       bytes[bit >> 3] = (bytes[bit >> 3] ?? 0) ^ (1 << (bit & 7));
       server.disk.plant(path, bytes);
       this.#damaged.set(server, () => server.disk.plant(path, before));
-      this.#stage.trace(`bit ${bit} of ${path} on ${server.host.name} has changed`);
+      this.#cluster.trace(`bit ${bit} of ${path} on ${server.host.name} has changed`);
       return;
     }
   }
@@ -210,7 +212,7 @@ export class Mishaps {
    * replacing it. A stopped or lagging server may have a membership change in its log that requires this one.
    */
   #isNeeded(server: ServerAgent): boolean {
-    const others = this.#stage.servers.filter((each) => each !== server && !this.#ruined.has(each));
+    const others = this.#cluster.servers.filter((each) => each !== server && !this.#decommissioned.has(each));
     if (others.some(({ node }) => node === undefined)) return true;
     const known = others.flatMap(({ node }) => node?.status() ?? []);
     if (new Set(known.map(({ configurationIndex }) => configurationIndex)).size > 1) return true;
@@ -221,20 +223,20 @@ export class Mishaps {
   }
 
   #repair(server: ServerAgent, repair: () => void): void {
-    this.#stage.trace(`${server.host.name} refuses its damaged files, which are brought back`);
+    this.#cluster.trace(`${server.host.name} refuses its damaged files, which are brought back`);
     repair();
-    this.#stage.around.clock.setTimer(SUPERVISOR_MS, () => this.#boot(server));
+    this.#cluster.around.clock.setTimer(SUPERVISOR_MS, () => this.#boot(server));
   }
 
   #replace(server: ServerAgent): void {
-    this.#stage.trace(`${server.host.name} refuses its damaged files and is replaced`);
-    this.#ruined.add(server);
-    this.#stage.around.oracle.forget(server.host.name);
-    this.#stage.addServer();
+    this.#cluster.trace(`${server.host.name} refuses its damaged files and is replaced`);
+    this.#decommissioned.add(server);
+    this.#cluster.around.oracle.forget(server.host.name);
+    this.#cluster.addServer();
   }
 
   #isolate({ host }: ServerAgent, direction: 'both' | 'out' | 'in', forMs: number): void {
-    for (const other of this.#stage.servers) {
+    for (const other of this.#cluster.servers) {
       if (other.host === host) continue;
       if (direction === 'in') this.#cut(other.host, host, true, forMs);
       else this.#cut(host, other.host, direction === 'out', forMs);
@@ -242,12 +244,12 @@ export class Mishaps {
   }
 
   #cut(a: Host, b: Host, isOneWay: boolean, forMs: number): void {
-    const { links } = this.#stage;
+    const { links } = this.#cluster;
     links.cut(a.ip, b.ip);
     if (!isOneWay) links.cut(b.ip, a.ip);
     this.#later(forMs, () => {
-      links.mend(a.ip, b.ip);
-      if (!isOneWay) links.mend(b.ip, a.ip);
+      links.heal(a.ip, b.ip);
+      if (!isOneWay) links.heal(b.ip, a.ip);
     });
   }
 
@@ -263,10 +265,10 @@ export class Mishaps {
   }
 
   #boot(process: Process): void {
-    if (process.host.isUp || [...this.#ruined].some((server) => server === process)) return;
-    this.#stage.trace(`${process.host.name} starts again`);
+    if (process.host.isUp || [...this.#decommissioned].some((server) => server === process)) return;
+    this.#cluster.trace(`${process.host.name} starts again`);
     process.boot();
-    announceRestart(process.host, this.#stage.around);
+    announceRestart(process.host, this.#cluster.around);
   }
 
   #later(ms: number, undo: () => void): void {
@@ -274,25 +276,27 @@ export class Mishaps {
       if (this.#undo.delete(once)) undo();
     };
     this.#undo.add(once);
-    this.#stage.around.clock.setTimer(ms, once);
+    this.#cluster.around.clock.setTimer(ms, once);
   }
 
   #onServer(target: Target, act: (server: ServerAgent) => void): void {
-    const able = this.#stage.servers.filter((server) => server.isReady && !this.isRuined(server));
+    const eligible = this.#cluster.servers.filter(
+      (server) => server.isReady && !this.isDecommissioned(server),
+    );
     const server =
       target === 'leader'
-        ? able.find((each) => each.isLeader)
+        ? eligible.find((each) => each.isLeader)
         : target === 'follower'
-          ? able.find((each) => !each.isLeader)
-          : able.find((each) => each === this.#stage.servers[target]);
+          ? eligible.find((each) => !each.isLeader)
+          : eligible.find((each) => each === this.#cluster.servers[target]);
     if (server === undefined) return;
-    this.#stage.trace(`  on ${server.host.name}`);
+    this.#cluster.trace(`  on ${server.host.name}`);
     act(server);
   }
 
   #onPair(from: number, to: number, act: (a: Host, b: Host) => void): void {
-    const a = this.#stage.machines[from];
-    const b = this.#stage.machines[to];
+    const a = this.#cluster.machines[from];
+    const b = this.#cluster.machines[to];
     if (a !== undefined && b !== undefined) act(a.host, b.host);
   }
 }

@@ -62,19 +62,19 @@ export class PoolOracle {
       member: { ...member, status: 'none' },
       unreachableSinceMs: undefined,
     });
-    this.#tell(member.name, 'alive');
+    this.#broadcastStatus(member.name, 'alive');
     return this.#poolOf(view, member.name);
   }
 
   forget(name: string): void {
-    this.#tell(name, 'left');
+    this.#broadcastStatus(name, 'left');
   }
 
   #poolOf(view: View, name: string): GossipPool {
     return {
       start: async () => {},
       join: async () => 1,
-      leave: async () => this.#tell(name, 'left'),
+      leave: async () => this.#broadcastStatus(name, 'left'),
       shutdown: async () => {},
       members: () => [...view.members.values()],
       isSuspect: () => false,
@@ -85,7 +85,7 @@ export class PoolOracle {
       },
       setTags: () => {},
       forceLeave: async (other) => {
-        if (this.#known.get(other)?.member.status === 'failed') this.#tell(other, 'left');
+        if (this.#known.get(other)?.member.status === 'failed') this.#broadcastStatus(other, 'left');
       },
       fireEvent: () => {},
       gossipKeys: () => [],
@@ -110,22 +110,23 @@ export class PoolOracle {
       if (this.#isReachable(known.host)) {
         known.unreachableSinceMs = undefined;
         if (status !== 'alive' && this.#views.get(known.host)?.life === known.host.life)
-          this.#tell(name, 'alive');
+          this.#broadcastStatus(name, 'alive');
         continue;
       }
       known.unreachableSinceMs ??= nowMs;
-      if (status === 'alive' && nowMs - known.unreachableSinceMs >= SUSPICION_MS) this.#tell(name, 'failed');
+      if (status === 'alive' && nowMs - known.unreachableSinceMs >= SUSPICION_MS)
+        this.#broadcastStatus(name, 'failed');
     }
   }
 
   #isReachable(host: Host): boolean {
     if (!host.isUp || host.isPaused) return false;
     const others = [...this.#views.keys()].filter((other) => other !== host && other.isUp);
-    const reaching = others.filter((other) => this.#links.isWhole(host.ip, other.ip));
+    const reaching = others.filter((other) => this.#links.isConnected(host.ip, other.ip));
     return others.length === 0 || 2 * reaching.length >= others.length;
   }
 
-  #tell(name: string, status: MemberStatus): void {
+  #broadcastStatus(name: string, status: MemberStatus): void {
     const known = this.#known.get(name);
     if (known === undefined || known.member.status === status) return;
     known.member = { ...known.member, status };

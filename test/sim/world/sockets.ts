@@ -79,7 +79,7 @@ export class SocketNetwork {
       if (near.destroyed || life !== host.life) return;
       const target = this.#hosts.get(ip);
       // The SYN is dropped, so only the client's own timeout ends the attempt.
-      if (target === undefined || !target.hasPower || !this.links.isWhole(host.ip, ip)) {
+      if (target === undefined || !target.hasPower || !this.links.isConnected(host.ip, ip)) {
         this.clock.setTimer(5 * RETRANSMIT_MS, attempt);
         return;
       }

@@ -17,7 +17,7 @@ const MAX_CHECK_STEPS = 300_000;
  * @returns the number of undecided keys
  * @throws Violation
  */
-export function judgeOperations(operations: readonly KvOperation[]): number {
+export function verifyOperations(operations: readonly KvOperation[]): number {
   const model = kvModel();
   let undecided = 0;
   for (const ofKey of Map.groupBy(operations, ({ key }) => key).values()) {
@@ -30,14 +30,14 @@ export function judgeOperations(operations: readonly KvOperation[]): number {
 }
 
 /** @throws Violation */
-export function judgeWatchers(watchers: readonly Watcher[], final: WatchView): void {
+export function verifyWatchers(watchers: readonly Watcher[], final: WatchView): void {
   const events = Object.fromEntries(watchers.map((watcher) => [watcher.name, watcher.events]));
   const [first] = checkWatch(events, final);
   if (first !== undefined) throw new Violation(`watch: ${first.watcher}: ${first.kind}: ${first.text}`);
 }
 
 /** @throws Violation */
-export function judgeLocks(holds: readonly Hold[]): void {
+export function verifyLocks(holds: readonly Hold[]): void {
   const [first] = checkLocks(holds);
   if (first !== undefined) throw new Violation(`lock held twice: ${first.text}`);
 }
@@ -57,9 +57,9 @@ export class StateComparison {
    *
    * @throws Violation
    */
-  async look(servers: readonly ServerAgent[]): Promise<void> {
-    const standing = servers.filter(({ appliedIndex, machine }) => machine !== undefined && appliedIndex > 0);
-    for (const ofIndex of Map.groupBy(standing, ({ appliedIndex }) => appliedIndex).values()) {
+  async check(servers: readonly ServerAgent[]): Promise<void> {
+    const running = servers.filter(({ appliedIndex, machine }) => machine !== undefined && appliedIndex > 0);
+    for (const ofIndex of Map.groupBy(running, ({ appliedIndex }) => appliedIndex).values()) {
       if (ofIndex.length < 2 && !this.#seen.has(ofIndex[0]?.appliedIndex ?? 0)) continue;
       for (const server of ofIndex) await this.#compare(server);
     }

@@ -3,8 +3,8 @@
 import { headerOf } from '../../../gateway/http/message.ts';
 import { sleep } from '../../../shared/env.ts';
 import type { WatchEvent, WatchView } from '../../history/watch.ts';
-import { ask, describe, entriesOf, type Recorder } from './clients.ts';
-import type { Access, HttpAnswer } from './gateways.ts';
+import { describe, entriesOf, type Recorder, sendRequest } from './clients.ts';
+import type { Access, HttpResponseText } from './gateways.ts';
 
 export interface Watcher {
   readonly name: string;
@@ -25,10 +25,10 @@ export function startWatcher(name: string, access: Access, prefix: string, recor
     while (!isStopped) {
       const wait = index === 0 ? '' : `&index=${index}&wait=${WAIT_MS}ms`;
       const target = `/v1/kv/${prefix}?recurse${wait}`;
-      const answered = await ask(recorder, access, { method: 'GET', target }, 2 * WAIT_MS);
-      const event = answered.kind === 'answer' ? eventOf(answered.answer) : undefined;
+      const outcome = await sendRequest(recorder, access, { method: 'GET', target }, 2 * WAIT_MS);
+      const event = outcome.kind === 'answer' ? eventOf(outcome.answer) : undefined;
       if (event === undefined) {
-        recorder.trace(`${name} at ${access.name}: ${describe(answered)}`);
+        recorder.trace(`${name} at ${access.name}: ${describe(outcome)}`);
         await sleep(recorder.clock, PAUSE_MS);
         continue;
       }
@@ -50,7 +50,7 @@ export function startWatcher(name: string, access: Access, prefix: string, recor
   };
 }
 
-function eventOf({ status, headers, text }: HttpAnswer): WatchEvent | undefined {
+function eventOf({ status, headers, text }: HttpResponseText): WatchEvent | undefined {
   const index = Number(headerOf(headers, 'x-consul-index') ?? '0');
   if ((status !== 200 && status !== 404) || index === 0) return undefined;
   return { index, view: status === 404 ? {} : viewOf(text) };

@@ -12,21 +12,27 @@ import {
   type RaftSizes,
   ServerAgent,
   type ServerObserver,
-  type Surroundings,
+  type SimulationContext,
 } from './agents.ts';
-import { ask, describe, operate, type Recorder, runKvClient } from './clients.ts';
+import { describe, operate, type Recorder, runKvClient, sendRequest } from './clients.ts';
 import { type Fault, planFaults } from './faults.ts';
-import { type Access, directAccess, Gateway, type HttpAnswer, type HttpRequestText } from './gateways.ts';
+import {
+  type Access,
+  directAccess,
+  Gateway,
+  type HttpRequestText,
+  type HttpResponseText,
+} from './gateways.ts';
 import { Host } from './host.ts';
 import { HttpNetwork } from './http.ts';
 import { runLibraryLocker } from './library-lockers.ts';
 import { Links } from './links.ts';
 import { LOCK_NODE, runLocker } from './lockers.ts';
-import { Mishaps, type Process } from './mishaps.ts';
+import { FaultInjector, type Process } from './mishaps.ts';
 import { PoolOracle } from './pool-view.ts';
 import { SocketNetwork } from './sockets.ts';
 import { describeServers, haveCaughtUp } from './standing.ts';
-import { judgeLocks, judgeOperations, judgeWatchers, StateComparison } from './verdicts.ts';
+import { StateComparison, verifyLocks, verifyOperations, verifyWatchers } from './verdicts.ts';
 import { startWatcher, viewOf, type Watcher } from './watchers.ts';
 
 export interface WorldOptions {
@@ -68,7 +74,7 @@ const BEGIN_MS = 20_000;
 const RECOVERY_MS = 30_000;
 const COMPARE_EVERY_MS = 250;
 /** The time limit for watchers and servers to converge after the last write. */
-const SOON_MS = 10_000;
+const CONVERGENCE_MS = 10_000;
 /** The time limit for a healthy watcher to receive a change. */
 const PROMPTLY_MS = 400;
 const PROMPT_ROUNDS = 4;
@@ -83,7 +89,7 @@ const MAX_SERVERS = 7;
  */
 export async function runWorld(options: WorldOptions): Promise<WorldResult> {
   const world = new World(options);
-  const onRejection = (error: unknown) => world.fail(new Violation(`unhandled rejection: ${trail(error)}`));
+  const onRejection = (error: unknown) => world.fail(new Violation(`unhandled rejection: ${stackOf(error)}`));
   process.on('unhandledRejection', onRejection);
   try {
     await world.run();
@@ -113,15 +119,15 @@ class World implements ServerObserver {
   readonly #random: Random;
   readonly #seeds: SeededRandom;
   readonly #links: Links;
-  readonly #around: Surroundings;
+  readonly #context: SimulationContext;
   readonly #servers: ServerAgent[] = [];
   readonly #agents: ClientAgent[] = [];
   readonly #gateways: Gateway[] = [];
   readonly #machines: Process[] = [];
-  readonly #mishaps: Mishaps;
+  readonly #faultInjector: FaultInjector;
   readonly #invariants = new Invariants();
   readonly #states = new StateComparison();
-  readonly #standing = new WeakMap<ServerAgent, { life: number; index: number }>();
+  readonly #lastApplied = new WeakMap<ServerAgent, { life: number; index: number }>();
   readonly #operations: KvOperation[] = [];
   readonly #holds: Hold[] = [];
   readonly #watchers: Watcher[] = [];
@@ -143,7 +149,7 @@ class World implements ServerObserver {
     this.#seeds = new SeededRandom(options.seed * 7919 + 1);
     this.#random = new SeededRandom(this.#seeds.nextUint32());
     this.#links = new Links(new SeededRandom(this.#seeds.nextUint32()));
-    this.#around = {
+    this.#context = {
       clock: this.#clock,
       random: this.#random,
       sockets: new SocketNetwork(this.#clock, this.#links),
@@ -155,12 +161,12 @@ class World implements ServerObserver {
     const { agents, gateways, servers } = sizesOf(options.seed);
     for (let i = 0; i < servers; i++) this.#addServer(servers);
     for (let i = 0; i < agents; i++)
-      this.#addMachine(this.#agents, new ClientAgent(this.#host('agent'), this.#around));
+      this.#addMachine(this.#agents, new ClientAgent(this.#host('agent'), this.#context));
     const seeds = [...this.#servers, ...this.#agents].map(({ host }) => host);
     for (let i = 0; i < gateways; i++)
-      this.#addMachine(this.#gateways, new Gateway(this.#host('gateway'), this.#around, seeds));
-    this.#mishaps = new Mishaps({
-      around: this.#around,
+      this.#addMachine(this.#gateways, new Gateway(this.#host('gateway'), this.#context, seeds));
+    this.#faultInjector = new FaultInjector({
+      around: this.#context,
       links: this.#links,
       servers: this.#servers,
       agents: this.#agents,
@@ -178,16 +184,16 @@ class World implements ServerObserver {
     for (const machine of this.#machines) machine.boot();
     await this.#until('responsive leader', this.#setUp(), BEGIN_MS);
     this.#trace('the faults begin');
-    this.#mishaps.schedule(this.#options.faults ?? faultsOf(this.#options));
+    this.#faultInjector.schedule(this.#options.faults ?? faultsOf(this.#options));
     const clients = this.#startClients();
-    await this.#pass(chaosMs);
+    await this.#advance(chaosMs);
     this.#trace('the faults end');
     this.#isChaosOver = true;
-    this.#mishaps.heal();
+    this.#faultInjector.heal();
     await this.#until('recovery', this.#recover(clients), RECOVERY_MS);
-    await this.#states.look(this.#servers);
-    this.#undecided = judgeOperations(this.#operations);
-    judgeLocks(this.#holds);
+    await this.#states.check(this.#servers);
+    this.#undecided = verifyOperations(this.#operations);
+    verifyLocks(this.#holds);
   }
 
   result(): WorldResult {
@@ -209,9 +215,9 @@ class World implements ServerObserver {
   }
 
   applied(server: ServerAgent, index: number, data: Uint8Array): void {
-    const standing = this.#standing.get(server);
-    const before = standing?.life === server.life ? standing.index : 0;
-    this.#standing.set(server, { life: server.life, index });
+    const lastApplied = this.#lastApplied.get(server);
+    const before = lastApplied?.life === server.life ? lastApplied.index : 0;
+    this.#lastApplied.set(server, { life: server.life, index });
     try {
       const command = Buffer.from(data).toString('latin1');
       this.#invariants.applied(server, { index: index as never, command } as never, before);
@@ -221,12 +227,12 @@ class World implements ServerObserver {
   }
 
   restored(server: ServerAgent): void {
-    this.#standing.delete(server);
+    this.#lastApplied.delete(server);
   }
 
   failed(server: ServerAgent, error: Error): void {
-    if (this.#mishaps.explains(server)) return;
-    this.fail(new Violation(`${server.host.name} has failed: ${trail(error)}`));
+    if (this.#faultInjector.explains(server)) return;
+    this.fail(new Violation(`${server.host.name} has failed: ${stackOf(error)}`));
   }
 
   #chooseSizes(): RaftSizes {
@@ -241,7 +247,7 @@ class World implements ServerObserver {
   }
 
   #addServer(expect: number): ServerAgent {
-    const server = new ServerAgent(this.#host('server'), this.#around, this, expect);
+    const server = new ServerAgent(this.#host('server'), this.#context, this, expect);
     return this.#addMachine(this.#servers, server);
   }
 
@@ -254,7 +260,7 @@ class World implements ServerObserver {
   #host(kind: string): Host {
     const number = this.#machines.length + 1;
     const host = new Host(`${kind}-${number}`, `10.0.0.${number}`, this.#clock, this.#seeds);
-    this.#around.sockets.add(host);
+    this.#context.sockets.add(host);
     return host;
   }
 
@@ -265,11 +271,11 @@ class World implements ServerObserver {
   }
 
   /** Retries a request until it has one of the given statuses. */
-  async #succeed(access: Access, request: HttpRequestText, statuses = [200]): Promise<HttpAnswer> {
+  async #succeed(access: Access, request: HttpRequestText, statuses = [200]): Promise<HttpResponseText> {
     for (;;) {
-      const answered = await ask({ clock: this.#clock }, access, request);
-      if (answered.kind === 'answer' && statuses.includes(answered.answer.status)) return answered.answer;
-      this.#trace(`${request.method} ${request.target} via ${access.name}: ${describe(answered)}`);
+      const outcome = await sendRequest({ clock: this.#clock }, access, request);
+      if (outcome.kind === 'answer' && statuses.includes(outcome.answer.status)) return outcome.answer;
+      this.#trace(`${request.method} ${request.target} via ${access.name}: ${describe(outcome)}`);
       await sleep(this.#clock, 100);
     }
   }
@@ -289,11 +295,11 @@ class World implements ServerObserver {
     const number = ++this.#outsiders;
     const host = new Host(`client-${number}`, `10.0.1.${number}`, this.#clock, this.#seeds);
     host.boot();
-    return directAccess(host, () => agentNow() ?? host, this.#around);
+    return directAccess(host, () => agentNow() ?? host, this.#context);
   }
 
   #livingServers(): readonly ServerAgent[] {
-    return this.#servers.filter((server) => !this.#mishaps.isRuined(server));
+    return this.#servers.filter((server) => !this.#faultInjector.isDecommissioned(server));
   }
 
   #startClients(): Promise<unknown>[] {
@@ -334,34 +340,34 @@ class World implements ServerObserver {
   async #recover(clients: readonly Promise<unknown>[]): Promise<void> {
     await Promise.all(clients);
     this.#trace('all clients are done');
-    const ways = [
+    const entryPoints = [
       ...this.#gateways,
       ...[...this.#agents, ...this.#livingServers()].map(({ host }) => this.#directly(() => host)),
     ];
-    for (const [i, access] of ways.entries())
+    for (const [i, access] of entryPoints.entries())
       await this.#succeed(access, { method: 'PUT', target: `/v1/kv/${WATCHED}last/${i}`, body: access.name });
-    await this.#readEverything(ways);
-    await this.#come(SOON_MS, await this.#areTold());
+    await this.#readEverything(entryPoints);
+    await this.#waitFor(CONVERGENCE_MS, await this.#watchersConverged());
     for (let round = 1; round <= PROMPT_ROUNDS; round++) {
       const target = `/v1/kv/${WATCHED}last/round`;
       const method = round % 2 === 1 ? 'PUT' : 'DELETE';
       await this.#succeed(this.#access(0), { method, target, body: `${round}` });
-      const areTold = await this.#areTold();
-      await this.#come(PROMPTLY_MS, areTold);
-      if (!areTold()) break;
+      const haveConverged = await this.#watchersConverged();
+      await this.#waitFor(PROMPTLY_MS, haveConverged);
+      if (!haveConverged()) break;
     }
-    judgeWatchers(this.#watchers, await this.#watchedNow());
+    verifyWatchers(this.#watchers, await this.#watchedNow());
     for (const watcher of this.#watchers) watcher.stop();
-    await this.#come(SOON_MS, () => haveCaughtUp(this.#servers));
+    await this.#waitFor(CONVERGENCE_MS, () => haveCaughtUp(this.#servers));
     if (!haveCaughtUp(this.#servers))
       throw new Violation(`liveness: not all have caught up: ${describeServers(this.#servers)}`);
   }
 
   /** Records a final read of every key, which exposes lost acknowledged writes. */
-  async #readEverything(ways: readonly Access[]): Promise<void> {
+  async #readEverything(entryPoints: readonly Access[]): Promise<void> {
     const keys = [...new Set(this.#operations.map(({ key }) => key))];
     for (const [i, key] of keys.entries()) {
-      const access = ways[i % ways.length] ?? this.#access(0);
+      const access = entryPoints[i % entryPoints.length] ?? this.#access(0);
       const reader = { number: 0, random: this.#random, recorder: this.#recorder, access };
       while ((await operate(reader, key, { kind: 'get' })) === undefined) await sleep(this.#clock, 100);
     }
@@ -370,18 +376,18 @@ class World implements ServerObserver {
   /** Reads the current state of the watched keys. */
   async #watchedNow(): Promise<WatchView> {
     const target = `/v1/kv/${WATCHED}?recurse&consistent`;
-    const answer = await this.#succeed(this.#access(0), { method: 'GET', target }, [200, 404]);
-    return answer.status === 404 ? {} : viewOf(answer.text);
+    const response = await this.#succeed(this.#access(0), { method: 'GET', target }, [200, 404]);
+    return response.status === 404 ? {} : viewOf(response.text);
   }
 
   /** @returns a predicate that tests whether every watcher has seen the current state */
-  async #areTold(): Promise<() => boolean> {
+  async #watchersConverged(): Promise<() => boolean> {
     const view = await this.#watchedNow();
     return () => this.#watchers.every(({ events }) => isDeepStrictEqual(events.at(-1)?.view, view));
   }
 
   /** Waits up to `limitMs` for a condition. The caller must check it afterwards. */
-  async #come(limitMs: number, condition: () => boolean): Promise<void> {
+  async #waitFor(limitMs: number, condition: () => boolean): Promise<void> {
     for (let waitedMs = 0; !condition() && waitedMs < limitMs; waitedMs += 50) await sleep(this.#clock, 50);
   }
 
@@ -397,12 +403,12 @@ class World implements ServerObserver {
     while (!isDone) {
       if (this.#clock.monotonicMs() >= endMs)
         throw new Violation(`liveness: no ${what} within ${limitMs} ms: ${describeServers(this.#servers)}`);
-      await this.#pass(20);
+      await this.#advance(20);
     }
   }
 
   /** Advances time and checks the invariants after every event. */
-  async #pass(ms: number): Promise<void> {
+  async #advance(ms: number): Promise<void> {
     const endMs = this.#clock.monotonicMs() + ms;
     await this.#endOfTurn();
     for (;;) {
@@ -412,7 +418,7 @@ class World implements ServerObserver {
       await this.#endOfTurn();
       if (this.#clock.monotonicMs() >= this.#nextCompareMs) {
         this.#nextCompareMs = this.#clock.monotonicMs() + COMPARE_EVERY_MS;
-        await this.#states.look(this.#servers);
+        await this.#states.check(this.#servers);
       }
     }
     this.#clock.advance(Math.max(0, endMs - this.#clock.monotonicMs()));
@@ -436,6 +442,6 @@ function keyAt(nowMs: number, random: Random): string {
   return `key/${Math.floor(nowMs / KEY_LIFE_MS)}/${randomInt(random, 2)}`;
 }
 
-function trail(error: unknown): string {
+function stackOf(error: unknown): string {
   return error instanceof Error ? (error.stack ?? error.message) : String(error);
 }
