@@ -68,12 +68,12 @@ const WAITING =
 /** Exempt from the delay rule: the polling helpers and programs that tests spawn. */
 const MAY_WAIT = ['shared/testing/', 'test/chaos/', 'test/fuzz/', 'test/e2e/lock-contender.ts'];
 /** Files that may use the real clock. */
-const MAY_TELL_TIME = ['shared/env.ts', 'tsup.config.ts'];
+const MAY_USE_CLOCK = ['shared/env.ts', 'tsup.config.ts'];
 
 const problems: string[] = [];
 const files = new Map([...sources(ROOT)].map((file) => [file, readFileSync(join(ROOT, file), 'utf8')]));
 /** Relative imports of each file, including type imports. */
-const neighbours = new Map([...files].map(([file, text]) => [file, neighboursOf(file, text)]));
+const importGraph = new Map([...files].map(([file, text]) => [file, localImportsOf(file, text)]));
 const neutral = reachable(RUNTIME_NEUTRAL_ROOTS);
 for (const [file, text] of files) {
   const isTest = /\.test\.tsx?$|(^|\/)(?:testing|testdata)(\/|\.tsx?)/.test(file);
@@ -81,10 +81,10 @@ for (const [file, text] of files) {
     forbid(file, text, WAITING, 'tests must wait with `eventually` (shared/testing)');
   if (!SPANNING.some((dir) => file.startsWith(`${dir}/`))) {
     checkImports(file, text, isTest);
-    if (!isTest && !MAY_TELL_TIME.includes(file))
+    if (!isTest && !MAY_USE_CLOCK.includes(file))
       forbid(file, text, FORBIDDEN, 'time and randomness come from Env');
   }
-  checkCircle(file);
+  checkCycle(file);
 }
 const lock: { packages: Record<string, { integrity?: string }> } = JSON.parse(
   readFileSync(join(ROOT, 'package-lock.json'), 'utf8'),
@@ -107,8 +107,8 @@ function checkImports(file: string, text: string, isTest: boolean): void {
       if (!isTest && gatewayLayer(target) < gatewayLayer(file))
         problems.push(`${file} may not import the outer layer ${target}`);
       const to = moduleOf(target);
-      const isFine = to === from || (to !== undefined && (MAY_IMPORT[from] ?? []).includes(to));
-      if (!isFine && !(isTest && target.startsWith('node/') && from === 'node/server'))
+      const isAllowed = to === from || (to !== undefined && (MAY_IMPORT[from] ?? []).includes(to));
+      if (!isAllowed && !(isTest && target.startsWith('node/') && from === 'node/server'))
         problems.push(`${file}: ${from} may not import ${target}`);
     } else if (
       specifier.startsWith('node:') &&
@@ -120,9 +120,9 @@ function checkImports(file: string, text: string, isTest: boolean): void {
   }
 }
 
-function checkCircle(file: string): void {
-  for (const neighbour of neighbours.get(file) ?? [])
-    if (reachable([neighbour]).has(file)) problems.push(`${file} and ${neighbour} form an import cycle`);
+function checkCycle(file: string): void {
+  for (const imported of importGraph.get(file) ?? [])
+    if (reachable([imported]).has(file)) problems.push(`${file} and ${imported} form an import cycle`);
 }
 
 /** Returns the roots and their transitive imports. */
@@ -130,7 +130,7 @@ function reachable(roots: readonly string[]): Set<string> {
   const seen = new Set<string>();
   const pending = [...roots];
   for (let file = pending.pop(); file !== undefined; file = pending.pop()) {
-    const next = neighbours.get(file);
+    const next = importGraph.get(file);
     if (next === undefined || seen.has(file)) continue;
     seen.add(file);
     pending.push(...next);
@@ -138,7 +138,7 @@ function reachable(roots: readonly string[]): Set<string> {
   return seen;
 }
 
-function neighboursOf(file: string, text: string): string[] {
+function localImportsOf(file: string, text: string): string[] {
   return importsOf(text)
     .filter((specifier) => specifier.startsWith('.'))
     .map((specifier) => normalize(join(dirname(file), specifier)));

@@ -19,7 +19,7 @@ const ROOT = join(import.meta.dirname, '..');
 const AGENT = `${process.execPath} ${join(ROOT, 'dist/node/main.js')}`;
 const GATEWAY = `${process.execPath} ${join(ROOT, '.ci/conformance-gateway.ts')}`;
 
-const [kit = '', only, ...onlyGroups] = process.argv.slice(2);
+const [runner = '', only, ...onlyGroups] = process.argv.slice(2);
 const allGroups = readFileSync(join(ROOT, '.ci/conformance-groups.txt'), 'utf8').trim().split(/\s+/);
 const groups = onlyGroups.length > 0 ? onlyGroups : allGroups;
 const httpGroups = groups.filter((group) => !group.endsWith('cli'));
@@ -51,7 +51,7 @@ async function failedSteps(title: string, start: string, selected: readonly stri
   try {
     const file = join(folder, 'report.json');
     const filters = selected.flatMap((group) => ['--only', `${group}/*`]);
-    const args = [kit, '--start', start, '--cli', AGENT, ...filters, '--json', file];
+    const args = [runner, '--start', start, '--cli', AGENT, ...filters, '--json', file];
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
     const [output, [status]] = await Promise.all([text(child.stdout), once(child, 'close')]);
     process.stdout.write(`-- ${title}\n${output}`);
