@@ -13,7 +13,7 @@ export const AGENT_PROGRAM = fileURLToPath(new URL('../dist/node/main.js', impor
 export const GATEWAY_PROGRAM = fileURLToPath(new URL('../dist/gateway/server.js', import.meta.url));
 
 /** Request timeout. A process paused with SIGSTOP never responds. */
-const REPLY_MS = 20_000;
+const REQUEST_TIMEOUT_MS = 20_000;
 
 export interface AgentPorts {
   readonly http: number;
@@ -157,7 +157,7 @@ async function isReady(pool: LocalPool): Promise<boolean> {
   const raft = await fetchJson<RaftConfiguration>(`${pool.agents[0]?.url}/v1/operator/raft/configuration`);
   if (raft === undefined || raft.Servers.filter(({ Voter }) => Voter).length < servers.length) return false;
   if (pool.gateway === undefined) return true;
-  return gatewaySeesAll(pool.gateway.url, pool.agents.length, pool.agents.length - servers.length);
+  return gatewayHasDiscovered(pool.gateway.url, pool.agents.length, pool.agents.length - servers.length);
 }
 
 async function hasAll(url: string, count: number): Promise<boolean> {
@@ -169,11 +169,11 @@ async function hasAll(url: string, count: number): Promise<boolean> {
  * The gateway refreshes its pool once a second and routes only to discovered agents. Without a leader or a
  * valid token it cannot distinguish clients from servers, and may send a server requests meant for a client.
  */
-async function gatewaySeesAll(url: string, agents: number, clients: number): Promise<boolean> {
+async function gatewayHasDiscovered(url: string, agents: number, clients: number): Promise<boolean> {
   try {
     const response = await fetch(`${url}/metrics`, {
       headers: operatorHeaders(),
-      signal: AbortSignal.timeout(REPLY_MS),
+      signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
     });
     const metrics = await response.text();
     const nodes = { usable: agents, leader: 1, client: clients };
@@ -189,7 +189,10 @@ async function gatewaySeesAll(url: string, agents: number, clients: number): Pro
 /** Returns undefined on any failure, including a non-2xx status. */
 export async function fetchJson<T>(url: string): Promise<T | undefined> {
   try {
-    const response = await fetch(url, { headers: operatorHeaders(), signal: AbortSignal.timeout(REPLY_MS) });
+    const response = await fetch(url, {
+      headers: operatorHeaders(),
+      signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
+    });
     return response.ok ? ((await response.json()) as T) : undefined;
   } catch {
     // The process is not listening yet.

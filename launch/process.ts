@@ -3,7 +3,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 
 /** Characters of output retained for failure reports. */
-const KEPT_OUTPUT = 64 * 1024;
+const MAX_OUTPUT_LENGTH = 64 * 1024;
 
 export interface LocalProcess {
   readonly name: string;
@@ -54,14 +54,14 @@ export function startProcess(options: ProcessOptions): LocalProcess {
   });
   const { pid } = child;
   if (pid === undefined) throw new Error(`${options.name} could not be started`);
-  let kept = '';
-  const keep = (chunk: Buffer) => {
+  let tail = '';
+  const capture = (chunk: Buffer) => {
     const text = chunk.toString();
-    kept = (kept + text).slice(-KEPT_OUTPUT);
+    tail = (tail + text).slice(-MAX_OUTPUT_LENGTH);
     options.onOutput?.(text);
   };
-  child.stdout?.on('data', keep);
-  child.stderr?.on('data', keep);
+  child.stdout?.on('data', capture);
+  child.stderr?.on('data', capture);
   const exited = new Promise<{ code: number | null; signal: NodeJS.Signals | null }>((resolve) => {
     child.once('exit', (code, signal) => resolve({ code, signal }));
   });
@@ -69,7 +69,7 @@ export function startProcess(options: ProcessOptions): LocalProcess {
   return {
     name: options.name,
     pid,
-    output: () => kept,
+    output: () => tail,
     exited,
     isRunning,
     kill: (signal) => void child.kill(signal),

@@ -6,7 +6,7 @@ import { type LocalProcess, startProcess, whenInterrupted } from './process.ts';
 const AGENT_HTTP_PORT = 8501;
 const GATEWAY_PORT = 8500;
 const DNS_PORT = 8600;
-const START_LIMIT_MS = 30_000;
+const START_TIMEOUT_MS = 30_000;
 
 const agentUrl = `http://127.0.0.1:${AGENT_HTTP_PORT}`;
 const gatewayUrl = `http://127.0.0.1:${GATEWAY_PORT}`;
@@ -22,8 +22,8 @@ const gateway = startProcess({
   args: [GATEWAY_PROGRAM],
   env: { GATEWAY_LISTEN: `127.0.0.1:${GATEWAY_PORT}`, GATEWAY_NODES: agentUrl, GATEWAY_LOCAL_ONLY: 'true' },
 });
-for (const child of [agent, gateway]) void child.exited.then(() => onEnd(child));
-await waitForAnswer();
+for (const child of [agent, gateway]) void child.exited.then(() => onExit(child));
+await waitUntilServing();
 print(banner());
 
 function agentArgs(): string[] {
@@ -38,20 +38,20 @@ function agentArgs(): string[] {
   return keepsData ? ['-server', '-bootstrap', ...common, ...extra] : ['-dev', ...common, ...extra];
 }
 
-async function waitForAnswer(): Promise<void> {
-  const until = performance.now() + START_LIMIT_MS;
+async function waitUntilServing(): Promise<void> {
+  const until = performance.now() + START_TIMEOUT_MS;
   while (!isStopping) {
     const nodes = await fetchJson<unknown[]>(`${gatewayUrl}/v1/catalog/nodes`);
     if (nodes !== undefined && nodes.length > 0) return;
     if (performance.now() > until) {
-      print(`Not ready after ${START_LIMIT_MS / 1000} s.\n${agent.output()}\n${gateway.output()}\n`);
+      print(`Not ready after ${START_TIMEOUT_MS / 1000} s.\n${agent.output()}\n${gateway.output()}\n`);
       await stop(1);
     }
     await new Promise((resolve) => setTimeout(resolve, 100));
   }
 }
 
-async function onEnd(child: LocalProcess): Promise<void> {
+async function onExit(child: LocalProcess): Promise<void> {
   if (isStopping) return;
   print(`${child.name} exited unexpectedly:\n${child.output()}\n`);
   await stop(1);
