@@ -9,7 +9,7 @@ const E2E = [
 ];
 
 /** Acceptance tests, which run documented procedures on whole installations: `npm run test:rehearsals`. */
-const REHEARSALS = [
+const ACCEPTANCE = [
   'test/acceptance/**/*.test.ts',
   'test/e2e/{consul-elections,docker,import,majority-recovery,migration,packages,replacement-recovery,runbook,securing,upgrade}.test.ts',
 ];
@@ -36,18 +36,18 @@ export default defineConfig({
         test: {
           name: 'e2e',
           include: E2E,
-          exclude: REHEARSALS,
+          exclude: ACCEPTANCE,
           globalSetup,
           setupFiles: 'test/e2e/setup.ts',
         },
       },
-      { extends: true, test: { name: 'rehearsal', include: REHEARSALS, globalSetup } },
+      { extends: true, test: { name: 'rehearsal', include: ACCEPTANCE, globalSetup } },
       {
         extends: true,
         test: {
           name: 'unit',
           include: ['{gateway,node,shared,bench,test}/**/*.test.{ts,tsx}'],
-          exclude: [...E2E, ...REHEARSALS],
+          exclude: [...E2E, ...ACCEPTANCE],
           // Starting a process takes longer than running most test files.
           isolate: false,
         },
