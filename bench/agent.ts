@@ -12,7 +12,7 @@ import { spawnSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
 import { startDevAgent } from '../launch/dev-agent.ts';
 import { type Chart, writeChart } from './plot.ts';
-import { residentKib } from './process-use.ts';
+import { residentKib } from './process-usage.ts';
 import { compare, fill, parsePeer, TABLE_HEAD, type Target, tableRow, WORKLOADS } from './workloads.ts';
 
 const { values: flags } = parseArgs({

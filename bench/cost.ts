@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { freePorts, startPool, waitUntilReady } from '../launch/pool.ts';
 import { runHttpLoad } from './http-load.ts';
-import { cpuUs } from './process-use.ts';
+import { cpuUs } from './process-usage.ts';
 import { always, fill, HTTP_WORKLOADS } from './workloads.ts';
 
 const { values: flags } = parseArgs({

@@ -6,8 +6,8 @@
 import type { LocalAgentProcess, LocalPool } from '../launch/pool.ts';
 import { fetchJson, waitUntilReady } from '../launch/pool.ts';
 import { httpRequestBytes, type LoadResult, runHttpLoad } from './http-load.ts';
-import { cpuUs, residentKib } from './process-use.ts';
-import { maxWatchers, quantileOf, WatcherGroup } from './watch-crowd.ts';
+import { cpuUs, residentKib } from './process-usage.ts';
+import { maxWatchers, quantileOf, WatcherGroup } from './watcher-group.ts';
 import {
   always,
   changeWatched,

@@ -22,7 +22,7 @@ import { startTestGateway, type TestGateway } from '../test/e2e/gateway-process.
 import { RELEASES, releaseBuild } from '../test/releases.ts';
 import { type FrontEnd, measureFailover, measureRequests, measureWatchers } from './gateway-parts.ts';
 import { isNginxInstalled, type Nginx, startNginx } from './nginx.ts';
-import { childrenOf } from './process-use.ts';
+import { childrenOf } from './process-usage.ts';
 import { fill, parsePeer } from './workloads.ts';
 
 const PARTS = ['requests', 'watchers', 'killed', 'hung'];

@@ -7,7 +7,7 @@ import { spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
 import { join } from 'node:path';
-import { childrenOf } from './process-use.ts';
+import { childrenOf } from './process-usage.ts';
 
 const PROGRAM = process.env.NGINX ?? '/usr/sbin/nginx';
 /** Debian ships the stream module separately. Elsewhere it is usually compiled in. */

@@ -5,7 +5,7 @@ import { constants, setPriority } from 'node:os';
 import { join } from 'node:path';
 import { fetchJson } from '../launch/pool.ts';
 import { httpRequestBytes, type LoadResult, runHttpLoad } from './http-load.ts';
-import { cpuUs, residentKib } from './process-use.ts';
+import { cpuUs, residentKib } from './process-usage.ts';
 import type { BenchPool, BenchServer } from './raft-pool.ts';
 import { Probe } from './serving-probe.ts';
 import { median } from './workloads.ts';

@@ -9,7 +9,7 @@
 import { parseArgs } from 'node:util';
 import { Agent, request } from 'undici';
 import { startDevAgent } from '../launch/dev-agent.ts';
-import { residentKib } from './process-use.ts';
+import { residentKib } from './process-usage.ts';
 
 const { values: flags } = parseArgs({
   options: {

@@ -16,7 +16,7 @@ import { parseArgs } from 'node:util';
 import { Agent, request } from 'undici';
 import { startDevAgent } from '../launch/dev-agent.ts';
 import { writeChart } from './plot.ts';
-import { starvedMs } from './process-use.ts';
+import { starvedMs } from './process-usage.ts';
 
 const { values: flags } = parseArgs({
   options: {

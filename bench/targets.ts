@@ -21,7 +21,7 @@ import { startPrometheusWith } from '../test/e2e/prometheus.ts';
 import { findPrometheus } from '../test/e2e/tools.ts';
 import { httpRequestBytes, runHttpLoad } from './http-load.ts';
 import { isNginxInstalled } from './nginx.ts';
-import { cpuUs, residentKib } from './process-use.ts';
+import { cpuUs, residentKib } from './process-usage.ts';
 import { startTargetsCluster, type TargetsCluster } from './targets-cluster.ts';
 
 const TAG = 'node-exporter';

@@ -10,7 +10,7 @@ import { parseArgs } from 'node:util';
 import { startDevAgent } from '../launch/dev-agent.ts';
 import { runDnsLoad } from './dns-load.ts';
 import { runHttpLoad } from './http-load.ts';
-import { threadUs } from './process-use.ts';
+import { threadUs } from './process-usage.ts';
 import { fill, HTTP_WORKLOADS } from './workloads.ts';
 
 const { values: flags } = parseArgs({

@@ -20,8 +20,8 @@ import { startDevAgent } from '../launch/dev-agent.ts';
 import { freePorts, startPool, waitUntilReady } from '../launch/pool.ts';
 import { startProcess } from '../launch/process.ts';
 import { isNginxInstalled, startNginx } from './nginx.ts';
-import { childrenOf, cpuUs, residentKib } from './process-use.ts';
-import { maxWatchers, quantileOf, WatcherGroup } from './watch-crowd.ts';
+import { childrenOf, cpuUs, residentKib } from './process-usage.ts';
+import { maxWatchers, quantileOf, WatcherGroup } from './watcher-group.ts';
 import { changeWatched, WATCHED_PATH } from './workloads.ts';
 
 const { values: flags } = parseArgs({
@@ -39,7 +39,7 @@ if (watchers < Number(flags.watchers))
 /** Time for the server to receive all queries and start blocking. */
 const SETTLE_MS = 2000;
 const settled = () => new Promise<void>((resolve) => setTimeout(resolve, SETTLE_MS));
-const BASELINE_SERVER = fileURLToPath(new URL('./bare-answers.ts', import.meta.url));
+const BASELINE_SERVER = fileURLToPath(new URL('./baseline-server.ts', import.meta.url));
 
 await measureAgent('one agent');
 if (flags.consul !== undefined) {

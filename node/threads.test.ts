@@ -1,7 +1,7 @@
 import { Worker } from 'node:worker_threads';
 import { expect, test } from 'vitest';
-import { SimulatedClock } from '../shared/simulated-env.ts';
 import { eventually } from '../shared/testing/eventually.ts';
+import { SimulatedClock } from '../shared/testing/simulated-env.ts';
 import { superviseWorkers } from './threads.ts';
 
 /** A worker controlled by messages. A `broken` one fails before it listens. */

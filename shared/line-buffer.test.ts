@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { collectLines } from './line-buffer.ts';
-import { simulatedEnv } from './simulated-env.ts';
+import { simulatedEnv } from './testing/simulated-env.ts';
 
 function setUp() {
   const { clock } = simulatedEnv(1);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { EMPTY, headerOf, type UpstreamResponse } from '../http/message.ts';
 import { Cancellation } from '../upstream/cancellation.ts';
 import { type Dispatch, internalRead, type PoolRequest } from '../upstream/request.ts';

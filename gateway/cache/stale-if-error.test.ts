@@ -4,7 +4,7 @@ import { sleep } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { createLogger, type LogRecord } from '../../shared/log.ts';
 import { FINGERPRINT_HEADER } from '../../shared/permission-epoch.ts';
-import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { type BufferedResponse, headerOf, textOf, textResponse } from '../http/message.ts';
 import { compose, type Dispatch, internalRead } from '../upstream/request.ts';
 import {

@@ -1,8 +1,8 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { sleep } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
-import { simulatedEnv } from '../../shared/simulated-env.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { textResponse } from '../http/message.ts';
 import { FakePool } from '../testing/fake-pool.ts';
 import { openTestApp, type TestApp } from '../testing/harness.ts';

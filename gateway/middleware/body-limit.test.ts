@@ -1,7 +1,7 @@
 import { Hono } from 'hono';
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../shared/log.ts';
-import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { exchangeOf } from '../http/context.ts';
 import type { RequestBody } from '../http/message.ts';
 import { parseSettings } from '../settings.ts';

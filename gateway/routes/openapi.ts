@@ -4,7 +4,7 @@ import { renderJson } from '../../shared/json.ts';
 import { openApiDocument } from '../../shared/model/api/openapi.ts';
 import { get, PLAIN_TEXT, post } from '../../shared/model/api/operation.ts';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
-import { anything, listOf, mapOf, struct, text } from '../../shared/model/shape.ts';
+import { anything, listOf, mapOf, struct, text } from '../../shared/model/schema.ts';
 
 const DNS_MESSAGE = { bytes: 'application/dns-message' };
 const TARGETS = listOf(struct('', { targets: listOf(text()), labels: mapOf(text()) }));

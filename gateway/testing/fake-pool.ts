@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { WRITE_SESSION_PATH } from '../../shared/request-id.ts';
-import { stallTolerantEnv } from '../../shared/testing/unhurried-env.ts';
+import { stallTolerantEnv } from '../../shared/testing/stall-tolerant-env.ts';
 import { UPGRADE_PATH } from '../../shared/wire/http.ts';
 import { type FakeNode, serveAgent } from './fake-agent.ts';
 import { FakeCluster, type FakeReply } from './fake-cluster.ts';

@@ -3,7 +3,7 @@
  */
 
 import { ConsulError } from '../../shared/errors.ts';
-import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import type { UpstreamResponse } from '../http/message.ts';
 import type { Dispatch } from '../upstream/request.ts';
 

@@ -1,6 +1,6 @@
 /** Renders the servers' change history as a table. */
 
-import { describeHistoryEntry } from '../../shared/history-words.ts';
+import { describeHistoryEntry } from '../../shared/history-description.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import { type ApiResponse, parseJson } from './api.ts';
 import { kvParts } from './kv-key.ts';

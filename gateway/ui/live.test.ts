@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { ApiError, type ApiRequest, type ApiResponse } from './api.ts';
 import { type Live, watchLive } from './live.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { isBuffered, NO_BODY } from '../http/message.ts';
 import { createFetchTransport } from './fetch-transport.ts';
 import type { UpstreamRequest } from './transport.ts';

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { type SimulatedEnv, simulatedEnv } from '../../shared/simulated-env.ts';
+import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { TokenBucket } from '../../shared/token-bucket.ts';
 import { EMPTY, type UpstreamResponse } from '../http/message.ts';
 import { createCounters } from '../telemetry/metrics.ts';

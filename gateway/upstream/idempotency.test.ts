@@ -8,7 +8,7 @@ import {
   UNKNOWN_WRITE_SESSION,
   WRITE_SESSION_PATH,
 } from '../../shared/request-id.ts';
-import { type SimulatedEnv, simulatedEnv } from '../../shared/simulated-env.ts';
+import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { idempotencyKeys } from './idempotency.ts';
 import { type Dispatch, internalRead, kindOf, type PoolRequest } from './request.ts';

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { SeededRandom } from '../../shared/simulated-env.ts';
+import { SeededRandom } from '../../shared/testing/simulated-env.ts';
 import { retryAtMs } from './circuit-breaker.ts';
 import { MAX_REQUESTS_PER_AGENT, NodePool, type Preference } from './node-pool.ts';
 import type { ListedAgent } from './pool-listing.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { sleep } from '../../shared/env.ts';
 import { silentLogger } from '../../shared/log.ts';
-import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import type { UpstreamResponse } from '../http/message.ts';
 import { NodePool } from './node-pool.ts';
 import { POOL_PATH, parsePool } from './pool-listing.ts';

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { silentLogger } from '../../shared/log.ts';
 import { UNKNOWN_WRITE_SESSION } from '../../shared/request-id.ts';
-import { type SimulatedEnv, simulatedEnv } from '../../shared/simulated-env.ts';
+import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { TokenBucket } from '../../shared/token-bucket.ts';
 import { isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { parseSettings } from '../settings.ts';

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { simulatedEnv } from '../../shared/simulated-env.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { MAX_STREAMS } from '../../shared/wire/connection.ts';
 import { KIND, RESET, WINDOW_BYTES } from '../../shared/wire/frames.ts';
 import { isBuffered, NO_BODY, type RequestBody, type UpstreamResponse } from '../http/message.ts';

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { noKnownServers } from '../../shared/errors.ts';
 import { silentLogger } from '../../shared/log.ts';
-import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
+import { AuthorizerCache, type ResolvedToken } from './authorizer-cache.ts';
 import { has, reading } from './caller.ts';
-import { AuthorizerCache, type ResolvedToken } from './judges.ts';
 import { createRemoteTokens, createUnreplicatedTokens, type DownPolicy } from './remote-tokens.ts';
 
 const READER: ResolvedToken = {

@@ -6,9 +6,9 @@ import type { Logger } from '../../shared/log.ts';
 import { LruCache } from '../../shared/lru-cache.ts';
 import { PREFETCH_MS, REVALIDATE_MS } from '../../shared/permission-epoch.ts';
 import { createAuthorizer, type DefaultPolicy } from './authorizer.ts';
+import type { AuthorizerCache, ResolvedToken } from './authorizer-cache.ts';
 import { type Caller, TRUSTED } from './caller.ts';
-import { aclNotFound, type CallerResolver } from './callers.ts';
-import type { AuthorizerCache, ResolvedToken } from './judges.ts';
+import { aclNotFound, type CallerResolver } from './caller-resolver.ts';
 
 export type DownPolicy = 'allow' | 'deny' | 'extend-cache' | 'async-cache';
 

@@ -5,7 +5,7 @@ import { LruCache } from '../../shared/lru-cache.ts';
 import { catchMaybe, chain, type MaybePromise } from '../../shared/maybe-promise.ts';
 import { nextEpoch, type PermissionEpoch } from '../../shared/permission-epoch.ts';
 import { TRUSTED } from './caller.ts';
-import type { CallerResolver } from './callers.ts';
+import type { CallerResolver } from './caller-resolver.ts';
 
 /** Returns the start of the token's epoch; `Infinity` if the token does not resolve. Never rejects. */
 export type TokenEpochs = (secret: string) => MaybePromise<number>;

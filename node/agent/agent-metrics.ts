@@ -2,9 +2,9 @@
 
 import { hostname } from 'node:os';
 import { PerformanceObserver } from 'node:perf_hooks';
-import { defineMetric, Metrics, type MetricsFilter } from '../../shared/metrics.ts';
 import type { Config } from '../config/config.ts';
 import type { GossipPool } from '../gossip/types.ts';
+import { defineMetric, Metrics, type MetricsFilter } from '../lib/metrics.ts';
 
 export function createMetrics(settings: Config['telemetry']): Metrics {
   const { dogstatsd, prometheusRetentionMs, statsd, statsite } = settings;

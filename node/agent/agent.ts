@@ -4,14 +4,14 @@ import { availableParallelism } from 'node:os';
 import { type Env, until } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
-import { type Metrics, metricsDump } from '../../shared/metrics.ts';
 import { otlpEndpoint } from '../../shared/otlp-endpoint.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
 import type { Config } from '../config/config.ts';
 import { type HttpServer, startHttpServer } from '../http/http-server.ts';
 import type { BoundAddress, ListenAddress } from '../http/options.ts';
+import { type Metrics, metricsDump } from '../lib/metrics.ts';
+import { CacheValidity } from '../rpc/cache-validity.ts';
 import { SYNC_REFUSED_TAG } from '../rpc/server-members.ts';
-import { CacheValidity } from '../rpc/standing.ts';
 import { AgentTls } from '../tls/agent-tls.ts';
 import { createAgentApi } from './agent-api.ts';
 import {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { createLogger, type LogRecord } from '../../shared/log.ts';
-import { Metrics } from '../../shared/metrics.ts';
-import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
+import { Metrics } from '../lib/metrics.ts';
 import type { AgentTls } from '../tls/agent-tls.ts';
 import { createCaCertificate } from '../tls/certificate.ts';
 import { certificatesIn } from '../tls/credentials.ts';

@@ -2,7 +2,7 @@
 
 import type { Clock, Timer } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
-import { defineMetric, type Metrics } from '../../shared/metrics.ts';
+import { defineMetric, type Metrics } from '../lib/metrics.ts';
 import type { AgentTls } from '../tls/agent-tls.ts';
 
 const DAY_MS = 86_400_000;

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { Metrics } from '../../shared/metrics.ts';
 import type { GossipStream, GossipTransport, TransportListener } from '../gossip/transport.ts';
+import { Metrics } from '../lib/metrics.ts';
 import { countingTransport } from './counting-transport.ts';
 
 const HERE = { host: '127.0.0.1', port: 1 };

@@ -1,7 +1,7 @@
 /** A gossip transport wrapper that records traffic metrics under memberlist's names. */
 
-import { defineMetric, type Metrics } from '../../shared/metrics.ts';
 import type { GossipStream, GossipTransport } from '../gossip/transport.ts';
+import { defineMetric, type Metrics } from '../lib/metrics.ts';
 
 const counter = (name: string, unit: string, help: string) =>
   defineMetric('counter', `memberlist.${name}`, unit, help);

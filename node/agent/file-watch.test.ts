@@ -2,7 +2,7 @@ import { mkdtempSync, renameSync, symlinkSync, unlinkSync, writeFileSync } from 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { watchFiles } from './file-watch.ts';
 
 test('reports changes to files, directories and symlink targets once they settle', () => {

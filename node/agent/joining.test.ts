@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../shared/log.ts';
-import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import type { GossipPool } from '../gossip/types.ts';
 import { createJoiner } from './joining.ts';
 

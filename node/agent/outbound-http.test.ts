@@ -5,8 +5,8 @@ import http from 'node:http';
 import https from 'node:https';
 import { text } from 'node:stream/consumers';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import { sendRequest } from '../../shared/node/http-client.ts';
-import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
+import { sendRequest } from '../lib/http-client.ts';
 import { testCa } from '../tls/testing/certificates.ts';
 import { closed, listenOnLoopback } from './testing/loopback.ts';
 

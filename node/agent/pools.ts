@@ -3,7 +3,6 @@
 import { join } from 'node:path';
 import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
-import type { Metrics } from '../../shared/metrics.ts';
 import { inNetworks } from '../config/addresses.ts';
 import type { Config } from '../config/config.ts';
 import { createGossipPool } from '../gossip/gossip-pool.ts';
@@ -16,6 +15,7 @@ import {
   LAN_TIMERS,
   WAN_TIMERS,
 } from '../gossip/types.ts';
+import type { Metrics } from '../lib/metrics.ts';
 import { countingTransport } from './counting-transport.ts';
 import { lanTags, wanTags } from './gossip-tags.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { DEFAULT_CONFIG } from '../config/testing.ts';
+import { DEFAULT_CONFIG } from '../config/testing/default-config.ts';
 import { debugConfig } from './self.ts';
 
 /** Fields that Nomad, Vault, Terraform and monitoring scripts read. */

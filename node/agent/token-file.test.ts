@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { createLogger, formatLogLine, silentLogger } from '../../shared/log.ts';
 import type { ConfiguredTokens } from '../acl/agent-tokens.ts';
-import { DEFAULT_CONFIG } from '../config/testing.ts';
+import { DEFAULT_CONFIG } from '../config/testing/default-config.ts';
 import { createAgentTokens, persistedTokens } from './token-file.ts';
 
 let dataDir: string;

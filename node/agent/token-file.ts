@@ -3,11 +3,11 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../../shared/errors.ts';
-import { readJson } from '../../shared/go-json.ts';
 import type { Logger } from '../../shared/log.ts';
-import { struct, text } from '../../shared/model/shape.ts';
+import { struct, text } from '../../shared/model/schema.ts';
 import { type AgentTokenKind, AgentTokens, type SetTokens } from '../acl/agent-tokens.ts';
 import type { Config } from '../config/config.ts';
+import { readJson } from '../lib/go-json.ts';
 import { writeFileAtomic } from './data-dir.ts';
 
 /** Consul's file format. `agent_master` is the name used before 1.11. */

@@ -3,7 +3,7 @@
 import { parseDurationMs } from '../../shared/durations.ts';
 import type { Clock } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
-import type { Uint64 } from '../../shared/model/shape.ts';
+import type { Uint64 } from '../../shared/model/schema.ts';
 import type { FlagSpec, FlagValue, ParsedFlags } from '../config/flags.ts';
 
 /** A command's access to its environment. */

@@ -19,7 +19,7 @@ import {
   type TreeValue,
   valueIn,
 } from '../../shared/model/read-tree.ts';
-import type { Schema, Static } from '../../shared/model/shape.ts';
+import type { Schema, Static } from '../../shared/model/schema.ts';
 import { weightsProblem } from '../../shared/weights.ts';
 import { defaultInterface, detectAdvertiseAddress } from './addresses.ts';
 import { withLocations } from './config-error.ts';

@@ -4,7 +4,7 @@
  */
 
 import { parseDurationNs } from '../../shared/durations.ts';
-import { parseBool } from '../../shared/parse-bool.ts';
+import { parseBool } from '../lib/parse-bool.ts';
 
 export interface FlagSpec {
   readonly name: string;

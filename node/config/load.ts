@@ -13,7 +13,7 @@ import {
   setIn,
   type Tree,
 } from '../../shared/model/read-tree.ts';
-import { isList, isMap, type Schema } from '../../shared/model/shape.ts';
+import { isList, isMap, type Schema } from '../../shared/model/schema.ts';
 import { readTextFile } from '../../shared/node/text-file.ts';
 import { EncodingError } from '../../shared/text-encoding.ts';
 import { ConfigError, type ConfigSource, withLocations } from './config-error.ts';

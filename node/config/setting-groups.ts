@@ -1,7 +1,7 @@
 /** Nested setting blocks, and settings shared by the LAN and WAN pools. See `settings.ts`. */
 
 import { parseLogLevel } from '../../shared/log.ts';
-import { anything, mapOf, struct, transformed, unused } from '../../shared/model/shape.ts';
+import { anything, mapOf, struct, transformed, unused } from '../../shared/model/schema.ts';
 import {
   bool,
   checked,

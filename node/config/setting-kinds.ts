@@ -4,7 +4,7 @@ import { isIP } from 'node:net';
 import { nameFromText } from '../../shared/dns/name.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { keyOf } from '../../shared/model/read-tree.ts';
-import * as shape from '../../shared/model/shape.ts';
+import * as shape from '../../shared/model/schema.ts';
 import {
   type Annotations,
   type Fields,
@@ -12,7 +12,7 @@ import {
   type StructSchema,
   transformed,
   unused,
-} from '../../shared/model/shape.ts';
+} from '../../shared/model/schema.ts';
 import { listenAddress } from '../../shared/node/dual-stack.ts';
 import { expandTemplates, type HostNetwork } from './address-templates.ts';
 import { inNetworks } from './addresses.ts';

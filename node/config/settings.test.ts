@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { formatDurationMs, formatDurationNs } from '../../shared/durations.ts';
 import { type Leaf, leavesOf } from '../../shared/model/read-tree.ts';
-import { isList, isMap, type Schema } from '../../shared/model/shape.ts';
+import { isList, isMap, type Schema } from '../../shared/model/schema.ts';
 import type { SettingNotes } from './setting-kinds.ts';
 import { SETTINGS } from './settings.ts';
 

@@ -12,9 +12,9 @@ import { metadataProblem } from '../../shared/metadata.ts';
 import { AutopilotSettings, DEFAULT_AUTOPILOT } from '../../shared/model/autopilot.ts';
 import { CheckDefinition, ServiceDefinition } from '../../shared/model/definitions.ts';
 import { isTree } from '../../shared/model/read-tree.ts';
-import { anything, struct, transformed, unused } from '../../shared/model/shape.ts';
+import { anything, struct, transformed, unused } from '../../shared/model/schema.ts';
 import { isAnyAddress, networkList } from './addresses.ts';
-import { COMPATIBILITY_SETTINGS } from './idle-settings.ts';
+import { COMPATIBILITY_SETTINGS } from './compatibility-settings.ts';
 import {
   ACL,
   AUDIT,

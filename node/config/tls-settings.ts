@@ -9,7 +9,7 @@ import {
   struct,
   transformed,
   unused,
-} from '../../shared/model/shape.ts';
+} from '../../shared/model/schema.ts';
 import { bool, checked, type SettingNotes, text } from './setting-kinds.ts';
 
 /** Maps Consul's TLS version names to OpenSSL's. */

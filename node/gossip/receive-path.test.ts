@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from 'vitest';
 import type { Env } from '../../shared/env.ts';
-import { SeededRandom, SimulatedClock } from '../../shared/simulated-env.ts';
+import { SeededRandom, SimulatedClock } from '../../shared/testing/simulated-env.ts';
 import { encodeMessage, encodePushPull, type SwimMessage } from './codec/messages.ts';
 import { encodeSerfMessage, encodeTags, type SerfMessage, serfState } from './codec/serf-messages.ts';
 import { asUserMessage } from './swim/packet-fill.ts';

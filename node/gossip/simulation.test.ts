@@ -6,7 +6,7 @@
 
 import { describe, expect, it, vi } from 'vitest';
 import type { Env } from '../../shared/env.ts';
-import { SeededRandom, SimulatedClock } from '../../shared/simulated-env.ts';
+import { SeededRandom, SimulatedClock } from '../../shared/testing/simulated-env.ts';
 import { Swim } from './swim/swim.ts';
 import { type TestPool, testConfig, testPool } from './testing/pool-fixture.ts';
 import { SimulatedNetwork } from './testing/simulated-network.ts';

@@ -4,7 +4,7 @@ import { createServer } from 'node:net';
 import { afterEach, describe, expect, it, test } from 'vitest';
 import { realEnv } from '../../shared/env.ts';
 import { eventuallyHolds } from '../../shared/testing/eventually.ts';
-import { stallTolerantEnv } from '../../shared/testing/unhurried-env.ts';
+import { stallTolerantEnv } from '../../shared/testing/stall-tolerant-env.ts';
 import { type TestPool, testConfig, testPool } from './testing/pool-fixture.ts';
 import { createSocketTransport } from './transport.ts';
 import type { GossipConfig } from './types.ts';

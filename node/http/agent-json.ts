@@ -1,9 +1,9 @@
 /** JSON representations of local services, checks and members for the agent endpoints. */
 
-import { compareUtf8 } from '../../shared/go-json.ts';
 import { AgentService, Member } from '../../shared/model/agent.ts';
 import { HealthCheck, type Service, UNSET_DEFINITION } from '../../shared/model/catalog.ts';
-import { isPlainObject, pickSchemaFields } from '../../shared/model/shape.ts';
+import { isPlainObject, pickSchemaFields } from '../../shared/model/schema.ts';
+import { compareUtf8 } from '../lib/go-json.ts';
 
 /** Sorts keys like Go's JSON encoder. */
 export function sortedByKey<T>(map: Readonly<Record<string, T>>): Record<string, T> {

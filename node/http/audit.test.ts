@@ -1,8 +1,8 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { TRUSTED } from '../acl/caller.ts';
-import { aclNotFound } from '../acl/callers.ts';
-import { DEFAULT_HTTP_CONFIG, send, startTestServer, type TestServer } from './testing.ts';
+import { aclNotFound } from '../acl/caller-resolver.ts';
+import { DEFAULT_HTTP_CONFIG, send, startTestServer, type TestServer } from './testing/test-server.ts';
 
 const SECRET = '5ec7e7aa-0000-4000-8000-000000000001';
 let server: TestServer;

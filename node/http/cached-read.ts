@@ -3,8 +3,8 @@
 import { buffer } from 'node:stream/consumers';
 import type { CacheKind } from '../rpc/agent-cache.ts';
 import type { JsonReply, ReadOptions, ReadReply } from '../rpc/backend.ts';
+import { ChunkedBody, piecesOf } from '../rpc/chunked-body.ts';
 import type { ReadEndpoint } from '../rpc/endpoint.ts';
-import { ChunkedBody, piecesOf } from '../rpc/long-text.ts';
 import { type ParsedReadOptions, readOptions } from './read-options.ts';
 import type { HttpRequest } from './request.ts';
 import { readWanJson, translatesWan } from './wan-addresses.ts';

@@ -1,7 +1,7 @@
 import { gunzipSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
-import { ChunkedBody, type JsonBody } from '../rpc/long-text.ts';
-import { wholeText } from '../rpc/testing.ts';
+import { ChunkedBody, type JsonBody } from '../rpc/chunked-body.ts';
+import { wholeText } from '../rpc/testing/read-body.ts';
 import { acceptsGzip, gzipBody } from './compression.ts';
 
 test.each([

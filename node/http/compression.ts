@@ -7,7 +7,7 @@ import { pipeline } from 'node:stream';
 import { promisify } from 'node:util';
 import { createGzip, gzip, gzipSync } from 'node:zlib';
 import type { MaybePromise } from '../../shared/maybe-promise.ts';
-import { bodyFrom, ChunkedBody, type JsonBody, piecesOf } from '../rpc/long-text.ts';
+import { bodyFrom, ChunkedBody, type JsonBody, piecesOf } from '../rpc/chunked-body.ts';
 
 /** Compressing smaller bodies costs more than it saves. */
 const MIN_GZIP_BYTES = 1400;

@@ -1,7 +1,6 @@
 /** Reads the body of a configuration entry: keys in any case or in snake case, checked against the entry's kind. */
 
 import { badRequest, listErrors } from '../../shared/errors.ts';
-import { GoJsonError } from '../../shared/go-json.ts';
 import {
   type ConfigEntryDefinition,
   type ConfigEntryKind,
@@ -10,7 +9,8 @@ import {
 } from '../../shared/model/config-entry.ts';
 import { byPrecedence } from '../../shared/model/intention.ts';
 import { fromTree, isTree, readTree, SchemaError } from '../../shared/model/read-tree.ts';
-import { anything } from '../../shared/model/shape.ts';
+import { anything } from '../../shared/model/schema.ts';
+import { GoJsonError } from '../lib/go-json.ts';
 import { readJsonBody } from './json-body.ts';
 
 const Body = anything();

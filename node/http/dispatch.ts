@@ -2,8 +2,8 @@
 
 import { badRequest, ConsulError, toConsulError } from '../../shared/errors.ts';
 import { endsInId } from '../../shared/id-paths.ts';
-import { traced } from '../../shared/telemetry.ts';
 import { createTokenEpochs } from '../acl/token-epochs.ts';
+import { traced } from '../lib/telemetry.ts';
 import { type AccessRules, accessRules } from './access.ts';
 import { beginAudit } from './audit.ts';
 import { require } from './authorize.ts';

@@ -8,7 +8,7 @@ import { Connection } from '../../shared/wire/connection.ts';
 import { FrameWriter, KIND, MAX_BODY_BYTES, WINDOW_BYTES } from '../../shared/wire/frames.ts';
 import { headText, UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../shared/wire/http.ts';
 import type { Stream } from '../../shared/wire/stream.ts';
-import { send, startTestServer, type TestServer } from './testing.ts';
+import { send, startTestServer, type TestServer } from './testing/test-server.ts';
 
 interface Answer {
   readonly status: number;

@@ -10,11 +10,17 @@ import { createLogger, type LogRecord } from '../../shared/log.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { assembleUi } from '../../shared/ui-bundle.ts';
 import { AgentTokens } from '../acl/agent-tokens.ts';
-import { DEFAULT_CONFIG } from '../config/testing.ts';
+import { DEFAULT_CONFIG } from '../config/testing/default-config.ts';
 import type { ReadOptions } from '../rpc/backend.ts';
 import { startHttpServer } from './http-server.ts';
 import type { HttpConfig, HttpDependencies } from './options.ts';
-import { DEFAULT_HTTP_CONFIG, NO_ACCESS_CONTROL, send, startTestServer, type TestServer } from './testing.ts';
+import {
+  DEFAULT_HTTP_CONFIG,
+  NO_ACCESS_CONTROL,
+  send,
+  startTestServer,
+  type TestServer,
+} from './testing/test-server.ts';
 
 const started: TestServer[] = [];
 

@@ -8,7 +8,7 @@ import type { TlsOptions } from 'node:tls';
 import { connect, type TLSSocket } from 'node:tls';
 import { afterEach, expect, test } from 'vitest';
 import { testCa } from '../tls/testing/certificates.ts';
-import { startTestServer, type TestServer } from './testing.ts';
+import { startTestServer, type TestServer } from './testing/test-server.ts';
 
 const started: TestServer[] = [];
 afterEach(async () => {

@@ -1,11 +1,11 @@
 /** Decodes JSON request bodies, including files that were sent as saved: with a BOM, in UTF-16 or with comments. */
 
 import { isUtf8 } from 'node:buffer';
-import { readJson } from '../../shared/go-json.ts';
 import { GoJsonError } from '../../shared/go-json-parse.ts';
 import { withoutComments } from '../../shared/json-file.ts';
-import type { Schema } from '../../shared/model/shape.ts';
+import type { Schema } from '../../shared/model/schema.ts';
 import { decodeText, EncodingError } from '../../shared/text-encoding.ts';
+import { readJson } from '../lib/go-json.ts';
 
 const JOINED_LINES_HINT =
   'a comment runs to the end of the body. curl --data @FILE removes line breaks; use --data-binary @FILE';

@@ -6,7 +6,7 @@ import type { Duplex } from 'node:stream';
 import type { TlsOptions } from 'node:tls';
 import type { Clock, Timer } from '../../shared/env.ts';
 import { joinHostPort, listenError } from '../../shared/go-errors.ts';
-import { inOrder } from '../../shared/http-order.ts';
+import { inOrder } from '../../shared/http-pipelining.ts';
 import { plainAddress } from '../../shared/ip.ts';
 import { createServer, STATUS_CODES } from '../../shared/node/builtin-http.ts';
 import { listenAddress } from '../../shared/node/dual-stack.ts';

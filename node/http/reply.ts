@@ -8,7 +8,7 @@ import { ConsulError, clientMessage, toConsulError } from '../../shared/errors.t
 import { renderJson } from '../../shared/json.ts';
 import { ANONYMOUS_SECRET } from '../../shared/model/acl.ts';
 import type { ReadMeta } from '../rpc/backend.ts';
-import type { JsonBody } from '../rpc/long-text.ts';
+import type { JsonBody } from '../rpc/chunked-body.ts';
 
 export interface Reply {
   readonly status: number;

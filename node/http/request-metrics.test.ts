@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { badRequest, noClusterLeader } from '../../shared/errors.ts';
-import { Metrics } from '../../shared/metrics.ts';
-import { send, startTestServer, type TestServer } from './testing.ts';
+import { Metrics } from '../lib/metrics.ts';
+import { send, startTestServer, type TestServer } from './testing/test-server.ts';
 
 let server: TestServer | undefined;
 afterEach(() => server?.server.close());

@@ -3,7 +3,7 @@
  * and latency by method and route (such as `http.GET.v1.kv._`).
  */
 
-import { type Counter, defineMetric, type Metrics, named, type Sample } from '../../shared/metrics.ts';
+import { type Counter, defineMetric, type Metrics, named, type Sample } from '../lib/metrics.ts';
 import type { Reply, StreamReply } from './reply.ts';
 import type { Route } from './router.ts';
 

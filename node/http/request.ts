@@ -5,13 +5,13 @@ import { plainAddress } from '../../shared/ip.ts';
 import type { TokenEpochs } from '../acl/token-epochs.ts';
 import type { AgentCache } from '../rpc/agent-cache.ts';
 import type { JsonReply } from '../rpc/backend.ts';
+import type { BlockingQueryTracker } from './blocking-query-tracker.ts';
 import { bodyChunks, drain, dropRest, readBody } from './body.ts';
 import { findHeader, type Incoming, type Outgoing } from './message.ts';
 import type { HttpConfig, HttpDependencies } from './options.ts';
 import { EMPTY_QUERY, QueryString } from './query-string.ts';
 import { tooLarge } from './reply.ts';
 import type { RequestTarget } from './url-path.ts';
-import type { BlockingQueryTracker } from './waits.ts';
 
 /** Server state shared by all requests. */
 export interface HttpContext {

@@ -1,6 +1,6 @@
 /** Writes a reply with one flat header list and one body write. */
 
-import { ChunkedBody, type JsonBody, piecesOf } from '../rpc/long-text.ts';
+import { ChunkedBody, type JsonBody, piecesOf } from '../rpc/chunked-body.ts';
 import { acceptsGzip, gzipBody } from './compression.ts';
 import { findHeader, type Incoming, type Outgoing, WireResponse } from './message.ts';
 import type { Reply, StreamReply, StreamSink } from './reply.ts';

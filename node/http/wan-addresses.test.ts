@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { DEFAULT_HTTP_CONFIG } from './testing.ts';
+import { DEFAULT_HTTP_CONFIG } from './testing/test-server.ts';
 import { translatesWan, withWanAddresses } from './wan-addresses.ts';
 
 const NODE = {

@@ -1,13 +1,13 @@
 /** Authorizes requests and filters responses by endpoint name, using the permissions table. */
 
-import { LazyList } from '../../shared/lazy-list.ts';
-import { mapInChunks, type Steps } from '../../shared/steps.ts';
 import type { Authorizer } from '../acl/authorizer.ts';
 import { AclFilter, authorizationError, type Caller, type RequiredPermission } from '../acl/caller.ts';
+import { LazyList } from '../lib/lazy-list.ts';
+import { mapInChunks, type Steps } from '../lib/steps.ts';
 import { isEndpoint } from './endpoint.ts';
 import * as endpoints from './endpoints.ts';
-import type { PermissionContext } from './needs.ts';
 import { PERMISSIONS, type ReadPermission, type WritePermission } from './permissions.ts';
+import type { PermissionContext } from './required-permissions.ts';
 
 /** A type-erased row of the table. */
 type AnyPermission = Partial<

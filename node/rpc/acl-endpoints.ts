@@ -15,7 +15,7 @@ import {
   BindingRuleRequest,
   ReplicationStatus,
 } from '../../shared/model/acl.ts';
-import { bool, listOf, mapOf, orNull, struct, text } from '../../shared/model/shape.ts';
+import { bool, listOf, mapOf, orNull, struct, text } from '../../shared/model/schema.ts';
 import { readEndpoint, writeEndpoint } from './endpoint.ts';
 
 const isNew = bool('Whether to create the object. If false, it must exist.');

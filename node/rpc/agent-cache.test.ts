@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { type SimulatedEnv, simulatedEnv } from '../../shared/simulated-env.ts';
-import { aclNotFound } from '../acl/callers.ts';
+import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
+import { aclNotFound } from '../acl/caller-resolver.ts';
 import { AgentCache, type CacheLookup } from './agent-cache.ts';
 import type { JsonReply } from './backend.ts';
 import type { Blocking } from './follow.ts';
-import { wholeText } from './testing.ts';
+import { wholeText } from './testing/read-body.ts';
 
 let env: SimulatedEnv;
 let cache: AgentCache<JsonReply>;

@@ -1,7 +1,7 @@
 /** How HTTP, DNS and the agent reach the servers, whether they are in this process or across the network. */
 
+import type { JsonBody } from './chunked-body.ts';
 import type { ReadEndpoint, WriteEndpoint } from './endpoint.ts';
-import type { JsonBody } from './long-text.ts';
 
 export type Consistency = 'default' | 'stale' | 'consistent';
 

@@ -1,7 +1,7 @@
 /** The protocol level that an RPC needs, and the error for servers that lack it. */
 
 import { ConsulError, refused } from '../../shared/errors.ts';
-import { isList, isMap, isStruct, isUnion, type Schema, validationError } from '../../shared/model/shape.ts';
+import { isList, isMap, isStruct, isUnion, type Schema, validationError } from '../../shared/model/schema.ts';
 import { BASE_LEVEL, FIRST_RELEASE } from '../../shared/wire/protocol-level.ts';
 import { type AnyEndpoint, isEndpoint } from './endpoint.ts';
 import * as declared from './endpoints.ts';

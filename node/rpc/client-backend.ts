@@ -2,10 +2,10 @@
 
 import { sleep, type Timer } from '../../shared/env.ts';
 import { ConsulError, noKnownServers, toConsulError } from '../../shared/errors.ts';
-import { type Counter, defineMetric, Metrics } from '../../shared/metrics.ts';
-import { activeTraceparent, traced } from '../../shared/telemetry.ts';
-import { ALLOW_ALL_RESOLVER } from '../acl/callers.ts';
+import { ALLOW_ALL_RESOLVER } from '../acl/caller-resolver.ts';
 import { createTokenEpochs } from '../acl/token-epochs.ts';
+import { type Counter, defineMetric, Metrics } from '../lib/metrics.ts';
+import { activeTraceparent, traced } from '../lib/telemetry.ts';
 import type { CallOptions, JsonReply, ReadOptions, ReadReply } from './backend.ts';
 import type { ClientBackend, ClientBackendOptions } from './client-options.ts';
 import { ConnectionPool } from './connection-pool.ts';

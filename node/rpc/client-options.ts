@@ -2,8 +2,8 @@
 
 import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
-import type { Metrics } from '../../shared/metrics.ts';
-import type { CallerResolver } from '../acl/callers.ts';
+import type { CallerResolver } from '../acl/caller-resolver.ts';
+import type { Metrics } from '../lib/metrics.ts';
 import type { Backend } from './backend.ts';
 import type { RpcNetwork } from './network.ts';
 import type { RateLimit } from './rate-limiter.ts';

@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { realEnv } from '../../shared/env.ts';
 import { silentLogger } from '../../shared/log.ts';
-import { Metrics } from '../../shared/metrics.ts';
+import { Metrics } from '../lib/metrics.ts';
 import type { CallOptions } from './backend.ts';
 import { createClientBackend } from './client-backend.ts';
 import { kvApply } from './endpoints.ts';

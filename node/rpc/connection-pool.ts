@@ -7,7 +7,7 @@ import { dialError, splitHostPort, systemText } from '../../shared/go-errors.ts'
 import { Connection } from '../../shared/wire/connection.ts';
 import type { Stream, StreamListener } from '../../shared/wire/stream.ts';
 import { levelOfCall, upgradeRequired } from './call-level.ts';
-import { bodyFrom } from './long-text.ts';
+import { bodyFrom } from './chunked-body.ts';
 import {
   jsonReply,
   MAX_REQUEST_BYTES,

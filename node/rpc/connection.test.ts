@@ -3,18 +3,18 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { realEnv } from '../../shared/env.ts';
 import { ConsulError, refused } from '../../shared/errors.ts';
 import { createLogger, type LogRecord, silentLogger } from '../../shared/log.ts';
-import { SeededRandom, simulatedEnv } from '../../shared/simulated-env.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { SeededRandom, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { Connection } from '../../shared/wire/connection.ts';
 import { FrameWriter, KIND } from '../../shared/wire/frames.ts';
+import { bodyFrom, piecesOf } from './chunked-body.ts';
 import { ConnectionPool } from './connection-pool.ts';
 import { listenForRpc, PeerRefused, type RpcListener, type RpcListenerOptions } from './listener.ts';
-import { bodyFrom, piecesOf } from './long-text.ts';
 import type { RpcReply, RpcRequest } from './messages.ts';
 import { tcpNetwork } from './network.ts';
 import { serveRpc } from './serve.ts';
 import type { SnapshotService } from './snapshots.ts';
-import { wholeText } from './testing.ts';
+import { wholeText } from './testing/read-body.ts';
 
 type Answer = (request: RpcRequest, signal: AbortSignal | undefined) => Promise<RpcReply>;
 

@@ -10,7 +10,7 @@ import {
   type StaticFields,
   struct,
   validationError,
-} from '../../shared/model/shape.ts';
+} from '../../shared/model/schema.ts';
 import { BASE_LEVEL, type ProtocolLevel } from '../../shared/wire/protocol-level.ts';
 
 declare const types: unique symbol;

@@ -38,7 +38,6 @@ import {
   type QueryMatches,
   QueryService,
 } from '../../shared/model/prepared-query.ts';
-import { SESSION_FIELDS, Session } from '../../shared/model/session.ts';
 import {
   anything,
   bool,
@@ -55,10 +54,11 @@ import {
   text,
   uint64,
   unionOf,
-} from '../../shared/model/shape.ts';
+} from '../../shared/model/schema.ts';
+import { SESSION_FIELDS, Session } from '../../shared/model/session.ts';
 import { TxnOp, type TxnOutcome } from '../../shared/model/txn.ts';
 import { Lock, NodeInfo, ServiceSummary } from '../../shared/model/ui.ts';
-import type { ResolvedToken } from '../acl/judges.ts';
+import type { ResolvedToken } from '../acl/authorizer-cache.ts';
 import { readEndpoint, writeEndpoint } from './endpoint.ts';
 
 export * from './acl-endpoints.ts';

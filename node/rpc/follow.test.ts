@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { type Blocking, follow } from './follow.ts';
 
 /** Runs `follow` against scripted responses: an index, or undefined for a failure. */

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { listOf, text } from '../../shared/model/shape.ts';
-import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { listOf, text } from '../../shared/model/schema.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import type { ReadOptions, ReadReply } from './backend.ts';
 import { readEndpoint } from './endpoint.ts';
 import { FollowedReads } from './followed-reads.ts';

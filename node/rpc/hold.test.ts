@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { badRequest, ConsulError, type ErrorCode, noClusterLeader, refused } from '../../shared/errors.ts';
-import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { Hold } from './hold.ts';
 import { connectionLost, mayRetry, unreachable } from './rpc-errors.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { ConsulError } from '../../shared/errors.ts';
-import { SeededRandom } from '../../shared/simulated-env.ts';
+import { SeededRandom } from '../../shared/testing/simulated-env.ts';
 import type { Stream } from '../../shared/wire/stream.ts';
 import {
   packRequest,

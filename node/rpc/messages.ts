@@ -7,7 +7,7 @@ import { Packr } from 'msgpackr';
 import { badRequest, ConsulError, ERROR_CODES } from '../../shared/errors.ts';
 import type { Stream } from '../../shared/wire/stream.ts';
 import type { Consistency, JsonReply, ReadMeta, ReadOptions, ReadReply } from './backend.ts';
-import { type JsonBody, piecesOf } from './long-text.ts';
+import { type JsonBody, piecesOf } from './chunked-body.ts';
 
 /** The requested response format: a value, rendered JSON or a write result. */
 export type CallKind = 'read' | 'json' | 'write';

@@ -29,7 +29,7 @@ import {
   transactionPermissions,
   writingEntry,
   writingTree,
-} from './needs.ts';
+} from './required-permissions.ts';
 import {
   canReadInstance,
   isNamed,

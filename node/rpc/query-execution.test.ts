@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { noPathToDatacenter } from '../../shared/errors.ts';
 import type { HealthEntry } from '../../shared/model/catalog.ts';
 import type { QueryFailover, QueryMatches } from '../../shared/model/prepared-query.ts';
-import { SeededRandom } from '../../shared/simulated-env.ts';
+import { SeededRandom } from '../../shared/testing/simulated-env.ts';
 import type { DatacenterReader, QueryExecution } from './query-execution.ts';
 import { executeQuery } from './query-execution.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { NO_RATE_LIMIT, RateLimiter } from './rate-limiter.ts';
 
 const { clock } = simulatedEnv(1);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { describeServer, type PoolMember, type ServerMember, serverMember } from './server-members.ts';
 import { ServerRotation } from './server-rotation.ts';
 

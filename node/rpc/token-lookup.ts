@@ -1,7 +1,7 @@
 /** Resolves a token secret in the local datacenter, then in the primary, which stores global tokens. */
 
 import type { Logger } from '../../shared/log.ts';
-import type { ResolvedToken } from '../acl/judges.ts';
+import type { ResolvedToken } from '../acl/authorizer-cache.ts';
 import type { Backend } from './backend.ts';
 import { aclTokenResolve } from './endpoints.ts';
 

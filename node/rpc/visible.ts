@@ -11,7 +11,7 @@ import type { TxnOutcome, TxnResult } from '../../shared/model/txn.ts';
 import type { NodeInfo } from '../../shared/model/ui.ts';
 import { redacted } from '../../shared/targets/stored.ts';
 import type { AclFilter } from '../acl/caller.ts';
-import { ofEntry } from './needs.ts';
+import { ofEntry } from './required-permissions.ts';
 
 export function canReadInstance(filter: AclFilter, node: string, service: string): boolean {
   return filter.canRead('node', node) && (service === '' || filter.canRead('service', service));

@@ -5,7 +5,7 @@ import { realEnv } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { silentLogger } from '../../shared/log.ts';
 import { Connection, type Service } from '../../shared/wire/connection.ts';
-import { DEFAULT_CONFIG } from '../config/testing.ts';
+import { DEFAULT_CONFIG } from '../config/testing/default-config.ts';
 import { ConnectionPool } from '../rpc/connection-pool.ts';
 import { listenForRpc } from '../rpc/listener.ts';
 import { type RpcSecurity, secureNetwork } from '../rpc/secure-network.ts';

@@ -3,7 +3,7 @@
 import { generateKeyPairSync, X509Certificate } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { realEnv } from '../../shared/env.ts';
-import { DEFAULT_CONFIG } from '../config/testing.ts';
+import { DEFAULT_CONFIG } from '../config/testing/default-config.ts';
 import type { SigningRequest } from '../rpc/endpoints.ts';
 import { storeCa } from '../state/authority.ts';
 import { Store } from '../state/store.ts';

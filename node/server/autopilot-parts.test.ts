@@ -1,14 +1,14 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { createLogger, formatLogLine } from '../../shared/log.ts';
 import { type AutopilotSettings, DEFAULT_AUTOPILOT } from '../../shared/model/autopilot.ts';
-import { type SimulatedEnv, simulatedEnv } from '../../shared/simulated-env.ts';
+import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import type { LogIndex, NodeId } from '../raft/types.ts';
 import { DeadServers, removalRefusal } from './leader/dead-servers.ts';
-import type { LeaderContext } from './leader/parts.ts';
+import type { LeaderContext } from './leader/leader-context.ts';
 import { ServerHealthMonitor } from './leader/server-health.ts';
 import { clientTags, FakeLan, fakeMember, serverTags } from './testing/fake-gossip.ts';
 import { FakeRaft } from './testing/fake-raft.ts';
-import { fakeLeaderContext } from './testing/leader-parts.ts';
+import { fakeLeaderContext } from './testing/leader-context.ts';
 
 let env: SimulatedEnv;
 let raft: FakeRaft;

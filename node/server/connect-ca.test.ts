@@ -8,7 +8,7 @@ import { certificatesIn } from '../tls/credentials.ts';
 import { isServiceCertificate, serviceOfUri } from '../tls/spiffe.ts';
 import { configureCa, maintainCa, signServiceLeaf } from './connect-ca.ts';
 import { caCreated } from './endpoints/connect.ts';
-import { Harness, streamOf } from './endpoints/harness.ts';
+import { Harness, streamOf } from './testing/harness.ts';
 
 const HOUR_MS = 3_600_000;
 let harness: Harness;

@@ -1,10 +1,10 @@
 /** The endpoint handler interfaces, which separate state access from forwarding, blocking and rendering. */
 
 import type { Env } from '../../shared/env.ts';
-import type { LazyList } from '../../shared/lazy-list.ts';
-import type { Steps } from '../../shared/steps.ts';
+import type { LazyList } from '../lib/lazy-list.ts';
+import type { Steps } from '../lib/steps.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../rpc/endpoint.ts';
-import type { QueryResult } from '../state/answer.ts';
+import type { QueryResult } from '../state/query-result.ts';
 import type { Tables } from '../state/tables.ts';
 import type { AnyLogCommand, Command } from './writes/commands.ts';
 

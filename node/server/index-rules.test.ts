@@ -27,7 +27,7 @@ import {
   sessionNodeSessions,
 } from '../rpc/endpoints.ts';
 import { updated } from './endpoints/coordinate.ts';
-import { Harness, streamOf } from './endpoints/harness.ts';
+import { Harness, streamOf } from './testing/harness.ts';
 import {
   check,
   deregistration,
@@ -37,7 +37,7 @@ import {
   service,
   serviceArgs,
   sessionArgs,
-} from './endpoints/samples.ts';
+} from './testing/samples.ts';
 
 type Act = (harness: Harness) => unknown;
 type Read = (harness: Harness) => { index: number; topics: readonly string[] };

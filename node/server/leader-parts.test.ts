@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { silentLogger } from '../../shared/log.ts';
-import { type SimulatedEnv, simulatedEnv } from '../../shared/simulated-env.ts';
+import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import type { LogIndex, NodeId, Term } from '../raft/types.ts';
 import type { ServerMember } from '../rpc/server-members.ts';
 import { serverMember } from '../rpc/server-members.ts';
@@ -12,7 +12,7 @@ import { TombstoneReaper } from './leader/tombstone-reaper.ts';
 import { missingInWan } from './leader/wan-flood.ts';
 import { FakeLan, fakeMember, serverTags } from './testing/fake-gossip.ts';
 import { FakeRaft } from './testing/fake-raft.ts';
-import { fakeLeaderContext } from './testing/leader-parts.ts';
+import { fakeLeaderContext } from './testing/leader-context.ts';
 
 let env: SimulatedEnv;
 let raft: FakeRaft;

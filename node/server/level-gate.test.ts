@@ -9,16 +9,16 @@ import {
   optional,
   struct,
   text,
-} from '../../shared/model/shape.ts';
+} from '../../shared/model/schema.ts';
 import { ENDPOINTS, levelOfValue } from '../rpc/call-level.ts';
 import { LEVEL_TAG } from '../rpc/server-members.ts';
 import { clusterLevel } from '../state/cluster-level.ts';
 import { levelOfSnapshot, SECTIONS } from '../state/snapshot.ts';
-import { Harness, streamOf } from './endpoints/harness.ts';
 import { RaftMembership } from './leader/raft-membership.ts';
 import { LevelGate, levelRaised } from './level-gate.ts';
 import { FakeLan, fakeMember, serverTags } from './testing/fake-gossip.ts';
-import { fakeLeaderContext } from './testing/leader-parts.ts';
+import { Harness, streamOf } from './testing/harness.ts';
+import { fakeLeaderContext } from './testing/leader-context.ts';
 import { COMMANDS } from './writes/fsm.ts';
 
 /** A leader n1 with the Raft members n2 and n3, of which gossip knows n2. */

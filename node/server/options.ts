@@ -2,20 +2,20 @@
 
 import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
-import type { Metrics } from '../../shared/metrics.ts';
 import type { CaSpec, CertificateAuthority } from '../../shared/model/connect.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
-import type { CallerResolver } from '../acl/callers.ts';
+import type { CallerResolver } from '../acl/caller-resolver.ts';
 import type { Config } from '../config/config.ts';
 import type { GossipPool } from '../gossip/types.ts';
+import type { Metrics } from '../lib/metrics.ts';
 import type { CoreTiming } from '../raft/core/options.ts';
 import type { RaftNodeOptions } from '../raft/driver/options.ts';
 import type { RaftNode } from '../raft/types.ts';
 import type { Backend } from '../rpc/backend.ts';
+import type { CacheValidity } from '../rpc/cache-validity.ts';
 import type { RpcNetwork } from '../rpc/network.ts';
 import type { RpcSecurity } from '../rpc/secure-network.ts';
 import type { SnapshotAccess } from '../rpc/snapshots.ts';
-import type { CacheValidity } from '../rpc/standing.ts';
 import type { SnapshotStore } from './snapshot/snapshot-store.ts';
 
 /** The server's platform dependencies. The simulator substitutes its own network and disk. */

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../shared/log.ts';
-import { Metrics } from '../../shared/metrics.ts';
-import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
+import { Metrics } from '../lib/metrics.ts';
 import { createRequestLimits } from './request-limits.ts';
 
 type Mode = 'disabled' | 'permissive' | 'enforcing';

@@ -3,8 +3,8 @@
 import type { Env } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
-import { defineMetric, type Metrics } from '../../shared/metrics.ts';
 import type { Config } from '../config/config.ts';
+import { defineMetric, type Metrics } from '../lib/metrics.ts';
 import { RateLimiter } from '../rpc/rate-limiter.ts';
 
 /** The burst size, in seconds at the configured rate. */

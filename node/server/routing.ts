@@ -2,12 +2,12 @@
 
 import type { Env } from '../../shared/env.ts';
 import { type ConsulError, noPathToDatacenter, toConsulError } from '../../shared/errors.ts';
-import { activeTraceparent, traced } from '../../shared/telemetry.ts';
+import { activeTraceparent, traced } from '../lib/telemetry.ts';
 import type { ConnectionPool } from '../rpc/connection-pool.ts';
 import { Hold } from '../rpc/hold.ts';
 import type { RpcReply, RpcRequest } from '../rpc/messages.ts';
 import { isTransportFailure, mayRetry } from '../rpc/rpc-errors.ts';
-import type { AclRouter } from './acl-home.ts';
+import type { AclRouter } from './acl-routing.ts';
 import type { Datacenters } from './datacenters.ts';
 import { type Leadership, notLeader } from './leader/leadership.ts';
 

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import type { Counter } from '../../shared/metrics.ts';
+import type { Counter } from '../lib/metrics.ts';
 import type { RpcRequest } from '../rpc/messages.ts';
-import { check, preparedQuery, service, txnCheck, txnKv, txnNode, txnService } from './endpoints/samples.ts';
 import type { ReadPath } from './reads/read-path.ts';
 import { createRpcService } from './rpc-service.ts';
+import { check, preparedQuery, service, txnCheck, txnKv, txnNode, txnService } from './testing/samples.ts';
 import type { WritePath } from './writes/write-path.ts';
 
 const KV = { verb: 'set', key: 'a', value: new Uint8Array(1), flags: 0, index: 2n ** 64n - 1n, session: '' };

@@ -1,6 +1,6 @@
 /** Validates RPCs from other agents and dispatches them to the read and write paths. */
 
-import { traced } from '../../shared/telemetry.ts';
+import { traced } from '../lib/telemetry.ts';
 import { ENDPOINTS } from '../rpc/call-level.ts';
 import { checkArguments } from '../rpc/endpoint.ts';
 import type { RpcService } from '../rpc/serve.ts';

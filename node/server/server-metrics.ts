@@ -1,5 +1,6 @@
 /** Server metrics, under Consul's telemetry names. */
 
+import type { GossipPool } from '../gossip/types.ts';
 import {
   type Counter,
   defineMetric,
@@ -8,8 +9,7 @@ import {
   type Metrics,
   named,
   type Sample,
-} from '../../shared/metrics.ts';
-import type { GossipPool } from '../gossip/types.ts';
+} from '../lib/metrics.ts';
 import type { ReplicationObserver } from '../raft/driver/options.ts';
 import type { NodeId, RaftNode } from '../raft/types.ts';
 import {
@@ -23,7 +23,7 @@ import {
 } from '../rpc/endpoints.ts';
 import type { Store } from '../state/store.ts';
 import type { LeaderDuties } from './leader/leader-duties.ts';
-import type { ReadCache } from './reads/answers.ts';
+import type { ReadCache } from './reads/read-cache.ts';
 
 /** Handles are looked up once: nothing here allocates per request. */
 export interface ServerMetrics {

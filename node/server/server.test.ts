@@ -20,9 +20,9 @@ import {
   statusLeader,
   statusPeers,
 } from '../rpc/endpoints.ts';
-import { wholeText } from '../rpc/testing.ts';
-import { healthArgs } from './endpoints/samples.ts';
+import { wholeText } from '../rpc/testing/read-body.ts';
 import { FakeLan, fakeMember, serverTags } from './testing/fake-gossip.ts';
+import { healthArgs } from './testing/samples.ts';
 import { TestCluster, type TestServer } from './testing/test-cluster.ts';
 
 const HERE = { datacenter: '', token: '' };

@@ -6,7 +6,7 @@ import { joinHostPort } from '../../shared/go-errors.ts';
 import { chain } from '../../shared/maybe-promise.ts';
 import type { Service } from '../../shared/wire/connection.ts';
 import { BASE_LEVEL } from '../../shared/wire/protocol-level.ts';
-import type { CallerResolver } from '../acl/callers.ts';
+import type { CallerResolver } from '../acl/caller-resolver.ts';
 import type { GossipEvent } from '../gossip/types.ts';
 import type { RaftNodeOptions } from '../raft/driver/options.ts';
 import { RaftDriver } from '../raft/driver/raft-driver.ts';

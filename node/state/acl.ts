@@ -8,7 +8,7 @@ import type {
   AuthMethod,
   BindingRule,
 } from '../../shared/model/acl.ts';
-import { inSteps, type Steps } from '../../shared/steps.ts';
+import { inSteps, type Steps } from '../lib/steps.ts';
 import { compoundKey, exactKey, keysUnder, nameKey } from './byte-text.ts';
 import { BULK_THRESHOLD, type Change, Refusal } from './change.ts';
 import { firstLineOf, record } from './history.ts';

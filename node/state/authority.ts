@@ -1,10 +1,10 @@
 /** The built-in CA: one replicated record, created by the first leader. */
 
 import type { CaConfiguration, CaRoots, CertificateAuthority } from '../../shared/model/connect.ts';
-import { type QueryResult, resultFrom } from './answer.ts';
 import type { Change } from './change.ts';
 import { changedFields, record } from './history.ts';
 import { internDeep } from './interning.ts';
+import { type QueryResult, resultFrom } from './query-result.ts';
 import { raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';

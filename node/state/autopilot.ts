@@ -1,9 +1,9 @@
 /** The autopilot configuration, one replicated record. */
 
 import type { AutopilotConfig, AutopilotSettings } from '../../shared/model/autopilot.ts';
-import type { QueryResult } from './answer.ts';
 import type { Change } from './change.ts';
 import { changedFields, record } from './history.ts';
+import type { QueryResult } from './query-result.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
 

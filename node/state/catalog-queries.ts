@@ -1,11 +1,11 @@
 /** Reads of the catalog: nodes, service names, instances. Results are in Consul's wire form and order. */
 
 import type { Node, Service, ServiceNode } from '../../shared/model/catalog.ts';
-import type { Steps } from '../../shared/steps.ts';
-import { type QueryResult, resultFrom } from './answer.ts';
+import type { Steps } from '../lib/steps.ts';
 import { keysUnder, nameKey } from './byte-text.ts';
 import { instancesOn } from './instances.ts';
 import { ALL } from './ordered-map.ts';
+import { type QueryResult, resultFrom } from './query-result.ts';
 import type { InstanceRecord, NodeRecord } from './records.ts';
 import {
   extinctionIndex,

@@ -10,7 +10,7 @@ import type {
   Weights,
 } from '../../shared/model/catalog.ts';
 import { EMPTY_PROXY, Locality, ServicePort, ServiceProxy } from '../../shared/model/catalog.ts';
-import { listOf } from '../../shared/model/shape.ts';
+import { listOf } from '../../shared/model/schema.ts';
 import { defaultPort } from '../../shared/service-ports.ts';
 import { intern, internBySchema, internDeep, internMap, internStrings, isSameData } from './interning.ts';
 

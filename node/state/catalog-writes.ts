@@ -2,7 +2,7 @@
 
 import { metadataProblem } from '../../shared/metadata.ts';
 import type { DeregisterRequest, Node, RegisterRequest } from '../../shared/model/catalog.ts';
-import type { Steps } from '../../shared/steps.ts';
+import type { Steps } from '../lib/steps.ts';
 import { compoundKey, keysUnder, nameKey } from './byte-text.ts';
 import type { CheckRegistration, ServiceRegistration } from './catalog-records.ts';
 import { nodeRecord, serviceRecord } from './catalog-records.ts';

@@ -1,6 +1,6 @@
 /** The context passed to every state store write, and the errors that abort one. */
 
-import type { Steps } from '../../shared/steps.ts';
+import type { Steps } from '../lib/steps.ts';
 import type { Tables } from './tables.ts';
 import type { WatchRegistry } from './watch-registry.ts';
 

@@ -4,7 +4,7 @@
  */
 
 import type { HealthCheck } from '../../shared/model/catalog.ts';
-import type { Steps } from '../../shared/steps.ts';
+import type { Steps } from '../lib/steps.ts';
 import { compoundKey, keysUnder, nameKey } from './byte-text.ts';
 import type { CheckRegistration } from './catalog-records.ts';
 import { checkRecord } from './catalog-records.ts';

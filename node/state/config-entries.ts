@@ -1,15 +1,15 @@
 /** Stores configuration entries verbatim, by kind and name. */
 
 import { createHash } from 'node:crypto';
-import { asUint64 } from '../../shared/go-json.ts';
 import type { ConfigEntry, ConfigEntryDefinition } from '../../shared/model/config-entry.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
-import type { Uint64 } from '../../shared/model/shape.ts';
-import { type QueryResult, resultFrom } from './answer.ts';
+import type { Uint64 } from '../../shared/model/schema.ts';
+import { asUint64 } from '../lib/go-json.ts';
 import { compoundKey, exactKey, keysUnder, nameKey } from './byte-text.ts';
 import type { Change } from './change.ts';
 import { record } from './history.ts';
 import { intern, internDeep } from './interning.ts';
+import { type QueryResult, resultFrom } from './query-result.ts';
 import { raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';

@@ -2,11 +2,11 @@
 
 import { distanceSeconds } from '../../shared/distance.ts';
 import type { Coordinate } from '../../shared/model/coordinate.ts';
-import { mapInChunks, type Steps, sorted } from '../../shared/steps.ts';
-import { type QueryResult, resultFrom } from './answer.ts';
+import { mapInChunks, type Steps, sorted } from '../lib/steps.ts';
 import { nameKey } from './byte-text.ts';
 import type { Change } from './change.ts';
 import { isSameData } from './interning.ts';
+import { type QueryResult, resultFrom } from './query-result.ts';
 import type { CoordinateRecord } from './records.ts';
 import { raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';

@@ -1,17 +1,17 @@
 /** Full catalog dumps and reverse lookup by address. */
 
-import { LazyList } from '../../shared/lazy-list.ts';
-import { checkAsStored, serviceAsStored } from '../../shared/model/as-stored.ts';
 import type { HealthCheck, HealthEntry, Node } from '../../shared/model/catalog.ts';
 import type { NodeInfo } from '../../shared/model/ui.ts';
-import type { Steps } from '../../shared/steps.ts';
-import { type QueryResult, resultFrom } from './answer.ts';
+import { checkAsStored, serviceAsStored } from '../lib/as-stored.ts';
+import { LazyList } from '../lib/lazy-list.ts';
+import type { Steps } from '../lib/steps.ts';
 import { nameKey } from './byte-text.ts';
 import { nodeOf } from './catalog-queries.ts';
 import { checksOn } from './checks.ts';
 import { healthEntry } from './health-queries.ts';
 import { instancesOn } from './instances.ts';
 import { ALL } from './ordered-map.ts';
+import { type QueryResult, resultFrom } from './query-result.ts';
 import type { InstanceRecord, NodeRecord } from './records.ts';
 import { tableIndex } from './table-indexes.ts';
 import type { Tables } from './tables.ts';

@@ -9,13 +9,13 @@ import {
 } from '../../shared/model/catalog.ts';
 import type { FloatingPart, FloatingPlace, Holders, PlacedService } from '../../shared/model/floating.ts';
 import { NOT_PLACED } from '../../shared/model/floating.ts';
-import { runToCompletion } from '../../shared/steps.ts';
-import { type QueryResult, resultFrom } from './answer.ts';
+import { runToCompletion } from '../lib/steps.ts';
 import { compoundKey, keysUnder, nameKey } from './byte-text.ts';
 import { serviceRecord } from './catalog-records.ts';
 import type { Change } from './change.ts';
 import { Refusal } from './change.ts';
 import { isSameData } from './interning.ts';
+import { type QueryResult, resultFrom } from './query-result.ts';
 import type { FloatingRecord } from './records.ts';
 import { CLUSTER, invalidateSessionsOfCheck } from './sessions.ts';
 import { raiseTable } from './table-indexes.ts';

@@ -12,7 +12,7 @@ import {
   type PlacedService,
 } from '../../shared/model/floating.ts';
 import { SERVICE_MODIFIED } from '../../shared/model/instance-definition.ts';
-import { runToCompletion } from '../../shared/steps.ts';
+import { runToCompletion } from '../lib/steps.ts';
 import { compoundKey, nameKey } from './byte-text.ts';
 import { ensureService, quoted, registerNode, removeEntry, SERF_HEALTH } from './catalog-writes.ts';
 import type { Change } from './change.ts';

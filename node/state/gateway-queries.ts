@@ -2,12 +2,12 @@
 
 import type { HealthEntry } from '../../shared/model/catalog.ts';
 import type { ConfigEntry, GatewayService } from '../../shared/model/config-entry.ts';
-import type { Steps } from '../../shared/steps.ts';
-import { type QueryResult, resultFrom } from './answer.ts';
+import type { Steps } from '../lib/steps.ts';
 import { nameKey } from './byte-text.ts';
 import { instancesOf, type NodeMeta } from './catalog-queries.ts';
 import { configEntriesOfKind, configEntry } from './config-entries.ts';
 import { healthEntry } from './health-queries.ts';
+import { type QueryResult, resultFrom } from './query-result.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
 

@@ -1,8 +1,7 @@
 /** Reads of health: checks by node, service and state, and instances with their checks. */
 
 import type { HealthCheck, HealthEntry } from '../../shared/model/catalog.ts';
-import type { Steps } from '../../shared/steps.ts';
-import { type QueryResult, resultFrom } from './answer.ts';
+import type { Steps } from '../lib/steps.ts';
 import { keysUnder, nameKey } from './byte-text.ts';
 import type { NodeMeta, ServiceKind } from './catalog-queries.ts';
 import {
@@ -14,6 +13,7 @@ import {
 } from './catalog-queries.ts';
 import { checksOn, PASSING, passes } from './checks.ts';
 import { ALL, type KeyRange, type OrderedMap } from './ordered-map.ts';
+import { type QueryResult, resultFrom } from './query-result.ts';
 import type { InstanceRecord, NodeRecord } from './records.ts';
 import type { Tables } from './tables.ts';
 import { type Topic, topic } from './topics.ts';

@@ -6,10 +6,10 @@ import {
   type HistoryKind,
   type HistoryQuery,
 } from '../../shared/model/history.ts';
-import type { Steps } from '../../shared/steps.ts';
-import type { QueryResult } from './answer.ts';
+import type { Steps } from '../lib/steps.ts';
 import { nameKey } from './byte-text.ts';
 import { entriesOf, RECURSIVE_DELETE, recentEntries } from './history.ts';
+import type { QueryResult } from './query-result.ts';
 import type { HistoryRecord, StoredHistoryEntry } from './records.ts';
 import type { Tables } from './tables.ts';
 import { type Topic, topic } from './topics.ts';

@@ -2,7 +2,7 @@
 
 import type { CheckDefinition } from '../../shared/model/definitions.ts';
 import type { HostBoundService } from '../../shared/model/floating.ts';
-import { type QueryResult, resultFrom } from './answer.ts';
+import { type QueryResult, resultFrom } from './query-result.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
 

@@ -1,12 +1,12 @@
 /** Lists catalog instances with their definitions, which servers know in full only for floating services. */
 
 import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
-import { mapInChunks, type Steps } from '../../shared/steps.ts';
 import { healthSummary, storedDefinition } from '../../shared/targets/stored.ts';
-import { type QueryResult, resultFrom } from './answer.ts';
+import { mapInChunks, type Steps } from '../lib/steps.ts';
 import { nameKey } from './byte-text.ts';
 import { SERF_HEALTH } from './catalog-writes.ts';
 import { currentParts, placedHere } from './floating-records.ts';
+import { type QueryResult, resultFrom } from './query-result.ts';
 import type { InstanceRecord } from './records.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';

@@ -1,8 +1,8 @@
 /** Interns repeated strings, and copies others so that they do not retain a decoded command. */
 
-import { emptyJson } from '../../shared/go-json.ts';
 import { isEmptyJson } from '../../shared/json.ts';
-import { isList, isMap, isOmitted, isPlainObject, isStruct, type Schema } from '../../shared/model/shape.ts';
+import { isList, isMap, isOmitted, isPlainObject, isStruct, type Schema } from '../../shared/model/schema.ts';
+import { emptyJson } from '../lib/go-json.ts';
 import { byteText } from './byte-text.ts';
 
 const MAX_INTERNED_LENGTH = 64;

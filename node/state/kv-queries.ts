@@ -1,12 +1,12 @@
 /** KV reads and their blocking-query indexes. */
 
-import { LazyList } from '../../shared/lazy-list.ts';
 import type { KvEntry } from '../../shared/model/kv.ts';
 import type { Lock } from '../../shared/model/ui.ts';
-import type { Steps } from '../../shared/steps.ts';
-import { type QueryResult, resultFrom } from './answer.ts';
+import { LazyList } from '../lib/lazy-list.ts';
+import type { Steps } from '../lib/steps.ts';
 import { byteText, fromByteText, keysFrom } from './byte-text.ts';
 import { packedLength, packedToBase64 } from './packed-bytes.ts';
+import { type QueryResult, resultFrom } from './query-result.ts';
 import type { KvRecord } from './records.ts';
 import { reapedIndex, tableIndex, tableTopics } from './table-indexes.ts';
 import type { Tables } from './tables.ts';

@@ -6,7 +6,7 @@
  */
 
 import { type KvVersioning, VERSIONS_PER_KEY } from '../../shared/model/kv-versions.ts';
-import { runToCompletion, type Steps } from '../../shared/steps.ts';
+import { runToCompletion, type Steps } from '../lib/steps.ts';
 import { byteText, compoundKey, exactKey, fromByteText, keysFrom, keysUnder } from './byte-text.ts';
 import { type Change, Refusal } from './change.ts';
 import type { KeyRange } from './ordered-map.ts';

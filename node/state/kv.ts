@@ -1,7 +1,7 @@
 /** KV writes (set, lock and delete), following Consul's rules for indexes and sessions. */
 
-import type { Uint64 } from '../../shared/model/shape.ts';
-import type { Steps } from '../../shared/steps.ts';
+import type { Uint64 } from '../../shared/model/schema.ts';
+import type { Steps } from '../lib/steps.ts';
 import { byteText, compoundKey, fromByteText, keysFrom, keysUnder } from './byte-text.ts';
 import type { Change } from './change.ts';
 import { BULK_THRESHOLD, Refusal } from './change.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { randomInt } from '../../shared/env.ts';
-import { SeededRandom } from '../../shared/simulated-env.ts';
+import { SeededRandom } from '../../shared/testing/simulated-env.ts';
 import type { MapSnapshot } from './ordered-map.ts';
 import { OrderedMap, transact } from './ordered-map.ts';
 

@@ -1,6 +1,6 @@
 /** An ordered map with constant-time snapshots, implemented as a copy-on-write B+tree. */
 
-import type { Steps } from '../../shared/steps.ts';
+import type { Steps } from '../lib/steps.ts';
 import {
   childIndex,
   Inner,

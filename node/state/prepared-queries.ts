@@ -2,12 +2,12 @@
 
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import { PreparedQuery, type PreparedQueryDefinition } from '../../shared/model/prepared-query.ts';
-import { type QueryResult, resultFrom } from './answer.ts';
 import { byteText, compoundKey, keysUnder, nameKey } from './byte-text.ts';
 import type { Change } from './change.ts';
 import { Refusal } from './change.ts';
 import { record } from './history.ts';
 import { intern, internBySchema } from './interning.ts';
+import { type QueryResult, resultFrom } from './query-result.ts';
 import { compileTemplate, renderedQuery } from './query-template.ts';
 import type { PreparedQueryRecord, RenderTemplate } from './records.ts';
 import { raiseTable } from './table-indexes.ts';

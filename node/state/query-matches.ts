@@ -2,11 +2,11 @@
 
 import type { HealthEntry, Service } from '../../shared/model/catalog.ts';
 import type { PreparedQuery, QueryMatches, QueryService } from '../../shared/model/prepared-query.ts';
-import type { Steps } from '../../shared/steps.ts';
-import type { QueryResult } from './answer.ts';
+import type { Steps } from '../lib/steps.ts';
 import { hasMeta } from './catalog-queries.ts';
 import { distancesFrom } from './coordinates.ts';
 import { serviceHealth } from './health-queries.ts';
+import type { QueryResult } from './query-result.ts';
 import type { Tables } from './tables.ts';
 import { type Topic, topic } from './topics.ts';
 

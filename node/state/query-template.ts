@@ -1,14 +1,14 @@
 /** Prepared query templates: strings with `${…}` expressions interpolated from the requested name. */
 
 import { messageOf } from '../../shared/errors.ts';
-import { compileGroups, PatternError } from '../../shared/filter/pattern.ts';
-import { splitTemplate } from '../../shared/interpolation.ts';
 import {
   type PreparedQuery,
   type PreparedQueryDefinition,
   QueryService,
 } from '../../shared/model/prepared-query.ts';
-import { isList, isPlainObject, isStruct, type Schema, text } from '../../shared/model/shape.ts';
+import { isList, isPlainObject, isStruct, type Schema, text } from '../../shared/model/schema.ts';
+import { compileGroups, PatternError } from '../lib/filter/pattern.ts';
+import { splitTemplate } from '../lib/interpolation.ts';
 import { Refusal } from './change.ts';
 import type { RenderTemplate } from './records.ts';
 

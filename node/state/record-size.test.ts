@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { simulatedEnv } from '../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { OrderedMap, transact } from './ordered-map.ts';
 import { recordSize } from './record-size.ts';
 

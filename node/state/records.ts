@@ -5,8 +5,8 @@ import type { Coordinate } from '../../shared/model/coordinate.ts';
 import type { FloatingPart, FloatingPlace } from '../../shared/model/floating.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import type { PreparedQuery, QueryService } from '../../shared/model/prepared-query.ts';
+import type { Uint64 } from '../../shared/model/schema.ts';
 import type { Session } from '../../shared/model/session.ts';
-import type { Uint64 } from '../../shared/model/shape.ts';
 import type { PackedBytes } from './packed-bytes.ts';
 
 /** A node with its node-level checks, ordered by check ID. */

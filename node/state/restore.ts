@@ -10,7 +10,7 @@
 
 import { inflateRawSync } from 'node:zlib';
 import { messageOf } from '../../shared/errors.ts';
-import type { Steps } from '../../shared/steps.ts';
+import type { Steps } from '../lib/steps.ts';
 import { Refusal } from './change.ts';
 import { clusterLevel, raiseClusterLevel } from './cluster-level.ts';
 import { keepHistory } from './history.ts';

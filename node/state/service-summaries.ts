@@ -1,9 +1,9 @@
 /** Per-service summaries for the UI's service list. */
 
-import type { Sliceable } from '../../shared/lazy-list.ts';
 import type { HealthCheck, HealthEntry, Service } from '../../shared/model/catalog.ts';
 import type { ServiceSummary } from '../../shared/model/ui.ts';
-import { type Steps, sorted } from '../../shared/steps.ts';
+import type { Sliceable } from '../lib/lazy-list.ts';
+import { type Steps, sorted } from '../lib/steps.ts';
 
 /** Instances processed between yields. */
 const BATCH_SIZE = 256;

@@ -2,8 +2,7 @@
 
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import type { Session } from '../../shared/model/session.ts';
-import type { Steps } from '../../shared/steps.ts';
-import { type QueryResult, resultFrom } from './answer.ts';
+import type { Steps } from '../lib/steps.ts';
 import { compoundKey, keysUnder, nameKey } from './byte-text.ts';
 import type { Change } from './change.ts';
 import { BULK_THRESHOLD, MISSING_NODE, Refusal } from './change.ts';
@@ -11,6 +10,7 @@ import { firstLineOf, type HistoryFields, record } from './history.ts';
 import { intern } from './interning.ts';
 import { delayLock, deleteKey, lockedKeys, releaseKey } from './kv.ts';
 import { deleteQueriesOfSession } from './prepared-queries.ts';
+import { type QueryResult, resultFrom } from './query-result.ts';
 import type { SessionOwner, SessionRecord } from './records.ts';
 import { raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';

@@ -10,7 +10,7 @@ import type { ConfigEntry } from '../../shared/model/config-entry.ts';
 import type { CertificateAuthority } from '../../shared/model/connect.ts';
 import type { KvVersioning } from '../../shared/model/kv-versions.ts';
 import type { PreparedQuery } from '../../shared/model/prepared-query.ts';
-import type { Uint64 } from '../../shared/model/shape.ts';
+import type { Uint64 } from '../../shared/model/schema.ts';
 import { BASE_LEVEL, type ProtocolLevel } from '../../shared/wire/protocol-level.ts';
 import { POLICIES, ROLES, storeNamed, storeToken } from './acl.ts';
 import { storeCa } from './authority.ts';

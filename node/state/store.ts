@@ -1,6 +1,6 @@
 /** The state store: the replicated tables, with transactions, watches, snapshots and restore. */
 
-import type { Steps } from '../../shared/steps.ts';
+import type { Steps } from '../lib/steps.ts';
 import type { Change } from './change.ts';
 import { transact } from './ordered-map.ts';
 import { Restore } from './restore.ts';

@@ -1,9 +1,9 @@
 /** The operations of a transaction on nodes, services and checks. */
 
-import { checkAsStored, serviceAsStored } from '../../shared/model/as-stored.ts';
 import type { RegisterRequest } from '../../shared/model/catalog.ts';
 import type { TxnCheckOp, TxnNodeOp, TxnResult, TxnServiceOp } from '../../shared/model/txn.ts';
-import { inSteps, type Steps } from '../../shared/steps.ts';
+import { checkAsStored, serviceAsStored } from '../lib/as-stored.ts';
+import { inSteps, type Steps } from '../lib/steps.ts';
 import { compoundKey, nameKey } from './byte-text.ts';
 import {
   deleteNode,

@@ -2,8 +2,7 @@
 
 import type { KvEntry } from '../../shared/model/kv.ts';
 import type { TxnError, TxnKvOp, TxnOp, TxnOutcome, TxnResult } from '../../shared/model/txn.ts';
-import { inSteps, mapInChunks, type Steps } from '../../shared/steps.ts';
-import type { QueryResult } from './answer.ts';
+import { inSteps, mapInChunks, type Steps } from '../lib/steps.ts';
 import { byteText, keysFrom } from './byte-text.ts';
 import { quoted } from './catalog-writes.ts';
 import type { Change } from './change.ts';
@@ -21,6 +20,7 @@ import {
 } from './kv.ts';
 import { entriesUnder, entryOf, keyRecord } from './kv-queries.ts';
 import { packBytes } from './packed-bytes.ts';
+import type { QueryResult } from './query-result.ts';
 import type { KvRecord } from './records.ts';
 import type { Tables } from './tables.ts';
 import { type Topic, topic } from './topics.ts';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { Config } from '../config/config.ts';
-import { DEFAULT_CONFIG } from '../config/testing.ts';
+import { DEFAULT_CONFIG } from '../config/testing/default-config.ts';
 import { AgentTls } from './agent-tls.ts';
 import { testCa } from './testing/certificates.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { simulatedEnv } from '../simulated-env.ts';
+import { simulatedEnv } from '../testing/simulated-env.ts';
 import type { ChangesOptions, Topics } from './changes.ts';
 import { createClient } from './client.ts';
 

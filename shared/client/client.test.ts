@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { OPERATIONS } from '../model/api/operations.ts';
-import { simulatedEnv } from '../simulated-env.ts';
+import { simulatedEnv } from '../testing/simulated-env.ts';
 import { type ClientOptions, createClient, RequestError, valueBytes, valueText } from './client.ts';
 import { fakeServer, type ScriptedResponse } from './testing/fake-server.ts';
 

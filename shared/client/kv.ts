@@ -1,7 +1,7 @@
 /** `/v1/kv`: keys and values. */
 
 import type { KvEntry } from '../model/kv.ts';
-import type { Uint64 } from '../model/shape.ts';
+import type { Uint64 } from '../model/schema.ts';
 import type { Calls } from './calls.ts';
 import {
   type Answer,

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { simulatedEnv } from '../simulated-env.ts';
+import { simulatedEnv } from '../testing/simulated-env.ts';
 import { createClient } from './client.ts';
 import { LOCK_FLAGS } from './lock.ts';
 import { fakeServer } from './testing/fake-server.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { simulatedEnv } from '../simulated-env.ts';
 import { turns } from '../testing/eventually.ts';
+import { simulatedEnv } from '../testing/simulated-env.ts';
 import { createClient } from './client.ts';
 import { fakeServer } from './testing/fake-server.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { simulatedEnv } from '../simulated-env.ts';
+import { simulatedEnv } from '../testing/simulated-env.ts';
 import { createClient } from './client.ts';
 import { fakeServer, type ScriptedResponse } from './testing/fake-server.ts';
 import type { WatchOptions } from './watch.ts';

@@ -1,7 +1,7 @@
 /** The DNS resolver's configuration (`dns_config` and related keys), with Consul's defaults. */
 
 import { fromTree } from '../model/read-tree.ts';
-import { bool, durationMs, int, mapOf, type Static, struct, text, unused } from '../model/shape.ts';
+import { bool, durationMs, int, mapOf, type Static, struct, text, unused } from '../model/schema.ts';
 
 /** TTLs on the wire are whole seconds, rounded down. */
 export const DNS_SETTINGS = struct(

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { silentLogger } from '../log.ts';
-import { simulatedEnv } from '../simulated-env.ts';
+import { simulatedEnv } from '../testing/simulated-env.ts';
 import { hexOf } from './addresses.ts';
 import { DEFAULT_DNS_CONFIG, type DnsConfig } from './config.ts';
 import { answerDohRequest } from './doh.ts';
 import { decodeMessage } from './message.ts';
 import { createResolver, type DnsResolver } from './resolver.ts';
-import { buildQuery, FakeCatalog } from './testing.ts';
+import { buildQuery, FakeCatalog } from './testing/fake-catalog.ts';
 
 const ORIGIN = 'https://gateway.example';
 const VECTOR = 'AAABAAABAAAAAAAAA3dlYgdzZXJ2aWNlBmNvbnN1bAAAAQAB';

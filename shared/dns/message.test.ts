@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { SeededRandom } from '../simulated-env.ts';
+import { SeededRandom } from '../testing/simulated-env.ts';
 import { bytesOfHex, hexOf } from './addresses.ts';
 import { DEFAULT_DNS_CONFIG } from './config.ts';
 import { DnsFormatError, decodeMessage, type ResourceRecord } from './message.ts';
@@ -17,7 +17,7 @@ import {
   zoneNames,
 } from './records.ts';
 import { validateRequest } from './request.ts';
-import { buildQuery, mutate, plainAnswer } from './testing.ts';
+import { buildQuery, mutate, plainAnswer } from './testing/fake-catalog.ts';
 
 const bytes = (hex: string): Uint8Array => bytesOfHex(hex.replaceAll(/\s/g, '')) ?? new Uint8Array(0);
 const name = (text: string): Name => {

@@ -3,12 +3,12 @@
 import { parseIp } from '../ip.ts';
 import { chain, isPromise, type MaybePromise } from '../maybe-promise.ts';
 import type { Node } from '../model/catalog.ts';
-import { type ResolverContext, soaOf, type ZoneQuestion } from './answering.ts';
 import { ttlSeconds } from './config.ts';
 import type { ResourceRecord } from './message.ts';
 import { type Name, nameFromText } from './name.ts';
 import { TYPE_A, TYPE_AAAA, TYPE_ANY, TYPE_TXT } from './record-types.ts';
 import { addressRecord, cnameRecord, nodeMetaRecords } from './records.ts';
+import { type ResolverContext, soaOf, type ZoneQuestion } from './resolver-context.ts';
 import { answered, EMPTY_SECTIONS, nameError, type Sections } from './sections.ts';
 import { nodeAddress } from './translation.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { silentLogger } from '../log.ts';
-import { simulatedEnv } from '../simulated-env.ts';
+import { simulatedEnv } from '../testing/simulated-env.ts';
 import { DEFAULT_DNS_CONFIG, type DnsConfig } from './config.ts';
 import { decodeMessage, type ResourceRecord } from './message.ts';
 import { MessageWriter } from './message-writer.ts';
@@ -8,7 +8,7 @@ import { type Name, nameFromText, presentName } from './name.ts';
 import { addressRecord, cnameRecord, txtRecord } from './records.ts';
 import type { Recursor } from './recursion.ts';
 import { createResolver, type DnsResolver } from './resolver.ts';
-import { buildQuery, FakeCatalog, sendQuery } from './testing.ts';
+import { buildQuery, FakeCatalog, sendQuery } from './testing/fake-catalog.ts';
 
 type Upstream = 'dead' | number | ((question: string, type: number) => readonly ResourceRecord[]);
 

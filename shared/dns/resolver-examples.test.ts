@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { hexOf } from './addresses.ts';
-import { buildQuery, promised, type QueryOptions, sendQuery } from './testing.ts';
-import { EXAMPLE_CONFIG, exampleCatalog, resolverOf } from './testing-example.ts';
+import { EXAMPLE_CONFIG, exampleCatalog, resolverOf } from './testing/example-catalog.ts';
+import { buildQuery, promised, type QueryOptions, sendQuery } from './testing/fake-catalog.ts';
 
 const SOA = 'consul. 0 SOA ns.consul. hostmaster.consul. 1700000000 3600 600 86400 0';
 

@@ -6,11 +6,11 @@
 
 import { expect, it } from 'vitest';
 import { silentLogger } from '../log.ts';
-import { simulatedEnv } from '../simulated-env.ts';
+import { simulatedEnv } from '../testing/simulated-env.ts';
 import { DEFAULT_DNS_CONFIG } from './config.ts';
 import { decodeMessage } from './message.ts';
 import { createResolver } from './resolver.ts';
-import { buildQuery, FakeCatalog, mutate, promised } from './testing.ts';
+import { buildQuery, FakeCatalog, mutate, promised } from './testing/fake-catalog.ts';
 
 it('answers every mutated query with a well-formed message or drops it', async () => {
   const catalog = new FakeCatalog()

@@ -2,12 +2,12 @@ import { describe, expect, it } from 'vitest';
 import { noClusterLeader, noPathToDatacenter, notFound, permissionDenied } from '../errors.ts';
 import { createLogger, formatLogLine, type LogRecord } from '../log.ts';
 import { BLANK_CHECK } from '../model/catalog.ts';
-import { simulatedEnv } from '../simulated-env.ts';
+import { simulatedEnv } from '../testing/simulated-env.ts';
 import { DEFAULT_DNS_CONFIG } from './config.ts';
 import type { DnsLookups } from './lookups.ts';
 import { createResolver, type DnsResolver } from './resolver.ts';
-import { buildQuery, FakeCatalog, type PlainAnswer, promised, sendQuery } from './testing.ts';
-import { EXAMPLE_CONFIG, exampleCatalog, resolverOf } from './testing-example.ts';
+import { EXAMPLE_CONFIG, exampleCatalog, resolverOf } from './testing/example-catalog.ts';
+import { buildQuery, FakeCatalog, type PlainAnswer, promised, sendQuery } from './testing/fake-catalog.ts';
 
 const SOA = 'consul. 0 SOA ns.consul. hostmaster.consul. 1700000000 3600 600 86400 0';
 

@@ -5,7 +5,6 @@ import { formatIp } from '../ip.ts';
 import type { Logger } from '../log.ts';
 import { LruCache } from '../lru-cache.ts';
 import { chain, isPromise, type MaybePromise } from '../maybe-promise.ts';
-import { MAX_CNAME_DEPTH, RenderedCache, type ResolverContext, type ZoneQuestion } from './answering.ts';
 import type { DnsConfig } from './config.ts';
 import type { ClientSubnet } from './edns.ts';
 import { type DnsLookups, recoverUnlessDelegated } from './lookups.ts';
@@ -18,6 +17,12 @@ import { zoneNames } from './records.ts';
 import { createRecursion, type Recursor } from './recursion.ts';
 import { replyForm, writeReply } from './reply.ts';
 import { type DnsRequest, validateRequest } from './request.ts';
+import {
+  MAX_CNAME_DEPTH,
+  RenderedCache,
+  type ResolverContext,
+  type ZoneQuestion,
+} from './resolver-context.ts';
 import { REFUSED_SECTIONS, SERVFAIL_SECTIONS, type Sections } from './sections.ts';
 import { type DnsTransport, sizeLimits } from './trimming.ts';
 import { answerReverse } from './zone-answer.ts';
@@ -34,7 +39,7 @@ export interface DnsResolverDeps {
 
 export interface DnsResolver {
   /**
-   * Answers one message. Only a lookup's `PassedOn` propagates; any other failure becomes SERVFAIL.
+   * Answers one message. Only a lookup's `DelegatedQuery` propagates; any other failure becomes SERVFAIL.
    *
    * @param query an untrusted message, which must not be modified until the reply is ready
    * @param clientAddress the client's IP address, for queries that sort by distance

@@ -5,15 +5,15 @@ import type { Random } from '../env.ts';
 import { plainAddress } from '../ip.ts';
 import { chain, chainAll, type MaybePromise } from '../maybe-promise.ts';
 import type { HealthEntry } from '../model/catalog.ts';
-import { type ResolverContext, soaOf, type ZoneQuestion } from './answering.ts';
-import { inZone } from './asked-zone.ts';
 import { serviceTtlSeconds, ttlSeconds } from './config.ts';
 import { isHealthy } from './health.ts';
 import type { PreparedQueryAnswer, ServiceLookup } from './lookups.ts';
 import type { ResourceRecord } from './message.ts';
 import type { Name } from './name.ts';
+import { inZone } from './queried-zone.ts';
 import { TYPE_A, TYPE_AAAA, TYPE_ANY, TYPE_CNAME, TYPE_SRV, TYPE_TXT } from './record-types.ts';
 import { cnameRecord } from './records.ts';
+import { type ResolverContext, soaOf, type ZoneQuestion } from './resolver-context.ts';
 import { answered, nameError, noData, type Sections } from './sections.ts';
 import {
   type HostInstance,

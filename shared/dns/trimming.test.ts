@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { silentLogger } from '../log.ts';
-import { simulatedEnv } from '../simulated-env.ts';
+import { simulatedEnv } from '../testing/simulated-env.ts';
 import { DEFAULT_DNS_CONFIG, type DnsConfig } from './config.ts';
 import { createResolver, type DnsResolver } from './resolver.ts';
-import { FakeCatalog, type QueryOptions, sendQuery } from './testing.ts';
+import { FakeCatalog, type QueryOptions, sendQuery } from './testing/fake-catalog.ts';
 
 /** Creates `count` instances with distinct addresses on a node with one metadata pair. */
 function resolverWith(count: number, config: Partial<DnsConfig> = {}, service = 'ds-abcdef'): DnsResolver {

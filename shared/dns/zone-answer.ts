@@ -4,7 +4,6 @@ import { shuffle } from '../env.ts';
 import { chain, chainAll, type MaybePromise } from '../maybe-promise.ts';
 import type { HealthEntry } from '../model/catalog.ts';
 import { bytesOfHex } from './addresses.ts';
-import { MAX_CNAME_DEPTH, type ResolverContext, soaOf, type ZoneQuestion } from './answering.ts';
 import { ttlSeconds } from './config.ts';
 import { isHealthy } from './health.ts';
 import { recoverUnlessDelegated } from './lookups.ts';
@@ -13,6 +12,7 @@ import { type Name, nameFromText, nameFromWire } from './name.ts';
 import { nodeAddressRecords } from './node-answer.ts';
 import { TYPE_ANY, TYPE_SOA } from './record-types.ts';
 import { addressRecord, nameInZone, nsRecord, ptrRecord } from './records.ts';
+import { MAX_CNAME_DEPTH, type ResolverContext, soaOf, type ZoneQuestion } from './resolver-context.ts';
 import { answered, EMPTY_SECTIONS, nameError, type Sections } from './sections.ts';
 
 const CONSUL_SERVICE = 'consul';

@@ -2,16 +2,16 @@
 
 import { type ConsulError, toConsulError } from '../errors.ts';
 import { chain, type MaybePromise } from '../maybe-promise.ts';
-import { type ResolverContext, soaOf, type ZoneQuestion } from './answering.ts';
-import { inQueriedZone } from './asked-zone.ts';
 import { recoverUnlessDelegated } from './lookups.ts';
 import type { ResourceRecord } from './message.ts';
 import type { MessageWriter } from './message-writer.ts';
 import { type Name, presentName } from './name.ts';
 import { answerNode } from './node-answer.ts';
+import { inQueriedZone } from './queried-zone.ts';
 import { isInsideZones, parseQueryName } from './question-name.ts';
 import { RCODE_NOTIMP, TYPE_A, TYPE_AAAA, TYPE_ANY, TYPE_AXFR, TYPE_NS, TYPE_SOA } from './record-types.ts';
 import { writeSections } from './reply.ts';
+import { type ResolverContext, soaOf, type ZoneQuestion } from './resolver-context.ts';
 import { EMPTY_SECTIONS, nameError, noData, SERVFAIL_SECTIONS, type Sections } from './sections.ts';
 import { answerPreparedQuery, answerService } from './service-answer.ts';
 import { sizeLimits, trimSections } from './trimming.ts';

@@ -14,7 +14,7 @@ import {
   type Static,
   struct,
   text,
-} from './shape.ts';
+} from './schema.ts';
 
 const uuid = text('', { format: 'uuid' });
 const hash = text('A hash of the content.', { format: 'base64' });

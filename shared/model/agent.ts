@@ -23,7 +23,7 @@ import {
   type Static,
   struct,
   text,
-} from './shape.ts';
+} from './schema.ts';
 
 /** The API level that clients parse: `Version` in `/v1/agent/self`, the `build` tag, the `Build` column. */
 export const CONSUL_API_VERSION = '1.16.4';

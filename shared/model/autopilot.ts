@@ -15,7 +15,7 @@ import {
   type Static,
   struct,
   text,
-} from './shape.ts';
+} from './schema.ts';
 
 const settings = <Time extends Schema>(time: (doc: string, notes?: Annotations) => Time) => ({
   CleanupDeadServers: bool('Removes failed servers.', { default: true }),

@@ -17,7 +17,7 @@ import {
   type Static,
   struct,
   text,
-} from './shape.ts';
+} from './schema.ts';
 
 export type CheckStatus = 'passing' | 'warning' | 'critical';
 

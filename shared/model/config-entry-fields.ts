@@ -18,7 +18,7 @@ import {
   orNull,
   struct,
   text,
-} from './shape.ts';
+} from './schema.ts';
 
 const optionalText = optional(text());
 const flag = optional(bool());

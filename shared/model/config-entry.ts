@@ -16,7 +16,7 @@ import {
   text,
   type Uint64,
   unionOf,
-} from './shape.ts';
+} from './schema.ts';
 
 const optionalText = optional(text());
 

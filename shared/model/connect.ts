@@ -1,7 +1,7 @@
 /** Wire schemas for the servers' built-in CA. */
 
 import { INDEXES } from './catalog.ts';
-import { anything, bool, int, listOf, mapOf, orNull, type Static, struct, text, uint64 } from './shape.ts';
+import { anything, bool, int, listOf, mapOf, orNull, type Static, struct, text, uint64 } from './schema.ts';
 
 export const CaRoot = struct(
   'A root certificate.',

@@ -1,6 +1,6 @@
 /** Wire schemas for network coordinates. */
 
-import { float, listOf, orNull, required, type Static, struct, text } from './shape.ts';
+import { float, listOf, orNull, required, type Static, struct, text } from './schema.ts';
 
 export const Coordinate = struct(
   'A network coordinate (Vivaldi), in seconds.',

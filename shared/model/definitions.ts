@@ -17,7 +17,7 @@ import {
   type Static,
   struct,
   text,
-} from './shape.ts';
+} from './schema.ts';
 
 const status = text('', { known: ['passing', 'warning', 'critical'] });
 

@@ -14,7 +14,7 @@ import {
   type Static,
   struct,
   text,
-} from './shape.ts';
+} from './schema.ts';
 
 /** The agent's check definition, which is opaque to servers. */
 const definition = mapOf(anything()) as Schema as Schema<CheckDefinition>;

@@ -1,6 +1,6 @@
 /** Schemas for the servers' change history. */
 
-import { choice, int, listOf, optional, type Static, struct, text } from './shape.ts';
+import { choice, int, listOf, optional, type Static, struct, text } from './schema.ts';
 
 export const HISTORY_KINDS = [
   'health',

@@ -2,7 +2,7 @@
 
 import { ConsulError } from '../errors.ts';
 import { ServiceDefinition } from './definitions.ts';
-import { bool, choice, int, type Static, struct, text } from './shape.ts';
+import { bool, choice, int, type Static, struct, text } from './schema.ts';
 
 export const InstanceDefinition = struct(
   'A service instance with its definition and origin.',

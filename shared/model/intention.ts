@@ -4,7 +4,7 @@
  */
 
 import type { ConfigEntryDefinition } from './config-entry.ts';
-import { anything, int, listOf, mapOf, optional, type Static, struct, text, uint64 } from './shape.ts';
+import { anything, int, listOf, mapOf, optional, type Static, struct, text, uint64 } from './schema.ts';
 
 export const INTENTIONS_KIND = 'service-intentions';
 const DEFAULT_NAMESPACE = 'default';

@@ -1,6 +1,6 @@
 /** The wire schemas and limits of KV versioning. */
 
-import { bool, int, listOf, orNull, type Static, struct, text, uint64 } from './shape.ts';
+import { bool, int, listOf, orNull, type Static, struct, text, uint64 } from './schema.ts';
 
 export const VERSIONS_PER_KEY = 10;
 export const DEFAULT_BUDGET_BYTES = 8 * 2 ** 20;

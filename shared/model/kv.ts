@@ -1,7 +1,7 @@
 /** The wire schema for KV entries. */
 
 import { INDEXES } from './catalog.ts';
-import { optional, orNull, type Static, struct, text, uint64 } from './shape.ts';
+import { optional, orNull, type Static, struct, text, uint64 } from './schema.ts';
 
 export const KvEntry = struct(
   'A key and its value.',

@@ -1,7 +1,7 @@
 /** Wire schemas for prepared queries. */
 
 import { HealthEntry, INDEXES, SINCE_1_16 } from './catalog.ts';
-import { bool, int, listOf, mapOf, orNull, required, type Static, struct, text } from './shape.ts';
+import { bool, int, listOf, mapOf, orNull, required, type Static, struct, text } from './schema.ts';
 
 export const QueryService = struct(
   'The service selection of a prepared query.',

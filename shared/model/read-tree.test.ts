@@ -15,7 +15,7 @@ import {
   text,
   transformed,
   unused,
-} from './shape.ts';
+} from './schema.ts';
 
 const Lock = struct('', { maxWaitMs: durationMs(), lockID: text('', { old: ['id'] }) });
 const Door = struct('', {

@@ -22,7 +22,7 @@ import {
   isStruct,
   type Schema,
   type StructSchema,
-} from './shape.ts';
+} from './schema.ts';
 
 /** A file's content as plain data. After `readTree`, keys have the canonical spelling from `keyOf`. */
 export type Tree = { [key: string]: TreeValue };

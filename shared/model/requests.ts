@@ -5,8 +5,8 @@ import type * as catalog from './catalog.ts';
 import type * as coordinate from './coordinate.ts';
 import type * as definitions from './definitions.ts';
 import type { PreparedQueryDefinition } from './prepared-query.ts';
+import type { Input } from './schema.ts';
 import type * as session from './session.ts';
-import type { Input } from './shape.ts';
 import type * as txn from './txn.ts';
 
 export type AutopilotRequest = Input<typeof AutopilotSettings>;

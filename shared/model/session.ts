@@ -1,7 +1,7 @@
 /** Wire schemas for sessions. */
 
 import { INDEXES } from './catalog.ts';
-import { duration, listOf, optional, orNull, required, type Static, struct, text } from './shape.ts';
+import { duration, listOf, optional, orNull, required, type Static, struct, text } from './schema.ts';
 
 /** The fields that a client sets when creating a session. */
 export const SESSION_FIELDS = {

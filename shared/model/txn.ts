@@ -24,7 +24,7 @@ import {
   text,
   uint64,
   unionOf,
-} from './shape.ts';
+} from './schema.ts';
 
 const verb = text("The operation's verb. It is validated later.");
 const index = text('An unsigned number, as text so that operations are plain JSON data.', {

@@ -1,7 +1,7 @@
 /** Wire schemas for `/v1/internal/ui`. */
 
 import { HealthCheck, Node, Service } from './catalog.ts';
-import { bool, int, listOf, optional, orNull, type Static, struct, text } from './shape.ts';
+import { bool, int, listOf, optional, orNull, type Static, struct, text } from './schema.ts';
 
 const { ID, Node: name, Address, TaggedAddresses, Meta } = Node.fields;
 

@@ -1,6 +1,6 @@
 /** User events in the agent's internal form and in `/v1/event` responses. */
 
-import { int, orNull, type Static, struct, text, uint64 } from './shape.ts';
+import { int, orNull, type Static, struct, text, uint64 } from './schema.ts';
 
 export interface NewUserEvent {
   readonly name: string;

@@ -13,7 +13,7 @@ import {
   isStruct,
   pickSchemaFields,
   type Schema,
-} from '../model/shape.ts';
+} from '../model/schema.ts';
 import { defaultPort } from '../service-ports.ts';
 
 /** The Meta key that records which `apply -owner` manages a service. */

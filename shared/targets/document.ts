@@ -5,7 +5,7 @@ import { messageOf } from '../errors.ts';
 import { parseJsonFile, withoutComments } from '../json-file.ts';
 import { ServiceDefinition } from '../model/definitions.ts';
 import { fromTree, readTree } from '../model/read-tree.ts';
-import { isPlainObject } from '../model/shape.ts';
+import { isPlainObject } from '../model/schema.ts';
 import { parseUint64Json } from '../uint64-json.ts';
 import { type Input, invalidInput, MAX_ENTRIES, mergeInputs, NO_INPUT, TOO_MANY } from './input.ts';
 import { idPart } from './row.ts';

@@ -1,7 +1,7 @@
 /** What input files declare, independent of their format. */
 
 import type { ServiceDefinition } from '../model/definitions.ts';
-import type { Uint64 } from '../model/shape.ts';
+import type { Uint64 } from '../model/schema.ts';
 import type { Row } from './row.ts';
 
 /** The limit for all files of one run together. */

@@ -1,6 +1,6 @@
 /** Generates sample values from schemas, for tests that cover every declared endpoint. */
 
-import { isList, isMap, isStruct, isUnion, type Schema } from '../model/shape.ts';
+import { isList, isMap, isStruct, isUnion, type Schema } from '../model/schema.ts';
 
 /**
  * Returns one valid value for each top-level union member and enum value.

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { simulatedEnv } from '../simulated-env.ts';
+import { simulatedEnv } from '../testing/simulated-env.ts';
 import {
   FrameReader,
   FrameWriter,

@@ -6,7 +6,7 @@ import { AwsV4Signer } from 'aws4fetch';
 import { Agent, request } from 'undici';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { startProcess } from '../../launch/process.ts';
-import { xmlTexts } from '../../node/agent/cloud-join/ask.ts';
+import { xmlTexts } from '../../node/agent/cloud-join/cloud-api.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
 import { createPki } from './private-pki.ts';

@@ -5,7 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
-import { sendRequest } from '../../shared/node/http-client.ts';
+import { sendRequest } from '../../node/lib/http-client.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
 import { SAVED_FORMS } from '../../shared/testing/saved-forms.ts';

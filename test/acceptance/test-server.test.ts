@@ -5,7 +5,7 @@ import { Server } from 'node:net';
 import { createClient } from 'proconsul/client';
 import { startServer } from 'proconsul/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { childrenOf } from '../../bench/process-use.ts';
+import { childrenOf } from '../../bench/process-usage.ts';
 import { startProcess } from '../../launch/process.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 

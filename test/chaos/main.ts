@@ -10,14 +10,14 @@ import { spawn } from 'node:child_process';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { SeededRandom } from '../../shared/simulated-env.ts';
+import { SeededRandom } from '../../shared/testing/simulated-env.ts';
 import { FAULT_KINDS, type FaultKind, type FaultStep, randomFaults } from './faults.ts';
-import { verifyHistory } from './judge.ts';
 import { canMakeNamespaces, Network } from './network.ts';
 import { progressLine, summary, verdictLines } from './report.ts';
 import { runChaos } from './run.ts';
 import { readHistory, writeHistory } from './run-history.ts';
 import { SCRIPTS } from './scripts.ts';
+import { verifyHistory } from './verify-history.ts';
 
 const HELP = `Injects faults into real servers under load and verifies the recorded history.
 Without --script or --no-heavy, extra clients continuously list tens of thousands of keys.

@@ -1,8 +1,8 @@
 /** Formats a run's progress lines, summary and check results. */
 
-import type { CheckResult } from './judge.ts';
 import type { Recorder } from './recorder.ts';
 import type { ChaosOperation, RunHistory } from './run-history.ts';
+import type { CheckResult } from './verify-history.ts';
 
 export function progressLine(recorder: Recorder): string {
   const { ok, unknown } = countOutcomes(recorder.operations);

@@ -2,7 +2,7 @@
  * One run: starts the servers, records a workload under faults, heals the cluster and reads the final state.
  */
 
-import { SeededRandom } from '../../shared/simulated-env.ts';
+import { SeededRandom } from '../../shared/testing/simulated-env.ts';
 import { Cluster } from './cluster.ts';
 import { Connections } from './exchange.ts';
 import { type FaultStep, injectFaults } from './faults.ts';

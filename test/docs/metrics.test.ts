@@ -4,7 +4,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { createCounters, metricFamilies } from '../../gateway/telemetry/metrics.ts';
-import type { MetricDefinition } from '../../shared/metrics.ts';
+import type { MetricDefinition } from '../../node/lib/metrics.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 
@@ -49,7 +49,7 @@ async function agentMetrics(): Promise<MetricDefinition[]> {
     (file) => !file.endsWith('.test.ts') && /\bdefineMetric\(/.test(readFileSync(join(ROOT, file), 'utf8')),
   );
   for (const file of files) await import(join(ROOT, file));
-  return [...(await import('../../shared/metrics.ts')).definedMetrics];
+  return [...(await import('../../node/lib/metrics.ts')).definedMetrics];
 }
 
 function gatewayFamilies() {

@@ -6,7 +6,7 @@ import net from 'node:net';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { fetchJson } from '../../launch/pool.ts';
-import { SeededRandom } from '../../shared/simulated-env.ts';
+import { SeededRandom } from '../../shared/testing/simulated-env.ts';
 import { startAgent, type TestAgent, temporaryFolder, waitForLeader } from './agent-process.ts';
 
 const folder = temporaryFolder();

@@ -3,8 +3,8 @@
 import net from 'node:net';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { type DevAgent, startDevAgent } from '../../launch/dev-agent.ts';
-import { SeededRandom } from '../../shared/simulated-env.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
+import { SeededRandom } from '../../shared/testing/simulated-env.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
 
 const MAX_IN_FLIGHT = 200;

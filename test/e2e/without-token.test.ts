@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { GATEWAY_OPERATIONS } from '../../gateway/routes/openapi.ts';
 import { ConnectionPool } from '../../node/rpc/connection-pool.ts';
 import { requestOf } from '../../node/rpc/messages.ts';
-import { wholeText } from '../../node/rpc/testing.ts';
+import { wholeText } from '../../node/rpc/testing/read-body.ts';
 import { realEnv } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { Operation } from '../../shared/model/api/operation.ts';

@@ -1,6 +1,6 @@
 /** The fuzzer's seeded source of random choices. */
 
-import { SeededRandom } from '../../shared/simulated-env.ts';
+import { SeededRandom } from '../../shared/testing/simulated-env.ts';
 
 export class Dice {
   readonly #random: SeededRandom;

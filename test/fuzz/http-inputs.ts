@@ -6,7 +6,7 @@ import type { Content, Operation } from '../../shared/model/api/operation.ts';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
 import { QUERY_PARAMETERS, type QueryParameter } from '../../shared/model/api/parameters.ts';
 import { ConfigEntryDefinition } from '../../shared/model/config-entry.ts';
-import type { Schema } from '../../shared/model/shape.ts';
+import type { Schema } from '../../shared/model/schema.ts';
 import type { Dice } from './dice.ts';
 import type { Input } from './input.ts';
 import { IDS, largeValue, randomFilter, randomText, randomValue } from './values.ts';

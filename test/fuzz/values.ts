@@ -1,6 +1,6 @@
 /** Generates valid and invalid random values from schemas. */
 
-import { isList, isMap, isStruct, isUnion, type Schema } from '../../shared/model/shape.ts';
+import { isList, isMap, isStruct, isUnion, type Schema } from '../../shared/model/schema.ts';
 import type { Dice } from './dice.ts';
 
 /** Common names, so that some requests hit existing objects. */

@@ -5,7 +5,7 @@
  */
 
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../../shared/simulated-env.ts';
+import { SeededRandom } from '../../shared/testing/simulated-env.ts';
 import { isLinearizableByBruteForce } from './brute-force.ts';
 import { type KvInput, type KvOperation, type KvOutput, kvModel } from './kv-model.ts';
 import { checkLinearizable, type Model } from './linearizable.ts';

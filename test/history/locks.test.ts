@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../../shared/simulated-env.ts';
+import { SeededRandom } from '../../shared/testing/simulated-env.ts';
 import { checkLocks, type Hold } from './locks.ts';
 
 const hold = (session: string, from: number, to: number, key = 'k'): Hold => ({ session, key, from, to });

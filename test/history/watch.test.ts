@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../../shared/simulated-env.ts';
+import { SeededRandom } from '../../shared/testing/simulated-env.ts';
 import { checkWatch, type WatchEvent, type WatchView } from './watch.ts';
 
 const a = (modifyIndex: number, value = `a${modifyIndex}`): WatchView => ({ a: { modifyIndex, value } });

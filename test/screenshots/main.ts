@@ -3,9 +3,9 @@
  * `docs/screenshots`.
  */
 
+import { takeScreenshots } from './capture.ts';
 import { startCluster } from './cluster.ts';
 import { HOSTS, playScenario, SERVERS, START } from './night.ts';
-import { takeScreenshots } from './pictures.ts';
 
 const cluster = await startCluster(SERVERS, HOSTS, START);
 try {

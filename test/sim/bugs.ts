@@ -185,7 +185,7 @@ export const BUGS: readonly Bug[] = [
     within: 5,
     edits: [
       {
-        file: 'node/server/reads/answers.ts',
+        file: 'node/server/reads/read-cache.ts',
         find: 'if (this.#moved.size === 0) queueMicrotask(() => this.#releaseMoved());',
         replace: '',
       },
@@ -199,7 +199,7 @@ export const BUGS: readonly Bug[] = [
     within: 5,
     edits: [
       {
-        file: 'node/server/reads/answers.ts',
+        file: 'node/server/reads/read-cache.ts',
         find: 'if (entry.waiters.size === 0) {\n      this.#forget(entry);\n      return;\n    }',
         replace: 'if (entry.waiters.size === 0) return;',
       },
@@ -256,12 +256,12 @@ export const BUGS: readonly Bug[] = [
     edits: [
       SHORT_WRITE_TIMEOUT,
       {
-        file: 'node/server/writes/once.ts',
+        file: 'node/server/writes/idempotency.ts',
         find: "if (memory.kind === 'known') return memory.result;",
         replace: "if (memory.kind === 'known') return apply();",
       },
       {
-        file: 'node/server/writes/once.ts',
+        file: 'node/server/writes/idempotency.ts',
         find: "if (memory.kind === 'known') return { applied: memory.result };",
         replace: "if (memory.kind === 'known') return undefined;",
       },

@@ -4,9 +4,9 @@ import type { Backend, CallOptions, ReadOptions, ReadReply } from '../../node/rp
 import type { ReadEndpoint, WriteEndpoint } from '../../node/rpc/endpoint.ts';
 import { catalogDeregister, catalogRegister } from '../../node/rpc/endpoints.ts';
 import { WRITE_HANDLERS } from '../../node/server/endpoints/all.ts';
-import { readHandler } from '../../node/server/endpoints/harness.ts';
 import type { HandlerContext, WriteHandler } from '../../node/server/handlers.ts';
-import type { ReadCache } from '../../node/server/reads/answers.ts';
+import type { ReadCache } from '../../node/server/reads/read-cache.ts';
+import { readHandler } from '../../node/server/testing/harness.ts';
 import { resultOf } from '../../node/server/writes/commands.ts';
 import { type Env, randomInt, sleep } from '../../shared/env.ts';
 import { ConsulError, noClusterLeader, toConsulError } from '../../shared/errors.ts';

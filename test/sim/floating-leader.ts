@@ -1,11 +1,11 @@
 /** Runs the real leader tasks on a fake Raft node and gossip pool. */
 
 import type { NodeId, Term } from '../../node/raft/types.ts';
+import type { LeaderContext } from '../../node/server/leader/leader-context.ts';
 import { LeaderDuties } from '../../node/server/leader/leader-duties.ts';
 import { Leadership } from '../../node/server/leader/leadership.ts';
-import type { LeaderContext } from '../../node/server/leader/parts.ts';
 import { FakeRaft } from '../../node/server/testing/fake-raft.ts';
-import { fakeLeaderContext } from '../../node/server/testing/leader-parts.ts';
+import { fakeLeaderContext } from '../../node/server/testing/leader-context.ts';
 import { DEFAULT_AUTOPILOT } from '../../shared/model/autopilot.ts';
 
 type Given = Pick<LeaderContext, 'env' | 'lan' | 'log' | 'nodeId' | 'nodeName' | 'state'>;

@@ -1,7 +1,7 @@
 /** A simulated replicated log with the real state machine on each server, leader changes and follower lag. */
 
 import type { LogIndex, StateMachine, Term } from '../../node/raft/types.ts';
-import { ReadCache } from '../../node/server/reads/answers.ts';
+import { ReadCache } from '../../node/server/reads/read-cache.ts';
 import { type Command, encodeCommand } from '../../node/server/writes/commands.ts';
 import { createStateMachine } from '../../node/server/writes/fsm.ts';
 import { Store } from '../../node/state/store.ts';

@@ -6,7 +6,7 @@
 import { createLocalAgent } from '../../node/agent/local/local-agent.ts';
 import type { LocalAgent } from '../../node/agent/local/types.ts';
 import { CALLER } from '../../node/agent/testing/fake-backend.ts';
-import { DEFAULT_CONFIG } from '../../node/config/testing.ts';
+import { DEFAULT_CONFIG } from '../../node/config/testing/default-config.ts';
 import type { MemberStatus } from '../../node/gossip/types.ts';
 import {
   catalogRegister,
@@ -15,17 +15,17 @@ import {
   floatingRegister,
 } from '../../node/rpc/endpoints.ts';
 import { HTTP_ADDRESS_TAG } from '../../node/rpc/server-members.ts';
-import { readHandler } from '../../node/server/endpoints/harness.ts';
+import type { LocalState } from '../../node/server/leader/leader-context.ts';
 import type { LeaderDuties } from '../../node/server/leader/leader-duties.ts';
-import type { LocalState } from '../../node/server/leader/parts.ts';
 import { clientTags, FakeLan, fakeMember, serverTags } from '../../node/server/testing/fake-gossip.ts';
+import { readHandler } from '../../node/server/testing/harness.ts';
 import { nameKey } from '../../node/state/byte-text.ts';
 import { placedService } from '../../node/state/floating-records.ts';
 import { randomInt } from '../../shared/env.ts';
 import { createLogger, formatLogLine, type Logger } from '../../shared/log.ts';
 import type { DeregisterRequest, RegisterRequest } from '../../shared/model/catalog.ts';
 import type { FloatingMove } from '../../shared/model/floating.ts';
-import { type SimulatedEnv, simulatedEnv } from '../../shared/simulated-env.ts';
+import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { createCalls, writeAt } from './floating-calls.ts';
 import { History, Violation } from './floating-history.ts';
 import { createLeaderDuties } from './floating-leader.ts';

@@ -4,7 +4,7 @@ import { Cluster, coreOf, type Server } from '../../node/raft/testing/cluster.ts
 import { type NetworkFaults, NO_FAULTS } from '../../node/raft/testing/simulated-network.ts';
 import type { RaftEvent, RaftPeer } from '../../node/raft/types.ts';
 import { randomInt } from '../../shared/env.ts';
-import { SeededRandom } from '../../shared/simulated-env.ts';
+import { SeededRandom } from '../../shared/testing/simulated-env.ts';
 import { Invariants, Violation } from './raft-invariants.ts';
 
 export interface WorldOptions {

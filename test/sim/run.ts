@@ -8,7 +8,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { parseArgs } from 'node:util';
 import { BUGS, type Bug, bugNamed, plant } from './bugs.ts';
-import { regressionSeeds } from './kept-seeds.ts';
+import { regressionSeeds } from './regression-seeds.ts';
 import type { Shrunk } from './shrink.ts';
 import type { WorldOptions, WorldResult } from './world/world.ts';
 

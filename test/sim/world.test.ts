@@ -9,7 +9,7 @@ import { createHash } from 'node:crypto';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { BUGS } from './bugs.ts';
-import { regressionSeeds } from './kept-seeds.ts';
+import { regressionSeeds } from './regression-seeds.ts';
 import { shrink } from './shrink.ts';
 import { runWorld } from './world/world.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { simulatedEnv } from '../../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { Http1Parser } from './http1-parser.ts';
 
 const MAX_HEADER = 1024 * 1024;

@@ -6,7 +6,7 @@ import https from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import type { Clock } from '../../../shared/env.ts';
-import { inOrder } from '../../../shared/http-order.ts';
+import { inOrder } from '../../../shared/http-pipelining.ts';
 import type { Fetch } from '../../http/exchange.ts';
 import { createFastPath } from './http1-connection.ts';
 import { createRequestListener, type RequestListener } from './node-exchange.ts';

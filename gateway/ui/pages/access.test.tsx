@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { ApiError } from '../api.ts';
-import { responseOf, showPage } from '../testing.tsx';
+import { responseOf, showPage } from '../testing/show-page.tsx';
 import { Access } from './access.tsx';
 
 const policy = { ID: 'p-1', Name: 'deploy' };

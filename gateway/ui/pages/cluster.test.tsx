@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { ApiError } from '../api.ts';
-import { showPage } from '../testing.tsx';
+import { showPage } from '../testing/show-page.tsx';
 import { Cluster } from './cluster.tsx';
 
 const server = (Name: string, rest: object) => ({

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { ApiError } from '../api.ts';
-import { responseOf, type ShownPage, showPage } from '../testing.tsx';
+import { responseOf, type ShownPage, showPage } from '../testing/show-page.tsx';
 import { KeyValue } from './kv.tsx';
 
 describe('keys', () => {

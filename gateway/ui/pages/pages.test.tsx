@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { simulatedEnv } from '../../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { ApiError } from '../api.ts';
-import { showPage } from '../testing.tsx';
+import { showPage } from '../testing/show-page.tsx';
 import { NodePage } from './node.tsx';
 import { Nodes } from './nodes.tsx';
 import { Overview } from './overview.tsx';

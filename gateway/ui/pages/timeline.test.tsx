@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { ChangesBeforeFailure } from '../service-changes.tsx';
-import { showPage } from '../testing.tsx';
+import { showPage } from '../testing/show-page.tsx';
 import { Timeline } from './timeline.tsx';
 
 const Time = '2020-01-02T12:00:11.123Z';

@@ -3,7 +3,7 @@ import { sleep } from '../../../shared/env.ts';
 import { noClusterLeader, permissionDenied, refused } from '../../../shared/errors.ts';
 import { createLogger, formatLogLine, type Logger, type LogRecord } from '../../../shared/log.ts';
 import { BLANK_CHECK, BLANK_SERVICE, NO_INDEXES, type Service } from '../../../shared/model/catalog.ts';
-import { type SimulatedEnv, simulatedEnv } from '../../../shared/simulated-env.ts';
+import { type SimulatedEnv, simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { LocalState } from '../local/local-state.ts';
 import { FakeBackend } from '../testing/fake-backend.ts';
 import { type AntiEntropy, createAntiEntropy } from './driver.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { noClusterLeader } from '../../../shared/errors.ts';
 import { BLANK_CHECK, type HealthCheck, NO_INDEXES, type Service } from '../../../shared/model/catalog.ts';
-import { simulatedEnv } from '../../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { FakeBackend } from '../testing/fake-backend.ts';
 import { aliasResult } from './alias.ts';
 import { watchRemoteAlias } from './alias-watch.ts';

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { silentLogger } from '../../../shared/log.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
-import { type SimulatedEnv, simulatedEnv } from '../../../shared/simulated-env.ts';
+import { type SimulatedEnv, simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { type CheckMonitor, createCheckMonitor } from './monitor.ts';
 import { type CheckResult, critical, passing } from './types.ts';
 

@@ -1,6 +1,6 @@
 /** Tracks the expiry of TTL checks. */
 
-import { DeadlineQueue } from '../../../shared/deadline-queue.ts';
+import { DeadlineQueue } from '../../lib/deadline-queue.ts';
 
 interface TtlEntry {
   readonly id: string;

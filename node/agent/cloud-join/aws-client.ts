@@ -2,8 +2,8 @@
 
 import { Readable } from 'node:stream';
 import { AwsV4Signer } from 'aws4fetch';
-import { type OutboundRequest, sendRequest } from '../../../shared/node/http-client.ts';
-import { type Cloud, fetchJson, fetchText, textAt } from './ask.ts';
+import { type OutboundRequest, sendRequest } from '../../lib/http-client.ts';
+import { type Cloud, fetchJson, fetchText, textAt } from './cloud-api.ts';
 
 export interface AwsCredentials {
   readonly accessKeyId: string;

@@ -1,7 +1,7 @@
 /** AWS provider: discovers EC2 instances or ECS tasks by tag. */
 
-import { at, type FindAgents, fetchAllPages, listAt, textAt, xmlTexts } from './ask.ts';
 import { awsClient, ownRegion } from './aws-client.ts';
+import { at, type FindAgents, fetchAllPages, listAt, textAt, xmlTexts } from './cloud-api.ts';
 
 export const findOnAws: FindAgents = async (of, cloud) => {
   const service = of('service') || 'ec2';

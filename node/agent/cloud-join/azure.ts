@@ -1,7 +1,7 @@
 /** Azure provider: discovers network interfaces by tag or by VM scale set. */
 
 import { readTextFile } from '../../../shared/node/text-file.ts';
-import { type Cloud, type FindAgents, fetchAllPages, fetchJson, form, listAt, textAt } from './ask.ts';
+import { type Cloud, type FindAgents, fetchAllPages, fetchJson, form, listAt, textAt } from './cloud-api.ts';
 
 const MANAGEMENT = 'https://management.azure.com';
 const AUTHORITY = 'https://login.microsoftonline.com';

@@ -13,10 +13,10 @@ import { text } from 'node:stream/consumers';
 import { afterAll, afterEach, expect, test, vi } from 'vitest';
 import { nameFromText } from '../../../shared/dns/name.ts';
 import { realEnv } from '../../../shared/env.ts';
-import { sendRequest } from '../../../shared/node/http-client.ts';
 import { readDiscovery } from '../../config/discovery.ts';
+import { sendRequest } from '../../lib/http-client.ts';
 import { testCa } from '../../tls/testing/certificates.ts';
-import type { Cloud } from './ask.ts';
+import type { Cloud } from './cloud-api.ts';
 import { findAgents } from './cloud-join.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'proconsul-cloud-'));

@@ -1,7 +1,7 @@
 /** Cloud auto-join: discovers agents through a cloud API, Kubernetes or mDNS. */
 
 import type { Discovery, Provider } from '../../config/discovery.ts';
-import type { Cloud, FindAgents } from './ask.ts';
+import type { Cloud, FindAgents } from './cloud-api.ts';
 
 const PROVIDERS: Readonly<Record<Provider, () => Promise<FindAgents>>> = {
   aws: async () => (await import('./aws.ts')).findOnAws,

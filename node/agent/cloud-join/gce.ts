@@ -16,7 +16,7 @@ import {
   form,
   listAt,
   textAt,
-} from './ask.ts';
+} from './cloud-api.ts';
 
 const SCOPE = 'https://www.googleapis.com/auth/compute.readonly';
 const TOKEN_URL = 'https://oauth2.googleapis.com/token';

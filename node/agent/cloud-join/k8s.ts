@@ -6,7 +6,7 @@ import { dirname, join, resolve } from 'node:path';
 import { parse } from 'yaml';
 import { joinHostPort } from '../../../shared/go-errors.ts';
 import { readTextFile } from '../../../shared/node/text-file.ts';
-import { at, type FindAgents, fetchAllPages, fetchJson, listAt, textAt } from './ask.ts';
+import { at, type FindAgents, fetchAllPages, fetchJson, listAt, textAt } from './cloud-api.ts';
 
 const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount';
 /** Consul's annotation, then the alias that earlier releases read. */

@@ -9,7 +9,7 @@ import { parseDurationMs } from '../../../shared/durations.ts';
 import { sleep } from '../../../shared/env.ts';
 import { joinHostPort } from '../../../shared/go-errors.ts';
 import { formatIp } from '../../../shared/ip.ts';
-import type { FindAgents } from './ask.ts';
+import type { FindAgents } from './cloud-api.ts';
 
 const GROUP = { address: '224.0.0.251', port: 5353 };
 /** The QU bit, which requests unicast responses. */

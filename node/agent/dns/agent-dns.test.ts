@@ -1,17 +1,17 @@
 import dgram from 'node:dgram';
 import { afterEach, describe, expect, test } from 'vitest';
-import { buildQuery, plainAnswer } from '../../../shared/dns/testing.ts';
+import { buildQuery, plainAnswer } from '../../../shared/dns/testing/fake-catalog.ts';
 import { realEnv } from '../../../shared/env.ts';
 import { createLogger, type LogLevel, type LogRecord } from '../../../shared/log.ts';
-import { Metrics } from '../../../shared/metrics.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { freePorts } from '../../../shared/testing/ports.ts';
 import type { Config } from '../../config/config.ts';
-import { DEFAULT_CONFIG } from '../../config/testing.ts';
+import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
+import { Metrics } from '../../lib/metrics.ts';
 import type { Backend } from '../../rpc/backend.ts';
+import { CacheValidity } from '../../rpc/cache-validity.ts';
 import { catalogRegister } from '../../rpc/endpoints.ts';
-import { CacheValidity } from '../../rpc/standing.ts';
-import { registration, service } from '../../server/endpoints/samples.ts';
+import { registration, service } from '../../server/testing/samples.ts';
 import { TestCluster } from '../../server/testing/test-cluster.ts';
 import { startAgentDns } from './agent-dns.ts';
 

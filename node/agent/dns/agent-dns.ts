@@ -3,11 +3,11 @@
 import type { DnsConfig } from '../../../shared/dns/config.ts';
 import type { Env } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
-import { defineMetric, type Metrics } from '../../../shared/metrics.ts';
 import { startDnsServer } from '../../../shared/node/dns/dns-server.ts';
 import type { Config } from '../../config/config.ts';
+import { defineMetric, type Metrics } from '../../lib/metrics.ts';
 import type { Backend } from '../../rpc/backend.ts';
-import type { CacheValidity } from '../../rpc/standing.ts';
+import type { CacheValidity } from '../../rpc/cache-validity.ts';
 import { createAgentResolver } from './agent-resolver.ts';
 import { type DnsThreads, openDnsThreads } from './threads.ts';
 

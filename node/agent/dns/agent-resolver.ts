@@ -4,8 +4,8 @@ import type { DnsConfig } from '../../../shared/dns/config.ts';
 import { createResolver, type DnsResolver } from '../../../shared/dns/resolver.ts';
 import type { Env } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
-import type { Counter, Sample } from '../../../shared/metrics.ts';
 import { createRecursor } from '../../../shared/node/dns/recursor.ts';
+import type { Counter, Sample } from '../../lib/metrics.ts';
 import type { Backend } from '../../rpc/backend.ts';
 import { createDnsLookups } from './lookups.ts';
 

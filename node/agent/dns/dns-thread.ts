@@ -7,10 +7,10 @@ import { createLogger, isAtLeast } from '../../../shared/log.ts';
 import { catchMaybe } from '../../../shared/maybe-promise.ts';
 import { DEFAULT_DNS_SERVER_LIMITS } from '../../../shared/node/dns/dns-server.ts';
 import { listenUdp } from '../../../shared/node/dns/udp-listener.ts';
-import { CacheValidityView } from '../../rpc/standing.ts';
+import { CacheValidityView } from '../../rpc/cache-validity.ts';
 import { createAgentResolver } from './agent-resolver.ts';
-import { ReadCache } from './kept-reads.ts';
 import type { DnsWorkerData, Failure, FromDns, ReadResult, ToDns, TooLong } from './messages.ts';
+import { ReadCache } from './read-cache.ts';
 
 const REPORT_INTERVAL_MS = 1000;
 /** Limit on pending log records. Above it the worker blocks, as the main thread would on its output. */

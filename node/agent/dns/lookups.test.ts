@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { notFound } from '../../../shared/errors.ts';
-import { SeededRandom } from '../../../shared/simulated-env.ts';
+import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
 import type { Backend, ReadOptions } from '../../rpc/backend.ts';
 import { createDnsLookups } from './lookups.ts';
 

@@ -1,10 +1,10 @@
 /** A bounded buffer of the user events that match this agent, with notification of new ones. */
 
-import { compilePattern, PatternError } from '../../../shared/filter/pattern.ts';
 import type { Logger } from '../../../shared/log.ts';
 import type { Service } from '../../../shared/model/catalog.ts';
 import type { UserEvent } from '../../../shared/model/user-event.ts';
 import type { GossipEvent } from '../../gossip/types.ts';
+import { compilePattern, PatternError } from '../../lib/filter/pattern.ts';
 import { decodeUserEvent, EVENT_VERSION } from './event-payload.ts';
 
 /** Prefix of a user event's name in gossip. */

@@ -2,7 +2,7 @@ import { Packr } from 'msgpackr';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { silentLogger } from '../../../shared/log.ts';
 import type { UserEvent } from '../../../shared/model/user-event.ts';
-import { simulatedEnv } from '../../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import type { Backend } from '../../rpc/backend.ts';
 import { createEventLog, type EventLog, USER_EVENT_PREFIX } from './event-log.ts';
 import { decodeUserEvent, encodeUserEvent } from './event-payload.ts';

@@ -2,8 +2,8 @@
 
 import { type Random, randomUuid } from '../../../shared/env.ts';
 import { refused } from '../../../shared/errors.ts';
-import { compilePattern, PatternError } from '../../../shared/filter/pattern.ts';
 import type { NewUserEvent, UserEvent } from '../../../shared/model/user-event.ts';
+import { compilePattern, PatternError } from '../../lib/filter/pattern.ts';
 import type { Backend, CallOptions } from '../../rpc/backend.ts';
 import { internalEventFire } from '../../rpc/endpoints.ts';
 import { EVENT_VERSION, encodeUserEvent } from './event-payload.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { simulatedEnv } from '../../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { hostFacts } from './host-facts.ts';
 import { cpuFacts, memoryFacts, platformFacts } from './proc-text.ts';
 

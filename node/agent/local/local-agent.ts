@@ -22,7 +22,7 @@ import { FULL_SYNC_INTERVAL_MS } from '../anti-entropy/timing.ts';
 import { outputLimit } from '../checks/kinds.ts';
 import { truncateTtlOutput } from '../checks/output-buffer.ts';
 import { deregisterAfterMs, REAP_INTERVAL_MS, servicesToReap } from '../checks/reaper.ts';
-import { PlacementReconciler } from '../floating/carrier.ts';
+import { PlacementReconciler } from '../floating/placement-reconciler.ts';
 import { maintenanceCheck, NODE_MAINTENANCE_ID, serviceMaintenanceId } from './maintenance.ts';
 import { ownDefinition, requireVersion } from './own-definition.ts';
 import { type PreparedService, prepareCheck, prepareService } from './prepare.ts';

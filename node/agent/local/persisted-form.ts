@@ -3,10 +3,10 @@
  * either can be read.
  */
 
-import { GoJsonError, readJson } from '../../../shared/go-json.ts';
 import { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import { CheckDefinition, type DefinitionSource } from '../../../shared/model/definitions.ts';
-import { bool, int, orNull, type Schema, struct, text } from '../../../shared/model/shape.ts';
+import { bool, int, orNull, type Schema, struct, text } from '../../../shared/model/schema.ts';
+import { GoJsonError, readJson } from '../../lib/go-json.ts';
 import type { CheckRecord, ServiceRecord } from './local-state.ts';
 
 const weight = int('', { default: 1 });

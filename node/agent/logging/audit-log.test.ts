@@ -13,9 +13,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { createLogger, silentLogger } from '../../../shared/log.ts';
-import { Metrics } from '../../../shared/metrics.ts';
-import { SimulatedClock } from '../../../shared/simulated-env.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
+import { SimulatedClock } from '../../../shared/testing/simulated-env.ts';
+import { Metrics } from '../../lib/metrics.ts';
 import { openAuditLog } from './audit-log.ts';
 
 let folder: string;

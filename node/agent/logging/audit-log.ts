@@ -9,8 +9,8 @@ import type { Clock } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { collectLines, type LineBuffer } from '../../../shared/line-buffer.ts';
 import type { Logger } from '../../../shared/log.ts';
-import { defineMetric, type Metrics } from '../../../shared/metrics.ts';
 import type { Config } from '../../config/config.ts';
+import { defineMetric, type Metrics } from '../../lib/metrics.ts';
 import { createRotation } from './rotation.ts';
 
 const DROPPED = defineMetric(

@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { Writable } from 'node:stream';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { createLogger, type LogRecord } from '../../../shared/log.ts';
-import { SimulatedClock } from '../../../shared/simulated-env.ts';
+import { SimulatedClock } from '../../../shared/testing/simulated-env.ts';
 import { createConsoleSink } from './console-sink.ts';
 import { createFileSink, type FileSinkOptions } from './file-sink.ts';
 import { createMonitorSink } from './monitor-sink.ts';

@@ -4,7 +4,7 @@ import { open } from 'node:fs/promises';
 import { messageOf } from '../../../shared/errors.ts';
 import { type ArchiveMeta, readArchive } from '../../server/snapshot/archive-reader.ts';
 import { SnapshotReader } from '../../state/snapshot.ts';
-import { SnapshotStats } from '../../state/snapshot-sums.ts';
+import { SnapshotStats } from '../../state/snapshot-stats.ts';
 
 /** Reads the file in one pass. @throws the errors of `readArchive`, or a file system error */
 export async function verifySnapshot(path: string): Promise<ArchiveMeta> {

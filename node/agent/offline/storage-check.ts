@@ -6,7 +6,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import { inspectRaft } from '../../raft/inspect.ts';
 import { type FileReport, type Integrity, integrityOf } from '../../raft/inspect-report.ts';
 import { createNodeDisk } from '../../raft/wal/node-disk.ts';
-import { SnapshotStats } from '../../state/snapshot-sums.ts';
+import { SnapshotStats } from '../../state/snapshot-stats.ts';
 import { isInUse } from '../data-dir-lock.ts';
 import { checkAgentFiles, type DirectoryEntry, listFiles } from './agent-files.ts';
 

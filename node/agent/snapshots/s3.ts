@@ -3,11 +3,11 @@
 import { createHash } from 'node:crypto';
 import { createReadStream, openAsBlob } from 'node:fs';
 import { isIP } from 'node:net';
-import type { OutboundRequest } from '../../../shared/node/http-client.ts';
 import type { Config } from '../../config/config.ts';
+import type { OutboundRequest } from '../../lib/http-client.ts';
 import type { SnapshotStore } from '../../server/snapshot/snapshot-store.ts';
-import { type Cloud, fetchAllPages, xmlTexts } from '../cloud-join/ask.ts';
 import { awsClient, ownRegion } from '../cloud-join/aws-client.ts';
+import { type Cloud, fetchAllPages, xmlTexts } from '../cloud-join/cloud-api.ts';
 import { withVerifiedArchive } from './folder.ts';
 
 type S3Settings = Config['snapshotAgent']['awsStorage'];

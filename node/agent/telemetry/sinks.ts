@@ -2,8 +2,8 @@
 
 import type { Clock, Timer } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
-import type { Metrics } from '../../../shared/metrics.ts';
 import type { Config } from '../../config/config.ts';
+import type { Metrics } from '../../lib/metrics.ts';
 import { type Collector, type PacketSender, tcpSender, udpSender, unixSender } from './senders.ts';
 import { type StatsdDialect, StatsdLines } from './statsd-lines.ts';
 

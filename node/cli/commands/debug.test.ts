@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import { SimulatedClock } from '../../../shared/simulated-env.ts';
+import { SimulatedClock } from '../../../shared/testing/simulated-env.ts';
 import { type FakeAgent, type Route, startFakeAgent } from '../testing/fake-agent.ts';
 import { runCli } from '../testing/run-cli.ts';
 

@@ -37,7 +37,7 @@ export async function checkFilters(
     throw new Error('Cannot provide tag filter without service filter.');
   for (const [name, pattern] of Object.entries(filters)) {
     if (pattern === '') continue;
-    const { compilePattern } = await import('../../../shared/filter/pattern.ts');
+    const { compilePattern } = await import('../../lib/filter/pattern.ts');
     try {
       compilePattern(pattern);
     } catch (error) {

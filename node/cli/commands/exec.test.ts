@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { SimulatedClock } from '../../../shared/simulated-env.ts';
+import { SimulatedClock } from '../../../shared/testing/simulated-env.ts';
 import { type FakeAgent, type RecordedRequest, startFakeAgent } from '../testing/fake-agent.ts';
 import { createFakeKv, type FakeKv } from '../testing/fake-kv.ts';
 import { runCli } from '../testing/run-cli.ts';

@@ -1,6 +1,6 @@
 /** `history`: lists recent changes and their authors. */
 
-import { describeHistoryEntry } from '../../../shared/history-words.ts';
+import { describeHistoryEntry } from '../../../shared/history-description.ts';
 import { HISTORY_KINDS, type HistoryEntry } from '../../../shared/model/history.ts';
 import { clientCommand } from '../client-command.ts';
 import { bool, int, list, text } from '../command.ts';

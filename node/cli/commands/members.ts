@@ -39,7 +39,7 @@ export const command = clientCommand({
 });
 
 async function statusTest(pattern: string): Promise<(text: string) => boolean> {
-  const { compilePattern } = await import('../../../shared/filter/pattern.ts');
+  const { compilePattern } = await import('../../lib/filter/pattern.ts');
   try {
     return compilePattern(pattern);
   } catch (error) {

@@ -3,7 +3,7 @@
 import type { ServiceAddress } from '../../../shared/model/catalog.ts';
 import { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { fromTree } from '../../../shared/model/read-tree.ts';
-import { pickSchemaFields } from '../../../shared/model/shape.ts';
+import { pickSchemaFields } from '../../../shared/model/schema.ts';
 import { readConfigPath } from '../../config/load.ts';
 import { SETTINGS } from '../../config/settings.ts';
 import { clientCommand } from '../client-command.ts';

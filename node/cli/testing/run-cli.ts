@@ -1,7 +1,7 @@
 /** Runs a command line in-process and captures its output. */
 
 import type { Clock } from '../../../shared/env.ts';
-import { stallTolerantEnv } from '../../../shared/testing/unhurried-env.ts';
+import { stallTolerantEnv } from '../../../shared/testing/stall-tolerant-env.ts';
 import type { CliIo } from '../command.ts';
 import { dispatch } from '../dispatch.ts';
 import { rootCommand } from '../root.ts';

@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import { joinHostPort } from '../../../shared/go-errors.ts';
 import { ipText, parseIp } from '../../../shared/ip.ts';
-import { SeededRandom } from '../../../shared/simulated-env.ts';
+import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
 import { KEY_ERROR, Keyring } from '../keyring.ts';
 import { decodeCompound, encodeCompound } from './compound.ts';
 import { compressMessage, decompressMessage } from './compression.ts';

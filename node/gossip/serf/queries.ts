@@ -1,8 +1,8 @@
 /** Serf queries: requests broadcast by gossip, with responses sent directly to the originator. */
 
 import { randomInt } from '../../../shared/env.ts';
-import { compilePattern, PatternError } from '../../../shared/filter/pattern.ts';
 import { ipText } from '../../../shared/ip.ts';
+import { compilePattern, PatternError } from '../../lib/filter/pattern.ts';
 import {
   conflictResponse,
   encodeSerfMessage,

@@ -1,7 +1,7 @@
 /** The serf layer on its own: intents, events, queries, merging. */
 
 import { describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../shared/simulated-env.ts';
+import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
 import { OWN_VERSIONS } from '../codec/messages.ts';
 import {
   decodeSerfMessage,

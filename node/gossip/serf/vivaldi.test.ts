@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { distanceSeconds } from '../../../shared/distance.ts';
 import type { Coordinate } from '../../../shared/model/coordinate.ts';
-import { SeededRandom } from '../../../shared/simulated-env.ts';
+import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
 import { CoordinateClient, isValidCoordinate, originCoordinate } from './vivaldi.ts';
 
 const at = (x: number, rest: Partial<Coordinate> = {}): Coordinate => ({

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../shared/simulated-env.ts';
+import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
 import { BroadcastQueue } from './broadcast-queue.ts';
 
 const bytes = (text: string) => new Uint8Array(Buffer.from(text));

@@ -6,7 +6,7 @@
  */
 
 import { parseIp } from '../../../shared/ip.ts';
-import { SeededRandom } from '../../../shared/simulated-env.ts';
+import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
 import type { PushNodeState, RemoteState } from '../codec/messages.ts';
 import { decodeMessage, OWN_VERSIONS, type SwimMessage } from '../codec/messages.ts';
 import type { SwimEffect, SwimInput } from '../swim/context.ts';

@@ -12,14 +12,14 @@ import { Connection } from '../../../shared/wire/connection.ts';
 import { MAX_BODY_BYTES } from '../../../shared/wire/frames.ts';
 import { HeaderLists, headText } from '../../../shared/wire/http.ts';
 import type { Stream, StreamListener } from '../../../shared/wire/stream.ts';
-import { CacheValidityView } from '../../rpc/standing.ts';
+import { CacheValidityView } from '../../rpc/cache-validity.ts';
 import { dropRest } from '../body.ts';
 import { type Listeners, openListeners } from '../listeners.ts';
 import { findHeader, type Incoming, type Outgoing, type PeerAddress } from '../message.ts';
 import { beginResponse, VALIDITY_HEADER, writeAll, writeResponse } from '../respond.ts';
-import { type CachedResponse, ResponseCache } from './kept-answers.ts';
 import { type FromHttpWorker, type HttpWorkerData, NEVER_MS, type ToHttpWorker } from './messages.ts';
 import { PortStream } from './port-stream.ts';
+import { type CachedResponse, ResponseCache } from './response-cache.ts';
 import { sharedBodies } from './shared-bodies.ts';
 import { sharedCounts } from './shared-counts.ts';
 

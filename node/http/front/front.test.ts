@@ -3,12 +3,12 @@ import { createConnection } from 'node:net';
 import { connect as connectSecurely } from 'node:tls';
 import { afterEach, describe, expect, test } from 'vitest';
 import { badRequest } from '../../../shared/errors.ts';
-import { Metrics } from '../../../shared/metrics.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
+import { Metrics } from '../../lib/metrics.ts';
 import type { ReadOptions } from '../../rpc/backend.ts';
-import { CacheValidity } from '../../rpc/standing.ts';
+import { CacheValidity } from '../../rpc/cache-validity.ts';
 import { testCa } from '../../tls/testing/certificates.ts';
-import { send, startTestServer, type TestServer } from '../testing.ts';
+import { send, startTestServer, type TestServer } from '../testing/test-server.ts';
 import { COUNTS_BYTES, forgetCounts, sharedCounts } from './shared-counts.ts';
 
 const started: TestServer[] = [];

@@ -5,7 +5,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { Connection } from '../../../shared/wire/connection.ts';
 import { HeaderLists } from '../../../shared/wire/http.ts';
-import type { CacheValidity } from '../../rpc/standing.ts';
+import type { CacheValidity } from '../../rpc/cache-validity.ts';
 import { startThread, superviseWorkers, type WorkerLifecycleMessage } from '../../threads.ts';
 import { type Listeners, type ListenersOptions, openListeners } from '../listeners.ts';
 import { readRequest, WireResponse } from '../message.ts';

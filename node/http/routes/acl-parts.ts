@@ -1,7 +1,7 @@
 /** Helpers shared by the ACL routes. */
 
 import { badRequest, ConsulError, notFound } from '../../../shared/errors.ts';
-import type { Schema } from '../../../shared/model/shape.ts';
+import type { Schema } from '../../../shared/model/schema.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';
 import { PLAIN_READ, serveValue } from '../read.ts';
 import { errorReply, jsonReply, type Reply } from '../reply.ts';

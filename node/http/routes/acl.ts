@@ -1,7 +1,6 @@
 /** `/v1/acl/*` routes for tokens, policies and roles. All return 401 while ACLs are disabled. */
 
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
-import { emptyJson } from '../../../shared/go-json.ts';
 import { catchMaybe } from '../../../shared/maybe-promise.ts';
 import {
   AclPolicyRequest,
@@ -14,6 +13,7 @@ import { ACL_OPERATIONS } from '../../../shared/model/api/acl-operations.ts';
 import { FINGERPRINT_HEADER } from '../../../shared/permission-epoch.ts';
 import type { Caller } from '../../acl/caller.ts';
 import { syntheticPolicies } from '../../acl/identities.ts';
+import { emptyJson } from '../../lib/go-json.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';
 import {
   aclBootstrap,
@@ -46,9 +46,9 @@ import {
 } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import type { Handlers } from '../router.ts';
+import { aclAuthorizeHandlers } from './acl-authorize.ts';
 import { aclLoginHandlers, type LoginOperation } from './acl-logins.ts';
 import { aclDisabled, bodyOf, requiringAcls, sameId, serveOne } from './acl-parts.ts';
-import { aclAuthorizeHandlers } from './acl-questions.ts';
 import { aclTemplateHandlers, asPolicy } from './acl-templates.ts';
 import { decodeBytes, forAll, requiredPathParameter, withoutNamespaces, write } from './parts.ts';
 

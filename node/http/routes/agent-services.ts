@@ -3,13 +3,13 @@
 import { hash } from 'node:crypto';
 import { until } from '../../../shared/env.ts';
 import { badRequest, notFound } from '../../../shared/errors.ts';
-import { compileFilter } from '../../../shared/filter/apply.ts';
 import { requireAddressable } from '../../../shared/id-paths.ts';
 import { renderJson } from '../../../shared/json.ts';
 import { Service } from '../../../shared/model/catalog.ts';
 import { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { isNomadId, unknownNomadId } from '../../../shared/nomad.ts';
 import { AclFilter } from '../../acl/caller.ts';
+import { compileFilter } from '../../lib/filter/apply.ts';
 import { visibleDefinition } from '../../rpc/visible.ts';
 import { agentService, sortedByKey } from '../agent-json.ts';
 import { agentCaller, filterByAcl, permit, permitWrite } from '../authorize.ts';

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { refused } from '../../../shared/errors.ts';
 import { checksOf, type ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
-import { localCheck, localService, send, startTestServer, type TestServer } from '../testing.ts';
+import { localCheck, localService, send, startTestServer, type TestServer } from '../testing/test-server.ts';
 
 let server: TestServer;
 

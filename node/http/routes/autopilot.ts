@@ -2,7 +2,6 @@
 
 import { formatDurationMs, formatDurationNs } from '../../../shared/durations.ts';
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
-import { asUint64 } from '../../../shared/go-json.ts';
 import {
   type AutopilotConfig,
   AutopilotServer,
@@ -11,7 +10,8 @@ import {
   type ServerHealthReport,
 } from '../../../shared/model/autopilot.ts';
 import type { Node } from '../../../shared/model/catalog.ts';
-import { pickSchemaFields, type Uint64 } from '../../../shared/model/shape.ts';
+import { pickSchemaFields, type Uint64 } from '../../../shared/model/schema.ts';
+import { asUint64 } from '../../lib/go-json.ts';
 import {
   catalogListNodes,
   NO_MODIFIERS,

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { send, startTestServer, type TestServer } from '../testing.ts';
+import { send, startTestServer, type TestServer } from '../testing/test-server.ts';
 
 let server: TestServer;
 let meshless: TestServer;

@@ -5,7 +5,7 @@
 
 import { badRequest, refused } from '../../../shared/errors.ts';
 import { AuthorizeRequest, CaConfigurationUpdate } from '../../../shared/model/connect.ts';
-import { parseBool } from '../../../shared/parse-bool.ts';
+import { parseBool } from '../../lib/parse-bool.ts';
 import { leafQuery, readRoots } from '../../rpc/connect-certificates.ts';
 import {
   connectCaConfiguration,

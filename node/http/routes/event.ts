@@ -3,7 +3,7 @@
 import { until } from '../../../shared/env.ts';
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
 import type { UserEvent } from '../../../shared/model/user-event.ts';
-import { aclNotFound } from '../../acl/callers.ts';
+import { aclNotFound } from '../../acl/caller-resolver.ts';
 import { filterByAcl } from '../authorize.ts';
 import { durationOr } from '../read-options.ts';
 import { errorReply, jsonReply, type Reply } from '../reply.ts';

@@ -2,13 +2,13 @@
 
 import { randomUuid } from '../../../shared/env.ts';
 import { badRequest, notFound, refused } from '../../../shared/errors.ts';
-import { applyFilter } from '../../../shared/filter/apply.ts';
 import {
   INTENTIONS_KIND,
   Intention,
   IntentionDefinition,
   type IntentionSource,
 } from '../../../shared/model/intention.ts';
+import { applyFilter } from '../../lib/filter/apply.ts';
 import { configEntryList } from '../../rpc/endpoints.ts';
 import {
   authorizeConnection,

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { ConsulError, noClusterLeader } from '../../../shared/errors.ts';
-import { send, startTestServer, type TestServer } from '../testing.ts';
+import { send, startTestServer, type TestServer } from '../testing/test-server.ts';
 
 let server: TestServer;
 

@@ -2,8 +2,8 @@
 
 import { badRequest } from '../../../shared/errors.ts';
 import { KeyringEntry, KeyringRequest } from '../../../shared/model/agent.ts';
-import { pickSchemaFields } from '../../../shared/model/shape.ts';
-import { parseBool } from '../../../shared/parse-bool.ts';
+import { pickSchemaFields } from '../../../shared/model/schema.ts';
+import { parseBool } from '../../lib/parse-bool.ts';
 import type { KeyringArgs, KeyringResult } from '../../rpc/endpoints.ts';
 import { sortedByKey } from '../agent-json.ts';
 import { EMPTY_OK, jsonReply, type Reply } from '../reply.ts';

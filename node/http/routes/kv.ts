@@ -2,7 +2,7 @@
 
 import { badRequest } from '../../../shared/errors.ts';
 import type { KvEntry } from '../../../shared/model/kv.ts';
-import type { Uint64 } from '../../../shared/model/shape.ts';
+import type { Uint64 } from '../../../shared/model/schema.ts';
 import type { JsonReply } from '../../rpc/backend.ts';
 import { type KvApplyArgs, type KvVerb, kvApply, kvGet, kvList, kvListKeys } from '../../rpc/endpoints.ts';
 import { KV_READ, serveRead, serveValue } from '../read.ts';

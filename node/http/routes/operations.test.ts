@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { refused } from '../../../shared/errors.ts';
 import { DEFAULT_AUTOPILOT } from '../../../shared/model/autopilot.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
-import { send, startTestServer, type TestServer } from '../testing.ts';
+import { send, startTestServer, type TestServer } from '../testing/test-server.ts';
 
 let server: TestServer;
 beforeEach(async () => {

@@ -1,10 +1,10 @@
 /** Request parsing shared by the routes: path parameters, JSON bodies and flags. */
 
 import { badRequest, ConsulError, refused } from '../../../shared/errors.ts';
-import { asUint64, GoJsonError } from '../../../shared/go-json.ts';
-import type { Schema, Uint64 } from '../../../shared/model/shape.ts';
-import { parseBool } from '../../../shared/parse-bool.ts';
+import type { Schema, Uint64 } from '../../../shared/model/schema.ts';
 import { REQUEST_ID_HEADER } from '../../../shared/request-id.ts';
+import { asUint64, GoJsonError } from '../../lib/go-json.ts';
+import { parseBool } from '../../lib/parse-bool.ts';
 import type { CallOptions } from '../../rpc/backend.ts';
 import type { WriteEndpoint } from '../../rpc/endpoint.ts';
 import type { AgentApi } from '../agent-api.ts';

@@ -2,12 +2,12 @@
 
 import { isIP } from 'node:net';
 import { ConsulError, refused } from '../../../shared/errors.ts';
-import { emptyJson } from '../../../shared/go-json.ts';
 import { plainAddress } from '../../../shared/ip.ts';
 import { isEmptyJson, renderJson } from '../../../shared/json.ts';
-import { entryAsStored } from '../../../shared/model/as-stored.ts';
 import { PreparedQueryDefinition } from '../../../shared/model/prepared-query.ts';
-import { parseBool } from '../../../shared/parse-bool.ts';
+import { entryAsStored } from '../../lib/as-stored.ts';
+import { emptyJson } from '../../lib/go-json.ts';
+import { parseBool } from '../../lib/parse-bool.ts';
 import type { JsonReply, ReadMeta } from '../../rpc/backend.ts';
 import {
   preparedQueryApply,

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { noPathToDatacenter } from '../../../shared/errors.ts';
 import type { ReadOptions } from '../../rpc/backend.ts';
-import { DEFAULT_HTTP_CONFIG, send, startTestServer, type TestServer } from '../testing.ts';
+import { DEFAULT_HTTP_CONFIG, send, startTestServer, type TestServer } from '../testing/test-server.ts';
 
 let server: TestServer;
 

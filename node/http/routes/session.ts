@@ -1,8 +1,8 @@
 /** `/v1/session/*`. */
 
 import { notFound } from '../../../shared/errors.ts';
-import { emptyJson } from '../../../shared/go-json.ts';
 import { SessionRequest } from '../../../shared/model/session.ts';
+import { emptyJson } from '../../lib/go-json.ts';
 import {
   sessionCreate,
   sessionDestroy,

@@ -1,11 +1,11 @@
 /** `/v1/txn`. */
 
 import { ConsulError, permissionDenied } from '../../../shared/errors.ts';
-import { listOf } from '../../../shared/model/shape.ts';
+import { listOf } from '../../../shared/model/schema.ts';
 import { isTxnWrite, type TxnOp, TxnOperation, type TxnOutcome } from '../../../shared/model/txn.ts';
 import type { ReadMeta } from '../../rpc/backend.ts';
+import { renderedBody } from '../../rpc/chunked-body.ts';
 import { txnApply, txnRead } from '../../rpc/endpoints.ts';
-import { renderedBody } from '../../rpc/long-text.ts';
 import { readOptions } from '../read-options.ts';
 import { embeddedMeta, jsonReply, metaHeaders, type Reply, rawJsonReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';

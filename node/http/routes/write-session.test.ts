@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { OPERATIONS } from '../../../shared/model/api/operations.ts';
 import { formatRequestId, parseRequestId, takesRequestId } from '../../../shared/request-id.ts';
-import { send, startTestServer, type TestServer } from '../testing.ts';
+import { send, startTestServer, type TestServer } from '../testing/test-server.ts';
 
 let server: TestServer;
 

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { refused } from '../../../shared/errors.ts';
-import { DEFAULT_HTTP_CONFIG, send, startTestServer, type TestServer } from '../testing.ts';
+import { DEFAULT_HTTP_CONFIG, send, startTestServer, type TestServer } from '../testing/test-server.ts';
 
 let server: TestServer;
 

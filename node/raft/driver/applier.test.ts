@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { Steps } from '../../../shared/steps.ts';
+import type { Steps } from '../../lib/steps.ts';
 import type { RaftCore } from '../core/core.ts';
 import { asIndex, asTerm } from '../core/entry.ts';
 import { RaftLog } from '../core/log.ts';

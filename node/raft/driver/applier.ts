@@ -1,7 +1,7 @@
 /** Applies committed entries to the state machine in order, in time slices, and resolves their proposals. */
 
 import type { Clock } from '../../../shared/env.ts';
-import { isSteps, type Steps } from '../../../shared/steps.ts';
+import { isSteps, type Steps } from '../../lib/steps.ts';
 import { applicableEntries, type RaftCore } from '../core/core.ts';
 import type { LogEntry } from '../core/entry.ts';
 import { asIndex } from '../core/entry.ts';

@@ -18,8 +18,8 @@ import type {
   Term,
 } from '../types.ts';
 import { Applier } from './applier.ts';
-import { validateMessage } from './credible.ts';
 import { leadershipLost, notLeader, shuttingDown, tooLarge } from './errors.ts';
+import { FlushScheduler } from './flush-scheduler.ts';
 import { logFollower, logInitialConfiguration, logNotice } from './log-lines.ts';
 import { LogWriter } from './log-writer.ts';
 import { type OpenedStorage, openStorage } from './open.ts';
@@ -32,9 +32,9 @@ import {
 } from './options.ts';
 import { Peers } from './peers.ts';
 import { Requests } from './requests.ts';
-import { SnapshotCoordinator } from './snapshot-work.ts';
+import { SnapshotCoordinator } from './snapshot-coordinator.ts';
 import { NOT_STARTED, raftStatus } from './status.ts';
-import { FlushScheduler } from './turns.ts';
+import { validateMessage } from './validate-message.ts';
 
 /** Minimum stall before storage counts as stuck. Healthy disks occasionally come close to it. */
 const MIN_STUCK_MS = 1000;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type SimulatedEnv, simulatedEnv } from '../../../shared/simulated-env.ts';
+import { type SimulatedEnv, simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { asIndex, asNodeId, asTerm, type SnapshotMeta } from '../core/entry.ts';
 import { createSnapshotStore, type StoredSnapshot } from '../snapshots/snapshot-store.ts';
 import type { SnapshotChunk, SnapshotChunkReply } from '../transport/codec.ts';

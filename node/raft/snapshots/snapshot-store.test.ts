@@ -4,12 +4,12 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { simulatedEnv } from '../../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { asIndex, asNodeId, asTerm, type SnapshotMeta } from '../core/entry.ts';
+import { SimulatedDisk } from '../testing/simulated-disk.ts';
 import type { Disk } from '../wal/disk.ts';
 import { createMemoryDisk } from '../wal/memory-disk.ts';
 import { createNodeDisk } from '../wal/node-disk.ts';
-import { SimulatedDisk } from '../wal/simulated-disk.ts';
 import {
   createSnapshotStore,
   SnapshotDamagedError,

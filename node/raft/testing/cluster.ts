@@ -2,15 +2,15 @@
 
 import type { Env } from '../../../shared/env.ts';
 import { createLogger, type LogRecord, silentLogger } from '../../../shared/log.ts';
-import { SeededRandom, SimulatedClock } from '../../../shared/simulated-env.ts';
+import { SeededRandom, SimulatedClock } from '../../../shared/testing/simulated-env.ts';
 import type { RaftCore } from '../core/core.ts';
 import { asNodeId } from '../core/entry.ts';
 import type { CoreTiming } from '../core/options.ts';
 import type { RaftNodeOptions } from '../driver/options.ts';
 import { RaftDriver } from '../driver/raft-driver.ts';
 import type { LogIndex, RaftEvent, RaftNode, RaftPeer } from '../types.ts';
-import { SimulatedDisk } from '../wal/simulated-disk.ts';
 import { type Applied, createRecorder, type Recorder } from './recorder.ts';
+import { SimulatedDisk } from './simulated-disk.ts';
 import { SimulatedNetwork } from './simulated-network.ts';
 
 export interface ClusterOptions {

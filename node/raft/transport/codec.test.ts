@@ -2,7 +2,7 @@
 
 import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../shared/simulated-env.ts';
+import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
 import { FormatError } from '../bytes.ts';
 import { encodePeers } from '../core/configuration.ts';
 import { asIndex, asNodeId, asTerm, NO_BYTES } from '../core/entry.ts';

@@ -1,12 +1,12 @@
 /** Crash recovery and corruption reporting of the WAL. */
 
 import { describe, expect, it } from 'vitest';
-import { simulatedEnv } from '../../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { encodePeers } from '../core/configuration.ts';
 import { asIndex, asNodeId, asTerm, type LogEntry } from '../core/entry.ts';
+import { SimulatedDisk } from '../testing/simulated-disk.ts';
 import { encodeFrame, SEGMENT_HEADER_BYTES, type WalItem } from './record.ts';
 import { LogGapError, restoreState } from './restore.ts';
-import { SimulatedDisk } from './simulated-disk.ts';
 import { LogDamagedError, Wal } from './wal.ts';
 
 const FIRST = 'raft/log-0000000000000001.wal';

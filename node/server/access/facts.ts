@@ -1,7 +1,7 @@
 /** The state lookups that determine which permissions a request requires. */
 
 import type { PreparedQuery } from '../../../shared/model/prepared-query.ts';
-import type { PermissionContext } from '../../rpc/needs.ts';
+import type { PermissionContext } from '../../rpc/required-permissions.ts';
 import { compoundKey, nameKey } from '../../state/byte-text.ts';
 import { changesNode } from '../../state/catalog-writes.ts';
 import { Refusal } from '../../state/change.ts';

@@ -1,9 +1,9 @@
 /** Authorizes every request that this server handles, using the permissions table. */
 
 import { authorizationError, type Caller, type RequiredPermission } from '../../acl/caller.ts';
-import { type CallerResolver, createCallerResolver } from '../../acl/callers.ts';
+import { type CallerResolver, createCallerResolver } from '../../acl/caller-resolver.ts';
 import { type AclView, aclViewOf, actingToken, admit, isOpen } from '../../rpc/access.ts';
-import type { PermissionContext } from '../../rpc/needs.ts';
+import type { PermissionContext } from '../../rpc/required-permissions.ts';
 import type { Store } from '../../state/store.ts';
 import type { Tables } from '../../state/tables.ts';
 import { factsOf } from './facts.ts';

@@ -3,11 +3,10 @@
  */
 
 import { describe, expect, test } from 'vitest';
-import { emptyJson } from '../../../shared/go-json.ts';
 import { renderJson } from '../../../shared/json.ts';
 import { AclTokenRequest } from '../../../shared/model/acl.ts';
 import { TxnOp } from '../../../shared/model/txn.ts';
-import { expectSync } from '../../../shared/testing/here.ts';
+import { expectSync } from '../../../shared/testing/expect-sync.ts';
 import { samplesOf } from '../../../shared/testing/samples.ts';
 import { createAuthorizer } from '../../acl/authorizer.ts';
 import {
@@ -17,14 +16,15 @@ import {
   type RequiredPermission,
 } from '../../acl/caller.ts';
 import { isSingle, type Level, type Resource, type Rule } from '../../acl/rules.ts';
+import { emptyJson } from '../../lib/go-json.ts';
 import { aclViewOf, admit, isOpen } from '../../rpc/access.ts';
 import { type AnyEndpoint, isEndpoint } from '../../rpc/endpoint.ts';
 import * as declared from '../../rpc/endpoints.ts';
 import { PERMISSIONS } from '../../rpc/permissions.ts';
-import { Harness, readHandler } from '../endpoints/harness.ts';
 import { leaderRecorded } from '../endpoints/history.ts';
-import { check, kvWrite, preparedQuery, registration, service, sessionArgs } from '../endpoints/samples.ts';
 import { localReads } from '../local-endpoints.ts';
+import { Harness, readHandler } from '../testing/harness.ts';
+import { check, kvWrite, preparedQuery, registration, service, sessionArgs } from '../testing/samples.ts';
 import { factsOf } from './facts.ts';
 
 /** A marker present in all stored data and in no request. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { newToken } from '../../acl/new-token.ts';
-import { Harness } from '../endpoints/harness.ts';
+import { Harness } from '../testing/harness.ts';
 import { bootstrapped } from '../writes/acl-commands.ts';
 import { unknownToken } from './stored-tokens.ts';
 

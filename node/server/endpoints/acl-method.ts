@@ -4,7 +4,7 @@
 
 import { notFound, permissionDenied, refused } from '../../../shared/errors.ts';
 import type { BindingRule, BindingRuleRequest } from '../../../shared/model/acl.ts';
-import { aclNotFound } from '../../acl/callers.ts';
+import { aclNotFound } from '../../acl/caller-resolver.ts';
 import { upgradeRequired } from '../../rpc/call-level.ts';
 import {
   aclAuthMethodDelete,
@@ -17,9 +17,9 @@ import {
   aclLogout,
 } from '../../rpc/endpoints.ts';
 import { bindingRule, rulesOfMethod, tokenBySecret } from '../../state/acl.ts';
-import { resultFrom } from '../../state/answer.ts';
 import { nameKey } from '../../state/byte-text.ts';
 import { clusterLevel } from '../../state/cluster-level.ts';
+import { resultFrom } from '../../state/query-result.ts';
 import type { Tables } from '../../state/tables.ts';
 import { topic } from '../../state/topics.ts';
 import type { HandlerContext } from '../handlers.ts';

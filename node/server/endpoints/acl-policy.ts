@@ -16,7 +16,7 @@ import {
   aclRoleSet,
 } from '../../rpc/acl-endpoints.ts';
 import { type NamedKind, POLICIES, ROLES, withId, withName, withResolvedLinks } from '../../state/acl.ts';
-import { resultFrom } from '../../state/answer.ts';
+import { resultFrom } from '../../state/query-result.ts';
 import type { Tables } from '../../state/tables.ts';
 import { topic } from '../../state/topics.ts';
 import type { HandlerContext } from '../handlers.ts';

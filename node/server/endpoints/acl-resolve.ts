@@ -1,7 +1,7 @@
 /** `ACL.TokenResolve`, which other agents call to resolve a token secret to its policies. */
 
 import { aclTokenResolve } from '../../rpc/endpoints.ts';
-import { resultFrom } from '../../state/answer.ts';
+import { resultFrom } from '../../state/query-result.ts';
 import { topic } from '../../state/topics.ts';
 import { storedToken } from '../access/stored-tokens.ts';
 import { readFromTables } from './define.ts';

@@ -23,7 +23,7 @@ import {
   type Unindexed,
   withResolvedLinks,
 } from '../../state/acl.ts';
-import { type QueryResult, resultFrom } from '../../state/answer.ts';
+import { type QueryResult, resultFrom } from '../../state/query-result.ts';
 import type { Tables } from '../../state/tables.ts';
 import { topic } from '../../state/topics.ts';
 import type { HandlerContext } from '../handlers.ts';

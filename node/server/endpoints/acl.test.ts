@@ -1,5 +1,4 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { emptyJson } from '../../../shared/go-json.ts';
 import {
   AclPolicyRequest,
   AclRoleRequest,
@@ -8,6 +7,7 @@ import {
   MANAGEMENT_POLICY,
 } from '../../../shared/model/acl.ts';
 import { BUILT_IN_POLICIES } from '../../acl/built-in.ts';
+import { emptyJson } from '../../lib/go-json.ts';
 import {
   aclPolicyDelete,
   aclPolicyList,
@@ -24,8 +24,8 @@ import {
   aclTokenSelf,
   aclTokenSet,
 } from '../../rpc/endpoints.ts';
+import { Harness } from '../testing/harness.ts';
 import { setObjects } from '../writes/acl-commands.ts';
-import { Harness } from './harness.ts';
 
 const UNKNOWN = '3f6c9a2e-0000-4000-8000-777777777777';
 const ALL_TOKENS = { policy: '', role: '', serviceName: '', authMethod: '' };

@@ -5,7 +5,7 @@ import {
   type AutopilotSettings,
   DEFAULT_AUTOPILOT,
 } from '../../../shared/model/autopilot.ts';
-import type { Uint64 } from '../../../shared/model/shape.ts';
+import type { Uint64 } from '../../../shared/model/schema.ts';
 import { operatorAutopilotGet, operatorAutopilotSet } from '../../rpc/endpoints.ts';
 import { autopilotConfig, setAutopilotConfig } from '../../state/autopilot.ts';
 import { logCommand } from '../writes/commands.ts';

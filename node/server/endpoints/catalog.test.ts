@@ -17,9 +17,9 @@ import {
   internalNodeInfo,
   NO_MODIFIERS,
 } from '../../rpc/endpoints.ts';
+import { Harness, streamOf } from '../testing/harness.ts';
+import { check, deregistration, healthArgs, registration, service, serviceArgs } from '../testing/samples.ts';
 import { checkTypeOf } from './check-type.ts';
-import { Harness, streamOf } from './harness.ts';
-import { check, deregistration, healthArgs, registration, service, serviceArgs } from './samples.ts';
 
 let harness: Harness;
 beforeEach(() => {

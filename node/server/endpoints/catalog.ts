@@ -1,7 +1,6 @@
 /** `Catalog.*`: nodes, services and their registration. */
 
 import { refused } from '../../../shared/errors.ts';
-import { applyFilter, compileFilter } from '../../../shared/filter/apply.ts';
 import {
   type DeregisterRequest,
   Node,
@@ -10,7 +9,8 @@ import {
   ServiceNode,
 } from '../../../shared/model/catalog.ts';
 import { portsProblem } from '../../../shared/service-ports.ts';
-import type { Steps } from '../../../shared/steps.ts';
+import { applyFilter, compileFilter } from '../../lib/filter/apply.ts';
+import type { Steps } from '../../lib/steps.ts';
 import {
   catalogDeregister,
   catalogListNodes,

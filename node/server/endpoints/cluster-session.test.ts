@@ -12,8 +12,7 @@ import {
   sessionNodeSessions,
 } from '../../rpc/endpoints.ts';
 import { Store } from '../../state/store.ts';
-import { createStateMachine } from '../writes/fsm.ts';
-import { Harness, streamOf } from './harness.ts';
+import { Harness, streamOf } from '../testing/harness.ts';
 import {
   check,
   deregistration,
@@ -22,7 +21,8 @@ import {
   registration,
   service,
   sessionArgs,
-} from './samples.ts';
+} from '../testing/samples.ts';
+import { createStateMachine } from '../writes/fsm.ts';
 
 let harness: Harness;
 let generation: number;

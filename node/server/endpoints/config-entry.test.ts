@@ -10,8 +10,8 @@ import {
   healthServiceNodes,
   internalGatewayServiceSummary,
 } from '../../rpc/endpoints.ts';
-import { Harness, streamOf } from './harness.ts';
-import { healthArgs, registration, service } from './samples.ts';
+import { Harness, streamOf } from '../testing/harness.ts';
+import { healthArgs, registration, service } from '../testing/samples.ts';
 
 let harness: Harness;
 beforeEach(() => {

@@ -1,14 +1,14 @@
 /** `ConfigEntry.*` and the gateway service queries. */
 
 import { refused } from '../../../shared/errors.ts';
-import { compileFilter } from '../../../shared/filter/apply.ts';
 import {
   type ConfigEntryDefinition,
   type ConfigEntryKind,
   configEntrySchema,
   isConfigEntryKind,
 } from '../../../shared/model/config-entry.ts';
-import type { Uint64 } from '../../../shared/model/shape.ts';
+import type { Uint64 } from '../../../shared/model/schema.ts';
+import { compileFilter } from '../../lib/filter/apply.ts';
 import {
   type ConfigEntryApplyArgs,
   catalogGatewayServices,

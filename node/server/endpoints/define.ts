@@ -1,12 +1,12 @@
 /** Builders for read and write handlers. */
 
-import { filterInSteps } from '../../../shared/filter/apply.ts';
-import type { Schema } from '../../../shared/model/shape.ts';
-import { isSteps, type Steps } from '../../../shared/steps.ts';
+import type { Schema } from '../../../shared/model/schema.ts';
+import { filterInSteps } from '../../lib/filter/apply.ts';
+import { isSteps, type Steps } from '../../lib/steps.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../../rpc/endpoint.ts';
 import type { ListModifiers } from '../../rpc/endpoints.ts';
-import type { QueryResult } from '../../state/answer.ts';
 import { sortedByDistance } from '../../state/coordinates.ts';
+import type { QueryResult } from '../../state/query-result.ts';
 import type { Tables } from '../../state/tables.ts';
 import { topic } from '../../state/topics.ts';
 import type { ReadHandler, WriteHandler } from '../handlers.ts';

@@ -9,8 +9,8 @@ import {
   internalServiceSummary,
   operatorUsage,
 } from '../../rpc/endpoints.ts';
-import { Harness } from './harness.ts';
-import { check, deregistration, registration, service } from './samples.ts';
+import { Harness } from '../testing/harness.ts';
+import { check, deregistration, registration, service } from '../testing/samples.ts';
 
 let harness: Harness;
 beforeEach(() => {

@@ -1,11 +1,11 @@
 /** `Internal.*` and look-ups by address: reads of the catalog as a whole. */
 
-import { filterInSteps } from '../../../shared/filter/apply.ts';
-import type { Sliceable } from '../../../shared/lazy-list.ts';
 import { HealthEntry, type Service } from '../../../shared/model/catalog.ts';
-import type { Schema } from '../../../shared/model/shape.ts';
+import type { Schema } from '../../../shared/model/schema.ts';
 import { NodeInfo } from '../../../shared/model/ui.ts';
-import { mapInChunks, type Steps } from '../../../shared/steps.ts';
+import { filterInSteps } from '../../lib/filter/apply.ts';
+import type { Sliceable } from '../../lib/lazy-list.ts';
+import { mapInChunks, type Steps } from '../../lib/steps.ts';
 import {
   catalogServiceAtAddress,
   internalNodeDump,
@@ -14,8 +14,8 @@ import {
   internalServiceSummary,
   operatorUsage,
 } from '../../rpc/endpoints.ts';
-import type { QueryResult } from '../../state/answer.ts';
 import { nodeDump, nodeInfo, serviceAtAddress, serviceDump } from '../../state/dump-queries.ts';
+import type { QueryResult } from '../../state/query-result.ts';
 import { summarizeServices } from '../../state/service-summaries.ts';
 import type { Tables } from '../../state/tables.ts';
 import { aggregated, readFromTables } from './define.ts';

@@ -15,8 +15,7 @@ import {
   healthServiceNodes,
 } from '../../rpc/endpoints.ts';
 import { Store } from '../../state/store.ts';
-import { createStateMachine } from '../writes/fsm.ts';
-import { Harness, streamOf } from './harness.ts';
+import { Harness, streamOf } from '../testing/harness.ts';
 import {
   check,
   deregistration,
@@ -26,7 +25,8 @@ import {
   registration,
   service,
   serviceArgs,
-} from './samples.ts';
+} from '../testing/samples.ts';
+import { createStateMachine } from '../writes/fsm.ts';
 
 let harness: Harness;
 

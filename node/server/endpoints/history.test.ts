@@ -1,12 +1,12 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { randomInt } from '../../../shared/env.ts';
-import { emptyJson } from '../../../shared/go-json.ts';
 import { AclTokenRequest } from '../../../shared/model/acl.ts';
 import { HISTORY_KINDS, type HistoryEntry, type HistoryQuery } from '../../../shared/model/history.ts';
-import { runToCompletion } from '../../../shared/steps.ts';
-import { expectSync } from '../../../shared/testing/here.ts';
+import { expectSync } from '../../../shared/testing/expect-sync.ts';
 import { createAuthorizer } from '../../acl/authorizer.ts';
 import { parseRules } from '../../acl/rules.ts';
+import { emptyJson } from '../../lib/go-json.ts';
+import { runToCompletion } from '../../lib/steps.ts';
 import { aclViewOf } from '../../rpc/access.ts';
 import {
   aclTokenSet,
@@ -19,9 +19,9 @@ import {
   sessionDestroy,
 } from '../../rpc/endpoints.ts';
 import { recentChanges } from '../../state/history-queries.ts';
-import { Harness, readHandler, streamOf } from './harness.ts';
+import { Harness, readHandler, streamOf } from '../testing/harness.ts';
+import { check, deregistration, kvWrite, registration, service, sessionArgs } from '../testing/samples.ts';
 import { leaderRecorded } from './history.ts';
-import { check, deregistration, kvWrite, registration, service, sessionArgs } from './samples.ts';
 
 const LIMIT_BYTES = 256 * 1024;
 const ANYTHING: HistoryQuery = {

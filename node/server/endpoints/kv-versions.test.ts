@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
 import { randomInt } from '../../../shared/env.ts';
-import { SeededRandom } from '../../../shared/simulated-env.ts';
+import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
 import * as rpc from '../../rpc/endpoints.ts';
 import { stateBytes } from '../../state/tables.ts';
-import { Harness, streamOf } from './harness.ts';
-import { kvWrite, registration, sessionArgs } from './samples.ts';
+import { Harness, streamOf } from '../testing/harness.ts';
+import { kvWrite, registration, sessionArgs } from '../testing/samples.ts';
 
 function versioned(maxBytes: number | null = null) {
   const harness = new Harness().raiseLevel();

@@ -7,7 +7,7 @@ import {
   MAX_BUDGET_BYTES,
   MIN_BUDGET_BYTES,
 } from '../../../shared/model/kv-versions.ts';
-import type { Steps } from '../../../shared/steps.ts';
+import type { Steps } from '../../lib/steps.ts';
 import {
   kvDeletedKeys,
   kvRollback,
@@ -17,7 +17,6 @@ import {
   kvVersionsGet,
   kvVersionsPurge,
 } from '../../rpc/endpoints.ts';
-import { type QueryResult, resultFrom } from '../../state/answer.ts';
 import { byteText, fromByteText, keysFrom } from '../../state/byte-text.ts';
 import { BULK_THRESHOLD } from '../../state/change.ts';
 import { setKey } from '../../state/kv.ts';
@@ -30,6 +29,7 @@ import {
 } from '../../state/kv-versions.ts';
 import type { KeyRange } from '../../state/ordered-map.ts';
 import { packedToBase64 } from '../../state/packed-bytes.ts';
+import { type QueryResult, resultFrom } from '../../state/query-result.ts';
 import { kvVersionsSize } from '../../state/record-size.ts';
 import { tableIndex } from '../../state/table-indexes.ts';
 import type { Tables } from '../../state/tables.ts';

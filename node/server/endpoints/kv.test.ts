@@ -10,8 +10,8 @@ import {
   sessionDestroy,
 } from '../../rpc/endpoints.ts';
 import { tombstonesReaped } from '../leader/tombstone-reaper.ts';
-import { Harness } from './harness.ts';
-import { kvWrite, registration, sessionArgs } from './samples.ts';
+import { Harness } from '../testing/harness.ts';
+import { kvWrite, registration, sessionArgs } from '../testing/samples.ts';
 
 let harness: Harness;
 beforeEach(() => {

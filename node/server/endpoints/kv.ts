@@ -1,7 +1,7 @@
 /** `KVS.*`: the KV store. */
 
 import { refused } from '../../../shared/errors.ts';
-import type { Steps } from '../../../shared/steps.ts';
+import type { Steps } from '../../lib/steps.ts';
 import { internalLocks, type KvApplyArgs, kvApply, kvGet, kvList, kvListKeys } from '../../rpc/endpoints.ts';
 import { type Change, prefixed } from '../../state/change.ts';
 import {

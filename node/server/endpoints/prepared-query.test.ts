@@ -12,8 +12,8 @@ import {
   sessionCreate,
   sessionDestroy,
 } from '../../rpc/endpoints.ts';
-import { Harness, streamOf } from './harness.ts';
-import { check, preparedQuery, registration, service, sessionArgs } from './samples.ts';
+import { Harness, streamOf } from '../testing/harness.ts';
+import { check, preparedQuery, registration, service, sessionArgs } from '../testing/samples.ts';
 
 let harness: Harness;
 beforeEach(() => {

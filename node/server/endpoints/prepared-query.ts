@@ -13,7 +13,6 @@ import {
   preparedQueryList,
   type QueryApplyArgs,
 } from '../../rpc/endpoints.ts';
-import { resultFrom } from '../../state/answer.ts';
 import { prefixed, Refusal } from '../../state/change.ts';
 import {
   allQueries,
@@ -24,6 +23,7 @@ import {
   setQuery,
 } from '../../state/prepared-queries.ts';
 import { queryMatches } from '../../state/query-matches.ts';
+import { resultFrom } from '../../state/query-result.ts';
 import type { Tables } from '../../state/tables.ts';
 import { topic } from '../../state/topics.ts';
 import type { HandlerContext } from '../handlers.ts';

@@ -12,8 +12,8 @@ import {
   sessionList,
   sessionNodeSessions,
 } from '../../rpc/endpoints.ts';
-import { Harness } from './harness.ts';
-import { check, deregistration, kvWrite, registration, service, sessionArgs } from './samples.ts';
+import { Harness } from '../testing/harness.ts';
+import { check, deregistration, kvWrite, registration, service, sessionArgs } from '../testing/samples.ts';
 
 let harness: Harness;
 beforeEach(() => {

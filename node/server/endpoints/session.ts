@@ -7,7 +7,7 @@ import {
   parseDurationNs,
 } from '../../../shared/durations.ts';
 import { refused } from '../../../shared/errors.ts';
-import type { Steps } from '../../../shared/steps.ts';
+import type { Steps } from '../../lib/steps.ts';
 import type { SessionCreateArgs } from '../../rpc/endpoints.ts';
 import {
   sessionCreate,

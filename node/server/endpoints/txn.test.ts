@@ -13,7 +13,7 @@ import {
   txnRead,
 } from '../../rpc/endpoints.ts';
 import { setKey } from '../../state/kv.ts';
-import { Harness } from './harness.ts';
+import { Harness } from '../testing/harness.ts';
 import {
   check,
   healthArgs,
@@ -25,7 +25,7 @@ import {
   txnKv,
   txnNode,
   txnService,
-} from './samples.ts';
+} from '../testing/samples.ts';
 
 let harness: Harness;
 beforeEach(() => {

@@ -1,15 +1,15 @@
 /** ACL replication between a primary and a secondary datacenter, each with its own state machine. */
 
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { emptyJson } from '../../../shared/go-json.ts';
 import { AclPolicyRequest, AclRoleRequest, AclTokenRequest } from '../../../shared/model/acl.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { AgentTokens } from '../../acl/agent-tokens.ts';
-import { DEFAULT_CONFIG } from '../../config/testing.ts';
+import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
+import { emptyJson } from '../../lib/go-json.ts';
 import type { ReadOptions } from '../../rpc/backend.ts';
 import { aclPolicyDelete, aclPolicySet, aclRoleSet, aclTokenSet } from '../../rpc/endpoints.ts';
-import { Harness } from '../endpoints/harness.ts';
-import { fakeLeaderContext } from '../testing/leader-parts.ts';
+import { Harness } from '../testing/harness.ts';
+import { fakeLeaderContext } from '../testing/leader-context.ts';
 import { setObjects } from '../writes/acl-commands.ts';
 import { AclReplication } from './acl-replication.ts';
 

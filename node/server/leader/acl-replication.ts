@@ -12,7 +12,7 @@ import { type Blocking, follow } from '../../rpc/follow.ts';
 import { type AclObjects, POLICIES, ROLES, type Unindexed, withId } from '../../state/acl.ts';
 import { deleteObjects, setObjects } from '../writes/acl-commands.ts';
 import { isRefused, resultOf } from '../writes/commands.ts';
-import type { LeaderContext } from './parts.ts';
+import type { LeaderContext } from './leader-context.ts';
 
 type Replicated = 'acl-policies' | 'acl-roles' | 'acl-tokens';
 

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { DEFAULT_CONFIG } from '../../config/testing.ts';
+import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
 import { linked, POLICIES, tokenBySecret } from '../../state/acl.ts';
-import { Harness } from '../endpoints/harness.ts';
-import { fakeLeaderContext } from '../testing/leader-parts.ts';
+import { Harness } from '../testing/harness.ts';
+import { fakeLeaderContext } from '../testing/leader-context.ts';
 import { deleteObjects } from '../writes/acl-commands.ts';
 import { initializeAcls } from './acl-start.ts';
 

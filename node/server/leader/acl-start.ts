@@ -19,7 +19,7 @@ import {
 } from '../../state/acl.ts';
 import { bootstrapped, setObjects } from '../writes/acl-commands.ts';
 import { resultOf } from '../writes/commands.ts';
-import type { LeaderContext } from './parts.ts';
+import type { LeaderContext } from './leader-context.ts';
 
 /** Proposes nothing if everything exists. A failure is logged and left to the next leader. */
 export async function initializeAcls(parts: LeaderContext): Promise<void> {

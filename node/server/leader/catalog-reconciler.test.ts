@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { realEnv } from '../../../shared/env.ts';
 import type { RegisterRequest } from '../../../shared/model/catalog.ts';
-import { type SimulatedEnv, simulatedEnv } from '../../../shared/simulated-env.ts';
-import { isSteps, runToCompletion } from '../../../shared/steps.ts';
+import { type SimulatedEnv, simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import type { GossipMember, MemberStatus } from '../../gossip/types.ts';
+import { isSteps, runToCompletion } from '../../lib/steps.ts';
 import type { LogIndex, StateMachine, Term } from '../../raft/types.ts';
 import {
   catalogNodeServices,
@@ -15,15 +15,15 @@ import {
 import { HTTP_ADDRESS_TAG } from '../../rpc/server-members.ts';
 import { Store } from '../../state/store.ts';
 import { WRITE_HANDLERS } from '../endpoints/all.ts';
-import { readHandler } from '../endpoints/harness.ts';
-import { floatingCheck, floatingPart, registration, service } from '../endpoints/samples.ts';
 import { clientTags, FakeLan, fakeMember, serverTags } from '../testing/fake-gossip.ts';
-import { fakeLeaderContext } from '../testing/leader-parts.ts';
+import { readHandler } from '../testing/harness.ts';
+import { fakeLeaderContext } from '../testing/leader-context.ts';
+import { floatingCheck, floatingPart, registration, service } from '../testing/samples.ts';
 import { encodeCommand, resultOf } from '../writes/commands.ts';
 import { createStateMachine } from '../writes/fsm.ts';
 import { CatalogReconciler, type ServerRoster } from './catalog-reconciler.ts';
 import { FloatingMover } from './floating-mover.ts';
-import type { LocalState } from './parts.ts';
+import type { LocalState } from './leader-context.ts';
 
 const ID_C1 = '9bde2b94-6ad3-bcb1-ef2e-000000000001';
 const ID_N1 = '9bde2b94-6ad3-bcb1-ef2e-0000000000a1';

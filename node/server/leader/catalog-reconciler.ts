@@ -20,7 +20,7 @@ import {
 import { type ServerMember, serverMember } from '../../rpc/server-members.ts';
 import { nameKey } from '../../state/byte-text.ts';
 import type { DrainResult, FloatingMover } from './floating-mover.ts';
-import type { LeaderContext } from './parts.ts';
+import type { LeaderContext } from './leader-context.ts';
 
 export const SERF_CHECK_ID = 'serfHealth';
 const SERF_CHECK_NAME = 'Serf Health Status';

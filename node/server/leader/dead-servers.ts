@@ -7,7 +7,7 @@ import { repeat, type Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
 import type { RaftPeer } from '../../raft/types.ts';
 import { serverMember } from '../../rpc/server-members.ts';
-import type { LeaderContext } from './parts.ts';
+import type { LeaderContext } from './leader-context.ts';
 import type { RaftMembership } from './raft-membership.ts';
 
 const CHECK_INTERVAL_MS = 10_000;

@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from 'vitest';
-import { type SimulatedEnv, simulatedEnv } from '../../../shared/simulated-env.ts';
+import { type SimulatedEnv, simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import type { GossipEvent } from '../../gossip/types.ts';
 import type { NodeId, RaftEvent, RaftPeer, Term } from '../../raft/types.ts';
 import { fakeMember, serverTags } from '../testing/fake-gossip.ts';

@@ -7,7 +7,7 @@ import type { GossipMember } from '../../gossip/types.ts';
 import { floatingAssign, floatingList } from '../../rpc/endpoints.ts';
 import { hasHttpApi } from '../../rpc/server-members.ts';
 import { MAX_MOVES } from '../endpoints/floating.ts';
-import type { LeaderContext } from './parts.ts';
+import type { LeaderContext } from './leader-context.ts';
 
 /** Maximum owners tried per service. ID conflicts on more agents than this are implausible. */
 const MAX_TRIES = 8;

@@ -22,11 +22,11 @@ import {
 import { AclReplication, NO_REPLICATION } from './acl-replication.ts';
 import { initializeAcls } from './acl-start.ts';
 import { DeadServers } from './dead-servers.ts';
+import type { LeaderContext } from './leader-context.ts';
 import { recordLeadership } from './leader-record.ts';
 import type { Leadership } from './leadership.ts';
-import { ReconcileQueue } from './member-work.ts';
-import type { LeaderContext } from './parts.ts';
 import { RaftMembership } from './raft-membership.ts';
+import { ReconcileQueue } from './reconcile-queue.ts';
 import { ScheduledSnapshots } from './scheduled-snapshots.ts';
 import { ServerHealthMonitor } from './server-health.ts';
 import { SessionTimers } from './session-timers.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { simulatedEnv } from '../../../shared/simulated-env.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
-import { fakeLeaderContext } from '../testing/leader-parts.ts';
+import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
+import { fakeLeaderContext } from '../testing/leader-context.ts';
 import type { Command } from '../writes/commands.ts';
 import { recordLeadership } from './leader-record.ts';
 

@@ -3,7 +3,7 @@
 import { sleep } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
 import { leaderRecorded } from '../endpoints/history.ts';
-import type { LeaderContext } from './parts.ts';
+import type { LeaderContext } from './leader-context.ts';
 
 const RETRY_MS = 10_000;
 

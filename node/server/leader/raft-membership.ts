@@ -8,7 +8,7 @@ import { quorumOf } from '../../raft/core/configuration.ts';
 import type { MembershipChange, NodeId, RaftPeer } from '../../raft/types.ts';
 import type { ServerMember } from '../../rpc/server-members.ts';
 import { LevelGate, levelRaised } from '../level-gate.ts';
-import type { LeaderContext } from './parts.ts';
+import type { LeaderContext } from './leader-context.ts';
 
 const PROMOTION_CHECK_MS = 1000;
 /** A learner that was silent for longer is not stable. */

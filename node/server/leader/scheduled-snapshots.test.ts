@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from 'vitest';
-import { type SimulatedEnv, simulatedEnv } from '../../../shared/simulated-env.ts';
-import { DEFAULT_CONFIG } from '../../config/testing.ts';
-import { fakeLeaderContext } from '../testing/leader-parts.ts';
+import { type SimulatedEnv, simulatedEnv } from '../../../shared/testing/simulated-env.ts';
+import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
+import { fakeLeaderContext } from '../testing/leader-context.ts';
 import { ScheduledSnapshots } from './scheduled-snapshots.ts';
 
 const HOUR_MS = 3_600_000;

@@ -5,9 +5,9 @@
 
 import { sleep } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { defineMetric } from '../../../shared/metrics.ts';
+import { defineMetric } from '../../lib/metrics.ts';
 import type { SnapshotStore } from '../snapshot/snapshot-store.ts';
-import type { LeaderContext } from './parts.ts';
+import type { LeaderContext } from './leader-context.ts';
 
 const SAVED = defineMetric('sample', 'snapshot_agent.save', 'ms', 'Time to save a scheduled snapshot.');
 const FAILED = defineMetric(

@@ -5,7 +5,7 @@ import { repeat, type Timer } from '../../../shared/env.ts';
 import type { ServerHealth, ServerHealthReport } from '../../../shared/model/autopilot.ts';
 import type { RaftPeer, RaftStatus } from '../../raft/types.ts';
 import type { ServerMember } from '../../rpc/server-members.ts';
-import type { LeaderContext } from './parts.ts';
+import type { LeaderContext } from './leader-context.ts';
 
 const CHECK_INTERVAL_MS = 2000;
 

@@ -6,7 +6,7 @@ import { toConsulError } from '../../../shared/errors.ts';
 import type { Session } from '../../../shared/model/session.ts';
 import { sessionGet } from '../../rpc/endpoints.ts';
 import { sessionEnded } from '../endpoints/session.ts';
-import type { LeaderContext } from './parts.ts';
+import type { LeaderContext } from './leader-context.ts';
 
 /** A session lives at least this many TTLs after its last renewal: covers clock skew, slow networks, elections. */
 const TTL_MULTIPLIER = 2;

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { DEFAULT_CONFIG } from '../../config/testing.ts';
-import { Harness } from '../endpoints/harness.ts';
-import { fakeLeaderContext } from '../testing/leader-parts.ts';
+import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
+import { Harness } from '../testing/harness.ts';
+import { fakeLeaderContext } from '../testing/leader-context.ts';
 import { setObjects } from '../writes/acl-commands.ts';
 import { TokenReaper } from './token-reaper.ts';
 

@@ -4,7 +4,7 @@ import { repeat, type Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
 import { expiredTokens } from '../../state/acl.ts';
 import { deleteObjects } from '../writes/acl-commands.ts';
-import type { LeaderContext } from './parts.ts';
+import type { LeaderContext } from './leader-context.ts';
 
 const STEP_MS = 1000;
 const BATCH_SIZE = 256;

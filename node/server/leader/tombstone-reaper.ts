@@ -4,7 +4,7 @@ import { repeat, type Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
 import { reapTombstones } from '../../state/kv.ts';
 import { logCommand } from '../writes/commands.ts';
-import type { LeaderContext } from './parts.ts';
+import type { LeaderContext } from './leader-context.ts';
 
 const STEP_MS = 30_000;
 /** Tombstones are retained so that blocking queries on a prefix observe the deletion. */

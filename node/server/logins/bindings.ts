@@ -1,10 +1,10 @@
 /** Validates binding rules and computes the policies, roles and identities that a login grants. */
 
 import { messageOf, refused } from '../../../shared/errors.ts';
-import { compileFilter } from '../../../shared/filter/apply.ts';
-import { splitTemplate } from '../../../shared/interpolation.ts';
 import type { AclToken, BindingRule, TemplatedPolicy } from '../../../shared/model/acl.ts';
 import { IDENTITY_NAME, templateProblem } from '../../acl/templates.ts';
+import { compileFilter } from '../../lib/filter/apply.ts';
+import { splitTemplate } from '../../lib/interpolation.ts';
 import { POLICIES, ROLES, rulesOfMethod, withName } from '../../state/acl.ts';
 import type { Tables } from '../../state/tables.ts';
 import { POLICY_NAME, ROLE_NAME, storedTemplates } from '../endpoints/acl-grants.ts';

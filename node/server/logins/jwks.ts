@@ -5,7 +5,7 @@ import * as errors from 'jose/errors';
 import { createLocalJWKSet } from 'jose/jwks/local';
 import { compactVerify } from 'jose/jws/compact/verify';
 import type { Clock } from '../../../shared/env.ts';
-import { fetchJson } from '../../../shared/node/http-client.ts';
+import { fetchJson } from '../../lib/http-client.ts';
 
 type Keys = ReturnType<typeof createLocalJWKSet>;
 

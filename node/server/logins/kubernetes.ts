@@ -2,8 +2,8 @@
 
 import { X509Certificate } from 'node:crypto';
 import { messageOf, refused } from '../../../shared/errors.ts';
-import { struct, text } from '../../../shared/model/shape.ts';
-import { fetchJson } from '../../../shared/node/http-client.ts';
+import { struct, text } from '../../../shared/model/schema.ts';
+import { fetchJson } from '../../lib/http-client.ts';
 import { readConfig, type Validator } from './validator.ts';
 
 const KubernetesConfig = struct('The connection to the Kubernetes API server.', {

@@ -4,11 +4,11 @@ import { createServer, type Server } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { exportJWK, exportSPKI, generateKeyPair, type JWTPayload, SignJWT } from 'jose';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { emptyJson } from '../../../shared/go-json.ts';
 import { AclRoleRequest, AuthMethodRequest, BindingRuleRequest } from '../../../shared/model/acl.ts';
+import { emptyJson } from '../../lib/go-json.ts';
 import { aclAuthMethodDelete, aclBindingRuleSet, aclLogout, aclRoleSet } from '../../rpc/endpoints.ts';
 import { testCa } from '../../tls/testing/certificates.ts';
-import { Harness } from '../endpoints/harness.ts';
+import { Harness } from '../testing/harness.ts';
 import { Logins, storedMethod } from './logins.ts';
 
 const keys = await generateKeyPair('RS256');

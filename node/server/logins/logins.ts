@@ -5,7 +5,7 @@ import { type Env, randomUuid } from '../../../shared/env.ts';
 import { ConsulError, messageOf, permissionDenied, refused } from '../../../shared/errors.ts';
 import { LruCache } from '../../../shared/lru-cache.ts';
 import { type AclToken, AuthMethod, type AuthMethodRequest } from '../../../shared/model/acl.ts';
-import { pickSchemaFields } from '../../../shared/model/shape.ts';
+import { pickSchemaFields } from '../../../shared/model/schema.ts';
 import { nameKey } from '../../state/byte-text.ts';
 import type { Tables } from '../../state/tables.ts';
 import { expirationOf, tokenOf } from '../endpoints/acl-token.ts';

@@ -2,7 +2,7 @@
 
 import { refused } from '../../../shared/errors.ts';
 import { fromTree, readTree, SchemaError } from '../../../shared/model/read-tree.ts';
-import type { Schema, StructSchema } from '../../../shared/model/shape.ts';
+import type { Schema, StructSchema } from '../../../shared/model/schema.ts';
 
 /** An authenticated identity. */
 export interface Identity {

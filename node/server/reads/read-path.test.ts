@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from 'vitest';
-import { DEFAULT_CONFIG } from '../../config/testing.ts';
+import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
 import { kvGet } from '../../rpc/endpoints.ts';
 import { TestCluster } from '../testing/test-cluster.ts';
 

@@ -9,14 +9,14 @@ import type { JsonReply, ReadMeta, ReadOptions, ReadReply } from '../../rpc/back
 import type { RpcReply, RpcRequest } from '../../rpc/messages.ts';
 import type { Guard } from '../access/guard.ts';
 import { PERMISSIONS_CHANGED } from '../access/stored-tokens.ts';
-import type { AclRouter } from '../acl-home.ts';
+import type { AclRouter } from '../acl-routing.ts';
 import type { AnyReadHandler } from '../handlers.ts';
 import { type Leadership, notLeader } from '../leader/leadership.ts';
 import type { LiveRead } from '../local-endpoints.ts';
 import type { Routing } from '../routing.ts';
 import type { ServerMetrics } from '../server-metrics.ts';
-import type { ReadCache } from './answers.ts';
-import type { CachedResult } from './shared-answer.ts';
+import type { CachedResult } from './cached-result.ts';
+import type { ReadCache } from './read-cache.ts';
 
 export interface ReadPathOptions {
   readonly handlers: ReadonlyMap<string, AnyReadHandler>;

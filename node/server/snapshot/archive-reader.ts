@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { pipeline, Readable } from 'node:stream';
 import { createGunzip } from 'node:zlib';
 import { messageOf, refused } from '../../../shared/errors.ts';
-import { TarError, type TarFile, tarFiles } from '../../../shared/tar.ts';
+import { TarError, type TarFile, tarFiles } from '../../lib/tar.ts';
 
 export const META_FILE = 'meta.json';
 export const STATE_FILE = 'state.bin';

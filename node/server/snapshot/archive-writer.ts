@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { createGzip, type Gzip } from 'node:zlib';
-import { tarStream } from '../../../shared/tar.ts';
+import { tarStream } from '../../lib/tar.ts';
 import type { RaftPeer } from '../../raft/types.ts';
 import { packValue } from '../../rpc/messages.ts';
 import { type ArchiveMeta, META_FILE, STATE_FILE, SUMS_FILE } from './archive-reader.ts';

@@ -2,12 +2,12 @@
 
 import { randomUuid } from '../../../shared/env.ts';
 import { createLogger, formatLogLine, type Logger } from '../../../shared/log.ts';
-import { Metrics } from '../../../shared/metrics.ts';
 import { DEFAULT_AUTOPILOT } from '../../../shared/model/autopilot.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { freePorts } from '../../../shared/testing/ports.ts';
-import { stallTolerantEnv } from '../../../shared/testing/unhurried-env.ts';
-import { DEFAULT_CONFIG } from '../../config/testing.ts';
+import { stallTolerantEnv } from '../../../shared/testing/stall-tolerant-env.ts';
+import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
+import { Metrics } from '../../lib/metrics.ts';
 import { type ClientBackend, createClientBackend } from '../../rpc/client-backend.ts';
 import type { Server, ServerOptions } from '../options.ts';
 import { createServer } from '../server.ts';

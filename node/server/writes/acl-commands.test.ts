@@ -8,7 +8,7 @@ import {
   withId,
   withName,
 } from '../../state/acl.ts';
-import { Harness, streamOf } from '../endpoints/harness.ts';
+import { Harness, streamOf } from '../testing/harness.ts';
 import { bootstrapped, deleteObjects, setObjects } from './acl-commands.ts';
 import { isRefused } from './commands.ts';
 

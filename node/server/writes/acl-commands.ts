@@ -1,7 +1,7 @@
 /** The log commands that change ACL objects, shared by all ACL tables. */
 
 import type { AclToken } from '../../../shared/model/acl.ts';
-import type { Steps } from '../../../shared/steps.ts';
+import type { Steps } from '../../lib/steps.ts';
 import {
   type AclObjects,
   bootstrap,

@@ -2,8 +2,8 @@
 
 import { Packr } from 'msgpackr';
 import { refused } from '../../../shared/errors.ts';
-import { inSteps, runToCompletion, type Steps } from '../../../shared/steps.ts';
 import type { ProtocolLevel } from '../../../shared/wire/protocol-level.ts';
+import { inSteps, runToCompletion, type Steps } from '../../lib/steps.ts';
 import type { Change } from '../../state/change.ts';
 import type { Store } from '../../state/store.ts';
 import type { Tables } from '../../state/tables.ts';

@@ -9,7 +9,7 @@ import { randomInt } from '../../../shared/env.ts';
 import { DEFAULT_AUTOPILOT } from '../../../shared/model/autopilot.ts';
 import type { FloatingMove, FloatingRegistration } from '../../../shared/model/floating.ts';
 import type { TxnOp } from '../../../shared/model/txn.ts';
-import type { SeededRandom } from '../../../shared/simulated-env.ts';
+import type { SeededRandom } from '../../../shared/testing/simulated-env.ts';
 import type { LogIndex, Term } from '../../raft/types.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';
 import {
@@ -60,7 +60,8 @@ import {
 import { Store } from '../../state/store.ts';
 import { setAutopilot } from '../endpoints/autopilot.ts';
 import { updated } from '../endpoints/coordinate.ts';
-import { BEFORE_FIRST, Harness, streamOf } from '../endpoints/harness.ts';
+import { tombstonesReaped } from '../leader/tombstone-reaper.ts';
+import { BEFORE_FIRST, Harness, streamOf } from '../testing/harness.ts';
 import {
   check,
   deregistration,
@@ -78,8 +79,7 @@ import {
   txnKv,
   txnNode,
   txnService,
-} from '../endpoints/samples.ts';
-import { tombstonesReaped } from '../leader/tombstone-reaper.ts';
+} from '../testing/samples.ts';
 import { encodeCommand, resultOf } from './commands.ts';
 import { createStateMachine } from './fsm.ts';
 

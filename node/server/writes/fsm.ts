@@ -2,7 +2,7 @@
 
 import type { Clock } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
-import { inSteps, type Steps } from '../../../shared/steps.ts';
+import { inSteps, type Steps } from '../../lib/steps.ts';
 import type { StateMachine } from '../../raft/types.ts';
 import { Refusal, RolledBack } from '../../state/change.ts';
 import { UnsupportedLevel } from '../../state/cluster-level.ts';
@@ -14,7 +14,7 @@ import { tombstonesReaped } from '../leader/tombstone-reaper.ts';
 import { levelRaised } from '../level-gate.ts';
 import type { ServerMetrics } from '../server-metrics.ts';
 import { type AnyLogCommand, type Command, decodeCommand, type Refused } from './commands.ts';
-import { applyOnce } from './once.ts';
+import { applyOnce } from './idempotency.ts';
 import { RESTORE_COMMANDS } from './restore-commands.ts';
 
 export const COMMANDS: ReadonlyMap<string, AnyLogCommand> = new Map<string, AnyLogCommand>(

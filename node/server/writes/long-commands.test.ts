@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { RegisterRequest } from '../../../shared/model/catalog.ts';
-import { runToCompletion, type Steps } from '../../../shared/steps.ts';
+import { runToCompletion, type Steps } from '../../lib/steps.ts';
 import type { LogIndex, Term } from '../../raft/types.ts';
 import {
   catalogDeregister,
@@ -17,7 +17,7 @@ import { deleteAclObject } from '../../state/acl.ts';
 import { deregister, register } from '../../state/catalog-writes.ts';
 import type { Change } from '../../state/change.ts';
 import { invalidateSession } from '../../state/sessions.ts';
-import { Harness, readHandler } from '../endpoints/harness.ts';
+import { Harness, readHandler } from '../testing/harness.ts';
 import {
   check,
   deregistration,
@@ -28,7 +28,7 @@ import {
   sessionArgs,
   txnKv,
   txnNode,
-} from '../endpoints/samples.ts';
+} from '../testing/samples.ts';
 import { deleteObjects, setObjects } from './acl-commands.ts';
 import { type Command, decodeCommand } from './commands.ts';
 

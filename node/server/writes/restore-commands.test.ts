@@ -1,10 +1,10 @@
 import { deflateRawSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
-import type { Steps } from '../../../shared/steps.ts';
+import type { Steps } from '../../lib/steps.ts';
 import type { LogIndex, Term } from '../../raft/types.ts';
 import { kvGet, kvList } from '../../rpc/endpoints.ts';
 import { topic } from '../../state/topics.ts';
-import { Harness, streamOf } from '../endpoints/harness.ts';
+import { Harness, streamOf } from '../testing/harness.ts';
 import { encodeCommand } from './commands.ts';
 import { abortRestore, beginRestore, finishRestore, restorePiece } from './restore-commands.ts';
 

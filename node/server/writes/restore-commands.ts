@@ -1,6 +1,6 @@
 /** The log commands that restore a user's snapshot. */
 
-import type { Steps } from '../../../shared/steps.ts';
+import type { Steps } from '../../lib/steps.ts';
 import { record } from '../../state/history.ts';
 import { type Stamp, storeCommand } from './commands.ts';
 

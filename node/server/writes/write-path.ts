@@ -2,13 +2,13 @@
 
 import type { Env } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
-import { traced } from '../../../shared/telemetry.ts';
+import { traced } from '../../lib/telemetry.ts';
 import type { RaftNode } from '../../raft/types.ts';
 import { filterWriteResult, isOpen } from '../../rpc/access.ts';
 import type { RpcRequest } from '../../rpc/messages.ts';
 import type { Store } from '../../state/store.ts';
 import type { Guard } from '../access/guard.ts';
-import type { AclRouter } from '../acl-home.ts';
+import type { AclRouter } from '../acl-routing.ts';
 import type { AnyWriteHandler, HandlerContext } from '../handlers.ts';
 import { type Leadership, notLeader } from '../leader/leadership.ts';
 import { type LevelGate, levelRaised } from '../level-gate.ts';
@@ -18,8 +18,8 @@ import type { Routing } from '../routing.ts';
 import type { ServerMetrics } from '../server-metrics.ts';
 import { type Command, encodeCommand, resultOf } from './commands.ts';
 import { COMMANDS } from './fsm.ts';
+import { checkApplied, onceCommand, requestIdOf, storedResultOf } from './idempotency.ts';
 import { KeyedQueue } from './keyed-queue.ts';
-import { checkApplied, onceCommand, requestIdOf, storedResultOf } from './once.ts';
 import type { StorageQuota } from './storage-quota.ts';
 
 export interface WritePathOptions {

@@ -24,7 +24,7 @@ import {
   ReplicationStatus,
   TemplateVariables,
 } from '../acl.ts';
-import { bool, listOf, mapOf } from '../shape.ts';
+import { bool, listOf, mapOf } from '../schema.ts';
 import { ACLS_DISABLED, get, post, put, READ, remove } from './operation.ts';
 
 const otherwise = { ...ACLS_DISABLED, 403: 'The token is invalid or lacks the permission.' };

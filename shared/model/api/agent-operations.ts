@@ -12,7 +12,7 @@ import {
 import { HealthCheck } from '../catalog.ts';
 import { CheckRegistration, CheckUpdate, ServiceDefinition } from '../definitions.ts';
 import { InstanceDefinition } from '../instance-definition.ts';
-import { anything, listOf, mapOf, orNull } from '../shape.ts';
+import { anything, listOf, mapOf, orNull } from '../schema.ts';
 import { ACLS_DISABLED, get, MISSING, PLAIN_TEXT, put } from './operation.ts';
 
 const HEALTH = { otherwise: { 429: 'Warning.', 503: 'Critical, or in maintenance.', ...MISSING } };

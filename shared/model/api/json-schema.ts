@@ -1,6 +1,6 @@
 /** Converts model schemas to the subset of JSON Schema 2020-12 that the API description needs. */
 
-import { isList, isMap, isStruct, isUnion, type Schema, type StructSchema } from '../shape.ts';
+import { isList, isMap, isStruct, isUnion, type Schema, type StructSchema } from '../schema.ts';
 
 export type JsonType = 'string' | 'number' | 'integer' | 'boolean' | 'object' | 'array' | 'null';
 

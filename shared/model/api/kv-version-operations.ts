@@ -4,7 +4,7 @@
  */
 
 import { KvVersioning, KvVersions } from '../kv-versions.ts';
-import { bool, int, listOf, text } from '../shape.ts';
+import { bool, int, listOf, text } from '../schema.ts';
 import { get, put, READ, remove } from './operation.ts';
 
 export const KV_VERSION_OPERATIONS = {

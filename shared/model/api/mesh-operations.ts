@@ -12,7 +12,7 @@ import {
   LeafCertificate,
 } from '../connect.ts';
 import { Intention, IntentionDefinition } from '../intention.ts';
-import { anything, bool, listOf, mapOf, struct, text } from '../shape.ts';
+import { anything, bool, listOf, mapOf, struct, text } from '../schema.ts';
 import { CONSISTENCY, get, MISSING, post, put, READ, remove } from './operation.ts';
 
 const ANY = anything();

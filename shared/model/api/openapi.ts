@@ -1,7 +1,7 @@
 /** The OpenAPI 3.1 document of a table of operations. */
 
 import { CONSUL_API_VERSION } from '../agent.ts';
-import type { Schema } from '../shape.ts';
+import type { Schema } from '../schema.ts';
 import { type Direction, SchemaCollection } from './json-schema.ts';
 import type { Content, Operation, Operations } from './operation.ts';
 import operationIds from './operation-ids.json' with { type: 'json' };

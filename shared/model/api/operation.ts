@@ -1,6 +1,6 @@
 /** The description of an HTTP API operation, and helpers to declare one. */
 
-import type { Schema } from '../shape.ts';
+import type { Schema } from '../schema.ts';
 import type { QueryParameter } from './parameters.ts';
 
 export type HttpMethod = 'GET' | 'PUT' | 'POST' | 'DELETE';

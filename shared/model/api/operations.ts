@@ -3,7 +3,7 @@
 import { UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../wire/http.ts';
 import { Holders, HostBoundService } from '../floating.ts';
 import { InstanceDefinition } from '../instance-definition.ts';
-import { anything, bool, int, listOf, mapOf, optional, struct, text } from '../shape.ts';
+import { anything, bool, int, listOf, mapOf, optional, struct, text } from '../schema.ts';
 import { Lock, NodeInfo, ServiceSummary } from '../ui.ts';
 import { ACL_OPERATIONS } from './acl-operations.ts';
 import { AGENT_OPERATIONS } from './agent-operations.ts';

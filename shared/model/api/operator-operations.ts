@@ -2,7 +2,7 @@
 
 import { KeyringEntry, KeyringRequest, RaftConfiguration } from '../agent.ts';
 import { AutopilotConfiguration, AutopilotHealth, AutopilotSettings } from '../autopilot.ts';
-import { anything, bool, int, listOf, mapOf, struct, text, uint64 } from '../shape.ts';
+import { anything, bool, int, listOf, mapOf, struct, text, uint64 } from '../schema.ts';
 import { get, PLAIN_TEXT, post, put, READ, remove } from './operation.ts';
 
 const ARCHIVE = { bytes: 'application/x-gzip' };

@@ -1,6 +1,6 @@
 /** The types and descriptions of the API's query and path parameters. */
 
-import { type Annotations, anything, bool, int, listOf, type Schema, text, uint64 } from '../shape.ts';
+import { type Annotations, anything, bool, int, listOf, type Schema, text, uint64 } from '../schema.ts';
 
 /** A repeatable parameter. */
 const several = (doc: string, notes: Annotations = {}) => listOf(text(), doc, notes);

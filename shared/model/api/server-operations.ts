@@ -18,8 +18,8 @@ import { CoordinateUpdate, DatacenterCoordinates, NodeCoordinate } from '../coor
 import { HistoryEntry } from '../history.ts';
 import { KvEntry } from '../kv.ts';
 import { PreparedQuery, PreparedQueryDefinition, QueryExplanation, QueryResult } from '../prepared-query.ts';
+import { anything, bool, listOf, mapOf, orNull, struct, text, unionOf } from '../schema.ts';
 import { Session, SessionRequest } from '../session.ts';
-import { anything, bool, listOf, mapOf, orNull, struct, text, unionOf } from '../shape.ts';
 import { TxnAnswer, TxnOperation } from '../txn.ts';
 import { EventEntry } from '../user-event.ts';
 import { KV_VERSION_OPERATIONS } from './kv-version-operations.ts';

@@ -6,10 +6,10 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { DEFAULT_DNS_CONFIG } from '../../dns/config.ts';
 import type { DnsLookups } from '../../dns/lookups.ts';
 import { createResolver, type DnsResolver } from '../../dns/resolver.ts';
-import { buildQuery, FakeCatalog, plainAnswer, promised } from '../../dns/testing.ts';
+import { buildQuery, FakeCatalog, plainAnswer, promised } from '../../dns/testing/fake-catalog.ts';
 import { realEnv } from '../../env.ts';
 import { silentLogger } from '../../log.ts';
-import { SeededRandom, simulatedEnv } from '../../simulated-env.ts';
+import { SeededRandom, simulatedEnv } from '../../testing/simulated-env.ts';
 import { type DnsServer, type DnsServerOptions, startDnsServer } from './dns-server.ts';
 import { FrameReader, framePrefix } from './tcp-frames.ts';
 

@@ -3,10 +3,10 @@ import net from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { DEFAULT_DNS_CONFIG } from '../../dns/config.ts';
 import { createResolver } from '../../dns/resolver.ts';
-import { buildQuery, FakeCatalog, sendQuery } from '../../dns/testing.ts';
+import { buildQuery, FakeCatalog, sendQuery } from '../../dns/testing/fake-catalog.ts';
 import { realEnv } from '../../env.ts';
 import { silentLogger } from '../../log.ts';
-import { simulatedEnv } from '../../simulated-env.ts';
+import { simulatedEnv } from '../../testing/simulated-env.ts';
 import { startDnsServer } from './dns-server.ts';
 import { createRecursor } from './recursor.ts';
 

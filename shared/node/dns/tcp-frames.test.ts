@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { SeededRandom } from '../../simulated-env.ts';
+import { SeededRandom } from '../../testing/simulated-env.ts';
 import { FrameReader, framePrefix } from './tcp-frames.ts';
 
 it('reassembles messages regardless of chunk boundaries', () => {

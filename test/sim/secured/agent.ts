@@ -1,19 +1,20 @@
 /** One agent of the secured simulation: the real server or client, local services, HTTP routes and DNS resolver. */
 
 import { AgentTokens } from '../../../node/acl/agent-tokens.ts';
-import type { CallerResolver } from '../../../node/acl/callers.ts';
+import type { CallerResolver } from '../../../node/acl/caller-resolver.ts';
 import { createLocal } from '../../../node/agent/agent.ts';
 import { type AgentApiParts, createAgentApi } from '../../../node/agent/agent-api.ts';
 import { type Core, clientCallers } from '../../../node/agent/core.ts';
 import { createAgentResolver } from '../../../node/agent/dns/agent-resolver.ts';
 import type { Config } from '../../../node/config/config.ts';
 import type { GossipPool } from '../../../node/gossip/types.ts';
+import { BlockingQueryTracker } from '../../../node/http/blocking-query-tracker.ts';
 import { createDispatcher } from '../../../node/http/dispatch.ts';
 import { ROUTER } from '../../../node/http/routes/table.ts';
-import { BlockingQueryTracker } from '../../../node/http/waits.ts';
+import { Metrics } from '../../../node/lib/metrics.ts';
 import { raftTiming } from '../../../node/raft/driver/options.ts';
 import { RaftDriver } from '../../../node/raft/driver/raft-driver.ts';
-import { SimulatedDisk } from '../../../node/raft/wal/simulated-disk.ts';
+import { SimulatedDisk } from '../../../node/raft/testing/simulated-disk.ts';
 import { AgentCache } from '../../../node/rpc/agent-cache.ts';
 import type { JsonReply } from '../../../node/rpc/backend.ts';
 import { createClientBackend } from '../../../node/rpc/client-backend.ts';
@@ -23,7 +24,6 @@ import { DEFAULT_DNS_CONFIG } from '../../../shared/dns/config.ts';
 import type { DnsResolver } from '../../../shared/dns/resolver.ts';
 import type { Env } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
-import { Metrics } from '../../../shared/metrics.ts';
 import { logOf, type SimulationContext, USUAL_DISK_MS } from '../world/agents.ts';
 import type { Host } from '../world/host.ts';
 

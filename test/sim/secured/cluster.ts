@@ -3,13 +3,13 @@
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import type { Config } from '../../../node/config/config.ts';
-import { DEFAULT_CONFIG } from '../../../node/config/testing.ts';
+import { DEFAULT_CONFIG } from '../../../node/config/testing/default-config.ts';
 import type { GossipEvent, GossipPool } from '../../../node/gossip/types.ts';
 import type { Server } from '../../../node/server/options.ts';
 import { clientTags, serverTags } from '../../../node/server/testing/fake-gossip.ts';
-import { sendQuery } from '../../../shared/dns/testing.ts';
+import { sendQuery } from '../../../shared/dns/testing/fake-catalog.ts';
 import { randomUuid, sleep } from '../../../shared/env.ts';
-import { SeededRandom, SimulatedClock } from '../../../shared/simulated-env.ts';
+import { SeededRandom, SimulatedClock } from '../../../shared/testing/simulated-env.ts';
 import { endProcess, type SimulationContext } from '../world/agents.ts';
 import { directAccess, Gateway, type HttpRequestText, type HttpResponseText } from '../world/gateways.ts';
 import { Host } from '../world/host.ts';

@@ -13,9 +13,9 @@ export interface Revert {
 
 const edit = (file: string, find: string, replace: string): Edit => ({ file, find, replace });
 const LOCAL_AGENT = 'node/agent/local/local-agent.ts';
-const RECONCILER = 'node/agent/floating/carrier.ts';
+const RECONCILER = 'node/agent/floating/placement-reconciler.ts';
 const SYNC = 'node/agent/anti-entropy/catalog-requests.ts';
-const NEEDS = 'node/rpc/needs.ts';
+const NEEDS = 'node/rpc/required-permissions.ts';
 
 export const REVERTS: readonly Revert[] = [
   {
@@ -73,7 +73,7 @@ export const REVERTS: readonly Revert[] = [
     name: 'unrunnable-check-passes',
     caughtBy: /^script check/,
     skip: 0,
-    edits: [edit('node/agent/floating/carry.ts', "{ Status: 'critical', Output: problem }", '{}')],
+    edits: [edit('node/agent/floating/apply-placement.ts', "{ Status: 'critical', Output: problem }", '{}')],
   },
   {
     name: 'ownerless-sessions',

@@ -1,16 +1,17 @@
 /** Real servers and client agents on simulated machines. Each restart begins with fresh memory. */
 
-import { DEFAULT_CONFIG } from '../../../node/config/testing.ts';
+import { DEFAULT_CONFIG } from '../../../node/config/testing/default-config.ts';
 import type { GossipPool } from '../../../node/gossip/types.ts';
 import type { AgentApi, PoolAgent } from '../../../node/http/agent-api.ts';
+import { BlockingQueryTracker } from '../../../node/http/blocking-query-tracker.ts';
 import { createDispatcher, type Dispatcher } from '../../../node/http/dispatch.ts';
 import { ROUTER } from '../../../node/http/routes/table.ts';
-import { DEFAULT_HTTP_CONFIG, NO_ACCESS_CONTROL } from '../../../node/http/testing.ts';
-import { BlockingQueryTracker } from '../../../node/http/waits.ts';
+import { DEFAULT_HTTP_CONFIG, NO_ACCESS_CONTROL } from '../../../node/http/testing/test-server.ts';
+import { Metrics } from '../../../node/lib/metrics.ts';
 import { raftTiming } from '../../../node/raft/driver/options.ts';
 import { RaftDriver } from '../../../node/raft/driver/raft-driver.ts';
+import { SimulatedDisk } from '../../../node/raft/testing/simulated-disk.ts';
 import type { RaftNode, StateMachine } from '../../../node/raft/types.ts';
-import { SimulatedDisk } from '../../../node/raft/wal/simulated-disk.ts';
 import { AgentCache } from '../../../node/rpc/agent-cache.ts';
 import type { Backend, JsonReply } from '../../../node/rpc/backend.ts';
 import { createClientBackend } from '../../../node/rpc/client-backend.ts';
@@ -21,9 +22,8 @@ import { clientTags, serverTags } from '../../../node/server/testing/fake-gossip
 import { type Env, type Random, randomUuid } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { createLogger, formatLogLine, type Logger, silentLogger } from '../../../shared/log.ts';
-import { Metrics } from '../../../shared/metrics.ts';
 import { DEFAULT_AUTOPILOT } from '../../../shared/model/autopilot.ts';
-import type { SimulatedClock } from '../../../shared/simulated-env.ts';
+import type { SimulatedClock } from '../../../shared/testing/simulated-env.ts';
 import type { Host } from './host.ts';
 import { HTTP_PORT, type HttpNetwork } from './http.ts';
 import type { PoolOracle } from './pool-view.ts';

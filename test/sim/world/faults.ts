@@ -3,7 +3,7 @@
  */
 
 import { type Random, randomInt } from '../../../shared/env.ts';
-import { SeededRandom } from '../../../shared/simulated-env.ts';
+import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
 import { HEALTHY_NETWORK, type NetworkConditions } from './links.ts';
 
 /** A server, selected by its current role or by index. */

@@ -1,7 +1,7 @@
 /** A simulated machine with clock drift and a process that can crash, pause and restart. */
 
 import type { Clock, Env, Timer } from '../../../shared/env.ts';
-import { SeededRandom, type SimulatedClock } from '../../../shared/simulated-env.ts';
+import { SeededRandom, type SimulatedClock } from '../../../shared/testing/simulated-env.ts';
 
 /**
  * Invariant: callbacks of one process never run after a restart. No callback runs during a pause; deferred

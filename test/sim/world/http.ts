@@ -10,7 +10,7 @@ import {
   type UpstreamRequest,
 } from '../../../gateway/upstream/transport.ts';
 import type { Dispatcher } from '../../../node/http/dispatch.ts';
-import type { SimulatedClock } from '../../../shared/simulated-env.ts';
+import type { SimulatedClock } from '../../../shared/testing/simulated-env.ts';
 import type { Host } from './host.ts';
 import { type Links, RETRANSMIT_MS } from './links.ts';
 

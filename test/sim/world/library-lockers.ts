@@ -4,7 +4,7 @@ import { headerOf } from '../../../gateway/http/message.ts';
 import { createClient } from '../../../shared/client/client.ts';
 import { abortable } from '../../../shared/client/resource.ts';
 import { sleep } from '../../../shared/env.ts';
-import { SeededRandom } from '../../../shared/simulated-env.ts';
+import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
 import { SESSION_TTL_MS } from './agents.ts';
 import { inMicroseconds } from './clients.ts';
 import type { HttpRequestText } from './gateways.ts';

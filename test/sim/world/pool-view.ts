@@ -5,7 +5,7 @@
 
 import type { GossipEvent, GossipMember, GossipPool, MemberStatus } from '../../../node/gossip/types.ts';
 import { type Random, randomInt } from '../../../shared/env.ts';
-import type { SimulatedClock } from '../../../shared/simulated-env.ts';
+import type { SimulatedClock } from '../../../shared/testing/simulated-env.ts';
 import type { Host } from './host.ts';
 import type { Links } from './links.ts';
 

@@ -2,7 +2,7 @@
 
 import { EventEmitter } from 'node:events';
 import type { AcceptedSocket, RpcNetwork } from '../../../node/rpc/network.ts';
-import type { SimulatedClock } from '../../../shared/simulated-env.ts';
+import type { SimulatedClock } from '../../../shared/testing/simulated-env.ts';
 import { KIND } from '../../../shared/wire/frames.ts';
 import type { Host } from './host.ts';
 import { type Links, RETRANSMIT_MS } from './links.ts';

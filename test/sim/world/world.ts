@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { type Random, randomInt, sleep } from '../../../shared/env.ts';
-import { SeededRandom, SimulatedClock } from '../../../shared/simulated-env.ts';
+import { SeededRandom, SimulatedClock } from '../../../shared/testing/simulated-env.ts';
 import type { KvOperation } from '../../history/kv-model.ts';
 import type { Hold } from '../../history/locks.ts';
 import type { WatchView } from '../../history/watch.ts';
@@ -15,6 +15,7 @@ import {
   type SimulationContext,
 } from './agents.ts';
 import { describe, operate, type Recorder, runKvClient, sendRequest } from './clients.ts';
+import { FaultInjector, type Process } from './fault-injector.ts';
 import { type Fault, planFaults } from './faults.ts';
 import {
   type Access,
@@ -28,10 +29,9 @@ import { HttpNetwork } from './http.ts';
 import { runLibraryLocker } from './library-lockers.ts';
 import { Links } from './links.ts';
 import { LOCK_NODE, runLocker } from './lockers.ts';
-import { FaultInjector, type Process } from './mishaps.ts';
 import { PoolOracle } from './pool-view.ts';
+import { describeServers, haveCaughtUp } from './progress.ts';
 import { SocketNetwork } from './sockets.ts';
-import { describeServers, haveCaughtUp } from './standing.ts';
 import { StateComparison, verifyLocks, verifyOperations, verifyWatchers } from './verdicts.ts';
 import { startWatcher, viewOf, type Watcher } from './watchers.ts';
 

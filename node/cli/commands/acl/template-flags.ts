@@ -3,7 +3,7 @@
 import { parseHcl } from '../../../../shared/hcl.ts';
 import { isJsonObject, parseJsonFile } from '../../../../shared/json-file.ts';
 import type { TemplatedPolicy, TemplateVariables } from '../../../../shared/model/acl.ts';
-import { isPlainObject } from '../../../../shared/model/shape.ts';
+import { isPlainObject } from '../../../../shared/model/schema.ts';
 import { type Call, type CliIo, list, text } from '../../command.ts';
 import { readText } from '../../data-argument.ts';
 

@@ -18,10 +18,10 @@ import {
 } from '../../../../shared/targets/plan.ts';
 import { statusOf } from '../../../../shared/targets/registry.ts';
 import type { ApiClient } from '../../api-client.ts';
-import type { Change } from '../moving/changes.ts';
-import type { Item } from '../moving/contents.ts';
-import { inParallel } from '../moving/sources.ts';
-import { write } from '../moving/writes.ts';
+import type { Change } from '../migration/changes.ts';
+import type { Item } from '../migration/contents.ts';
+import { inParallel } from '../migration/sources.ts';
+import { write } from '../migration/writes.ts';
 
 export const MARKER_PREFIX = 'proconsul/owners/';
 const MAX_VALUE_BYTES = 512 * 1024;

@@ -1,8 +1,8 @@
 /** The findings of `doctor`, most severe first. docs/doctor.md is generated from this list. */
 
-import type { MetricsReport } from '../../../../shared/metrics.ts';
 import type { Member } from '../../../../shared/model/agent.ts';
 import type { HostBoundService } from '../../../../shared/model/floating.ts';
+import type { MetricsReport } from '../../../lib/metrics.ts';
 import { FIRST_RELEASE_REMEDY } from '../../first-release.ts';
 
 const DAY_S = 86_400;

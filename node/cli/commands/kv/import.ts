@@ -1,9 +1,9 @@
 /** `kv import`: imports the output of `kv export`. */
 
 import { messageOf } from '../../../../shared/errors.ts';
-import { readJson } from '../../../../shared/go-json.ts';
 import { withoutComments } from '../../../../shared/json-file.ts';
-import { listOf, type Static, struct, text, uint64 } from '../../../../shared/model/shape.ts';
+import { listOf, type Static, struct, text, uint64 } from '../../../../shared/model/schema.ts';
+import { readJson } from '../../../lib/go-json.ts';
 import { clientCommand } from '../../client-command.ts';
 import { text as textFlag, withErrorPrefix } from '../../command.ts';
 import { parseJsonArgument, readText } from '../../data-argument.ts';

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { LOCK_FLAGS } from '../../../../shared/client/lock.ts';
-import { simulatedEnv } from '../../../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../../../shared/testing/simulated-env.ts';
 import { type FakeAgent, startFakeAgent } from '../../testing/fake-agent.ts';
 import { createFakeKv, type FakeKv } from '../../testing/fake-kv.ts';
 import { runCli } from '../../testing/run-cli.ts';

@@ -1,7 +1,7 @@
 /** `operator`: the command group and `operator usage`. */
 
 import type { Usage } from '../../../../shared/model/api/operator-operations.ts';
-import type { Static } from '../../../../shared/model/shape.ts';
+import type { Static } from '../../../../shared/model/schema.ts';
 import { clientCommand } from '../../client-command.ts';
 import { bool, type CommandGroup } from '../../command.ts';
 import { spacedTable } from '../../table.ts';

@@ -2,7 +2,7 @@
 
 import type { Query } from '../../../../shared/client/transport.ts';
 import { UNSET_DEFINITION } from '../../../../shared/model/catalog.ts';
-import { parseBool } from '../../../../shared/parse-bool.ts';
+import { parseBool } from '../../../lib/parse-bool.ts';
 
 /** The type-specific parameters and the common filter. */
 export interface WatchParameters {

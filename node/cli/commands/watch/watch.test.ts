@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { UNSET_DEFINITION } from '../../../../shared/model/catalog.ts';
-import { simulatedEnv } from '../../../../shared/simulated-env.ts';
+import { simulatedEnv } from '../../../../shared/testing/simulated-env.ts';
 import { type FakeAgent, type FakeResponse, startFakeAgent } from '../../testing/fake-agent.ts';
 import { runCli } from '../../testing/run-cli.ts';
 

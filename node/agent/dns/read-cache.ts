@@ -1,0 +1,123 @@
+/** A DNS worker's cache of state reads. Misses and invalidated entries are fetched from the main thread. */
+
+import { DelegatedQuery } from '../../../shared/dns/lookups.ts';
+import type { Clock } from '../../../shared/env.ts';
+import { ConsulError } from '../../../shared/errors.ts';
+import { LruCache } from '../../../shared/lru-cache.ts';
+import type { Backend, ReadMeta, ReadOptions, ReadReply } from '../../rpc/backend.ts';
+import type { CacheValidityView, ValidityCheck } from '../../rpc/cache-validity.ts';
+import type { ReadEndpoint } from '../../rpc/endpoint.ts';
+import type { Failure, ReadRequest, ReadResult, TooLong } from './messages.ts';
+
+const MAX_VALUES = 8192;
+/** Limit on serialized size. Parsed values use several times as much memory. */
+const MAX_BYTES = 8 << 20;
+/** How long an oversized read is delegated to the main thread before it is tried again. */
+const TOO_LONG_MS = 10_000;
+
+interface CacheEntry {
+  readonly value: unknown;
+  readonly meta: ReadMeta;
+  readonly version: number;
+  readonly bytes: number;
+  /** Undefined if the value is not cacheable. */
+  readonly isValid: ValidityCheck | undefined;
+}
+
+type ReadFromMain = (request: ReadRequest, version: number) => Promise<ReadResult | Failure | TooLong>;
+
+/** The part of `Backend` that DNS needs. Throws `DelegatedQuery` if a result is too large to cache. */
+export class ReadCache implements Pick<Backend, 'read' | 'readLocal'> {
+  readonly #validity: CacheValidityView;
+  readonly #clock: Clock;
+  readonly #readFromMain: ReadFromMain;
+  readonly #values = new LruCache<string, CacheEntry>(MAX_VALUES, {
+    maxBytes: MAX_BYTES,
+    bytesOf: ({ bytes }, key) => key.length + bytes,
+  });
+  /** Oversized reads, with the time until which each is delegated. */
+  readonly #tooLong = new LruCache<string, { readonly bytes: number; readonly untilMs: number }>(MAX_VALUES, {
+    maxBytes: MAX_BYTES,
+    bytesOf: ({ bytes }, key) => key.length + bytes,
+  });
+  readonly #inFlight = new Map<string, Promise<CacheEntry>>();
+
+  /** @param readFromMain reads from the main thread; `version` is that of the cached value, or 0 */
+  constructor(validity: CacheValidityView, clock: Clock, readFromMain: ReadFromMain) {
+    this.#validity = validity;
+    this.#clock = clock;
+    this.#readFromMain = readFromMain;
+  }
+
+  readLocal<Args, Result>({ name }: ReadEndpoint<Args, Result>, args: Args): ReadReply<Result> | undefined {
+    const key = keyOf({ name, args, datacenter: '', consistency: 'stale' });
+    this.#throwIfDelegated(key);
+    const entry = this.#values.get(key);
+    return entry && this.#replyIfValid(entry);
+  }
+
+  async read<Args, Result>(
+    { name }: ReadEndpoint<Args, Result>,
+    args: Args,
+    { consistency, datacenter, maxStaleMs }: ReadOptions,
+  ): Promise<ReadReply<Result>> {
+    const request = { name, args, datacenter, consistency, maxStaleMs };
+    const key = keyOf(request);
+    // A read already in flight may predate this call, so its result is usable only if it is still valid.
+    const earlier = await this.#inFlight.get(key)?.catch(() => undefined);
+    const reply = earlier && this.#replyIfValid<Result>(earlier);
+    if (reply !== undefined && reply.meta.lastContactMs <= (maxStaleMs ?? Number.POSITIVE_INFINITY))
+      return reply;
+    this.#throwIfDelegated(key);
+    // Any read in flight now started after this call, so it is fresh enough to share.
+    const { meta, value } = await (this.#inFlight.get(key) ?? this.#begin(key, request));
+    return { meta, value: value as Result };
+  }
+
+  #throwIfDelegated(key: string): void {
+    const found = this.#tooLong.get(key);
+    if (found !== undefined && this.#clock.monotonicMs() < found.untilMs) throw new DelegatedQuery();
+  }
+
+  #begin(key: string, request: ReadRequest): Promise<CacheEntry> {
+    const pending = this.#fetch(key, request).finally(() => this.#inFlight.delete(key));
+    this.#inFlight.set(key, pending);
+    return pending;
+  }
+
+  #replyIfValid<Result>({ meta, isValid, value }: CacheEntry): ReadReply<Result> | undefined {
+    if (isValid?.() !== true) return undefined;
+    // The key includes the endpoint name, which determines the result type.
+    return { meta: { ...meta, lastContactMs: this.#validity.lastContactMs() }, value: value as Result };
+  }
+
+  /** Rejects with a ConsulError. */
+  async #fetch(key: string, request: ReadRequest): Promise<CacheEntry> {
+    const taken = this.#validity.capture(true);
+    const cached = this.#values.get(key);
+    const found = await this.#readFromMain(request, cached?.version ?? 0);
+    if ('isTooLong' in found) {
+      this.#values.delete(key);
+      this.#tooLong.set(key, { bytes: 0, untilMs: this.#clock.monotonicMs() + TOO_LONG_MS });
+      throw new DelegatedQuery();
+    }
+    if ('code' in found) throw new ConsulError(found.code, found.status, found.message);
+    const { meta, terms, text, version } = found;
+    const isValid = terms === undefined ? undefined : taken(terms);
+    const entry: CacheEntry =
+      text === undefined && cached !== undefined
+        ? { ...cached, meta, isValid }
+        : { value: parse(text), meta, version, bytes: text?.length ?? 0, isValid };
+    this.#values.set(key, entry);
+    return entry;
+  }
+}
+
+function keyOf({ args, consistency, datacenter, name }: Omit<ReadRequest, 'maxStaleMs'>): string {
+  return `${name} ${consistency} ${datacenter} ${JSON.stringify(args)}`;
+}
+
+function parse(text: Uint8Array | undefined): unknown {
+  if (text === undefined) return undefined;
+  return JSON.parse(Buffer.from(text.buffer, text.byteOffset, text.length).toString());
+}

@@ -1,0 +1,304 @@
+/**
+ * Floating services on local agents backed by the real state store: gateway requests and leader placement.
+ */
+
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { toConsulError } from '../../../shared/errors.ts';
+import { silentLogger } from '../../../shared/log.ts';
+import type { CheckDefinition, ServiceDefinition } from '../../../shared/model/definitions.ts';
+import type { SimulatedEnv } from '../../../shared/testing/simulated-env.ts';
+import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
+import type { Backend, ReadOptions, ReadReply } from '../../rpc/backend.ts';
+import type { ReadEndpoint, WriteEndpoint } from '../../rpc/endpoint.ts';
+import {
+  catalogRegister,
+  floatingAssign,
+  floatingList,
+  floatingRegister,
+  healthServiceNodes,
+} from '../../rpc/endpoints.ts';
+import { Harness, readHandler } from '../../server/testing/harness.ts';
+import { check, healthArgs, registration, service } from '../../server/testing/samples.ts';
+import { createLocalAgent } from '../local/local-agent.ts';
+import type { LocalAgent, LocalAgentOptions } from '../local/types.ts';
+import { CALLER } from '../testing/fake-backend.ts';
+
+const FLOATING = { source: 'api', replaceExistingChecks: false, isFloating: true } as const;
+const DIRECT = { source: 'api', replaceExistingChecks: false } as const;
+
+let harness: Harness;
+let env: SimulatedEnv;
+let agents: LocalAgent[];
+let folder: string;
+
+/** Calls the state store directly and supports blocking queries. */
+const backend: Backend = {
+  async read<Args, Result>(endpoint: ReadEndpoint<Args, Result>, args: Args, options: ReadOptions) {
+    const { minIndex = 0, waitMs = 0, signal } = options;
+    const block = { minIndex, waitMs: minIndex > 0 ? waitMs : 0, needsLeader: false, signal };
+    const answer = await harness.readCache.block(readHandler(endpoint), args, block);
+    return (await answer.leaderRead()) as ReadReply<Result>;
+  },
+  readJson: () => Promise.reject(new Error('not used')),
+  readLocal: () => undefined,
+  async write<Args, Result>(endpoint: WriteEndpoint<Args, Result>, args: Args) {
+    return harness.write(endpoint, args);
+  },
+};
+
+async function startAgent(nodeName: string, rest: Partial<LocalAgentOptions> = {}): Promise<LocalAgent> {
+  const agent = createLocalAgent({
+    ...DEFAULT_CONFIG,
+    nodeName,
+    dataDir: undefined,
+    backend,
+    env,
+    log: silentLogger,
+    clusterSize: () => 3,
+    ...rest,
+  });
+  agents.push(agent);
+  await agent.start({ services: [], checks: [] });
+  return agent;
+}
+
+let n1: LocalAgent;
+let n2: LocalAgent;
+
+beforeEach(async () => {
+  harness = new Harness();
+  env = harness.env;
+  agents = [];
+  folder = mkdtempSync(join(tmpdir(), 'proconsul-carrier-'));
+  for (const node of ['n1', 'n2'])
+    harness.write(catalogRegister, registration(node, { Check: check('serfHealth', 'passing') }));
+  n1 = await startAgent('n1', { dataDir: folder });
+  n2 = await startAgent('n2');
+  await settle();
+});
+
+afterEach(async () => {
+  for (const agent of agents) await agent.stop();
+  rmSync(folder, { recursive: true, force: true });
+});
+
+/** Long enough for pending syncs and the placement debounce. */
+const settle = () => env.clock.advanceAsync(300);
+
+const ttl = (rest: CheckDefinition = {}): CheckDefinition => ({
+  CheckID: 'alive',
+  Name: 'alive',
+  TTL: 60e9,
+  ...rest,
+});
+const web = (rest: Partial<ServiceDefinition> = {}): ServiceDefinition => ({
+  Name: 'web',
+  Checks: [ttl()],
+  ...rest,
+});
+const catalog = () =>
+  harness
+    .value(healthServiceNodes, healthArgs('web'))
+    .map(({ Node, Checks }) =>
+      [
+        Node.Node,
+        ...Checks.filter(({ ServiceID }) => ServiceID !== '').map((c) => `${c.CheckID}=${c.Status}`),
+      ].join(' '),
+    );
+const statuses = (agent: LocalAgent) => [...agent.checks().values()].map((c) => `${c.CheckID}=${c.Status}`);
+const generation = () => harness.value(floatingList, {})[0]?.generation ?? 0;
+
+async function move(node: string): Promise<void> {
+  harness.write(floatingAssign, { moves: [{ id: 'web', generation: generation(), node }] });
+  await settle();
+}
+
+async function failure(work: Promise<unknown>): Promise<string> {
+  return work.then(
+    () => 'no failure',
+    (error: unknown) => toConsulError(error).message,
+  );
+}
+
+describe('registering', () => {
+  it('commits and applies the service locally before responding', async () => {
+    await n1.registerService(CALLER, web(), FLOATING);
+    expect([...n1.services().keys()]).toEqual(['web']);
+    expect(catalog()).toEqual(['n1 alive=critical']);
+  });
+
+  it('writes nothing to the disk, heartbeats included', async () => {
+    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.updateTtl(CALLER, 'alive', 'passing', 'well');
+    await n1.stop();
+    const files = readdirSync(folder, { recursive: true, withFileTypes: true });
+    expect(files.filter((entry) => entry.isFile())).toEqual([]);
+  });
+
+  it('again updates the service and keeps added checks unless they are replaced', async () => {
+    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.registerCheck(CALLER, ttl({ CheckID: 'more', ServiceID: 'web', Status: 'warning' }));
+    await n1.updateTtl(CALLER, 'alive', 'passing', '');
+    await n1.registerService(CALLER, web({ Port: 81 }), FLOATING);
+    await settle();
+    expect(catalog()).toEqual(['n1 alive=passing more=warning']);
+    expect(n1.services().get('web')?.Port).toBe(81);
+    await n1.registerService(CALLER, web(), { ...FLOATING, replaceExistingChecks: true });
+    await settle();
+    expect([catalog(), statuses(n1)]).toEqual([['n1 alive=passing'], ['alive=passing']]);
+  });
+
+  it('keeps an existing local service local', async () => {
+    await n1.registerService(CALLER, web(), DIRECT);
+    await n1.registerService(CALLER, web({ Port: 81 }), FLOATING);
+    expect(harness.value(floatingList, {})).toEqual([]);
+    expect(n1.services().get('web')?.Port).toBe(81);
+  });
+
+  it('directly converts a floating service to a local one', async () => {
+    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.registerService(CALLER, web({ Port: 81 }), DIRECT);
+    await settle();
+    expect(harness.value(floatingList, {})).toEqual([]);
+    expect([catalog(), n1.services().get('web')?.Port]).toEqual([['n1 alive=critical'], 81]);
+    expect(readdirSync(join(folder, 'services'))).toHaveLength(1);
+  });
+
+  it('waits until the leader has noticed that the agent is back', async () => {
+    harness.write(catalogRegister, registration('n1', { Check: check('serfHealth', 'critical') }));
+    const registered = n1.registerService(CALLER, web(), FLOATING);
+    await settle();
+    harness.write(catalogRegister, registration('n1', { Check: check('serfHealth', 'passing') }));
+    await settle();
+    await registered;
+    expect(catalog()).toEqual(['n1 alive=critical']);
+    harness.write(catalogRegister, registration('n2', { Check: check('serfHealth', 'critical') }));
+    const refused = failure(n2.registerService(CALLER, web(), FLOATING));
+    await env.clock.advanceAsync(6000);
+    expect(await refused).toMatch(/is not known to be alive/);
+  });
+});
+
+describe('moving', () => {
+  it('keeps the last status and restarts the TTL', async () => {
+    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.updateTtl(CALLER, 'alive', 'warning', 'slow');
+    await settle();
+    await env.clock.advanceAsync(50_000);
+    await move('n2');
+    expect([statuses(n1), statuses(n2), catalog()]).toEqual([[], ['alive=warning'], ['n2 alive=warning']]);
+    await env.clock.advanceAsync(50_000);
+    expect(catalog()).toEqual(['n2 alive=warning']);
+    await n2.updateTtl(CALLER, 'alive', 'passing', '');
+    await settle();
+    expect(catalog()).toEqual(['n2 alive=passing']);
+    await env.clock.advanceAsync(61_000);
+    expect(catalog()).toEqual(['n2 alive=critical']);
+  });
+
+  it('away and back uses the status reported by the intermediate agent', async () => {
+    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.updateTtl(CALLER, 'alive', 'warning', '');
+    await settle();
+    await move('n2');
+    await n2.updateTtl(CALLER, 'alive', 'passing', '');
+    await settle();
+    await move('n1');
+    expect([statuses(n1), statuses(n2), catalog()]).toEqual([['alive=passing'], [], ['n1 alive=passing']]);
+  });
+
+  it('preserves maintenance mode and added checks', async () => {
+    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.setServiceMaintenance(CALLER, 'web', true, 'work');
+    await n1.registerCheck(CALLER, ttl({ CheckID: 'more', ServiceID: 'web' }));
+    await n1.deregisterCheck(CALLER, 'alive');
+    await move('n2');
+    expect(catalog()).toEqual(['n2 _service_maintenance:web=critical more=critical']);
+    await n2.setServiceMaintenance(CALLER, 'web', false, '');
+    expect(catalog()).toEqual(['n2 more=critical']);
+  });
+
+  it('includes the sidecar', async () => {
+    const Connect = { SidecarService: { Name: '' } };
+    await n1.registerService(CALLER, web({ Port: 80, Connect }), FLOATING);
+    expect([...n1.services().keys()]).toEqual(['web', 'web-sidecar-proxy']);
+    await move('n2');
+    expect([[...n1.services().keys()], [...n2.services().keys()]]).toEqual([
+      [],
+      ['web', 'web-sidecar-proxy'],
+    ]);
+    await n2.deregisterService(CALLER, 'web');
+    expect([...n2.services().keys()]).toEqual([]);
+  });
+
+  it('marks a script check critical when the next agent may not run it', async () => {
+    await n1.stop();
+    n1 = await startAgent('n1', { enableScriptChecks: true });
+    const script = ttl({ TTL: 0, ScriptArgs: ['/bin/true'], Interval: 3600e9, Status: 'passing' });
+    await n1.registerService(CALLER, web({ Checks: [script] }), FLOATING);
+    await move('n2');
+    await env.clock.advanceAsync(120_000);
+    expect(catalog()).toEqual(['n2 alive=critical']);
+  });
+
+  it('supports definitions written by 0.1.0', async () => {
+    const indexes = { CreateIndex: 0, ModifyIndex: 0 };
+    const alive = { ...check('alive', 'passing', { ServiceID: 'web' }), ...indexes };
+    const old = { id: 'alive', name: 'alive', scriptArgs: [], header: {}, http: '', h2pingUseTls: true };
+    const definition = { ...old, ttlMs: 10_000, intervalMs: 0, tlsSkipVerify: false } as CheckDefinition;
+    const part = { service: { ...service('web', 'web'), ...indexes }, token: '', isSidecar: false };
+    const parts = [{ ...part, checks: [{ check: alive, definition }] }];
+    harness.write(floatingRegister, { node: registration('n1'), parts, replaceChecks: false });
+    await settle();
+    expect([catalog(), statuses(n1)]).toEqual([['n1 alive=passing'], ['alive=passing']]);
+    await env.clock.advanceAsync(15_000);
+    expect(catalog()).toEqual(['n1 alive=critical']);
+  });
+
+  it("ends when the agent's configuration defines a service with the same ID", async () => {
+    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.updateTtl(CALLER, 'alive', 'passing', '');
+    await n1.reloadDefinitions({ services: [web({ Port: 99 })], checks: [] });
+    await env.clock.advanceAsync(20_000);
+    expect(harness.value(floatingList, {})).toEqual([]);
+    expect([n1.services().get('web')?.Port, catalog()]).toEqual([99, ['n1 alive=passing']]);
+  });
+});
+
+describe('restarting', () => {
+  it("reloads the agent's placements from the servers", async () => {
+    await n1.registerService(CALLER, web(), FLOATING);
+    await n1.updateTtl(CALLER, 'alive', 'passing', '');
+    await settle();
+    await n1.stop();
+    n1 = await startAgent('n1', { dataDir: folder });
+    await settle();
+    await env.clock.advanceAsync(30_000);
+    expect([statuses(n1), catalog()]).toEqual([['alive=passing'], ['n1 alive=passing']]);
+  });
+});
+
+describe('deregistering', () => {
+  it('through a gateway removes a service placed on another agent', async () => {
+    await n1.registerService(CALLER, web(), FLOATING);
+    await expect(n2.deregisterService(CALLER, 'web')).rejects.toThrow('Unknown service ID "web"');
+    expect(catalog()).toHaveLength(1);
+    await n2.deregisterService(CALLER, 'web', { isFloating: true });
+    await settle();
+    expect([catalog(), [...n1.services().keys()]]).toEqual([[], []]);
+    await env.clock.advanceAsync(130_000);
+    expect(catalog()).toEqual([]);
+  });
+
+  it('happens to a service that was critical for too long', async () => {
+    const checks = [ttl({ TTL: 10e9, DeregisterCriticalServiceAfter: 60e9 })];
+    await n1.registerService(CALLER, web({ Checks: checks }), FLOATING);
+    await env.clock.advanceAsync(15_000);
+    expect(catalog()).toEqual(['n1 alive=critical']);
+    await env.clock.advanceAsync(110_000);
+    expect(catalog()).toEqual([]);
+  });
+});

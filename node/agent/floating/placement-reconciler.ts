@@ -1,0 +1,331 @@
+/** Reconciles the agent with the floating services placed on it, and commits API changes to them. */
+
+import { type Env, sleep } from '../../../shared/env.ts';
+import { ConsulError, toConsulError } from '../../../shared/errors.ts';
+import type { Logger } from '../../../shared/log.ts';
+import {
+  AGENT_NOT_ALIVE,
+  type FloatingCheckChange,
+  type FloatingPart,
+  type FloatingPlace,
+  type PlacedService,
+} from '../../../shared/model/floating.ts';
+import { SERVICE_MODIFIED, serviceModified } from '../../../shared/model/instance-definition.ts';
+import type { AgentCaller } from '../../http/agent-api.ts';
+import type { Backend, CallOptions, ReadOptions } from '../../rpc/backend.ts';
+import {
+  catalogHolders,
+  floatingChecks,
+  floatingDeregister,
+  floatingGet,
+  floatingOnNode,
+  floatingRegister,
+} from '../../rpc/endpoints.ts';
+import { follow } from '../../rpc/follow.ts';
+import {
+  isDenied,
+  isNameReserved,
+  type NodeEntry,
+  registerRequest,
+  withAnyToken,
+} from '../anti-entropy/messages.ts';
+import type { LocalState, ServiceRecord } from '../local/local-state.ts';
+import { maintenanceCheck } from '../local/maintenance.ts';
+import { applyPlacement, type PlacementOptions, removePlacement } from './apply-placement.ts';
+import { PlacementCache } from './placement-cache.ts';
+
+export interface PlacementReconcilerOptions extends PlacementOptions {
+  readonly env: Env;
+  readonly log: Logger;
+  readonly backend: Backend;
+  readonly node: () => NodeEntry;
+  readonly agentToken: () => string;
+  readonly defaultToken: () => string;
+  readonly fileToken?: (() => string) | undefined;
+}
+
+type Credentials = Pick<AgentCaller, 'token' | 'requestId'>;
+
+/** Blocking query timeout, kept short so that a hung server does not delay updates for long. */
+const WAIT_MS = 15_000;
+/** Debounces bursts, because every response lists all placements on this agent. */
+const DEBOUNCE_MS = 100;
+const FETCH_BATCH_SIZE = 256;
+/** How long a registration waits for the leader to notice that this agent is back. */
+const REVIVAL_MS = 5000;
+const REVIVAL_PAUSE_MS = 250;
+
+/**
+ * Invariant: the registry holds no placement that `#placements` records as removed, so neither a stale server
+ * nor a late response can resurrect one.
+ */
+export class PlacementReconciler {
+  readonly #o: PlacementReconcilerOptions;
+  readonly #controller = new AbortController();
+  readonly #placements = new PlacementCache();
+  /** The number of writes that this agent has committed. */
+  #writes = 0;
+  #isRefreshing = false;
+  #refreshAgain = false;
+
+  constructor(options: PlacementReconcilerOptions) {
+    this.#o = options;
+  }
+
+  start(): void {
+    void follow(this.#o.env, this.#controller.signal, {
+      waitMs: WAIT_MS,
+      gatherMs: DEBOUNCE_MS,
+      query: (blocking) => this.#read({ consistency: 'stale', ...blocking }),
+      onReply: async ({ meta, value }) => {
+        if (!meta.knownLeader) throw new ConsulError('no-leader', 500, 'the queried server has no leader');
+        if (this.#placements.isOutdated(meta.index)) await this.#readFromLeader();
+        else await this.#reconcile(value, meta.index);
+      },
+      failed: (error) =>
+        this.#o.log.debug('failed to watch floating services', { error: toConsulError(error).message }),
+    });
+  }
+
+  stop(): void {
+    this.#controller.abort();
+  }
+
+  /** Resolves once the placement is committed and applied locally. Rejects with a ConsulError. */
+  async register(
+    parts: readonly FloatingPart[],
+    replaceChecks: boolean,
+    caller: Credentials,
+    generation?: number,
+  ): Promise<void> {
+    const { backend, env } = this.#o;
+    const node = registerRequest(this.#o.node(), undefined, [], true);
+    let options = this.#callFor(caller);
+    const endMs = env.clock.monotonicMs() + REVIVAL_MS;
+    for (;;) {
+      try {
+        const placed = await backend.write(
+          floatingRegister,
+          { node, parts, replaceChecks, ...(generation !== undefined && { cas: { generation } }) },
+          options,
+        );
+        this.#placed(placed);
+        return;
+      } catch (error) {
+        if (toConsulError(error).message.endsWith(SERVICE_MODIFIED)) throw serviceModified();
+        const isReviving = toConsulError(error).message.includes(AGENT_NOT_ALIVE) || isNameReserved(error);
+        if (!isReviving || env.clock.monotonicMs() >= endMs) throw error;
+        // The servers would only replay the refusal for this key.
+        options = { ...options, requestId: undefined };
+        await sleep(env.clock, REVIVAL_PAUSE_MS);
+      }
+    }
+  }
+
+  /** Changes the checks of a service placed on this agent. Rejects with a ConsulError. */
+  async changeChecks(
+    id: string,
+    change: Partial<Pick<FloatingCheckChange, 'set' | 'remove'>>,
+    caller: Credentials,
+  ): Promise<void> {
+    const wanted = { id, node: this.#o.node().nodeName, set: [], remove: [], ...change };
+    this.#placed(await this.#o.backend.write(floatingChecks, wanted, this.#callFor(caller)));
+  }
+
+  /** Sets the maintenance mode of a service placed on another agent. @returns whether there is one */
+  async setMaintenanceElsewhere(
+    id: string,
+    enable: boolean,
+    reason: string,
+    caller: Credentials,
+  ): Promise<boolean> {
+    const { backend } = this.#o;
+    const options: ReadOptions = { ...this.#call(caller.token), consistency: 'default' };
+    const { Carrier: node } = (await backend.read(catalogHolders, { kind: 'service', id }, options)).value;
+    if (node === null) return false;
+    // The servers fill in the service's name and tags.
+    const check = maintenanceCheck(node, { ID: id, Service: '', Tags: [] }, reason);
+    const set = enable ? [{ check, definition: null }] : [];
+    await backend.write(floatingChecks, { id, node, set, remove: [check.CheckID] }, this.#callFor(caller));
+    return true;
+  }
+
+  /** Rejects with ConsulError 409 unless the placement has this generation. */
+  async deregisterGeneration(id: string, generation: number, caller: Credentials): Promise<void> {
+    if (generation === 0 || !(await this.#deregister(id, generation, false, caller))) throw serviceModified();
+  }
+
+  /** Removes a floating service wherever it is placed. @returns whether there was one */
+  async deregister(id: string, caller: Credentials): Promise<boolean> {
+    return this.#deregister(id, 0, false, caller);
+  }
+
+  /**
+   * Removes a service that has been critical for too long, unless its placement has changed.
+   *
+   * @param registeredWith the fallback for 0.2.0 servers, which do not accept the agent's token
+   */
+  async reap(id: string, generation: number, registeredWith: string): Promise<void> {
+    await withAnyToken([this.#o.agentToken(), registeredWith], (token) =>
+      this.#deregister(id, generation, false, { token }),
+    );
+  }
+
+  /** Converts a floating service on this agent to a local service. */
+  async release(id: string, token: string): Promise<void> {
+    await this.#deregister(id, 0, true, { token });
+  }
+
+  /** Reloads the placements immediately, after the servers reported one as outdated. */
+  refresh(): void {
+    if (this.#isRefreshing) {
+      this.#refreshAgain = true;
+      return;
+    }
+    this.#isRefreshing = true;
+    void this.#refresh();
+  }
+
+  async #refresh(): Promise<void> {
+    do {
+      this.#refreshAgain = false;
+      try {
+        await this.#readFromLeader();
+      } catch (error) {
+        // The background watch catches up once a server responds.
+        this.#o.log.debug('failed to refresh floating services', { error: toConsulError(error).message });
+      }
+    } while (this.#refreshAgain && !this.#isStopped());
+    this.#isRefreshing = false;
+  }
+
+  async #deregister(id: string, generation: number, release: boolean, caller: Credentials): Promise<boolean> {
+    const request = { id, generation, release };
+    const index = await this.#o.backend.write(floatingDeregister, request, this.#callFor(caller));
+    if (index === 0) return false;
+    this.#writes++;
+    // The caller of a release either drops the service or registers it locally.
+    if (!this.#placements.removed(id, index) || release) return true;
+    const floating = this.#o.registry.state.service(id)?.floating;
+    if (floating?.id === id) removePlacement(this.#o.registry, id);
+    else if (floating !== undefined) this.#o.registry.removeFloatingService(id);
+    return true;
+  }
+
+  /**
+   * Reads from the leader. Its response is accepted even at a lower index, which means that the state was
+   * replaced.
+   */
+  async #readFromLeader(): Promise<void> {
+    const writes = this.#writes;
+    const { value, meta } = await this.#read({ consistency: 'default' });
+    if (this.#placements.isOutdated(meta.index) && writes !== this.#writes) return;
+    await this.#reconcile(value, meta.index);
+  }
+
+  #read(options: Pick<ReadOptions, 'consistency' | 'minIndex' | 'waitMs'>) {
+    const { nodeName } = this.#o.node();
+    const { signal } = this.#controller;
+    const call = { ...this.#call(this.#o.agentToken()), ...options, signal };
+    return this.#o.backend.read(floatingOnNode, { node: nodeName }, call);
+  }
+
+  async #reconcile(places: readonly FloatingPlace[], index: number): Promise<void> {
+    if (this.#isStopped()) return;
+    const { log, registry } = this.#o;
+    this.#placements.list(places, index);
+    const plan = planReconciliation(registry.state, places);
+    for (const id of plan.drop) {
+      log.info('floating service is no longer placed on this agent', { service: id });
+      removePlacement(registry, id);
+    }
+    for (let at = 0; at < plan.fetch.length; at += FETCH_BATCH_SIZE)
+      await this.#fetch(plan.fetch.slice(at, at + FETCH_BATCH_SIZE));
+  }
+
+  async #fetch(places: readonly FloatingPlace[]): Promise<void> {
+    const { backend } = this.#o;
+    const { signal } = this.#controller;
+    const options: ReadOptions = { ...this.#call(this.#o.agentToken()), consistency: 'default', signal };
+    const { nodeName: node } = this.#o.node();
+    const { value } = await backend.read(floatingGet, { node, ids: places.map(({ id }) => id) }, options);
+    for (const placed of value) this.#apply(placed);
+  }
+
+  /** Applies a fetched or written placement, unless newer information has arrived in the meantime. */
+  #apply(placed: PlacedService): void {
+    const { log, registry } = this.#o;
+    if (this.#isStopped() || !this.#placements.isCurrent(placed)) return;
+    const known = registry.state.service(placed.id)?.floating;
+    if (known !== undefined && known.id === placed.id && known.generation >= placed.generation) return;
+    const [own] = ownServices(registry.state, placed);
+    if (own !== undefined) {
+      void this.#resolveIdConflict(placed, own);
+      return;
+    }
+    if (known === undefined) log.info('floating service placed on this agent', { service: placed.id });
+    applyPlacement(this.#o, placed);
+  }
+
+  /** The agent's own service with this ID replaces the placement if its token allows that, and yields otherwise. */
+  async #resolveIdConflict(placed: PlacedService, own: ServiceRecord): Promise<void> {
+    const { backend, fileToken, log, registry } = this.#o;
+    const { id, generation } = placed;
+    const token = own.token || (own.source === 'file' ? (fileToken?.() ?? '') : '');
+    try {
+      await backend.write(floatingDeregister, { id, generation, release: true }, this.#call(token));
+    } catch (error) {
+      const fields = { service: id, error: toConsulError(error).message };
+      if (!isDenied(error) || registry.state.service(own.service.ID) !== own) {
+        log.warn('failed to release floating service', fields);
+        return;
+      }
+      log.warn('removing local service whose ID belongs to a floating service', fields);
+      registry.forgetService(own.service.ID);
+      this.#apply(placed);
+    }
+  }
+
+  #placed(placed: PlacedService): void {
+    this.#writes++;
+    this.#placements.wrote(placed.generation);
+    this.#apply(placed);
+  }
+
+  #callFor({ token, requestId }: Credentials): CallOptions {
+    return { ...this.#call(token), ...(requestId !== undefined && { requestId }) };
+  }
+
+  #call(token: string): CallOptions {
+    return { datacenter: this.#o.node().datacenter, token: token || this.#o.defaultToken() };
+  }
+
+  #isStopped(): boolean {
+    return this.#controller.signal.aborted;
+  }
+}
+
+interface Plan {
+  /** New or changed placements. */
+  readonly fetch: readonly FloatingPlace[];
+  /** IDs of floating services whose placement on this agent has ended. */
+  readonly drop: readonly string[];
+}
+
+/** @param places all placements on this agent, newer than those in `state` */
+function planReconciliation(state: Pick<LocalState, 'carriages'>, places: readonly FloatingPlace[]): Plan {
+  const current = new Map([...state.placements()].map(({ id, generation }) => [id, generation]));
+  const wanted = new Map(places.map(({ id, generation }) => [id, generation]));
+  return {
+    fetch: places.filter(({ id, generation }) => current.get(id) !== generation),
+    // A restore can bring back an earlier generation.
+    drop: [...current].flatMap(([id, generation]) => ((wanted.get(id) ?? 0) < generation ? id : [])),
+  };
+}
+
+/** The agent's own services that have one of the placement's IDs. */
+function ownServices(state: Pick<LocalState, 'service'>, { parts }: PlacedService): ServiceRecord[] {
+  return parts
+    .flatMap(({ service }) => state.service(service.ID) ?? [])
+    .filter(({ floating }) => floating === undefined);
+}

@@ -1,0 +1,123 @@
+/** `diff`: compares the client-visible state of two clusters. */
+
+import { renderJson } from '../../../../shared/json.ts';
+import { isPlainObject } from '../../../../shared/model/schema.ts';
+import { type ApiClient, CLIENT_FLAGS, createApiClient } from '../../api-client.ts';
+import { type CliIo, command as defineCommand, text } from '../../command.ts';
+import { newlyUnsupported } from './changes.ts';
+import { type Contents, type Fields, type Items, itemsOf, KINDS, list } from './contents.ts';
+import { dnsAnswers } from './dns-answers.ts';
+import { GOSSIP_CHECK, isOnlyServer, PLACEHOLDER_CHECK } from './placeholder-node.ts';
+import { ALL_PARTS, contentsOf, OLD_FLAGS, oldSource, partsOf } from './sources.ts';
+
+const { 'http-addr': _, ...NEW_FLAGS } = CLIENT_FLAGS;
+
+export const command = defineCommand({
+  synopsis: 'Shows the differences between two clusters',
+  usage: `Usage: proconsul diff [options] OLD [NEW]
+
+  Compares the catalog, service health, keys, DNS answers, prepared queries,
+  config entries and autopilot settings of two clusters. ACLs are compared only
+  if -only lists them, because each cluster has its own tokens. Servers, sessions
+  and indexes are ignored.
+
+  OLD and NEW are agent addresses. NEW defaults to CONSUL_HTTP_ADDR. OLD may also
+  be a snapshot file from HashiCorp Consul.
+
+  Exits with 0 if there are no differences, 2 if there are, and 1 on error.
+
+      $ proconsul diff -old-token-file=old.token http://10.0.0.1:8500 http://10.0.1.1:8500
+      - keys: app/flag
+      ~ services: db1/postgres: Service.Port
+
+  "-" marks items only in OLD, "+" items only in NEW, and "~" items that differ.
+  "!" marks items and fields of OLD that import cannot copy.`,
+  flags: {
+    only: text(
+      `Comma-separated parts to compare: ${[...ALL_PARTS, 'dns'].join(', ')}. Default: all except acl.`,
+    ),
+    ...OLD_FLAGS,
+    ...NEW_FLAGS,
+  },
+  maxArgs: 2,
+  async run({ args, flags, io, isGiven }) {
+    const [oldAt, newAt = io.env.CONSUL_HTTP_ADDR ?? '127.0.0.1:8500'] = args;
+    if (oldAt === undefined) throw new Error('Missing OLD argument');
+    const old = await oldSource(oldAt, flags, io);
+    const given = Object.entries(flags).filter(([name]) => Object.hasOwn(NEW_FLAGS, name) && isGiven(name));
+    const present = await createApiClient(new Map([...given, ['http-addr', newAt]]), io);
+    const all = typeof old === 'string' ? ALL_PARTS : [...ALL_PARTS, 'dns' as const];
+    const selected = flags.only === '' ? all.filter((part) => part !== 'acl') : partsOf(flags.only, all);
+    const parts = ALL_PARTS.filter((part) => selected.includes(part));
+    const [there, here] = [await contentsOf(old, parts, 'OLD'), await contentsOf(present, parts, 'NEW')];
+    const nowMs = io.clock.nowMs();
+    const [oldItems, newItems] = [itemsOf(visible(there), nowMs), itemsOf(visible(here), nowMs)];
+    const unsupported = newlyUnsupported(itemsOf(there, nowMs), itemsOf(here, nowMs));
+    const lines = [...differences(oldItems, newItems), ...unsupported.map((line) => `! ${line}`)];
+    if (selected.includes('dns') && typeof old !== 'string')
+      lines.push(...(await dnsDifferences([old, oldAt], [present, newAt], io)));
+    io.out(lines.join(''));
+    return lines.length === 0 ? 0 : 2;
+  },
+});
+
+/** Keeps only the node and check fields that clients rely on. The others vary with the agent version. */
+function visible(contents: Contents): Contents {
+  const others = contents.nodes.filter((node) => !node.PeerName && !isOnlyServer(node));
+  const nodes = others.map((node) => {
+    const { Address, Meta, Node } = node;
+    const Services = list(node.Services).filter(({ Service }) => Service !== 'consul');
+    const meta = Object.entries(isPlainObject(Meta) ? Meta : {}).filter(
+      ([key]) => !key.startsWith('consul-'),
+    );
+    const Checks = list(node.Checks).map(({ CheckID, Name, ServiceID, Status }) => ({
+      CheckID: CheckID === PLACEHOLDER_CHECK ? GOSSIP_CHECK : CheckID,
+      Name,
+      ServiceID,
+      Status,
+    }));
+    Checks.sort((a, b) => (String(a.CheckID) < String(b.CheckID) ? -1 : 1));
+    return { Node, Address, Meta: Object.fromEntries(meta), Services, Checks };
+  });
+  return { ...contents, nodes };
+}
+
+function differences(old: Items, present: Items): string[] {
+  return KINDS.flatMap((kind) => {
+    const olds = old.of.get(kind) ?? new Map();
+    const presents = present.of.get(kind) ?? new Map();
+    const lines: string[] = [];
+    for (const [key, { name, text: oldText, value }] of olds) {
+      const there = presents.get(key);
+      if (there === undefined) lines.push(`- ${kind}: ${name}\n`);
+      else if (there.text !== oldText)
+        lines.push(`~ ${kind}: ${name}: ${differing(value, there.value).join(', ')}\n`);
+    }
+    for (const [key, { name }] of presents) if (!olds.has(key)) lines.push(`+ ${kind}: ${name}\n`);
+    return lines;
+  });
+}
+
+/** Returns field names only, since values may be secret. */
+function differing(a: Fields, b: Fields): string[] {
+  return [...new Set([...Object.keys(a), ...Object.keys(b)])].flatMap((name) => {
+    const [one, other] = [a[name], b[name]];
+    if (isPlainObject(one) && isPlainObject(other))
+      return differing(one, other).map((inner) => `${name}.${inner}`);
+    return renderJson(one, false) === renderJson(other, false) ? [] : [name];
+  });
+}
+
+type AgentConnection = readonly [client: ApiClient, at: string];
+
+async function dnsDifferences(old: AgentConnection, present: AgentConnection, io: CliIo): Promise<string[]> {
+  const namesAt = async ([client]: AgentConnection) =>
+    Object.keys(await client.get<object>('/v1/catalog/services'));
+  const names = new Set([...(await namesAt(old)), ...(await namesAt(present))]);
+  names.delete('consul');
+  const answersAt = ([client, at]: AgentConnection) => dnsAnswers(client, at, [...names], io);
+  const [before, now] = [await answersAt(old), await answersAt(present)];
+  return [...before].flatMap(([question, answer]) =>
+    answer === now.get(question) ? [] : [`~ DNS: ${question}: ${answer} → ${now.get(question)}\n`],
+  );
+}

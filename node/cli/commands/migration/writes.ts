@@ -1,0 +1,183 @@
+/** Writes changes to the target cluster. A rejected change is reported and does not stop the others. */
+
+import { valueBytes } from '../../../../shared/client/kv.ts';
+import { RequestError } from '../../../../shared/client/transport.ts';
+import { renderJson } from '../../../../shared/json.ts';
+import type { Uint64 } from '../../../../shared/model/schema.ts';
+import type { TxnError } from '../../../../shared/model/txn.ts';
+import type { ApiClient } from '../../api-client.ts';
+import type { Change } from './changes.ts';
+import { type Fields, type Item, type Kind, list } from './contents.ts';
+import { inParallel } from './sources.ts';
+
+/** The servers' limit on operations per transaction. */
+const MAX_TXN_OPERATIONS = 128;
+/** Size budget per transaction, after base64 encoding. The servers' limit is 512 KiB. */
+const MAX_TXN_LENGTH = 400_000;
+
+export interface Refusal {
+  readonly change: Change;
+  readonly reason: string;
+}
+
+/**
+ * @returns the rejected changes; all others were written
+ * @throws RequestError if the agent is unreachable
+ */
+export async function write(client: ApiClient, changes: readonly Change[]): Promise<readonly Refusal[]> {
+  const refusals: Refusal[] = [];
+  /** @param own the changes that `work` writes */
+  const attempt = async (own: readonly Change[], work: Promise<unknown>) => {
+    try {
+      await work;
+    } catch (error) {
+      if (!isRefusal(error)) throw error;
+      refusals.push(...own.map((change) => ({ change, reason: reasonOf(error.reason) })));
+    }
+  };
+  // Finish each kind before the next, which may reference it.
+  for (const [, group] of Map.groupBy(changes, ({ kind, wanted }) => `${kind} ${wanted === undefined}`)) {
+    if (group[0]?.kind !== 'keys') await inParallel(group, (each) => attempt([each], writeOne(client, each)));
+    else for (const batch of batches(group)) await attempt(batch, writeKeys(client, batch, refusals));
+  }
+  return refusals;
+}
+
+const isRefusal = (error: unknown): error is RequestError =>
+  error instanceof RequestError && error.status > 0;
+
+/** The API path and ID field of each kind that is written one object at a time. */
+const ENDPOINTS: Partial<
+  Record<Kind, { readonly path: string; readonly id: string; readonly isPosted?: true }>
+> = {
+  policies: { path: '/v1/acl/policy', id: 'ID' },
+  roles: { path: '/v1/acl/role', id: 'ID' },
+  'auth methods': { path: '/v1/acl/auth-method', id: 'Name' },
+  'binding rules': { path: '/v1/acl/binding-rule', id: 'ID' },
+  tokens: { path: '/v1/acl/token', id: 'AccessorID' },
+  'prepared queries': { path: '/v1/query', id: 'ID', isPosted: true },
+};
+
+async function writeOne(client: ApiClient, change: Change): Promise<unknown> {
+  const { kind, present, wanted } = change;
+  const endpoint = ENDPOINTS[kind];
+  if (endpoint !== undefined) {
+    const { id, isPosted = false, path } = endpoint;
+    if (present === undefined) {
+      const value = { ...wanted?.value, [id]: wanted?.shown[id] };
+      return client.write(isPosted ? 'POST' : 'PUT', path, { 'keep-id': id === 'ID' }, value);
+    }
+    const own = `${path}/${encodeURIComponent(String(present.shown[id]))}`;
+    if (wanted === undefined) return client.write('DELETE', own);
+    // Secrets are immutable, and the anonymous token's would not even pass validation.
+    const { SecretID: _, ...value } = wanted.value;
+    return client.write('PUT', own, {}, { ...value, [id]: present.shown[id] });
+  }
+  switch (kind) {
+    case 'config entries': {
+      const cas = indexOf(present?.shown);
+      if (wanted !== undefined) return client.write('PUT', '/v1/config', { cas }, wanted.value);
+      return client.write('DELETE', `/v1/config/${present?.value.Kind}/${present?.value.Name}`, { cas });
+    }
+    case 'autopilot settings':
+      return client.write('PUT', '/v1/operator/autopilot/configuration', {}, wanted?.value);
+    default:
+      return wanted === undefined ? remove(client, present) : register(client, change);
+  }
+}
+
+/** Writes a node with CAS, because its agent may have joined since the node was read. */
+async function register(client: ApiClient, { present, wanted }: Change): Promise<void> {
+  const value = wanted?.value ?? {};
+  if (value.Service === undefined) {
+    const { Address, ID, Node, NodeMeta: Meta, TaggedAddresses } = value;
+    const node = { ID, Node, Address, TaggedAddresses, Meta, ModifyIndex: indexOf(present?.shown) };
+    await client.write('PUT', '/v1/txn', {}, [{ Node: { Verb: 'cas', Node: node } }]);
+  }
+  // Transactions cannot set a node's locality.
+  const SkipNodeUpdate = value.Locality === undefined;
+  await client.write('PUT', '/v1/catalog/register', {}, { ...value, SkipNodeUpdate });
+  const retained = new Set(list(value.Checks).map(({ CheckID }) => CheckID));
+  for (const { CheckID } of list(present?.value.Checks))
+    if (!retained.has(CheckID))
+      await client.write('PUT', '/v1/catalog/deregister', {}, { Node: value.Node, CheckID });
+}
+
+/** Deletes with CAS, because an agent may have taken over the node. */
+async function remove(client: ApiClient, present: Item | undefined): Promise<void> {
+  const ModifyIndex = indexOf(present?.shown);
+  const { Node, Service } = present?.value ?? {};
+  const operation =
+    Service === undefined
+      ? { Node: { Verb: 'delete-cas', Node: { Node, ModifyIndex } } }
+      : { Service: { Verb: 'delete-cas', Node, Service: { ...(Service as Fields), ModifyIndex } } };
+  await client.write('PUT', '/v1/txn', {}, [operation]);
+}
+
+/** Returns 0 for a missing object, which makes the CAS create-only. */
+function indexOf(shown: Fields = {}): Uint64 {
+  const { ModifyIndex } = shown;
+  return typeof ModifyIndex === 'number' || typeof ModifyIndex === 'bigint' ? ModifyIndex : 0;
+}
+
+function* batches(changes: readonly Change[]): Generator<Change[]> {
+  let batch: Change[] = [];
+  let length = 0;
+  for (const change of changes) {
+    const own = change.wanted?.text.length ?? 0;
+    if (batch.length === MAX_TXN_OPERATIONS || (batch.length > 0 && length + own > MAX_TXN_LENGTH)) {
+      yield batch;
+      batch = [];
+      length = 0;
+    }
+    batch.push(change);
+    length += own;
+  }
+  if (batch.length > 0) yield batch;
+}
+
+/** Keys that were modified since they were read are skipped and added to `refusals`. */
+async function writeKeys(client: ApiClient, changes: readonly Change[], refusals: Refusal[]): Promise<void> {
+  const [only] = changes;
+  if (changes.length === 1 && only?.wanted !== undefined) {
+    // A plain PUT avoids the base64 overhead, so it accepts values of the maximum size.
+    const { Flags, Key, Value } = only.wanted.value;
+    const options = { flags: Flags as Uint64, cas: indexOf(only.present?.shown) };
+    const isWritten = await client.kv.put(
+      String(Key),
+      valueBytes({ Value: (Value ?? null) as string | null }),
+      options,
+    );
+    if (!isWritten) refusals.push({ change: only, reason: CHANGED });
+    return;
+  }
+  let left = changes;
+  while (left.length > 0) {
+    const body = renderJson(left.map(operationOf), false);
+    const response = await client.send({ method: 'PUT', path: '/v1/txn', body, accept: [409] });
+    if (response.status === 200) return;
+    const { Errors } = JSON.parse(Buffer.from(response.bytes).toString()) as {
+      readonly Errors: readonly TxnError[];
+    };
+    const reasons = new Map(Errors.map(({ OpIndex, What }) => [OpIndex, reasonOf(What)]));
+    const refused = left.flatMap((change, at) => {
+      const reason = reasons.get(at);
+      return reason === undefined ? [] : [{ change, reason }];
+    });
+    if (refused.length === 0) throw new Error('a transaction was refused without a reason');
+    refusals.push(...refused);
+    left = left.filter((_, at) => !reasons.has(at));
+  }
+}
+
+const CHANGED = 'modified concurrently, left unchanged';
+
+function reasonOf(message: string): string {
+  return message.includes('index is stale') ? CHANGED : message;
+}
+
+function operationOf({ name, present, wanted }: Change): Fields {
+  const Index = indexOf(present?.shown);
+  if (wanted === undefined) return { KV: { Verb: 'delete-cas', Key: name, Index } };
+  return { KV: { Verb: 'cas', Index, ...wanted.value } };
+}

@@ -1,0 +1,206 @@
+/** Evaluates `?filter` expressions on lists of objects. */
+
+import { type Clock, realEnv } from '../../../shared/env.ts';
+import { refused } from '../../../shared/errors.ts';
+import { isEmptyJson } from '../../../shared/json.ts';
+import { isList, isMap, isStruct, type Schema } from '../../../shared/model/schema.ts';
+import type { Sliceable } from '../lazy-list.ts';
+import { parseBool } from '../parse-bool.ts';
+import { mapInChunks, runToCompletion, type Steps } from '../steps.ts';
+import { type Expression, FilterSyntaxError, type Match, type Operator, parseFilter } from './parser.ts';
+import { compilePattern, PatternError } from './pattern.ts';
+
+type Predicate = (value: unknown) => boolean;
+
+const PREFIX = 'Failed to create boolean expression evaluator: ';
+/** Fields that expressions cannot select. */
+const HIDDEN: readonly string[] = ['Config', 'Definition', 'CreateIndex', 'ModifyIndex'];
+
+/** The evaluation time limit. Legitimate filters stay far below it, even on the largest catalogs. */
+const TIME_LIMIT_MS = 5000;
+
+/**
+ * Returns the matching items in order. An empty expression returns the list itself.
+ *
+ * @param clock defaults to the real clock, because the limit bounds actual CPU time
+ * @throws ConsulError like `compileFilter`, or if evaluation exceeds the time limit, which a crafted regular
+ * expression can cause
+ */
+export function* filterInSteps<T, List extends Sliceable<T>>(
+  schema: Schema<T>,
+  expression: string,
+  items: List,
+  { monotonicMs }: Pick<Clock, 'monotonicMs'> = realEnv.clock,
+): Steps<List | T[]> {
+  if (expression === '') return items;
+  const predicate = compileFilter(schema, expression);
+  let leftMs = TIME_LIMIT_MS;
+  return yield* mapInChunks(items, (piece) => {
+    let beforeMs = monotonicMs();
+    return piece.filter((item) => {
+      const nowMs = monotonicMs();
+      leftMs -= nowMs - beforeMs;
+      beforeMs = nowMs;
+      if (leftMs < 0) throw refused('the filter takes too long: simplify its regular expressions');
+      return predicate(item);
+    });
+  });
+}
+
+/** `filterInSteps` for short lists. */
+export function applyFilter<T>(schema: Schema<T>, expression: string, items: T[]): T[] {
+  return runToCompletion(filterInSteps(schema, expression, items));
+}
+
+/**
+ * Compiles an expression to a predicate. An empty expression matches everything.
+ *
+ * @param selectorPrefix the prefix of invalid-selector errors
+ * @throws ConsulError with Consul's message if the expression is malformed or invalid for the schema
+ */
+export function compileFilter(schema: Schema, expression: string, selectorPrefix = PREFIX): Predicate {
+  if (expression === '') return () => true;
+  try {
+    return compiled(parseFilter(expression), schema);
+  } catch (thrown) {
+    if (!(thrown instanceof FilterSyntaxError || thrown instanceof InvalidExpression)) throw thrown;
+    throw refused((thrown.message.startsWith('Selector ') ? selectorPrefix : PREFIX) + thrown.message);
+  }
+}
+
+/** The expression is well-formed but invalid for the schema. */
+class InvalidExpression extends Error {
+  override readonly name = 'UnfitExpression';
+}
+
+function compiled(expression: Expression, schema: Schema): Predicate {
+  if (expression.kind === 'match') return testAt(schema, expression.selector, expression);
+  if (expression.kind === 'not') {
+    const of = compiled(expression.of, schema);
+    return (item) => !of(item);
+  }
+  // Chains are right-associative and can be long, so iterate instead of recursing.
+  const operands: Predicate[] = [];
+  let rest: Expression = expression;
+  while (rest.kind === expression.kind && 'left' in rest) {
+    operands.push(compiled(rest.left, schema));
+    rest = rest.right;
+  }
+  operands.push(compiled(rest, schema));
+  return expression.kind === 'and'
+    ? (item) => operands.every((predicate) => predicate(item))
+    : (item) => operands.some((predicate) => predicate(item));
+}
+
+/**
+ * Compiles the remainder of a selector. A missing field has its zero value, a missing map key has a fixed
+ * result per operator, and an object list matches if any element does.
+ */
+function testAt(schema: Schema, [part, ...rest]: readonly string[], match: Match): Predicate {
+  if (part === undefined) return testOf(schema, match);
+  if (isList(schema) && isStruct(schema.of)) {
+    const predicate = testAt(schema.of, [part, ...rest], match);
+    return (items) => Array.isArray(items) && items.some(predicate);
+  }
+  if (isMap(schema)) {
+    const predicate = testAt(schema.of, rest, match);
+    const withoutKey = !['Equal', 'In', 'Is Not Empty'].includes(match.operator);
+    return (map) => {
+      const found = memberOf(map, part);
+      return found === undefined ? withoutKey : predicate(found);
+    };
+  }
+  const fields = isStruct(schema) && !HIDDEN.includes(part) ? schema.fields : {};
+  const field = Object.hasOwn(fields, part) ? fields[part] : undefined;
+  if (field === undefined) {
+    const known = match.selector.slice(0, match.selector.length - rest.length);
+    throw new InvalidExpression(`Selector "${known.join('.')}" is not valid`);
+  }
+  const predicate = testAt(field, rest, match);
+  return (object) => predicate(memberOf(object, part));
+}
+
+const SIZED: readonly Operator[] = ['Is Empty', 'Is Not Empty'];
+/** The supported operators and the zero value of each type. */
+const KINDS: Readonly<Record<string, readonly [operators: readonly Operator[], zero?: unknown]>> = {
+  text: [['Equal', 'Not Equal', 'In', 'Not In', 'Matches', 'Not Matches'], ''],
+  bool: [['Equal', 'Not Equal'], false],
+  int: [['Equal', 'Not Equal'], 0],
+  list: [['In', 'Not In', ...SIZED]],
+  map: [['In', 'Not In', ...SIZED]],
+  objects: [SIZED],
+};
+
+function testOf(schema: Schema, { operator, selector, value }: Match): Predicate {
+  const name = selector.join('.');
+  const [operators, zero] = KINDS[isList(schema) && isStruct(schema.of) ? 'objects' : schema.is] ?? [];
+  if (!operators?.includes(operator))
+    throw new InvalidExpression(`Invalid match operator "${operator}" for selector "${name}"`);
+  const predicate = positiveTest(operator, value, schema, name);
+  const isNegated = operator.includes('Not');
+  return (found) => predicate(found ?? zero) !== isNegated;
+}
+
+function positiveTest(operator: Operator, value: string, { is }: Schema, name: string): Predicate {
+  switch (operator) {
+    case 'Equal':
+    case 'Not Equal': {
+      const wanted = is === 'text' ? value : coerced(value, is === 'bool', name);
+      return (found) => found === wanted;
+    }
+    case 'Is Empty':
+    case 'Is Not Empty':
+      return isEmptyJson;
+    case 'In':
+    case 'Not In':
+      return (found) => isIn(value, found);
+    case 'Matches':
+    case 'Not Matches':
+      return patternTest(value);
+    default:
+      return operator satisfies never;
+  }
+}
+
+function patternTest(value: string): Predicate {
+  try {
+    const matches = compilePattern(value);
+    return (found) => typeof found === 'string' && matches(found);
+  } catch (thrown) {
+    if (!(thrown instanceof PatternError)) throw thrown;
+    throw new InvalidExpression(
+      `Failed to compile regular expression ${JSON.stringify(value)}: ${thrown.message}`,
+    );
+  }
+}
+
+function coerced(value: string, isBool: boolean, name: string): boolean | number {
+  const result = isBool ? parseBool(value) : parsedInt(value);
+  if (result !== undefined) return result;
+  const quoted = JSON.stringify(value);
+  throw new InvalidExpression(
+    `Failed to coerce value ${quoted} for selector "${name}": strconv.${isBool ? 'ParseBool' : 'ParseInt'}: parsing ${quoted}: invalid syntax`,
+  );
+}
+
+/** Decimal, or as in Go with the prefix 0x, 0o, 0b or a leading 0 for octal. */
+function parsedInt(text: string): number | undefined {
+  const found = /^([+-]?)(?:(0[xX][0-9a-fA-F]+|0[oO][0-7]+|0[bB][01]+)|0([0-7]+)|(0|[1-9][0-9]*))$/.exec(
+    text,
+  );
+  if (found === null) return undefined;
+  const [, sign, prefixed, octal, decimal] = found;
+  const size = octal === undefined ? Number(prefixed ?? decimal) : Number.parseInt(octal, 8);
+  return sign === '-' ? -size || 0 : size;
+}
+
+function memberOf(value: unknown, name: string): unknown {
+  if (typeof value !== 'object' || value === null || !Object.hasOwn(value, name)) return undefined;
+  return (value as Readonly<Record<string, unknown>>)[name];
+}
+
+function isIn(wanted: string, value: unknown): boolean {
+  if (typeof value === 'string') return value.includes(wanted);
+  if (Array.isArray(value)) return value.includes(wanted);
+  return typeof value === 'object' && value !== null && Object.hasOwn(value, wanted);
+}

@@ -1,0 +1,157 @@
+/** The HTTP client for external services: cloud APIs, S3 and identity providers. */
+
+import type * as Undici from 'undici';
+import { type Clock, realEnv } from '../../shared/env.ts';
+import { STATUS_CODES } from '../../shared/node/builtin-http.ts';
+import { trustSystem } from '../../shared/node/system-trust.ts';
+import { proxyFor } from './proxy.ts';
+
+export interface OutboundRequest {
+  readonly method?: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: string | Uint8Array | Blob | undefined;
+  /** PEM. Without `ca`, the system's CAs are trusted. */
+  readonly tls?: {
+    readonly ca?: string | undefined;
+    readonly cert?: string | undefined;
+    readonly key?: string | undefined;
+    readonly rejectUnauthorized?: boolean;
+  };
+  /** Covers all redirects and the response body. Defaults to 10 s. */
+  readonly timeoutMs?: number;
+  /** Limit on the response body. Defaults to 1 MiB. */
+  readonly maxBytes?: number;
+  /** Bypasses any proxy, as metadata services require. */
+  readonly isDirect?: boolean;
+  readonly clock?: Clock;
+}
+
+export interface OutboundResponse {
+  readonly status: number;
+  /** Names are in lower case. */
+  readonly headers: Readonly<Record<string, string>>;
+  readonly text: string;
+}
+
+const TIMEOUT_MS = 10_000;
+const MAX_BYTES = 1024 * 1024;
+const MAX_REDIRECTS = 10;
+
+/** Sends a request and follows safe redirects. @returns the final response, whatever its status */
+export async function sendRequest(url: string, options: OutboundRequest = {}): Promise<OutboundResponse> {
+  const { clock = realEnv.clock, method = 'GET', timeoutMs = TIMEOUT_MS } = options;
+  // Loaded on first use, because most agents never call an external service.
+  const undici = await import('undici');
+  let target = new URL(url);
+  let headers = { ...basicAuthorization(target), ...options.headers };
+  const deadline = new AbortController();
+  const timer = clock.setTimer(timeoutMs, () =>
+    deadline.abort(new Error(`${target.host} did not respond within ${timeoutMs / 1000} s`)),
+  );
+  try {
+    for (let redirects = 0; redirects <= MAX_REDIRECTS; redirects++) {
+      const response = await exchange(undici, target, { ...options, headers }, deadline.signal);
+      const next = redirectTarget(target, method, response);
+      if (next === undefined) return response;
+      // Services put credentials in headers of many names.
+      if (next.origin !== target.origin) headers = {};
+      target = next;
+    }
+    throw new Error(`stopped after ${MAX_REDIRECTS} redirects`);
+  } finally {
+    timer.cancel();
+  }
+}
+
+/** @throws Error `404 Not Found: DETAIL` unless the status is 2xx */
+export function successText({ status, text }: OutboundResponse, detailOf = (body: string) => body): string {
+  if (status >= 200 && status < 300) return text;
+  throw new Error(`${status} ${STATUS_CODES[status] ?? ''}: ${detailOf(text).slice(0, 500)}`);
+}
+
+/** @returns the parsed body of a 2xx response */
+export async function fetchJson(url: string, options: OutboundRequest = {}): Promise<unknown> {
+  const headers = { accept: 'application/json', ...options.headers };
+  const text = successText(await sendRequest(url, { ...options, headers }));
+  try {
+    return JSON.parse(text);
+  } catch (cause) {
+    throw new Error(`${new URL(url).host} did not return JSON`, { cause });
+  }
+}
+
+function basicAuthorization({ username, password }: URL): Record<string, string> {
+  if (username === '') return {};
+  return {
+    authorization: `Basic ${Buffer.from(decodeURIComponent(`${username}:${password}`)).toString('base64')}`,
+  };
+}
+
+/** Requests are rare and differ in their TLS settings, so each has its own connection. */
+async function exchange(
+  undici: typeof Undici,
+  url: URL,
+  options: OutboundRequest,
+  signal: AbortSignal,
+): Promise<OutboundResponse> {
+  const { method = 'GET', maxBytes = MAX_BYTES } = options;
+  const dispatcher = dispatcherFor(undici, url, options);
+  // Destroying the dispatcher also ends a request that is still connecting; aborting it would not.
+  const destroy = () => dispatcher.destroy(null, () => undefined);
+  signal.addEventListener('abort', destroy);
+  try {
+    const response = await undici.request(url, {
+      method,
+      headers: { 'user-agent': 'proconsul', ...options.headers },
+      // undici streams a Blob with its length, although its types omit that.
+      body: (options.body ?? null) as string | Uint8Array | null,
+      dispatcher,
+      signal,
+      headersTimeout: 0,
+    });
+    const chunks: Buffer[] = [];
+    let length = 0;
+    for await (const chunk of response.body) {
+      length += chunk.length;
+      if (length > maxBytes) throw new Error(`${url.host} returned more than ${maxBytes} bytes`);
+      chunks.push(chunk);
+    }
+    const headers = Object.entries(response.headers).map(([name, value]) => [name, String(value)]);
+    return {
+      status: response.statusCode,
+      headers: Object.fromEntries(headers),
+      text: Buffer.concat(chunks).toString(),
+    };
+  } catch (error) {
+    signal.throwIfAborted();
+    // A host with several addresses fails with an AggregateError that has no message.
+    throw error instanceof AggregateError ? error.errors[0] : error;
+  } finally {
+    signal.removeEventListener('abort', destroy);
+    destroy();
+  }
+}
+
+function dispatcherFor(
+  { Agent, ProxyAgent }: typeof Undici,
+  url: URL,
+  { tls, isDirect }: OutboundRequest,
+): Undici.Dispatcher {
+  const proxy = isDirect ? undefined : proxyFor(url, process.env);
+  if ((url.protocol === 'https:' && tls?.ca === undefined) || proxy?.protocol === 'https:') trustSystem();
+  const connect = { ...tls, allowPartialTrustChain: true, allowH2: false };
+  if (proxy === undefined) return new Agent({ connect });
+  return new ProxyAgent({ uri: proxy.href, requestTls: connect, proxyTunnel: false });
+}
+
+/**
+ * A write is never turned into a GET, whose success would hide a lost upload, and its body never goes to
+ * another origin.
+ */
+function redirectTarget(from: URL, method: string, { status, headers }: OutboundResponse): URL | undefined {
+  if (![301, 302, 303, 307, 308].includes(status) || headers.location === undefined) return undefined;
+  const to = new URL(headers.location, from);
+  if (from.protocol === 'https:' && to.protocol !== 'https:')
+    throw new Error(`refused a redirect from HTTPS to ${to.origin}`);
+  return method === 'GET' || (status >= 307 && to.origin === from.origin) ? to : undefined;
+}

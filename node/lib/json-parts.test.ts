@@ -1,0 +1,43 @@
+import { describe, expect, test } from 'vitest';
+import { renderJson } from '../../shared/json.ts';
+import { renderInParts } from './json-parts.ts';
+
+const text = (value: unknown, pretty: boolean) =>
+  [...renderInParts(value, pretty)].map((part) => part.text).join('');
+const item = (i: number) => ({ Name: `é<${i}>`, Big: 2n ** 60n, None: undefined, List: i % 2 ? [] : [i] });
+const items = (count: number) => Array.from({ length: count }, (_, i) => item(i));
+
+describe.each([false, true])('chunked rendering, pretty: %s', (pretty) => {
+  test.each([0, 1, 8, 9, 100, 5000])('matches renderJson for a list of %i items', (count) => {
+    expect(text(items(count), pretty)).toBe(renderJson(items(count), pretty));
+  });
+
+  test.each([0, 8, 9, 3000])('matches renderJson for an object of %i properties', (count) => {
+    const value = {
+      7: 1,
+      none: undefined,
+      ...Object.fromEntries(items(count).map((each) => [each.Name, each])),
+    };
+    expect(text(value, pretty)).toBe(renderJson(value, pretty));
+  });
+
+  test.each([1, 100, 1000])('matches renderJson for a few properties with %i items each', (count) => {
+    const byName = Object.fromEntries(items(count).map((each) => [each.Name, each]));
+    const inner = { 'é<': byName, none: undefined, Errors: null };
+    const value = { Results: items(count), Errors: null, Inner: inner, none: undefined, After: 'x\n' };
+    expect(text(value, pretty)).toBe(renderJson(value, pretty));
+    expect(text({ a: undefined, ...inner }, pretty)).toBe(renderJson(inner, pretty));
+  });
+
+  test('handles items that grow longer than the first ones', () => {
+    const value = Array.from({ length: 500 }, (_, i) => '€'.repeat(i * i));
+    expect(text(value, pretty)).toBe(renderJson(value, pretty));
+  });
+
+  test.each([null, undefined, 'x', 5, [undefined, null], new Date(0)])(
+    'matches renderJson for %s',
+    (value) => {
+      expect(text(value, pretty)).toBe(renderJson(value, pretty));
+    },
+  );
+});

@@ -1,0 +1,428 @@
+/** Counters, samples and gauges, aggregated in ten-second intervals for `/v1/agent/metrics`. */
+
+import type { Clock, Timer } from '../../shared/env.ts';
+
+export const INTERVAL_MS = 10_000;
+const MIN_INTERVAL_MS = 500;
+/** The number of finished intervals to retain: one minute. */
+const RETAINED_REPORTS = 6;
+/** The number of recent samples used for quantiles. */
+const RECENT_SAMPLES = 512;
+const QUANTILES = [0.5, 0.9, 0.99];
+
+export type Labels = Readonly<Record<string, string>>;
+
+export type MetricKind = 'counter' | 'sample' | 'gauge';
+
+export interface MetricDefinition<Kind extends MetricKind = MetricKind> {
+  readonly kind: Kind;
+  /** The name without the prefix, such as `raft.apply`. `named` fills in `<…>` placeholders. */
+  readonly name: string;
+  /** For example `ms`, `bytes` or `calls`. */
+  readonly unit: string;
+  /** A one-sentence description. */
+  readonly help: string;
+}
+
+const defined: MetricDefinition[] = [];
+/** The metrics of all loaded modules. The metrics documentation is generated from them. */
+export const definedMetrics: readonly MetricDefinition[] = defined;
+
+/** Registers a definition. Call it once, at module scope. */
+export function defineMetric<Kind extends MetricKind>(
+  kind: Kind,
+  name: string,
+  unit: string,
+  help: string,
+): MetricDefinition<Kind> {
+  const definition = { kind, name, unit, help };
+  defined.push(definition);
+  return definition;
+}
+
+/** Instantiates a metric family by replacing the `<…>` placeholders in its name with `parts`, in order. */
+export function named<Kind extends MetricKind>(
+  family: MetricDefinition<Kind>,
+  ...parts: readonly string[]
+): MetricDefinition<Kind> {
+  const left = parts.values();
+  return { ...family, name: family.name.replace(/<\w+>/g, (place) => left.next().value ?? place) };
+}
+
+/** Identifies a series. The object is stable, so it can be used as a map key. */
+export interface MetricIdentity {
+  readonly kind: MetricKind;
+  /** With prefix, and for gauges with the host's name: `consul.n1.raft.applied_index`. */
+  readonly name: string;
+  /** The name without the host name. Filters match against it. */
+  readonly plainName: string;
+  readonly labels: Labels;
+  readonly help: string;
+}
+
+/** Receives each recorded value that passes the filter. */
+export type MetricsSink = (metric: MetricIdentity, value: number) => void;
+
+/** A counter handle. Create it once and reuse it; updates are then only a few additions. */
+export interface Counter {
+  /** @param amount default 1 */
+  add(amount?: number): void;
+}
+
+export interface Sample {
+  add(value: number): void;
+}
+
+export interface Gauge {
+  set(value: number): void;
+  /** Unsets the gauge, which hides it until the next `set`. */
+  clear(): void;
+}
+
+export interface MetricsFilter {
+  /** Entries of the form `+name.prefix` or `-name.prefix`. The longest match wins. */
+  readonly prefixFilter?: readonly string[];
+  /** Whether names that match no entry are exported. Default: true. */
+  readonly isKeptByDefault?: boolean;
+}
+
+export interface MetricsOptions extends MetricsFilter {
+  /** First part of every name; default `consul`. */
+  readonly prefix?: string;
+  /** Second part of the names of gauges; '' or undefined leaves it out. */
+  readonly hostname?: string | undefined;
+  /** How long an idle series stays in the Prometheus output. The default, 0, disables that output. */
+  readonly prometheusRetentionMs?: number;
+}
+
+export interface GaugeRow {
+  readonly Name: string;
+  readonly Value: number;
+  readonly Labels: Labels;
+}
+
+/** `Rate` is per second. */
+export interface SampleRow {
+  readonly Name: string;
+  readonly Count: number;
+  readonly Rate: number;
+  readonly Sum: number;
+  readonly Min: number;
+  readonly Max: number;
+  readonly Mean: number;
+  readonly Stddev: number;
+  readonly Labels: Labels;
+}
+
+export interface MetricsReport {
+  /** `2026-11-21 06:06:30 +0000 UTC`, the beginning of the interval. */
+  readonly Timestamp: string;
+  readonly Gauges: readonly GaugeRow[];
+  readonly Points: readonly never[];
+  readonly Counters: readonly SampleRow[];
+  readonly Samples: readonly SampleRow[];
+}
+
+/**
+ * All metrics of one agent.
+ *
+ * Invariant: `#finished` holds the reports of the newest finished intervals, oldest first.
+ */
+export class Metrics {
+  readonly #options: MetricsOptions;
+  #filter: MetricsFilter;
+  readonly #series = new Map<string, Series>();
+  readonly #sinkRef: SinkRef = { sink: undefined };
+  readonly #collectors: (() => void)[] = [];
+  readonly #finishedListeners = new Set<() => void>();
+  #clock: Clock | undefined;
+  #startedAtMs = 0;
+  #finished: readonly MetricsReport[] = [];
+
+  constructor(options: MetricsOptions = {}) {
+    this.#options = options;
+    this.#filter = options;
+  }
+
+  /** Replaces the filter. Recorded values are unaffected. */
+  setFilter(filter: MetricsFilter): void {
+    this.#filter = filter;
+    for (const series of this.#series.values()) series.isKept = this.#passesFilter(series.metric.plainName);
+  }
+
+  /** Sends all subsequent values to the sink. */
+  setSink(sink: MetricsSink): void {
+    this.#sinkRef.sink = sink;
+  }
+
+  counter(definition: MetricDefinition<'counter'>, labels: Labels = {}): Counter {
+    return this.#seriesOf(definition, labels);
+  }
+
+  sample(definition: MetricDefinition<'sample'>, labels: Labels = {}): Sample {
+    return this.#seriesOf(definition, labels);
+  }
+
+  gauge(definition: MetricDefinition<'gauge'>): Gauge {
+    return this.#seriesOf(definition, {});
+  }
+
+  /** Registers a callback that updates polled gauges before each report. */
+  onCollect(collect: () => void): void {
+    this.#collectors.push(collect);
+  }
+
+  get isPrometheusOn(): boolean {
+    return (this.#options.prometheusRetentionMs ?? 0) > 0;
+  }
+
+  /**
+   * Starts the intervals, aligned to multiples of ten seconds on the wall clock.
+   *
+   * @returns a function that stops them
+   */
+  start(clock: Clock): () => void {
+    this.#clock = clock;
+    this.#startedAtMs = clock.nowMs();
+    let timer: Timer | undefined;
+    const next = () => {
+      const leftMs = INTERVAL_MS - (clock.nowMs() % INTERVAL_MS);
+      // A timer that fired a little early must not end the next interval at once.
+      timer = clock.setTimer(leftMs < MIN_INTERVAL_MS ? leftMs + INTERVAL_MS : leftMs, () => {
+        this.#finishInterval(clock.nowMs());
+        next();
+      });
+    };
+    next();
+    return () => timer?.cancel();
+  }
+
+  /** The last finished interval, or the current one if none has finished. */
+  report(): MetricsReport {
+    const newest = this.#finished.at(-1);
+    if (newest !== undefined) return newest;
+    this.#collect();
+    return this.#current(this.#startedAtMs);
+  }
+
+  /** The finished intervals of the last minute, oldest first. */
+  reports(): readonly MetricsReport[] {
+    return this.#finished;
+  }
+
+  /** Calls back when an interval is over. @returns a cancel function */
+  onFinished(finished: () => void): () => void {
+    this.#finishedListeners.add(finished);
+    return () => this.#finishedListeners.delete(finished);
+  }
+
+  /**
+   * Renders the Prometheus text format 0.0.4. Counts and sums are cumulative; quantiles cover recent samples.
+   */
+  prometheusText(): string {
+    this.#collect();
+    const oldestMs = (this.#clock?.nowMs() ?? 0) - (this.#options.prometheusRetentionMs ?? 0);
+    const lines: string[] = [];
+    for (const [kind, type] of [
+      ['gauge', 'gauge'],
+      ['counter', 'counter'],
+      ['sample', 'summary'],
+    ] as const) {
+      let previous = '';
+      for (const series of this.#shown(kind)) {
+        if (series.isUnused || series.lastUpdateMs < oldestMs) continue;
+        const name = series.metric.name.replace(/[^a-zA-Z0-9_]/g, '_');
+        if (name !== previous) lines.push(`# HELP ${name} ${series.metric.help}`, `# TYPE ${name} ${type}`);
+        lines.push(...series.prometheusLines(name));
+        previous = name;
+      }
+    }
+    return lines.map((line) => `${line}\n`).join('');
+  }
+
+  #finishInterval(nowMs: number): void {
+    this.#collect();
+    // The timer fires at the end of the interval or shortly after.
+    this.#finished = [...this.#finished, this.#current(nowMs - INTERVAL_MS / 2)].slice(-RETAINED_REPORTS);
+    for (const series of this.#series.values()) series.finish(nowMs);
+    for (const listener of this.#finishedListeners) listener();
+  }
+
+  #collect(): void {
+    for (const collect of this.#collectors) collect();
+  }
+
+  #current(atMs: number): MetricsReport {
+    const rows = (kind: 'counter' | 'sample') =>
+      this.#shown(kind).flatMap((series) => (series.count === 0 ? [] : [series.row()]));
+    const beginning = new Date(Math.floor(atMs / INTERVAL_MS) * INTERVAL_MS).toISOString();
+    return {
+      Timestamp: `${beginning.slice(0, 19).replace('T', ' ')} +0000 UTC`,
+      Gauges: this.#shown('gauge').flatMap(({ metric, value }) =>
+        value === undefined ? [] : [{ Name: metric.name, Value: value, Labels: {} }],
+      ),
+      Points: [],
+      Counters: rows('counter'),
+      Samples: rows('sample'),
+    };
+  }
+
+  /** Sorted by name, then labels. */
+  #shown(kind: MetricKind): Series[] {
+    return [...this.#series]
+      .filter(([, { isKept, metric }]) => metric.kind === kind && isKept)
+      .sort(([a], [b]) => (a < b ? -1 : 1))
+      .map(([, series]) => series);
+  }
+
+  #seriesOf({ kind, name, help }: MetricDefinition, labels: Labels): Series {
+    const { hostname = '', prefix = 'consul' } = this.#options;
+    const full = `${prefix}.${kind === 'gauge' && hostname !== '' ? `${hostname}.` : ''}${name}`;
+    const key = Object.entries(labels).reduce((start, [label, value]) => `${start};${label}=${value}`, full);
+    const known = this.#series.get(`${kind} ${key}`);
+    if (known !== undefined) return known;
+    const metric = { kind, name: full, plainName: `${prefix}.${name}`, labels, help };
+    const keepsRecent = kind === 'sample' && this.isPrometheusOn;
+    const series = new Series(metric, this.#passesFilter(metric.plainName), this.#sinkRef, keepsRecent);
+    this.#series.set(`${kind} ${key}`, series);
+    return series;
+  }
+
+  #passesFilter(name: string): boolean {
+    let best: string | undefined;
+    for (const entry of this.#filter.prefixFilter ?? []) {
+      if (name.startsWith(entry.slice(1)) && entry.length > (best?.length ?? 0)) best = entry;
+    }
+    return best === undefined ? (this.#filter.isKeptByDefault ?? true) : best.startsWith('+');
+  }
+}
+
+interface SinkRef {
+  sink: MetricsSink | undefined;
+}
+
+/**
+ * Invariant: `count` through `#max` cover the current interval; `#allCount` and `#allSum` cover all earlier
+ * ones.
+ */
+class Series implements Counter, Sample, Gauge {
+  readonly metric: MetricIdentity;
+  isKept: boolean;
+  count = 0;
+  /** The gauge value, if set. */
+  value: number | undefined;
+  lastUpdateMs = Number.POSITIVE_INFINITY;
+  #sum = 0;
+  #sumOfSquares = 0;
+  #min = Number.POSITIVE_INFINITY;
+  #max = Number.NEGATIVE_INFINITY;
+  #allCount = 0;
+  #allSum = 0;
+  readonly #sinkRef: SinkRef;
+  readonly #recent: Float64Array | undefined;
+  #recentCount = 0;
+
+  constructor(metric: MetricIdentity, isKept: boolean, sinkRef: SinkRef, keepsRecent: boolean) {
+    this.metric = metric;
+    this.isKept = isKept;
+    this.#sinkRef = sinkRef;
+    this.#recent = keepsRecent ? new Float64Array(RECENT_SAMPLES) : undefined;
+  }
+
+  get isUnused(): boolean {
+    return this.metric.kind === 'gauge' ? this.value === undefined : this.#allCount + this.count === 0;
+  }
+
+  add(value = 1): void {
+    this.count++;
+    this.#sum += value;
+    this.#sumOfSquares += value * value;
+    if (value < this.#min) this.#min = value;
+    if (value > this.#max) this.#max = value;
+    if (this.#recent !== undefined) this.#recent[this.#recentCount++ % RECENT_SAMPLES] = value;
+    if (this.isKept) this.#sinkRef.sink?.(this.metric, value);
+  }
+
+  set(value: number): void {
+    this.count++;
+    this.value = value;
+    if (this.isKept) this.#sinkRef.sink?.(this.metric, value);
+  }
+
+  clear(): void {
+    this.value = undefined;
+  }
+
+  finish(nowMs: number): void {
+    // Discard samples after an idle interval, because stale quantiles would mislead.
+    if (this.count === 0) this.#recentCount = 0;
+    else this.lastUpdateMs = nowMs;
+    this.#allCount += this.count;
+    this.#allSum += this.#sum;
+    this.count = this.#sum = this.#sumOfSquares = 0;
+    this.#min = Number.POSITIVE_INFINITY;
+    this.#max = Number.NEGATIVE_INFINITY;
+  }
+
+  row(): SampleRow {
+    const { count, metric } = this;
+    const sum = this.#sum;
+    const variance = count < 2 ? 0 : (count * this.#sumOfSquares - sum * sum) / (count * (count - 1));
+    return {
+      Name: metric.name,
+      Count: count,
+      Rate: sum / (INTERVAL_MS / 1000),
+      Sum: sum,
+      Min: this.#min,
+      Max: this.#max,
+      Mean: sum / count,
+      Stddev: Math.sqrt(Math.max(0, variance)),
+      Labels: metric.labels,
+    };
+  }
+
+  prometheusLines(name: string): string[] {
+    const { kind, labels } = this.metric;
+    const sum = this.#allSum + this.#sum;
+    if (kind === 'gauge') return [`${name} ${this.value}`];
+    if (kind === 'counter') return [`${name}${inBraces(labels)} ${sum}`];
+    const values = this.#recent?.slice(0, Math.min(this.#recentCount, RECENT_SAMPLES)).sort() ?? [];
+    const quantile = (q: number) => values[Math.min(values.length - 1, Math.floor(q * values.length))];
+    return [
+      ...QUANTILES.map(
+        (q) => `${name}${inBraces({ ...labels, quantile: String(q) })} ${quantile(q) ?? Number.NaN}`,
+      ),
+      `${name}_sum${inBraces(labels)} ${sum}`,
+      `${name}_count${inBraces(labels)} ${this.#allCount + this.count}`,
+    ];
+  }
+}
+
+/** Formats Prometheus labels. Returns '' if there are none. */
+function inBraces(labels: Labels): string {
+  const pairs = Object.entries(labels).map(([label, value]) => `${label}=${JSON.stringify(value)}`);
+  return pairs.length === 0 ? '' : `{${pairs.join(',')}}`;
+}
+
+/** The SIGUSR1 dump: one line per metric and interval, in the format of Consul's in-memory sink. */
+export function metricsDump(reports: readonly MetricsReport[]): string {
+  const lines = reports.flatMap(({ Counters, Gauges, Samples, Timestamp }) => {
+    const line = (kind: 'G' | 'C' | 'S', { Labels, Name }: GaugeRow | SampleRow, numbers: string) =>
+      `[${Timestamp}][${kind}] '${[Name, ...Object.values(Labels)].join('.')}': ${numbers}\n`;
+    return [
+      ...Gauges.map((row) => line('G', row, row.Value.toFixed(3))),
+      ...Counters.map((row) => line('C', row, numbersOf(row))),
+      ...Samples.map((row) => line('S', row, numbersOf(row))),
+    ];
+  });
+  return lines.join('');
+}
+
+/** Omits the spread if all values are equal. */
+function numbersOf({ Count, Max, Mean, Min, Stddev, Sum }: SampleRow): string {
+  const spread =
+    Stddev === 0
+      ? ''
+      : ` Min: ${Min.toFixed(3)} Mean: ${Mean.toFixed(3)} Max: ${Max.toFixed(3)} Stddev: ${Stddev.toFixed(3)}`;
+  return `Count: ${Count}${spread} Sum: ${Sum.toFixed(3)}`;
+}

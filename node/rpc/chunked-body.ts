@@ -1,0 +1,107 @@
+/** JSON response bodies: a buffer if short, and otherwise chunks rendered on demand. */
+
+import { setImmediate } from 'node:timers/promises';
+import { renderInParts } from '../lib/json-parts.ts';
+
+export type JsonBody = Uint8Array | ChunkedBody;
+
+/**
+ * A lazy linked list of chunks, shared by all readers of a body. A chunk is reachable only from earlier ones,
+ * so an uncached body retains only the chunks between its slowest and fastest reader.
+ */
+export class ChunkedBody {
+  readonly bytes: Uint8Array;
+  /** Cancels the rest of the body. Set only if it has a single reader. */
+  readonly leave: (() => void) | undefined;
+  readonly #make: () => Promise<Uint8Array | undefined>;
+  #readers: number;
+  #rest: Promise<ChunkedBody | undefined> | undefined;
+
+  /**
+   * @param make returns the next chunk, or undefined at the end
+   * @param readers the number of readers, each of which calls `next` once
+   */
+  constructor(
+    bytes: Uint8Array,
+    make: () => Promise<Uint8Array | undefined>,
+    readers = Number.POSITIVE_INFINITY,
+    leave?: () => void,
+  ) {
+    this.bytes = bytes;
+    this.#make = make;
+    this.#readers = readers;
+    this.leave = leave;
+  }
+
+  /** Adds readers. Must be called before the first `next`. */
+  addReaders(readers: number): ChunkedBody {
+    this.#readers += readers;
+    return this;
+  }
+
+  /** Resolves to the next chunk, or undefined at the end. Rejects if the source fails. */
+  next(): Promise<ChunkedBody | undefined> {
+    const readers = this.#readers--;
+    if (readers <= 0) throw new Error('chunked body: too many readers');
+    this.#rest ??= this.#make().then(
+      (bytes) => bytes && new ChunkedBody(bytes, this.#make, readers, this.leave),
+    );
+    const rest = this.#rest;
+    // Unlink the chunk: once V8 promotes it to the old generation, it would retain its successors until a
+    // full GC.
+    if (readers === 1) this.#rest = undefined;
+    return rest;
+  }
+}
+
+/** Iterates over a body's chunks. Throws if the source fails. */
+export async function* piecesOf(text: JsonBody | undefined): AsyncGenerator<Uint8Array> {
+  // Reassign the parameter, so that consumed chunks can be collected.
+  try {
+    while (text !== undefined) {
+      yield text instanceof ChunkedBody ? text.bytes : text;
+      text = text instanceof ChunkedBody ? await text.next() : undefined;
+    }
+  } finally {
+    if (text instanceof ChunkedBody) text.leave?.();
+  }
+}
+
+/**
+ * Wraps a stream as a body.
+ *
+ * @param hasSingleReader whether it has a single reader, which may cancel it
+ */
+export async function bodyFrom(
+  source: AsyncIterable<Uint8Array>,
+  hasSingleReader: boolean,
+): Promise<ChunkedBody> {
+  const pieces = source[Symbol.asyncIterator]();
+  const next = async (): Promise<Uint8Array | undefined> => (await pieces.next()).value;
+  const first = (await next()) ?? NO_BYTES;
+  return hasSingleReader
+    ? new ChunkedBody(first, next, 1, () => void pieces.return?.())
+    : new ChunkedBody(first, next);
+}
+
+/** Renders a large value lazily, as it is read. */
+export function renderedBody(value: unknown, pretty: boolean): Promise<ChunkedBody> {
+  return bodyFrom(renderedPieces(value, pretty), false);
+}
+
+async function* renderedPieces(value: unknown, pretty: boolean): AsyncGenerator<Uint8Array> {
+  let text = '';
+  for (const part of renderInParts(value, pretty)) {
+    text += part.text;
+    if (text.length < PIECE_LENGTH && part.lengthLeft > 0) continue;
+    yield Buffer.from(text);
+    text = '';
+    // Yield explicitly, because the socket may accept many chunks without backpressure.
+    await setImmediate();
+  }
+}
+
+/** The approximate chunk size. */
+export const PIECE_LENGTH = 128 << 10;
+
+const NO_BYTES = new Uint8Array(0);

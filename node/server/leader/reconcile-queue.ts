@@ -1,0 +1,116 @@
+/** A serial queue that reconciles members on gossip events, and all members periodically. */
+
+import { repeat, type Timer } from '../../../shared/env.ts';
+import { toConsulError } from '../../../shared/errors.ts';
+import type { GossipEvent, GossipMember } from '../../gossip/types.ts';
+import { serverMember } from '../../rpc/server-members.ts';
+import { CatalogReconciler, type ServerRoster } from './catalog-reconciler.ts';
+import { FloatingMover } from './floating-mover.ts';
+import type { LeaderContext } from './leader-context.ts';
+
+/** More events than that are replaced by one full reconciliation. */
+const MAX_QUEUED_EVENTS = 1024;
+
+interface Task {
+  readonly member: GossipMember;
+  readonly isReaped: boolean;
+}
+
+/** Invariant: one member is reconciled at a time, and no work starts after `stop`. */
+export class ReconcileQueue {
+  readonly #o: LeaderContext;
+  readonly #reconciler: CatalogReconciler;
+  readonly #floating: FloatingMover;
+  readonly #serverJoined: () => void;
+  #unsubscribe: (() => void) | undefined;
+  #timer: Timer | undefined;
+  #tasks: Task[] = [];
+  #needsFull = false;
+  #isWorking = false;
+  #isStopped = false;
+
+  /** @param serverJoined called when a server joins, since it may replace a dead one */
+  constructor(parts: LeaderContext, roster: ServerRoster, serverJoined: () => void) {
+    this.#o = parts;
+    this.#serverJoined = serverJoined;
+    this.#floating = new FloatingMover(parts, () => this.reconcileAll());
+    this.#reconciler = new CatalogReconciler(parts, roster, this.#floating);
+  }
+
+  start(): void {
+    const { env, lan, reconcileIntervalMs } = this.#o;
+    this.#unsubscribe = lan.subscribe((event) => this.#onGossip(event));
+    this.#timer = repeat(env.clock, reconcileIntervalMs, () => this.reconcileAll());
+    this.reconcileAll();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#unsubscribe?.();
+    this.#timer?.cancel();
+    this.#floating.stop();
+  }
+
+  /** Schedules a full reconciliation after the queued work. */
+  reconcileAll(): void {
+    this.#needsFull = true;
+    void this.#work();
+  }
+
+  #onGossip(event: GossipEvent): void {
+    if (event.kind === 'user') return;
+    for (const member of event.members) {
+      if (this.#tasks.length < MAX_QUEUED_EVENTS)
+        this.#tasks.push({ member, isReaped: event.kind === 'member-reap' });
+      else this.#needsFull = true;
+    }
+    void this.#work();
+    if (event.kind === 'member-join' && event.members.some((member) => serverMember(member) !== undefined))
+      this.#serverJoined();
+  }
+
+  async #work(): Promise<void> {
+    if (this.#isWorking) return;
+    this.#isWorking = true;
+    while (!this.#isStopped && (this.#tasks.length > 0 || this.#needsFull)) {
+      const task = this.#tasks.shift();
+      if (task === undefined) {
+        this.#needsFull = false;
+        await this.#runFull();
+      } else {
+        await this.#runTask(task);
+        // A new member may be able to take the stranded services.
+        if (this.#floating.isStranded) await this.#sweep();
+      }
+    }
+    this.#isWorking = false;
+  }
+
+  async #runFull(): Promise<void> {
+    const members = this.#o.lan.members();
+    for (const member of members) await this.#runTask({ member, isReaped: false });
+    await this.#attempt('failed to reconcile', {}, () => this.#reconciler.reapUnknownNodes(members));
+    await this.#sweep();
+  }
+
+  /** Moves floating services left behind by an earlier leader or without a catalog node. */
+  #sweep(): Promise<void> {
+    return this.#attempt('failed to move floating services', {}, () => this.#floating.sweep());
+  }
+
+  #runTask({ member, isReaped }: Task): Promise<void> {
+    return this.#attempt('failed to reconcile member', { member: member.name }, () =>
+      isReaped ? this.#reconciler.reaped(member) : this.#reconciler.reconcile(member),
+    );
+  }
+
+  /** A failure is only logged: the next full reconciliation tries again. */
+  async #attempt(failure: string, fields: Record<string, string>, work: () => Promise<void>): Promise<void> {
+    if (this.#isStopped) return;
+    try {
+      await work();
+    } catch (error) {
+      if (!this.#isStopped) this.#o.log.error(failure, { ...fields, error: toConsulError(error).message });
+    }
+  }
+}

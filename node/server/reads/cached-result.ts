@@ -1,0 +1,161 @@
+/** A query result with its rendered JSON bodies, shared by identical requests. */
+
+import { isEmptyJson } from '../../../shared/json.ts';
+import { type RenderedPart, renderInParts } from '../../lib/json-parts.ts';
+import { LazyList, materialize } from '../../lib/lazy-list.ts';
+import { runToCompletion, type Steps } from '../../lib/steps.ts';
+import type { JsonReply, ReadMeta, ReadReply } from '../../rpc/backend.ts';
+import { ChunkedBody, type JsonBody, PIECE_LENGTH } from '../../rpc/chunked-body.ts';
+import type { QueryResult } from '../../state/query-result.ts';
+import type { TimeSlicer } from './time-slicer.ts';
+
+type Parts = Generator<RenderedPart, undefined>;
+
+/** The rendered bodies of one value. They survive an index change that leaves the value unchanged. */
+interface Texts {
+  compact: JsonBody | undefined;
+  pretty: JsonBody | undefined;
+  /** Whether the value has been rendered before. */
+  wasRendered: boolean;
+}
+
+/** `result` covers the value and its index, which can increase while the value is unchanged. */
+export type SharedPart = 'answer' | 'value';
+
+/** The hooks of the cache that owns a result. */
+export interface CacheHooks {
+  readonly slices: TimeSlicer;
+  /** Reports the approximate size of a newly rendered body. */
+  rendered(bytes: number): void;
+  /** Returns a validity stamp for worker threads, or undefined if they must not cache this part. */
+  terms?(result: CachedResult, part: SharedPart): string | undefined;
+}
+
+/**
+ * Invariant: the value, index and bodies are consistent. Promises with leader metadata are memoized, so that
+ * the most common read allocates nothing.
+ */
+export class CachedResult {
+  readonly found: QueryResult<unknown>;
+  readonly #texts: Texts;
+  readonly #hooks: CacheHooks;
+  readonly #leaderMeta: ReadMeta;
+  #leaderRead: Promise<ReadReply<unknown>> | undefined;
+  readonly #leaderJson: {
+    compact?: Promise<JsonReply> | undefined;
+    pretty?: Promise<JsonReply> | undefined;
+  } = {};
+  #isEmpty: boolean | undefined;
+
+  constructor(
+    found: QueryResult<unknown>,
+    index: number,
+    hooks: CacheHooks,
+    texts: Texts = { compact: undefined, pretty: undefined, wasRendered: false },
+  ) {
+    this.found = found;
+    this.#texts = texts;
+    this.#hooks = hooks;
+    const { isFiltered } = found;
+    this.#leaderMeta = { index, knownLeader: true, lastContactMs: 0, ...(isFiltered && { isFiltered }) };
+  }
+
+  /** ≥ 1. */
+  get index(): number {
+    return this.#leaderMeta.index;
+  }
+
+  /** The same value at another index. */
+  at(index: number): CachedResult {
+    return new CachedResult(this.found, index, this.#hooks, this.#texts);
+  }
+
+  read(meta: ReadMeta): ReadReply<unknown> {
+    return { meta, value: materialize(this.found.value) };
+  }
+
+  json(meta: ReadMeta, pretty: boolean): JsonReply {
+    const { value } = this.found;
+    this.#isEmpty ??= value instanceof LazyList ? value.length === 0 : isEmptyJson(value);
+    return { meta, body: this.#text(pretty), isEmpty: this.#isEmpty };
+  }
+
+  /** Like `read`, with leader metadata. Always returns the same promise. */
+  leaderRead(): Promise<ReadReply<unknown>> {
+    this.#leaderRead ??= Promise.resolve(this.read(this.#leaderMeta));
+    return this.#leaderRead;
+  }
+
+  /** Like `json`, with leader metadata. Returns the same promise unless the body is long. */
+  leaderJson(pretty: boolean): Promise<JsonReply> {
+    const form = pretty ? 'pretty' : 'compact';
+    const known = this.#leaderJson[form];
+    if (known !== undefined) return known;
+    const json = this.json(this.#leaderMeta, pretty);
+    if (!(json.body instanceof Uint8Array) || json.body !== this.#texts[form]) return Promise.resolve(json);
+    const terms = this.#hooks.terms?.(this, 'answer');
+    const reply = Promise.resolve(terms === undefined ? json : { ...json, terms });
+    this.#leaderJson[form] = reply;
+    return reply;
+  }
+
+  /** Returns a validity stamp for the value, or undefined if worker threads must not cache it. */
+  valueStamp(): string | undefined {
+    return this.#hooks.terms?.(this, 'value');
+  }
+
+  /** Renders the whole body if that is quick. Otherwise the rest is rendered on demand. */
+  #text(pretty: boolean): JsonBody {
+    const form = pretty ? 'pretty' : 'compact';
+    const texts = this.#texts;
+    const known = texts[form];
+    if (known !== undefined) return known instanceof ChunkedBody ? known.addReaders(1) : known;
+    const { rendered, slices } = this.#hooks;
+    const parts = renderInParts(this.found.value, pretty);
+    const partial: PartialBody = { text: '', lengthLeft: 0 };
+    const steps = renderInto(partial, parts, Number.POSITIVE_INFINITY);
+    let isWhole = slices.tryOnce(steps) !== undefined;
+    // A short body exceeds its time slice only under CPU starvation, so finish it anyway.
+    if (!isWhole && partial.text.length + partial.lengthLeft <= PIECE_LENGTH) {
+      runToCompletion(steps);
+      isWhole = true;
+    }
+    const bytes = Buffer.from(partial.text);
+    const length = bytes.length + partial.lengthLeft;
+    const isCached = length <= (texts.wasRendered ? MAX_CACHED_BYTES : PIECE_LENGTH);
+    texts.wasRendered = true;
+    const renderNext = () => {
+      // Only readers that started together share the stream. Later ones render their own.
+      if (!isCached) texts[form] = undefined;
+      return nextPiece(parts, slices);
+    };
+    const text = isWhole ? bytes : new ChunkedBody(bytes, renderNext, isCached ? undefined : 1);
+    if (isCached || !isWhole) texts[form] = text;
+    if (isCached) rendered(length);
+    return text;
+  }
+}
+
+/** Larger bodies cost more in memory and GC time to cache than to render again. */
+const MAX_CACHED_BYTES = 32 << 20;
+
+interface PartialBody {
+  text: string;
+  lengthLeft: number;
+}
+
+async function nextPiece(parts: Parts, slices: TimeSlicer): Promise<Uint8Array | undefined> {
+  const piece: PartialBody = { text: '', lengthLeft: 0 };
+  await slices.resume(renderInto(piece, parts, PIECE_LENGTH));
+  return piece.text === '' ? undefined : Buffer.from(piece.text);
+}
+
+function* renderInto(partial: PartialBody, parts: Parts, length: number): Steps<void> {
+  while (partial.text.length < length) {
+    const { done, value } = parts.next();
+    if (done === true) return;
+    partial.text += value.text;
+    partial.lengthLeft = value.lengthLeft;
+    yield;
+  }
+}

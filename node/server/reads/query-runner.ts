@@ -1,0 +1,164 @@
+/**
+ * Runs state queries synchronously if they are quick, and otherwise in time slices, coalescing identical
+ * ones.
+ */
+
+import { refused } from '../../../shared/errors.ts';
+import type { MaybePromise } from '../../../shared/maybe-promise.ts';
+import { isSteps, runToCompletion, type Steps } from '../../lib/steps.ts';
+import { type AclView, filterResult } from '../../rpc/access.ts';
+import { Refusal } from '../../state/change.ts';
+import type { QueryResult } from '../../state/query-result.ts';
+import type { Store } from '../../state/store.ts';
+import { snapshotOf, type Tables } from '../../state/tables.ts';
+import type { AnyReadHandler } from '../handlers.ts';
+import type { TimeSlicer } from './time-slicer.ts';
+
+/** A query and its ACL view. `view` is undefined for callers that may read everything. */
+export interface StateQuery {
+  readonly handler: AnyReadHandler;
+  readonly args: unknown;
+  readonly view: AclView | undefined;
+}
+
+/** A point-in-time view of the state. */
+export interface Moment {
+  readonly tables: Tables;
+  readonly version: number;
+  readonly lowestIndex: number;
+  /** The watch registry's touch counter. */
+  readonly touches: number;
+}
+
+export interface TimedResult {
+  readonly result: QueryResult<unknown>;
+  readonly index: number;
+  /** Identifies the state that was queried. */
+  readonly moment: Pick<Moment, 'touches' | 'version'>;
+}
+
+/** A cache of unfiltered results, from which the ACL-filtered ones are derived. */
+export interface UnfilteredCache {
+  /** Returns a cached result that was valid at that moment. */
+  cachedAt(moment: Moment, key: string): QueryResult<unknown> | undefined;
+  store(query: StateQuery, key: string, found: TimedResult): void;
+}
+
+/** An incremental query in progress. Requests that arrive after a state change share the next run. */
+interface RunningQuery {
+  readonly version: number;
+  readonly found: Promise<TimedResult>;
+  next: Promise<TimedResult> | undefined;
+}
+
+export class QueryRunner {
+  readonly #store: Store;
+  readonly #slices: TimeSlicer;
+  readonly #cache: UnfilteredCache;
+  readonly #running = new Map<string, RunningQuery>();
+
+  constructor(store: Store, slices: TimeSlicer, known: UnfilteredCache) {
+    this.#store = store;
+    this.#slices = slices;
+    this.#cache = known;
+  }
+
+  /** @throws ConsulError, synchronously or as a rejection */
+  find(query: StateQuery, key: string): MaybePromise<TimedResult> {
+    const search = this.#running.get(key);
+    if (search === undefined) {
+      const now = this.#now();
+      const brief = this.#slices.tryOnce(this.#evaluate(query, now));
+      return brief === undefined ? this.#search(query, key) : foundAt(now, brief.made);
+    }
+    if (search.version === this.#store.version) return search.found;
+    const begin = () => this.#search(query, key);
+    search.next ??= search.found.then(begin, begin);
+    return search.next;
+  }
+
+  /**
+   * Runs a query to completion synchronously.
+   *
+   * @throws ConsulError
+   */
+  findNow(query: StateQuery): QueryResult<unknown> {
+    return runToCompletion(this.#part(query, this.#now()));
+  }
+
+  #now(): Moment {
+    const { lowestIndex, tables, version, watches } = this.#store;
+    return { tables, version, lowestIndex, touches: watches.touches };
+  }
+
+  #search(query: StateQuery, key: string): Promise<TimedResult> {
+    const stopTracking = this.#store.watches.trackTouches();
+    const moment = { ...this.#now(), tables: snapshotOf(this.#store.tables) };
+    const found = this.#slices.run(this.#evaluate(query, moment)).then((result) => foundAt(moment, result));
+    const search: RunningQuery = { version: moment.version, found, next: undefined };
+    this.#running.set(key, search);
+    const ended = () => {
+      if (this.#running.get(key) === search) this.#running.delete(key);
+      // Keep tracking touches until all waiters have checked whether the result is still valid.
+      setImmediate(stopTracking);
+    };
+    found.then(ended, ended);
+    return found;
+  }
+
+  *#evaluate({ args, handler, view }: StateQuery, moment: Moment): Steps<QueryResult<unknown>> {
+    if (view !== undefined) return yield* this.#evaluateFiltered(handler, args, view, moment);
+    try {
+      // The endpoint's name fixes the type of its arguments.
+      const evaluated = handler.ask(moment.tables, args as never);
+      return isSteps(evaluated) ? yield* evaluated : evaluated;
+    } catch (thrown) {
+      throw thrown instanceof Refusal ? refused(thrown.message) : thrown;
+    }
+  }
+
+  /** Derives a view's filtered result from the shared unfiltered one. */
+  *#evaluateFiltered(
+    handler: AnyReadHandler,
+    args: unknown,
+    view: AclView,
+    moment: Moment,
+  ): Steps<QueryResult<unknown>> {
+    const parts = handler.parts?.(args as never);
+    if (parts !== undefined) {
+      const found = yield* this.#part({ ...parts, view }, moment);
+      const sum = parts.sum(found.value);
+      return { ...found, value: isSteps(sum) ? yield* sum : sum };
+    }
+    const found = yield* this.#part({ handler, args, view: undefined }, moment);
+    return { ...found, ...(yield* filterResult(handler.endpoint.name, found.value, args, view)) };
+  }
+
+  *#part(query: StateQuery, moment: Moment): Steps<QueryResult<unknown>> {
+    const key = keyOf(query);
+    const known = this.#cache.cachedAt(moment, key);
+    if (known !== undefined) return known;
+    const found = yield* this.#evaluate(query, moment);
+    this.#cache.store(query, key, foundAt(moment, found));
+    return found;
+  }
+}
+
+/** Omits the tables, so that the result does not retain them. */
+function foundAt(moment: Moment, result: QueryResult<unknown>): TimedResult {
+  const { touches, version } = moment;
+  return { result, index: indexAt(moment, result), moment: { touches, version } };
+}
+
+export function indexAt(
+  { lowestIndex, tables }: Pick<Moment, 'lowestIndex' | 'tables'>,
+  result: QueryResult<unknown>,
+): number {
+  return Math.max(1, lowestIndex, result.indexOf(tables));
+}
+
+/** The cache key. It must include everything that the result depends on, apart from the state. */
+export function keyOf({ args, handler, view }: StateQuery): string {
+  const key = `${handler.endpoint.name} ${JSON.stringify(args)}`;
+  return view === undefined ? key : `${key} ${view.key}`;
+}
