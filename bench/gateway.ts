@@ -98,9 +98,9 @@ try {
   };
   const failover = {
     writers: WRITERS,
-    patienceMs: WRITE_TIMEOUT_MS,
+    timeoutMs: WRITE_TIMEOUT_MS,
     failures: Number(flags.failures),
-    say: progress,
+    progress,
   };
   if (parts.includes('requests')) await measureRequests([...fronts, ...peers], requests);
   if (parts.includes('watchers'))

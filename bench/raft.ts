@@ -48,7 +48,7 @@ const options = {
   seconds: Number(flags.seconds),
   connections: Number(flags.connections),
   keys: Number(flags.keys),
-  say: (line: string) => console.error(`  … ${line}`),
+  progress: (line: string) => console.error(`  … ${line}`),
 };
 // With this threshold, log size triggers snapshots during the fill, while later entries stay in the log for
 // the restart.

@@ -111,9 +111,12 @@ function timeOf(json: unknown): number | undefined {
 
 /** Whether ACLs are enabled according to `/v1/agent/self`. A 403 implies that they are. */
 export function useHasAcls(): boolean {
-  const agent = useLive({ path: '/v1/agent/self', answers: 403, everyMs: 600_000 }, ({ text: body }) => {
-    const isPermitted = body.startsWith('{');
-    return !isPermitted || record(record(JSON.parse(body)).DebugConfig).ACLsEnabled === true;
-  });
+  const agent = useLive(
+    { path: '/v1/agent/self', acceptedStatus: 403, everyMs: 600_000 },
+    ({ text: body }) => {
+      const isPermitted = body.startsWith('{');
+      return !isPermitted || record(record(JSON.parse(body)).DebugConfig).ACLsEnabled === true;
+    },
+  );
   return agent.value === true;
 }

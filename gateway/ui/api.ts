@@ -42,11 +42,11 @@ export interface ApiRequest {
   /** Polling interval for endpoints without blocking queries. Default: 10 s. */
   readonly everyMs?: number;
   /** Request timeout. Default: 90 s. */
-  readonly patienceMs?: number;
+  readonly timeoutMs?: number;
   /** A larger response fails with status 413. */
   readonly maxBytes?: number;
   /** A status to accept as a result in addition to 200 and 404. */
-  readonly answers?: number;
+  readonly acceptedStatus?: number;
 }
 
 /** @throws ApiError; DOMException `AbortError` when the signal fired */
@@ -59,16 +59,16 @@ const DEFAULT_TIMEOUT_MS = 90_000;
 export function createApi(token: () => string, clock: Clock, prefix = ''): CallApi {
   return async (request) => {
     const {
-      answers,
+      acceptedStatus,
       method = 'GET',
       path,
       query = {},
       body,
-      patienceMs = DEFAULT_TIMEOUT_MS,
+      timeoutMs = DEFAULT_TIMEOUT_MS,
       signal,
     } = request;
     const controller = new AbortController();
-    const timer = clock.setTimer(patienceMs, () => controller.abort());
+    const timer = clock.setTimer(timeoutMs, () => controller.abort());
     const stop = () => controller.abort();
     signal?.addEventListener('abort', stop);
     try {
@@ -82,7 +82,7 @@ export function createApi(token: () => string, clock: Clock, prefix = ''): CallA
         signal: controller.signal,
       });
       const text = await textOf(response, request.maxBytes);
-      if (!response.ok && response.status !== 404 && response.status !== answers)
+      if (!response.ok && response.status !== 404 && response.status !== acceptedStatus)
         throw new ApiError(response.status, text.trim());
       return {
         isFound: response.status !== 404,

@@ -6,7 +6,7 @@ import { span } from './format.ts';
 import { useLive, useNow, useScope } from './scope.ts';
 
 /** Interval plus timeout is under 3 s, which bounds the time until the banner appears. */
-const POLLING = { everyMs: 1000, patienceMs: 1900 };
+const POLLING = { everyMs: 1000, timeoutMs: 1900 };
 
 export function Connection() {
   const { clock } = useScope();

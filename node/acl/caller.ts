@@ -12,7 +12,7 @@ export interface Caller {
   /** A digest of the effective policies. Absent for built-in callers, whose permissions are fixed. */
   readonly fingerprint?: string;
   /** Whether the permissions change only with the tokens, policies and roles in the local state store. */
-  readonly isLasting?: boolean;
+  readonly isCacheable?: boolean;
 }
 
 /** The caller for internal operations, and for all requests when ACLs are disabled. */

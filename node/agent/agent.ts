@@ -168,7 +168,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
       collectPoolStats(metrics, pools.lan);
       const dnsThreads = cacheValidity && {
         count: Math.min(MAX_DNS_THREADS, threads),
-        standing: cacheValidity,
+        cacheValidity,
       };
       dns = await startAgentDns(config, core.backend, () => tokens.dns, env, metrics, log, dnsThreads);
       audit = await openAuditLog(config.audit, env.clock, log.named('audit'), metrics);
@@ -353,7 +353,7 @@ async function startHttp(
   const server = await startHttpServer({
     listen,
     threads: threadsFor(config),
-    standing: observesEveryRequest(config) ? undefined : cacheValidity,
+    cacheValidity: observesEveryRequest(config) ? undefined : cacheValidity,
     tls: () => tls.https,
     dependencies: {
       backend,

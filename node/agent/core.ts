@@ -70,7 +70,7 @@ export async function createServerCore(
     onFatal,
     newAuthority,
     agentTokens,
-    standing: cacheValidity,
+    cacheValidity,
     snapshotStores: snapshotStoresOf(config, env.clock),
   });
   return {

@@ -181,7 +181,7 @@ export function flagSpecs(flags: Flags = {}): FlagSpec[] {
 
 /** @throws Error when there are too many arguments */
 export function callOf<F extends Flags>(
-  { flags, maxArgs = Number.POSITIVE_INFINITY }: Pick<CommandSpec<F, never>, 'flags' | 'mostArgs'>,
+  { flags, maxArgs = Number.POSITIVE_INFINITY }: Pick<CommandSpec<F, never>, 'flags' | 'maxArgs'>,
   { values, rest }: ParsedFlags,
   io: CliIo,
 ): Call<F> {

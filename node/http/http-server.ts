@@ -20,7 +20,7 @@ const DEFAULT_GRACE_MS = 5000;
  * @throws Error `listen tcp 127.0.0.1:8500: bind: address already in use`, the system's error as its cause
  */
 export async function startHttpServer(options: HttpServerOptions): Promise<HttpServer> {
-  const { config, dependencies, listen, standing, threads = 0, tls = () => undefined } = options;
+  const { config, dependencies, listen, cacheValidity, threads = 0, tls = () => undefined } = options;
   const { clock } = dependencies.env;
   const lifetime = { waits: new BlockingQueryTracker(), cache: new AgentCache<JsonReply>(dependencies.env) };
   let dispatcher = createDispatcher(ROUTER, dependencies, config, lifetime);
@@ -36,7 +36,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   };
   const listeners: Listeners = await (threads > 0
     ? openWorkerListeners(
-        { ...listening, standing, served: (requests) => dispatcher.count(requests) },
+        { ...listening, cacheValidity, served: (requests) => dispatcher.count(requests) },
         threads,
         dependencies.log,
       )
@@ -49,7 +49,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     lifetime.cache.close();
     const closed = [listeners.close(graceMs), gateways.leave()];
     lifetime.waits.abortAll();
-    standing?.invalidateAll();
+    cacheValidity?.invalidateAll();
     const drop = clock.setTimer(graceMs, () => gateways.destroyAll());
     await Promise.all(closed);
     drop.cancel();
@@ -58,7 +58,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     addresses,
     configure(next) {
       dispatcher = createDispatcher(ROUTER, dependencies, next, lifetime);
-      standing?.invalidateAll();
+      cacheValidity?.invalidateAll();
     },
     setMaxConnectionsPerClient: (limit) => listeners.setMaxConnectionsPerClient(limit),
     close(graceMs = DEFAULT_GRACE_MS) {

@@ -63,7 +63,7 @@ export interface HttpServerOptions {
   /** Number of HTTP worker threads. With 0, the default, the main thread handles connections. */
   readonly threads?: number;
   /** Invalidates the workers' response caches. Undefined disables caching. */
-  readonly standing?: CacheValidity | undefined;
+  readonly cacheValidity?: CacheValidity | undefined;
 }
 
 /** A bound address: `host:port`, or the socket's path. */

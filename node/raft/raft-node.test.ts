@@ -36,7 +36,7 @@ it('reports disk writes, entries sent and reply latencies to the observer', asyn
   const replication = {
     stored: (elapsedMs: number) => void stored.push(elapsedMs),
     sent: (peer: string, count: number) => void entries.set(peer, (entries.get(peer) ?? 0) + count),
-    answered(answer: string, peer: string, elapsedMs: number) {
+    replied(answer: string, peer: string, elapsedMs: number) {
       expect(elapsedMs).toBeGreaterThanOrEqual(0);
       replies.add(`${answer} ${peer}`);
     },

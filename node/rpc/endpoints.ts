@@ -379,7 +379,7 @@ const KeyringResult = struct('The response of one gossip pool.', {
   Messages: mapOf(text(), 'By node.'),
   Error: text('Empty on success.'),
 });
-export type KeyringAnswer = Static<typeof KeyringResult>;
+export type KeyringResult = Static<typeof KeyringResult>;
 /** Runs a keyring operation on the receiving server's LAN pool. */
 export const internalKeyringOperation = writeEndpoint(
   'Internal.KeyringOperation',

@@ -116,15 +116,15 @@ function serverOptions({ gossipKeys, tlsProfile }: RpcSecurity): () => TlsOption
   let before: { readonly tlsProfile: RpcTlsProfile; readonly key: Uint8Array | undefined } | undefined;
   let options: TlsOptions | undefined;
   return () => {
-    const now = { manner: tlsProfile(), key: gossipKeys()[0] };
-    if (now.manner === before?.tlsProfile && now.key === before.key) return options;
+    const now = { tlsProfile: tlsProfile(), key: gossipKeys()[0] };
+    if (now.tlsProfile === before?.tlsProfile && now.key === before.key) return options;
     before = now;
-    const own = now.manner.own ?? (now.key && gossipIdentity(now.key));
+    const own = now.tlsProfile.own ?? (now.key && gossipIdentity(now.key));
     options = own && {
-      ...now.manner.limits,
+      ...now.tlsProfile.limits,
       cert: own.cert,
       key: own.key,
-      ca: clientTrustAnchors(now.manner.authorities),
+      ca: clientTrustAnchors(now.tlsProfile.authorities),
       // The peer's certificate is checked after its hello, which names the requested service.
       requestCert: true,
       rejectUnauthorized: false,

@@ -39,7 +39,7 @@ export interface ServerOptions extends Config {
   readonly log: Logger;
   readonly metrics: Metrics;
   /** Shared memory through which worker threads validate their cached responses. */
-  readonly standing?: CacheValidity | undefined;
+  readonly cacheValidity?: CacheValidity | undefined;
   /** Called once when Raft's storage or an invariant failed; the process must stop. */
   readonly onFatal: (error: Error) => void;
   /** Authentication on the RPC port. Without it, all peers are trusted. */

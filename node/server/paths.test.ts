@@ -79,7 +79,7 @@ beforeEach(() => {
     env,
     metrics: createServerMetrics(new Metrics()),
     guard: undefined,
-    home: undefined,
+    aclRouter: undefined,
   };
   writes = new WritePath({
     ...shared,

@@ -81,11 +81,11 @@ export class ServerCore {
     const store = this.#store;
     const metrics = createServerMetrics(options.metrics);
     this.metrics = metrics;
-    const readCache = new ReadCache(store, env, undefined, options.standing);
+    const readCache = new ReadCache(store, env, undefined, options.cacheValidity);
     this.#readCache = readCache;
     const raft = createRaft(createStateMachine(store, { clock: env.clock, log: options.log, metrics }));
     this.raft = raft;
-    const leadership = new Leadership(raft, env, options.standing);
+    const leadership = new Leadership(raft, env, options.cacheValidity);
     this.leadership = leadership;
     const datacenters = new Datacenters(datacenter, lan, wan, env);
     this.datacenters = datacenters;
@@ -107,12 +107,12 @@ export class ServerCore {
     );
     const guard = options.acl.enabled ? this.#createGuard() : undefined;
     this.#guard = guard;
-    const home = createAclRouter(options, () => store.tables);
-    const shared = { routing, leadership, raft, env, metrics, guard, home };
-    const { standing } = options;
-    const isShared = standing !== undefined;
+    const aclRouter = createAclRouter(options, () => store.tables);
+    const shared = { routing, leadership, raft, env, metrics, guard, aclRouter };
+    const { cacheValidity } = options;
+    const isShared = cacheValidity !== undefined;
     this.reads = new ReadPath({ ...shared, readCache, handlers: this.#readHandlers, liveReads, isShared });
-    if (isShared) store.watches.watch(PERMISSION_TOPICS, () => standing.invalidateAll());
+    if (isShared) store.watches.watch(PERMISSION_TOPICS, () => cacheValidity.invalidateAll());
     const quota = new StorageQuota({
       ...options,
       store,
@@ -252,7 +252,7 @@ export class ServerCore {
     const { env, security, ...config } = this.#options;
     if (security === undefined) return [];
     const { tlsProfile } = security;
-    const options = { config, clock: env.clock, tables: () => this.#store.tables, manner: tlsProfile };
+    const options = { config, clock: env.clock, tables: () => this.#store.tables, tlsProfile };
     return [operation(autoEncryptSign, false, (request) => signAgent(options, request))];
   }
 

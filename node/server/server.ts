@@ -280,7 +280,7 @@ class RunningServer implements Server {
       trailingLogs: config.raftTrailingLogs,
       ...(dataDir === undefined && { snapshotThresholdBytes: MEMORY_LOG_BYTES }),
       replication: replicationMetrics(metrics),
-      onHandOver: () => this.#o.standing?.setLease(0),
+      onHandOver: () => this.#o.cacheValidity?.setLease(0),
     };
     return platform?.createRaft(options) ?? new RaftDriver(options);
   }

@@ -160,7 +160,7 @@ function randomParameter(dice: Dice, name: string): string {
 
 function randomBody(dice: Dice, content: Content): Buffer {
   if ('bytes' in content) return dice.bytes(dice.count(4000) * 4);
-  const valueOptions = { isJson: true, oddity: dice.one([0, 0, 0.05]) };
+  const valueOptions = { isJson: true, mutationRate: dice.one([0, 0, 0.05]) };
   const value = (dice.chance(0.05) ? largeValue : randomValue)(dice, content, valueOptions);
   const text = Buffer.from(JSON.stringify(value) ?? '');
   if (dice.chance(0.01)) return Buffer.from(dice.one(['[', '{"a":']).repeat(100_000));

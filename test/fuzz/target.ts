@@ -82,7 +82,7 @@ export async function startTarget(): Promise<Target> {
     dns: pool.agents.map(({ ports }) => ports.dns),
     gateway: urls.at(-1) ?? '',
     processes,
-    complaints: () => loggedErrors.splice(0),
+    loggedErrors: () => loggedErrors.splice(0),
     alive: async () => {
       for (const url of urls)
         await eventually(async () => {

@@ -186,7 +186,7 @@ export const BUGS: readonly Bug[] = [
     edits: [
       {
         file: 'node/server/reads/read-cache.ts',
-        find: 'if (this.#moved.size === 0) queueMicrotask(() => this.#releaseMoved());',
+        find: 'if (this.#dirty.size === 0) queueMicrotask(() => this.#wakeDirty());',
         replace: '',
       },
     ],
@@ -200,7 +200,7 @@ export const BUGS: readonly Bug[] = [
     edits: [
       {
         file: 'node/server/reads/read-cache.ts',
-        find: 'if (entry.waiters.size === 0) {\n      this.#forget(entry);\n      return;\n    }',
+        find: 'if (entry.waiters.size === 0) {\n      this.#evict(entry);\n      return;\n    }',
         replace: 'if (entry.waiters.size === 0) return;',
       },
     ],
@@ -257,13 +257,13 @@ export const BUGS: readonly Bug[] = [
       SHORT_WRITE_TIMEOUT,
       {
         file: 'node/server/writes/idempotency.ts',
-        find: "if (memory.kind === 'known') return memory.result;",
-        replace: "if (memory.kind === 'known') return apply();",
+        find: "if (lookup.kind === 'known') return lookup.result;",
+        replace: "if (lookup.kind === 'known') return apply();",
       },
       {
         file: 'node/server/writes/idempotency.ts',
-        find: "if (memory.kind === 'known') return { applied: memory.result };",
-        replace: "if (memory.kind === 'known') return undefined;",
+        find: "if (lookup.kind === 'known') return { applied: lookup.result };",
+        replace: "if (lookup.kind === 'known') return undefined;",
       },
     ],
   },
@@ -371,7 +371,7 @@ export const BUGS: readonly Bug[] = [
     edits: [
       {
         file: 'node/state/kv.ts',
-        find: '    entomb(change, bytes);\n  }\n  return true;',
+        find: '    addTombstone(change, bytes);\n  }\n  return true;',
         replace: '  }\n  return true;',
       },
     ],

@@ -67,7 +67,7 @@ interface SimulatedAgent {
   local: LocalAgent | undefined;
   isCutOff: boolean;
   /** Incremented on every state change, which cancels events scheduled for an earlier incarnation. */
-  life: number;
+  incarnation: number;
 }
 
 /** @throws Violation that names the seed */
@@ -120,7 +120,7 @@ class FloatingWorld {
       write: (record: Parameters<typeof formatLogLine>[0]) => trace?.(formatLogLine(record).slice(14)),
     };
     this.#logger = createLogger('sim', [sink], () => clock.nowMs());
-    this.#agents = AGENTS.map((name) => ({ name, local: undefined, isCutOff: false, life: 0 }));
+    this.#agents = AGENTS.map((name) => ({ name, local: undefined, isCutOff: false, incarnation: 0 }));
   }
 
   async run(): Promise<FloatingResult> {
@@ -136,7 +136,7 @@ class FloatingWorld {
     this.#isChaos = false;
     for (const agent of this.#agents) {
       agent.isCutOff = false;
-      agent.life++;
+      agent.incarnation++;
       if (agent.local === undefined) this.#startAgent(agent);
       else this.#gossipStatus(agent, 'alive', 500);
     }
@@ -173,7 +173,7 @@ class FloatingWorld {
   #startAgent(agent: SimulatedAgent): void {
     const { name } = agent;
     const id = uuid(AGENTS.indexOf(name));
-    const life = ++agent.life;
+    const incarnation = ++agent.incarnation;
     const local = createLocalAgent({
       ...DEFAULT_CONFIG,
       nodeName: name,
@@ -182,7 +182,7 @@ class FloatingWorld {
       backend: createCalls({
         log: this.#log,
         env: this.#env,
-        isCutOff: () => agent.isCutOff || agent.life < life,
+        isCutOff: () => agent.isCutOff || agent.incarnation < incarnation,
         tamper: (endpoint, args) => tampered(this.#run.bug, endpoint, args),
         lossPercent: 2,
       }),
@@ -198,9 +198,9 @@ class FloatingWorld {
 
   /** Updates an agent's gossip status after a delay, unless its state has changed by then. */
   #gossipStatus(agent: SimulatedAgent, status: MemberStatus, afterMs: number): void {
-    const { life } = agent;
+    const { incarnation } = agent;
     this.#env.clock.setTimer(afterMs, () => {
-      if (agent.life !== life) return;
+      if (agent.incarnation !== incarnation) return;
       const tags = { ...clientTags(uuid(AGENTS.indexOf(agent.name))), [HTTP_ADDRESS_TAG]: '127.0.0.1:1' };
       this.#lan.set({ ...fakeMember(agent.name, tags), status });
     });
@@ -227,17 +227,17 @@ class FloatingWorld {
     const detectMs = 500 + this.#env.random.next() * 3500;
     const kind = this.#pick(['crash', 'crash', 'cut', 'cut', 'leave'] as const);
     this.#logger.info('trouble', { agent: agent.name, kind });
-    agent.life++;
+    agent.incarnation++;
     if (kind === 'cut') {
       agent.isCutOff = true;
       // A partition does not start a new incarnation, so pending calls continue.
-      agent.life--;
-      const { life } = agent;
+      agent.incarnation--;
+      const { incarnation } = agent;
       this.#env.clock.setTimer(detectMs, () => {
-        if (agent.isCutOff && agent.life === life) this.#lan.setStatus(agent.name, 'failed');
+        if (agent.isCutOff && agent.incarnation === incarnation) this.#lan.setStatus(agent.name, 'failed');
       });
       this.#later(9000, 200, () => {
-        if (agent.life !== life) return;
+        if (agent.incarnation !== incarnation) return;
         agent.isCutOff = false;
         this.#gossipStatus(agent, 'alive', 300);
       });
@@ -247,9 +247,9 @@ class FloatingWorld {
     agent.local = undefined;
     void local?.stop();
     this.#gossipStatus(agent, kind === 'leave' ? 'left' : 'failed', kind === 'leave' ? 50 : detectMs);
-    const { life } = agent;
+    const { incarnation } = agent;
     this.#later(9000, 200, () => {
-      if (agent.life === life) this.#startAgent(agent);
+      if (agent.incarnation === incarnation) this.#startAgent(agent);
     });
   }
 

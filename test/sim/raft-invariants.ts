@@ -15,13 +15,13 @@ export class Violation extends Error {
 export interface ObservedServer {
   readonly peer: { readonly id: string };
   /** Changes with every restart. */
-  readonly life: number;
+  readonly incarnation: number;
   /** Undefined while it is down. */
   readonly node: RaftNode | undefined;
 }
 
 interface Seen {
-  readonly life: number;
+  readonly incarnation: number;
   readonly baseIndex: number;
   readonly lastIndex: number;
   readonly lastTerm: number;
@@ -123,7 +123,7 @@ export class Invariants {
     const { log, commitIndex, role, term } = core.state;
     const before = this.#seen.get(server);
     const isLeader = role === 'leader';
-    const isSameLife = before?.life === server.life;
+    const isSameLife = before?.incarnation === server.incarnation;
     const isUnchanged =
       isSameLife &&
       before.lastIndex === log.lastIndex &&
@@ -140,7 +140,7 @@ export class Invariants {
     if (isLeader && !(isSameLife && before.isLeader)) this.#checkLeader(server, core);
     if (isLeader && this.#leaders.get(term) !== server.peer.id) this.#checkLeader(server, core);
     this.#seen.set(server, {
-      life: server.life,
+      incarnation: server.incarnation,
       baseIndex: log.baseIndex,
       lastIndex: log.lastIndex,
       lastTerm: log.lastTerm,

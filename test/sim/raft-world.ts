@@ -160,8 +160,8 @@ class World {
     if (this.#random.next() < 0.2) this.#injectFault();
   }
 
-  #observe(server: Server, life: number, event: RaftEvent): void {
-    if (event.kind !== 'fatal' || server.incarnation !== life) return;
+  #observe(server: Server, incarnation: number, event: RaftEvent): void {
+    if (event.kind !== 'fatal' || server.incarnation !== incarnation) return;
     if (this.#expectFatal.has(server)) {
       this.#crash(server);
       return;

@@ -53,7 +53,7 @@ describe('a cluster under faults', () => {
 });
 
 describe('regression seeds', () => {
-  it.each(regressionSeeds())('seed $seed: $why', async ({ chaosMs, seed }) => {
+  it.each(regressionSeeds())('seed $seed: $reason', async ({ chaosMs, seed }) => {
     expect((await checked(seed, chaosMs)).operations).toBeGreaterThan(0);
   });
 });

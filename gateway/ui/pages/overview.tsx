@@ -54,7 +54,7 @@ function Cluster({ services }: { services: readonly ServiceRow[] }) {
   const request = {
     path: '/v1/operator/autopilot/health',
     query: { dc },
-    answers: 429,
+    acceptedStatus: 429,
     everyMs: SERVER_POLL_MS,
   };
   const tolerated = useLive(request, (response) => readToleratedFailures(parseJson(response)));

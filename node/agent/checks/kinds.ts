@@ -158,7 +158,7 @@ export function outputLimit({ OutputMaxSize = 0 }: CheckDefinition, agentLimit: 
 export function checkDefinitionProblem(definition: CheckDefinition): string | undefined {
   const { Interval = 0, TTL = 0, OutputMaxSize = 0 } = definition;
   const { FailuresBeforeWarning = 0, FailuresBeforeCritical = 0 } = definition;
-  const isAlias = Boolean(KINDS.alias.asked(definition));
+  const isAlias = Boolean(KINDS.alias.matches(definition));
   const needsInterval = Object.values<Kind>(KINDS).some((kind) => kind.probe && kind.matches(definition));
   if (Interval > 0 && TTL > 0) return 'Interval and TTL cannot both be specified';
   if (needsInterval && Interval <= 0)

@@ -25,7 +25,7 @@ async function start(changes: Partial<Config> = {}) {
   const cluster = new TestCluster();
   opened.push({ close: () => cluster.stop() });
   const cacheValidity = new CacheValidity();
-  const { server } = await cluster.addServer('n1', { ...changes, bootstrap: true, standing: cacheValidity });
+  const { server } = await cluster.addServer('n1', { ...changes, bootstrap: true, cacheValidity });
   const [port = 0] = await freePorts(1);
   const config: Config = {
     ...DEFAULT_CONFIG,
@@ -41,7 +41,7 @@ async function start(changes: Partial<Config> = {}) {
   const open = () =>
     startAgentDns(config, server, () => shown.token, realEnv, metrics, log, {
       count: 2,
-      standing: cacheValidity,
+      cacheValidity,
     });
   const dns = await open();
   if (dns === undefined) throw new Error('no DNS');
@@ -55,7 +55,7 @@ async function start(changes: Partial<Config> = {}) {
     open,
     port,
     shown,
-    standing: cacheValidity,
+    cacheValidity,
     register: (name: string, address: string, token = '', id = name, meta = {}) =>
       eventually(() =>
         server.write(
@@ -115,7 +115,7 @@ describe('DNS worker threads', () => {
       };
     };
     const backend = { readJson } as unknown as Backend;
-    const threads = { count: 1, standing: new CacheValidity() };
+    const threads = { count: 1, cacheValidity: new CacheValidity() };
     const dns = await startAgentDns(
       config,
       backend,
@@ -150,11 +150,11 @@ describe('DNS worker threads', () => {
   test("apply the ACLs of the agent's token", async () => {
     const tokens = { ...DEFAULT_CONFIG.acl.tokens, initialManagement: 'root' };
     const acl = { ...DEFAULT_CONFIG.acl, enabled: true, defaultPolicy: 'deny' as const, tokens };
-    const { ask, register, shown, standing } = await start({ acl });
+    const { ask, register, shown, cacheValidity } = await start({ acl });
     await register('web', '10.0.0.1', 'root');
     expect(await ask('web.service.consul')).toBe('NXDOMAIN');
     shown.token = 'root';
-    standing.invalidateAll();
+    cacheValidity.invalidateAll();
     expect(await ask('web.service.consul')).toContain('10.0.0.1');
   });
 

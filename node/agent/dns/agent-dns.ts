@@ -44,7 +44,7 @@ export async function startAgentDns(
   env: Env,
   metrics: Metrics,
   log: Logger,
-  threads?: { readonly count: number; readonly standing: CacheValidity },
+  threads?: { readonly count: number; readonly cacheValidity: CacheValidity },
 ): Promise<AgentDns | undefined> {
   if (config.ports.dns <= 0) return undefined;
   const labels = { node: config.nodeName };

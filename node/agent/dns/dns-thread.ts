@@ -67,7 +67,7 @@ const waiting = new Map<number, (found: ReadResult | Failure | TooLong) => void>
 const delegated = new Map<number, (reply: Uint8Array | undefined) => void>();
 let lastRequestId = 0;
 const backend = new ReadCache(
-  new CacheValidityView(task.standing),
+  new CacheValidityView(task.cacheValidity),
   clock,
   (question, version) =>
     new Promise((resolve) => {

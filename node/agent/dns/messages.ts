@@ -12,7 +12,7 @@ export interface DnsWorkerData {
   readonly config: DnsConfig;
   readonly logLevel: LogLevel | undefined;
   /** Shared memory that invalidates cached reads. */
-  readonly standing: SharedArrayBuffer;
+  readonly cacheValidity: SharedArrayBuffer;
 }
 
 /** A read of the cluster's state. */

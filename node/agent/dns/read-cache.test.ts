@@ -33,7 +33,7 @@ function start() {
   return {
     asked,
     found,
-    standing: cacheValidity,
+    cacheValidity,
     advance: (ms: number) => {
       nowMs += ms;
     },
@@ -64,8 +64,8 @@ describe("a worker's read result", () => {
   });
 
   test('stays cached while valid, regardless of the last leader contact', async () => {
-    const { advance, asked, contact, found, known, read, settle, standing } = start();
-    const mark = standing.allocate() ?? 0;
+    const { advance, asked, contact, found, known, read, settle, cacheValidity } = start();
+    const mark = cacheValidity.allocate() ?? 0;
     expect(known()).toBeUndefined();
     const first = read();
     await settle();
@@ -73,41 +73,41 @@ describe("a worker's read result", () => {
     expect([await first, known(), contact()]).toEqual(['web', 'web', 0]);
     advance(700);
     expect([known(), contact()]).toEqual(['web', 700]);
-    standing.invalidate(mark);
+    cacheValidity.invalidate(mark);
     expect(known()).toBeUndefined();
 
     const again = read();
     await settle();
     expect(asked[1]?.version).toBe(3);
-    asked[1]?.answer(found(undefined, 3, standing.allocate()));
+    asked[1]?.answer(found(undefined, 3, cacheValidity.allocate()));
     expect([await again, known()]).toEqual(['web', 'web']);
-    standing.invalidateAll();
+    cacheValidity.invalidateAll();
     expect(known()).toBeUndefined();
   });
 
   test('is not reused if it is uncacheable or was invalidated in flight', async () => {
-    const { asked, found, known, read, settle, standing } = start();
-    const mark = standing.allocate() ?? 0;
+    const { asked, found, known, read, settle, cacheValidity } = start();
+    const mark = cacheValidity.allocate() ?? 0;
     for (const answer of [() => found('a', 1), () => found('a', 1, mark)]) {
       const reading = read();
       await settle();
       const given = answer();
-      standing.invalidate(mark);
+      cacheValidity.invalidate(mark);
       asked.shift()?.answer(given);
       expect([await reading, known()]).toEqual(['a', undefined]);
     }
   });
 
   test('is shared with earlier callers, and with later ones only while valid', async () => {
-    const { asked, found, read, settle, standing } = start();
-    const mark = standing.allocate() ?? 0;
+    const { asked, found, read, settle, cacheValidity } = start();
+    const mark = cacheValidity.allocate() ?? 0;
     const early = [read(), read()];
     await settle();
     const late = [read(), read(), read()];
     await settle();
     expect(asked).toHaveLength(1);
     asked[0]?.answer(found('old', 1, mark));
-    standing.invalidate(mark);
+    cacheValidity.invalidate(mark);
     expect(await Promise.all(early)).toEqual(['old', 'old']);
     await settle();
     expect(asked).toHaveLength(2);
@@ -118,7 +118,7 @@ describe("a worker's read result", () => {
     await settle();
     const second = read();
     await settle();
-    asked[2]?.answer(found('last', 3, standing.allocate()));
+    asked[2]?.answer(found('last', 3, cacheValidity.allocate()));
     expect([await first, await second, asked.length]).toEqual(['last', 'last', 3]);
   });
 

@@ -29,7 +29,7 @@ const READS = new Map(
 
 export interface DnsThreadsOptions extends AgentResolverOptions {
   readonly backend: Backend;
-  readonly standing: CacheValidity;
+  readonly cacheValidity: CacheValidity;
   readonly addresses: DnsServer['addresses'];
   readonly count: number;
   /** Handles queries whose results are too large for a worker. */
@@ -45,7 +45,7 @@ export interface DnsThreads {
 
 /** @throws Error when an address can't be bound */
 export async function openDnsThreads(config: DnsConfig, options: DnsThreadsOptions): Promise<DnsThreads> {
-  const { addresses, env, log, resolver, staleQueries, standing, times, count } = options;
+  const { addresses, env, log, resolver, staleQueries, cacheValidity, times, count } = options;
   const levelNow = () => LOG_LEVELS.find((level) => log.isEnabled(level));
   const published = { config, logLevel: levelNow() };
   const answer = createReadHandler(options);
@@ -53,7 +53,7 @@ export async function openDnsThreads(config: DnsConfig, options: DnsThreadsOptio
     count,
     clock: env.clock,
     start() {
-      const task: DnsWorkerData = { addresses, ...published, standing: standing.memory };
+      const task: DnsWorkerData = { addresses, ...published, cacheValidity: cacheValidity.memory };
       return startThread('./dns-thread.ts', import.meta.url, task);
     },
     onMessage(message: Exclude<FromDns, WorkerLifecycleMessage>, worker) {

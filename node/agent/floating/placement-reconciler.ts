@@ -313,7 +313,7 @@ interface Plan {
 }
 
 /** @param places all placements on this agent, newer than those in `state` */
-function planReconciliation(state: Pick<LocalState, 'carriages'>, places: readonly FloatingPlace[]): Plan {
+function planReconciliation(state: Pick<LocalState, 'placements'>, places: readonly FloatingPlace[]): Plan {
   const current = new Map([...state.placements()].map(({ id, generation }) => [id, generation]));
   const wanted = new Map(places.map(({ id, generation }) => [id, generation]));
   return {

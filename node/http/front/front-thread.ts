@@ -35,7 +35,8 @@ const lists = new HeaderLists(MAX_CACHED_HEADER_LISTS);
 let tls: TlsOptions | undefined = task.tls;
 let main = connectToMain();
 const shared = sharedBodies();
-const responseCache = task.standing && new ResponseCache(new CacheValidityView(task.standing), clock);
+const responseCache =
+  task.cacheValidity && new ResponseCache(new CacheValidityView(task.cacheValidity), clock);
 
 function postToMain(message: FromHttpWorker, ...transferred: MessagePort[]): void {
   parentPort?.postMessage(message, transferred);

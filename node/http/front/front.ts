@@ -26,7 +26,7 @@ const TLS_POLL_MS = 1000;
 
 export interface WorkerListenersOptions extends ListenersOptions {
   /** Invalidates the workers' response caches. Undefined disables caching. */
-  readonly standing: CacheValidity | undefined;
+  readonly cacheValidity: CacheValidity | undefined;
   /** Receives the counts of requests that workers served from their caches. */
   readonly served: (requests: CacheHits) => void;
 }
@@ -64,7 +64,7 @@ export async function openWorkerListeners(
     tls: published.tls,
     counts,
     ownCounts: new SharedArrayBuffer(COUNTS_BYTES),
-    standing: options.standing?.memory,
+    cacheValidity: options.cacheValidity?.memory,
   });
   const start = () => {
     const begun = task();

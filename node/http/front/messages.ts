@@ -22,7 +22,7 @@ export interface HttpWorkerData extends Pick<ListenersOptions, 'listen'> {
   readonly counts: SharedArrayBuffer;
   readonly ownCounts: SharedArrayBuffer;
   /** Shared memory that invalidates cached responses. Undefined disables caching. */
-  readonly standing: SharedArrayBuffer | undefined;
+  readonly cacheValidity: SharedArrayBuffer | undefined;
 }
 
 /** A worker's cache hits for one request target. */

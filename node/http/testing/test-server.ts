@@ -393,7 +393,7 @@ export interface TestServer {
 }
 
 /** Listener options. The default port 0 picks a free port, and `tls` enables HTTPS. */
-interface TestListenerOptions extends Pick<HttpServerOptions, 'standing' | 'threads' | 'tls'> {
+interface TestListenerOptions extends Pick<HttpServerOptions, 'cacheValidity' | 'threads' | 'tls'> {
   readonly port?: number;
 }
 

@@ -86,7 +86,7 @@ export class StoredTokens {
     if (found === undefined) return undefined;
     const { endsMs } = found;
     const cached = {
-      caller: { ...this.#authorizers.callerOf(found), isLasting: endsMs === undefined },
+      caller: { ...this.#authorizers.callerOf(found), isCacheable: endsMs === undefined },
       endsMs,
     };
     this.#cache.set(secret, cached);

@@ -65,7 +65,7 @@ export class ReadPath {
     if (admitted instanceof Promise) return abandon(admitted);
     if (admitted.answer !== undefined) return undefined;
     // Worker threads may cache the response, and they cannot detect token expiry.
-    if (this.#o.isShared && admitted.caller.isLasting !== true) return undefined;
+    if (this.#o.isShared && admitted.caller.isCacheable !== true) return undefined;
     return readCache.current(handler, args, admitted.view);
   }
 
@@ -122,7 +122,7 @@ export class ReadPath {
     const admitted = await guard?.admit(name, args, token);
     const cached = await readCache.current(handler, args, admitted?.view);
     const json = cached.json(this.#meta(cached.index), false);
-    const isCacheable = admitted === undefined || admitted.caller.isLasting === true;
+    const isCacheable = admitted === undefined || admitted.caller.isCacheable === true;
     return isCacheable ? { ...json, terms: cached.valueStamp() } : json;
   }
 
@@ -187,7 +187,7 @@ export class ReadPath {
             ? AbortSignal.any([signal, permissionChange])
             : (signal ?? permissionChange);
         const result = await readCache.block(handler, args, { ...wait, signal: either }, admitted?.view);
-        if (admitted === undefined || admitted.caller.isLasting === true) return result;
+        if (admitted === undefined || admitted.caller.isCacheable === true) return result;
         // Neither expiry nor a change in the primary datacenter interrupts the wait.
         const current = await guard?.admit(call.name, args, token);
         if (current?.caller.authorizer === admitted.caller.authorizer) return result;

@@ -240,7 +240,7 @@ export class SecuredCluster {
 
   /** Adds user events and tag updates to the oracle, which reports only changes of status. */
   #join(host: Host, tags: Readonly<Record<string, string>>): GossipPool {
-    const { ip: address, life, name } = host;
+    const { ip: address, incarnation, name } = host;
     const pool = this.#around.oracle.join(host, {
       name,
       address,
@@ -253,7 +253,7 @@ export class SecuredCluster {
       ...pool,
       fireEvent: (event, payload) => this.#gossip({ kind: 'user', lTime: 0n, name: event, payload }),
       subscribe: (listener) => {
-        const deliver = (event: GossipEvent): void => host.run(life, () => listener(event));
+        const deliver = (event: GossipEvent): void => host.run(incarnation, () => listener(event));
         const unsubscribe = pool.subscribe(listener);
         this.#listeners.add(deliver);
         return () => {

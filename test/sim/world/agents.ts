@@ -95,8 +95,8 @@ export class ServerAgent {
     });
   }
 
-  get life(): number {
-    return this.host.life;
+  get incarnation(): number {
+    return this.host.incarnation;
   }
 
   get node(): RaftNode | undefined {
@@ -121,7 +121,7 @@ export class ServerAgent {
     const { host } = this;
     const { http, oracle, sockets, sizes } = this.#context;
     const env = host.boot();
-    const { life } = host;
+    const { incarnation } = host;
     this.isReady = false;
     const tags = { ...serverTags(this.peer.id, RPC_PORT, this.#expect), ...httpTag(host) };
     const lan = oracle.join(host, member(host, tags));
@@ -146,7 +146,7 @@ export class ServerAgent {
       sessionTtlMinMs: SESSION_TTL_MIN_MS,
       metrics: new Metrics(),
       onFatal: (error) => {
-        if (host.life === life) this.#observer.failed(this, error);
+        if (host.incarnation === incarnation) this.#observer.failed(this, error);
       },
       platform: {
         reconcileIntervalMs: RECONCILE_MS,
@@ -154,7 +154,7 @@ export class ServerAgent {
         createRaft: (options) =>
           new RaftDriver({
             ...options,
-            stateMachine: this.#observed(options.stateMachine, life),
+            stateMachine: this.#observed(options.stateMachine, incarnation),
             disk: this.disk.connect(),
             segmentBytes: sizes.segmentBytes,
             maxEntriesPerAppend: sizes.maxEntriesPerAppend,
@@ -165,12 +165,12 @@ export class ServerAgent {
     this.#server = server;
     server.start().then(
       () => {
-        if (host.life !== life) return;
+        if (host.incarnation !== incarnation) return;
         this.isReady = true;
         http.listen(host, dispatcherOf(host, server, lan, env, this.#context));
       },
       (error: unknown) => {
-        if (host.life === life)
+        if (host.incarnation === incarnation)
           this.#observer.failed(this, error instanceof Error ? error : new Error(String(error)));
       },
     );
@@ -184,9 +184,9 @@ export class ServerAgent {
     this.disk.crash();
   }
 
-  #observed(inner: StateMachine, life: number): StateMachine {
+  #observed(inner: StateMachine, incarnation: number): StateMachine {
     this.#machine = inner;
-    const isCurrent = () => this.host.life === life;
+    const isCurrent = () => this.host.incarnation === incarnation;
     return {
       apply: (data, index, term) => {
         const result = inner.apply(data, index, term);

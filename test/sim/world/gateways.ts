@@ -91,10 +91,10 @@ export class Gateway implements Access {
     const app = this.#app;
     if (app === undefined) return Promise.reject(new NotSent('the gateway is down'));
     const body = request.body === undefined ? undefined : Buffer.from(request.body);
-    const { life } = host;
+    const { incarnation } = host;
     return new Promise((resolve, reject) => {
       this.#waiting.add(reject);
-      host.run(life, () => {
+      host.run(incarnation, () => {
         const exchange: Exchange = {
           prefix: '',
           method: request.method,
@@ -111,7 +111,8 @@ export class Gateway implements Access {
         };
         Promise.resolve(app.fetch(lazyRequest(exchange, body), { [EXCHANGE]: exchange })).then((response) => {
           // Discard responses from a process that has since exited.
-          if (this.#waiting.delete(reject)) host.run(life, () => resolve(textOf(whole(partsOf(response)))));
+          if (this.#waiting.delete(reject))
+            host.run(incarnation, () => resolve(textOf(whole(partsOf(response)))));
         }, reject);
       });
     });

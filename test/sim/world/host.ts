@@ -13,7 +13,7 @@ export class Host {
   readonly #world: SimulatedClock;
   readonly #seeds: SeededRandom;
   /** Incremented on every start and exit, so it is odd while the process runs. */
-  #life = 0;
+  #incarnation = 0;
   /** A machine without power does not even refuse or reset connections. */
   hasPower = true;
   #resumeAtMs = 0;
@@ -30,12 +30,12 @@ export class Host {
     this.#seeds = seeds;
   }
 
-  get life(): number {
-    return this.#life;
+  get incarnation(): number {
+    return this.#incarnation;
   }
 
   get isUp(): boolean {
-    return this.#life % 2 === 1;
+    return this.#incarnation % 2 === 1;
   }
 
   get isPaused(): boolean {
@@ -45,17 +45,17 @@ export class Host {
   /** Starts a new process and returns its environment. */
   boot(): Env {
     if (this.isUp) throw new Error(`${this.name} runs already`);
-    this.#life++;
+    this.#incarnation++;
     this.hasPower = true;
     this.#resumeAtMs = 0;
     this.#waiting = [];
-    return { clock: this.#clockOf(this.#life), random: new SeededRandom(this.#seeds.nextUint32()) };
+    return { clock: this.#clockOf(this.#incarnation), random: new SeededRandom(this.#seeds.nextUint32()) };
   }
 
   /** Kills the process and discards its pending work. */
   end(): void {
     if (!this.isUp) return;
-    this.#life++;
+    this.#incarnation++;
     this.#waiting = [];
   }
 
@@ -68,8 +68,8 @@ export class Host {
   }
 
   /** Runs an action in the process, deferring it during a pause. It is dropped if that process has exited. */
-  run(life: number, action: () => void): void {
-    if (life !== this.#life) return;
+  run(incarnation: number, action: () => void): void {
+    if (incarnation !== this.#incarnation) return;
     if (this.isPaused || this.#waiting.length > 0) this.#waiting.push(action);
     else action();
   }
@@ -91,18 +91,18 @@ export class Host {
     return ownMs + (this.#world.monotonicMs() - worldMs) * this.#rate;
   }
 
-  #clockOf(life: number): Clock {
+  #clockOf(incarnation: number): Clock {
     return {
       nowMs: () => Math.floor(this.#world.nowMs() + this.#wallOffsetMs),
       monotonicMs: () => this.#monotonicMs(),
-      setTimer: (delayMs, fire) => this.#timer(life, delayMs, fire),
+      setTimer: (delayMs, fire) => this.#timer(incarnation, delayMs, fire),
     };
   }
 
-  #timer(life: number, delayMs: number, fire: () => void): Timer {
+  #timer(incarnation: number, delayMs: number, fire: () => void): Timer {
     let isCancelled = false;
     const timer = this.#world.setTimer(Math.max(0, delayMs) / this.#rate, () =>
-      this.run(life, () => {
+      this.run(incarnation, () => {
         // After a pause, an earlier deferred callback may have cancelled this timer.
         if (!isCancelled) fire();
       }),

@@ -22,7 +22,7 @@ export class HttpNetwork {
   readonly #clock: SimulatedClock;
   readonly #links: Links;
   readonly #hosts = new Map<string, Host>();
-  readonly #agents = new Map<Host, { readonly life: number; readonly dispatcher: Dispatcher }>();
+  readonly #agents = new Map<Host, { readonly incarnation: number; readonly dispatcher: Dispatcher }>();
   readonly #open = new Set<HttpCall>();
 
   constructor(clock: SimulatedClock, links: Links) {
@@ -33,22 +33,22 @@ export class HttpNetwork {
   /** The agent on this host serves HTTP until its process ends. */
   listen(host: Host, dispatcher: Dispatcher): void {
     this.#hosts.set(host.ip, host);
-    this.#agents.set(host, { life: host.life, dispatcher });
+    this.#agents.set(host, { incarnation: host.incarnation, dispatcher });
   }
 
   dispatcherOf(host: Host): Dispatcher | undefined {
     const agent = this.#agents.get(host);
-    return agent?.life === host.life ? agent.dispatcher : undefined;
+    return agent?.incarnation === host.incarnation ? agent.dispatcher : undefined;
   }
 
   /** Creates the transport for a host's current process. */
   transportOf(host: Host): Transport {
-    const { life } = host;
+    const { incarnation } = host;
     return {
       send: (baseUrl, request) =>
         new Promise((resolve, reject) => {
           const ip = new URL(baseUrl).hostname;
-          const call = new HttpCall(this, this.#clock, this.#links, { host, life, ip, request });
+          const call = new HttpCall(this, this.#clock, this.#links, { host, incarnation, ip, request });
           this.#open.add(call);
           call.start(resolve, reject);
         }),
@@ -78,7 +78,7 @@ export class HttpNetwork {
 
 interface CallParts {
   readonly host: Host;
-  readonly life: number;
+  readonly incarnation: number;
   readonly ip: string;
   readonly request: UpstreamRequest;
 }
@@ -95,7 +95,7 @@ class HttpCall {
   #resolve: (result: BufferedResponse) => void = () => {};
   #reject: (error: UpstreamError) => void = () => {};
   #isSettled = false;
-  #servedBy: { readonly host: Host; readonly life: number } | undefined;
+  #servedBy: { readonly host: Host; readonly incarnation: number } | undefined;
   #response: SimulatedResponse | undefined;
 
   constructor(network: HttpNetwork, clock: SimulatedClock, links: Links, parts: CallParts) {
@@ -125,26 +125,26 @@ class HttpCall {
       } else if (this.#network.dispatcherOf(target) === undefined) {
         this.#fail(new UpstreamError('not-sent', `connect ECONNREFUSED ${ip}`));
       } else {
-        const { life } = target;
-        this.#travel(host.ip, ip, () => this.#arrive(target, life));
+        const { incarnation } = target;
+        this.#travel(host.ip, ip, () => this.#arrive(target, incarnation));
       }
     };
     this.#later(this.#links.reliableDelayMs(host.ip, ip), connect);
   }
 
   agentGone(host: Host): void {
-    if (this.#servedBy?.host !== host || this.#servedBy.life === host.life) return;
+    if (this.#servedBy?.host !== host || this.#servedBy.incarnation === host.incarnation) return;
     const { host: caller, ip } = this.#parts;
     this.#travel(ip, caller.ip, () => this.#fail(new UpstreamError('broken', `${ip} closed the connection`)));
   }
 
-  #arrive(target: Host, life: number): void {
-    if (target.life !== life) {
+  #arrive(target: Host, incarnation: number): void {
+    if (target.incarnation !== incarnation) {
       this.#fail(new UpstreamError('broken', `${this.#parts.ip} closed the connection`));
       return;
     }
-    this.#servedBy = { host: target, life };
-    target.run(life, () => {
+    this.#servedBy = { host: target, incarnation };
+    target.run(incarnation, () => {
       const { host, request } = this.#parts;
       const response = new SimulatedResponse((result) =>
         this.#travel(target.ip, host.ip, () => this.#onResponse(result)),
@@ -161,18 +161,18 @@ class HttpCall {
   }
 
   #onResponse(result: BufferedResponse): void {
-    const { host, life } = this.#parts;
-    host.run(life, () => this.#settle(() => this.#resolve(result)));
+    const { host, incarnation } = this.#parts;
+    host.run(incarnation, () => this.#settle(() => this.#resolve(result)));
   }
 
   #fail(error: UpstreamError): void {
-    const { host, ip, life } = this.#parts;
-    host.run(life, () =>
+    const { host, ip, incarnation } = this.#parts;
+    host.run(incarnation, () =>
       this.#settle(() => {
         this.#reject(error);
         const served = this.#servedBy;
         if (served === undefined) return;
-        this.#travel(host.ip, ip, () => served.host.run(served.life, () => this.#response?.destroy()));
+        this.#travel(host.ip, ip, () => served.host.run(served.incarnation, () => this.#response?.destroy()));
       }),
     );
   }
@@ -194,8 +194,8 @@ class HttpCall {
   }
 
   #later(ms: number, action: () => void): void {
-    const { host, life } = this.#parts;
-    this.#clock.setTimer(ms, () => host.run(life, action));
+    const { host, incarnation } = this.#parts;
+    this.#clock.setTimer(ms, () => host.run(incarnation, action));
   }
 }
 

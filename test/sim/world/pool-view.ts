@@ -16,7 +16,7 @@ const SPREAD_MS = 400;
 
 interface View {
   readonly host: Host;
-  readonly life: number;
+  readonly incarnation: number;
   readonly members: Map<string, GossipMember>;
   readonly listeners: Set<(event: GossipEvent) => void>;
 }
@@ -54,7 +54,7 @@ export class PoolOracle {
   /** The agent's process joins the pool. */
   join(host: Host, member: GossipMember): GossipPool {
     const members = new Map([...this.#known.values()].map((known) => [known.member.name, known.member]));
-    const view: View = { host, life: host.life, members, listeners: new Set() };
+    const view: View = { host, incarnation: host.incarnation, members, listeners: new Set() };
     this.#views.set(host, view);
     members.set(member.name, member);
     this.#known.set(member.name, {
@@ -109,7 +109,7 @@ export class PoolOracle {
       if (status === 'left' && !this.#isReachable(known.host)) continue;
       if (this.#isReachable(known.host)) {
         known.unreachableSinceMs = undefined;
-        if (status !== 'alive' && this.#views.get(known.host)?.life === known.host.life)
+        if (status !== 'alive' && this.#views.get(known.host)?.incarnation === known.host.incarnation)
           this.#broadcastStatus(name, 'alive');
         continue;
       }
@@ -143,7 +143,7 @@ export class PoolOracle {
         this.#spread(view, member, subject);
         return;
       }
-      view.host.run(view.life, () => {
+      view.host.run(view.incarnation, () => {
         // Use the latest status, because a newer update may have overtaken this one.
         const newest = this.#known.get(member.name)?.member ?? member;
         const before = view.members.get(member.name);

@@ -11,7 +11,7 @@ import { type Links, RETRANSMIT_MS } from './links.ts';
 const HIGH_WATER_BYTES = 64 * 1024;
 
 interface Listener {
-  readonly life: number;
+  readonly incarnation: number;
   readonly accept: (socket: AcceptedSocket) => void;
 }
 
@@ -38,16 +38,16 @@ export class SocketNetwork {
 
   /** Creates the network interface for a host's current process. */
   of(host: Host): RpcNetwork {
-    const { life } = host;
+    const { incarnation } = host;
     return {
-      connect: (ip, port) => this.#connect(host, life, ip, port),
+      connect: (ip, port) => this.#connect(host, incarnation, ip, port),
       listen: async (_bind, port, accept) => {
         const address = `${host.ip}:${port}`;
-        this.#listeners.set(address, { life, accept });
+        this.#listeners.set(address, { incarnation, accept });
         return {
           port,
           close: async () => {
-            if (this.#listeners.get(address)?.life === life) this.#listeners.delete(address);
+            if (this.#listeners.get(address)?.incarnation === incarnation) this.#listeners.delete(address);
           },
         };
       },
@@ -73,10 +73,10 @@ export class SocketNetwork {
     this.#open.delete(socket);
   }
 
-  #connect(host: Host, life: number, ip: string, port: number): SimulatedSocket {
-    const near = new SimulatedSocket(this, host, life, ip);
+  #connect(host: Host, incarnation: number, ip: string, port: number): SimulatedSocket {
+    const near = new SimulatedSocket(this, host, incarnation, ip);
     const attempt = () => {
-      if (near.destroyed || life !== host.life) return;
+      if (near.destroyed || incarnation !== host.incarnation) return;
       const target = this.#hosts.get(ip);
       // The SYN is dropped, so only the client's own timeout ends the attempt.
       if (target === undefined || !target.hasPower || !this.links.isConnected(host.ip, ip)) {
@@ -84,13 +84,13 @@ export class SocketNetwork {
         return;
       }
       const listener = this.#listeners.get(`${ip}:${port}`);
-      if (listener === undefined || listener.life !== target.life) {
-        host.run(life, () => near.fail(Object.assign(new Error('refused'), { code: 'ECONNREFUSED' })));
+      if (listener === undefined || listener.incarnation !== target.incarnation) {
+        host.run(incarnation, () => near.fail(Object.assign(new Error('refused'), { code: 'ECONNREFUSED' })));
         return;
       }
-      const far = new SimulatedSocket(this, target, target.life, host.ip);
+      const far = new SimulatedSocket(this, target, target.incarnation, host.ip);
       far.far = near;
-      target.run(target.life, () => {
+      target.run(target.incarnation, () => {
         if (!far.destroyed) listener.accept(far);
       });
       near.connected(far);
@@ -115,7 +115,7 @@ class SimulatedSocket extends EventEmitter implements AcceptedSocket {
   /** The owning process exited without closing the socket. */
   isGone = false;
   readonly #network: SocketNetwork;
-  readonly #life: number;
+  readonly #incarnation: number;
   readonly #outgoing: { readonly bytes: Buffer | undefined; readonly atMs: number }[] = [];
   #isSending = false;
   /** Written since `cork`. */
@@ -123,11 +123,11 @@ class SimulatedSocket extends EventEmitter implements AcceptedSocket {
   #isPaused = false;
   #arrived: Buffer[] = [];
 
-  constructor(network: SocketNetwork, host: Host, life: number, remoteAddress: string) {
+  constructor(network: SocketNetwork, host: Host, incarnation: number, remoteAddress: string) {
     super();
     this.#network = network;
     this.host = host;
-    this.#life = life;
+    this.#incarnation = incarnation;
     this.remoteAddress = remoteAddress;
     network.opened(this);
   }
@@ -141,12 +141,12 @@ class SimulatedSocket extends EventEmitter implements AcceptedSocket {
   override on(event: string | symbol, listener: (...args: never[]) => void): this {
     super.on(event, listener as (...args: unknown[]) => void);
     if (event === 'data')
-      this.#network.clock.setTimer(0, () => this.host.run(this.#life, () => this.#flow()));
+      this.#network.clock.setTimer(0, () => this.host.run(this.#incarnation, () => this.#flow()));
     return this;
   }
 
   write(bytes: Uint8Array): boolean {
-    if (this.destroyed || this.isGone || this.host.life !== this.#life) return false;
+    if (this.destroyed || this.isGone || this.host.incarnation !== this.#incarnation) return false;
     if (this.#corked !== undefined) this.#corked.push(bytes);
     else if (isMessage(bytes)) this.#sendMessage(Buffer.from(bytes));
     else this.#sendInOrder(Buffer.from(bytes));
@@ -159,7 +159,7 @@ class SimulatedSocket extends EventEmitter implements AcceptedSocket {
 
   resume(): void {
     this.#isPaused = false;
-    this.#network.clock.setTimer(0, () => this.host.run(this.#life, () => this.#flow()));
+    this.#network.clock.setTimer(0, () => this.host.run(this.#incarnation, () => this.#flow()));
   }
 
   cork(): void {
@@ -190,7 +190,7 @@ class SimulatedSocket extends EventEmitter implements AcceptedSocket {
 
   fail(error: Error): void {
     if (this.destroyed) return;
-    this.host.run(this.#life, () => {
+    this.host.run(this.#incarnation, () => {
       if (this.destroyed) return;
       this.emit('error', error);
       this.#end();
@@ -208,7 +208,7 @@ class SimulatedSocket extends EventEmitter implements AcceptedSocket {
   #end(): void {
     this.destroyed = true;
     this.#network.closed(this);
-    this.#network.clock.setTimer(0, () => this.host.run(this.#life, () => this.emit('close')));
+    this.#network.clock.setTimer(0, () => this.host.run(this.#incarnation, () => this.emit('close')));
   }
 
   #sendMessage(bytes: Buffer): void {
@@ -259,14 +259,14 @@ class SimulatedSocket extends EventEmitter implements AcceptedSocket {
     if (next.bytes === undefined) this.far?.hangUp();
     else if (!isCut) this.far?.receive(next.bytes);
     if (wasFull && this.writableLength < HIGH_WATER_BYTES)
-      this.host.run(this.#life, () => {
+      this.host.run(this.#incarnation, () => {
         if (!this.destroyed) this.emit('drain');
       });
     this.#sendNext();
   }
 
   receive(bytes: Buffer): void {
-    this.host.run(this.#life, () => {
+    this.host.run(this.#incarnation, () => {
       if (this.destroyed) return;
       this.#arrived.push(bytes);
       this.#flow();
@@ -274,7 +274,7 @@ class SimulatedSocket extends EventEmitter implements AcceptedSocket {
   }
 
   hangUp(): void {
-    this.host.run(this.#life, () => {
+    this.host.run(this.#incarnation, () => {
       if (!this.destroyed) this.#end();
     });
   }

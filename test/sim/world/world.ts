@@ -127,7 +127,7 @@ class World implements ServerObserver {
   readonly #faultInjector: FaultInjector;
   readonly #invariants = new Invariants();
   readonly #states = new StateComparison();
-  readonly #lastApplied = new WeakMap<ServerAgent, { life: number; index: number }>();
+  readonly #lastApplied = new WeakMap<ServerAgent, { incarnation: number; index: number }>();
   readonly #operations: KvOperation[] = [];
   readonly #holds: Hold[] = [];
   readonly #watchers: Watcher[] = [];
@@ -216,8 +216,8 @@ class World implements ServerObserver {
 
   applied(server: ServerAgent, index: number, data: Uint8Array): void {
     const lastApplied = this.#lastApplied.get(server);
-    const before = lastApplied?.life === server.life ? lastApplied.index : 0;
-    this.#lastApplied.set(server, { life: server.life, index });
+    const before = lastApplied?.incarnation === server.incarnation ? lastApplied.index : 0;
+    this.#lastApplied.set(server, { incarnation: server.incarnation, index });
     try {
       const command = Buffer.from(data).toString('latin1');
       this.#invariants.applied(server, { index: index as never, command } as never, before);
@@ -347,18 +347,18 @@ class World implements ServerObserver {
     for (const [i, access] of entryPoints.entries())
       await this.#succeed(access, { method: 'PUT', target: `/v1/kv/${WATCHED}last/${i}`, body: access.name });
     await this.#readEverything(entryPoints);
-    await this.#waitFor(CONVERGENCE_MS, await this.#watchersConverged());
+    await this.#advanceUntil(CONVERGENCE_MS, await this.#watchersConverged());
     for (let round = 1; round <= PROMPT_ROUNDS; round++) {
       const target = `/v1/kv/${WATCHED}last/round`;
       const method = round % 2 === 1 ? 'PUT' : 'DELETE';
       await this.#succeed(this.#access(0), { method, target, body: `${round}` });
       const haveConverged = await this.#watchersConverged();
-      await this.#waitFor(PROMPTLY_MS, haveConverged);
+      await this.#advanceUntil(PROMPTLY_MS, haveConverged);
       if (!haveConverged()) break;
     }
     verifyWatchers(this.#watchers, await this.#watchedNow());
     for (const watcher of this.#watchers) watcher.stop();
-    await this.#waitFor(CONVERGENCE_MS, () => haveCaughtUp(this.#servers));
+    await this.#advanceUntil(CONVERGENCE_MS, () => haveCaughtUp(this.#servers));
     if (!haveCaughtUp(this.#servers))
       throw new Violation(`liveness: not all have caught up: ${describeServers(this.#servers)}`);
   }
@@ -387,7 +387,7 @@ class World implements ServerObserver {
   }
 
   /** Waits up to `limitMs` for a condition. The caller must check it afterwards. */
-  async #waitFor(limitMs: number, condition: () => boolean): Promise<void> {
+  async #advanceUntil(limitMs: number, condition: () => boolean): Promise<void> {
     for (let waitedMs = 0; !condition() && waitedMs < limitMs; waitedMs += 50) await sleep(this.#clock, 50);
   }
 
