@@ -49,7 +49,7 @@ const FORBIDDEN = textResponse(403, 'Permission denied');
 /** A streamed body can be neither parsed for its ID nor sent to several agents. */
 const TOO_LARGE = textResponse(
   413,
-  'The request body exceeds the buffer limit of this gateway. Raise GATEWAY_BODY_LIMIT (-body-limit).',
+  'The request body is too large for this gateway. Raise GATEWAY_BODY_LIMIT (-body-limit).',
 );
 
 export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
