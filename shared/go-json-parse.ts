@@ -1,6 +1,6 @@
 /** Parses JSON and reports syntax errors with the messages of Go's scanner. */
 
-/** A text that Go would refuse; `message` is Go's text. */
+/** A JSON syntax error with Go's message. */
 export class GoJsonError extends Error {
   override readonly name = 'GoJsonError';
   /** The character offset of the error. */
@@ -229,7 +229,7 @@ const NAMED_CONTROLS: Readonly<Record<number, string>> = {
   92: '\\\\',
 };
 
-/** Go looks at bytes: of a character above ASCII it names the first byte, taken as Latin-1. */
+/** For a non-ASCII character, Go reports the first byte, decoded as Latin-1. */
 function quoteCharacter(codePoint: number): string {
   const named = NAMED_CONTROLS[codePoint];
   if (named !== undefined) return `'${named}'`;

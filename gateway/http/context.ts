@@ -36,7 +36,7 @@ export function respond(exchange: Exchange, upstream: UpstreamResponse): Respons
   if (isBuffered(upstream)) exchange.responseBytes = upstream.body.length;
   else {
     if (exchange.method === 'HEAD' || hasNoBody(upstream.status)) {
-      // The stream is unwanted, so its failure is too.
+      // The stream is discarded, so its errors are ignored.
       upstream.body.cancel().catch(() => undefined);
       return exchange.toResponse({ status: upstream.status, headers, body: EMPTY });
     }

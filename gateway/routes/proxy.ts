@@ -24,7 +24,7 @@ export function proxy(services: Services): Handler {
   };
 }
 
-/** Makes a route of a function that responds like an agent. */
+/** Wraps a function that returns an upstream response as a route handler. */
 export function route(serve: (exchange: Exchange) => Promise<UpstreamResponse>): Handler {
   return async (c) => {
     const exchange = exchangeOf(c);

@@ -39,7 +39,7 @@ export function formFromBytes(form: ValueFormat, bytes: Uint8Array): string | un
     if (form === 'json') return isOneLineJson(decoded) ? indented(decoded) : undefined;
     if (form === 'crlf' && (!decoded.includes('\r') || /\r(?!\n)|(?<!\r)\n/.test(decoded))) return undefined;
     const text = form === 'crlf' ? decoded.replaceAll('\r\n', '\n') : decoded;
-    // biome-ignore lint/suspicious/noControlCharactersInRegex: these are meant
+    // biome-ignore lint/suspicious/noControlCharactersInRegex: matches control characters on purpose
     return /[\x00-\x08\x0b-\x1f\x7f]/.test(text) ? undefined : text;
   } catch {
     // Not UTF-8.

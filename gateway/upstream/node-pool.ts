@@ -115,7 +115,7 @@ export class NodePool {
     );
   }
 
-  /** Agents that the last listing named and reported dead, unless one of that name lives at another address. */
+  /** Agents reported dead by the last listing, unless one with the same name is alive at another address. */
   dead(): readonly PoolNode[] {
     const dead = this.nodes().filter(({ isAlive, name }) => !isAlive && name !== '');
     return dead.filter(({ name }) => !this.nodes().some((node) => node.isAlive && node.name === name));

@@ -27,7 +27,7 @@ interface Permission {
   readonly needs?: PermissionsForNode;
   /** Permissions that depend on the target. The handler checks them with `permit`. */
   readonly about?: (subject: never, node: string) => readonly RequiredPermission[];
-  /** Decides which list items the caller may read. The handler applies it with `visible`. */
+  /** Decides which list items the caller may read. The handler applies it with `filterByAcl`. */
   readonly shows?: (filter: AclFilter, item: never, node: string) => boolean;
 }
 

@@ -50,7 +50,7 @@ export interface JsonReply {
   readonly body: JsonBody;
   /** The value is null, `[]` or `{}`. */
   readonly isEmpty: boolean;
-  /** A validity stamp. Worker threads may serve this response from cache while it holds; see `Standing`. */
+  /** Worker threads may serve this response from cache while the stamp is valid; see `CacheValidity`. */
   readonly terms?: string | undefined;
 }
 

@@ -123,7 +123,7 @@ export class Tables {
   /** (node) */
   readonly coordinates = new OrderedMap<CoordinateRecord>();
 
-  /** One record, see `authority`. */
+  /** The built-in CA, as a single record. */
   readonly authority = new OrderedMap<CertificateAuthority>();
 
   /** One record under `config`. */

@@ -148,5 +148,5 @@ export function checksOf({
   return Check === undefined || Object.keys(Check).length === 0 ? Checks : [Check, ...Checks];
 }
 
-/** Where a definition came from: decides error texts, script permission and what is persisted. */
+/** A definition's origin, which determines error messages, script permission and persistence. */
 export type DefinitionSource = 'file' | 'api';

@@ -93,7 +93,7 @@ export function receiveSuspect(context: SwimContext, suspect: Suspect): void {
   context.deadlines.set(node.suspicion.dueAtMs, { kind: 'suspicion', name: node.name });
 }
 
-/** A suspicion deadline came: the node is declared dead unless it refuted or the deadline has moved. */
+/** Handles a suspicion timeout: the node is declared dead unless it refuted or the deadline has moved. */
 export function endSuspicion(context: SwimContext, name: string): void {
   const node = context.nodes.get(name);
   if (node?.suspicion === undefined || node.suspicion.dueAtMs > context.nowMs) return;

@@ -252,7 +252,7 @@ async function serveOwnToken(request: HttpRequest): Promise<Reply> {
   const { datacenter } = readOptions(request, { neverBlocks: true }).options;
   const isLocalRead = datacenter === '' || datacenter === config.datacenter;
   if (secret === '' || !isLocalRead || (local.status !== 200 && local.status !== 403)) return local;
-  // If the token does not resolve, the server's response stands.
+  // If the token does not resolve, the server's response is used unchanged.
   const fingerprint = (
     await catchMaybe<Caller | undefined>(
       () => dependencies.callers(secret),
