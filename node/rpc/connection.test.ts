@@ -16,7 +16,7 @@ import { serveRpc } from './serve.ts';
 import type { SnapshotService } from './snapshots.ts';
 import { wholeText } from './testing/read-body.ts';
 
-type Answer = (request: RpcRequest, signal: AbortSignal | undefined) => Promise<RpcReply>;
+type Responder = (request: RpcRequest, signal: AbortSignal | undefined) => Promise<RpcReply>;
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
@@ -28,7 +28,7 @@ const noSnapshots: SnapshotService = {
   restore: () => Promise.reject(refused('no snapshots')),
 };
 
-async function listen(answer: Answer, more: Partial<RpcListenerOptions> = {}): Promise<RpcListener> {
+async function listen(answer: Responder, more: Partial<RpcListenerOptions> = {}): Promise<RpcListener> {
   const service = serveRpc({ serve: answer }, noSnapshots, realEnv.clock);
   const listener = await listenForRpc({
     bindAddress: '127.0.0.1',
@@ -69,7 +69,7 @@ async function until(isTrue: () => boolean): Promise<void> {
   while (!isTrue()) await new Promise(setImmediate);
 }
 
-const echo: Answer = async ({ args }) => ({ kind: 'write', result: args });
+const echo: Responder = async ({ args }) => ({ kind: 'write', result: args });
 const addressOf = (listener: RpcListener) => `127.0.0.1:${listener.port}`;
 const never = () => new Promise<never>(() => {});
 

@@ -16,18 +16,18 @@ import type { Resource } from '../acl/rules.ts';
 import type { ReadEndpoint, WriteEndpoint } from './endpoint.ts';
 import type * as endpoints from './endpoints.ts';
 import {
+  configEntryPermissions,
+  configEntryWritePermissions,
   floatingCheckChangePermissions,
   floatingRegistrationPermissions,
   floatingRemovalPermissions,
   listing,
-  ofEntry,
-  ofSession,
   type PermissionContext,
   refusedOperations,
   registrationPermissions,
-  sessionDestroyNeeds,
+  sessionDestroyPermissions,
+  sessionPermissions,
   transactionPermissions,
-  writingEntry,
   writingTree,
 } from './required-permissions.ts';
 import {
@@ -306,12 +306,12 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
 
   sessionCreate: { needs: ({ Node }, facts) => [writing('session', facts.nodeName(Node) ?? Node)] },
   sessionDestroy: {
-    needs: sessionDestroyNeeds,
+    needs: sessionDestroyPermissions,
     // As in Consul, destroying a missing session succeeds. A caller without write access causes no log entry.
     refuse: ({ id }, refusal, facts) =>
       facts.nodeOfSession(id) === undefined && refusal([WRITING_ANYTHING]) !== undefined ? true : undefined,
   },
-  sessionRenew: { needs: ({ id }, facts) => ofSession(id, facts) },
+  sessionRenew: { needs: ({ id }, facts) => sessionPermissions(id, facts) },
   sessionGet: { filter: { by: ['session'], keep: visibleSessions } },
   sessionList: { filter: { by: ['session'], keep: visibleSessions } },
   sessionNodeSessions: { filter: { by: ['session'], keep: visibleSessions } },
@@ -345,15 +345,16 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   // Never filtered: a hidden deny intention would authorize a connection.
   intentionMatch: { needs: ({ destination }) => [writing('service', destination)] },
   configEntryApply: {
-    needs: (args) => (args.op === 'delete' ? ofEntry('write', args) : writingEntry(args.entry)),
+    needs: (args) =>
+      args.op === 'delete' ? configEntryPermissions('write', args) : configEntryWritePermissions(args.entry),
   },
-  configEntryGet: { needs: (args) => ofEntry('read', args) },
+  configEntryGet: { needs: (args) => configEntryPermissions('read', args) },
   configEntryList: {
     filter: {
       by: ['service', 'intention', 'mesh'],
       keep: (entries, aclFilter) =>
         aclFilter.list(entries, ({ Kind, Name }) =>
-          ofEntry('read', { kind: Kind, name: Name }).every((need) =>
+          configEntryPermissions('read', { kind: Kind, name: Name }).every((need) =>
             aclFilter.canRead(need.resource, need.name),
           ),
         ),

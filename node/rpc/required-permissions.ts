@@ -167,12 +167,12 @@ export function listing(
   return enableKeyListPolicy ? [{ resource: 'key', access: 'list', name: prefix }] : [];
 }
 
-export function sessionDestroyNeeds(
+export function sessionDestroyPermissions(
   { id }: { readonly id: string },
   facts: PermissionContext,
   accessor: string,
 ): readonly RequiredPermission[] {
-  const required = ofSession(id, facts);
+  const required = sessionPermissions(id, facts);
   if (!facts.isForeignSession(id, accessor)) return required;
   const refusal = permissionDenied(
     "destroying a session created by a token with other policies requires 'operator:write'",
@@ -180,7 +180,7 @@ export function sessionDestroyNeeds(
   return [...required, { ...writing('operator'), refusal }];
 }
 
-export function ofSession(id: string, facts: PermissionContext): readonly RequiredPermission[] {
+export function sessionPermissions(id: string, facts: PermissionContext): readonly RequiredPermission[] {
   const node = facts.nodeOfSession(id);
   return node === undefined ? [] : [writing('session', node)];
 }
@@ -188,7 +188,7 @@ export function ofSession(id: string, facts: PermissionContext): readonly Requir
 /** The config entry kinds governed by service rules. Most others are governed by `mesh`. */
 const OF_SERVICES = ['service-defaults', 'service-resolver', 'service-router', 'service-splitter'];
 
-export function ofEntry(
+export function configEntryPermissions(
   access: 'read' | 'write',
   { kind, name }: { kind: string; name: string },
 ): readonly AclPermission[] {
@@ -199,10 +199,13 @@ export function ofEntry(
 }
 
 /** An entry that routes to other services also requires read access to them. */
-export function writingEntry(entry: ConfigEntryDefinition): readonly AclPermission[] {
+export function configEntryWritePermissions(entry: ConfigEntryDefinition): readonly AclPermission[] {
   const { Kind: kind, Name: name } = entry;
   const targets = OF_SERVICES.includes(kind) ? servicesIn(entry) : [];
-  return [...ofEntry('write', { kind, name }), ...targets.map((target) => reading('service', target))];
+  return [
+    ...configEntryPermissions('write', { kind, name }),
+    ...targets.map((target) => reading('service', target)),
+  ];
 }
 
 /** Collects the values of all `Service` keys, at any depth. */

@@ -11,7 +11,7 @@ import type { TxnOutcome, TxnResult } from '../../shared/model/txn.ts';
 import type { NodeInfo } from '../../shared/model/ui.ts';
 import { redacted } from '../../shared/targets/stored.ts';
 import type { AclFilter } from '../acl/caller.ts';
-import { ofEntry } from './required-permissions.ts';
+import { configEntryPermissions } from './required-permissions.ts';
 
 export function canReadInstance(filter: AclFilter, node: string, service: string): boolean {
   return filter.canRead('node', node) && (service === '' || filter.canRead('service', service));
@@ -121,7 +121,9 @@ function canReadSetting(key: string, filter: AclFilter): boolean {
   const [kind = '', name] = key.split(/\/(.*)/s);
   if (name === undefined) return filter.canRead('operator', '');
   if (kind === 'prepared-query') return filter.canRead('query', name);
-  return ofEntry('read', { kind, name }).every((need) => filter.canRead(need.resource, need.name));
+  return configEntryPermissions('read', { kind, name }).every((need) =>
+    filter.canRead(need.resource, need.name),
+  );
 }
 
 /** A floating service does not belong to its node, so it is visible without `node:read`. */
