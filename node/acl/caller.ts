@@ -39,7 +39,7 @@ export const writing = (resource: Resource, name = ''): AclPermission => ({
   access: 'write',
   name,
 });
-export const WRITING_ANYTHING: AclPermission = { resource: 'key', access: 'some', name: '' };
+export const ANY_WRITE_PERMISSION: AclPermission = { resource: 'key', access: 'some', name: '' };
 /** Denies without naming the missing permission, as some Consul endpoints do. */
 export const withGenericDenial = (permission: AclPermission): RequiredPermission => ({
   ...permission,

@@ -6,9 +6,9 @@
 import { refused } from '../../shared/errors.ts';
 import {
   type AclFilter,
+  ANY_WRITE_PERMISSION,
   type RequiredPermission,
   reading,
-  WRITING_ANYTHING,
   withGenericDenial,
   writing,
 } from '../acl/caller.ts';
@@ -309,7 +309,9 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
     needs: sessionDestroyPermissions,
     // As in Consul, destroying a missing session succeeds. A caller without write access causes no log entry.
     refuse: ({ id }, refusal, facts) =>
-      facts.nodeOfSession(id) === undefined && refusal([WRITING_ANYTHING]) !== undefined ? true : undefined,
+      facts.nodeOfSession(id) === undefined && refusal([ANY_WRITE_PERMISSION]) !== undefined
+        ? true
+        : undefined,
   },
   sessionRenew: { needs: ({ id }, facts) => sessionPermissions(id, facts) },
   sessionGet: { filter: { by: ['session'], keep: visibleSessions } },
@@ -400,7 +402,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
     needs: floatingRemovalPermissions,
     // An unknown ID gets the usual result, without a log entry for a caller who may write nothing.
     refuse: ({ id }, refusal, facts) =>
-      facts.placedServices(id).length === 0 && refusal([WRITING_ANYTHING]) !== undefined ? 0 : undefined,
+      facts.placedServices(id).length === 0 && refusal([ANY_WRITE_PERMISSION]) !== undefined ? 0 : undefined,
   },
 
   autoEncryptSign: { needs: ({ node }) => [writing('node', node)] },
@@ -455,5 +457,5 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
 
   aclTokenResolve: { isOpen: true },
   // Any write permission allows idempotent writes.
-  writeSessionOpen: { needs: () => [withGenericDenial(WRITING_ANYTHING)] },
+  writeSessionOpen: { needs: () => [withGenericDenial(ANY_WRITE_PERMISSION)] },
 };

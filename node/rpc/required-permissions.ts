@@ -13,9 +13,9 @@ import type { PreparedQuery } from '../../shared/model/prepared-query.ts';
 import type { TxnError, TxnOp, TxnOutcome } from '../../shared/model/txn.ts';
 import {
   type AclPermission,
+  ANY_WRITE_PERMISSION,
   type RequiredPermission,
   reading,
-  WRITING_ANYTHING,
   withGenericDenial,
   writing,
 } from '../acl/caller.ts';
@@ -52,7 +52,7 @@ export interface PermissionContext {
 
 /** Even a no-op write grows the log, so it requires at least one write permission. */
 const orAnyWrite = (required: readonly RequiredPermission[]): readonly RequiredPermission[] =>
-  required.length === 0 ? [withGenericDenial(WRITING_ANYTHING)] : required;
+  required.length === 0 ? [withGenericDenial(ANY_WRITE_PERMISSION)] : required;
 
 export function registrationPermissions(
   request: RegisterRequest,
