@@ -9,7 +9,7 @@ import {
   type KeyringArgs,
   type KeyringResult,
 } from '../rpc/endpoints.ts';
-import { keyringAnswer } from '../server/keyring-answer.ts';
+import { toKeyringResult } from '../server/keyring-answer.ts';
 import type { Pools } from './pools.ts';
 
 export interface KeyringParts {
@@ -49,7 +49,7 @@ async function onWan({ datacenter, pools }: KeyringParts, args: KeyringArgs): Pr
   if (pools.wan === undefined) throw refused('WAN pool is not running');
   const key = Buffer.from(args.key, 'base64');
   const result = await pools.wan.keyOperation(args.operation, key, args.relayFactor);
-  return keyringAnswer(result, datacenter, true);
+  return toKeyringResult(result, datacenter, true);
 }
 
 /** Converts errors to results, so that an unreachable datacenter does not hide the others. */

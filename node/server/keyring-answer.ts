@@ -4,7 +4,11 @@ import type { KeyOperationResult } from '../gossip/types.ts';
 import type { KeyringResult } from '../rpc/endpoints.ts';
 
 /** Converts one pool's result to the API format. */
-export function keyringAnswer(result: KeyOperationResult, datacenter: string, isWan: boolean): KeyringResult {
+export function toKeyringResult(
+  result: KeyOperationResult,
+  datacenter: string,
+  isWan: boolean,
+): KeyringResult {
   return {
     WAN: isWan,
     Datacenter: datacenter,

@@ -21,7 +21,7 @@ import {
 } from '../rpc/endpoints.ts';
 import { serverMember } from '../rpc/server-members.ts';
 import type { Datacenters } from './datacenters.ts';
-import { keyringAnswer } from './keyring-answer.ts';
+import { toKeyringResult } from './keyring-answer.ts';
 import { NO_REPLICATION } from './leader/acl-replication.ts';
 import type { LeaderDuties } from './leader/leader-duties.ts';
 
@@ -100,7 +100,7 @@ export function localOperations(options: LocalEndpointsOptions): readonly Server
     operation(internalEventFire, false, async ({ name, payload }) => fireEvent(lan, name, payload)),
     operation(internalKeyringOperation, false, async ({ operation: wanted, key, relayFactor }) => {
       const result = await lan.keyOperation(wanted, Buffer.from(key, 'base64'), relayFactor);
-      return keyringAnswer(result, datacenter, false);
+      return toKeyringResult(result, datacenter, false);
     }),
   ];
 }

@@ -27,7 +27,7 @@ export interface Admission {
   /** The ACL filter for the response. Undefined if the caller may read everything. */
   readonly view: AclView | undefined;
   /** A complete response, for endpoints that report denied permissions in the body. */
-  readonly answer: unknown;
+  readonly response: unknown;
 }
 
 export class Guard {
@@ -69,7 +69,7 @@ export class Guard {
 
   /** @throws ConsulError 403 */
   authorize(name: string, args: unknown, caller: Caller): Admission {
-    return { caller, answer: admit(name, args, caller, this.#facts()), view: aclViewOf(name, caller) };
+    return { caller, response: admit(name, args, caller, this.#facts()), view: aclViewOf(name, caller) };
   }
 
   /** Rejects with a 403 `ConsulError` if a permission is missing. */

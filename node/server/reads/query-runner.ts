@@ -22,7 +22,7 @@ export interface StateQuery {
 }
 
 /** A point-in-time view of the state. */
-export interface Moment {
+export interface PointInTimeView {
   readonly tables: Tables;
   readonly version: number;
   readonly lowestIndex: number;
@@ -34,13 +34,13 @@ export interface TimedResult {
   readonly result: QueryResult<unknown>;
   readonly index: number;
   /** Identifies the state that was queried. */
-  readonly moment: Pick<Moment, 'touches' | 'version'>;
+  readonly moment: Pick<PointInTimeView, 'touches' | 'version'>;
 }
 
 /** A cache of unfiltered results, from which the ACL-filtered ones are derived. */
 export interface UnfilteredCache {
   /** Returns a cached result that was valid at that moment. */
-  cachedAt(moment: Moment, key: string): QueryResult<unknown> | undefined;
+  cachedAt(moment: PointInTimeView, key: string): QueryResult<unknown> | undefined;
   store(query: StateQuery, key: string, found: TimedResult): void;
 }
 
@@ -86,7 +86,7 @@ export class QueryRunner {
     return runToCompletion(this.#part(query, this.#now()));
   }
 
-  #now(): Moment {
+  #now(): PointInTimeView {
     const { lowestIndex, tables, version, watches } = this.#store;
     return { tables, version, lowestIndex, touches: watches.touches };
   }
@@ -106,7 +106,7 @@ export class QueryRunner {
     return found;
   }
 
-  *#evaluate({ args, handler, view }: StateQuery, moment: Moment): Steps<QueryResult<unknown>> {
+  *#evaluate({ args, handler, view }: StateQuery, moment: PointInTimeView): Steps<QueryResult<unknown>> {
     if (view !== undefined) return yield* this.#evaluateFiltered(handler, args, view, moment);
     try {
       // The endpoint's name fixes the type of its arguments.
@@ -122,7 +122,7 @@ export class QueryRunner {
     handler: AnyReadHandler,
     args: unknown,
     view: AclView,
-    moment: Moment,
+    moment: PointInTimeView,
   ): Steps<QueryResult<unknown>> {
     const parts = handler.parts?.(args as never);
     if (parts !== undefined) {
@@ -134,7 +134,7 @@ export class QueryRunner {
     return { ...found, ...(yield* filterResult(handler.endpoint.name, found.value, args, view)) };
   }
 
-  *#part(query: StateQuery, moment: Moment): Steps<QueryResult<unknown>> {
+  *#part(query: StateQuery, moment: PointInTimeView): Steps<QueryResult<unknown>> {
     const key = keyOf(query);
     const known = this.#cache.cachedAt(moment, key);
     if (known !== undefined) return known;
@@ -145,13 +145,13 @@ export class QueryRunner {
 }
 
 /** Omits the tables, so that the result does not retain them. */
-function foundAt(moment: Moment, result: QueryResult<unknown>): TimedResult {
+function foundAt(moment: PointInTimeView, result: QueryResult<unknown>): TimedResult {
   const { touches, version } = moment;
   return { result, index: indexAt(moment, result), moment: { touches, version } };
 }
 
 export function indexAt(
-  { lowestIndex, tables }: Pick<Moment, 'lowestIndex' | 'tables'>,
+  { lowestIndex, tables }: Pick<PointInTimeView, 'lowestIndex' | 'tables'>,
   result: QueryResult<unknown>,
 ): number {
   return Math.max(1, lowestIndex, result.indexOf(tables));

@@ -20,7 +20,7 @@ import { IdleEntries, type IdleLimits } from './idle-entries.ts';
 import {
   indexAt,
   keyOf,
-  type Moment,
+  type PointInTimeView,
   QueryRunner,
   type StateQuery,
   type TimedResult,
@@ -50,7 +50,7 @@ interface Shared {
 
 interface Entry extends StateQuery {
   readonly key: string;
-  readonly keeper: CacheHooks;
+  readonly hooks: CacheHooks;
   result: CachedResult;
   /** The store version at which the cached result was last known to be valid. */
   version: number;
@@ -219,7 +219,7 @@ export class ReadCache {
     const entry: Entry = {
       ...query,
       key,
-      keeper,
+      hooks: keeper,
       result: new CachedResult(found.result, found.index, keeper),
       version: found.moment.version,
       isOutdated: false,
@@ -242,7 +242,7 @@ export class ReadCache {
   }
 
   /** Returns the cached result if it is unchanged since `moment`, and therefore valid for it. */
-  #cachedAt(moment: Moment, key: string): QueryResult<unknown> | undefined {
+  #cachedAt(moment: PointInTimeView, key: string): QueryResult<unknown> | undefined {
     const cached = this.#entries.get(key);
     if (cached === undefined || cached.isOutdated || !this.#isUnchangedSince(moment, cached.result.found))
       return undefined;
@@ -273,7 +273,7 @@ export class ReadCache {
 
   #renew(entry: Entry, found: TimedResult): Entry {
     if (entry.result.found === found.result) return entry;
-    entry.result = new CachedResult(found.result, found.index, entry.keeper);
+    entry.result = new CachedResult(found.result, found.index, entry.hooks);
     entry.bytes = weightOf(entry.key, found.result);
     entry.version = found.moment.version;
     if (this.#entries.get(entry.key) !== entry) return entry;

@@ -63,7 +63,7 @@ export class ReadPath {
     const admitted = guard?.admit(name, args, options.token);
     if (admitted === undefined) return readCache.current(handler, args);
     if (admitted instanceof Promise) return abandon(admitted);
-    if (admitted.answer !== undefined) return undefined;
+    if (admitted.response !== undefined) return undefined;
     // Worker threads may cache the response, and they cannot detect token expiry.
     if (this.#o.isShared && admitted.caller.isCacheable !== true) return undefined;
     return readCache.current(handler, args, admitted.view);
@@ -176,7 +176,7 @@ export class ReadPath {
     const endMs = this.#nowMs() + waitMs;
     for (;;) {
       const admitted = await guard?.admit(call.name, args, token);
-      if (admitted?.answer !== undefined) return readCache.constant(admitted.answer);
+      if (admitted?.response !== undefined) return readCache.constant(admitted.response);
       if (minIndex === 0) return readCache.current(handler, args, admitted?.view);
       const leftMs = Math.max(0, endMs - this.#nowMs());
       const wait = { minIndex, waitMs: leftMs, needsLeader };

@@ -45,7 +45,7 @@ const CHANGES = 200;
 const META = { index: 1, knownLeader: true, lastContactMs: 0 };
 
 const ALL = { nodeMeta: {}, filter: '', near: '' };
-const QUESTIONS: readonly [{ readonly name: string }, unknown][] = [
+const READ_CASES: readonly [{ readonly name: string }, unknown][] = [
   [catalogListNodes, ALL],
   [catalogListNodes, { ...ALL, near: 'a' }],
   [catalogListServices, ALL],
@@ -138,7 +138,7 @@ test.each([
   const counts = { stood: 0, ended: 0 };
   for (let i = 0; i < CHANGES; i++) {
     change();
-    for (const [which, [endpoint, args]] of QUESTIONS.entries()) {
+    for (const [which, [endpoint, args]] of READ_CASES.entries()) {
       const known = told.get(which);
       if (known?.stands()) {
         const now = await shown(expectSync(fresh().current(readHandler(endpoint), args)));
@@ -155,7 +155,7 @@ test.each([
       shared.add(which);
     }
   }
-  expect(shared.size).toBe(QUESTIONS.length);
+  expect(shared.size).toBe(READ_CASES.length);
   expect(counts.stood).toBeGreaterThan(CHANGES);
   expect(counts.ended).toBeGreaterThan(CHANGES);
 });

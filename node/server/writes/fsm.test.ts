@@ -88,7 +88,7 @@ interface ReadCase {
   ask(harness: Harness): { value: unknown; index: number; topics: readonly string[] };
 }
 
-function question<Args, Result>(endpoint: ReadEndpoint<Args, Result>, args: Args): ReadCase {
+function readCase<Args, Result>(endpoint: ReadEndpoint<Args, Result>, args: Args): ReadCase {
   return {
     name: `${endpoint.name} ${JSON.stringify(args)}`,
     ask: (harness) => harness.read(endpoint, args),
@@ -100,52 +100,52 @@ const NODES = ['n1', 'N1', 'n2', 'n3'];
 const KEYS = ['', 'a', 'a/1', 'a/2', 'a/b/c', 'b', 'é/1', '\u{10000}', '\uffff'];
 const META = { rack: 'r1' };
 
-const QUESTIONS: readonly ReadCase[] = [
-  question(catalogListNodes, NO_MODIFIERS),
-  question(catalogListNodes, { ...NO_MODIFIERS, nodeMeta: META }),
-  question(catalogListServices, { nodeMeta: {}, filter: '' }),
-  question(catalogListServices, { nodeMeta: META, filter: '' }),
+const READ_CASES: readonly ReadCase[] = [
+  readCase(catalogListNodes, NO_MODIFIERS),
+  readCase(catalogListNodes, { ...NO_MODIFIERS, nodeMeta: META }),
+  readCase(catalogListServices, { nodeMeta: {}, filter: '' }),
+  readCase(catalogListServices, { nodeMeta: META, filter: '' }),
   ...['web', 'db'].flatMap((name) => [
-    question(catalogServiceNodes, serviceArgs(name)),
-    question(catalogServiceNodes, serviceArgs(name, { kind: 'connect' })),
-    question(healthServiceNodes, healthArgs(name)),
-    question(healthServiceNodes, healthArgs(name, { passingOnly: true, tags: ['t1'] })),
-    question(healthServiceNodes, healthArgs(name, { nodeMeta: META })),
-    question(healthServiceNodes, healthArgs(name, { kind: 'connect' })),
-    question(healthServiceChecks, { service: name, ...NO_MODIFIERS }),
-    question(healthServiceChecks, { service: name, ...NO_MODIFIERS, nodeMeta: META }),
+    readCase(catalogServiceNodes, serviceArgs(name)),
+    readCase(catalogServiceNodes, serviceArgs(name, { kind: 'connect' })),
+    readCase(healthServiceNodes, healthArgs(name)),
+    readCase(healthServiceNodes, healthArgs(name, { passingOnly: true, tags: ['t1'] })),
+    readCase(healthServiceNodes, healthArgs(name, { nodeMeta: META })),
+    readCase(healthServiceNodes, healthArgs(name, { kind: 'connect' })),
+    readCase(healthServiceChecks, { service: name, ...NO_MODIFIERS }),
+    readCase(healthServiceChecks, { service: name, ...NO_MODIFIERS, nodeMeta: META }),
   ]),
   ...['n1', 'n2'].flatMap((node) => [
-    question(catalogNodeServiceList, { node, filter: '' }),
-    question(healthNodeChecks, { node, filter: '' }),
-    question(sessionNodeSessions, { node }),
+    readCase(catalogNodeServiceList, { node, filter: '' }),
+    readCase(healthNodeChecks, { node, filter: '' }),
+    readCase(sessionNodeSessions, { node }),
   ]),
   ...['aaaa', 'aaaaaaaa-0000-0000-0000-000000000001'].map((node) =>
-    question(catalogNodeServiceList, { node, filter: '' }),
+    readCase(catalogNodeServiceList, { node, filter: '' }),
   ),
-  ...['any', 'passing', 'critical'].map((state) => question(healthChecksInState, { state, ...NO_MODIFIERS })),
-  ...['a', 'a/1', 'é/1'].map((key) => question(kvGet, { key })),
+  ...['any', 'passing', 'critical'].map((state) => readCase(healthChecksInState, { state, ...NO_MODIFIERS })),
+  ...['a', 'a/1', 'é/1'].map((key) => readCase(kvGet, { key })),
   ...['', 'a', 'a/', 'a/b', 'zzz'].flatMap((prefix) => [
-    question(kvList, { prefix }),
-    question(kvListKeys, { prefix, separator: '/' }),
-    question(kvListKeys, { prefix, separator: '' }),
+    readCase(kvList, { prefix }),
+    readCase(kvListKeys, { prefix, separator: '/' }),
+    readCase(kvListKeys, { prefix, separator: '' }),
   ]),
-  question(sessionList, {}),
-  question(coordinateListNodes, {}),
-  question(internalServiceDump, { filter: '' }),
-  question(internalServiceSummary, { filter: 'Service.Service == web' }),
-  question(internalNodeDump, { filter: '' }),
-  question(internalNodeInfo, { node: 'n1' }),
-  question(catalogServiceAtAddress, { address: '10.1.0.1' }),
-  question(preparedQueryList, {}),
-  question(configEntryList, { kind: 'terminating-gateway', filter: '' }),
-  question(configEntryGet, { kind: 'service-defaults', name: 'web' }),
-  question(catalogGatewayServices, { gateway: 'gw' }),
-  question(internalGatewayServiceSummary, { gateway: 'gw' }),
-  question(floatingList, {}),
-  question(catalogHolders, { kind: 'service', id: 's1' }),
-  question(catalogHolders, { kind: 'check', id: 'f-s2' }),
-  ...['n1', 'n2'].map((node) => question(floatingOnNode, { node })),
+  readCase(sessionList, {}),
+  readCase(coordinateListNodes, {}),
+  readCase(internalServiceDump, { filter: '' }),
+  readCase(internalServiceSummary, { filter: 'Service.Service == web' }),
+  readCase(internalNodeDump, { filter: '' }),
+  readCase(internalNodeInfo, { node: 'n1' }),
+  readCase(catalogServiceAtAddress, { address: '10.1.0.1' }),
+  readCase(preparedQueryList, {}),
+  readCase(configEntryList, { kind: 'terminating-gateway', filter: '' }),
+  readCase(configEntryGet, { kind: 'service-defaults', name: 'web' }),
+  readCase(catalogGatewayServices, { gateway: 'gw' }),
+  readCase(internalGatewayServiceSummary, { gateway: 'gw' }),
+  readCase(floatingList, {}),
+  readCase(catalogHolders, { kind: 'service', id: 's1' }),
+  readCase(catalogHolders, { kind: 'check', id: 'f-s2' }),
+  ...['n1', 'n2'].map((node) => readCase(floatingOnNode, { node })),
 ];
 
 /** Applies one random command from a small key space, so that conflicts are frequent. */
@@ -362,8 +362,8 @@ function randomConfigChange(random: SeededRandom): ConfigEntryApplyArgs {
   ] as const);
 }
 
-const answersOf = (harness: Harness) =>
-  QUESTIONS.map(({ name, ask }) => {
+const resultsOf = (harness: Harness) =>
+  READ_CASES.map(({ name, ask }) => {
     const { value, index } = ask(harness);
     return { name, index, value: textOf(value) };
   });
@@ -377,14 +377,14 @@ describe('random histories', { tags: 'long' }, () => {
     'never miss a change, wake for it, and raise the index: seed %i',
     async (seed) => {
       const harness = new Harness(seed);
-      let before = answersOf(harness);
+      let before = resultsOf(harness);
       for (let i = 0; i < 400; i++) {
         const woken = new Set<string>();
-        const stops = QUESTIONS.map(({ name, ask }) =>
+        const stops = READ_CASES.map(({ name, ask }) =>
           harness.store.watches.watch(ask(harness).topics, () => woken.add(name)),
         );
         step(harness);
-        const now = answersOf(harness);
+        const now = resultsOf(harness);
         for (const [at, after] of now.entries()) {
           const was = before[at];
           const where = `${after.name} at ${harness.index}`;
@@ -398,7 +398,7 @@ describe('random histories', { tags: 'long' }, () => {
           // A server with an empty cache must return the same results.
           const other = new Harness(seed);
           await other.machine.restore(streamOf(await harness.snapshot()));
-          expect(answersOf(other)).toEqual(now);
+          expect(resultsOf(other)).toEqual(now);
         }
         before = now;
       }
@@ -413,7 +413,7 @@ describe('random histories', { tags: 'long' }, () => {
       const snapshot = await harness.snapshot();
       const restored = new Harness(seed + 100);
       await restored.machine.restore(streamOf(snapshot));
-      expect(answersOf(restored)).toEqual(answersOf(harness));
+      expect(resultsOf(restored)).toEqual(resultsOf(harness));
       expect(await restored.snapshot()).toEqual(snapshot);
 
       const from = harness.index;
@@ -421,7 +421,7 @@ describe('random histories', { tags: 'long' }, () => {
       for (const [at, bytes] of harness.log.slice(from - BEFORE_FIRST).entries()) {
         restored.machine.apply(bytes, (from + at + 1) as LogIndex, 1 as Term);
       }
-      expect(answersOf(restored)).toEqual(answersOf(harness));
+      expect(resultsOf(restored)).toEqual(resultsOf(harness));
       expect(await restored.snapshot()).toEqual(await harness.snapshot());
     },
   );

@@ -18,7 +18,7 @@ import type { Command } from './commands.ts';
 export type OnceField = readonly [session: string, sequence: number, settledBelow: number, nowMs: number];
 
 /** The result of `apply` for a command that was skipped and has no stored result. Plain data. */
-interface NotAgain {
+interface SkippedWrite {
   readonly notAgain: Exclude<WriteLookup['kind'], 'new' | 'known'>;
 }
 
@@ -41,7 +41,7 @@ export function onceCommand(command: Command, id: RequestId, nowMs: number): Com
  * Applies a command with a `once` field, unless it was applied before.
  *
  * @param apply applies the command itself
- * @returns the new or stored result, or `NotAgain`
+ * @returns the new or stored result, or `SkippedWrite`
  */
 export function* applyOnce(
   store: Store,
@@ -54,7 +54,7 @@ export function* applyOnce(
   const id = { session, sequence, settledBelow };
   const lookup = lookUpWrite(store.tables, id);
   if (lookup.kind === 'known') return lookup.result;
-  if (lookup.kind !== 'new') return { notAgain: lookup.kind } satisfies NotAgain;
+  if (lookup.kind !== 'new') return { notAgain: lookup.kind } satisfies SkippedWrite;
   const result = yield* apply();
   recordWrite(store.tables, id, result, index, nowMs);
   return result;
@@ -73,17 +73,17 @@ export function storedResultOf(store: Store, id: RequestId): { readonly applied:
   throw refusal(lookup.kind);
 }
 
-/** @throws ConsulError 409 when `apply` has returned `NotAgain` */
+/** @throws ConsulError 409 when `apply` has returned `SkippedWrite` */
 export function checkApplied(applied: unknown): unknown {
   if (isNotAgain(applied)) throw refusal(applied.notAgain);
   return applied;
 }
 
-function isNotAgain(applied: unknown): applied is NotAgain {
+function isNotAgain(applied: unknown): applied is SkippedWrite {
   return typeof applied === 'object' && applied !== null && 'notAgain' in applied;
 }
 
-function refusal(kind: NotAgain['notAgain']): ConsulError {
+function refusal(kind: SkippedWrite['notAgain']): ConsulError {
   switch (kind) {
     case 'unknown-session':
       return new ConsulError('conflict', 409, UNKNOWN_WRITE_SESSION);

@@ -131,7 +131,7 @@ export class WritePath {
     const shown = (result: unknown) =>
       caller === undefined ? result : filterWriteResult(name, result, caller);
     if (known !== undefined) return shown(resultOf(known.applied));
-    const refused = caller && guard?.authorize(name, args, caller).answer;
+    const refused = caller && guard?.authorize(name, args, caller).response;
     if (refused !== undefined) return refused;
     // The endpoint's name fixes the type of its arguments.
     const settled = handler.settled?.(args as never, context, store.tables);
