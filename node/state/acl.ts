@@ -310,14 +310,14 @@ export function hasManyTokens(tables: Tables, table: AclTable, id: string): bool
  */
 export function bootstrap(change: Change, token: Unindexed<AclToken>, resetIndex: number): AclToken {
   const done = bootstrapIndex(change.tables);
-  if (done !== 0 && resetIndex === 0) throw new Refusal(BOOTSTRAP_OVER);
+  if (done !== 0 && resetIndex === 0) throw new Refusal(BOOTSTRAP_NOT_ALLOWED);
   if (done !== resetIndex) throw new Refusal('Invalid bootstrap reset index');
   const stored = setToken(change, token);
   raiseTable(change.tables, 'acl-bootstrap', change.index);
   return stored;
 }
 
-export const BOOTSTRAP_OVER = 'ACL bootstrap no longer allowed';
+export const BOOTSTRAP_NOT_ALLOWED = 'ACL bootstrap no longer allowed';
 
 /** The index of the ACL bootstrap, or 0 if there was none. */
 export function bootstrapIndex(tables: Tables): number {
