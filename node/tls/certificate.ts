@@ -28,7 +28,7 @@ interface ValiditySpec {
   readonly nowMs: number;
 }
 
-export interface AuthoritySpec extends ValiditySpec {
+export interface CaCertificateSpec extends ValiditySpec {
   /** Default: ECDSA P-256. */
   readonly key?: KeyAlgorithm;
   /** Name constraints for issued certificates. Empty permits any domain. */
@@ -49,7 +49,7 @@ export interface LeafSpec extends ValiditySpec {
   readonly uri?: string;
 }
 
-export function createCaCertificate(spec: AuthoritySpec): CertifiedKey {
+export function createCaCertificate(spec: CaCertificateSpec): CertifiedKey {
   // The API exposes the serial as a JSON number, so it must be a safe integer.
   const serial = randomSerial(6);
   const number = BigInt(`0x${serial.toString('hex')}`);
