@@ -1,7 +1,16 @@
 /** Consul keys that are deprecated aliases, ignored, or rejected as unsupported security features. */
 
 import { anything, mapOf, unused } from '../../shared/model/schema.ts';
-import { bool, durationMs, float, int, text, textMap, texts, unsupportedSecurity } from './setting-kinds.ts';
+import {
+  bool,
+  durationMs,
+  float,
+  int,
+  stringList,
+  stringMap,
+  text,
+  unsupportedSecurity,
+} from './setting-kinds.ts';
 import { OLD_TLS_SETTINGS } from './tls-settings.ts';
 
 export const COMPATIBILITY_SETTINGS = {
@@ -48,7 +57,7 @@ export const COMPATIBILITY_SETTINGS = {
     xdsLoadBalancing: bool('', { file: 'performance.enable_xds_load_balancing', default: true }),
     federationStateAntiEntropySyncInterval: durationMs(''),
     xds: anything(''),
-    primaryGateways: texts('Address of a mesh gateway in the primary datacenter.', {
+    primaryGateways: stringList('Address of a mesh gateway in the primary datacenter.', {
       flag: 'primary-gateway',
     }),
     primaryGatewaysInterval: durationMs('', { default: 30_000 }),
@@ -95,10 +104,10 @@ export const COMPATIBILITY_SETTINGS = {
   }),
   ...unused('the web UI has no service mesh metrics', {
     metricsProvider: text('', { file: 'ui_config.metrics_provider' }),
-    metricsProviderFiles: texts('', { file: 'ui_config.metrics_provider_files' }),
+    metricsProviderFiles: stringList('', { file: 'ui_config.metrics_provider_files' }),
     metricsProviderOptions: text('', { file: 'ui_config.metrics_provider_options_json' }),
     metricsProxy: anything('', { file: 'ui_config.metrics_proxy' }),
-    dashboardUrlTemplates: textMap('', { file: 'ui_config.dashboard_url_templates' }),
+    dashboardUrlTemplates: stringMap('', { file: 'ui_config.dashboard_url_templates' }),
   }),
   ...unused('the Raft log always uses the built-in WAL, which checksums every record', {
     raftLogstore: anything('', { old: ['raft_boltdb'] }),
@@ -107,7 +116,7 @@ export const COMPATIBILITY_SETTINGS = {
     enableStreaming: bool('', { file: 'rpc.enable_streaming', default: true }),
     useStreamingBackend: bool('', { default: true }),
   }),
-  ...unused('there are no experimental features', { experiments: texts('') }),
+  ...unused('there are no experimental features', { experiments: stringList('') }),
   ...unused('version information is set at build time', {
     version: text(''),
     versionPrerelease: text(''),

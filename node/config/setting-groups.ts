@@ -15,8 +15,8 @@ import {
   oneOf,
   port,
   rejected,
+  stringList,
   text,
-  texts,
   unsupportedSecurity,
 } from './setting-kinds.ts';
 
@@ -262,7 +262,7 @@ export const TELEMETRY = struct('Metrics sinks and filters.', {
     default: true,
     self: 'Telemetry.FilterDefault',
   }),
-  prefixFilter: texts('`+prefix` keeps metrics, `-prefix` drops them.'),
+  prefixFilter: stringList('`+prefix` keeps metrics, `-prefix` drops them.'),
   prometheusRetentionMs: durationMs('A positive value enables `/v1/agent/metrics?format=prometheus`.', {
     file: 'prometheus_retention_time',
     self: 'Telemetry.PrometheusRetentionTime',
@@ -279,7 +279,7 @@ export const TELEMETRY = struct('Metrics sinks and filters.', {
     file: 'dogstatsd_addr',
     self: 'Telemetry.DogstatsdAddr',
   }),
-  dogstatsdTags: texts('Tags added to every DogStatsD metric.', { self: 'Telemetry.DogstatsdTags' }),
+  dogstatsdTags: stringList('Tags added to every DogStatsD metric.', { self: 'Telemetry.DogstatsdTags' }),
   ...unused('Circonus is not supported', {
     circonusApiApp: text(''),
     circonusApiToken: text(''),

@@ -52,8 +52,8 @@ export const int: Kind<number> = shape.int;
 export const float: Kind<number> = shape.float;
 export const durationMs: Kind<number> = shape.durationMs;
 export const listOf: <T>(of: Schema<T>, doc: string, notes?: SettingNotes) => Schema<T[]> = shape.listOf;
-export const texts: Kind<string[]> = (doc, notes) => listOf(shape.text(), doc, notes);
-export const textMap: Kind<Record<string, string>> = (doc, notes) => shape.mapOf(shape.text(), doc, notes);
+export const stringList: Kind<string[]> = (doc, notes) => listOf(shape.text(), doc, notes);
+export const stringMap: Kind<Record<string, string>> = (doc, notes) => shape.mapOf(shape.text(), doc, notes);
 
 /** Adds validation: a string returned by `problem` becomes the error message. */
 export function checked<T>(
@@ -130,7 +130,7 @@ export const address: Kind<string> = (doc, notes) =>
 
 /** Join addresses. One template may expand to several addresses. */
 export const joinAddresses: Kind<string[]> = (doc, notes) =>
-  transformed(texts(doc, notes), (given, host: HostFacts, key) =>
+  transformed(stringList(doc, notes), (given, host: HostFacts, key) =>
     given.flatMap((each) => {
       const expanded = expandTemplates(each, host);
       try {
@@ -151,7 +151,7 @@ export const port = (doc: string, fallback: number, notes: SettingNotes = {}) =>
 
 /** A list of CIDR blocks. */
 export const networks: Kind<string[]> = (doc, notes) =>
-  checked(texts(doc, notes), (given, key) => {
+  checked(stringList(doc, notes), (given, key) => {
     try {
       inNetworks(given);
       return undefined;

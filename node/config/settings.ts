@@ -45,9 +45,9 @@ import {
   oneOf,
   orDefault,
   requestLimitMode,
+  stringList,
+  stringMap,
   text,
-  textMap,
-  texts,
   withDefaults,
   zone,
 } from './setting-kinds.ts';
@@ -96,7 +96,7 @@ export const SETTINGS = struct('', {
     (given) => given !== '' && !UUID.test(given) && `node_id invalid: ${JSON.stringify(given)} is not a UUID`,
   ),
   nodeMeta: checked(
-    textMap('An arbitrary metadata key/value pair for this node, of the format `key:value`.', {
+    stringMap('An arbitrary metadata key/value pair for this node, of the format `key:value`.', {
       flag: 'node-meta',
       self: 'NodeMeta',
     }),
@@ -155,7 +155,7 @@ export const SETTINGS = struct('', {
     region: text('Region that the node is in.'),
     zone: text('Zone that the node is in.'),
   }),
-  taggedAddresses: textMap(
+  taggedAddresses: stringMap(
     'Additional named addresses of this node. `lan` and `wan` are set automatically.',
     {
       self: 'TaggedAddresses',
@@ -248,8 +248,8 @@ export const SETTINGS = struct('', {
     allowTls: bool('Allows servers to issue TLS certificates to client agents.', {
       self: 'AutoEncryptAllowTLS',
     }),
-    dnsSan: texts('Additional DNS SANs for the requested certificate.'),
-    ipSan: texts('Additional IP SANs for the requested certificate.'),
+    dnsSan: stringList('Additional DNS SANs for the requested certificate.'),
+    ipSan: stringList('Additional IP SANs for the requested certificate.'),
   }),
   enableAgentTlsForChecks: bool(
     "Makes TLS health checks present the agent's certificate and trust its CAs.",
@@ -343,9 +343,9 @@ export const SETTINGS = struct('', {
     ),
   }),
   ...inBlock('http_config', {
-    blockEndpoints: texts('Path prefixes of API endpoints to block.', { self: 'HTTPBlockEndpoints' }),
+    blockEndpoints: stringList('Path prefixes of API endpoints to block.', { self: 'HTTPBlockEndpoints' }),
     responseHeaders: checked(
-      textMap('Headers added to every response.', { self: 'HTTPResponseHeaders' }),
+      stringMap('Headers added to every response.', { self: 'HTTPResponseHeaders' }),
       headerProblem,
     ),
     allowWriteHttpFrom: networks('Only allow write endpoint calls from given network, in CIDR format.', {
