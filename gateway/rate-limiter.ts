@@ -28,11 +28,11 @@ export interface Lease {
   readonly waitMs: number;
 }
 
-/** Invariant: `allowance` is leased from a shared bucket and valid until `allowanceEndsMs`. */
+/** Invariant: `allowance` is leased from a shared bucket and valid until `allowanceExpiresAtMs`. */
 interface Entry {
   readonly bucket: TokenBucket;
   allowance: number;
-  allowanceEndsMs: number;
+  allowanceExpiresAtMs: number;
   /** The shared bucket is known to be empty until this time. */
   emptyUntilMs: number;
   leasing: Promise<void> | undefined;
@@ -62,7 +62,7 @@ export function createLimiter(limit: RateLimit, shared: SharedBuckets | undefine
     entry.allowance = taken?.got ?? entry.bucket.take(nowMs, wanted);
     const waitMs = Math.max(1, taken?.waitMs ?? entry.bucket.waitMs);
     entry.emptyUntilMs = entry.allowance > 0 ? 0 : nowMs + waitMs;
-    entry.allowanceEndsMs = nowMs + LEASE_TTL_MS;
+    entry.allowanceExpiresAtMs = nowMs + LEASE_TTL_MS;
   };
   const admitLeased = async (key: string, entry: Entry): Promise<number> => {
     entry.waiting++;
@@ -90,7 +90,7 @@ export function createLimiter(limit: RateLimit, shared: SharedBuckets | undefine
 
 function newEntry(limit: RateLimit): Entry {
   const bucket = new TokenBucket(limit);
-  return { bucket, allowance: 0, allowanceEndsMs: 0, emptyUntilMs: 0, leasing: undefined, waiting: 0 };
+  return { bucket, allowance: 0, allowanceExpiresAtMs: 0, emptyUntilMs: 0, leasing: undefined, waiting: 0 };
 }
 
 /**
@@ -98,7 +98,7 @@ function newEntry(limit: RateLimit): Entry {
  * is needed
  */
 function spend(entry: Entry, nowMs: number): number | undefined {
-  if (entry.allowance >= 1 && nowMs < entry.allowanceEndsMs) {
+  if (entry.allowance >= 1 && nowMs < entry.allowanceExpiresAtMs) {
     entry.allowance--;
     return 0;
   }

@@ -58,7 +58,7 @@ interface Flight {
   early: Set<Caller>;
   late: Set<Caller>;
   /** The latest time at which the upstream blocking query returns. */
-  endsMs: number;
+  deadlineMs: number;
   /** Cancels the upstream request and ignores any late response. */
   giveUp: () => void;
 }
@@ -86,7 +86,7 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
         resolve('given up');
         cancel.cancel();
       };
-      flight.endsMs = clock.monotonicMs() + longestWaitMs(waitMs);
+      flight.deadlineMs = clock.monotonicMs() + longestWaitMs(waitMs);
       const { request: original } = flight;
       const request =
         isDraining && original.kind.blocking ? withoutWait(original) : withWait(original, waitMs);
@@ -140,7 +140,7 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
     const key = isShared ? coalescingKey(target, request.headers) : Symbol();
     const known = flights.get(key);
     if (known !== undefined) return join(known, request, clock);
-    const flight: Flight = { request, early: NO_CALLERS, late: NO_CALLERS, endsMs: 0, giveUp: NOOP };
+    const flight: Flight = { request, early: NO_CALLERS, late: NO_CALLERS, deadlineMs: 0, giveUp: NOOP };
     flights.set(key, flight);
     if (blocking === undefined) return lead(dispatch, key, flight);
     const response = join(flight, request, clock);
@@ -173,7 +173,7 @@ function join(flight: Flight, request: PoolRequest, clock: Clock): Promise<Upstr
     });
     // If this caller's deadline precedes the end of the upstream wait, restart it with a shorter one. Callers
     // with longer waits then span several upstream requests.
-    if (waitMs > 0 && latestMs < flight.endsMs) flight.giveUp();
+    if (waitMs > 0 && latestMs < flight.deadlineMs) flight.giveUp();
   });
 }
 

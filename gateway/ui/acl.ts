@@ -1,7 +1,7 @@
 /** View models for tokens, policies and roles, and detection of whether ACLs are enabled. */
 
 import { byName } from './format.ts';
-import { type Fields, record, records, text, texts } from './model.ts';
+import { type Fields, record, records, stringList, text } from './model.ts';
 import { useLive } from './scope.ts';
 
 export interface Link {
@@ -73,7 +73,7 @@ export function readPolicy(row: Fields): Policy {
     ...readLink(row),
     description: text(Description),
     rules: text(Rules),
-    datacenters: texts(Datacenters),
+    datacenters: stringList(Datacenters),
   };
 }
 

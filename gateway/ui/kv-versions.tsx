@@ -10,7 +10,7 @@ import { MISSING_KEY, type Stored, storedOf } from './kv-editing.ts';
 import { keyPath, keyProblem, kvParts } from './kv-key.ts';
 import { WriteFailure } from './kv-parts.tsx';
 import { base64FromBytes, bytesFromBase64 } from './kv-value.ts';
-import { texts } from './model.ts';
+import { stringList } from './model.ts';
 import { useLive, useScope } from './scope.ts';
 
 const MAX_DELETED_KEYS = 100;
@@ -111,7 +111,8 @@ function Comparison({ current, version }: { current: Stored; version: KvVersion 
 export function DeletedKeys({ folder }: { folder: string }) {
   const { dc, href } = useScope();
   const request = { path: `/v1/kv-deleted/${keyPath(folder)}`, query: { dc } };
-  const keys = useLive(request, (answer) => (answer.isFound ? texts(parseJson(answer)) : [])).value ?? [];
+  const keys =
+    useLive(request, (answer) => (answer.isFound ? stringList(parseJson(answer)) : [])).value ?? [];
   if (keys.length === 0) return null;
   return (
     <section class="versions" aria-labelledby="deleted-title">

@@ -119,13 +119,13 @@ function readService(row: Fields): ServiceRow {
   return {
     name: text(row.Name),
     kind: text(row.Kind),
-    tags: texts(row.Tags),
+    tags: stringList(row.Tags),
     instances,
     healthy: instances - failing,
     status: worstStatus(health),
     check: text(row.FailingCheck),
     output: text(row.FailingOutput),
-    nodes: [...new Set(texts(row.Nodes))],
+    nodes: [...new Set(stringList(row.Nodes))],
     proxyFor: text(row.ProxyFor),
     sidecars: [],
   };
@@ -313,7 +313,7 @@ export function readKvEntry(json: unknown): KvEntry | undefined {
   };
 }
 
-export function texts(json: unknown): string[] {
+export function stringList(json: unknown): string[] {
   return Array.isArray(json) ? json.filter((item) => typeof item === 'string') : [];
 }
 
@@ -330,7 +330,7 @@ function readInstance(
     node,
     address: text(service.Address) || nodeAddress,
     port: number(service.Port),
-    tags: texts(service.Tags),
+    tags: stringList(service.Tags),
     meta: pairs(service.Meta),
     checks,
     proxyFor: text(record(service.Proxy).DestinationServiceID),

@@ -4,7 +4,7 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { ApiError, parseJson } from './api.ts';
 import { bestMatches } from './filter.ts';
 import { keyPath, keyProblem, kvParts } from './kv-key.ts';
-import { readNodeNames, texts } from './model.ts';
+import { readNodeNames, stringList } from './model.ts';
 import { useRoutes } from './routes.ts';
 import { useLive, useScope } from './scope.ts';
 
@@ -78,7 +78,7 @@ function Found({ typed, pages, leave }: FoundProps) {
   const keys = useLive(
     { path: `/v1/kv/${keyPath(folder)}`, query: { dc, keys: true }, maxBytes: MAX_KEYS_BYTES },
     (response) =>
-      texts(parseJson(response)).map(
+      stringList(parseJson(response)).map(
         (key): Target => ({ name: key, kind: 'key', section: 'kv', parts: kvParts({ kind: 'key', key }) }),
       ),
   );

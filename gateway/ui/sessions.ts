@@ -1,7 +1,7 @@
 /** View models for sessions and their locks. */
 
 import { byName } from './format.ts';
-import { number, records, text, texts } from './model.ts';
+import { number, records, stringList, text } from './model.ts';
 
 export interface SessionRow {
   readonly id: string;
@@ -27,8 +27,8 @@ export function readSessions(json: unknown): SessionRow[] {
       name: text(row.Name),
       node: text(row.Node),
       checks: [
-        ...texts(row.Checks),
-        ...texts(row.NodeChecks),
+        ...stringList(row.Checks),
+        ...stringList(row.NodeChecks),
         ...records(row.ServiceChecks).map((check) => text(check.ID)),
       ],
       ttl: text(row.TTL),

@@ -4,7 +4,7 @@ import { useEffect, useRef } from 'preact/hooks';
 import { addressPath } from './address.ts';
 import { parseJson } from './api.ts';
 import { Connection } from './connection.tsx';
-import { texts } from './model.ts';
+import { stringList } from './model.ts';
 import { EmptyState, Loaded, PageHead } from './parts.tsx';
 import { ROUTES, useRoutes } from './routes.ts';
 import { useLive, useScope } from './scope.ts';
@@ -23,7 +23,9 @@ export interface ShellProps {
 export function Shell({ root, path, section, parts, hasToken, openPalette }: ShellProps) {
   const { dc, href, openTokenDialog } = useScope();
   const routes = useRoutes();
-  const datacenters = useLive({ path: '/v1/catalog/datacenters' }, (response) => texts(parseJson(response)));
+  const datacenters = useLive({ path: '/v1/catalog/datacenters' }, (response) =>
+    stringList(parseJson(response)),
+  );
   const hasPanes = ROUTES.some((route) => route.section === section && route.hasPanes);
   // In `/ui/services`, a section takes the place of the datacenter, unless a datacenter has that name.
   const lacksDatacenter = ROUTES.some((route) => route.section === dc) && !datacenters.value?.includes(dc);

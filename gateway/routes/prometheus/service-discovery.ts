@@ -25,7 +25,7 @@ import { inParallel } from '../../in-parallel.ts';
 import { targetsOf } from './targets.ts';
 
 /** Reads from a view that stays open while scrapes continue, falling back to an agent. */
-export type ReadHeld = (target: string, headers: HeaderList, idleMs: number) => Promise<UpstreamResponse>;
+export type ReadFromView = (target: string, headers: HeaderList, idleMs: number) => Promise<UpstreamResponse>;
 
 export type ServiceDiscovery = (request: {
   readonly method: string;
@@ -51,7 +51,7 @@ interface Selection {
   readonly catalogQuery: string;
 }
 
-export function createServiceDiscovery(read: ReadHeld, logger: Logger = silentLogger): ServiceDiscovery {
+export function createServiceDiscovery(read: ReadFromView, logger: Logger = silentLogger): ServiceDiscovery {
   const logged = new LruCache<string, true>(MAX_LOGGED_NAMES);
   /** Rendered targets, cached for as long as a view retains the body. */
   const rendered = new WeakMap<Uint8Array, Map<string, string>>();

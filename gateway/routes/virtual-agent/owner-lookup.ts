@@ -26,7 +26,7 @@ export interface OwnerResult {
   /** Dead nodes that still have the ID in the catalog. */
   readonly abandoned: readonly string[];
   /** For a floating service, whether its assigned agent is usable ('here') or not ('away'). */
-  readonly carrier: 'here' | 'away' | undefined;
+  readonly assignedAgentState: 'here' | 'away' | undefined;
   /** Whether the result came from the servers, which makes `assignedNode` reliable. */
   readonly knowsPlacements?: boolean;
   /** The ID is in use, but only by services that the caller may not read, let alone write. */
@@ -35,7 +35,7 @@ export interface OwnerResult {
 
 export type FindOwner = (query: OwnerQuery) => Promise<OwnerResult>;
 
-const NO_OWNER: OwnerResult = { agents: [], abandoned: [], carrier: undefined };
+const NO_OWNER: OwnerResult = { agents: [], abandoned: [], assignedAgentState: undefined };
 /** How long to wait for a leader before falling back to a stale read. */
 const RETRY_FOR_MS = 2000;
 
@@ -62,7 +62,7 @@ export function findOwnerViaServers(pool: NodePool, dispatch: Dispatch, nowMs: (
       abandoned: pool
         .dead()
         .flatMap(({ name }) => (names.includes(name) && name !== assignedNode ? [name] : [])),
-      carrier: assignedNode === undefined ? undefined : assigned === undefined ? 'away' : 'here',
+      assignedAgentState: assignedNode === undefined ? undefined : assigned === undefined ? 'away' : 'here',
       knowsPlacements: true,
       isForbidden: isFiltered(response) && !isReadable,
     };
@@ -78,7 +78,8 @@ export function findOwnerViaServers(pool: NodePool, dispatch: Dispatch, nowMs: (
         });
         const found = foundBy(query, response);
         if (found === undefined) continue;
-        const isLocated = !found.isForbidden && (found.agents.length > 0 || found.carrier !== undefined);
+        const isLocated =
+          !found.isForbidden && (found.agents.length > 0 || found.assignedAgentState !== undefined);
         if (needsLeader || isLocated || target === path) return found;
       } catch (error) {
         if (!(error instanceof ConsulError)) throw error;

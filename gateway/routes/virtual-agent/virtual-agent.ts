@@ -126,15 +126,20 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
         if (await isUnknownId(response)) owners.delete(`${kind} ${id}`);
         else if (response.status !== 403) return response;
       }
-      const { agents, carrier, isForbidden } = await find({ kind, id, caller: request, needsLeader: false });
+      const { agents, assignedAgentState, isForbidden } = await find({
+        kind,
+        id,
+        caller: request,
+        needsLeader: false,
+      });
       if (isForbidden) return FORBIDDEN;
-      if (carrier === 'away') throw reassignmentPending(kind, id);
+      if (assignedAgentState === 'away') throw reassignmentPending(kind, id);
       const first = agents[0] ?? known ?? chooseOwner(id);
       if (first === undefined) return dispatch(request);
       const [node, response] = await sendToPermitted(first, agents.slice(1), request);
       const isUnknown = await isUnknownId(response);
       if (agents.length > 0 && !isUnknown && response.status !== 403) owners.set(`${kind} ${id}`, node);
-      if (!isUnknown || carrier === undefined) return response;
+      if (!isUnknown || assignedAgentState === undefined) return response;
       // The assigned agent may not have learned of the placement yet. Resend once it has.
       if (!(await agentHas(sendTo, node, kind, id, request))) throw reassignmentPending(kind, id);
       return sendTo(node, request);
@@ -147,21 +152,25 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
   const removeEverywhere = (kind: OwnedKind, id: string, request: PoolRequest): Promise<UpstreamResponse> =>
     retryOperation(options, request, async () => {
       const found = await find({ kind, id, caller: request, needsLeader: true });
-      const { carrier } = found;
+      const { assignedAgentState } = found;
       if (found.isForbidden) return FORBIDDEN;
       // Agents enforce this too, but not those of 0.2.0, and not for entries of dead nodes.
-      if (isNomadId(serviceOfCheck(kind, id) || id) && found.knowsPlacements && carrier === undefined)
+      if (
+        isNomadId(serviceOfCheck(kind, id) || id) &&
+        found.knowsPlacements &&
+        assignedAgentState === undefined
+      )
         return textResponse(404, unknownNomadId(kind, id).message);
-      if (kind === 'check' && carrier === 'away') throw reassignmentPending(kind, id);
+      if (kind === 'check' && assignedAgentState === 'away') throw reassignmentPending(kind, id);
       const other = found.agents.length === 0 ? chooseOwner(id) : undefined;
       const nodes = other === undefined ? found.agents : [other];
       const responses = await Promise.all(nodes.map((node) => sendTo(node, request)));
       // The assigned agent may not have learned of the placement yet.
-      if (kind === 'check' && carrier === 'here' && responses[0]?.status === 404)
+      if (kind === 'check' && assignedAgentState === 'here' && responses[0]?.status === 404)
         throw reassignmentPending(kind, id);
       const removed = await removeAbandoned(kind, id, found.abandoned, request);
       owners.delete(`${kind} ${id}`);
-      const isOnlyInCatalog = other !== undefined && carrier === undefined && removed.length > 0;
+      const isOnlyInCatalog = other !== undefined && assignedAgentState === undefined && removed.length > 0;
       return (
         removalResponse([...(isOnlyInCatalog ? [] : responses), ...removed.map(asAgentResponse)]) ??
         dispatch(request)

@@ -13,7 +13,7 @@ import {
 } from '../../../shared/targets/registry.ts';
 import { ApiError, type ApiResponse, parseJson, type Query } from '../api.ts';
 import type { Live } from '../live.ts';
-import { texts } from '../model.ts';
+import { stringList } from '../model.ts';
 import { useLive, useScope } from '../scope.ts';
 
 /** A gateway sends this request to every agent, so it is polled slowly. */
@@ -74,7 +74,7 @@ export function useInstances(query: Query = {}): Live<RegisteredInstance[]> {
 export function useLocalDatacenter(): Live<string> {
   return useLive(
     { path: '/v1/catalog/datacenters', everyMs: 60_000 },
-    (response) => texts(parseJson(response))[0] ?? '',
+    (response) => stringList(parseJson(response))[0] ?? '',
   );
 }
 

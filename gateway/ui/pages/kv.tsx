@@ -16,7 +16,7 @@ import {
 } from '../kv-key.ts';
 import { Crumbs, WriteFailure } from '../kv-parts.tsx';
 import { DeletedKeys } from '../kv-versions.tsx';
-import { texts } from '../model.ts';
+import { stringList } from '../model.ts';
 import { EmptyState, Loaded, PageHead } from '../parts.tsx';
 import { type PageProps, useLive, useScope } from '../scope.ts';
 import { useWindow } from '../table.tsx';
@@ -142,7 +142,7 @@ function Listing({ folder, open, isAlone }: ListingProps) {
 
 function readListing(response: ApiResponse, folder: string): string[] {
   if (!response.isFound) return [];
-  const { folders, keys } = splitListing(texts(parseJson(response)), folder);
+  const { folders, keys } = splitListing(stringList(parseJson(response)), folder);
   return [...folders, ...keys];
 }
 
