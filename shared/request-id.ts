@@ -25,7 +25,7 @@ export const UNKNOWN_WRITE_SESSION =
   'Unknown write session: open one with PUT /v1/internal/proconsul/write-session';
 
 /** A 409 error: this attempt was not applied, and the outcome of earlier attempts is no longer known. */
-export const FORGOTTEN_REQUEST_ID =
+export const EXPIRED_REQUEST_ID =
   'This request ID was settled or is no longer remembered: read the data back to see whether the write was applied';
 
 /** A 409 error: an earlier attempt was applied exactly once. */

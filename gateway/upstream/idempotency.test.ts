@@ -3,7 +3,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { ConsulError } from '../../shared/errors.ts';
 import {
-  FORGOTTEN_REQUEST_ID,
+  EXPIRED_REQUEST_ID,
   RESULT_NOT_STORED,
   UNKNOWN_WRITE_SESSION,
   WRITE_SESSION_PATH,
@@ -134,7 +134,7 @@ describe('a write', () => {
   });
 
   test.each([
-    ['forgotten', FORGOTTEN_REQUEST_ID],
+    ['forgotten', EXPIRED_REQUEST_ID],
     ['applied without a result', RESULT_NOT_STORED],
   ])('reports an unknown outcome: %s', async (_, text) => {
     responses = [reply(409, text)];

@@ -4,7 +4,7 @@
 
 import { ConsulError } from '../../shared/errors.ts';
 import {
-  FORGOTTEN_REQUEST_ID,
+  EXPIRED_REQUEST_ID,
   formatRequestId,
   REQUEST_ID_HEADER,
   RESULT_NOT_STORED,
@@ -87,8 +87,8 @@ export function idempotencyKeys(
         const requestId = formatRequestId({ session: current.id, sequence, settledBelow });
         const response = await next({ ...request, requestId });
         const meaning = response.status === 409 ? await unwrappedError(response) : '';
-        if (resendsIfEvicted && (meaning === FORGOTTEN_REQUEST_ID || meaning === RESULT_NOT_STORED)) continue;
-        if (meaning === FORGOTTEN_REQUEST_ID) throw new ConsulError('outcome-unknown', 502, KEY_EVICTED);
+        if (resendsIfEvicted && (meaning === EXPIRED_REQUEST_ID || meaning === RESULT_NOT_STORED)) continue;
+        if (meaning === EXPIRED_REQUEST_ID) throw new ConsulError('outcome-unknown', 502, KEY_EVICTED);
         if (meaning === RESULT_NOT_STORED) throw new ConsulError('outcome-unknown', 502, RESULT_LOST);
         if (meaning !== UNKNOWN_WRITE_SESSION) return response;
         if (session === current) session = undefined;

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { ConsulError } from '../../shared/errors.ts';
-import { FORGOTTEN_REQUEST_ID } from '../../shared/request-id.ts';
+import { EXPIRED_REQUEST_ID } from '../../shared/request-id.ts';
 import { expectSync } from '../../shared/testing/expect-sync.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { Metrics } from '../lib/metrics.ts';
@@ -152,7 +152,7 @@ describe('writes', () => {
     expect(await write).toBe(true);
     expect(raft.calls).toHaveLength(3);
     const settled = writes.apply({ ...WRITE_CALL, requestId: `${SESSION}.1.1` });
-    await expect(settled).rejects.toMatchObject({ status: 409, message: FORGOTTEN_REQUEST_ID });
+    await expect(settled).rejects.toMatchObject({ status: 409, message: EXPIRED_REQUEST_ID });
     const bad = writes.apply({ ...WRITE_CALL, requestId: 'x' });
     await expect(bad).rejects.toMatchObject({ status: 400 });
     recordWrite(store.tables, { session: SESSION, sequence: 3, settledBelow: 2 }, true, 9, 0);

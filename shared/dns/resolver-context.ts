@@ -66,7 +66,7 @@ const MAX_VARIANTS_PER_RESULT = 32;
  */
 export class RenderedCache {
   readonly #nodes = new WeakMap<Node, Map<number, Sections>>();
-  readonly #decks = new WeakMap<object, Map<string, InstanceSampler>>();
+  readonly #samplers = new WeakMap<object, Map<string, InstanceSampler>>();
 
   node(node: Node, type: number): Sections | undefined {
     return this.#nodes.get(node)?.get(type);
@@ -80,13 +80,13 @@ export class RenderedCache {
 
   /** @param form a cache key covering every input other than the result */
   sampler(result: object, form: string, render: () => InstanceSampler): InstanceSampler {
-    const forms = this.#decks.get(result) ?? new Map<string, InstanceSampler>();
+    const forms = this.#samplers.get(result) ?? new Map<string, InstanceSampler>();
     const cached = forms.get(form);
     if (cached !== undefined) return cached;
     const sampler = render();
     if (forms.size >= MAX_VARIANTS_PER_RESULT) forms.clear();
     forms.set(form, sampler);
-    this.#decks.set(result, forms);
+    this.#samplers.set(result, forms);
     return sampler;
   }
 }

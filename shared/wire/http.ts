@@ -43,11 +43,11 @@ export class HeaderLists {
   /** A two-generation cache: entries that are unused while the young generation fills are evicted. */
   #young = new Map<string, readonly string[]>();
   #old = this.#young;
-  readonly #maxKnown: number;
+  readonly #capacity: number;
 
   /** @param maxKnown the cache capacity */
   constructor(maxKnown: number) {
-    this.#maxKnown = maxKnown;
+    this.#capacity = maxKnown;
   }
 
   /** @throws WireError when a name has no value */
@@ -59,7 +59,7 @@ export class HeaderLists {
     const list = (isCacheable ? this.#old.get(text) : undefined) ?? text.split('\n');
     if (list.length % 2 !== 0) throw violation('a header without a value');
     if (!isCacheable) return list;
-    if (this.#young.size >= this.#maxKnown / 2) {
+    if (this.#young.size >= this.#capacity / 2) {
       this.#old = this.#young;
       this.#young = new Map();
     }

@@ -8,7 +8,7 @@ import { describe, expect, test } from 'vitest';
 import { randomInt } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import {
-  FORGOTTEN_REQUEST_ID,
+  EXPIRED_REQUEST_ID,
   RESULT_NOT_STORED,
   type RequestId,
   UNKNOWN_WRITE_SESSION,
@@ -108,8 +108,8 @@ describe('a write with a request ID', () => {
     const session = open(harness);
     once(harness, { session, sequence: 5, settledBelow: 4 }, set('a'));
     const settled = { session, sequence: 3, settledBelow: 1 };
-    expect(refusalOf(() => once(harness, settled, set('late')))).toBe(`409 ${FORGOTTEN_REQUEST_ID} no`);
-    expect(refusalOf(() => storedResultOf(harness.store, settled))).toBe(`409 ${FORGOTTEN_REQUEST_ID} no`);
+    expect(refusalOf(() => once(harness, settled, set('late')))).toBe(`409 ${EXPIRED_REQUEST_ID} no`);
+    expect(refusalOf(() => storedResultOf(harness.store, settled))).toBe(`409 ${EXPIRED_REQUEST_ID} no`);
     expect(modifyIndex(harness, 'late')).toBeUndefined();
     const stranger = { session: '0'.repeat(16), sequence: 1, settledBelow: 1 };
     expect(refusalOf(() => once(harness, stranger, set('late')))).toBe(`409 ${UNKNOWN_WRITE_SESSION} no`);

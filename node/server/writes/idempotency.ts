@@ -2,7 +2,7 @@
 
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
 import {
-  FORGOTTEN_REQUEST_ID,
+  EXPIRED_REQUEST_ID,
   parseRequestId,
   REQUEST_ID_HEADER,
   RESULT_NOT_STORED,
@@ -88,7 +88,7 @@ function refusal(kind: SkippedWrite['notAgain']): ConsulError {
     case 'unknown-session':
       return new ConsulError('conflict', 409, UNKNOWN_WRITE_SESSION);
     case 'forgotten':
-      return new ConsulError('conflict', 409, FORGOTTEN_REQUEST_ID);
+      return new ConsulError('conflict', 409, EXPIRED_REQUEST_ID);
     case 'result-not-kept':
       return new ConsulError('conflict', 409, RESULT_NOT_STORED);
   }
