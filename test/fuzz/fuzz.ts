@@ -22,7 +22,7 @@ export interface FuzzOptions {
   readonly seed: number;
   /** A batch is determined by the seed and its number, so it can be replayed alone. */
   readonly batches: { readonly first: number; readonly count: number };
-  readonly ways: readonly (typeof PROTOCOLS)[number][];
+  readonly protocols: readonly (typeof PROTOCOLS)[number][];
   readonly tell?: (line: string) => void;
 }
 
@@ -31,7 +31,7 @@ export interface FuzzOptions {
  * @throws Error if a process exits or hangs
  */
 export async function fuzz(target: Target, options: FuzzOptions): Promise<readonly string[]> {
-  const { batches, seed, tell = () => undefined, ways } = options;
+  const { batches, seed, tell = () => undefined, protocols } = options;
   const { dns, gateway, gossip, gossipKey, http, processes, token } = target;
   /** `turn` increments with each input, so that generators cycle through all operations. */
   const inputs: Readonly<Record<(typeof PROTOCOLS)[number], (dice: Dice, turn: number) => Input>> = {
@@ -44,8 +44,8 @@ export async function fuzz(target: Target, options: FuzzOptions): Promise<readon
   const problems: string[] = [];
   for (let batch = batches.first; batch < batches.first + batches.count; batch++) {
     const dice = new Dice(seed * 1_000_003 + batch);
-    const protocol = ways[batch % ways.length] ?? 'http';
-    const round = Math.floor(batch / ways.length);
+    const protocol = protocols[batch % protocols.length] ?? 'http';
+    const round = Math.floor(batch / protocols.length);
     const sent = Array.from({ length: BATCH }, (_, i) => inputs[protocol](dice, round * BATCH + i));
     const listed = sent.map(({ what }) => `  ${what.slice(0, 300)}`).join('\n');
     const name = `${protocol}, --seed ${seed} --first ${batch}`;

@@ -29,7 +29,7 @@ else {
     const problems = await fuzz(target, {
       seed: Number(values.seed),
       batches: { first: Number(values.first), count: Number(values.batches) },
-      ways: PROTOCOLS.filter((protocol) => values.only === undefined || protocol === values.only),
+      protocols: PROTOCOLS.filter((protocol) => values.only === undefined || protocol === values.only),
       tell: console.log,
     });
     console.log(`${problems.length} problems`);

@@ -69,7 +69,7 @@ class ReferenceKey {
   }
 }
 
-export interface HistoryShape {
+export interface RandomHistoryOptions {
   readonly operations: number;
   /** The approximate number of concurrent operations. */
   readonly concurrency: number;
@@ -78,7 +78,7 @@ export interface HistoryShape {
 }
 
 /** Operations in the order of their starts. Values are few, so that equal ones are written more than once. */
-export function randomHistory(random: Random, shape: HistoryShape): KvOperation[] {
+export function randomHistory(random: Random, shape: RandomHistoryOptions): KvOperation[] {
   const key = new ReferenceKey();
   const seen = [0];
   const history: KvOperation[] = [];

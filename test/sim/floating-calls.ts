@@ -72,7 +72,7 @@ export function createCalls(options: CallsOptions): Backend {
     const endMs = clock.monotonicMs() + HOLD_MS;
     for (;;) {
       const server = isStale ? randomInt(random, log.replicas.length) : log.leader;
-      const readCache = server === undefined ? undefined : log.replicas[server]?.answers;
+      const readCache = server === undefined ? undefined : log.replicas[server]?.readCache;
       if (readCache !== undefined) return readCache;
       if (clock.monotonicMs() > endMs) throw noClusterLeader();
       await sleep(clock, RETRY_MS);

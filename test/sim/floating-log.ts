@@ -14,7 +14,7 @@ const MAX_LAG_MS = 200;
 
 export interface Replica {
   readonly store: Store;
-  readonly answers: ReadCache;
+  readonly readCache: ReadCache;
   readonly machine: StateMachine;
   applied: number;
 }

@@ -283,7 +283,7 @@ class FloatingWorld {
 
   #leaderState(server: number, term: number): LocalState {
     const [log, env] = [this.#log, this.#env];
-    const queryCache = log.replicas[server]?.answers;
+    const queryCache = log.replicas[server]?.readCache;
     if (queryCache === undefined) throw new Error(`no server ${server}`);
     const write: LocalState['write'] = async (endpoint, args) => {
       const result = await writeAt(
