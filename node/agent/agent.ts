@@ -158,7 +158,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
           await autoEncrypt.begin();
         }
         await core.start();
-        autoEncrypt?.watchAuthority(core.backend, () => local.serverJoined());
+        autoEncrypt?.watchCa(core.backend, () => local.serverJoined());
         await local.start({ services: config.services, checks: config.checks });
       } catch (error) {
         throw startFailure(dataDir, error);

@@ -36,7 +36,7 @@ export interface AutoEncrypt {
   /** Retries until the first certificate is issued. Rejects if stopped earlier. */
   begin(): Promise<void>;
   /** Renews early when the servers no longer trust the certificate: a restore or new servers bring another CA. */
-  watchAuthority(backend: Backend, onRenewed: () => void): void;
+  watchCa(backend: Backend, onRenewed: () => void): void;
   stop(): void;
 }
 
@@ -87,7 +87,7 @@ export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
       void run().finally(() => first.reject(new Error('the agent is shutting down')));
       return first.promise;
     },
-    watchAuthority(backend, onRenewed) {
+    watchCa(backend, onRenewed) {
       onIssued = onRenewed;
       const hasIssued = (root: string) => current?.certificate.verify(new X509Certificate(root).publicKey);
       followRoots(backend, env, controller.signal, {

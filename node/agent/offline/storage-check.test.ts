@@ -56,9 +56,9 @@ function fingerprint(directory: string): Record<string, string> {
 }
 
 async function defects() {
-  const { files, soundness } = await checkStorage({ dataDir });
+  const { files, integrity } = await checkStorage({ dataDir });
   const found = files.flatMap((file) => file.defects.map((defect) => ({ path: file.path, ...defect })));
-  return { soundness, found };
+  return { soundness: integrity, found };
 }
 
 const segments = (): string[] =>
@@ -70,8 +70,8 @@ const snapshot = (): string => `raft/snapshots/${readdirSync(join(dataDir, 'raft
 describe('a sound directory', () => {
   it('reports every file with a summary of its contents', async () => {
     const before = fingerprint(dataDir);
-    const { files, isInUse, soundness } = await checkStorage({ dataDir });
-    expect([soundness, isInUse]).toEqual(['sound', false]);
+    const { files, isInUse, integrity } = await checkStorage({ dataDir });
+    expect([integrity, isInUse]).toEqual(['sound', false]);
     expect(
       files.map(({ detail, kind, path }) => `${path.replace(/[0-9a-f]{16,}/, '…')}: ${kind}: ${detail}`),
     ).toEqual([

@@ -12,7 +12,7 @@ import { checkAgentFiles, type DirectoryEntry, listFiles } from './agent-files.t
 
 export interface StorageCheck {
   readonly path: string;
-  readonly soundness: Integrity;
+  readonly integrity: Integrity;
   /** A running agent holds the directory, so in-progress writes may appear torn. */
   readonly isInUse: boolean;
   readonly files: readonly FileReport[];
@@ -54,7 +54,7 @@ export async function checkStorage({ dataDir, onProgress }: StorageCheckOptions)
   const all = [...files, ...unknownFiles(present, files)].sort((a, b) => (a.path < b.path ? -1 : 1));
   return {
     path: dataDir,
-    soundness: integrityOf(all.flatMap(({ defects }) => defects)),
+    integrity: integrityOf(all.flatMap(({ defects }) => defects)),
     isInUse: await isInUse(dataDir),
     files: all,
   };

@@ -6,7 +6,7 @@ import { type CommandGroup, command as defineCommand, text } from '../../command
 import { table } from '../../table.ts';
 
 type FileReport = StorageCheck['files'][number];
-type Integrity = StorageCheck['soundness'];
+type Integrity = StorageCheck['integrity'];
 
 /** The exit code reflects the worst file. `damaged` is also used if the check cannot run. */
 const EXIT: Readonly<Record<Integrity, number>> = { sound: 0, repairable: 1, damaged: 2 };
@@ -59,7 +59,7 @@ const check = defineCommand({
       const { checkStorage } = await import('../../../agent/offline/storage-check.ts');
       const found = await checkStorage({ dataDir, onProgress: progressTo(io.err) });
       io.out(format === 'json' ? `${JSON.stringify(asJson(found), null, 4)}\n` : asText(found));
-      return EXIT[found.soundness];
+      return EXIT[found.integrity];
     } catch (error) {
       return fail(`Error checking storage: ${messageOf(error)}`);
     }
@@ -77,15 +77,15 @@ function progressTo(write: (text: string) => void): (read: number, total: number
   };
 }
 
-function asText({ files, isInUse, path, soundness }: StorageCheck): string {
+function asText({ files, isInUse, path, integrity }: StorageCheck): string {
   const rows = files.map((file) => [file.path, String(file.bytes), statusOf(file), file.kind, file.detail]);
   const defects = files.flatMap((file) => file.defects.map((defect) => defectLine(file.path, defect)));
   return [
     table(['File', 'Bytes', 'Status', 'Kind', 'Holds'], ...rows),
     defects.length === 0 ? '' : `\n${defects.join('\n')}\n`,
     isInUse ? '\nA running agent uses this directory: in-progress writes may appear torn.\n' : '',
-    `\n${path}: ${VERDICT[soundness]}\n`,
-    soundness === 'damaged' ? NEXT_STEP : '',
+    `\n${path}: ${VERDICT[integrity]}\n`,
+    integrity === 'damaged' ? NEXT_STEP : '',
   ].join('');
 }
 
@@ -99,10 +99,10 @@ export function defectLine(path: string, { offset, severity, what }: FileReport[
   return `${path}: ${severity}${offset === undefined ? '' : ` at offset ${offset}`}: ${what}`;
 }
 
-function asJson({ files, isInUse, path, soundness }: StorageCheck): unknown {
+function asJson({ files, isInUse, path, integrity }: StorageCheck): unknown {
   return {
     Path: path,
-    Status: soundness,
+    Status: integrity,
     InUse: isInUse,
     Files: files.map((file) => ({
       Path: file.path,
