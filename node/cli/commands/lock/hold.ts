@@ -25,7 +25,7 @@ export interface LockKind {
   readonly take: (entries: readonly KvEntry[], session: string) => Promise<'taken' | 'held' | 'refused'>;
   readonly isHeld: (entries: readonly KvEntry[], session: string) => boolean;
   /** Releases the lock. @throws Error */
-  readonly giveBack: (session: string) => Promise<void>;
+  readonly release: (session: string) => Promise<void>;
   /** Deletes the lock entry if it is unused. @returns false if it is in use */
   readonly cleanUp: (entries: readonly KvEntry[]) => Promise<boolean>;
 }
@@ -128,7 +128,7 @@ export async function acquireLock(
     lost: lost.signal,
     async release() {
       released.abort();
-      await kind.giveBack(session.id).finally(session.end);
+      await kind.release(session.id).finally(session.end);
     },
     cleanUp: async () => kind.cleanUp((await readOrFail({})).value),
   };

@@ -16,7 +16,7 @@ export function keyLock({ kv }: ApiClient, key: string): LockKind {
       return (await withErrorPrefix('failed to acquire lock', acquired)) ? 'taken' : 'refused';
     },
     isHeld: ([entry], session) => entry?.Session === session,
-    async giveBack(session) {
+    async release(session) {
       await withErrorPrefix(
         'failed to release lock',
         kv.put(key, '', { flags: LOCK_FLAGS, release: session }),

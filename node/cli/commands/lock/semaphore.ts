@@ -63,7 +63,7 @@ export function semaphore({ kv }: ApiClient, coordinationKey: string, limit: num
       return (await update(holders, [...holders.sessions, session])) ? 'taken' : 'refused';
     },
     isHeld: (entries, session) => liveHolders(entries).sessions.includes(session),
-    async giveBack(session) {
+    async release(session) {
       for (let tries = 0; tries < MAX_RELEASE_TRIES; tries++) {
         const holders = decodeHolders(await kv.get(coordinationKey), limit);
         const others = holders.sessions.filter((id) => id !== session);
