@@ -20,7 +20,7 @@ export class FlushScheduler {
   readonly #options: FlushSchedulerOptions;
   #isScheduled = false;
   #isFlushing = false;
-  #isAgain = false;
+  #isFlushRequested = false;
   #deadline: { readonly atMs: number; readonly timer: Timer } | undefined;
 
   constructor(options: FlushSchedulerOptions) {
@@ -39,12 +39,12 @@ export class FlushScheduler {
 
   /** Flushes now, or after the current flush if one is running. */
   flush(): void {
-    this.#isAgain = true;
+    this.#isFlushRequested = true;
     if (this.#isFlushing) return;
     this.#isFlushing = true;
     try {
-      while (this.#isAgain) {
-        this.#isAgain = false;
+      while (this.#isFlushRequested) {
+        this.#isFlushRequested = false;
         this.#options.flush();
       }
     } finally {
@@ -54,7 +54,7 @@ export class FlushScheduler {
   }
 
   end(): void {
-    this.#isAgain = false;
+    this.#isFlushRequested = false;
     this.#deadline?.timer.cancel();
     this.#deadline = undefined;
   }
