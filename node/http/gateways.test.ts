@@ -10,7 +10,7 @@ import { headText, UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../shared/wire/http
 import type { Stream } from '../../shared/wire/stream.ts';
 import { send, startTestServer, type TestServer } from './testing/test-server.ts';
 
-interface Answer {
+interface ReceivedResponse {
   readonly status: number;
   readonly head: string;
   readonly body: string;
@@ -40,7 +40,7 @@ class Peer {
     parts: readonly string[],
     body: Uint8Array = Buffer.alloc(0),
     writeBody?: (stream: Stream) => void,
-  ): Promise<Answer> {
+  ): Promise<ReceivedResponse> {
     return new Promise((resolve, reject) => {
       const stream = this.connection.request(
         headText(parts),
@@ -60,7 +60,7 @@ class Peer {
     });
   }
 
-  get(target: string, headers: readonly string[] = []): Promise<Answer> {
+  get(target: string, headers: readonly string[] = []): Promise<ReceivedResponse> {
     return this.ask(['GET', target, ...headers]);
   }
 

@@ -47,9 +47,12 @@ async function definitions(request: HttpRequest): Promise<Reply> {
     'agentDefinitions',
     ids.flatMap((id) => agent.ownDefinition(id) ?? []),
   );
-  const sieve = new AclFilter((await agentCaller(request)).authorizer);
+  const aclFilter = new AclFilter((await agentCaller(request)).authorizer);
   // The node is part of the key, so that a gateway can merge the responses of all agents.
-  const entries = items.map((item) => [`${item.Node}/${item.Definition.ID}`, visibleDefinition(item, sieve)]);
+  const entries = items.map((item) => [
+    `${item.Node}/${item.Definition.ID}`,
+    visibleDefinition(item, aclFilter),
+  ]);
   return jsonReply(Object.fromEntries(entries), request.isPretty, headers);
 }
 
