@@ -9,7 +9,7 @@ import {
   type KeyringArgs,
   type KeyringResult,
 } from '../rpc/endpoints.ts';
-import { toKeyringResult } from '../server/keyring-answer.ts';
+import { toKeyringResult } from '../server/keyring-result.ts';
 import type { Pools } from './pools.ts';
 
 export interface KeyringParts {

@@ -21,7 +21,7 @@ import {
 } from '../rpc/endpoints.ts';
 import { serverMember } from '../rpc/server-members.ts';
 import type { Datacenters } from './datacenters.ts';
-import { toKeyringResult } from './keyring-answer.ts';
+import { toKeyringResult } from './keyring-result.ts';
 import { NO_REPLICATION } from './leader/acl-replication.ts';
 import type { LeaderDuties } from './leader/leader-duties.ts';
 
