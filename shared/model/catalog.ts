@@ -106,7 +106,7 @@ export const AccessLogs = struct(
 );
 
 export const ServiceProxy = struct(
-  'Mesh settings. They are stored and returned but have no effect.',
+  'Mesh settings. `Native` marks a service that terminates Connect TLS itself.',
   {
     EnvoyExtensions: optional(
       listOf(

@@ -22,7 +22,7 @@ export const ServiceSummary = struct(
     Nodes: listOf(text(), 'Sorted; a node is repeated for each of its instances.'),
     ExternalSources: orNull(listOf(text())),
     InstanceCount: int(),
-    ChecksPassing: int('The number of passing checks. Node checks count once per instance.'),
+    ChecksPassing: int('The number of passing checks. Node checks count once per node.'),
     ChecksWarning: int(),
     ChecksCritical: int(),
     GatewayConfig: struct('', { Addresses: optional(listOf(text())) }),

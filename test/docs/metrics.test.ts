@@ -14,23 +14,23 @@ test('docs/metrics.md lists every metric', async () => {
   expect(new Set(agent.map(({ name }) => name)).size).toBe(agent.length);
   const page = `# Metrics
 
-What agents and gateways count. How agents hand them out is in [monitoring.md](monitoring.md#metrics).
+The metrics of agents and gateways. [monitoring.md](monitoring.md#metrics) explains how to export them.
 
 ## Agents
 
 \`GET /v1/agent/metrics\` shows the last ten seconds. With \`telemetry.prometheus_retention_time\` above zero,
-\`?format=prometheus\` shows them to Prometheus: there \`raft.apply\` is \`consul_raft_apply\`, and a sample is a summary, with
-\`_sum\` and \`_count\`. Set \`telemetry.disable_hostname = true\`, or the names of gauges hold that of the machine. What has not
-changed for the retention time is left out until it does.
+\`?format=prometheus\` returns the Prometheus format, in which \`raft.apply\` is \`consul_raft_apply\`, and a sample is a summary, with
+\`_sum\` and \`_count\`. Set \`telemetry.disable_hostname = true\`, or gauge names include the host name. A metric that has not
+changed within the retention time is omitted.
 
-| Name | Kind | Unit | |
+| Name | Kind | Unit | Description |
 | --- | --- | --- | --- |
 ${agent.map(({ name, kind, unit, help }) => row(`\`${name}\``, kind, unit, help)).join('')}
 ## Gateways
 
-\`GET /metrics\`, for Prometheus. Each is a family with one label.
+\`GET /metrics\` returns the Prometheus format. Each metric has at most one label.
 
-| Name | Label | Kind | Unit | |
+| Name | Label | Kind | Unit | Description |
 | --- | --- | --- | --- | --- |
 ${gatewayFamilies()
   .map(({ name, label, kind, unit, help }) =>

@@ -25,8 +25,6 @@ export interface Bug {
   readonly within: number;
   /** The first seed. Default: 1. */
   readonly from?: number;
-  /** Too slow to detect in the test suite. Only `npm run sim -- --bugs` runs it. */
-  readonly isSlow?: boolean;
   readonly edits: readonly Edit[];
 }
 
@@ -289,7 +287,6 @@ export const BUGS: readonly Bug[] = [
     caughtBy: /linearizability|watch/,
     from: 6,
     within: 100,
-    isSlow: true,
     edits: [
       {
         file: 'gateway/cache/coalesce.ts',

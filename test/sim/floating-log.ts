@@ -46,7 +46,7 @@ export class ReplicatedLog {
     this.#onCommit = onCommit;
     this.replicas = Array.from({ length: servers }, () => {
       const store = new Store();
-      return { store, answers: new ReadCache(store, env), machine: createStateMachine(store), applied: 0 };
+      return { store, readCache: new ReadCache(store, env), machine: createStateMachine(store), applied: 0 };
     });
   }
 

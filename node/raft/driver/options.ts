@@ -103,7 +103,7 @@ export function coreLimits(maxEntriesPerAppend: number): CoreLimits {
     maxEntriesPerAppend,
     maxBytesPerAppend: MIB,
     maxInflightAppends: 32,
-    // Matches the send buffer limit of a peer stream.
+    // Well below the unsent bytes at which a connection is closed.
     maxInflightBytes: 8 * MIB,
     maxUncommittedBytes: 64 * MIB,
   };

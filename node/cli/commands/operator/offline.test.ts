@@ -48,7 +48,7 @@ function flip(path: string, offset: number): void {
 }
 
 describe('storage check', () => {
-  test('exits 0 and has a line per file when all is sound', async () => {
+  test('exits 0 and has a line per file when storage is intact', async () => {
     const { code, err, out } = await check(`-data-dir=${dataDir}`);
     expect([code, err]).toEqual([0, '']);
     expect(out).toMatch(/^File +Bytes +Status +Kind +Holds\n/);
@@ -229,6 +229,6 @@ test('both commands have shell completion and help', async () => {
   expect(await complete('proconsul operator storage ')).toContain('check');
   expect(await complete('proconsul operator raft recover -d')).toEqual(['-data-dir', '-dry-run', '']);
   expect((await runCli(['operator', 'storage', 'check', '--help'])).out).toContain(
-    'Exits 0 when all is sound',
+    'Exits 0 when storage is intact',
   );
 });

@@ -37,7 +37,7 @@ const check = defineCommand({
   Raft log and snapshots, and reports the location of any damage. The command is
   read-only. Stop the agent first: in-progress writes may appear torn.
 
-  Exits 0 when all is sound, 1 for defects that the next start repairs
+  Exits 0 when storage is intact, 1 for defects that the next start repairs
   automatically (such as a torn log tail after a crash), and 2 if a file is
   damaged or the data directory is missing.
 
