@@ -12,8 +12,10 @@ export function byRendezvous<T>(
 ): T[] {
   const seed = hashText(0x811c9dc5, key);
   return candidates
-    .map((candidate) => ({ candidate, name: nameOf(candidate) }))
-    .map((entry) => ({ ...entry, score: finish(hashText(seed, `\0${entry.name}`)) }))
+    .map((candidate) => {
+      const name = nameOf(candidate);
+      return { candidate, name, score: finish(hashText(seed, `\0${name}`)) };
+    })
     .sort((a, b) => b.score - a.score || (a.name < b.name ? -1 : 1))
     .map(({ candidate }) => candidate);
 }

@@ -93,9 +93,9 @@ function atRoot(page: Uint8Array, root: string): Uint8Array {
   return new TextEncoder().encode(html);
 }
 
-/** The length and a 64-bit FNV-1a hash. It distinguishes builds but is not cryptographic. */
+/** The length and a 32-bit FNV-1a hash. It distinguishes builds but is not cryptographic. */
 function etagOf(bytes: Uint8Array): string {
-  let hash = 0xcbf29ce484222325n;
-  for (const byte of bytes) hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100000001b3n);
-  return `"${bytes.length.toString(36)}-${hash.toString(36)}"`;
+  let hash = 0x811c9dc5;
+  for (let i = 0; i < bytes.length; i++) hash = Math.imul(hash ^ (bytes[i] ?? 0), 0x01000193);
+  return `"${bytes.length.toString(36)}-${(hash >>> 0).toString(36)}"`;
 }

@@ -1,6 +1,5 @@
 /** Pure functions that compute cache keys and decide which reads a view can serve. */
 
-import { LruCache } from '../../shared/lru-cache.ts';
 import { type HeaderList, headerOf } from '../http/message.ts';
 import { hashed } from '../http/secrets.ts';
 import { queryValue, splitTarget, withoutQuery } from '../http/target.ts';
@@ -61,8 +60,8 @@ const UNVIEWABLE = ['near', 'index', 'wait', 'consistent', 'leader'];
  */
 const MAX_KEY = 4096;
 
-/** Memoized by header list identity and target. */
-const queries = new WeakMap<HeaderList, LruCache<string, { readonly query: ViewQuery | undefined }>>();
+/** Memoized by header list identity and target. An `LruCache` costs too much to create per connection. */
+const queries = new WeakMap<HeaderList, Map<string, { readonly query: ViewQuery | undefined }>>();
 const MAX_TARGETS = 1000;
 
 /** @returns undefined if no view can serve the read */
@@ -71,11 +70,11 @@ export function viewQuery(request: PoolRequest): ViewQuery | undefined {
   if (!kind.isShareable || kind.blocking !== undefined) return undefined;
   // `?cached` reads have the `stable` routing preference.
   if (kind.maxStaleMs === undefined && kind.prefer.kind !== 'stable') return undefined;
-  const known = queries.get(headers) ?? new LruCache(MAX_TARGETS);
+  const known = queries.get(headers) ?? new Map<string, { readonly query: ViewQuery | undefined }>();
   let found = known.get(target);
   if (found === undefined) {
     found = { query: viewQueryOf(request) };
-    known.set(target, found);
+    if (known.size < MAX_TARGETS) known.set(target, found);
     queries.set(headers, known);
   }
   return found.query;

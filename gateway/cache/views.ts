@@ -102,11 +102,13 @@ export function createViews(options: ViewsOptions): Views {
   const views = new Map<string, View>();
   const tallies = new LruCache<string, Tally>(MAX_COUNTED);
   let bytes = 0;
+  let newest: View | undefined;
   let sweeper: Timer | undefined;
   let isStopped = false;
 
   const close = (key: string, view: View): void => {
     view.stop();
+    if (view === newest) newest = undefined;
     view.ready.resolve();
     if (views.delete(key)) bytes -= view.bytes;
   };
@@ -150,6 +152,7 @@ export function createViews(options: ViewsOptions): Views {
       tallies.set(key, { count: 0, sinceMs: 0, refusedUntilMs: clock.monotonicMs() + REFUSED_MS });
     };
     views.set(key, view);
+    newest = view;
     view.stop = follow({
       ...options,
       target: query.target,
@@ -192,6 +195,9 @@ export function createViews(options: ViewsOptions): Views {
   };
   const use = (key: string, view: View): void => {
     view.usedMs = clock.monotonicMs();
+    // Reinserting makes V8 rehash the map every few reads.
+    if (view === newest) return;
+    newest = view;
     views.delete(key);
     views.set(key, view);
   };

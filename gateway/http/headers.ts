@@ -71,3 +71,18 @@ function withConnectionOptions(headers: HeaderList, dropped: ReadonlySet<string>
   if (connection === undefined || /^(keep-alive|close)$/i.test(connection)) return dropped;
   return new Set([...dropped, ...connection.split(',').map((name) => name.trim().toLowerCase())]);
 }
+
+/** Derives one list per source list. Transports encode a list once per identity, and clients repeat their headers. */
+export function derivedHeaders(
+  derive: (headers: HeaderList) => HeaderList,
+): (headers: HeaderList) => HeaderList {
+  const lists = new WeakMap<HeaderList, HeaderList>();
+  return (headers) => {
+    let list = lists.get(headers);
+    if (list === undefined) {
+      list = derive(headers);
+      lists.set(headers, list);
+    }
+    return list;
+  };
+}

@@ -55,6 +55,8 @@ function poolRequests(trustedProxies: AddressBlocks): (exchange: Exchange) => Po
       body,
       kind: body.kind === 'stream' ? { ...kind, replay: 'never' } : kind,
       cancel: gone,
+      // Copies that add a property are much slower than those that replace one.
+      requestId: undefined,
     };
   };
 }

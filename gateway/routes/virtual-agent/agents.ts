@@ -1,6 +1,7 @@
 /** Lists and calls the individual agents behind the virtual agent. */
 
 import { ConsulError } from '../../../shared/errors.ts';
+import { derivedHeaders } from '../../http/headers.ts';
 import { isRecord, jsonOf, type UpstreamResponse, withoutHeaders } from '../../http/message.ts';
 import type { NodePool, PoolNode } from '../../upstream/node-pool.ts';
 import { type Dispatch, internalRead, kindOf, type PoolRequest } from '../../upstream/request.ts';
@@ -56,6 +57,7 @@ const CONTENT_HEADERS: ReadonlySet<string> = new Set([
   'content-type',
   'content-encoding',
 ]);
+const withoutContent = derivedHeaders((headers) => withoutHeaders(headers, CONTENT_HEADERS));
 
 /** Builds a gateway-originated request that carries the caller's token and address. */
 export function internalRequest(
@@ -67,7 +69,7 @@ export function internalRequest(
   // Copy the token parameter verbatim.
   const token = /[?&](token=[^&]*)/.exec(caller.target)?.[1];
   const target = token === undefined ? path : `${path}${path.includes('?') ? '&' : '?'}${token}`;
-  const query = internalRead(target, withoutHeaders(caller.headers, CONTENT_HEADERS));
+  const query = internalRead(target, withoutContent(caller.headers));
   if (method === 'GET') return query;
   const bytes = new TextEncoder().encode(JSON.stringify(body));
   return {

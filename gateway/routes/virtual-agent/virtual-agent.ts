@@ -9,6 +9,7 @@ import { LruCache } from '../../../shared/lru-cache.ts';
 import { isNomadId, unknownNomadId } from '../../../shared/nomad.ts';
 import { byRendezvous } from '../../../shared/rendezvous.ts';
 import type { TokenValidator } from '../../cache/token-validator.ts';
+import { derivedHeaders } from '../../http/headers.ts';
 import { EMPTY, errorText, textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { splitTarget } from '../../http/target.ts';
 import { canOwn, type NodePool, type PoolNode } from '../../upstream/node-pool.ts';
@@ -38,6 +39,8 @@ export const NODE_HEADER = 'x-proconsul-node';
 
 /** Marks a service or session as owned by the cluster. Only gateways set it; clients' values are stripped. */
 export const FLOATING = ['X-Proconsul-Floating', '1'];
+
+const withFloating = derivedHeaders((headers) => [...headers, ...FLOATING]);
 
 const MAX_CACHED_OWNERS = 50_000;
 
@@ -252,7 +255,7 @@ export function agentCall(method: string, path: string): readonly [call: AgentCa
 }
 
 function floating(request: PoolRequest): PoolRequest {
-  return { ...request, headers: [...request.headers, ...FLOATING] };
+  return { ...request, headers: withFloating(request.headers) };
 }
 
 /** A failure outweighs success, and success outweighs agents that lack the ID or have it for another team. */
