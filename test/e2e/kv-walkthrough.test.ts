@@ -10,7 +10,7 @@ const run = promisify(execFile);
 let pool: SmallPool;
 
 beforeAll(async () => {
-  pool = await startSmallPool();
+  pool = await startSmallPool({ isOpen: true });
 });
 afterAll(() => pool.stop());
 

@@ -3,7 +3,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePorts, type LocalPool, startPool } from '../../launch/pool.ts';
+import { freePorts, type LocalPool, startPool, waitUntilReady } from '../../launch/pool.ts';
 import { waitUntilSecured } from './security.ts';
 
 export interface SmallPool {
@@ -19,7 +19,7 @@ export interface SmallPool {
  * Resolves when the cluster is ready.
  * @throws Error with a process's output if startup fails
  */
-export async function startSmallPool(): Promise<SmallPool> {
+export async function startSmallPool({ isOpen = false } = {}): Promise<SmallPool> {
   const dataRoot = mkdtempSync(join(tmpdir(), 'proconsul-e2e-'));
   const portsOf = await freePorts(3);
   const gatewayPort = portsOf(2).http;
@@ -29,7 +29,7 @@ export async function startSmallPool(): Promise<SmallPool> {
     rmSync(dataRoot, { recursive: true, force: true });
   };
   try {
-    await waitUntilSecured(pool);
+    await (isOpen ? waitUntilReady(pool) : waitUntilSecured(pool));
   } catch (error) {
     await stop();
     throw error;

@@ -455,10 +455,14 @@ describe('queries', () => {
       ['n2', ascii('n2')],
       ['me', ascii('me')],
     ]);
-    expect(bench.receive(reply('me'))).toEqual([{ kind: 'query-done', token: 5, answers: answered }]);
+    expect(bench.receive(reply('me'))).toEqual([{ kind: 'query-done', token: 5, responses: answered }]);
     bench.step({ kind: 'query', name: '_serf_list-keys', payload: NO_BYTES, relayFactor: 0, token: 6 });
     bench.nowMs += 3201;
-    expect(bench.step({ kind: 'tick' })).toContainEqual({ kind: 'query-done', token: 6, answers: new Map() });
+    expect(bench.step({ kind: 'tick' })).toContainEqual({
+      kind: 'query-done',
+      token: 6,
+      responses: new Map(),
+    });
   });
 });
 
