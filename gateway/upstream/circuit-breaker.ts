@@ -23,7 +23,7 @@ export type Circuit =
   | { readonly state: 'half-open'; readonly trips: number; readonly trialEndsMs: number };
 
 /**
- * - `onResponse`: any response.
+ * - `answered`: any response.
  * - `broken`: a connection failed or was reset.
  * - `silent`: a timeout.
  * - `slow`: latency far above the other agents'.

@@ -73,7 +73,9 @@ test('a secured 0.2.0 cluster is upgraded under writes, with a leader of each re
       ['consul', ...services].sort(),
     ),
   );
-  expect((await cluster.cli(first, ['upgrade', 'check'])).output).toContain('All servers run');
+  await eventually(async () =>
+    (await cluster.cli(first, ['upgrade', 'check'])).output.includes('All servers run'),
+  );
 
   await transferLeader(cluster, first);
   const late = await cluster.agent('late', {}, 'server1');
@@ -87,7 +89,8 @@ test('a secured 0.2.0 cluster is upgraded under writes, with a leader of each re
     );
   expect(await cluster.call(first, 'status/peers')).toHaveLength(3);
   expect(await cluster.call(first, 'kv/after-refusal', 1)).toBe(true);
-  expect(await cluster.call(last, 'status/leader')).toBe('');
+  // Gossip starts before the HTTP listener.
+  expect(await eventually(() => cluster.call(last, 'status/leader'))).toBe('');
 }, 600_000);
 
 test('a 0.1.0 cluster is refused a rolling upgrade, and works after all agents restart', async () => {
