@@ -11,7 +11,7 @@ const E2E = [
 /** Acceptance tests, which run documented procedures on whole installations: `npm run test:rehearsals`. */
 const ACCEPTANCE = [
   'test/acceptance/**/*.test.ts',
-  'test/e2e/{consul-elections,docker,import,majority-recovery,migration,packages,replacement-recovery,runbook,securing,upgrade}.test.ts',
+  'test/e2e/{chaos,consul-elections,docker,fuzz,import,majority-recovery,migration,packages,replacement-recovery,runbook,securing,upgrade}.test.ts',
 ];
 
 const globalSetup = 'test/e2e/global-setup.ts';
