@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { expect, test } from 'vitest';
 import { eventually } from '../shared/testing/eventually.ts';
@@ -20,14 +21,19 @@ function startPool(count: number, workerData: () => unknown = () => undefined) {
   const clock = new SimulatedClock();
   const received: Worker[] = [];
   const failures: string[] = [];
+  const workers: Worker[] = [];
   const serving = superviseWorkers<{ kind: string }, { kind: 'hello' }>({
     count,
     clock,
-    start: () => new Worker(PROGRAM, { eval: true, workerData: workerData() }),
+    start: () => {
+      const worker = new Worker(PROGRAM, { eval: true, workerData: workerData() });
+      workers.push(worker);
+      return worker;
+    },
     onMessage: (_message, worker) => received.push(worker),
     failed: (error) => failures.push(String(error)),
   });
-  return { clock, failures, heard: received, serving };
+  return { clock, failures, heard: received, serving, workers };
 }
 
 test('replaces an exited worker until the pool closes', async () => {
@@ -73,5 +79,25 @@ test('a startup failure terminates all workers', async () => {
   const { clock, failures, serving } = startPool(2, () => (started++ === 1 ? 'broken' : 'good'));
   await expect(serving).rejects.toThrow('no way');
   expect(failures).toEqual(['Error: no way']);
+  expect(clock.fireNext()).toBe(false);
+});
+
+test('a startup failure cancels the restart when `error` and `exit` arrive in one tick', async () => {
+  const { clock, serving, workers } = startPool(1);
+  for (const worker of workers) {
+    worker.emit('error', new Error('no way'));
+    worker.emit('exit', 1);
+    void worker.terminate();
+  }
+  await expect(serving).rejects.toThrow('no way');
+  expect(clock.fireNext()).toBe(false);
+});
+
+test('closing cancels pending restarts', async () => {
+  const { clock, workers, ...pool } = startPool(2);
+  const serving = await pool.serving;
+  serving.broadcast({ kind: 'end' });
+  await Promise.all(workers.map((worker) => once(worker, 'exit')));
+  await serving.close({ kind: 'close' }, 0);
   expect(clock.fireNext()).toBe(false);
 });

@@ -3,7 +3,7 @@
 import { basename } from 'node:path';
 import { getAsset, isSea } from 'node:sea';
 import { Worker } from 'node:worker_threads';
-import type { Clock } from '../shared/env.ts';
+import type { Clock, Timer } from '../shared/env.ts';
 
 /**
  * @param source the worker's entry file, relative to the calling module. In a build the two are siblings, and
@@ -55,6 +55,11 @@ export async function superviseWorkers<To, From extends { readonly kind: string 
 }: SupervisorOptions<From>): Promise<WorkerPool<To>> {
   let isClosing = false;
   const running = new Map<Worker, Promise<void>>();
+  const restarts = new Set<Timer>();
+  const stopRestarting = () => {
+    isClosing = true;
+    for (const restart of restarts) restart.cancel();
+  };
   const begin = (): Promise<void> => {
     const worker = start();
     const startedMs = clock.monotonicMs();
@@ -73,8 +78,13 @@ export async function superviseWorkers<To, From extends { readonly kind: string 
     worker.on('exit', () => {
       running.delete(worker);
       ended.resolve();
+      if (isClosing) return;
       const waitMs = Math.max(0, startedMs + RESTART_MS - clock.monotonicMs());
-      if (!isClosing) clock.setTimer(waitMs, () => !isClosing && begin());
+      const restart = clock.setTimer(waitMs, () => {
+        restarts.delete(restart);
+        void begin();
+      });
+      restarts.add(restart);
     });
     // The promise of a replacement worker is never awaited.
     listening.promise.catch(() => undefined);
@@ -83,7 +93,7 @@ export async function superviseWorkers<To, From extends { readonly kind: string 
   try {
     await Promise.all(Array.from({ length: count }, begin));
   } catch (error) {
-    isClosing = true;
+    stopRestarting();
     await Promise.all([...running.keys()].map((worker) => worker.terminate()));
     throw error;
   }
@@ -93,7 +103,7 @@ export async function superviseWorkers<To, From extends { readonly kind: string 
   return {
     broadcast,
     async close(message, graceMs) {
-      isClosing = true;
+      stopRestarting();
       broadcast(message);
       const limit = clock.setTimer(graceMs + TERMINATE_AFTER_MS, () => {
         for (const worker of running.keys()) void worker.terminate();
