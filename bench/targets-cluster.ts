@@ -28,6 +28,7 @@ export interface ClusterOptions {
 export interface TargetsCluster {
   /** The gateway, nginx or, for Consul without nginx, both client agents. */
   readonly urls: readonly URL[];
+  readonly servers: readonly LocalAgentProcess[];
   readonly clients: readonly LocalAgentProcess[];
   /** The agents and the front end. */
   readonly pids: readonly number[];
@@ -100,6 +101,7 @@ export async function startTargetsCluster(
   });
   const pool = { agents, gateway: undefined, stop: () => cleanup.disposeAsync() };
   await waitUntilReady(pool);
+  const servers = agents.filter(({ role }) => role === 'server');
   const clients = agents.filter(({ role }) => role === 'client');
   const pids = agents.map((agent) => agent.process.pid);
 
@@ -110,9 +112,9 @@ export async function startTargetsCluster(
     const gateway = await startTestGateway(nodes.join(','), env as Record<string, string>);
     cleanup.defer(() => gateway.process.stop('SIGKILL'));
     await waitUntilReady({ ...pool, gateway });
-    return { urls: [new URL(gateway.url)], clients, pids: [...pids, gateway.process.pid] };
+    return { urls: [new URL(gateway.url)], servers, clients, pids: [...pids, gateway.process.pid] };
   }
-  if (!isNginxInstalled()) return { urls: clients.map(({ url }) => new URL(url)), clients, pids };
+  if (!isNginxInstalled()) return { urls: clients.map(({ url }) => new URL(url)), servers, clients, pids };
   const nginx = await startNginx({
     port: portsOf(2 * AGENTS.length).http,
     upstreamPorts: clients.map(({ ports }) => ports.http),
@@ -120,7 +122,7 @@ export async function startTargetsCluster(
     maxClients: maxConnections,
   });
   cleanup.defer(() => nginx.stop());
-  return { urls: [nginx.url], clients, pids: [...pids, ...nginx.pids()] };
+  return { urls: [nginx.url], servers, clients, pids: [...pids, ...nginx.pids()] };
 }
 
 /** Reads the settings that `proconsul init` wrote. Consul gets them under the names that predate its 1.11. */
