@@ -86,6 +86,11 @@ export class Guard {
     return this.#cachedFacts.facts;
   }
 
+  /** Whether the token's permissions are certainly still the caller's. */
+  isCurrent(token: string, caller: Caller): boolean {
+    return this.#o.tokens.isCurrent(token, caller);
+  }
+
   /** Returns a signal that aborts when the token's permissions change. */
   permissionChangeSignal(token: string, caller: Caller): AbortSignal {
     return this.#o.tokens.permissionChangeSignal(token, caller);

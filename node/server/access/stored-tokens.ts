@@ -10,12 +10,14 @@ import { ANONYMOUS_SECRET } from '../../../shared/model/acl.ts';
 import { type AuthorizerCache, type ResolvedToken, resolvedToken } from '../../acl/authorizer-cache.ts';
 import type { Caller } from '../../acl/caller.ts';
 import { aclNotFound, NO_PERMISSIONS } from '../../acl/caller-resolver.ts';
-import { bootstrapIndex, POLICIES, ROLES, tokenBySecret, withId } from '../../state/acl.ts';
+import { bootstrapIndex, type NamedKind, POLICIES, ROLES, tokenBySecret, withId } from '../../state/acl.ts';
+import { type QueryResult, resultFrom } from '../../state/query-result.ts';
 import type { Store } from '../../state/store.ts';
+import { tableIndex } from '../../state/table-indexes.ts';
 import type { Tables } from '../../state/tables.ts';
-import { topic } from '../../state/topics.ts';
+import { type AclTable, type Topic, topic } from '../../state/topics.ts';
 
-/** Aborts a blocking query whose caller's permissions changed, so that it is authorized again. */
+/** Aborts a blocking query whose caller's permissions may have changed, so that it is authorized again. */
 export const PERMISSIONS_CHANGED = new ConsulError(
   'permission-denied',
   403,
@@ -23,101 +25,131 @@ export const PERMISSIONS_CHANGED = new ConsulError(
 );
 
 const MAX_CACHED = 16_384;
+/** Editing a policy that thousands of tokens share must not keep the leader from sending heartbeats. */
+const ABORTS_PER_TURN = 32;
+const PERMISSION_TABLES = ['acl-tokens', 'acl-policies', 'acl-roles'] as const;
 /** The topics that affect permissions. */
-export const PERMISSION_TOPICS = [topic.acl('acl-tokens'), topic.acl('acl-policies'), topic.acl('acl-roles')];
+export const PERMISSION_TOPICS = PERMISSION_TABLES.map(topic.acl);
 
 interface CacheEntry {
   readonly caller: Caller;
   readonly endsMs: number | undefined;
+  readonly topics: readonly Topic[];
+  readonly stopWatching: () => void;
 }
 
 /**
- * Invariant: `#cache` is consistent with the current state. `#changeSignals` holds the secrets used by current or
- * past blocking queries.
+ * Invariants: an entry of either map is removed as soon as an ACL object that it depends on changes, so the cost of
+ * an ACL write does not depend on unrelated tokens. `#changeSignals` has at most one entry per stored token.
  */
 export class StoredTokens {
   readonly #store: Store;
   readonly #authorizers: AuthorizerCache;
   readonly #clock: Clock;
-  readonly #cache = new LruCache<string, CacheEntry>(MAX_CACHED);
+  readonly #cache = new LruCache<string, CacheEntry>(MAX_CACHED, {
+    dispose: (entry) => entry.stopWatching(),
+  });
+  /** By accessor ID. Callers that are not stored here share the entry ''. */
   readonly #changeSignals = new Map<
     string,
-    { readonly caller: Caller; readonly controller: AbortController }
+    { readonly signal: AbortSignal; readonly stopWatching: () => void }
   >();
-  readonly #stopWatching: () => void;
-  #isChanged = false;
+  readonly #pendingAborts: AbortController[] = [];
 
   constructor(store: Store, authorizers: AuthorizerCache, clock: Clock) {
     this.#store = store;
     this.#authorizers = authorizers;
     this.#clock = clock;
-    this.#stopWatching = store.watches.watch(PERMISSION_TOPICS, () => this.#changed());
   }
 
   close(): void {
-    this.#stopWatching();
+    this.#cache.clear();
+    for (const { stopWatching } of this.#changeSignals.values()) stopWatching();
+    this.#changeSignals.clear();
   }
 
   /** Returns undefined if the token is not stored locally or has expired. */
   callerOf(secret: string): Caller | undefined {
-    const cached = this.#cache.get(secret) ?? this.#lookUp(secret);
+    const cached = this.#entryOf(secret);
     if (cached === undefined) return undefined;
     return cached.endsMs !== undefined && cached.endsMs <= this.#clock.nowMs() ? undefined : cached.caller;
   }
 
-  /** Returns a signal that aborts with `PERMISSIONS_CHANGED` when the secret's permissions differ from the caller's. */
+  /** Whether the secret certainly still resolves to this caller, which never expires. */
+  isCurrent(secret: string, caller: Caller): boolean {
+    return caller.isCacheable === true && this.#cache.get(secret || ANONYMOUS_SECRET)?.caller === caller;
+  }
+
+  /**
+   * Returns a signal that aborts with `PERMISSIONS_CHANGED` soon after the caller's permissions may have changed.
+   * A query that completes first must check `isCurrent`.
+   */
   permissionChangeSignal(secret: string, caller: Caller): AbortSignal {
-    const cached = this.#changeSignals.get(secret);
-    if (cached?.caller.authorizer === caller.authorizer) return cached.controller.signal;
-    cached?.controller.abort(PERMISSIONS_CHANGED);
+    const entry = this.#entryOf(secret || ANONYMOUS_SECRET);
+    const [key, topics] =
+      entry?.caller === caller ? [caller.accessor, entry.topics] : ['', PERMISSION_TOPICS];
+    const known = this.#changeSignals.get(key);
+    if (known !== undefined) return known.signal;
     const controller = new AbortController();
-    this.#changeSignals.delete(secret);
-    this.#changeSignals.set(secret, { caller, controller });
-    for (const [oldest, lapse] of this.#changeSignals) {
-      if (this.#changeSignals.size <= MAX_CACHED) break;
-      this.#changeSignals.delete(oldest);
-      lapse.controller.abort(PERMISSIONS_CHANGED);
-    }
+    const stopWatching = this.#store.watches.watch(topics, () => {
+      stopWatching();
+      this.#changeSignals.delete(key);
+      // The change is only partly applied at this point.
+      if (this.#pendingAborts.push(controller) === 1) queueMicrotask(() => this.#abortPending());
+    });
+    this.#changeSignals.set(key, { signal: controller.signal, stopWatching });
     return controller.signal;
   }
 
-  #lookUp(secret: string): CacheEntry | undefined {
-    const found = storedToken(this.#store.tables, secret);
-    if (found === undefined) return undefined;
-    const { endsMs } = found;
-    const cached = {
-      caller: { ...this.#authorizers.callerOf(found), isCacheable: endsMs === undefined },
-      endsMs,
-    };
-    this.#cache.set(secret, cached);
-    return cached;
+  #abortPending(): void {
+    for (const controller of this.#pendingAborts.splice(0, ABORTS_PER_TURN))
+      controller.abort(PERMISSIONS_CHANGED);
+    if (this.#pendingAborts.length > 0) setImmediate(() => this.#abortPending());
   }
 
-  /** Called in the middle of a change, so blocking queries are rechecked in a microtask afterwards. */
-  #changed(): void {
-    this.#cache.clear();
-    if (this.#isChanged) return;
-    this.#isChanged = true;
-    queueMicrotask(() => {
-      this.#isChanged = false;
-      for (const [secret, { caller, controller }] of this.#changeSignals) {
-        if (this.callerOf(secret)?.authorizer === caller.authorizer) continue;
-        this.#changeSignals.delete(secret);
-        controller.abort(PERMISSIONS_CHANGED);
-      }
+  #entryOf(secret: string): CacheEntry | undefined {
+    const cached = this.#cache.get(secret);
+    if (cached !== undefined) return cached;
+    const { topics, value: token } = resolveSecret(this.#store.tables, secret);
+    if (token === null) return undefined;
+    const { endsMs } = token;
+    return this.#cache.put(secret, {
+      caller: { ...this.#authorizers.callerOf(token), isCacheable: endsMs === undefined },
+      endsMs,
+      topics,
+      stopWatching: this.#store.watches.watch(topics, () => this.#cache.delete(secret)),
     });
   }
 }
 
-/** Resolves a token, even an expired one. Returns undefined if it does not exist. */
-export function storedToken(tables: Tables, secret: string): ResolvedToken | undefined {
+/**
+ * Resolves a token, even an expired one, or to null if it does not exist. The index and topics cover only the token
+ * and the roles and policies that it links to.
+ */
+export function resolveSecret(tables: Tables, secret: string): QueryResult<ResolvedToken | null> {
   const token = tokenBySecret(tables, secret);
-  if (token === undefined) return secret === ANONYMOUS_SECRET ? NO_PERMISSIONS : undefined;
-  const links = {
-    policy: (id: string) => withId(tables, POLICIES, id),
-    role: (id: string) => withId(tables, ROLES, id),
+  if (token === undefined)
+    return resultFrom(
+      PERMISSION_TABLES,
+      PERMISSION_TOPICS,
+      secret === ANONYMOUS_SECRET ? NO_PERMISSIONS : null,
+    );
+  const topics = new Set([topic.aclObject('acl-tokens', token.AccessorID)]);
+  // Only the table's index records the deletion of a linked object.
+  const withDeletions = new Set<AclTable>();
+  let index = token.ModifyIndex;
+  const follow = <T extends { readonly ModifyIndex: number }>(kind: NamedKind<T>, id: string) => {
+    const linked = withId(tables, kind, id);
+    topics.add(topic.aclObject(kind.table, id));
+    if (linked === undefined) withDeletions.add(kind.table);
+    else index = Math.max(index, linked.ModifyIndex);
+    return linked;
   };
-  return resolvedToken(token, links);
+  const value = resolvedToken(token, {
+    policy: (id) => follow(POLICIES, id),
+    role: (id) => follow(ROLES, id),
+  });
+  return { value, topics: [...topics], indexOf: (now) => Math.max(index, tableIndex(now, ...withDeletions)) };
 }
 
 /**

@@ -187,8 +187,8 @@ export class ReadPath {
             ? AbortSignal.any([signal, permissionChange])
             : (signal ?? permissionChange);
         const result = await readCache.block(handler, args, { ...wait, signal: either }, admitted?.view);
-        if (admitted === undefined || admitted.caller.isCacheable === true) return result;
-        // Neither expiry nor a change in the primary datacenter interrupts the wait.
+        if (admitted === undefined || guard?.isCurrent(token, admitted.caller)) return result;
+        // The signal may lag, and covers neither expiry nor a change in the primary datacenter.
         const current = await guard?.admit(call.name, args, token);
         if (current?.caller.authorizer === admitted.caller.authorizer) return result;
       } catch (error) {
