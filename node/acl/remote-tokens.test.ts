@@ -4,7 +4,12 @@ import { silentLogger } from '../../shared/log.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { AuthorizerCache, type ResolvedToken } from './authorizer-cache.ts';
 import { has, reading } from './caller.ts';
-import { createRemoteTokens, createUnreplicatedTokens, type DownPolicy } from './remote-tokens.ts';
+import {
+  createRemoteTokens,
+  createUnreplicatedTokens,
+  type DownPolicy,
+  type RemoteTokensOptions,
+} from './remote-tokens.ts';
 
 const READER: ResolvedToken = {
   accessor: 'reader',
@@ -95,4 +100,77 @@ test('a token expires during an outage', async () => {
   server.respond = unreachable;
   await clock.advanceAsync(100);
   await expect(canRead()).rejects.toThrow('ACL not found');
+});
+
+/** Returns once a busy token is being watched. */
+async function setUpWatched(downPolicy?: DownPolicy) {
+  const blocking = { queries: 0, index: 1, isHung: false, wake: () => {} };
+  const create = (options: RemoteTokensOptions) =>
+    createRemoteTokens({
+      ...options,
+      async watchToken(_, { minIndex, waitMs }) {
+        blocking.queries++;
+        if (minIndex >= blocking.index)
+          await new Promise<void>((resolve) => {
+            blocking.wake = resolve;
+            options.clock.setTimer(waitMs, () => blocking.isHung || resolve());
+          });
+        return { meta: { index: blocking.index }, value: await server.respond() };
+      },
+    });
+  const { canRead, clock, server } = setUp(downPolicy, create);
+  const change = (respond = server.respond) => {
+    server.respond = respond;
+    blocking.index++;
+    blocking.wake();
+  };
+  const useFor = async (durationMs: number, each?: () => void) => {
+    for (let ms = 0; ms < durationMs; ms += 100) {
+      await canRead();
+      each?.();
+      await clock.advanceAsync(100);
+    }
+  };
+  await useFor(3000);
+  server.lookups = 0;
+  blocking.queries = 0;
+  return { blocking, canRead, change, clock, server, useFor };
+}
+
+test('a busy token costs one request in ten seconds, and none once it is idle', async () => {
+  const { blocking, clock, server, useFor } = await setUpWatched();
+  await useFor(60_000);
+  expect([server.lookups, blocking.queries]).toEqual([0, 6]);
+  await clock.advanceAsync(600_000);
+  expect([server.lookups, blocking.queries]).toEqual([0, 7]);
+});
+
+test.each(['extend-cache', 'async-cache'] as const)(
+  'changes to a watched token take effect within a second with %s',
+  async (policy) => {
+    const { canRead, change, clock } = await setUpWatched(policy);
+    change(async () => ({ ...READER, grants: [] }));
+    await clock.advanceAsync(1000);
+    expect(await canRead()).toBe(false);
+    change(async () => null);
+    await clock.advanceAsync(1000);
+    await expect(canRead()).rejects.toThrow('ACL not found');
+  },
+);
+
+test('a server that responds to every ACL write is queried at most twice a second', async () => {
+  const { blocking, change, server, useFor } = await setUpWatched();
+  await useFor(10_000, change);
+  expect(server.lookups + blocking.queries).toBeLessThanOrEqual(21);
+});
+
+test.each(['fails', 'hangs'])('down_policy applies within the TTL if the watch %s', async (failure) => {
+  const { blocking, canRead, change, server, useFor } = await setUpWatched('deny');
+  blocking.isHung = true;
+  server.respond = unreachable;
+  if (failure === 'fails') change();
+  await useFor(19_000);
+  expect(await canRead()).toBe(true);
+  await useFor(11_000);
+  expect(await canRead()).toBe(false);
 });

@@ -1,6 +1,6 @@
 /** Resolves tokens that remote servers store, revalidates them while in use, and applies `down_policy` in outages. */
 
-import type { Clock } from '../../shared/env.ts';
+import { type Clock, sleep } from '../../shared/env.ts';
 import { type ConsulError, toConsulError } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
 import { LruCache } from '../../shared/lru-cache.ts';
@@ -12,6 +12,11 @@ import { aclNotFound, type CallerResolver } from './caller-resolver.ts';
 
 export type DownPolicy = 'allow' | 'deny' | 'extend-cache' | 'async-cache';
 
+export type WatchToken = (
+  secret: string,
+  blocking: { readonly minIndex: number; readonly waitMs: number },
+) => Promise<{ readonly value: ResolvedToken | null; readonly meta: { readonly index: number } }>;
+
 export interface RemoteTokensOptions {
   readonly defaultPolicy: DefaultPolicy;
   readonly downPolicy: DownPolicy;
@@ -21,6 +26,10 @@ export interface RemoteTokensOptions {
   readonly roleTtlMs: number;
   /** Resolves to null if the token does not exist. */
   readonly fetchToken: (secret: string) => Promise<ResolvedToken | null>;
+  /** A blocking query for a token of the local datacenter. Without it, busy tokens are polled. */
+  readonly watchToken?: WatchToken;
+  /** The cache size. Defaults to 16,384. */
+  readonly maxTokens?: number;
   readonly authorizers: AuthorizerCache;
   readonly clock: Clock;
   readonly log: Logger;
@@ -31,6 +40,10 @@ const REVALIDATION_TIMEOUT_MS = 1000;
 /** How long a request with an unknown token waits for the primary datacenter. */
 const PRIMARY_TIMEOUT_MS = 3000;
 const MAX_CACHED = 16_384;
+/** After this many revalidations in quick succession, a blocking query is cheaper than polling. */
+const WATCH_AFTER_POLLS = 4;
+const WATCH_WAIT_MS = 10_000;
+const MAX_WATCHED = 1024;
 /** The accessor ID shown in permission errors while the servers are unreachable. */
 const DOWN = 'primary-dc-down';
 
@@ -38,8 +51,18 @@ interface CacheEntry {
   readonly caller: Caller;
   readonly endsMs: number | undefined;
   readonly fetchedMs: number;
+  /** The number of revalidations in quick succession. */
+  readonly polls?: number;
   /** When a revalidation last failed. */
   failedMs?: number;
+}
+
+interface Watch {
+  /** The last response. It is separate from the cache, where a slow poll could overwrite it with older rules. */
+  caller?: Caller;
+  /** When the next response is overdue. */
+  dueMs: number;
+  usedMs: number;
 }
 
 interface Lookup {
@@ -50,7 +73,9 @@ interface Lookup {
 export function createRemoteTokens(options: RemoteTokensOptions): CallerResolver {
   const { clock, defaultPolicy, downPolicy, authorizers, log, policyTtlMs, roleTtlMs, tokenTtlMs } = options;
   const ttlMs = Math.min(tokenTtlMs, policyTtlMs, roleTtlMs || tokenTtlMs);
-  const cache = new LruCache<string, CacheEntry>(MAX_CACHED);
+  const cache = new LruCache<string, CacheEntry>(options.maxTokens ?? MAX_CACHED);
+  const watches = new Map<string, Watch>();
+  const watchWaitMs = Math.min(WATCH_WAIT_MS, Math.floor(ttlMs / 3));
   const inFlight = new Map<string, Lookup>();
   const denied: Caller = { accessor: DOWN, authorizer: createAuthorizer([], 'deny') };
   const undecided: Caller = { accessor: DOWN, authorizer: createAuthorizer([], defaultPolicy) };
@@ -66,9 +91,51 @@ export function createRemoteTokens(options: RemoteTokensOptions): CallerResolver
         return store(secret, { caller: TRUSTED, endsMs: undefined, fetchedMs: askedMs });
       return whileDown(secret, error);
     }
+    const previous = cache.get(secret);
     cache.delete(secret);
     if (found === null) throw aclNotFound();
-    return store(secret, { caller: authorizers.callerOf(found), endsMs: found.endsMs, fetchedMs: askedMs });
+    const isBusy = previous !== undefined && askedMs - previous.fetchedMs < watchWaitMs / 2;
+    const polls = isBusy ? (previous.polls ?? 0) + 1 : 0;
+    if (isBusy && polls % WATCH_AFTER_POLLS === 0) void watchWhileUsed(secret);
+    return store(secret, {
+      caller: authorizers.callerOf(found),
+      endsMs: found.endsMs,
+      fetchedMs: askedMs,
+      polls,
+    });
+  }
+
+  /** Suspends polling for as long as a server confirms the token on time. Never rejects. */
+  async function watchWhileUsed(secret: string): Promise<void> {
+    const { watchToken } = options;
+    if (watchToken === undefined || watchWaitMs < REVALIDATE_MS) return;
+    if (watches.has(secret) || watches.size >= MAX_WATCHED) return;
+    const watch: Watch = { dueMs: clock.monotonicMs() + REVALIDATE_MS, usedMs: clock.monotonicMs() };
+    watches.set(secret, watch);
+    try {
+      for (let minIndex = 0; clock.monotonicMs() - watch.usedMs < watchWaitMs; ) {
+        const sentMs = clock.monotonicMs();
+        const { meta, value } = await watchToken(secret, { minIndex, waitMs: watchWaitMs });
+        const fetchedMs = clock.monotonicMs();
+        // The leader or the primary datacenter decides whether the token was deleted.
+        if (value === null && minIndex > 0) lookUp(secret);
+        if (value === null || fetchedMs >= watch.dueMs) return;
+        watch.caller = store(secret, {
+          caller: authorizers.callerOf(value),
+          endsMs: value.endsMs,
+          fetchedMs,
+        });
+        minIndex = meta.index;
+        // 0.2.0 servers respond to every ACL write, which must not cost more than polling.
+        const pauseMs = Math.max(0, sentMs + PREFETCH_MS - fetchedMs);
+        watch.dueMs = fetchedMs + pauseMs + watchWaitMs + REVALIDATE_MS;
+        if (pauseMs > 0) await sleep(clock, pauseMs);
+      }
+    } catch {
+      // The next request polls, and applies `down_policy` if that fails too.
+    } finally {
+      watches.delete(secret);
+    }
   }
 
   function store(secret: string, entry: CacheEntry): Caller {
@@ -107,6 +174,11 @@ export function createRemoteTokens(options: RemoteTokensOptions): CallerResolver
     const { fetchedMs, caller, endsMs, failedMs } = cached;
     if (endsMs !== undefined && endsMs <= clock.nowMs()) throw aclNotFound();
     const nowMs = clock.monotonicMs();
+    const watch = watches.get(secret);
+    if (watch?.caller !== undefined && nowMs < watch.dueMs) {
+      watch.usedMs = nowMs;
+      return watch.caller;
+    }
     const isUsable = nowMs - fetchedMs < ttlMs || (downPolicy === 'extend-cache' && failedMs !== undefined);
     const sinceAttemptMs = nowMs - (failedMs ?? fetchedMs);
     if (isUsable && sinceAttemptMs < PREFETCH_MS) return caller;

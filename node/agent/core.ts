@@ -14,6 +14,7 @@ import { raftTiming } from '../raft/driver/options.ts';
 import type { Backend } from '../rpc/backend.ts';
 import type { CacheValidity } from '../rpc/cache-validity.ts';
 import { createClientBackend } from '../rpc/client-backend.ts';
+import { aclTokenResolve } from '../rpc/endpoints.ts';
 import type { RateLimit } from '../rpc/rate-limiter.ts';
 import { type RpcSecurity, secureNetwork } from '../rpc/secure-network.ts';
 import type { SnapshotAccess } from '../rpc/snapshots.ts';
@@ -22,6 +23,9 @@ import { startThread } from '../threads.ts';
 import type { Pools } from './pools.ts';
 import type { Stats } from './self.ts';
 import { snapshotStoresOf } from './snapshots/snapshot-store.ts';
+
+/** A cached token retains its compiled rules, about 6 KB, and stays cached after its last use. */
+const MAX_CLIENT_TOKENS = 4096;
 
 /** The interface that hides the difference between server and client agents. */
 export interface Core {
@@ -146,6 +150,19 @@ export function clientCallers(
   return createCallerResolver({
     nodeName,
     recoveryToken: () => tokens.agentRecovery,
-    stored: createRemoteTokens({ ...acl, fetchToken: lookupToken, authorizers, clock, log }),
+    stored: createRemoteTokens({
+      ...acl,
+      fetchToken: lookupToken,
+      watchToken: (secret, blocking) =>
+        backend.read(
+          aclTokenResolve,
+          { secret },
+          { datacenter: '', token: '', consistency: 'stale', ...blocking },
+        ),
+      maxTokens: MAX_CLIENT_TOKENS,
+      authorizers,
+      clock,
+      log,
+    }),
   });
 }
