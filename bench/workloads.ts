@@ -44,12 +44,16 @@ export interface HttpWorkload {
   readonly requests: (url: URL) => (n: number) => Buffer;
 }
 
-export const HTTP_WORKLOADS: readonly HttpWorkload[] = [
-  { name: 'catalog', requests: always('GET', '/v1/catalog/service/bench') },
-  { name: 'health', requests: always('GET', '/v1/health/service/bench?passing') },
-  { name: 'kv-get', requests: onKeys('GET', randomKey) },
-  { name: 'kv-put', requests: onKeys('PUT', (n) => n % KEYS, VALUE) },
-];
+export const HTTP_WORKLOADS = httpWorkloads(KEYS);
+
+export function httpWorkloads(keys: number): readonly HttpWorkload[] {
+  return [
+    { name: 'catalog', requests: always('GET', '/v1/catalog/service/bench') },
+    { name: 'health', requests: always('GET', '/v1/health/service/bench?passing') },
+    { name: 'kv-get', requests: onKeys('GET', keys, randomKey) },
+    { name: 'kv-put', requests: onKeys('PUT', keys, (n) => n, VALUE) },
+  ];
+}
 
 export const WORKLOADS: readonly Workload[] = [
   ...HTTP_WORKLOADS.map(({ name, requests }) => ({
@@ -67,24 +71,42 @@ export function always(method: string, path: string): HttpWorkload['requests'] {
   };
 }
 
-function onKeys(method: string, keyOf: (n: number) => number, body?: Buffer): HttpWorkload['requests'] {
+function onKeys(
+  method: string,
+  keys: number,
+  keyOf: (n: number) => number,
+  body?: Buffer,
+): HttpWorkload['requests'] {
   return (url) => {
-    const all = Array.from({ length: KEYS }, (_, key) =>
+    const all = Array.from({ length: keys }, (_, key) =>
       httpRequestBytes(method, url, `/v1/kv/bench/${key}`, body),
     );
-    // `keyOf` always returns an index below `KEYS`.
-    return (n) => all[keyOf(n)] as Buffer;
+    return (n) => all[keyOf(n) % keys] as Buffer;
   };
 }
 
 /** A deterministic pseudo-random key order (multiplicative hashing; Knuth, TAOCP 3, §6.4). */
 function randomKey(n: number): number {
   const mixed = Math.imul(n ^ (n >>> 7), 2654435761);
-  return ((mixed ^ (mixed >>> 15)) >>> 0) % KEYS;
+  return (mixed ^ (mixed >>> 15)) >>> 0;
 }
 
 /** Writes the data that the workloads read. */
 export async function fill(base: URL): Promise<void> {
+  await fillCatalog(base);
+  await putKeys(base, KEYS);
+}
+
+export async function putKeys(url: URL, keys: number): Promise<void> {
+  await runHttpLoad({
+    url,
+    connections: 64,
+    requests: keys,
+    request: onKeys('PUT', keys, (n) => n, VALUE)(url),
+  });
+}
+
+export async function fillCatalog(base: URL): Promise<void> {
   for (let i = 0; i < INSTANCES; i++) {
     await put(base, '/v1/catalog/register', {
       Node: `bench-${i}`,
@@ -93,7 +115,6 @@ export async function fill(base: URL): Promise<void> {
       Checks: [{ Name: 'alive', CheckID: 'alive', Status: 'passing', ServiceID: 'bench' }],
     });
   }
-  for (let i = 0; i < KEYS; i++) await put(base, `/v1/kv/bench/${i}`, VALUE);
 }
 
 /** The path that the fan-out benchmarks watch: a service with one instance. */
