@@ -10,7 +10,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
-import { Client } from 'undici';
+import { Client, interceptors } from 'undici';
 import { AGENT_PROGRAM, fetchJson, freePorts, startPool, waitUntilReady } from '../launch/pool.ts';
 import type { ServiceDefinition } from '../shared/model/definitions.ts';
 import { writeCsv } from '../shared/targets/csv.ts';
@@ -85,7 +85,7 @@ async function onNewCluster<T>(count: number, run: (url: string, folder: string)
 async function registerInLoops(url: string, services: readonly ServiceDefinition[]): Promise<number> {
   const bodies = services.map((each) => JSON.stringify(each)).values();
   const loop = async (): Promise<void> => {
-    const client = new Client(url);
+    const client = new Client(url).compose(interceptors.responseError());
     for (const body of bodies)
       await (await client.request({ method: 'PUT', path: '/v1/agent/service/register', body })).body.dump();
     await client.close();

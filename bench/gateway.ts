@@ -79,6 +79,7 @@ try {
       gatewayEnv,
       baselineProgram,
     );
+    await waitUntilReady({ ...pool, gateway: baseline });
     fronts.push(gatewayFront(`${flags.baseline}`, baseline));
   }
   const peers = flags.peer

@@ -7,7 +7,7 @@
  */
 
 import { parseArgs } from 'node:util';
-import { Agent, request } from 'undici';
+import { Agent, interceptors, request } from 'undici';
 import { startDevAgent } from '../launch/dev-agent.ts';
 import { residentKib } from './process-usage.ts';
 
@@ -29,8 +29,10 @@ const { process: agent, url: base } = await startDevAgent({}, [
   '-log-level=err',
   '-hcl=limits { http_max_conns_per_client = 100000 }',
 ]);
-const writers = new Agent({ connections: WRITERS });
-const listeners = new Agent({ connections: watchers, headersTimeout: 0, bodyTimeout: 0 });
+const writers = new Agent({ connections: WRITERS }).compose(interceptors.responseError());
+const listeners = new Agent({ connections: watchers, headersTimeout: 0, bodyTimeout: 0 }).compose(
+  interceptors.responseError(),
+);
 
 try {
   const empty = residentMib();
@@ -77,8 +79,7 @@ async function register(i: number, port = 8000): Promise<void> {
     body: JSON.stringify(body),
     dispatcher: writers,
   });
-  const text = await response.body.text();
-  if (response.statusCode !== 200) throw new Error(`register ${id}: ${response.statusCode} ${text}`);
+  await response.body.dump();
 }
 
 async function listAll(): Promise<void> {

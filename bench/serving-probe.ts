@@ -15,20 +15,22 @@ export class Probe {
   #longestMs = 0;
   #isStopped = false;
   #sentAt = 0;
+  #failure: string | undefined;
 
   constructor(url: URL) {
     this.#request = httpRequestBytes('GET', url, '/v1/kv/probe?stale');
     this.#ownDelay.enable();
     this.#socket = net.connect({ host: url.hostname, port: Number(url.port), noDelay: true });
     this.#socket.on('connect', () => this.#send());
-    this.#socket.on('data', () => this.#onResponse());
+    this.#socket.on('data', (bytes) => this.#onResponse(bytes.toString()));
     this.#socket.on('error', () => {
       // The server has exited. Earlier measurements remain valid.
     });
   }
 
-  /** Returns the maximum latency and resets it. */
+  /** Returns the maximum latency and resets it. @throws Error after an error response */
   takeLongestMs(): number {
+    if (this.#failure !== undefined) throw new Error(`a probe failed: ${this.#failure}`);
     const longest = this.#longestMs;
     this.#longestMs = 0;
     return longest;
@@ -47,7 +49,9 @@ export class Probe {
     this.#socket.write(this.#request);
   }
 
-  #onResponse(): void {
+  #onResponse(response: string): void {
+    // The key need not exist.
+    if (/^HTTP\/1\.1 (?!200|404)/.test(response)) this.#failure ??= response;
     const ownMs = this.#ownDelay.max / NS_PER_MS;
     const tookMs = performance.now() - this.#sentAt - (Number.isFinite(ownMs) ? ownMs : 0);
     this.#longestMs = Math.max(this.#longestMs, tookMs);

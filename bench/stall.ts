@@ -11,9 +11,10 @@
  */
 
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { parseArgs } from 'node:util';
-import { Agent, request } from 'undici';
+import { Agent, interceptors, request } from 'undici';
 import { startDevAgent } from '../launch/dev-agent.ts';
 import { writeChart } from './plot.ts';
 import { starvedMs } from './process-usage.ts';
@@ -50,7 +51,7 @@ const LONG_REQUESTS = {
 /** A shell spawns curl, because spawning it from this process would block the event loop. */
 const READ_EACH_LINE =
   'while read -r method url; do curl -sf -X "$method" -o /dev/null -w "%{time_total}\\n" "$url" || exit; done';
-const dispatcher = new Agent({ connections: WRITERS });
+const dispatcher = new Agent({ connections: WRITERS }).compose(interceptors.responseError());
 
 /** The p99.9 latency of short reads, by expensive request and product. */
 const tailLatencies = new Map<string, Map<string, number>>();
@@ -100,12 +101,17 @@ async function compete(
     if (path === '') return;
     const reader = spawn('sh', ['-c', READ_EACH_LINE], { stdio: ['pipe', 'pipe', 'inherit'] });
     const send = () => reader.stdin.write(`${method} ${base}${path}\n`);
+    const exited = once(reader, 'exit');
+    // After a failure the shell has exited, which its status reports.
+    reader.stdin.on('error', () => undefined);
     send();
     for await (const seconds of createInterface(reader.stdout)) {
       longMs.push(Number(seconds) * 1000);
       if (performance.now() < endMs) send();
       else reader.stdin.end();
     }
+    const [status] = await exited;
+    if (status !== 0) throw new Error(`${longRequest} failed: curl exited with status ${status}`);
   };
   let changes = 0;
   const change = async () => {
@@ -114,20 +120,21 @@ async function compete(
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
   };
-  const running = Promise.all([long(), change()]);
   const shortMs: number[] = [];
   const ownMs: number[] = [];
-  while (performance.now() < endMs) {
-    const before = [starvedMs(pid), starvedMs(process.pid)] as const;
-    const startMs = performance.now();
-    await (await request(`${base}/v1/health/service/service-1`, { dispatcher })).body.dump();
-    const tookMs = performance.now() - startMs;
-    shortMs.push(tookMs);
-    // Subtract only the larger wait, because the two may overlap.
-    ownMs.push(tookMs - Math.max(starvedMs(pid) - before[0], starvedMs(process.pid) - before[1]));
-    await new Promise((resolve) => setTimeout(resolve, 1));
-  }
-  await running;
+  const short = async () => {
+    while (performance.now() < endMs) {
+      const before = [starvedMs(pid), starvedMs(process.pid)] as const;
+      const startMs = performance.now();
+      await (await request(`${base}/v1/health/service/service-1`, { dispatcher })).body.dump();
+      const tookMs = performance.now() - startMs;
+      shortMs.push(tookMs);
+      // Subtract only the larger wait, because the two may overlap.
+      ownMs.push(tookMs - Math.max(starvedMs(pid) - before[0], starvedMs(process.pid) - before[1]));
+      await new Promise((resolve) => setTimeout(resolve, 1));
+    }
+  };
+  await Promise.all([long(), change(), short()]);
   for (const times of [shortMs, ownMs]) times.sort((a, b) => a - b);
   const at = (share: number, times = shortMs) =>
     (times[Math.floor(share * (times.length - 1))] ?? 0).toFixed(1);
@@ -175,6 +182,5 @@ async function runConcurrently(count: number, write: (i: number) => Promise<void
 
 async function put(url: string, body: unknown): Promise<void> {
   const response = await request(url, { method: 'PUT', body: JSON.stringify(body), dispatcher });
-  const text = await response.body.text();
-  if (response.statusCode !== 200) throw new Error(`${url}: ${response.statusCode} ${text}`);
+  await response.body.dump();
 }

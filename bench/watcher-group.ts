@@ -101,7 +101,8 @@ export class WatcherGroup {
 
   async #currentIndex(): Promise<string> {
     const response = await fetch(new URL(this.#options.path, this.#options.url));
-    await response.text();
+    const text = await response.text();
+    if (!response.ok) throw new Error(`${this.#options.path}: ${response.status} ${text}`);
     return response.headers.get('x-consul-index') ?? '';
   }
 
