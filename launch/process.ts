@@ -4,13 +4,14 @@ import { type ChildProcess, spawn } from 'node:child_process';
 
 /** Characters of output retained for failure reports. */
 const MAX_OUTPUT_LENGTH = 64 * 1024;
+const PARENT_POLL_MS = 200;
 
 export interface LocalProcess {
   readonly name: string;
   readonly pid: number;
   /** The tail of stdout and stderr. */
   output(): string;
-  /** Resolves with the exit status. */
+  /** Resolves with the exit status, once `output` is complete. */
   readonly exited: Promise<{ readonly code: number | null; readonly signal: NodeJS.Signals | null }>;
   isRunning(): boolean;
   kill(signal: NodeJS.Signals): void;
@@ -30,12 +31,20 @@ export interface ProcessOptions {
   readonly onOutput?: (text: string) => void;
 }
 
-/** Calls `stop` on interrupt, termination or terminal hangup. */
+/** Calls `stop` on interrupt, termination or terminal hangup, and when the npm script that runs this process ends. */
 export function whenInterrupted(stop: () => void): void {
   // Signals can arrive twice, because npm forwards those that the terminal already sent.
   for (const signal of ['SIGHUP', 'SIGINT', 'SIGTERM'] as const) process.on(signal, stop);
   // Writes fail after the terminal has closed.
   process.stdout.on('error', () => undefined);
+  if (process.env.npm_lifecycle_event === undefined) return;
+  // npm forwards SIGTERM only to the script's shell, and dash exits without passing it on.
+  const parent = process.ppid;
+  const poll = setInterval(() => {
+    if (process.ppid === parent) return;
+    clearInterval(poll);
+    stop();
+  }, PARENT_POLL_MS).unref();
 }
 
 /** @throws Error when the process cannot be started */
@@ -63,7 +72,8 @@ export function startProcess(options: ProcessOptions): LocalProcess {
   child.stdout?.on('data', capture);
   child.stderr?.on('data', capture);
   const exited = new Promise<{ code: number | null; signal: NodeJS.Signals | null }>((resolve) => {
-    child.once('exit', (code, signal) => resolve({ code, signal }));
+    // `exit` can precede the last output, which the next I/O poll reads. `close` would also wait for descendants.
+    child.once('exit', (code, signal) => setImmediate(() => setImmediate(resolve, { code, signal })));
   });
   const isRunning = () => child.exitCode === null && child.signalCode === null;
   return {

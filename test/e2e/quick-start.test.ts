@@ -1,10 +1,11 @@
 /** Follows the README's quick start: `npm start`, the example, a second start and `npm run cluster`. */
 
 import { execFileSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startProcess } from '../../launch/process.ts';
+import manifest from '../../package.json' with { type: 'json' };
 import { eventually } from '../../shared/testing/eventually.ts';
 import { Network } from '../chaos/network.ts';
 import { temporaryFolder } from './agent-process.ts';
@@ -60,6 +61,18 @@ describe.skipIf(!canUseNamespaces())('in a private network namespace', () => {
     }
     await first.stop('SIGINT');
     expect(await first.exited).toMatchObject({ code: 0 });
+  });
+
+  test('SIGTERM to npm alone stops every process', async () => {
+    // The build is stubbed out, because it would replace the files that other tests are running.
+    const scripts = { build: 'true', start: manifest.scripts.start };
+    writeFileSync(join(folder.path, 'package.json'), JSON.stringify({ scripts }));
+    symlinkSync(join(ROOT, 'launch'), join(folder.path, 'launch'));
+    const args = ['start', `--prefix=${folder.path}`, '--no-update-notifier'];
+    const npm = startProcess({ name: 'npm', program: 'npm', args, wrapper: inside() });
+    await eventually(() => npm.output().includes('Proconsul is running'), 'the start');
+    npm.kill('SIGTERM');
+    await eventually(() => execFileSync('ip', ['netns', 'pids', network.hub]).length === 0);
   });
 
   test('a cluster leaves neither processes nor files', async () => {
