@@ -65,13 +65,15 @@ beforeAll(async () => {
   }))
     expect(await manage(path, 'PUT', body), path).toMatchObject({ status: 200 });
   // Let the cluster's background writes finish before comparing state.
-  await manage('/v1/kv/a', 'PUT', {}, target.http.at(-1));
-  await manage('/v1/agent/service/deregister/none', 'PUT', {}, target.http.at(-1));
   const exists = async (path: string, text: string, times = 1) =>
     (await manage(path)).text.split(text).length > times;
   await eventually(() => exists('/v1/catalog/nodes', '"consul-version"', 2));
   await eventually(() => exists('/v1/health/checks/web', SECRET));
   await eventually(() => exists('/v1/connect/ca/roots', 'CERTIFICATE'));
+  await eventually(() => exists('/v1/health/state/passing', '"serfHealth"', 2));
+  // The gateway opens one write session at its first write and another at its first registration.
+  await manage('/v1/kv/a', 'PUT', {}, target.http.at(-1));
+  await manage('/v1/agent/service/deregister/none', 'PUT', {}, target.http.at(-1));
 });
 afterAll(() => target?.stop());
 

@@ -102,6 +102,11 @@ export async function startTarget(): Promise<Target> {
   };
   try {
     await target.alive();
+    // A gateway that started before the cluster adds no idempotency keys to registrations until its next poll.
+    await eventually(async () => {
+      const metrics = await (await request(`${target.gateway}/metrics`)).text();
+      return ['leader', 'client'].every((state) => metrics.includes(`pool_nodes{state="${state}"} 1\n`));
+    }, 'the gateway to discover the pool');
     for (const [method, path, body] of OBJECTS) {
       const response = await request(`${urls[0]}/v1/${path}`, { method, body: JSON.stringify(body) });
       IDS.push(((await response.json()) as { readonly ID: string }).ID);
