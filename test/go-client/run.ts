@@ -55,7 +55,8 @@ function unpack(): void {
   execFileSync('chmod', ['-R', 'u+w', work]);
   go('mod', 'edit', '-replace', `${SDK}=../sdk`, join(work, 'api/go.mod'));
   patchStartupWait(join(work, 'sdk/testutil/server.go'));
-  cpSync(join(folder, 'esm_test.go'), join(work, 'api/esm_test.go'));
+  for (const name of ['esm_test.go', 'lock_interop_test.go'])
+    cpSync(join(folder, name), join(work, 'api', name));
 }
 
 /**
@@ -116,6 +117,8 @@ function runTests(): TestEvent[] {
       // The suite starts about 200 agents, which share a compile cache.
       env: {
         ...process.env,
+        PROCONSUL_NODE: process.execPath,
+        PROCONSUL_LOCK_HOLDER: join(folder, 'lock-holder.ts'),
         PATH: `${work}:${process.env.PATH}`,
         NODE_COMPILE_CACHE: join(work, 'code'),
       },
