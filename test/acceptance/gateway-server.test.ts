@@ -4,11 +4,12 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from 'node:tls';
+import { startServer, type TestServer } from 'proconsul/testing';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { testCa } from '../../node/tls/testing/certificates.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
-import { startAgent, type TestAgent, temporaryFolder } from '../e2e/agent-process.ts';
+import { temporaryFolder } from '../e2e/agent-process.ts';
 import { startTestGateway, type TestGateway } from '../e2e/gateway-process.ts';
 import { dig } from '../e2e/tools.ts';
 import { startTraceCollector } from '../e2e/trace-collector.ts';
@@ -17,7 +18,7 @@ const TOKEN = '0b7c9d1e-3f52-4a68-8c04-6e1a2b3c4d5f';
 const headers = { 'X-Consul-Token': TOKEN };
 const folder = temporaryFolder();
 const ca = testCa();
-let agent: TestAgent;
+let agent: TestServer;
 let httpsUrl: string;
 
 function file(name: string, text: string): string {
@@ -28,7 +29,7 @@ function file(name: string, text: string): string {
 const untilBothLog = ({ process }: TestGateway, text: string) =>
   eventually(() => process.output().split(text).length === 3, `both processes to log "${text}"`);
 
-async function start(env: Readonly<Record<string, string>>, nodes = agent.url): Promise<TestGateway> {
+async function start(env: Readonly<Record<string, string>>, nodes = agent.address): Promise<TestGateway> {
   const gateway = await startTestGateway(nodes, {
     GATEWAY_PROCESSES: '2',
     GATEWAY_TOKEN: TOKEN,
@@ -44,20 +45,23 @@ beforeAll(async () => {
   const [port] = await freePorts(1);
   const { cert, key } = await ca.issue('localhost');
   httpsUrl = `https://127.0.0.1:${port}`;
-  agent = await startAgent(folder.path, 'n1', [
-    ...['-server', '-bootstrap', '-datacenter=dc2', `-https-port=${port}`],
-    `-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "${TOKEN}" } }`,
-    `-hcl=tls { https { cert_file = "${file('agent.pem', cert)}" key_file = "${file('agent.key', key)}" } }`,
-  ]);
-  const body = JSON.stringify({ Node: 'a', Address: '10.1.2.3', Service: { Service: 'web', Port: 80 } });
-  await eventually(
-    async () => (await fetch(`${agent.url}/v1/catalog/register`, { method: 'PUT', headers, body })).ok,
-    'a registration',
-  );
+  agent = await startServer({
+    acl: { token: TOKEN },
+    args: [
+      '-datacenter=dc2',
+      `-https-port=${port}`,
+      `-hcl=tls { https { cert_file = "${file('agent.pem', cert)}" key_file = "${file('agent.key', key)}" } }`,
+    ],
+  });
+  await agent.client.catalog.register({
+    Node: 'a',
+    Address: '10.1.2.3',
+    Service: { Service: 'web', Port: 80 },
+  });
 });
 
 afterAll(async () => {
-  await agent?.process.stop('SIGKILL');
+  await agent?.close();
   folder.remove();
 });
 

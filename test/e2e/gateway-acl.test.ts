@@ -1,10 +1,8 @@
 /** With default-deny ACLs, the gateway never serves data that the agent would deny. */
 
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { startServer, type TestServer } from 'proconsul/testing';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { startAgent, type TestAgent, temporaryFolder } from './agent-process.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
 
 const ROOT = '10000000-0000-4000-8000-000000000001';
@@ -12,8 +10,7 @@ const OWN = '10000000-0000-4000-8000-000000000002';
 const CHANGING = '10000000-0000-4000-8000-000000000004';
 const READER = '10000000-0000-4000-8000-000000000003';
 
-const folder = temporaryFolder();
-let agent: TestAgent;
+let agent: TestServer;
 let gateway: TestGateway;
 
 async function request(url: string, token: string, path: string, method = 'GET', body?: unknown) {
@@ -25,29 +22,21 @@ async function request(url: string, token: string, path: string, method = 'GET',
 
 async function createToken(secret: string, rules: string): Promise<string> {
   const name = `for-${secret.slice(-1)}`;
-  await request(agent.url, ROOT, '/v1/acl/policy', 'PUT', { Name: name, Rules: rules });
+  await request(agent.address, ROOT, '/v1/acl/policy', 'PUT', { Name: name, Rules: rules });
   const wish = { SecretID: secret, Policies: [{ Name: name }] };
-  const { text } = await request(agent.url, ROOT, '/v1/acl/token', 'PUT', wish);
+  const { text } = await request(agent.address, ROOT, '/v1/acl/token', 'PUT', wish);
   return (JSON.parse(text) as { AccessorID: string }).AccessorID;
 }
 
 beforeAll(async () => {
-  const config = join(folder.path, 'acl.json');
-  const tokens = { initial_management: ROOT, agent: ROOT };
-  writeFileSync(config, JSON.stringify({ acl: { enabled: true, default_policy: 'deny', tokens } }));
-  agent = await startAgent(folder.path, 's1', ['-server', '-bootstrap', `-config-file=${config}`]);
-  await eventually(
-    async () => (await request(agent.url, ROOT, '/v1/kv/a', 'PUT', 'secret')).text === 'true',
-    'a leader',
-  );
+  agent = await startServer({ acl: { token: ROOT }, kv: { a: 'secret' } });
   await createToken(OWN, 'node_prefix "" { policy = "read" } session "gateway" { policy = "write" }');
-  gateway = await startTestGateway(agent.url, { GATEWAY_TOKEN: OWN, GATEWAY_RETRY_DEADLINE: '2s' });
+  gateway = await startTestGateway(agent.address, { GATEWAY_TOKEN: OWN, GATEWAY_RETRY_DEADLINE: '2s' });
 });
 
 afterAll(async () => {
   await gateway?.process.stop();
-  await agent?.process.stop('SIGKILL');
-  folder.remove();
+  await agent?.close();
 });
 
 test('the gateway discovers the pool with its own token and restricts built-in endpoints to operators', async () => {
@@ -55,17 +44,17 @@ test('the gateway discovers the pool with its own token and restricts built-in e
   const metrics = async (token: string) => (await request(gateway.url, token, '/metrics')).status;
   expect([await metrics(ROOT), await metrics(OWN), await metrics('')]).toEqual([200, 200, 403]);
   expect((await request(gateway.url, '', '/v1/kv/a')).status).toBe(403);
-  expect((await request(gateway.url, '', '/v1/agent/members')).text).toBe('[]');
+  expect((await request(gateway.url, '', '/v1/agent/members')).text).toBe('[]\n');
 });
 
 test('a narrowed policy also applies to cached responses', async () => {
   await createToken(CHANGING, 'key_prefix "" { policy = "read" }');
   const read = async () => (await request(gateway.url, CHANGING, '/v1/kv/a?stale')).status;
   for (let i = 0; i < 50; i++) expect(await read()).toBe(200);
-  const { text } = await request(agent.url, ROOT, '/v1/acl/policy/name/for-4');
+  const { text } = await request(agent.address, ROOT, '/v1/acl/policy/name/for-4');
   const policy = { ...(JSON.parse(text) as object), Rules: 'key_prefix "" { policy = "deny" }' };
   const { ID } = policy as unknown as { ID: string };
-  expect((await request(agent.url, ROOT, `/v1/acl/policy/${ID}`, 'PUT', policy)).status).toBe(200);
+  expect((await request(agent.address, ROOT, `/v1/acl/policy/${ID}`, 'PUT', policy)).status).toBe(200);
   await eventually(async () => (await read()) === 403, 'the key to be hidden');
 });
 
@@ -77,9 +66,9 @@ test('cached responses are denied to revoked tokens, and to all tokens while the
     const { text } = await request(gateway.url, ROOT, '/metrics');
     return /views_total\{event="hit"\} [1-9]/.test(text);
   }, 'a cached response');
-  await request(agent.url, ROOT, `/v1/acl/token/${accessor}`, 'DELETE');
+  await request(agent.address, ROOT, `/v1/acl/token/${accessor}`, 'DELETE');
   await eventually(async () => (await read()) === 403, 'the token to be refused');
   expect((await request(gateway.url, READER, '/v1/watch?kv=a')).status).toBe(403);
-  await agent.process.stop('SIGKILL');
+  await agent.close();
   expect(await read()).toBeGreaterThanOrEqual(403);
 });

@@ -2,31 +2,31 @@
 
 import { randomUUID } from 'node:crypto';
 import axe from 'axe-core';
+import { startServer, type TestServer } from 'proconsul/testing';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type DevAgent, startDevAgent } from '../../launch/dev-agent.ts';
+import { startDevAgent } from '../../launch/dev-agent.ts';
 import { freePorts, startPool, waitUntilReady } from '../../launch/pool.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { type Browser, type BrowserPage, startBrowser } from './browser.ts';
-import { startTestGateway, type TestGateway } from './gateway-process.ts';
 import { FAST_TIMING_FLAGS } from './server-group.ts';
 import { hasTool } from './tools.ts';
 
 describe.skipIf(!hasTool('chromium'))('the web UI', () => {
-  let agent: DevAgent;
-  let gateway: TestGateway;
+  let registry: TestServer;
   let browser: Browser;
   let page: BrowserPage;
 
   beforeAll(async () => {
-    [agent, browser] = await Promise.all([startDevAgent(), startBrowser()]);
-    gateway = await startTestGateway(agent.url);
+    [registry, browser] = await Promise.all([
+      startServer({ gateway: true, args: ['-node=dev1'] }),
+      startBrowser(),
+    ]);
     page = browser.page;
   });
 
   afterAll(async () => {
     await browser?.close();
-    await gateway?.process.stop('SIGKILL');
-    await agent?.process.stop('SIGKILL');
+    await registry?.close();
   });
 
   const shows = (text: string) =>
@@ -34,8 +34,9 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
       `the page to show ${text}`,
       `document.querySelector('main')?.innerText.includes(${JSON.stringify(text)})`,
     );
-  const stored = async (path: string) => (await fetch(`${agent.url}/v1/kv/${path}?raw`)).text();
-  const put = (path: string, body: string) => fetch(`${agent.url}/v1/${path}`, { method: 'PUT', body });
+  const stored = async (path: string) => (await fetch(`${registry.agentAddress}/v1/kv/${path}?raw`)).text();
+  const put = (path: string, body: string) =>
+    fetch(`${registry.agentAddress}/v1/${path}`, { method: 'PUT', body });
   const button = (label: string) =>
     `[...document.querySelectorAll('button')].find((b) => b.innerText === '${label}')`;
   /** Waits until the button with this label is enabled, and clicks it. */
@@ -51,7 +52,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
       'agent/service/register',
       `{"ID":"web-1","Name":"web","Port":80,"Tags":["<b>v1</b>"],${check}}`,
     );
-    await page.open(`${agent.url}/`);
+    await page.open(`${registry.agentAddress}/`);
     await shows('No check is critical.');
     expect(await path()).toBe('/ui/dc1/');
     await page.click('a[href="/ui/dc1/services"]');
@@ -90,7 +91,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
 
   test('supports keyboard-only navigation', async () => {
     await put('kv/config/limits.json', '{}');
-    await page.open(`${agent.url}/ui/dc1/services`);
+    await page.open(`${registry.agentAddress}/ui/dc1/services`);
     await shows('redis');
     for (const name of ['j', 'j', 'k', 'j']) await key(name);
     expect(await page.evaluate('document.activeElement.innerText')).toBe('consul');
@@ -117,7 +118,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     });
     for (let from = 0; from < services.length; from += 100)
       await put('txn', JSON.stringify(services.slice(from, from + 100)));
-    await page.open(`${agent.url}/ui/dc1/services?filter=many`);
+    await page.open(`${registry.agentAddress}/ui/dc1/services?filter=many`);
     await shows('many-0');
     expect(await page.evaluate(`document.querySelectorAll('tbody tr').length`)).toBeLessThan(200);
     await page.evaluate('scrollTo(0, 9000)');
@@ -142,7 +143,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
       await put('catalog/register', JSON.stringify({ Node: 'odd', Address: '::1', Service, Checks: checks }));
     }
     for (const address of ['', 'services', 'nodes/odd', `services/${odd[1]}`, 'timeline']) {
-      await page.open(`${agent.url}/ui/dc1/${address}`);
+      await page.open(`${registry.agentAddress}/ui/dc1/${address}`);
       await shows('long-xxx');
       expect(await page.evaluate('document.documentElement.scrollWidth <= innerWidth')).toBe(true);
       const heights = `[...document.querySelectorAll('h1, .title, strong')].map((e) => e.offsetHeight)`;
@@ -159,7 +160,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     const after = await background();
     expect(after).not.toBe(before);
     expect(await violations(page)).toEqual([]);
-    await page.open(`${agent.url}/ui/dc1/services`);
+    await page.open(`${registry.agentAddress}/ui/dc1/services`);
     await shows('redis');
     expect(await background()).toBe(after);
     await page.click('button[title="Toggle theme"]');
@@ -167,20 +168,20 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
   });
 
   test('lists nodes and members through the gateway', async () => {
-    await page.open(`${gateway.url}/ui/dc1/nodes`);
+    await page.open(`${registry.address}/ui/dc1/nodes`);
     await page.until(
       'the leader to be marked',
       `document.querySelector('tbody .kind')?.innerText === 'leader'`,
     );
     await page.click('a[href="/ui/dc1/nodes/dev1"]');
     await shows('Serf Health Status');
-    await page.open(`${gateway.url}/ui/dc1/cluster`);
+    await page.open(`${registry.address}/ui/dc1/cluster`);
     await shows('alive');
     await shows('dev1 is the leader in term');
   });
 
   test('a key is created, changed and deleted through the gateway', async () => {
-    await page.open(`${gateway.url}/ui/dc1/kv/`);
+    await page.open(`${registry.address}/ui/dc1/kv/`);
     await page.click('a[href="/ui/dc1/kv/create"]');
     await page.type('#name', 'app/greeting & more');
     await page.type('#value', 'hello, wörld');
@@ -193,7 +194,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     await page.type('#flags', '18446744073709551615');
     await press('Save');
     await page.until('the notice', `document.querySelector('.notice').innerText.includes('Saved')`);
-    const entry = await (await fetch(`${agent.url}/v1/kv/app/greeting%20%26%20more`)).text();
+    const entry = await (await fetch(`${registry.agentAddress}/v1/kv/app/greeting%20%26%20more`)).text();
     expect(entry).toContain('18446744073709551615');
     await page.until('the saved value to be the stored one', `${button('Save')}.disabled`);
 
@@ -212,7 +213,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     const config = (port: number, pool: number) =>
       `port: ${port}\nhost: a\nuser: b\ntls: true\npool: ${pool}\n`;
     await put('kv/shared', config(1, 1));
-    await page.open(`${gateway.url}/ui/dc1/kv/shared/edit`);
+    await page.open(`${registry.address}/ui/dc1/kv/shared/edit`);
     await page.type('#value', config(2, 1));
     await put('kv/shared', config(1, 9));
     await shows('the key was changed while you were editing');
@@ -228,7 +229,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     const { ID } = JSON.parse(await (await put('session/create', '{"Name":"export"}')).text());
     await put('session/create', '{"Name":"another"}');
     await put(`kv/locked?acquire=${ID}`, 'x');
-    await page.open(`${gateway.url}/ui/dc1/kv/locked/edit`);
+    await page.open(`${registry.address}/ui/dc1/kv/locked/edit`);
     await page.click(`a[href="/ui/dc1/sessions?filter=id:${ID}"]`);
     await press('Release');
     await page.until(
@@ -237,11 +238,13 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     );
     await page.evaluate(`document.querySelector('dialog .danger').click()`);
     await shows('Nothing matches');
-    expect(await (await fetch(`${agent.url}/v1/kv/locked`)).json()).not.toMatchObject([{ Session: ID }]);
+    expect(await (await fetch(`${registry.agentAddress}/v1/kv/locked`)).json()).not.toMatchObject([
+      { Session: ID },
+    ]);
   });
 
   test('the token is stored per tab and sent with requests', async () => {
-    await page.open(`${agent.url}/ui/dc1/services`);
+    await page.open(`${registry.agentAddress}/ui/dc1/services`);
     await press('Token');
     await page.type('#token', 'no-such-token');
     await press('Use token');
@@ -266,7 +269,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     'timeline',
     'cluster',
   ])('ui/dc1/%s has no accessibility violations', async (address) => {
-    await page.open(`${agent.url}/ui/dc1/${address}`);
+    await page.open(`${registry.agentAddress}/ui/dc1/${address}`);
     await page.until(
       'the page to be loaded',
       `location.pathname === '/ui/dc1/${address}' && document.querySelector('h1') && !document.querySelector('.loading')`,
