@@ -2,12 +2,14 @@ import http from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { registerMetricsExport } from './telemetry-export.ts';
+import { eventually } from './testing/eventually.ts';
 
 interface Sent {
   readonly path: string | undefined;
   readonly key: unknown;
   readonly body: unknown;
 }
+const INTERVAL_MS = 10_000;
 const sent: Sent[] = [];
 let status = 200;
 const collector = http.createServer(async (request, response) => {
@@ -21,13 +23,23 @@ beforeEach(async () => {
   await new Promise<void>((resolve) => collector.listen(0, '127.0.0.1', resolve));
   vi.stubEnv('OTEL_EXPORTER_OTLP_ENDPOINT', `http://127.0.0.1:${(collector.address() as AddressInfo).port}/`);
   vi.stubEnv('OTEL_EXPORTER_OTLP_HEADERS', 'x-key=a%20b,other=c');
-  vi.stubEnv('OTEL_METRIC_EXPORT_INTERVAL', '100');
+  vi.stubEnv('OTEL_METRIC_EXPORT_INTERVAL', String(INTERVAL_MS));
+  // The interval also limits each export, so a short real one would cause timeouts on a busy machine.
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
 });
 afterEach(() => {
+  vi.useRealTimers();
   vi.unstubAllEnvs();
   collector.close();
   collector.closeAllConnections();
 });
+
+/** Advances by one interval at a time. The reader skips those in which an export is still in flight. */
+const exportMoreThan = (count: number) =>
+  eventually(() => {
+    if (sent.length <= count) vi.advanceTimersByTime(INTERVAL_MS);
+    return sent.length > count;
+  });
 
 test('exports metrics periodically and on shutdown, and reports repeated failures once', async () => {
   const errors: string[] = [];
@@ -48,7 +60,7 @@ test('exports metrics periodically and on shutdown, and reports repeated failure
     ],
     (reason) => errors.push(reason),
   );
-  await expect.poll(() => sent.length, { timeout: 10_000 }).toBeGreaterThan(0);
+  await exportMoreThan(0);
   expect(sent[0]).toMatchObject({
     path: '/v1/metrics',
     key: 'a b',
@@ -82,7 +94,7 @@ test('exports metrics periodically and on shutdown, and reports repeated failure
   });
   status = 400;
   const failures = sent.length;
-  await expect.poll(() => sent.length, { timeout: 10_000 }).toBeGreaterThan(failures + 2);
+  await exportMoreThan(failures + 2);
   expect(errors).toHaveLength(1);
   status = 200;
   const before = sent.length;

@@ -1,6 +1,11 @@
 import { spawnSync } from 'node:child_process';
-import { describe, expect, it } from 'vitest';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { realEnv } from '../../../shared/env.ts';
+import { eventually, turns } from '../../../shared/testing/eventually.ts';
+import { SimulatedClock } from '../../../shared/testing/simulated-env.ts';
 import { scriptCheck } from './script-check.ts';
 
 const run = (
@@ -45,7 +50,18 @@ describe('a script', () => {
   });
 
   it('is killed with its descendants on timeout', async () => {
-    const result = await run(sh('echo started; sleep 600 & echo $!; sleep 600'), 300);
+    const clock = new SimulatedClock();
+    const folder = mkdtempSync(join(tmpdir(), 'script-check-'));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const marker = join(folder, 'printed');
+    const args = sh(`echo started; sleep 600 & echo $!; : >"${marker}"; sleep 600`);
+    const running = scriptCheck({ clock, args, timeoutMs: 300, outputMaxSize: 4096 })(
+      new AbortController().signal,
+    );
+    await eventually(() => existsSync(marker));
+    await turns(2);
+    clock.advance(300);
+    const result = await running;
     expect(result.status).toBe('critical');
     const [first, blank, started, child] = result.output.split('\n');
     expect([first, blank, started]).toEqual(['Timed out (300ms) running check', '', 'started']);

@@ -13,6 +13,7 @@ import { text } from 'node:stream/consumers';
 import { afterAll, afterEach, expect, test, vi } from 'vitest';
 import { nameFromText } from '../../../shared/dns/name.ts';
 import { realEnv } from '../../../shared/env.ts';
+import { stallTolerantEnv } from '../../../shared/testing/stall-tolerant-env.ts';
 import { readDiscovery } from '../../config/discovery.ts';
 import { sendRequest } from '../../lib/http-client.ts';
 import { testCa } from '../../tls/testing/certificates.ts';
@@ -389,7 +390,11 @@ test('mdns: finds the responders for a service', async () => {
   responder.bind(0, '127.0.0.1');
   await once(responder, 'listening');
   closing.push(() => responder.close());
-  const network = { ...(await cloud({})), multicastDns: responder.address() };
+  const network = {
+    ...(await cloud({})),
+    clock: stallTolerantEnv().clock,
+    multicastDns: responder.address(),
+  };
   const config = 'provider=mdns service=_consul._tcp timeout=300ms';
   expect(await find(config, network)).toEqual(['[fd00::7]:8301']);
   expect(await find(`${config} v6=false`, network)).toEqual(['10.0.0.7:8301']);
