@@ -41,7 +41,18 @@ export default defineConfig({
           setupFiles: 'test/e2e/setup.ts',
         },
       },
-      { extends: true, test: { name: 'rehearsal', include: ACCEPTANCE, globalSetup } },
+      {
+        extends: true,
+        test: {
+          name: 'rehearsal',
+          include: ACCEPTANCE,
+          globalSetup,
+          setupFiles: 'test/acceptance/setup.ts',
+          // Installations take minutes with a cold package cache.
+          testTimeout: 900_000,
+          hookTimeout: 900_000,
+        },
+      },
       {
         extends: true,
         test: {

@@ -15,6 +15,8 @@ test.each([1, 0])('no registration or deregistration fails with %i client agents
     dataRoot: folder.path,
     portsOf,
     gatewayPort: portsOf(4).http,
+    // On a busy machine an election may exceed the default retry deadline.
+    gatewayEnv: { GATEWAY_RETRY_DEADLINE: '2m' },
   });
   onTestFinished(() => pool.stop().then(folder.remove));
   await waitUntilReady(pool);

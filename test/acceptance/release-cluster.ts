@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { parseEnv } from 'node:util';
 import { AGENT_PROGRAM, GATEWAY_PROGRAM, portFlags } from '../../launch/pool.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
+import { eventually } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
 import type { ReleaseBuild } from '../releases.ts';
 
@@ -22,13 +23,26 @@ export interface Machine {
   run(build: Build, signal?: NodeJS.Signals): Promise<void>;
 }
 
+const ALIVE = 1;
+const openClusters = new Set<ReleaseCluster>();
+
+/** Stops the clusters of tests that timed out, whose `await using` scopes never end. */
+export async function disposeOpenClusters(): Promise<void> {
+  await Promise.all([...openClusters].map((cluster) => cluster[Symbol.asyncDispose]()));
+}
+
 export class ReleaseCluster {
   readonly folder = mkdtempSync(join(tmpdir(), 'proconsul-releases-'));
   /** The management token; empty on an open cluster. */
   token = '';
   readonly #machines: Machine[] = [];
+  readonly #agents: Machine[] = [];
   readonly #gossipAddresses: string[] = [];
   readonly #httpsUrls: string[] = [];
+
+  constructor() {
+    openClusters.add(this);
+  }
 
   /** Generates the files of a secured cluster with this build's `init`. */
   async init(build: Build, servers: number): Promise<void> {
@@ -56,12 +70,14 @@ export class ReleaseCluster {
     this.#gossipAddresses.push(`127.0.0.1:${serfLan}`);
     this.#httpsUrls.push(`https://127.0.0.1:${https}`);
     const flags = [`-config-file=${file}`, ...portFlags({ http, dns, server, serfLan, serfWan })];
-    return this.#machine(name, http, (build) =>
+    const agent = this.#machine(name, http, (build) =>
       startProcess({ name, args: [build.agent, 'agent', ...flags] }),
     );
+    this.#agents.push(agent);
+    return agent;
   }
 
-  /** A gateway in front of the secured agents added so far. */
+  /** A gateway in front of the secured agents added so far. It starts once they are ready, so its first poll finds them. */
   async gateway(name: string, settings: Readonly<Record<string, string>> = {}): Promise<Machine> {
     const [port = 0] = await freePorts(1);
     const env = {
@@ -71,7 +87,30 @@ export class ReleaseCluster {
       GATEWAY_PROCESSES: '1',
       ...settings,
     };
-    return this.#machine(name, port, (build) => startProcess({ name, args: [build.gateway], env }));
+    return this.#machine(
+      name,
+      port,
+      (build) => startProcess({ name, args: [build.gateway], env }),
+      () => this.waitForAgents(),
+    );
+  }
+
+  /** Waits until every running agent serves requests and sees the others in gossip and in the catalog. */
+  async waitForAgents(): Promise<void> {
+    const running = this.#agents.filter((agent) => agent.process?.isRunning());
+    for (const agent of running)
+      await eventually(async () => {
+        const members = (await this.call(agent, 'agent/members')) as { Name: string; Status: number }[];
+        const checks = (await this.call(agent, 'health/state/passing')) as {
+          Node: string;
+          CheckID: string;
+        }[];
+        return running.every(
+          ({ name }) =>
+            members.some(({ Name, Status }) => Name === name && Status === ALIVE) &&
+            checks.some(({ Node, CheckID }) => Node === name && CheckID === 'serfHealth'),
+        );
+      }, `${agent.name} to see all agents`);
   }
 
   fetch({ url }: Machine, path: string, init: RequestInit = {}): Promise<Response> {
@@ -104,6 +143,7 @@ export class ReleaseCluster {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    openClusters.delete(this);
     await Promise.all(this.#machines.map((machine) => machine.process?.stop('SIGKILL')));
     rmSync(this.folder, { recursive: true, force: true });
   }
@@ -112,12 +152,19 @@ export class ReleaseCluster {
     return join(this.folder, 'init', ...parts);
   }
 
-  #machine(name: string, port: number, start: (build: Build) => LocalProcess): Machine {
+  #machine(
+    name: string,
+    port: number,
+    start: (build: Build) => LocalProcess,
+    beforeStart?: () => Promise<void>,
+  ): Machine {
     const machine: Machine = {
       name,
       url: `http://127.0.0.1:${port}`,
-      async run(build, signal = 'SIGTERM') {
+      run: async (build, signal = 'SIGTERM') => {
         await machine.process?.stop(signal, 60_000);
+        await beforeStart?.();
+        if (!openClusters.has(this)) throw new Error(`the cluster of ${name} has been disposed`);
         machine.process = start(build);
       },
     };

@@ -91,7 +91,7 @@ test('a secured 0.2.0 cluster is upgraded under writes, with a leader of each re
   expect(await cluster.call(first, 'kv/after-refusal', 1)).toBe(true);
   // Gossip starts before the HTTP listener.
   expect(await eventually(() => cluster.call(last, 'status/leader'))).toBe('');
-}, 600_000);
+});
 
 test('a 0.1.0 cluster is refused a rolling upgrade, and works after all agents restart', async () => {
   await using cluster = new ReleaseCluster();
@@ -99,6 +99,7 @@ test('a 0.1.0 cluster is refused a rolling upgrade, and works after all agents r
   for (const n of [1, 2, 3])
     servers.push(await cluster.agent(`n${n}`, { server: true, bootstrap_expect: 3 }));
   for (const server of servers) await server.run(FIRST);
+  await cluster.waitForAgents();
   await eventually(() => cluster.call(servers[0], 'kv/kept', 1));
   const expectRefusal = async () => {
     for (const args of [['upgrade', 'check', 'n1'], ['doctor']])

@@ -23,7 +23,7 @@ export async function startTargetsCluster(): Promise<TargetsCluster> {
   const servers: Machine[] = [];
   for (const n of [1, 2, 3]) servers.push(await cluster.agent(`server${n}`, n === 1 ? { services } : {}));
   const gateway = await cluster.gateway('gateway');
-  await Promise.all([...servers, gateway].map((machine) => machine.run(CURRENT)));
+  for (const machine of [...servers, gateway]) await machine.run(CURRENT);
   const instance: TargetsCluster['instance'] = async (id) =>
     (
       (await cluster.call(gateway, `internal/proconsul/definitions?service-id=${id}`)) as InstanceDefinition[]

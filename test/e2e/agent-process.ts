@@ -46,10 +46,10 @@ export async function startAgent(folder: string, name: string, flags: readonly s
   return agent;
 }
 
-/** Waits until the agent serves reads that require a leader. */
+/** Waits until the agent serves reads that require a leader, and the leader has registered a server. */
 export async function waitForLeader(agent: TestAgent): Promise<void> {
   await eventually(
-    () => fetchJson<unknown[]>(`${agent.url}/v1/catalog/nodes`),
+    async () => (await fetchJson<unknown[]>(`${agent.url}/v1/catalog/service/consul`))?.[0],
     `a leader for ${agent.name}: ${agent.process.output().slice(-500)}`,
   );
 }

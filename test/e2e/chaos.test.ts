@@ -39,7 +39,7 @@ function chaos(...args: string[]): Promise<Ended> {
     child.stderr.on('data', (chunk) => {
       output += chunk;
     });
-    child.once('exit', (code) => resolve({ code, output }));
+    child.once('close', (code) => resolve({ code, output }));
   });
 }
 

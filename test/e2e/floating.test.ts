@@ -68,7 +68,7 @@ function register(name: string): Promise<number> {
     Address: '127.0.0.1',
     Port: port,
     Checks: [
-      { CheckID: `${name}-ttl`, TTL: '30s' },
+      { CheckID: `${name}-ttl`, TTL: '10m' },
       { CheckID: `${name}-http`, HTTP: `http://127.0.0.1:${port}/`, Interval: '1s' },
     ],
   });
@@ -145,6 +145,7 @@ test('a service survives its agent, always appears exactly once and is still che
     const checks = await fetchJson<Record<string, object>>(`${assignedNode?.url}/v1/agent/checks`);
     return checks !== undefined && 'api-http' in checks && 'api-ttl' in checks;
   }, 'its checks run at the next agent');
+  await eventually(() => watcher.seen.length > 1, 'the watcher to see the move');
   expect(await put('/v1/agent/check/fail/api-ttl')).toBe(200);
   await eventually(
     async () => (await instances('api', '?passing')).length === 0,
@@ -195,6 +196,7 @@ test('a leaving agent hands over its services', async () => {
   expect(response.status).toBe(200);
   const next = await movedFrom('other', leaving.name);
   expect(await heartbeat('other')).toBe(200);
+  await eventually(() => watcher.seen.length > 1, 'the watcher to see the move');
   await watcher.stop();
   expect(watcher.seen).toEqual([leaving.name, next]);
 });

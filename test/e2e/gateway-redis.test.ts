@@ -1,9 +1,9 @@
 /** Two gateways share rate limits and stale responses through Redis, and degrade when it is down. */
 
-import { type ChildProcess, spawn } from 'node:child_process';
 import { startServer, type TestServer } from 'proconsul/testing';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePorts } from '../../launch/pool.ts';
+import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
 import { hasTool } from './tools.ts';
@@ -11,22 +11,18 @@ import { hasTool } from './tools.ts';
 describe.skipIf(!hasTool('redis-server'))('with Redis', () => {
   let agent: TestServer;
   let redisPort: number;
-  let redis: ChildProcess;
+  let redis: LocalProcess;
   const gateways: TestGateway[] = [];
 
-  const startRedis = () => {
+  const startRedis = async () => {
     const args = ['--port', String(redisPort), '--bind', '127.0.0.1', '--save', '', '--appendonly', 'no'];
-    redis = spawn('redis-server', args, { stdio: 'ignore' });
-  };
-  const stopRedis = async () => {
-    const ended = new Promise((resolve) => redis.once('exit', resolve));
-    redis.kill('SIGKILL');
-    await ended;
+    redis = startProcess({ name: 'redis', program: 'redis-server', args });
+    await eventually(() => redis.output().includes('Ready to accept connections'));
   };
 
   beforeAll(async () => {
     redisPort = (await freePorts(1))(0).http;
-    startRedis();
+    await startRedis();
     agent = await startServer();
     for (let i = 0; i < 2; i++)
       gateways.push(
@@ -81,7 +77,7 @@ describe.skipIf(!hasTool('redis-server'))('with Redis', () => {
   });
 
   test('a Redis outage and recovery are each logged once and fail no requests', async () => {
-    await stopRedis();
+    await redis.stop('SIGKILL');
     await Promise.all(gateways.map((gateway) => redisIs(gateway, 'degraded')));
     const own = await request(gateways[0], '/v1/kv/kept?raw&stale');
     expect([own.status, await own.text(), own.headers.get('x-proconsul-stale')]).toEqual([200, 'v', 'true']);
@@ -92,9 +88,10 @@ describe.skipIf(!hasTool('redis-server'))('with Redis', () => {
       // All agents are down, so requests within the rate limit get 503.
       expect(statuses.filter((status) => status === 429)).toHaveLength(2);
     }
-    startRedis();
+    await startRedis();
     await Promise.all(gateways.map((gateway) => redisIs(gateway, 'up')));
     for (const { process } of gateways) {
+      await eventually(() => process.output().includes('Redis is available again'));
       expect(process.output().match(/Redis is unavailable/g)).toHaveLength(1);
       expect(process.output().match(/Redis is available again/g)).toHaveLength(1);
     }

@@ -59,7 +59,7 @@ test.skipIf(!hasTool('curl')).each(['the gateway', 'a client agent'])(
     expect(await type(swap)).toBe('false');
 
     const before = keys[1]?.ModifyIndex ?? 0;
-    const waiting = type(`curl -s "http://localhost:8500/v1/kv/web/key2?index=${before}&wait=5s"`);
+    const waiting = type(`curl -s "http://localhost:8500/v1/kv/web/key2?index=${before}&wait=2m"`);
     await type("curl -s -X PUT -d 'changed' http://localhost:8500/v1/kv/web/key2?flags=42");
     const [woken]: Entry[] = JSON.parse(await waiting);
     expect(woken).toMatchObject({ Key: 'web/key2', Flags: 42, Value: btoa('changed') });

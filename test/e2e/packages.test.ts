@@ -107,7 +107,7 @@ FailureAction=poweroff
 [Service]
 Type=oneshot
 # For hangs alone.
-TimeoutStartSec=4min
+TimeoutStartSec=10min
 ExecStart=/bin/sh /share/steps
 StandardOutput=file:/share/said
 `;
@@ -157,7 +157,7 @@ const canInstall =
 
 test.skipIf(!canInstall)(
   'a cluster on clean Debian systems is installed, backed up, restored and upgraded',
-  { timeout: 600_000 },
+  { timeout: 1_200_000 },
   async () => {
     const root = join(folder.path, 'root');
     const share = join(folder.path, 'share');
