@@ -104,6 +104,7 @@ class Pool implements GossipPool {
       clocks: this.#snapshot?.previous.clocks ?? { member: 0n, event: 0n, query: 0n },
       hooks: {
         onEvent: (event) => this.#onEvent(event),
+        onMemberClockAdvanced: () => this.#snapshot?.scheduleFlush(),
         onQuerySeen: (lTime) => this.#snapshot?.recordQuery(lTime),
         onKeyringChanged: () => this.#saveKeyring(keyring),
         tcpPing: (effect) => void this.#exchange?.tcpPing(effect),

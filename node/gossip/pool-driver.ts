@@ -26,6 +26,7 @@ const NONCE_BYTES = 12;
 export interface DriverHooks {
   onEvent(event: GossipEvent): void;
   onQuerySeen(lTime: bigint): void;
+  onMemberClockAdvanced(): void;
   onKeyringChanged(): void;
   tcpPing(effect: Extract<SwimEffect, { kind: 'tcp-ping' }>): void;
   pushPull(effect: Extract<SwimEffect, { kind: 'push-pull' }>): void;
@@ -77,6 +78,7 @@ export class PoolDriver {
     const packetBytes = PACKET_BYTES - (keyring.isEmpty ? 0 : ENCRYPTION_OVERHEAD) - COMPOUND_PART_BYTES;
     this.swim = new Swim({ nodeName, address, port, bindPort, meta, timers, packetBytes }, env.random, {
       takeBroadcasts: (overhead, limit) => this.serf.takeBroadcasts(overhead, limit),
+      hasBroadcasts: () => this.serf.hasBroadcasts(),
       ackPayload: () => this.serf.ackPayload(),
       refusal: (alive) => this.#refusal(alive),
     });
@@ -111,8 +113,10 @@ export class PoolDriver {
 
   feedSerf(input: SerfInput): void {
     if (!this.#isRunning) return;
+    const { memberClock } = this.serf;
     const effects = this.serf.step(input, this.#setup.env.clock.monotonicMs());
     for (const effect of effects) this.#onSerfEffect(effect);
+    if (this.serf.memberClock !== memberClock) this.#setup.hooks.onMemberClockAdvanced();
     this.#schedule();
   }
 
@@ -245,9 +249,7 @@ export class PoolDriver {
 
   #schedule(): void {
     const dueMs = Math.min(this.swim.nextDueMs ?? Infinity, this.serf.nextDueMs ?? Infinity);
-    // Keep an earlier timer; it is re-armed when it fires.
-    if (!this.#isRunning || dueMs === Infinity || dueMs >= this.#timerDueMs) return;
-    this.#setTimer(dueMs);
+    if (this.#isRunning && dueMs !== Infinity && dueMs !== this.#timerDueMs) this.#setTimer(dueMs);
   }
 
   #setTimer(dueMs: number): void {

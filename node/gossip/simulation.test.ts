@@ -94,6 +94,24 @@ const range = (from: number, to: number): number[] => Array.from({ length: to - 
 /** Generous, to allow for a busy machine. */
 const TIMEOUT_MS = 120_000;
 
+it('an idle member wakes only to probe, and still spreads a broadcast within one gossip interval', async () => {
+  const world = new World(1);
+  await world.grow(3);
+  await world.passSeconds(30);
+  using step = vi.spyOn(Swim.prototype, 'step');
+  await world.passSeconds(100);
+  expect(step.mock.calls.filter(([{ kind }]) => kind === 'tick').length / 3 / 100).toBeLessThan(1.5);
+
+  const received = [];
+  world.member(1).pool.subscribe((event) => event.kind === 'user' && received.push(event.name));
+  for (const name of ['a', 'b', 'c', 'd']) {
+    world.member(0).pool.fireEvent(name, new Uint8Array(0), false);
+    await world.passSeconds(0.25);
+    expect(received.at(-1)).toBe(name);
+    await world.passSeconds(10);
+  }
+});
+
 describe('a pool of 30 members', { timeout: TIMEOUT_MS }, () => {
   it('converges on joins, failures and leaves', async () => {
     const world = new World(1);

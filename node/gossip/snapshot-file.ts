@@ -69,7 +69,6 @@ export class SnapshotFile {
     const content = replaySnapshot(text, rejoinAfterLeave);
     const file = new SnapshotFile(path, content, Buffer.byteLength(text), deps);
     file.#handle = await open(path, 'a', 0o600);
-    file.#scheduleFlush();
     return file;
   }
 
@@ -98,6 +97,19 @@ export class SnapshotFile {
     this.#recordClock('query', lTime);
   }
 
+  /** Writes the pending lines and the member clock within the flush interval. */
+  scheduleFlush(): void {
+    if (this.#timer !== undefined) return;
+    this.#timer = this.#clock.setTimer(FLUSH_INTERVAL_MS, async () => {
+      this.#recordMemberClock();
+      await this.#flush(false);
+      this.#timer = undefined;
+      if (this.#handle === undefined) return;
+      this.#recordMemberClock();
+      if (this.#pending !== '') this.scheduleFlush();
+    });
+  }
+
   /** Durably records a graceful leave, so that the next start does not rejoin automatically. */
   async leave(): Promise<void> {
     this.#isLeaving = true;
@@ -107,8 +119,8 @@ export class SnapshotFile {
   }
 
   async close(): Promise<void> {
-    this.#timer?.cancel();
     this.#recordMemberClock();
+    this.#timer?.cancel();
     await this.#flush(true);
     await this.#handle?.close();
     this.#handle = undefined;
@@ -127,15 +139,7 @@ export class SnapshotFile {
   #append(line: string): void {
     if (this.#pending.length + line.length <= MAX_PENDING_BYTES) this.#pending += line;
     else this.#bytes = Number.POSITIVE_INFINITY;
-  }
-
-  #scheduleFlush(): void {
-    this.#timer = this.#clock.setTimer(FLUSH_INTERVAL_MS, () => {
-      this.#recordMemberClock();
-      void this.#flush(false).finally(() => {
-        if (this.#handle !== undefined) this.#scheduleFlush();
-      });
-    });
+    this.scheduleFlush();
   }
 
   #flush(durably: boolean): Promise<void> {

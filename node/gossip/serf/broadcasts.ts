@@ -15,6 +15,10 @@ export class SerfBroadcasts {
     event: new BroadcastQueue(),
   };
 
+  get isEmpty(): boolean {
+    return KINDS.every((kind) => this.length(kind) === 0);
+  }
+
   length(kind: BroadcastKind): number {
     return this.#queues[kind].length;
   }

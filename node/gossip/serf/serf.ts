@@ -119,6 +119,10 @@ export class Serf {
     };
   }
 
+  hasBroadcasts(): boolean {
+    return !this.#context.broadcasts.isEmpty;
+  }
+
   /** Takes the next broadcasts: intents first, then queries, then events. */
   takeBroadcasts(overhead: number, limit: number): Uint8Array[] {
     const { broadcasts, config, members } = this.#context;

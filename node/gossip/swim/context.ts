@@ -29,6 +29,7 @@ export interface SwimDelegate {
    * bytes each.
    */
   takeBroadcasts(overhead: number, limit: number): Uint8Array[];
+  hasBroadcasts(): boolean;
   /** The payload piggybacked on direct acks. */
   ackPayload(): Uint8Array;
   /** Returns the reason to reject a node, or undefined to accept it. */

@@ -52,6 +52,10 @@ export class Prober {
     this.#context = context;
   }
 
+  isRunning(seqNo: number): boolean {
+    return this.#probe?.seqNo === seqNo;
+  }
+
   /** A probe interval has begun. */
   begin(): void {
     if (this.#probe !== undefined) {

@@ -34,6 +34,8 @@ import { announceSelf, endSuspicion, receiveAlive, receiveDead, receiveSuspect }
 export class Swim {
   readonly #context: SwimContext;
   readonly #prober: Prober;
+  /** The time of the last gossip round, while rounds are paused because no broadcast is queued. */
+  #gossipPausedMs: number | undefined;
 
   constructor(config: SwimConfig, random: Random, delegate: SwimDelegate) {
     this.#context = {
@@ -54,7 +56,14 @@ export class Swim {
 
   /** When the next `tick` is wanted; undefined before `start`. */
   get nextDueMs(): number | undefined {
-    return this.#context.deadlines.nextDueMs;
+    const { deadlines, nowMs } = this.#context;
+    // The delegate queues its broadcasts between steps.
+    if (this.#gossipPausedMs !== undefined && this.#hasBroadcasts()) return nowMs;
+    return deadlines.nextWantedMs(
+      (deadline) =>
+        (deadline.kind !== 'probe-timeout' && deadline.kind !== 'probe-end') ||
+        this.#prober.isRunning(deadline.seqNo),
+    );
   }
 
   get healthScore(): number {
@@ -107,6 +116,7 @@ export class Swim {
   step(input: SwimInput, nowMs: number): SwimEffect[] {
     this.#context.nowMs = Math.max(nowMs, this.#context.nowMs);
     this.#take(input);
+    this.#resumeGossip();
     return this.#context.effects.splice(0);
   }
 
@@ -162,8 +172,9 @@ export class Swim {
         this.#prober.begin();
         return;
       case 'gossip':
-        this.#repeat(deadline, dueMs, gossipIntervalMs);
         this.#gossip();
+        if (this.#hasBroadcasts()) this.#repeat(deadline, dueMs, gossipIntervalMs);
+        else this.#gossipPausedMs = dueMs;
         return;
       case 'push-pull':
         this.#repeat(deadline, dueMs, pushPullIntervalMs(baseMs, nodes.size));
@@ -191,6 +202,19 @@ export class Swim {
     const { deadlines, nowMs } = this.#context;
     const nextMs = dueMs + intervalMs;
     deadlines.set(nextMs > nowMs ? nextMs : nowMs + intervalMs, deadline);
+  }
+
+  #hasBroadcasts(): boolean {
+    return this.#context.broadcasts.length > 0 || this.#context.delegate.hasBroadcasts();
+  }
+
+  /** Keeps the member's random phase, so that a broadcast does not put the pool in lockstep. */
+  #resumeGossip(): void {
+    if (this.#gossipPausedMs === undefined || !this.#hasBroadcasts()) return;
+    const { config, deadlines, nowMs } = this.#context;
+    const intervalMs = Math.max(1, config.timers.gossipIntervalMs);
+    deadlines.set(nowMs + intervalMs - ((nowMs - this.#gossipPausedMs) % intervalMs), { kind: 'gossip' });
+    this.#gossipPausedMs = undefined;
   }
 
   #gossip(): void {

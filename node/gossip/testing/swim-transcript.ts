@@ -73,6 +73,7 @@ class TranscriptRun {
       new SeededRandom(1),
       {
         takeBroadcasts: () => [],
+        hasBroadcasts: () => false,
         ackPayload: () => NO_BYTES,
         refusal: (alive) => (alive.node.startsWith('stranger') ? 'a stranger' : undefined),
       },
