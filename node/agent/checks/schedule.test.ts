@@ -20,6 +20,20 @@ describe('the schedule', () => {
     expect(brief(schedule.step({ kind: 'tick' }, 175))).toEqual(['start a#2']);
   });
 
+  it('batches checks with long intervals without running them less often', () => {
+    const schedule = new CheckSchedule(1000);
+    for (let i = 1; i <= 300; i++)
+      schedule.step({ kind: 'add', id: `c${i}`, intervalMs: 15_000, firstDelayMs: 250 + i * 49 }, 0);
+    const startsMs = [];
+    for (let now = schedule.nextDueMs(); now < 165_000; now = schedule.nextDueMs())
+      for (const { run } of schedule.step({ kind: 'tick' }, now)) {
+        if (now >= 15_000) startsMs.push(now);
+        schedule.step({ kind: 'finished', run }, now + 3);
+      }
+    expect(startsMs).toHaveLength(300 * 10);
+    expect(new Set(startsMs).size).toBeLessThanOrEqual(150 * 4);
+  });
+
   it('never overlaps a check with itself', () => {
     const schedule = new CheckSchedule(10);
     schedule.step({ kind: 'add', id: 'a', intervalMs: 10, firstDelayMs: 0 }, 0);
@@ -61,7 +75,7 @@ describe('the schedule', () => {
     for (let i = 0; i < 10_000; i++)
       schedule.step({ kind: 'add', id: 'a', intervalMs: 3_600_000, firstDelayMs: 3_600_000 }, i);
     expect(schedule.size).toBe(1);
-    expect(schedule.nextDueMs()).toBe(9_999 + 3_600_000);
+    expect(schedule.nextDueMs()).toBe(9_750 + 3_600_000);
   });
 
   it('never runs more than the bound, whatever the order of events', () => {

@@ -23,6 +23,10 @@ export type ScheduleEffect =
   /** A running check was removed or replaced. It still has to report `finished`. */
   | { readonly kind: 'cancel'; readonly run: number };
 
+/** Checks with at least this interval start in batches, because a wake-up costs about as much CPU as a probe. */
+const MIN_BATCHED_INTERVAL_MS = 5000;
+const BATCH_PERIOD_MS = 250;
+
 interface Entry {
   readonly id: string;
   readonly intervalMs: number;
@@ -55,7 +59,7 @@ export class CheckSchedule {
         this.#remove(input.id, effects);
         const entry: Entry = { id: input.id, intervalMs: input.intervalMs, run: 0 };
         this.#entries.set(input.id, entry);
-        this.#due.set(nowMs + input.firstDelayMs, entry);
+        this.#due.set(batched(nowMs + input.firstDelayMs, entry, Math.floor), entry);
         this.#due.compact(this.#entries.size, (each) => this.#isLive(each));
         break;
       }
@@ -93,7 +97,7 @@ export class CheckSchedule {
     if (entry === undefined) return;
     this.#running.delete(run);
     entry.run = 0;
-    if (this.#isLive(entry)) this.#due.set(nowMs + entry.intervalMs, entry);
+    if (this.#isLive(entry)) this.#due.set(batched(nowMs + entry.intervalMs, entry, Math.round), entry);
   }
 
   #startDue(nowMs: number, effects: ScheduleEffect[]): void {
@@ -111,4 +115,8 @@ export class CheckSchedule {
   #isLive(entry: Entry): boolean {
     return this.#entries.get(entry.id) === entry;
   }
+}
+
+function batched(dueMs: number, { intervalMs }: Entry, round: (periods: number) => number): number {
+  return intervalMs < MIN_BATCHED_INTERVAL_MS ? dueMs : round(dueMs / BATCH_PERIOD_MS) * BATCH_PERIOD_MS;
 }
