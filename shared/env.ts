@@ -39,7 +39,8 @@ export const realEnv: Env = {
     nowMs: () => Date.now(),
     monotonicMs: () => performance.now(),
     setTimer(delayMs, fire, keepAlive = false) {
-      const handle: unknown = setTimeout(fire, Math.min(Math.max(0, delayMs), MAX_TIMER_MS));
+      // Runtimes truncate fractions. A timer that fires before its deadline costs a second wake-up.
+      const handle: unknown = setTimeout(fire, Math.min(Math.max(0, Math.ceil(delayMs)), MAX_TIMER_MS));
       if (!keepAlive && hasUnref(handle)) handle.unref();
       return { cancel: () => clearTimeout(handle as Parameters<typeof clearTimeout>[0]) };
     },

@@ -2,7 +2,7 @@
 
 import { Agent, type buildConnector, upgrade } from 'undici';
 import { collect } from '../../shared/body.ts';
-import type { Clock } from '../../shared/env.ts';
+import type { Clock, Timer } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { REQUEST_ID_HEADER } from '../../shared/request-id.ts';
 import { Slots } from '../../shared/slots.ts';
@@ -58,14 +58,24 @@ export function createWireTransport(options: WireTransportOptions): Transport {
   const lists = new HeaderLists(MAX_CACHED_HEADS);
   const sentHeads = new WeakMap<HeaderList, string>();
   const deadlines = new Slots<Deadline>();
-  let isTicking = false;
+  let timer: Timer | undefined;
+  let timerDueMs = Number.POSITIVE_INFINITY;
 
-  const tick = (): void => {
+  const expireAt = (dueMs: number): void => {
+    if (dueMs + TICK_MS >= timerDueMs) return;
+    timer?.cancel();
+    timerDueMs = dueMs;
+    timer = clock.setTimer(Math.max(TICK_MS, dueMs - clock.monotonicMs()), expire);
+  };
+  const expire = (): void => {
     const nowMs = clock.monotonicMs();
-    for (const { abandon, atMs } of deadlines.all())
+    timerDueMs = Number.POSITIVE_INFINITY;
+    let nextMs = Number.POSITIVE_INFINITY;
+    for (const { abandon, atMs } of deadlines.all()) {
       if (nowMs >= atMs) abandon(new UpstreamError('timeout', 'response timed out'));
-    isTicking = deadlines.size > 0;
-    if (isTicking) clock.setTimer(TICK_MS, tick);
+      else nextMs = Math.min(nextMs, atMs);
+    }
+    expireAt(nextMs);
   };
 
   /**
@@ -132,7 +142,7 @@ export function createWireTransport(options: WireTransportOptions): Transport {
       );
       if (timeoutMs > 0 && !stream.isClosed) {
         slot = deadlines.add(deadline);
-        if (!isTicking) tick();
+        expireAt(deadline.atMs);
       }
       if (!isBuffered)
         stream
@@ -188,6 +198,7 @@ export function createWireTransport(options: WireTransportOptions): Transport {
     async close() {
       for (const connection of [...connections]) connection.close();
       links.clear();
+      timer?.cancel();
       await dispatcher.destroy();
       await fallback.close();
     },
