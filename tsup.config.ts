@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
-import { mkdir, writeFile } from 'node:fs/promises';
-import { build, defineConfig } from 'tsup';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { build, defineConfig, type Options } from 'tsup';
 import { UI_FILE_TYPES } from './shared/ui-bundle.ts';
 
 const shared = {
@@ -31,29 +31,47 @@ await build({
 const uiFiles = Object.keys(UI_FILE_TYPES).map((name) => [name, readFileSync(`dist/ui/${name}`, 'utf8')]);
 const embeddedUi = { PROCONSUL_UI: JSON.stringify(Object.fromEntries(uiFiles)) };
 
+/** V8 keeps a module's source in memory, at two bytes per character if a comment is not ASCII. Names are kept. */
+const program = {
+  ...shared,
+  platform: 'node',
+  // Each command and feature loads only what it needs.
+  splitting: true,
+  minifyWhitespace: true,
+  esbuildOptions(options) {
+    options.lineLimit = 200;
+  },
+} satisfies Options;
+const agentAndCli = {
+  ...program,
+  outDir: 'dist/node',
+  env: { PROCONSUL_BUILD_DATE: `${new Date().toISOString().slice(0, 19)}Z` },
+};
+await rm(agentAndCli.outDir, { recursive: true, force: true });
+
 export default defineConfig([
+  // Built with the other commands, the agent would be split into 80 chunks, and resolving them dominates its startup.
+  { ...agentAndCli, entry: ['node/cli/commands/agent-command.ts'] },
   {
-    ...shared,
+    ...agentAndCli,
     entry: {
       main: 'node/main.ts',
       'front-thread': 'node/http/front/front-thread.ts',
       'dns-thread': 'node/agent/dns/dns-thread.ts',
       'authority-thread': 'node/tls/authority-thread.ts',
     },
-    outDir: 'dist/node',
-    platform: 'node',
-    // Each command loads only what it needs.
-    splitting: true,
-    clean: true,
-    env: { PROCONSUL_BUILD_DATE: `${new Date().toISOString().slice(0, 19)}Z` },
+    esbuildPlugins: [
+      {
+        name: 'separate-agent',
+        setup: ({ onResolve }) =>
+          onResolve({ filter: /agent-command\.ts$/ }, () => ({ path: './agent-command.js', external: true })),
+      },
+    ],
   },
   {
-    ...shared,
+    ...program,
     entry: { server: 'gateway/adapters/node/server.ts' },
     outDir: 'dist/gateway',
-    platform: 'node',
-    // Keeps the primary process small, as it only supervises the workers.
-    splitting: true,
     clean: ['!worker.js*'],
     banner: { js: '#!/usr/bin/env node' },
   },

@@ -1,6 +1,5 @@
 /** Sends spans and metrics to an OpenTelemetry collector. Loads the SDK on demand. */
 
-import { context, propagation, trace } from '@opentelemetry/api';
 import { realEnv, sleep } from './env.ts';
 import type { Signal } from './otlp-endpoint.ts';
 
@@ -27,7 +26,8 @@ export async function registerTraceExport(
   instance: string,
 ): Promise<() => Promise<void>> {
   // Bundlers hoist static imports of packages to the top of the bundle, where they would cost every start.
-  const [hooks, core, exporter, resource, sdk] = await Promise.all([
+  const [{ context, propagation, trace }, hooks, core, exporter, resource, sdk] = await Promise.all([
+    import('@opentelemetry/api'),
     import('@opentelemetry/context-async-hooks'),
     import('@opentelemetry/core'),
     protocolOf('TRACES') === 'http/protobuf'

@@ -1,15 +1,11 @@
 /** Adds TLS and ALPN-negotiated HTTP/2 to an HTTP/1.1 server. */
 
 import type { Server } from 'node:http';
-import {
-  createServer as createHttp2Server,
-  type IncomingHttpHeaders,
-  type ServerHttp2Session,
-  type ServerHttp2Stream,
-} from 'node:http2';
+import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { TlsOptions } from 'node:tls';
 import type { Clock } from '../../shared/env.ts';
+import { loadHttp2 } from '../../shared/node/builtin-http.ts';
 import { acceptSecurely } from '../tls/accept.ts';
 import { Http2Response, http2Request } from './http2-message.ts';
 import type { Incoming, Outgoing } from './message.ts';
@@ -40,7 +36,7 @@ const PLAIN_HTTP_RESPONSE =
 export function enableHttps(server: Server, options: HttpsOptions): Http2Sessions {
   const { clock, dispatch, handshakeTimeoutMs, maxHeaderBytes, tls } = options;
   const sessions = new Set<ServerHttp2Session>();
-  const http2 = createHttp2Server({
+  const http2 = loadHttp2().createServer({
     settings: { maxConcurrentStreams: MAX_STREAMS_PER_SESSION, maxHeaderListSize: maxHeaderBytes },
   });
   http2.on('session', (session) => {

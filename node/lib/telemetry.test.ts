@@ -2,7 +2,7 @@ import { context, type Span, type SpanContext, type SpanStatus, trace } from '@o
 import { afterAll, expect, test } from 'vitest';
 
 // Unit tests share modules, and a tracer stays bound to the first provider that any of them registers.
-const { activeTraceparent, traced } = await import('./telemetry.ts?isolated');
+const { activeTraceparent, connectTracing, traced } = await import('./telemetry.ts?isolated');
 
 afterAll(() => {
   trace.disable();
@@ -17,6 +17,7 @@ test('without an SDK, the work runs and no trace context is propagated', async (
 
 test('with a provider the span has its attributes, its parent, and ends with the outcome', async () => {
   const spans = useRecordingProvider();
+  await connectTracing();
   const parent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
   await traced('rpc.server', 'server', { 'rpc.method': 'KVS.Get' }, async () => 1, parent);
   await expect(

@@ -1,26 +1,26 @@
-/** Tracing through the OpenTelemetry API. Without a registered SDK, spans are cheap no-ops. */
+/** Tracing through the OpenTelemetry API, which is loaded only if an SDK is registered. */
 
-import {
-  context,
-  isSpanContextValid,
-  type Span,
-  SpanKind,
-  SpanStatusCode,
-  TraceFlags,
-  trace,
-} from '@opentelemetry/api';
+import type * as Api from '@opentelemetry/api';
+import { messageOf } from '../../shared/errors.ts';
 
-const tracer = trace.getTracer('proconsul');
+/** The global under which the API stores a registered SDK: the agent's own, or one that the user preloads. */
+const REGISTRATION = Symbol.for('opentelemetry.js.api.1');
+const SAMPLED = 1;
+
+let tracing: { readonly api: typeof Api; readonly tracer: Api.Tracer } | undefined;
 
 export type SpanAttributes = Readonly<Record<string, string | number | boolean>>;
 
 export type TraceKind = 'internal' | 'client' | 'server';
 
-const KINDS: Readonly<Record<TraceKind, SpanKind>> = {
-  internal: SpanKind.INTERNAL,
-  client: SpanKind.CLIENT,
-  server: SpanKind.SERVER,
-};
+const KINDS = { internal: 'INTERNAL', client: 'CLIENT', server: 'SERVER' } as const;
+
+/** Starts recording spans if an SDK has been registered. */
+export async function connectTracing(): Promise<void> {
+  if (!(REGISTRATION in globalThis)) return;
+  const api = await import('@opentelemetry/api');
+  tracing = { api, tracer: api.trace.getTracer('proconsul') };
+}
 
 /**
  * Runs `work` inside a span that ends when its promise settles; a rejection marks the span as failed.
@@ -34,9 +34,11 @@ export async function traced<T>(
   work: () => Promise<T>,
   parent?: string,
 ): Promise<T> {
+  if (tracing === undefined) return work();
+  const { context, isSpanContextValid, SpanKind, SpanStatusCode, trace } = tracing.api;
   const remote = parent === undefined ? undefined : parseTraceparent(parent);
   const outer = remote === undefined ? context.active() : trace.setSpanContext(context.active(), remote);
-  const span = tracer.startSpan(name, { kind: KINDS[kind] }, outer);
+  const span = tracing.tracer.startSpan(name, { kind: SpanKind[KINDS[kind]] }, outer);
   // Propagate an unsampled span too, so that its children do not start a new trace.
   if (!span.isRecording())
     return isSpanContextValid(span.spanContext()) ? context.with(trace.setSpan(outer, span), work) : work();
@@ -44,7 +46,7 @@ export async function traced<T>(
   try {
     return await context.with(trace.setSpan(outer, span), work);
   } catch (error) {
-    markFailed(span, error);
+    span.setStatus({ code: SpanStatusCode.ERROR, message: messageOf(error) });
     throw error;
   } finally {
     span.end();
@@ -53,15 +55,10 @@ export async function traced<T>(
 
 /** The active span as a W3C `traceparent` header, sampled or not; undefined when there is none. */
 export function activeTraceparent(): string | undefined {
-  const span = trace.getActiveSpan()?.spanContext();
-  if (span === undefined || !isSpanContextValid(span)) return undefined;
+  const span = tracing?.api.trace.getActiveSpan()?.spanContext();
+  if (span === undefined || !tracing?.api.isSpanContextValid(span)) return undefined;
   const { traceId, spanId, traceFlags } = span;
   return `00-${traceId}-${spanId}-${traceFlags.toString(16).padStart(2, '0')}`;
-}
-
-function markFailed(span: Span, error: unknown): void {
-  const message = error instanceof Error ? error.message : String(error);
-  span.setStatus({ code: SpanStatusCode.ERROR, message });
 }
 
 /** W3C Trace Context, version 00; anything malformed counts as absent. */
@@ -69,6 +66,6 @@ function parseTraceparent(text: string) {
   const parts = /^00-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})$/.exec(text);
   const [, traceId, spanId, flags] = parts ?? [];
   if (traceId === undefined || spanId === undefined || flags === undefined) return undefined;
-  const traceFlags = Number.parseInt(flags, 16) & TraceFlags.SAMPLED;
+  const traceFlags = Number.parseInt(flags, 16) & SAMPLED;
   return { traceId, spanId, traceFlags, isRemote: true };
 }

@@ -28,13 +28,17 @@ it('starts a client agent without the server code and the libraries of optional 
   await agent.stop('SIGTERM', 60_000);
 
   const urls = readFileSync(join(folder.path, 'loaded'), 'utf8').trim().split('\n');
-  const libraries = /node_modules\/(undici|jose|yaml|papaparse|koffi|aws4fetch|@aws-sdk|@peculiar)\//;
+  const libraries =
+    /node_modules\/(undici|jose|yaml|papaparse|koffi|aws4fetch|@aws-sdk|@peculiar|@opentelemetry)\//;
   expect.soft([...new Set(urls.flatMap((url) => libraries.exec(url)?.[1] ?? []))]).toEqual([]);
-  expect.soft(readFileSync(join(folder.path, 'builtins'), 'utf8').match(/deps\/undici/)?.[0]).toBeUndefined();
-  // The bundler names each source file in a comment.
-  const sources = urls.flatMap(
-    (url) => readFileSync(new URL(url), 'utf8').match(/(?<=^\/\/ )node\/\S+$/gm) ?? [],
-  );
+  expect
+    .soft(readFileSync(join(folder.path, 'builtins'), 'utf8').match(/deps\/undici|http2\/core/)?.[0])
+    .toBeUndefined();
+  const chunks = urls.filter((url) => !url.includes('/node_modules/'));
+  expect(chunks.length).toBeLessThan(40);
+  const sources = chunks
+    .flatMap((url) => JSON.parse(readFileSync(new URL(`${url}.map`), 'utf8')).sources)
+    .map((path) => path.replaceAll('../', ''));
   expect(sources).toContain('node/agent/agent.ts');
   expect(sources.filter((path) => /^node\/(server\/server|state\/store)\.ts$/.test(path))).toEqual([]);
 });

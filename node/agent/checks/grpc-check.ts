@@ -1,11 +1,6 @@
 /** gRPC checks, which pass when the standard health service reports SERVING. */
 
-import {
-  type ClientHttp2Session,
-  constants,
-  type IncomingHttpHeaders,
-  type IncomingHttpStatusHeader,
-} from 'node:http2';
+import type { ClientHttp2Session, IncomingHttpHeaders, IncomingHttpStatusHeader } from 'node:http2';
 import type { Clock } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { splitHostPort } from '../../../shared/go-errors.ts';
@@ -93,8 +88,8 @@ function call(session: ClientHttp2Session, service: string, signal: AbortSignal)
   return new Promise((resolve, reject) => {
     const stream = session.request(
       {
-        [constants.HTTP2_HEADER_METHOD]: 'POST',
-        [constants.HTTP2_HEADER_PATH]: '/grpc.health.v1.Health/Check',
+        ':method': 'POST',
+        ':path': '/grpc.health.v1.Health/Check',
         'content-type': 'application/grpc',
         'user-agent': 'Consul Health Check',
         te: 'trailers',

@@ -1,7 +1,8 @@
 /** Opens the per-probe HTTP/2 connection of gRPC and H2PING checks. */
 
-import { type ClientHttp2Session, connect } from 'node:http2';
+import type { ClientHttp2Session } from 'node:http2';
 import { dialError, isDialError, joinHostPort, transportError } from '../../../shared/go-errors.ts';
+import { loadHttp2 } from '../../../shared/node/builtin-http.ts';
 import { type DialTarget, dial } from './dial.ts';
 
 /**
@@ -11,7 +12,7 @@ import { type DialTarget, dial } from './dial.ts';
 export function openSession(target: DialTarget, signal: AbortSignal): Promise<ClientHttp2Session> {
   return new Promise((resolve, reject) => {
     const scheme = target.tls === undefined ? 'http' : 'https';
-    const session = connect(`${scheme}://${joinHostPort(target.host, target.port)}`, {
+    const session = loadHttp2().connect(`${scheme}://${joinHostPort(target.host, target.port)}`, {
       createConnection: () => dial({ ...target, protocols: ['h2'] }),
     });
     const onAbort = () => session.destroy(new Error('context deadline exceeded'));

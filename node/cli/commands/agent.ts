@@ -4,11 +4,11 @@ import { readFileSync, unlinkSync, writeFileSync } from 'node:fs';
 import { realEnv } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { createLogger, type Logger } from '../../../shared/log.ts';
+import { boundHeap } from '../../../shared/node/heap-bounds.ts';
 import { startTelemetry } from '../../../shared/node/start-telemetry.ts';
 import { type Agent, createAgent } from '../../agent/agent.ts';
 import { startBanner } from '../../agent/banner.ts';
 import { watchFiles } from '../../agent/file-watch.ts';
-import { boundHeap } from '../../agent/heap-bounds.ts';
 import { createConsoleSink } from '../../agent/logging/console-sink.ts';
 import { createFileSink } from '../../agent/logging/file-sink.ts';
 import { createMonitorSink } from '../../agent/logging/monitor-sink.ts';
@@ -17,6 +17,7 @@ import { buildConfig, type Config, realHostFacts } from '../../config/config.ts'
 import { locationLines } from '../../config/config-error.ts';
 import type { ParsedFlags } from '../../config/flags.ts';
 import { loadConfig } from '../../config/load.ts';
+import { connectTracing } from '../../lib/telemetry.ts';
 import type { CliIo } from '../command.ts';
 import { type RunningWatches, startWatches } from './watch/configured.ts';
 
@@ -37,6 +38,7 @@ export async function runAgent(flags: ParsedFlags, io: CliIo): Promise<number> {
   const { log, consoleSink, monitor, applyLogLevel } = withStartupError(() => openLogging(config));
   const exit = Promise.withResolvers<number>();
   const flushTraces = await startTelemetry('proconsul', config.nodeName, log);
+  await connectTracing();
   const stopping = createStopper(log, exit.resolve);
   let watches: RunningWatches | undefined;
   let stopFileWatch = () => {};

@@ -1,7 +1,7 @@
 /** `/debug/pprof/*`: V8 diagnostics in place of Go's profiles. Requires `enable_debug` or ACLs. */
 
 import { once } from 'node:events';
-import { Session } from 'node:inspector/promises';
+import type { Session } from 'node:inspector/promises';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { sleep } from '../../../shared/env.ts';
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
@@ -48,7 +48,7 @@ async function recorded(request: HttpRequest, record: Recording): Promise<Reply>
   if (running.has(record))
     throw new ConsulError('conflict', 500, 'Could not enable CPU profiling: cpu profiling already in use');
   running.add(record);
-  const session = new Session();
+  const session = new (process.getBuiltinModule('node:inspector/promises').Session)();
   try {
     session.connect();
     const waitForDuration = () =>
