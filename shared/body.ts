@@ -42,3 +42,11 @@ export function concatChunks(chunks: readonly Uint8Array[], size: number): Uint8
   }
   return all;
 }
+
+/**
+ * Returns the bytes in an allocation of their own size. A small `Buffer` is a view of a much larger one, all of which
+ * a cache would keep alive without counting it.
+ */
+export function compactBytes(bytes: Uint8Array): Uint8Array {
+  return bytes.byteLength === bytes.buffer.byteLength ? bytes : new Uint8Array(bytes);
+}

@@ -5,14 +5,16 @@
 
 import { messageOf } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
+import { LruCache } from '../../shared/lru-cache.ts';
 import { hashed } from '../http/secrets.ts';
 import type { SharedBuckets } from '../rate-limiter.ts';
-import { createMemoryState, type SharedState } from './store.ts';
+import type { SharedState } from './store.ts';
 
 /** The subset of ioredis and ioredis-mock that the gateway uses. */
 export interface RedisClient {
+  get(key: string): Promise<string | null>;
   getBuffer(key: string): Promise<Uint8Array | null>;
-  set(key: string, value: Buffer, px: 'PX', ttlMs: number): Promise<unknown>;
+  set(key: string, value: Buffer | string, px: 'PX', ttlMs: number): Promise<unknown>;
   del(key: string): Promise<unknown>;
   eval(script: string, keyCount: number, ...args: (string | number)[]): Promise<unknown>;
   /** Closes the connection and stops reconnecting. */
@@ -105,10 +107,32 @@ export function createRedisState(link: RedisLink, local: SharedState): SharedSta
   };
 }
 
-/** A store on the in-process Redis mock. The mock is unbounded, so local evictions also delete from it. */
-export function createEmbeddedState(link: RedisLink, maxBytes: number, nowMs: () => number): SharedState {
-  const evict = (key: string) => void link.attempt((client) => client.del(REDIS_PREFIX + key));
-  return createRedisState(link, createMemoryState(maxBytes, nowMs, evict));
+/**
+ * A store on the in-process Redis mock. The mock is unbounded, so an index of the value sizes decides on evictions.
+ * Values are stored as text, because the mock copies a `Buffer` into a pooled allocation.
+ */
+export function createEmbeddedState(client: RedisClient, maxBytes: number): SharedState {
+  const sizes = new LruCache<string, number>(Number.POSITIVE_INFINITY, {
+    maxBytes,
+    bytesOf: (size) => size,
+    dispose: (_size, key) => void client.del(REDIS_PREFIX + key),
+  });
+  return {
+    get: async (key) => {
+      const text = sizes.get(key) === undefined ? null : await client.get(REDIS_PREFIX + key);
+      return text === null ? undefined : Buffer.from(text, 'latin1');
+    },
+    set: async (key, value, ttlMs) => {
+      if (!sizes.set(key, value.length).has(key)) return;
+      const text = Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString('latin1');
+      await client.set(REDIS_PREFIX + key, text, 'PX', Math.ceil(ttlMs));
+    },
+    delete: async (key) => void sizes.delete(key),
+    close: async () => {
+      sizes.clear();
+      client.disconnect();
+    },
+  };
 }
 
 /** The `TokenBucket` algorithm on Redis's clock. A bucket expires once it would be full. */

@@ -92,9 +92,22 @@ describe('Redis', () => {
     await state.close();
   });
 
+  test('the embedded store stays bounded and exact in a burst of binary values', async () => {
+    const mock = new RedisMock();
+    const state = createEmbeddedState(mock, 512);
+    const value = Buffer.from(Array.from({ length: 256 }, (_, i) => i));
+    await Promise.all(Array.from({ length: 1000 }, (_, i) => state.set(`burst-${i}`, value, 60_000)));
+    expect(await mock.keys('proconsul:gateway:burst-*')).toHaveLength(2);
+    expect(await state.get('burst-998')).toEqual(value);
+    await state.set('burst-999', value.subarray(200), 60_000);
+    expect(await state.get('burst-999')).toEqual(value.subarray(200));
+    await state.delete('burst-999');
+    expect(await mock.keys('proconsul:gateway:burst-*')).toEqual(['proconsul:gateway:burst-998']);
+  });
+
   test('the embedded store obeys the memory limit', async () => {
     const mock = new RedisMock();
-    const state = createEmbeddedState(createRedisLink(mock, logger), 10, () => 0);
+    const state = createEmbeddedState(mock, 10);
     for (const key of ['bound-a', 'bound-b', 'bound-c']) await state.set(key, bytes('xxxx'), 60_000);
     await state.set('bound-huge', bytes('x'.repeat(11)), 60_000);
     expect((await mock.keys('proconsul:gateway:bound-*')).toSorted()).toEqual([

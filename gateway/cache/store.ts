@@ -16,21 +16,13 @@ export interface SharedState {
  *
  * @param maxBytes total size of the values
  * @param nowMs a monotonic clock
- * @param onEvicted called with each key that is evicted or too large to store
  */
-export function createMemoryState(
-  maxBytes: number,
-  nowMs: () => number,
-  onEvicted: (key: string) => void = () => undefined,
-): SharedState {
+export function createMemoryState(maxBytes: number, nowMs: () => number): SharedState {
   const entries = new LruCache<string, { readonly value: Uint8Array; readonly expiresMs: number }>(
     Number.POSITIVE_INFINITY,
     {
       maxBytes,
       bytesOf: ({ value }) => value.length,
-      dispose(_entry, key, reason) {
-        if (reason === 'evict') onEvicted(key);
-      },
     },
   );
   return {
@@ -42,7 +34,6 @@ export function createMemoryState(
     },
     set: async (key, value, ttlMs) => {
       entries.set(key, { value, expiresMs: nowMs() + ttlMs });
-      if (!entries.has(key)) onEvicted(key);
     },
     delete: async (key) => void entries.delete(key),
     close: async () => entries.clear(),

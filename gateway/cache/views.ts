@@ -3,6 +3,7 @@
  * current.
  */
 
+import { compactBytes } from '../../shared/body.ts';
 import type { Clock, Random, Timer } from '../../shared/env.ts';
 import { LruCache } from '../../shared/lru-cache.ts';
 import { type BufferedResponse, headerOf, isSameBody, withoutHeaders } from '../http/message.ts';
@@ -256,7 +257,7 @@ function stateOf(
   return {
     status,
     headers: withoutHeaders(headers, RENEWED),
-    body: before !== undefined && isSameBody(before, body) ? before : body,
+    body: before !== undefined && isSameBody(before, body) ? before : compactBytes(body),
     confirmedMs: nowMs,
     contactMs: wholeNumber(headerOf(headers, 'x-consul-lastcontact')),
     cacheAgeMs: wholeNumber(headerOf(headers, 'age')) * 1000,

@@ -6,6 +6,7 @@
 import { pipeline } from 'node:stream';
 import { promisify } from 'node:util';
 import { createGzip, gzip, gzipSync } from 'node:zlib';
+import { compactBytes } from '../../shared/body.ts';
 import type { MaybePromise } from '../../shared/maybe-promise.ts';
 import { bodyFrom, ChunkedBody, type JsonBody, piecesOf } from '../rpc/chunked-body.ts';
 
@@ -19,7 +20,7 @@ const OPTIONS = { level: 1 };
 const gzipAsync = promisify<Uint8Array, { level: number }, Buffer>(gzip);
 
 /** Keyed by body identity. The render cache shares bodies among callers and controls their lifetime. */
-const compressed = new WeakMap<Uint8Array, Buffer>();
+const compressed = new WeakMap<Uint8Array, Uint8Array>();
 const compressedTexts = new WeakMap<ChunkedBody, Promise<ChunkedBody>>();
 
 /** Whether an Accept-Encoding header names gzip with a quality above 0. */
@@ -57,7 +58,8 @@ function gzipText(text: ChunkedBody): Promise<ChunkedBody> {
   return bodyFrom(packed, text.leave !== undefined);
 }
 
-function remember(bytes: Uint8Array, result: Buffer): Buffer {
-  compressed.set(bytes, result);
-  return result;
+function remember(bytes: Uint8Array, result: Buffer): Uint8Array {
+  const compact = compactBytes(result);
+  compressed.set(bytes, compact);
+  return compact;
 }

@@ -1,8 +1,8 @@
 /**
- * Limits V8 heap growth, so that an agent's memory stays close to its live data.
+ * Limits V8 heap growth, so that a process's memory stays close to its live data.
  *
  * V8 doubles the young generation whenever much of it survives, up to tens of megabytes, and rarely shrinks
- * it. An agent's garbage is request-scoped, so a few megabytes suffice. A program cannot set the size flag
+ * it. Most garbage is request-scoped, so a few megabytes suffice. A program cannot set the size flag
  * for itself, and the young generation must be allowed to grow at first, or startup would promote everything.
  */
 

@@ -77,9 +77,8 @@ async function reportUnsupportedMode(client: Redis, logger: Logger): Promise<voi
     });
 }
 
-/** ioredis-mock runs the same commands in this process, so the store has one code path with and without Redis. */
-export async function openEmbeddedRedis(clock: Clock, logger: Logger): Promise<SharedState> {
+/** The store of a gateway without `REDIS_URL`. */
+export async function openEmbeddedRedis(): Promise<SharedState> {
   const { default: RedisMock } = await import('ioredis-mock');
-  const link = createRedisLink(new RedisMock(), logger.named('redis'));
-  return createEmbeddedState(link, STORE_BYTES, () => clock.monotonicMs());
+  return createEmbeddedState(new RedisMock(), STORE_BYTES);
 }

@@ -49,9 +49,7 @@ export async function startGateway({
   const tls = readTlsIdentity(settings);
   const transport = openTransport(settings, clock);
   const store =
-    redisUrl === ''
-      ? { sharedState: await openEmbeddedRedis(clock, logger) }
-      : openRedis(redisUrl, clock, logger);
+    redisUrl === '' ? { sharedState: await openEmbeddedRedis() } : openRedis(redisUrl, clock, logger);
   const accessFile =
     settings.accessLog === 'off' ? undefined : openAccessFile(settings.accessLogPath, clock, logger);
   const siblings = cluster.worker && connectToPrimary(cluster.worker, () => services.metrics(), clock);

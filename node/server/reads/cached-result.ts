@@ -1,5 +1,6 @@
 /** A query result with its rendered JSON bodies, shared by identical requests. */
 
+import { compactBytes } from '../../../shared/body.ts';
 import { isEmptyJson } from '../../../shared/json.ts';
 import { type RenderedPart, renderInParts } from '../../lib/json-parts.ts';
 import { LazyList, materialize } from '../../lib/lazy-list.ts';
@@ -120,7 +121,7 @@ export class CachedResult {
       runToCompletion(steps);
       isWhole = true;
     }
-    const bytes = Buffer.from(partial.text);
+    const bytes = compactBytes(Buffer.from(partial.text));
     const length = bytes.length + partial.lengthLeft;
     const isCached = length <= (texts.wasRendered ? MAX_CACHED_BYTES : PIECE_LENGTH);
     texts.wasRendered = true;
