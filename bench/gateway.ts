@@ -17,7 +17,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { freePorts, startPool, waitUntilReady } from '../launch/pool.ts';
+import { freePorts, operatorHeaders, startPool, waitUntilReady } from '../launch/pool.ts';
+import { eventually } from '../shared/testing/eventually.ts';
 import { startTestGateway, type TestGateway } from '../test/e2e/gateway-process.ts';
 import { RELEASES, releaseBuild } from '../test/releases.ts';
 import { type FrontEnd, measureFailover, measureRequests, measureWatchers } from './gateway-parts.ts';
@@ -79,7 +80,12 @@ try {
       gatewayEnv,
       baselineProgram,
     );
-    await waitUntilReady({ ...pool, gateway: baseline });
+    // `waitUntilReady` needs a metric that 0.1.0 lacks.
+    const { url } = baseline;
+    await eventually(async () => {
+      const metrics = await (await fetch(`${url}/metrics`, { headers: operatorHeaders() })).text();
+      return metrics.includes(`proconsul_gateway_pool_nodes{state="usable"} ${pool.agents.length}\n`);
+    }, 'the baseline gateway to discover all agents');
     fronts.push(gatewayFront(`${flags.baseline}`, baseline));
   }
   const peers = flags.peer
