@@ -5,7 +5,7 @@
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { toConsulError } from '../../../shared/errors.ts';
 import { silentLogger } from '../../../shared/log.ts';
 import type { CheckDefinition, ServiceDefinition } from '../../../shared/model/definitions.ts';
@@ -17,6 +17,7 @@ import {
   catalogRegister,
   floatingAssign,
   floatingList,
+  floatingOnNode,
   floatingRegister,
   healthServiceNodes,
 } from '../../rpc/endpoints.ts';
@@ -128,6 +129,21 @@ describe('registering', () => {
     await n1.registerService(CALLER, web(), FLOATING);
     expect([...n1.services().keys()]).toEqual(['web']);
     expect(catalog()).toEqual(['n1 alive=critical']);
+  });
+
+  it('lists placements rarely during a burst, and still takes over a moved service', async () => {
+    await n2.registerService(CALLER, web({ ID: 'a' }), FLOATING);
+    await settle();
+    const read = vi.spyOn(backend, 'read');
+    onTestFinished(() => read.mockRestore());
+    for (let n = 0; n < 400; n++) {
+      if (n === 250)
+        harness.write(floatingAssign, { moves: [{ id: 'a', generation: generation(), node: 'n1' }] });
+      await n1.registerService(CALLER, { Name: `host-${n}` }, FLOATING);
+      await env.clock.advanceAsync(5);
+    }
+    expect(n1.services().has('a')).toBe(true);
+    expect(read.mock.calls.filter(([{ name }]) => name === floatingOnNode.name).length).toBeLessThan(10);
   });
 
   it('writes nothing to the disk, heartbeats included', async () => {

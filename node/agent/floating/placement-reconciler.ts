@@ -50,6 +50,9 @@ type Credentials = Pick<AgentCaller, 'token' | 'requestId'>;
 const WAIT_MS = 15_000;
 /** Debounces bursts, because every response lists all placements on this agent. */
 const DEBOUNCE_MS = 100;
+/** After this many of the agent's own writes between two lists, the next one would mostly repeat its writes. */
+const BURST_WRITES = 8;
+const BURST_DEBOUNCE_MS = 500;
 const FETCH_BATCH_SIZE = 256;
 /** How long a registration waits for the leader to notice that this agent is back. */
 const REVIVAL_MS = 5000;
@@ -73,6 +76,7 @@ export class PlacementReconciler {
   }
 
   start(): void {
+    let listedWrites = 0;
     void follow(this.#o.env, this.#controller.signal, {
       waitMs: WAIT_MS,
       gatherMs: DEBOUNCE_MS,
@@ -81,6 +85,9 @@ export class PlacementReconciler {
         if (!meta.knownLeader) throw new ConsulError('no-leader', 500, 'the queried server has no leader');
         if (this.#placements.isOutdated(meta.index)) await this.#readFromLeader();
         else await this.#reconcile(value, meta.index);
+        const isBurst = this.#writes - listedWrites >= BURST_WRITES;
+        listedWrites = this.#writes;
+        if (isBurst) await sleep(this.#o.env.clock, BURST_DEBOUNCE_MS, this.#controller.signal);
       },
       failed: (error) =>
         this.#o.log.debug('failed to watch floating services', { error: toConsulError(error).message }),
