@@ -8,7 +8,7 @@ import { REQUEST_ID_HEADER } from '../../shared/request-id.ts';
 import { Slots } from '../../shared/slots.ts';
 import { Connection, MAX_STREAMS } from '../../shared/wire/connection.ts';
 import type { WireError } from '../../shared/wire/frames.ts';
-import { HeaderLists, headText, UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../shared/wire/http.ts';
+import { headText, parseHeaders, UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../shared/wire/http.ts';
 import type { StreamListener } from '../../shared/wire/stream.ts';
 import { EMPTY, type HeaderList, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 import { type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
@@ -29,8 +29,6 @@ export interface WireTransportOptions {
 const UPGRADE_RETRY_MS = 60_000;
 /** Resolution of the single timer that checks all deadlines. */
 const TICK_MS = 100;
-/** Size of the response header cache. Headers vary by index, so this covers a few thousand hot objects. */
-const MAX_CACHED_HEADS = 4096;
 
 interface AgentLink {
   connection: Connection | undefined;
@@ -55,7 +53,6 @@ export function createWireTransport(options: WireTransportOptions): Transport {
   });
   const links = new Map<string, AgentLink>();
   const connections = new Set<Connection>();
-  const lists = new HeaderLists(MAX_CACHED_HEADS);
   const sentHeads = new WeakMap<HeaderList, string>();
   const deadlines = new Slots<Deadline>();
   let timer: Timer | undefined;
@@ -115,12 +112,12 @@ export function createWireTransport(options: WireTransportOptions): Transport {
       const listener: StreamListener = {
         answered(status, text, response) {
           deadline.atMs = Number.POSITIVE_INFINITY;
-          const found = { status, headers: lists.parse(text) };
+          const received = parseHeaders(text);
           if (response instanceof Uint8Array || delivery === 'stream')
-            resolve({ ...found, body: response } as UpstreamResponse);
+            resolve({ status, headers: received, body: response } as UpstreamResponse);
           else
             collect(response, responseLimitBytes).then(
-              (collected) => resolve({ ...found, body: collected } as UpstreamResponse),
+              (collected) => resolve({ status, headers: received, body: collected } as UpstreamResponse),
               (error: WireError) => reject(upstreamError(error)),
             );
         },

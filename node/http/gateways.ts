@@ -6,13 +6,11 @@ import type { Clock } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import { Connection } from '../../shared/wire/connection.ts';
 import { WireError } from '../../shared/wire/frames.ts';
-import { HeaderLists, UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../shared/wire/http.ts';
+import { UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../shared/wire/http.ts';
 import { type Incoming, type Outgoing, type PeerAddress, readRequest, WireResponse } from './message.ts';
 
 const SWITCHING = `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${UPGRADE_PROTOCOL}\r\n\r\n`;
 const HELLO_LIMIT_MS = 5000;
-/** A small cache suffices because gateway clients send similar headers. */
-const MAX_CACHED_HEADER_LISTS = 1024;
 
 export interface Gateways {
   /** Takes over a connection whose upgrade was accepted. */
@@ -33,7 +31,6 @@ export function acceptGateways(
   log: Logger,
 ): Gateways {
   const open = new Set<Connection>();
-  const lists = new HeaderLists(MAX_CACHED_HEADER_LISTS);
   const emptied = Promise.withResolvers<void>();
   let isLeaving = false;
   const endWhenEmpty = () => {
@@ -51,7 +48,7 @@ export function acceptGateways(
         helloLimitMs: HELLO_LIMIT_MS,
         admit: () => ({
           request(stream, head, body) {
-            const request = readRequest(head, body, lists, socket);
+            const request = readRequest(head, body, socket);
             dispatch(request, new WireResponse(stream, request.method));
           },
         }),

@@ -5,7 +5,7 @@ import { Readable } from 'node:stream';
 import type { ReadableStream as NodeReadableStream } from 'node:stream/web';
 import type { Body } from '../../shared/body.ts';
 import { MAX_BODY_BYTES, violation, type WireError } from '../../shared/wire/frames.ts';
-import { type HeaderLists, headText } from '../../shared/wire/http.ts';
+import { headText, parseHeaders } from '../../shared/wire/http.ts';
 import type { Stream, StreamListener } from '../../shared/wire/stream.ts';
 
 export interface PeerAddress {
@@ -17,7 +17,7 @@ export interface PeerAddress {
 export interface WireRequest {
   readonly method: string;
   readonly url: string;
-  /** Alternating names and values. Shared with other requests. */
+  /** Alternating names and values. */
   readonly rawHeaders: readonly string[];
   readonly socket: PeerAddress;
   /** A buffer if the whole body arrived with the head, which is the common case. */
@@ -49,20 +49,21 @@ export function findHeader(incoming: Incoming, lowerName: string): string | unde
   const raw = incoming.rawHeaders;
   for (let i = 0; i + 1 < raw.length; i += 2) {
     const name = raw[i];
-    if (name?.length === lowerName.length && name.toLowerCase() === lowerName) return raw[i + 1];
+    if (name?.length === lowerName.length && (name === lowerName || name.toLowerCase() === lowerName))
+      return raw[i + 1];
   }
   return undefined;
 }
 
 /** @throws WireError if the head is malformed */
-export function readRequest(head: string, body: Body, lists: HeaderLists, socket: PeerAddress): WireRequest {
+export function readRequest(head: string, body: Body, socket: PeerAddress): WireRequest {
   const first = head.indexOf('\n');
   const second = head.indexOf('\n', first + 1);
   if (first < 1) throw violation('a request without a target');
   return {
     method: head.slice(0, first),
     url: second === -1 ? head.slice(first + 1) : head.slice(first + 1, second),
-    rawHeaders: second === -1 ? NO_HEADERS : lists.parse(head.slice(second + 1)),
+    rawHeaders: second === -1 ? NO_HEADERS : parseHeaders(head.slice(second + 1)),
     socket,
     body: body instanceof Uint8Array ? body : readable(body),
   };

@@ -12,7 +12,7 @@ import {
   readNumber,
   WireError,
 } from './frames.ts';
-import { HeaderLists, headText } from './http.ts';
+import { headText, parseHeaders } from './http.ts';
 
 const NAMES = new Map(Object.entries(KIND).map(([name, kind]) => [kind as number, name]));
 
@@ -216,13 +216,9 @@ describe('HTTP heads', () => {
     expect(() => headText(['GET', part])).toThrow(WireError);
   });
 
-  test('parse to cached lists and require a value for every name', () => {
-    const lists = new HeaderLists(1000);
-    expect(lists.parse('')).toEqual([]);
-    expect(lists.parse('A\n1\nB\n')).toEqual(['A', '1', 'B', '']);
-    expect(lists.parse('A\n1')).toBe(lists.parse('A\n1'));
-    expect(() => lists.parse('A\n1\nB')).toThrow(WireError);
-    for (let i = 0; i < 5000; i++) lists.parse(`A\n${i}`);
-    expect(lists.parse('A\n4999')).toEqual(['A', '4999']);
+  test('parse to lists and require a value for every name', () => {
+    expect(parseHeaders('')).toEqual([]);
+    expect(parseHeaders('A\n1\nB\n')).toEqual(['A', '1', 'B', '']);
+    expect(() => parseHeaders('A\n1\nB')).toThrow(WireError);
   });
 });

@@ -7,7 +7,6 @@
  * head has only names and values.
  */
 
-import { REQUEST_ID_HEADER } from '../request-id.ts';
 import { violation, WireError } from './frames.ts';
 
 export const UPGRADE_PATH = '/v1/internal/proconsul/mux';
@@ -30,40 +29,13 @@ export function headText(parts: readonly string[]): string {
   return text;
 }
 
-const NO_HEADERS: readonly string[] = [];
-const MAX_CACHED_LENGTH = 1024;
-/** Heads with a request ID are unique. Caching them would only evict useful entries. */
-const REQUEST_ID_LINE = `\n${REQUEST_ID_HEADER}\n`;
-
 /**
- * Parses heads into name and value lists, and caches them because the same headers recur. Callers must not
- * modify the returned lists.
+ * Splits a head into alternating names and values.
+ *
+ * @throws WireError when a name has no value
  */
-export class HeaderLists {
-  /** A two-generation cache: entries that are unused while the young generation fills are evicted. */
-  #young = new Map<string, readonly string[]>();
-  #old = this.#young;
-  readonly #capacity: number;
-
-  /** @param maxKnown the cache capacity */
-  constructor(maxKnown: number) {
-    this.#capacity = maxKnown;
-  }
-
-  /** @throws WireError when a name has no value */
-  parse(text: string): readonly string[] {
-    if (text === '') return NO_HEADERS;
-    const isCacheable = text.length <= MAX_CACHED_LENGTH && !text.includes(REQUEST_ID_LINE);
-    const cached = isCacheable ? this.#young.get(text) : undefined;
-    if (cached !== undefined) return cached;
-    const list = (isCacheable ? this.#old.get(text) : undefined) ?? text.split('\n');
-    if (list.length % 2 !== 0) throw violation('a header without a value');
-    if (!isCacheable) return list;
-    if (this.#young.size >= this.#capacity / 2) {
-      this.#old = this.#young;
-      this.#young = new Map();
-    }
-    this.#young.set(text, list);
-    return list;
-  }
+export function parseHeaders(text: string): string[] {
+  const list = text === '' ? [] : text.split('\n');
+  if (list.length % 2 !== 0) throw violation('a header without a value');
+  return list;
 }

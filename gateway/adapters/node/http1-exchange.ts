@@ -174,12 +174,7 @@ interface Fields {
   readonly closes: boolean;
 }
 
-/** Keyed by list identity, because the transport reuses the list while an agent's headers are unchanged. */
-const fieldsCache = new WeakMap<HeaderList, Fields>();
-
 function fieldsOf(headers: HeaderList): Fields {
-  const found = fieldsCache.get(headers);
-  if (found !== undefined) return found;
   let text = '';
   let hasDate = false;
   let length: string | undefined;
@@ -201,9 +196,7 @@ function fieldsOf(headers: HeaderList): Fields {
     if (lower === 'date') hasDate = true;
     text += `${name}: ${value}\r\n`;
   }
-  const fields = { text, hasDate, length, closes };
-  fieldsCache.set(headers, fields);
-  return fields;
+  return { text, hasDate, length, closes };
 }
 
 const FIELD_TEXT = /^[\t\x20-\x7e\x80-\xff]*$/;

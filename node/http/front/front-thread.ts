@@ -10,7 +10,7 @@ import { type Body, concatChunks } from '../../../shared/body.ts';
 import { realEnv, repeat } from '../../../shared/env.ts';
 import { Connection } from '../../../shared/wire/connection.ts';
 import { MAX_BODY_BYTES } from '../../../shared/wire/frames.ts';
-import { HeaderLists, headText } from '../../../shared/wire/http.ts';
+import { headText, parseHeaders } from '../../../shared/wire/http.ts';
 import type { Stream, StreamListener } from '../../../shared/wire/stream.ts';
 import { CacheValidityView } from '../../rpc/cache-validity.ts';
 import { dropRest } from '../body.ts';
@@ -23,7 +23,6 @@ import { type CachedResponse, ResponseCache } from './response-cache.ts';
 import { sharedBodies } from './shared-bodies.ts';
 import { sharedCounts } from './shared-counts.ts';
 
-const MAX_CACHED_HEADER_LISTS = 4096;
 const REPORT_INTERVAL_MS = 1000;
 const NO_BYTES = new Uint8Array(0);
 const BROKEN = '400 Bad Request';
@@ -31,7 +30,6 @@ const BUSY = 'Too many requests at once, try again later.';
 
 const { clock } = realEnv;
 const task = workerData as HttpWorkerData;
-const lists = new HeaderLists(MAX_CACHED_HEADER_LISTS);
 let tls: TlsOptions | undefined = task.tls;
 let main = connectToMain();
 const shared = sharedBodies();
@@ -123,7 +121,7 @@ function forwardToMain(
   const listener: StreamListener = {
     answered(status, text, body) {
       const responseBody = body instanceof Uint8Array ? shared(body) : body;
-      const headers = [...lists.parse(text)];
+      const headers = parseHeaders(text);
       const at = headers.lastIndexOf(VALIDITY_HEADER);
       if (at !== -1) {
         const [, terms = ''] = headers.splice(at, 2);

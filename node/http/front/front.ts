@@ -4,7 +4,6 @@ import { repeat } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { Connection } from '../../../shared/wire/connection.ts';
-import { HeaderLists } from '../../../shared/wire/http.ts';
 import type { CacheValidity } from '../../rpc/cache-validity.ts';
 import { startThread, superviseWorkers, type WorkerLifecycleMessage } from '../../threads.ts';
 import { type Listeners, type ListenersOptions, openListeners } from '../listeners.ts';
@@ -20,7 +19,6 @@ import {
 import { PortStream } from './port-stream.ts';
 import { COUNTS_BYTES, forgetCounts } from './shared-counts.ts';
 
-const MAX_CACHED_HEADER_LISTS = 4096;
 /** Polling interval for certificates renewed on disk or by the servers. */
 const TLS_POLL_MS = 1000;
 
@@ -131,7 +129,6 @@ export async function openWorkerListeners(
 
 /** Serves requests forwarded by a worker. The first line of each head is the client's address and port. */
 function serveForwardedRequests(port: PortStream, { clock, dispatch }: ListenersOptions): void {
-  const lists = new HeaderLists(MAX_CACHED_HEADER_LISTS);
   const connection = new Connection({
     clock,
     hello: { service: 'http' },
@@ -143,7 +140,7 @@ function serveForwardedRequests(port: PortStream, { clock, dispatch }: Listeners
         const end = head.indexOf('\n');
         const blank = head.indexOf(' ');
         const peer = { remoteAddress: head.slice(0, blank), remotePort: Number(head.slice(blank + 1, end)) };
-        const request = readRequest(head.slice(end + 1), body, lists, peer);
+        const request = readRequest(head.slice(end + 1), body, peer);
         dispatch(request, new WireResponse(stream, request.method, true));
       },
     }),
