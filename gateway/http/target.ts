@@ -33,7 +33,7 @@ function decodeOrUndefined(raw: string): string | undefined {
 
 /** Returns the first decoded value of a parameter: '' if it has no value, undefined if it is absent. */
 export function queryValue(query: string, key: string): string | undefined {
-  if (!query.includes(key) && !query.includes('%')) return undefined;
+  if (query === '' || (!query.includes(key) && !query.includes('%'))) return undefined;
   for (const pair of query.split('&')) {
     const at = pair.indexOf('=');
     if (decodeField(at === -1 ? pair : pair.slice(0, at)) === key)

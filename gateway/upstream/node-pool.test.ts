@@ -46,6 +46,13 @@ describe('agent selection', () => {
     expect(picks.filter((name) => name === 'c2').length).toBeGreaterThan(50);
   });
 
+  test('any server when preferred, however busy, or a client if there is none', () => {
+    for (const name of ['s1', 's2', 's3']) node(name).outstanding = 50;
+    const picks = Array.from({ length: 100 }, () => pick({ kind: 'server' }));
+    expect(new Set(picks)).toEqual(new Set(['s1', 's2', 's3']));
+    expect(pick({ kind: 'server' }, ['s1', 's2', 's3'])).toMatch(/^c/);
+  });
+
   test('a client when preferred, or a server if there is none', () => {
     expect(pick({ kind: 'client' })).toMatch(/^c/);
     expect(pick({ kind: 'client' }, ['c1', 'c2'])).toMatch(/^s/);

@@ -42,6 +42,8 @@ export type Preference =
   | { readonly kind: 'leader' }
   /** The least loaded agent. */
   | { readonly kind: 'any' }
+  /** A server, least busy first; a client agent when there is none. */
+  | { readonly kind: 'server' }
   /** A client agent, least busy first; a server when there is none. */
   | { readonly kind: 'client' }
   /** Consistent hashing by key, preferring servers. */
@@ -166,7 +168,9 @@ export class NodePool {
     const unhealthy: PoolNode[] = [];
     for (const node of this.#nodes.values()) {
       if (tried.has(node) || isFull(node, maxBlockingQueries)) continue;
-      (isUsable(node, nowMs) ? open : unhealthy).push(node);
+      if (!isUsable(node, nowMs)) unhealthy.push(node);
+      else if (node.isLeader && prefer.kind === 'leader') return node;
+      else open.push(node);
     }
     if (open.length > 0) return this.#choose(prefer, open, nowMs);
     return unhealthy.sort((a, b) => retryAtMs(a.circuit) - retryAtMs(b.circuit))[0];
@@ -175,7 +179,8 @@ export class NodePool {
   #choose(prefer: Exclude<Preference, { kind: 'only' }>, open: readonly PoolNode[], nowMs: number) {
     switch (prefer.kind) {
       case 'leader':
-        return open.find(({ isLeader }) => isLeader) ?? this.#leastBusy(withRole(open, 'server'), nowMs);
+      case 'server':
+        return this.#leastBusy(withRole(open, 'server'), nowMs);
       case 'any':
         return this.#leastBusy(open, nowMs);
       case 'client':

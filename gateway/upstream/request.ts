@@ -1,7 +1,6 @@
 /** Classifies upstream requests for routing, retries and caching. */
 
 import { DurationSyntaxError, parseDurationMs } from '../../shared/durations.ts';
-import { LruCache } from '../../shared/lru-cache.ts';
 import { takesRequestId } from '../../shared/request-id.ts';
 import { type HeaderList, NO_BODY, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 import { queryValue, splitTarget, withoutQuery, withQuery } from '../http/target.ts';
@@ -115,16 +114,7 @@ const LOCAL_READS = /^\/v1\/(status\/|catalog\/datacenters$|coordinate\/datacent
 /** Endpoints that depend on agent-local state and need sticky routing. */
 const STICKY_READS = /^\/v1\/(event\/list$|agent\/)/;
 
-/** Memoizes the classification, because hot reads repeat the same target. */
-const kindCache = new LruCache<string, RequestKind>(4096);
-const MAX_CACHED_TARGET_LENGTH = 256;
-
 export function kindOf(method: string, target: string): RequestKind {
-  if (method !== 'GET' || target.length > MAX_CACHED_TARGET_LENGTH) return newKindOf(method, target);
-  return kindCache.get(target) ?? kindCache.put(target, newKindOf(method, target));
-}
-
-function newKindOf(method: string, target: string): RequestKind {
   const { path, query } = splitTarget(target);
   const isRead = READ_METHODS.has(method);
   // Any agent rejects or redirects such a path without writing.
@@ -132,25 +122,26 @@ function newKindOf(method: string, target: string): RequestKind {
     return { ...UNSHARED, isRead, prefer: { kind: 'any' }, replay: isRead ? 'always' : 'if-not-applied' };
   const delivery = STREAMS.test(path) ? 'stream' : 'whole';
   const replay = replayOf(method, path);
-  const kind: RequestKind = {
-    ...UNSHARED,
+  const isAgentCall = path.startsWith('/v1/agent/');
+  const isQuery = method === 'GET' && path.startsWith('/v1/') && delivery === 'whole';
+  const isSameForAllCallers = isQuery && !CALLER_SPECIFIC.test(path);
+  const blocking = isQuery ? blockingOf(path, query) : undefined;
+  const staleMs = maxStaleMs(query);
+  return {
     isRead,
-    prefer: isRead ? readPreference(path, query) : writePreference(path),
+    prefer: isRead
+      ? readPreference(path, query, staleMs !== undefined, blocking !== undefined)
+      : writePreference(path),
     // Write sessions are local to a datacenter, so request IDs do not apply in others.
     replay:
       replay === 'once' && (queryValue(query, 'dc') || queryValue(query, 'datacenter'))
         ? 'if-not-applied'
         : replay,
     delivery,
-    isAgentCall: path.startsWith('/v1/agent/'),
-  };
-  if (method !== 'GET' || !path.startsWith('/v1/') || delivery === 'stream') return kind;
-  const isCallerSpecific = CALLER_SPECIFIC.test(path);
-  return {
-    ...kind,
-    blocking: blockingOf(path, query),
-    isShareable: !isCallerSpecific && !kind.isAgentCall,
-    maxStaleMs: isCallerSpecific ? undefined : maxStaleMs(query),
+    blocking,
+    isShareable: isSameForAllCallers && !isAgentCall,
+    maxStaleMs: isSameForAllCallers ? staleMs : undefined,
+    isAgentCall,
   };
 }
 
@@ -162,13 +153,15 @@ const UNSHARED = {
   isAgentCall: false,
 } as const;
 
-function readPreference(path: string, query: string): Preference {
+function readPreference(path: string, query: string, isStale: boolean, isBlocking: boolean): Preference {
   if (!path.startsWith('/v1/')) return { kind: 'stable', key: 'pages' };
   if (LOCAL_READS.test(path)) return { kind: 'any' };
   if (STICKY_READS.test(path)) return { kind: 'stable', key: 'agent' };
   // Agent caches are local, so hits require routing the same read to the same agent.
   if (queryValue(query, 'cached') !== undefined) return { kind: 'stable', key: path };
-  return maxStaleMs(query) === undefined ? { kind: 'leader' } : { kind: 'any' };
+  if (!isStale) return { kind: 'leader' };
+  // A client agent forwards a blocking query, which then occupies memory there and on a server.
+  return { kind: isBlocking ? 'server' : 'any' };
 }
 
 /**
