@@ -5,10 +5,11 @@ import type { KeyRange } from './ordered-map.ts';
 let scratch = Buffer.allocUnsafe(4096);
 
 /**
- * Converts a string to a binary string of its UTF-8 bytes; ASCII is unchanged. The result is a new flat
+ * Converts a string to a binary string of its UTF-8 bytes; ASCII is unchanged. The result is a flat
  * string, so it does not retain a larger parent such as a decoded command.
  */
 export function byteText(text: string): string {
+  if (text.length < MIN_SLICE_LENGTH && isAscii(text)) return text;
   const maxBytes = text.length * 3;
   if (maxBytes > scratch.length) {
     if (maxBytes > MAX_SCRATCH) return Buffer.from(text, 'utf8').toString('latin1');
@@ -18,6 +19,8 @@ export function byteText(text: string): string {
 }
 
 const MAX_SCRATCH = 1 << 20;
+/** V8 never represents a shorter string as a slice or a concatenation. */
+const MIN_SLICE_LENGTH = 13;
 
 /** The inverse of `byteText`. */
 export function fromByteText(bytes: string): string {
@@ -47,9 +50,8 @@ const AFTER_PARTS = '\xff';
 
 /** Joins parts from `nameKey` or `exactKey`, preserving their equality and order. */
 export function compoundKey(first: string, second: string, third?: string): string {
-  const key =
-    third === undefined ? first + SEPARATOR + second : first + SEPARATOR + second + SEPARATOR + third;
-  return flat(key);
+  // Unlike concatenation, `join` returns a flat string, which V8 compares faster.
+  return (third === undefined ? [first, second] : [first, second, third]).join(SEPARATOR);
 }
 
 /** All compound keys that begin with these parts. */
@@ -66,10 +68,4 @@ export function keysFrom(prefix: string): KeyRange {
 /** Escapes an embedded separator by appending 0xff, which no part can start with. */
 function escapeSeparator(part: string): string {
   return part.includes(SEPARATOR) ? part.replaceAll(SEPARATOR, SEPARATOR + AFTER_PARTS) : part;
-}
-
-/** Flattens a concatenated string, which makes repeated comparisons fast. */
-function flat(text: string): string {
-  if (text.length > scratch.length) return Buffer.from(text, 'latin1').toString('latin1');
-  return scratch.toString('latin1', 0, scratch.write(text, 'latin1'));
 }

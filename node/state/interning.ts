@@ -52,10 +52,10 @@ export function internDeep<T>(value: T): T;
 export function internDeep(value: unknown): unknown {
   if (typeof value === 'string') return intern(value);
   if (Array.isArray(value)) return value.map((item: unknown) => internDeep(item));
-  if (typeof value === 'object' && value !== null) {
-    return Object.fromEntries(Object.entries(value).map(([key, item]) => [intern(key), internDeep(item)]));
-  }
-  return value;
+  if (typeof value !== 'object' || value === null) return value;
+  const copy: Record<string, unknown> = { ...value };
+  for (const key in copy) copy[key] = internDeep(copy[key]);
+  return copy;
 }
 
 /** Like `internDeep`, but with all schema fields in schema order, except empty optional ones. */

@@ -48,6 +48,6 @@ function valueSize(value: unknown): number {
   // Property names count because users choose those of maps such as `Meta`.
   else
     for (const name in value)
-      bytes += Math.max(SLOT_BYTES, name.length) + valueSize(Reflect.get(value, name));
+      bytes += Math.max(SLOT_BYTES, name.length) + valueSize((value as Record<string, unknown>)[name]);
   return bytes;
 }
