@@ -101,10 +101,8 @@ export function staleIfError(options: StaleIfErrorOptions): Layer {
     return next({ ...request, retryForMs: leftMs });
   };
   /** A refusal may be the last sign of a policy edit before an outage, and the token may have other stored responses. */
-  const revalidateIfRefused = async (request: PoolRequest, response: UpstreamResponse) => {
-    if (response.status === 403) await tokens.revalidate(request);
-    return response;
-  };
+  const revalidateIfRefused = (request: PoolRequest, response: UpstreamResponse) =>
+    response.status === 403 ? tokens.revalidate(request).then(() => response) : response;
   return (next) => (request) => {
     const { maxStaleMs } = request.kind;
     const bypasses = maxStaleMs === undefined || SECRET_PATHS.test(splitTarget(request.target).path ?? '');

@@ -59,7 +59,14 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
           last === undefined || blocking === undefined
             ? request
             : withWait(request, blocking.waitMs - (nowMs - startedMs));
-        last = await outcomeOf(attempt, { ...left, node });
+        try {
+          const response = await attempt(attemptOn(node, left));
+          if (!mayBeFailure(request, response)) return response;
+          last = await outcomeOf(response);
+        } catch (error) {
+          if (!(error instanceof UpstreamError)) throw error;
+          last = { error, failure: { kind: error.kind } };
+        }
         tried.add(node);
         attempts++;
         if (last.response !== undefined && last.failure === undefined) return last.response;
@@ -84,18 +91,20 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
   };
 }
 
-async function outcomeOf(attempt: Dispatch<Attempt>, request: Attempt): Promise<Outcome> {
-  try {
-    const response = await attempt(request);
-    const mayBeFailure = isFailure(response) || (response.status === 409 && request.requestId !== undefined);
-    if (!mayBeFailure) return { response, failure: undefined };
-    const text = await unwrappedError(response);
-    const hasFailed = isFailure(response) || text === UNKNOWN_WRITE_SESSION;
-    return { response, failure: hasFailed ? { kind: 'answer', text } : undefined };
-  } catch (error) {
-    if (!(error instanceof UpstreamError)) throw error;
-    return { error, failure: { kind: error.kind } };
-  }
+/** Lists the fields, because a spread that adds one is several times slower. */
+function attemptOn(node: PoolNode, request: PoolRequest): Required<Attempt> {
+  const { method, target, headers, body, kind, cancel, requestId, retryForMs, limitMs } = request;
+  return { method, target, headers, body, kind, cancel, requestId, retryForMs, limitMs, node };
+}
+
+function mayBeFailure({ requestId }: PoolRequest, response: UpstreamResponse): boolean {
+  return isFailure(response) || (response.status === 409 && requestId !== undefined);
+}
+
+async function outcomeOf(response: UpstreamResponse): Promise<Outcome> {
+  const text = await unwrappedError(response);
+  const hasFailed = isFailure(response) || text === UNKNOWN_WRITE_SESSION;
+  return { response, failure: hasFailed ? { kind: 'answer', text } : undefined };
 }
 
 function hasUntried(pool: NodePool, tried: ReadonlySet<PoolNode>, nowMs: number): boolean {

@@ -40,6 +40,8 @@ export type RouteMatch = Route | 'add-slash' | undefined;
 export class Router {
   readonly #exact = new Map<string, Route>();
   readonly #prefixes = new Map<string, Route>();
+  /** The prefixes without their trailing slash. */
+  readonly #barePrefixes: ReadonlySet<string>;
   readonly #longestPrefix: number;
 
   /**
@@ -59,6 +61,7 @@ export class Router {
       const needs = needsOf(id);
       if (needs !== undefined) route.needs.set(operation.method, needs);
     }
+    this.#barePrefixes = new Set([...this.#prefixes.keys()].map((path) => path.slice(0, -1)));
     this.#longestPrefix = Math.max(0, ...[...this.#prefixes.keys()].map((path) => path.length));
   }
 
@@ -91,6 +94,7 @@ export class Router {
   match(path: string): RouteMatch {
     const exact = this.#exact.get(path);
     if (exact !== undefined) return exact;
+    if (this.#barePrefixes.has(path)) return 'add-slash';
     // No prefix is longer than #longestPrefix, so later slashes can be skipped.
     for (
       let slash = path.lastIndexOf('/', this.#longestPrefix - 1);
@@ -98,8 +102,8 @@ export class Router {
       slash = slash === 0 ? -1 : path.lastIndexOf('/', slash - 1)
     ) {
       const found = this.#prefixes.get(path.slice(0, slash + 1));
-      if (found !== undefined) return this.#prefixes.has(`${path}/`) ? 'add-slash' : found;
+      if (found !== undefined) return found;
     }
-    return this.#prefixes.has(`${path}/`) ? 'add-slash' : undefined;
+    return undefined;
   }
 }

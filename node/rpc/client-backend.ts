@@ -128,7 +128,7 @@ class RemoteBackend implements ClientBackend {
     args: Args,
     options: CallOptions,
   ): Promise<Result> {
-    const request = requestOf('write', endpoint.name, args, { ...options, consistency: 'default' });
+    const request = requestOf('write', endpoint.name, args, options);
     const reply = await this.#call(request, options.signal);
     if (reply.kind !== 'write') throw unexpected();
     // The endpoint's name fixes the type of its result.

@@ -6,7 +6,7 @@
 import { Packr } from 'msgpackr';
 import { badRequest, ConsulError, ERROR_CODES } from '../../shared/errors.ts';
 import type { Stream } from '../../shared/wire/stream.ts';
-import type { Consistency, JsonReply, ReadMeta, ReadOptions, ReadReply } from './backend.ts';
+import type { CallOptions, Consistency, JsonReply, ReadMeta, ReadOptions, ReadReply } from './backend.ts';
 import { type JsonBody, piecesOf } from './chunked-body.ts';
 
 /** The requested response format: a value, rendered JSON or a write result. */
@@ -43,7 +43,7 @@ export function requestOf<Kind extends CallKind>(
   kind: Kind,
   name: string,
   args: unknown,
-  options: ReadOptions,
+  options: CallOptions & Partial<ReadOptions>,
   pretty = false,
 ): RpcRequest & { readonly kind: Kind } {
   return {
@@ -52,7 +52,7 @@ export function requestOf<Kind extends CallKind>(
     args,
     datacenter: options.datacenter,
     token: options.token,
-    consistency: options.consistency,
+    consistency: options.consistency ?? 'default',
     maxStaleMs: options.maxStaleMs,
     minIndex: options.minIndex ?? 0,
     waitMs: options.waitMs ?? 0,
@@ -99,7 +99,8 @@ export function packRequest(request: RpcRequest): Buffer {
 
 /** @throws ConsulError 400 if the request is malformed */
 export function unpackRequest(bytes: Uint8Array): RpcRequest {
-  if (hasMoreValues(MAX_VALUES, bytes)) throw badRequest(`more than ${MAX_VALUES} values`);
+  if (bytes.length > MAX_VALUES && hasMoreValues(MAX_VALUES, bytes))
+    throw badRequest(`more than ${MAX_VALUES} values`);
   const fields = unpack(bytes);
   if (!Array.isArray(fields)) throw malformed();
   const [kind, name, args, datacenter, token, consistency, maxStaleMs, minIndex, waitMs, flags, parent, id] =

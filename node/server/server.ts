@@ -251,7 +251,7 @@ class RunningServer implements Server {
     options: CallOptions,
   ): Promise<Result> {
     this.#count('write', endpoint.name);
-    const request = requestOf('write', endpoint.name, args, { ...options, consistency: 'default' });
+    const request = requestOf('write', endpoint.name, args, options);
     // The endpoint's name fixes the type of its result.
     return (await this.#core().writes.apply(request)) as Result;
   }

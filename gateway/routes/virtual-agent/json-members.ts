@@ -7,6 +7,8 @@ import { withoutComments } from '../../../shared/json-file.ts';
 import { decodeText } from '../../../shared/text-encoding.ts';
 import { parseJson } from '../../http/message.ts';
 
+const decoder = new TextDecoder();
+
 export interface Member {
   /** Decoded key; '' for array elements. */
   readonly key: string;
@@ -126,9 +128,8 @@ function stringEnd(text: string, open: number): number {
 /** Parses a request body as agents do, allowing a BOM, UTF-16 and comments. Undefined if it is invalid. */
 export function bodyValue(bytes: Uint8Array): unknown {
   try {
-    return (
-      firstValue(new TextDecoder().decode(bytes)) ?? firstValue(withoutComments(decodeText(bytes, 'body')))
-    );
+    const text = decoder.decode(bytes);
+    return parseJson(text) ?? firstValue(text) ?? firstValue(withoutComments(decodeText(bytes, 'body')));
   } catch {
     // The agent that receives the request reports the encoding.
     return undefined;

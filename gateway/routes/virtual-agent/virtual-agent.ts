@@ -113,7 +113,7 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
       // A replayed registration stays with the agent of the first attempt.
       if (!mayBeReplay) owners.set(`${kind} ${id}`, node);
       // A failed cleanup does not fail the registration; the next registration retries it.
-      await removeAbandoned(kind, id, abandoned, request).catch(() => undefined);
+      if (abandoned.length > 0) await removeAbandoned(kind, id, abandoned, request).catch(() => undefined);
       return response;
     });
 

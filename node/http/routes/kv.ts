@@ -2,9 +2,8 @@
 
 import { badRequest } from '../../../shared/errors.ts';
 import type { KvEntry } from '../../../shared/model/kv.ts';
-import type { Uint64 } from '../../../shared/model/schema.ts';
 import type { JsonReply } from '../../rpc/backend.ts';
-import { type KvApplyArgs, type KvVerb, kvApply, kvGet, kvList, kvListKeys } from '../../rpc/endpoints.ts';
+import { type KvApplyArgs, kvApply, kvGet, kvList, kvListKeys } from '../../rpc/endpoints.ts';
 import { KV_READ, serveRead, serveValue } from '../read.ts';
 import { booleanReply, NOT_FOUND, type Reply, rawJsonReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
@@ -52,11 +51,10 @@ function renderedOrMiss(reply: JsonReply, headers: readonly string[]): Reply {
 
 async function put(request: HttpRequest): Promise<Reply> {
   const key = requiredPathParameter(request, 'Missing key name');
-  refuseConflicts(request, ['cas', 'acquire', 'release']);
   const plan = putPlan(request);
   const limit = request.context.config.kvMaxValueSize;
   const value = await request.body(limit, (contentLength) => tooLargeText(contentLength, limit));
-  return apply(request, { ...DEFAULT_ARGS, ...plan, key, value });
+  return await apply(request, { ...plan, key, value });
 }
 
 async function remove(request: HttpRequest): Promise<Reply> {
@@ -84,14 +82,12 @@ async function apply(request: HttpRequest, args: KvApplyArgs): Promise<Reply> {
   return booleanReply(await write(request, kvApply, args), request.isPretty);
 }
 
-function putPlan(request: HttpRequest): Partial<KvApplyArgs> {
-  if (request.rawQuery === '') return {};
+function putPlan(request: HttpRequest): KvApplyArgs {
+  if (request.rawQuery === '') return DEFAULT_ARGS;
+  refuseConflicts(request, ['cas', 'acquire', 'release']);
   const { query } = request;
   const flags = query.get('flags');
-  const plan: { flags: Uint64; verb: KvVerb } = {
-    flags: flags === undefined ? 0 : parseGoUint(flags),
-    verb: 'set',
-  };
+  const plan = { ...DEFAULT_ARGS, flags: flags === undefined ? 0 : parseGoUint(flags) };
   const cas = query.get('cas');
   if (cas !== undefined) return { ...plan, verb: 'cas', index: parseGoUint(cas) };
   const acquire = query.get('acquire');

@@ -51,8 +51,9 @@ export function requiredPathParameter(request: HttpRequest, missing: string, sty
 /** Datacenter, token and request ID of a write. */
 export function callOptions(request: HttpRequest): CallOptions {
   const requestId = request.header(REQUEST_ID_HEADER);
-  const options = { datacenter: request.datacenter(), token: request.token() };
-  return requestId === undefined ? options : { ...options, requestId };
+  const datacenter = request.datacenter();
+  const token = request.token();
+  return requestId === undefined ? { datacenter, token } : { datacenter, token, requestId };
 }
 
 export function agentOf(request: HttpRequest): AgentApi {

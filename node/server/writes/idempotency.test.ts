@@ -28,10 +28,15 @@ import { Harness, streamOf } from '../testing/harness.ts';
 import { kvWrite, txnKv } from '../testing/samples.ts';
 import { type Command, encodeCommand } from './commands.ts';
 import { createStateMachine } from './fsm.ts';
-import { checkApplied, onceCommand, requestIdOf, storedResultOf } from './idempotency.ts';
+import { checkApplied, onceField, requestIdOf, storedResultOf } from './idempotency.ts';
 import { beginRestore, finishRestore, restorePiece } from './restore-commands.ts';
 
 const NOW = 1_600_000_000_000;
+
+const onceCommand = (command: Command, id: RequestId, nowMs: number): Command => ({
+  ...command,
+  once: onceField(id, nowMs),
+});
 
 const set = (key: string, value = 'v'): Command => ({
   type: 'kv',

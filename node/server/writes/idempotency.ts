@@ -32,9 +32,8 @@ export function requestIdOf(text: string): RequestId {
   return id;
 }
 
-export function onceCommand(command: Command, id: RequestId, nowMs: number): Command {
-  const once: OnceField = [id.session, id.sequence, id.settledBelow, nowMs];
-  return { ...command, once };
+export function onceField(id: RequestId, nowMs: number): OnceField {
+  return [id.session, id.sequence, id.settledBelow, nowMs];
 }
 
 /**
@@ -49,7 +48,7 @@ export function* applyOnce(
   index: number,
   apply: () => Steps<unknown>,
 ): Steps<unknown> {
-  // The cast is safe: `onceCommand` wrote the field, and the log is checksummed.
+  // The cast is safe: `onceField` built the field, and the log is checksummed.
   const [session, sequence, settledBelow, nowMs] = command.once as OnceField;
   const id = { session, sequence, settledBelow };
   const lookup = lookUpWrite(store.tables, id);

@@ -2,6 +2,7 @@
 
 import type { Env } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
+import type { RequestId } from '../../../shared/request-id.ts';
 import { traced } from '../../lib/telemetry.ts';
 import type { RaftNode } from '../../raft/types.ts';
 import { filterWriteResult, isOpen } from '../../rpc/access.ts';
@@ -18,7 +19,7 @@ import type { Routing } from '../routing.ts';
 import type { ServerMetrics } from '../server-metrics.ts';
 import { type Command, encodeCommand, resultOf } from './commands.ts';
 import { COMMANDS } from './fsm.ts';
-import { checkApplied, onceCommand, requestIdOf, storedResultOf } from './idempotency.ts';
+import { checkApplied, type OnceField, onceField, requestIdOf, storedResultOf } from './idempotency.ts';
 import { KeyedQueue } from './keyed-queue.ts';
 import type { StorageQuota } from './storage-quota.ts';
 
@@ -68,8 +69,8 @@ export class WritePath {
       this.#o.levels.requireCall(call.name, call.args);
       return operation.run(call.args as never);
     }
-    if (call.isForwarded) return this.asLeader(call);
-    return routing.viaLeader(
+    if (call.isForwarded) return await this.asLeader(call);
+    return await routing.viaLeader(
       () => this.asLeader(call),
       (address) => this.#forward(address, call, true),
       { as: call.requestId === undefined ? 'write' : 'read' },
@@ -80,14 +81,18 @@ export class WritePath {
    * Proposes a command, stamped with the time and the caller.
    *
    * @param by the token's accessor ID, or '' for the leader itself
+   * @param id makes the command idempotent
    * @returns the result of `apply`
    * @throws ConsulError
    */
-  async propose(command: Command, by = ''): Promise<unknown> {
+  async propose(command: Command, by = '', id?: RequestId): Promise<unknown> {
     const kind = COMMANDS.get(command.type);
     if (kind !== undefined && kind !== levelRaised) this.#o.levels.require(kind.level, kind.type);
-    const stamp = { nowMs: this.#o.env.clock.nowMs(), ...(by !== '' && { by }) };
-    const data = encodeCommand({ ...stamp, ...command });
+    const nowMs = this.#o.env.clock.nowMs();
+    const stamped: { type: string; nowMs: number; by?: string; once?: OnceField } = { nowMs, ...command };
+    if (by !== '') stamped.by ??= by;
+    if (id !== undefined) stamped.once = onceField(id, nowMs);
+    const data = encodeCommand(stamped);
     const attributes = { 'consul.command': command.type, 'consul.command.bytes': data.length };
     const { env, metrics } = this.#o;
     metrics.raftApply.add();
@@ -139,11 +144,8 @@ export class WritePath {
     const command = handler.command(args as never, context, store.tables);
     // The leader's own writes record membership and health, which must stay true.
     if (token !== undefined) this.#o.quota.admit(command);
-    const applied =
-      id === undefined
-        ? await this.propose(command, caller?.accessor)
-        : checkApplied(await this.propose(onceCommand(command, id, env.clock.nowMs()), caller?.accessor));
-    const result = resultOf(applied);
+    const applied = await this.propose(command, caller?.accessor, id);
+    const result = resultOf(id === undefined ? applied : checkApplied(applied));
     metrics.write(name)?.add(env.clock.monotonicMs() - startMs);
     this.#o.onApplied(name, args, result);
     return shown(result);
