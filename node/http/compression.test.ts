@@ -35,6 +35,11 @@ describe('gzipBody', () => {
     expect((await unpacked(body)).equals(body)).toBe(true);
   });
 
+  test.each([2000, 100_000])('the cached form of %i bytes retains no larger buffer', async (length) => {
+    const packed = await gzipBody(Buffer.alloc(length, 'abcdefg'));
+    expect(packed.buffer.byteLength).toBe(packed.length);
+  });
+
   test('does not compress smaller bodies', () => {
     expect(gzipBody(Buffer.alloc(1399))).toBeUndefined();
     expect(gzipBody('ż'.repeat(699))).toBeUndefined();

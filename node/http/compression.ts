@@ -49,7 +49,9 @@ export function gzipBody(body: JsonBody | string): MaybePromise<JsonBody> | unde
   if (bytes.length < MIN_GZIP_BYTES) return undefined;
   const cached = compressed.get(bytes);
   if (cached !== undefined) return cached;
-  if (bytes.length < ASYNC_FROM_BYTES) return remember(bytes, gzipSync(bytes, OPTIONS));
+  // The default output buffer is 16 KiB, even for a small body.
+  if (bytes.length < ASYNC_FROM_BYTES)
+    return remember(bytes, gzipSync(bytes, { ...OPTIONS, chunkSize: bytes.length >> 1 }));
   return gzipAsync(bytes, OPTIONS).then((result) => remember(bytes, result));
 }
 

@@ -16,8 +16,8 @@ const YOUNG_GENERATION_BYTES = 12 * 1024 * 1024;
 export function boundHeap(): void {
   const given = [...process.execArgv, process.env.NODE_OPTIONS ?? ''].join(' ');
   if (given.includes('semi-space') || given.includes('semi_space')) return;
-  // Let the old generation double between collections. By default it may grow to four times its live size.
-  setFlagsFromString('--heap-growing-percent=100');
+  // Let the old generation grow by half between collections. By default it may grow to four times its live size.
+  setFlagsFromString('--heap-growing-percent=50');
   let growth = 0;
   // Keep observing: V8 shrinks the young generation when idle, and an undersized one promotes short-lived
   // objects.
