@@ -25,6 +25,7 @@ import { cpuUs, residentKib } from './process-usage.ts';
 import { startTargetsCluster, type TargetsCluster } from './targets-cluster.ts';
 
 const TAG = 'node-exporter';
+const SETTLE_MS = 30_000;
 const POLL_MS = 250;
 const TIMEOUT_MS = 600_000;
 
@@ -96,18 +97,35 @@ async function measure(
 
   await secondsUntil('all checks to pass', async () => (await passingChecks(cluster)).length === targets);
   // Lets Prometheus fetch the status changes, so that they do not count as steady load.
-  await sleep(steadyMs);
-  const startUs = cpuUs(cluster.pids);
-  await sleep(steadyMs);
-  report.set('steady CPU, ms/s', (cpuUs(cluster.pids) - startUs) / steadyMs);
-  const residents = cluster.pids.map(residentKib);
-  if (residents.includes(0)) throw new Error('a process of the cluster has exited');
-  report.set('summed RSS, MiB', residents.reduce((sum, kib) => sum + kib) / 1024);
+  await sleep(Math.min(steadyMs, SETTLE_MS));
+  const { cpuMsPerSecond, residentMib } = await steadyUsage(cluster.pids);
+  report.set('steady CPU, ms/s', cpuMsPerSecond);
+  report.set('summed RSS, MiB', residentMib);
   await requireNoDiscoveryErrors(prometheusPort);
 
   // Consul does not reassign services.
   if (consul === undefined) report.set('time to reassign, s', await reassign(cluster, targets));
   return report;
+}
+
+/** Memory is the mean of one sample per second, because it rises and falls with garbage collection. */
+async function steadyUsage(
+  pids: readonly number[],
+): Promise<{ cpuMsPerSecond: number; residentMib: number }> {
+  const startMs = performance.now();
+  const startUs = cpuUs(pids);
+  const samples = steadyMs / 1000;
+  let totalKib = 0;
+  for (let i = 0; i < samples; i++) {
+    await sleep(1000);
+    const residents = pids.map(residentKib);
+    if (residents.includes(0)) throw new Error('a process of the cluster has exited');
+    totalKib += residents.reduce((sum, kib) => sum + kib);
+  }
+  return {
+    cpuMsPerSecond: (cpuUs(pids) - startUs) / (performance.now() - startMs),
+    residentMib: totalKib / samples / 1024,
+  };
 }
 
 /** Uses a policy, so that requests are authorized by rules as they are in production. */

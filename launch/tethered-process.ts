@@ -11,7 +11,7 @@ const PROGRAMS = {
   gateway: { path: '../dist/gateway/server.js', graceMs: 0 },
 };
 const MAX_OUTPUT_LENGTH = 64 * 1024;
-const POLL_MS = 5;
+export const POLL_MS = 5;
 const KILL_AFTER_MS = 5000;
 
 /** Runs in the child before its program. The operating system closes the pipe even if the parent gets SIGKILL. */
