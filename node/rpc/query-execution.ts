@@ -125,7 +125,9 @@ type Target = NonNullable<QueryFailover['Targets']>[number];
 
 /**
  * The explicit targets, or the nearest datacenters followed by the listed ones, without duplicates or unknown
- * names. Coordinates are not used, so "nearest" means first by name.
+ * names.
+ *
+ * @param known all datacenters, nearest to the local one first
  */
 function failoverOrder(
   { NearestN: nearest, Datacenters: listed, Targets: targets }: QueryFailover,
