@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
@@ -87,4 +87,13 @@ test.each([
   ],
 ])('keeps numeric key values in %s as written', async (name, content, keys) => {
   expect(await read(name, content)).toEqual({ services: [], keys, problems: [] });
+});
+
+test('names a missing file and a broken link in a directory', async () => {
+  const directory = mkdtempSync(join(folder, 'links-'));
+  const path = join(directory, 'a.csv');
+  const expected = { message: `open ${path}: no such file or directory` };
+  await expect(readInput([path], '', () => {})).rejects.toMatchObject(expected);
+  symlinkSync('missing', path);
+  await expect(readInput([directory], '', () => {})).rejects.toMatchObject(expected);
 });

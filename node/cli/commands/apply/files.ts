@@ -5,6 +5,7 @@ import { createReadStream, readdirSync, realpathSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { messageOf } from '../../../../shared/errors.ts';
+import { systemText } from '../../../../shared/go-errors.ts';
 import { parseHcl } from '../../../../shared/hcl.ts';
 import { decodeText } from '../../../../shared/node/text-file.ts';
 import { readCsv } from '../../../../shared/targets/csv.ts';
@@ -34,6 +35,25 @@ export async function readInput(
   onSkipped: (file: string) => void,
 ): Promise<Input> {
   const decode = decoderFor(encoding);
+  const contents = await readFiles(paths, onSkipped).catch((error: NodeJS.ErrnoException) => {
+    throw error.path === undefined ? error : new Error(`open ${error.path}: ${systemText(error)}`);
+  });
+  const inputs: Input[] = [];
+  for (const [file, bytes] of contents) {
+    rejectWorkbook(bytes, file);
+    inputs.push(
+      await parse(decode(bytes, file), file).catch((error) => invalidInput(file, messageOf(error))),
+    );
+  }
+  const input = mergeInputs(inputs);
+  if (input.services.length + input.keys.length > MAX_ENTRIES) throw new Error(TOO_MANY);
+  return input;
+}
+
+async function readFiles(
+  paths: readonly string[],
+  onSkipped: (file: string) => void,
+): Promise<Map<string, Uint8Array>> {
   const visited = new Set<string>();
   const files = paths.flatMap((path) =>
     statSync(path).isDirectory() ? filesIn(path, visited, onSkipped) : path,
@@ -47,16 +67,7 @@ export async function readInput(
     if (remainingBytes < 0) throw new Error(`${file}: ${TOO_LARGE}`);
     contents.set(file, bytes);
   }
-  const inputs: Input[] = [];
-  for (const [file, bytes] of contents) {
-    rejectWorkbook(bytes, file);
-    inputs.push(
-      await parse(decode(bytes, file), file).catch((error) => invalidInput(file, messageOf(error))),
-    );
-  }
-  const input = mergeInputs(inputs);
-  if (input.services.length + input.keys.length > MAX_ENTRIES) throw new Error(TOO_MANY);
-  return input;
+  return contents;
 }
 
 /** Follows symbolic links. Ignores hidden files and the `~$` lock files of Excel. */
