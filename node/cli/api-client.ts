@@ -24,24 +24,24 @@ import { stderrLog } from './stderr-log.ts';
 /** Flags of every command that talks to an agent. */
 export const CLIENT_FLAGS = {
   'http-addr': text(
-    'The `address` and port of the agent: host:port, http://…, https://… or unix:///path. Also CONSUL_HTTP_ADDR. Default 127.0.0.1:8500.',
+    'The agent `address`: host:port, http://…, https://… or unix:///path. Also CONSUL_HTTP_ADDR. Default 127.0.0.1:8500.',
   ),
-  token: text('ACL token to use in the request. Also CONSUL_HTTP_TOKEN.'),
+  token: text('Secret of the ACL token to authenticate with. Also CONSUL_HTTP_TOKEN.'),
   'token-file': text(
-    'File containing the ACL token to use. Also CONSUL_HTTP_TOKEN_FILE. Takes precedence over -token.',
+    'Read the token secret from this file. Also CONSUL_HTTP_TOKEN_FILE. Takes precedence over -token.',
   ),
-  'ca-file': text('Path to a CA file to use for TLS. Also CONSUL_CACERT.'),
-  'ca-path': text('Path to a directory of CA certificates. Also CONSUL_CAPATH.'),
-  'client-cert': text('Path to a client certificate file. Also CONSUL_CLIENT_CERT.'),
-  'client-key': text('Path to a client key file. Also CONSUL_CLIENT_KEY.'),
-  'tls-server-name': text('The server name to use for TLS. Also CONSUL_TLS_SERVER_NAME.'),
+  'ca-file': text("PEM file of the CA that signed the agent's certificate. Also CONSUL_CACERT."),
+  'ca-path': text('Trust every CA certificate in this directory. Also CONSUL_CAPATH.'),
+  'client-cert': text('PEM certificate to present to the agent. Also CONSUL_CLIENT_CERT.'),
+  'client-key': text('PEM private key for -client-cert. Also CONSUL_CLIENT_KEY.'),
+  'tls-server-name': text("Host name to expect in the agent's certificate. Also CONSUL_TLS_SERVER_NAME."),
   namespace: text('Unsupported Consul Enterprise feature. Also CONSUL_NAMESPACE.'),
   partition: text('Unsupported Consul Enterprise feature. Also CONSUL_PARTITION.'),
 };
 
 /** Additional flags for commands whose requests go to the servers. */
 export const SERVER_FLAGS = {
-  datacenter: text("Name of the datacenter to query. Default: the agent's own."),
+  datacenter: text("Send the request to this datacenter. Default: the agent's own."),
   stale: bool('Allow any server to respond, possibly with stale data.'),
 };
 

@@ -51,7 +51,7 @@ test('help goes to standard output', async () => {
   expect(help.code).toBe(0);
   expect(help.out).toMatch(/^Usage: consul kv get \[options\] \[KEY_OR_PREFIX\]\n/);
   expect(help.out.indexOf('HTTP API Options')).toBeLessThan(help.out.indexOf('Command Options'));
-  expect(help.out).toContain('\n  -http-addr=<address>\n     The address and port of the agent');
+  expect(help.out).toContain('\n  -http-addr=<address>\n     The agent address: host:port');
 });
 
 test.each<[string[], number, 'out' | 'err', RegExp]>([

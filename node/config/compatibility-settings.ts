@@ -57,7 +57,7 @@ export const COMPATIBILITY_SETTINGS = {
     xdsLoadBalancing: bool('', { file: 'performance.enable_xds_load_balancing', default: true }),
     federationStateAntiEntropySyncInterval: durationMs(''),
     xds: anything(''),
-    primaryGateways: stringList('Address of a mesh gateway in the primary datacenter.', {
+    primaryGateways: stringList('Ignored: there are no mesh gateways.', {
       flag: 'primary-gateway',
     }),
     primaryGatewaysInterval: durationMs('', { default: 30_000 }),
@@ -129,7 +129,7 @@ export const COMPATIBILITY_SETTINGS = {
     disableUpdateCheck: bool('', { default: true }),
   }),
   ...unused('node IDs are random', {
-    disableHostNodeId: bool('Uses a random node ID instead of one derived from the host.', {
+    disableHostNodeId: bool('Ignored: generated node IDs are always random.', {
       flag: 'disable-host-node-id',
       default: true,
     }),
@@ -138,14 +138,14 @@ export const COMPATIBILITY_SETTINGS = {
     raftPrevoteDisabled: bool(''),
   }),
   ...unused('the protocol version is not configurable', {
-    protocol: int('Sets the protocol version. Defaults to latest.', { flag: 'protocol', default: 2 }),
-    raftProtocol: int('Sets the Raft protocol version. Defaults to latest.', {
+    protocol: int('Ignored: the protocol version is not configurable.', { flag: 'protocol', default: 2 }),
+    raftProtocol: int('Ignored: the Raft version is not configurable.', {
       flag: 'raft-protocol',
       default: 3,
     }),
   }),
   ...unused('logs go to standard output and to log_file', {
-    enableSyslog: bool('Enables logging to syslog.', { flag: 'syslog' }),
+    enableSyslog: bool('Ignored: logs go to standard output and to -log-file.', { flag: 'syslog' }),
     syslogFacility: text('', { default: 'LOCAL0' }),
   }),
   ...unused('use advertise_addr and tagged_addresses instead', {

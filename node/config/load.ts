@@ -39,7 +39,7 @@ const SETTING_FLAGS: readonly SettingFlag[] = leavesOf(SETTINGS).flatMap(({ key,
   const { flag }: SettingNotes = shape.notes;
   if (flag === undefined) return [];
   const kind = flagKind(shape);
-  const usage = kind === 'strings' ? `${shape.doc} Can be specified multiple times.` : shape.doc;
+  const usage = kind === 'strings' ? `${shape.doc} Repeatable.` : shape.doc;
   return [{ name: flag, kind, key, usage }];
 });
 
@@ -49,26 +49,24 @@ export const AGENT_FLAGS: readonly FlagSpec[] = [
   {
     name: 'config-dir',
     kind: 'strings',
-    usage:
-      'Path to a directory to read configuration files from. Every file ending in .json or .hcl is read, in order of name. Can be specified multiple times.',
+    usage: 'Loads the .json and .hcl files in this directory, sorted by name. Repeatable.',
   },
   {
     name: 'config-file',
     kind: 'strings',
-    usage:
-      'Path to a file in JSON or HCL format with a matching file extension. Can be specified multiple times.',
+    usage: 'Loads this .json or .hcl file. Repeatable.',
   },
   {
     name: 'config-format',
     kind: 'string',
-    usage: 'Config files are in this format irrespective of their extension. Must be "hcl" or "json".',
+    usage: 'Parses every file as "hcl" or "json", whatever its name.',
   },
   {
     name: 'dev',
     kind: 'bool',
-    usage: 'Starts the agent in development mode: one in-memory server, nothing is persisted.',
+    usage: 'Runs a single in-memory server for development. Nothing is persisted.',
   },
-  { name: 'hcl', kind: 'strings', usage: 'HCL config fragment. Can be specified multiple times.' },
+  { name: 'hcl', kind: 'strings', usage: 'Inline settings in HCL. Repeatable.' },
 ];
 
 /**

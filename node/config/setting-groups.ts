@@ -23,12 +23,18 @@ import {
 const HOUR_MS = 3_600_000;
 
 export const PORTS = struct('Listener ports. A value of 0 or less disables the listener.', {
-  dns: port('DNS port to use.', 8600, { flag: 'dns-port', self: 'DNSPort' }),
-  http: port('Sets the HTTP API port to listen on.', 8500, { flag: 'http-port', self: 'HTTPPort' }),
-  https: port('Sets the HTTPS API port to listen on.', -1, { flag: 'https-port', self: 'HTTPSPort' }),
-  server: port('Sets the server port to listen on.', 8300, { flag: 'server-port', self: 'ServerPort' }),
-  serfLan: port('Sets the Serf LAN port to listen on.', 8301, { flag: 'serf-lan-port', self: 'SerfPortLAN' }),
-  serfWan: port('Sets the Serf WAN port to listen on.', 8302, { flag: 'serf-wan-port', self: 'SerfPortWAN' }),
+  dns: port('UDP and TCP port for DNS. -1 disables it.', 8600, { flag: 'dns-port', self: 'DNSPort' }),
+  http: port('Port of the HTTP API. -1 disables it.', 8500, { flag: 'http-port', self: 'HTTPPort' }),
+  https: port('Port of the HTTPS API. -1 disables it.', -1, { flag: 'https-port', self: 'HTTPSPort' }),
+  server: port('Port on which a server accepts RPC and Raft traffic.', 8300, {
+    flag: 'server-port',
+    self: 'ServerPort',
+  }),
+  serfLan: port('UDP and TCP port for LAN gossip.', 8301, { flag: 'serf-lan-port', self: 'SerfPortLAN' }),
+  serfWan: port('UDP and TCP port for WAN gossip between servers.', 8302, {
+    flag: 'serf-wan-port',
+    self: 'SerfPortWAN',
+  }),
   sidecarMin: port('Lowest port assigned to sidecars that do not specify one.', 21_000, {
     self: 'ConnectSidecarMinPort',
     file: 'sidecar_min_port',
@@ -38,8 +44,8 @@ export const PORTS = struct('Listener ports. A value of 0 or less disables the l
     file: 'sidecar_max_port',
   }),
   ...unused('there is no gRPC and no service mesh', {
-    grpc: port('Sets the gRPC API port to listen on.', -1, { flag: 'grpc-port' }),
-    grpcTls: port('Sets the gRPC-TLS API port to listen on.', -1, { flag: 'grpc-tls-port' }),
+    grpc: port('Ignored: there is no gRPC listener.', -1, { flag: 'grpc-port' }),
+    grpcTls: port('Ignored: there is no gRPC listener.', -1, { flag: 'grpc-tls-port' }),
     proxyMinPort: int('', { default: 20_000 }),
     proxyMaxPort: int('', { default: 20_255 }),
     exposeMinPort: int('', { default: 21_500 }),
@@ -63,17 +69,14 @@ export function joinSettings(wan: '' | '-wan') {
         warning: `The '${named('start_join').file}' field is deprecated. Use the '${named('retry_join').file}' field instead.`,
       }),
       retryJoin: joinAddresses(
-        `Address of an agent to ${join} at start time with retries enabled.`,
+        `Existing member to contact at startup. A failed ${join} is retried.`,
         named('retry_join'),
       ),
-      retryIntervalMs: durationMs(`Time to wait between ${join} attempts.`, {
+      retryIntervalMs: durationMs(`Delay before a failed ${join} is retried.`, {
         ...named('retry_interval'),
         default: 30_000,
       }),
-      retryMax: int(
-        `Maximum number of ${join} attempts. Defaults to 0, which will retry indefinitely.`,
-        named('retry_max'),
-      ),
+      retryMax: int(`Retry limit for the ${join} at startup. 0 means no limit.`, named('retry_max')),
     },
     { file: '' },
   );
@@ -92,7 +95,7 @@ export function gossip(gossipMs: number, probeMs: number, timeoutMs: number, sus
       default: suspicionMult,
       dev: 3,
     }),
-    retransmitMult: int('Multiplier for the number of times a gossip message is retransmitted.', {
+    retransmitMult: int('Scales how often each gossip message is retransmitted.', {
       default: 4,
     }),
   });
@@ -102,7 +105,7 @@ export const LOGGING = struct(
   '',
   {
     level: transformed(
-      text('Log level of the agent.', {
+      text('Lowest severity that is logged.', {
         file: 'log_level',
         flag: 'log-level',
         default: 'INFO',
@@ -117,26 +120,26 @@ export const LOGGING = struct(
         );
       },
     ),
-    json: bool('Output logs in JSON format.', {
+    json: bool('Writes each log line as a JSON object.', {
       file: 'log_json',
       flag: 'log-json',
       self: 'Logging.LogJSON',
     }),
-    file: text('Path to the file the logs get written to.', {
+    file: text('Also writes the log to files at this path.', {
       file: 'log_file',
       flag: 'log-file',
       self: 'Logging.LogFilePath',
     }),
-    rotateDurationMs: durationMs('Time after which log rotation needs to be performed.', {
+    rotateDurationMs: durationMs('Age at which a log file is rotated.', {
       file: 'log_rotate_duration',
       flag: 'log-rotate-duration',
       default: 24 * HOUR_MS,
     }),
-    rotateBytes: int('Maximum number of bytes that should be written to a log file.', {
+    rotateBytes: int('Size at which a log file is rotated.', {
       file: 'log_rotate_bytes',
       flag: 'log-rotate-bytes',
     }),
-    rotateMaxFiles: int('Maximum number of log file archives to keep.', {
+    rotateMaxFiles: int('How many rotated log files are retained.', {
       file: 'log_rotate_max_files',
       flag: 'log-rotate-max-files',
     }),

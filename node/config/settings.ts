@@ -69,7 +69,13 @@ const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 export const SETTINGS = struct('', {
   // Identity and role.
   datacenter: checked(
-    lowerCase(text('Datacenter of the agent.', { flag: 'datacenter', default: 'dc1', self: 'Datacenter' })),
+    lowerCase(
+      text('Datacenter that this node belongs to.', {
+        flag: 'datacenter',
+        default: 'dc1',
+        self: 'Datacenter',
+      }),
+    ),
     (given) => {
       if (given === '') return 'datacenter cannot be empty';
       return (
@@ -84,19 +90,22 @@ export const SETTINGS = struct('', {
     }),
   ),
   dataDir: transformed(
-    text('Path to a data directory to store agent state.', { flag: 'data-dir', self: 'DataDir' }),
+    text('Directory for everything that must survive a restart.', { flag: 'data-dir', self: 'DataDir' }),
     (given) => given || undefined,
   ),
   nodeName: checked(
-    text('Name of this node. Must be unique in the cluster.', { flag: 'node', self: 'NodeName' }),
+    text('Node name, which no other member may share. Defaults to the host name.', {
+      flag: 'node',
+      self: 'NodeName',
+    }),
     (given) => given === '' && 'node_name cannot be empty',
   ),
   nodeId: checked(
-    lowerCase(text('A unique ID for this node across space and time.', { flag: 'node-id' })),
+    lowerCase(text('UUID that identifies the node. Generated on first start if unset.', { flag: 'node-id' })),
     (given) => given !== '' && !UUID.test(given) && `node_id invalid: ${JSON.stringify(given)} is not a UUID`,
   ),
   nodeMeta: checked(
-    stringMap('An arbitrary metadata key/value pair for this node, of the format `key:value`.', {
+    stringMap('Node metadata. The flag takes `key:value`.', {
       flag: 'node-meta',
       self: 'NodeMeta',
     }),
@@ -105,9 +114,16 @@ export const SETTINGS = struct('', {
       return problem && `node_meta invalid: ${problem}`;
     },
   ),
-  isServer: bool('Switches agent to server mode.', { file: 'server', flag: 'server', self: 'ServerMode' }),
-  bootstrap: bool('Sets server to bootstrap mode.', { flag: 'bootstrap', self: 'Bootstrap' }),
-  bootstrapExpect: int('Sets server to expect bootstrap mode.', {
+  isServer: bool('Runs a server, which takes part in Raft and stores the cluster state.', {
+    file: 'server',
+    flag: 'server',
+    self: 'ServerMode',
+  }),
+  bootstrap: bool('Lets this server form a cluster alone and elect itself.', {
+    flag: 'bootstrap',
+    self: 'Bootstrap',
+  }),
+  bootstrapExpect: int('Forms a new cluster once this many servers have found each other.', {
     flag: 'bootstrap-expect',
     min: 0,
     self: 'BootstrapExpect',
@@ -119,7 +135,7 @@ export const SETTINGS = struct('', {
 
   // Bind and advertise addresses.
   bindAddress: checked(
-    address('Sets the bind address for cluster communication.', {
+    address('Local address for gossip and RPC.', {
       file: 'bind_addr',
       flag: 'bind',
       default: '0.0.0.0',
@@ -129,7 +145,7 @@ export const SETTINGS = struct('', {
     bindProblem,
   ),
   advertiseAddress: checked(
-    address('Sets the advertise address to use.', {
+    address('Address at which other members reach this node.', {
       file: 'advertise_addr',
       flag: 'advertise',
       self: 'AdvertiseAddrLAN',
@@ -144,7 +160,7 @@ export const SETTINGS = struct('', {
     },
   ),
   advertiseAddressWan: checked(
-    address('Sets address to advertise on WAN instead of -advertise address.', {
+    address('Address at which other datacenters reach this node. Defaults to `advertise_addr`.', {
       file: 'advertise_addr_wan',
       flag: 'advertise-wan',
       self: 'AdvertiseAddrWAN',
@@ -165,15 +181,15 @@ export const SETTINGS = struct('', {
     self: 'TranslateWANAddrs',
   }),
   serfLanBind: checked(
-    address('Address to bind Serf LAN listeners to.', { file: 'serf_lan', flag: 'serf-lan-bind' }),
+    address('Overrides `bind_addr` for LAN gossip.', { file: 'serf_lan', flag: 'serf-lan-bind' }),
     ipProblem,
   ),
   serfWanBind: checked(
-    address('Address to bind Serf WAN listeners to.', { file: 'serf_wan', flag: 'serf-wan-bind' }),
+    address('Overrides `bind_addr` for WAN gossip.', { file: 'serf_wan', flag: 'serf-wan-bind' }),
     ipProblem,
   ),
   clientAddresses: noSockets(
-    addresses('Sets the address to bind for client access. This includes HTTP and DNS.', {
+    addresses('Local addresses for the HTTP, HTTPS and DNS listeners.', {
       file: 'client_addr',
       flag: 'client',
       default: '127.0.0.1',
@@ -194,7 +210,7 @@ export const SETTINGS = struct('', {
   // Gossip pools.
   lanJoin: joinSettings(''),
   wanJoin: joinSettings('-wan'),
-  rejoinAfterLeave: bool('Ignores a previous leave and attempts to rejoin the cluster.', {
+  rejoinAfterLeave: bool('Contacts the last known members at startup, even after a graceful leave.', {
     self: 'RejoinAfterLeave',
     flag: 'rejoin',
   }),
@@ -215,10 +231,13 @@ export const SETTINGS = struct('', {
     self: 'SerfAllowedCIDRsWAN',
     flag: 'serf-wan-allowed-cidrs',
   }),
-  encrypt: checked(text('Provides the gossip encryption key.', { flag: 'encrypt' }), gossipKeyProblem),
+  encrypt: checked(
+    text('Base64 key that encrypts gossip, as printed by `proconsul keygen`.', { flag: 'encrypt' }),
+    gossipKeyProblem,
+  ),
   encryptVerifyIncoming: bool('Refuses gossip that is not encrypted.', { default: true }),
   encryptVerifyOutgoing: bool('Encrypts all gossip that is sent.', { default: true }),
-  disableKeyringFile: bool('Disables the backing up of the keyring to a file.', {
+  disableKeyringFile: bool('Keeps gossip keys in memory only, so a restart discards keyring changes.', {
     self: 'DisableKeyringFile',
     flag: 'disable-keyring-file',
     dev: true,
@@ -348,7 +367,7 @@ export const SETTINGS = struct('', {
       stringMap('Headers added to every response.', { self: 'HTTPResponseHeaders' }),
       headerProblem,
     ),
-    allowWriteHttpFrom: networks('Only allow write endpoint calls from given network, in CIDR format.', {
+    allowWriteHttpFrom: networks('Networks (CIDR) that may send HTTP write requests. Empty allows all.', {
       self: 'AllowWriteHTTPFrom',
       flag: 'allow-write-http-from',
     }),
@@ -424,7 +443,7 @@ export const SETTINGS = struct('', {
     flag: 'default-query-time',
     default: 300_000,
   }),
-  maxQueryTimeMs: durationMs('The maximum amount of time a blocking query can wait.', {
+  maxQueryTimeMs: durationMs('Upper limit for the `wait` of a blocking query.', {
     self: 'MaxQueryTime',
     flag: 'max-query-time',
     default: 600_000,
@@ -439,11 +458,15 @@ export const SETTINGS = struct('', {
     self: 'DisableHTTPUnprintableCharFilter',
   }),
   domain: zone(
-    text('Domain to use for DNS interface.', { flag: 'domain', default: 'consul.', self: 'DNSDomain' }),
+    text('DNS zone in which services and nodes are published.', {
+      flag: 'domain',
+      default: 'consul.',
+      self: 'DNSDomain',
+    }),
     (given) => given.toLowerCase().replace(/\.?$/, '.'),
   ),
   altDomain: zone(
-    text('Alternate domain to use for DNS interface.', { self: 'DNSAltDomain', flag: 'alt-domain' }),
+    text('Second DNS zone with the same records.', { self: 'DNSAltDomain', flag: 'alt-domain' }),
     (given) => given.toLowerCase().replace(/^(.+?)\.?$/, '$1.'),
   ),
   recursors: listOf(
@@ -452,25 +475,25 @@ export const SETTINGS = struct('', {
       const isServer = parseServerAddress(given) !== undefined;
       return !isServer && `DNS recursor ${JSON.stringify(given)} is not an IP address with an optional port`;
     }),
-    'Address of an upstream DNS server.',
+    "Resolver for names outside the agent's DNS zones.",
     { flag: 'recursor', self: 'DNSRecursors' },
   ),
   dns: DNS_SETTINGS,
-  uiEnabled: bool('Enables the built-in static web UI server.', {
+  uiEnabled: bool('Serves the web UI.', {
     file: 'ui_config.enabled',
     old: ['ui'],
     flag: 'ui',
     dev: true,
     self: 'EnableUI',
   }),
-  uiDir: text('Path to directory containing the web UI resources.', {
+  uiDir: text('Serves the files in this directory as the web UI.', {
     self: 'UIConfig.Dir',
     file: 'ui_config.dir',
     old: ['ui_dir'],
     flag: 'ui-dir',
   }),
   uiContentPath: transformed(
-    text('Sets the external UI path to a string. Defaults to: /ui/', {
+    text('URL path of the web UI.', {
       self: 'UIConfig.ContentPath',
       file: 'ui_config.content_path',
       old: ['ui_content_path'],
@@ -483,11 +506,11 @@ export const SETTINGS = struct('', {
   // Services, checks and watches.
   services: listOf(ServiceDefinition, 'Services of this agent.', { single: 'service' }),
   checks: listOf(CheckDefinition, 'Checks of this agent.', { single: 'check' }),
-  enableScriptChecks: bool('Enables health check scripts.', {
+  enableScriptChecks: bool('Allows checks that run commands, including those registered over HTTP.', {
     self: 'EnableRemoteScriptChecks',
     flag: 'enable-script-checks',
   }),
-  enableLocalScriptChecks: bool('Enables health check scripts from configuration file.', {
+  enableLocalScriptChecks: bool('Allows checks that run commands, but only in config files.', {
     self: 'EnableLocalScriptChecks',
     flag: 'enable-local-script-checks',
   }),
@@ -499,7 +522,7 @@ export const SETTINGS = struct('', {
     },
   ),
   checkOutputMaxSize: checked(
-    int('Sets the maximum output size for checks on this agent.', {
+    int('Bytes of output that are kept per check.', {
       flag: 'check_output_max_size',
       default: 4096,
       self: 'CheckOutputMaxSize',
@@ -529,7 +552,7 @@ export const SETTINGS = struct('', {
   audit: AUDIT,
   telemetry: TELEMETRY,
   enableDebug: bool('Enables `/debug/pprof`.', { dev: true, self: 'EnableDebug' }),
-  pidFile: text('Path to file to store agent PID.', { self: 'PidFile', flag: 'pid-file' }),
+  pidFile: text('Writes the process ID to this file.', { self: 'PidFile', flag: 'pid-file' }),
 
   acl: ACL,
   ...COMPATIBILITY_SETTINGS,

@@ -1,4 +1,4 @@
-/** What input files declare, independent of their format. */
+/** The services and keys declared by input files, independent of their format. */
 
 import type { ServiceDefinition } from '../model/definitions.ts';
 import type { Uint64 } from '../model/schema.ts';

@@ -27,7 +27,7 @@ export interface Step {
   readonly action: Action;
   /** The service ID or key. */
   readonly name: string;
-  /** What changes. Never contains key values or check secrets. */
+  /** Descriptions of the changes, without key values or check secrets. */
   readonly details: readonly string[];
 }
 

@@ -5,11 +5,12 @@ import type { Command } from '../command.ts';
 
 export const command: Command = {
   kind: 'command',
-  synopsis: 'Runs a Consul agent',
+  synopsis: 'Runs a server or client agent',
   usage: `Usage: proconsul agent [options]
 
-  Starts the Consul agent and runs until an interrupt is received. The agent
-  represents a single node in a cluster.
+  Runs this machine's agent in the foreground. The agent serves the HTTP API
+  and DNS and runs health checks. With -server, it also stores the cluster
+  state.
 
       $ proconsul agent -dev
       $ proconsul agent -server -bootstrap-expect=3 -data-dir=/var/lib/proconsul -retry-join=10.0.0.1`,

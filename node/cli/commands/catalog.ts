@@ -6,11 +6,11 @@ import { clientCommand } from '../client-command.ts';
 import { bool, type CommandGroup, pairs, text, withErrorPrefix } from '../command.ts';
 import { table } from '../table.ts';
 
-const NODE_META = pairs('Metadata to filter nodes with, key=value. Can be specified multiple times.');
+const NODE_META = pairs('Include only nodes with this key=value metadata. Repeatable.');
 
 const datacenters = clientCommand({
-  synopsis: 'Lists all known datacenters',
-  usage: 'Usage: proconsul catalog datacenters [options]\n\n  Retrieves the list of all known datacenters.',
+  synopsis: 'Lists datacenters',
+  usage: 'Usage: proconsul catalog datacenters [options]\n\n  Prints the datacenter names, nearest first.',
   maxArgs: 0,
   failure: 'Error listing datacenters',
   async run({ client }) {
@@ -20,17 +20,14 @@ const datacenters = clientCommand({
 });
 
 const nodes = clientCommand({
-  synopsis: 'Lists all nodes in the given datacenter',
-  usage:
-    'Usage: proconsul catalog nodes [options]\n\n  Retrieves the list of nodes registered in a given datacenter.',
+  synopsis: 'Lists nodes',
+  usage: 'Usage: proconsul catalog nodes [options]\n\n  Prints the nodes of one datacenter as a table.',
   flags: {
-    detailed: bool('Output detailed information about the nodes, addresses and metadata included.'),
-    near: text(
-      'Node name to sort the list by estimated round-trip time from; "_agent" for this agent\'s node.',
-    ),
+    detailed: bool('Also show tagged addresses and metadata.'),
+    near: text('List the nodes nearest to this one first. "_agent" means this agent\'s node.'),
     'node-meta': NODE_META,
-    service: text('Service id or name to filter nodes.'),
-    filter: text('Filter to use with the request.'),
+    service: text('Include only nodes that run this service.'),
+    filter: text('Include only nodes that match this filter expression.'),
   },
   maxArgs: 0,
   async run({ client, flags: { detailed, filter, near, service, 'node-meta': meta }, io }) {
@@ -67,13 +64,12 @@ const nodes = clientCommand({
 });
 
 const services = clientCommand({
-  synopsis: 'Lists all registered services in a datacenter',
-  usage:
-    'Usage: proconsul catalog services [options]\n\n  Retrieves the list of services registered in a given datacenter.',
+  synopsis: 'Lists services',
+  usage: 'Usage: proconsul catalog services [options]\n\n  Prints the service names of one datacenter.',
   flags: {
-    node: text('Node id or name to list services for.'),
+    node: text('Include only services on this node, given by name or ID.'),
     'node-meta': NODE_META,
-    tags: bool("Display each service's tags as a comma-separated list."),
+    tags: bool('Add a column with the tags.'),
   },
   maxArgs: 0,
   async run({ client, flags: { node, tags, 'node-meta': meta }, io }) {
@@ -99,9 +95,9 @@ const services = clientCommand({
 
 export const command: CommandGroup = {
   kind: 'group',
-  synopsis: 'Interact with the catalog',
+  synopsis: 'Lists datacenters, nodes and services',
   usage:
-    'Usage: proconsul catalog <subcommand> [options] [args]\n\n  This command has subcommands for interacting with the catalog.',
+    'Usage: proconsul catalog <subcommand> [options] [args]\n\n  Reads the catalog, where the servers record every node and service.',
   commands: { datacenters, nodes, services },
 };
 

@@ -10,15 +10,14 @@ import { parseJsonArgument, readText } from '../data-argument.ts';
 
 /** The grammatical error matches Consul's message. */
 const setupFailure = 'Error connect to Consul agent';
-const KIND = { kind: text('The kind of the configuration entry.') };
-const KIND_AND_NAME = { ...KIND, name: text('The name of the configuration entry.') };
+const KIND = { kind: text('Entry kind, such as service-defaults.') };
+const KIND_AND_NAME = { ...KIND, name: text('Entry name.') };
 
 const read = clientCommand({
-  synopsis: 'Read a centralized config entry',
+  synopsis: 'Shows a config entry',
   usage: `Usage: proconsul config read [options] -kind <config kind> -name <config name>
 
-  Reads the config entry specified by the given kind and name and outputs its
-  JSON representation.
+  Prints one config entry as JSON. -kind and -name select it.
 
       $ proconsul config read -kind proxy-defaults -name global`,
   flags: KIND_AND_NAME,
@@ -32,16 +31,16 @@ const read = clientCommand({
 });
 
 const remove = clientCommand({
-  synopsis: 'Delete a centralized config entry',
+  synopsis: 'Removes a config entry',
   usage: `Usage: proconsul config delete [options] -kind <config kind> -name <config name>
 
-  Deletes the configuration entry specified by the kind and name.
+  Removes one config entry.
 
       $ proconsul config delete -kind service-defaults -name web
       $ proconsul config delete -filename service-defaults.hcl`,
   flags: {
     ...KIND_AND_NAME,
-    cas: bool('Perform a check-and-set operation. The entry is only deleted if -modify-index matches.'),
+    cas: bool("Delete only if the entry's ModifyIndex equals -modify-index."),
     filename: text('The file of the configuration entry, instead of -kind and -name.'),
     'modify-index': uint('Unsigned integer ModifyIndex of the entry, for -cas.'),
   },
@@ -61,14 +60,13 @@ const remove = clientCommand({
 });
 
 const list = clientCommand({
-  synopsis: 'List centralized config entries of a given kind',
+  synopsis: 'Lists the entries of one kind',
   usage: `Usage: proconsul config list [options] -kind <config kind>
 
-  Lists all of the config entries for a given kind. The -kind parameter is
-  required.
+  Prints the names of the entries of one kind. Requires -kind.
 
       $ proconsul config list -kind service-defaults`,
-  flags: { ...KIND, filter: text('Filter expression to use with the request.') },
+  flags: { ...KIND, filter: text('Include only entries that match this filter expression.') },
   setupFailure,
   async run({ client, flags: { filter, kind } }) {
     const { path } = entryOf({ kind });
@@ -79,17 +77,16 @@ const list = clientCommand({
 });
 
 const write = clientCommand({
-  synopsis: 'Create or update a centralized config entry',
+  synopsis: 'Stores a config entry',
   usage: `Usage: proconsul config write [options] <configuration>
 
-  Requests a config entry to be created or updated. The configuration
-  argument is either a file path or '-' to indicate that the config should be
-  read from stdin. The data should be either in HCL or JSON form.
+  Stores a config entry, replacing any with the same kind and name. Reads HCL
+  or JSON from the named file, or from standard input for '-'.
 
       $ proconsul config write web.service-defaults.hcl
       $ proconsul config write -`,
   flags: {
-    cas: bool('Perform a check-and-set operation. The entry is only written if -modify-index matches.'),
+    cas: bool("Write only if the entry's ModifyIndex equals -modify-index."),
     'modify-index': uint('Unsigned integer ModifyIndex of the entry, for -cas. 0 creates only.'),
   },
   setupFailure,
@@ -107,11 +104,10 @@ const write = clientCommand({
 
 export const command: CommandGroup = {
   kind: 'group',
-  synopsis: "Interact with Consul's Centralized Configurations",
+  synopsis: 'Manages config entries',
   usage: `Usage: proconsul config <subcommand> [options] [args]
 
-  This command has subcommands for interacting with Consul's Centralized
-  Configuration system.`,
+  Config entries are documents that the servers store by kind and name.`,
   commands: { delete: remove, list, read, write },
 };
 

@@ -30,22 +30,20 @@ const MIN_INTERVAL_MS = 5000;
 
 const FLAGS = {
   archive: bool('Pack the result into a .tar.gz. The default; -archive=false keeps a folder.', true),
-  capture: list(`What to capture: ${TARGETS.join(', ')}. Can be specified multiple times. Default: all.`),
+  capture: list(`What to capture: ${TARGETS.join(', ')}. Repeatable. Default: all.`),
   duration: duration('How long to record, at least 10s. Default 5m.', '5m'),
   interval: duration('How often to capture memory profiles, 5s or longer. Default 30s.', '30s'),
   output: text('Path of the archive or folder, without extension. Default consul-debug-<unix time>.'),
 };
 
 export const command = clientCommand({
-  synopsis: 'Records a debugging archive for operators',
+  synopsis: 'Collects diagnostics from an agent',
   usage: `Usage: proconsul debug [options]
 
-  Monitors a Consul agent for the specified period of time, recording
-  information about the agent, cluster, and environment to an archive
-  written to the specified path.
+  Captures an agent's metrics, logs and profiles for -duration, and archives
+  them with its configuration, host details and member list.
 
-  If ACLs are enabled, an 'operator:read' token must be supplied in order to
-  perform this operation.
+  With ACLs the token needs 'agent:read' and 'operator:read'.
 
       $ proconsul debug -interval=20s -duration=1m -capture=metrics -capture=agent`,
   isLocal: true,

@@ -5,17 +5,16 @@ import { clientCommand, ownNode } from '../client-command.ts';
 import { text, UsageError, withErrorPrefix } from '../command.ts';
 
 export const command = clientCommand({
-  synopsis: 'Fire a new event',
+  synopsis: 'Broadcasts a user event',
   usage: `Usage: proconsul event [options] [payload]
 
-  Dispatches a custom user event across a datacenter. An event must provide
-  a name, but a payload is optional. Events support filtering using regular
-  expressions on node name, service, and tag definitions.`,
+  Sends a named event, with an optional payload, to a datacenter's agents over
+  gossip. Agents that do not match -node, -service and -tag ignore it.`,
   flags: {
     name: text('Name of the event.'),
-    node: text('Regular expression to filter on node names.'),
-    service: text('Regular expression to filter on service instances.'),
-    tag: text('Regular expression to filter on service tags. Must be used with -service.'),
+    node: text('Target only nodes whose name matches this regular expression.'),
+    service: text('Target only nodes with a service that matches this regular expression.'),
+    tag: text('Narrow -service to instances with a tag that matches this regular expression.'),
   },
   async run({ args: [payload, ...more], client, flags: { name, ...filters } }) {
     if (name === '') throw new UsageError('Event name must be specified');

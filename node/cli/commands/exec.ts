@@ -11,27 +11,29 @@ import { checkFilters } from './event.ts';
 const EXIT_NODE_FAILED = 2;
 
 const FLAGS = {
-  node: text('Regular expression to filter on node names.'),
-  prefix: text('Prefix in the KV store to use for data. Default _rexec.', '_rexec'),
-  service: text('Regular expression to filter on service instances.'),
-  shell: bool('Use a shell to run the command. The default; -shell=false runs it directly.', true),
-  tag: text('Regular expression to filter on tags. Only with -service.'),
+  node: text('Target only nodes whose name matches this regular expression.'),
+  prefix: text('KV prefix that holds the job and its output. Default _rexec.', '_rexec'),
+  service: text('Target only nodes with a service that matches this regular expression.'),
+  shell: bool('Pass the command to a shell. The default; -shell=false runs it directly.', true),
+  tag: text('Narrow -service to instances with a tag that matches this regular expression.'),
   verbose: bool('Print progress messages.'),
   wait: duration(
     'Stop after this long without output, or twice as long while nodes are still running. Default 2s.',
     '2s',
   ),
-  'wait-repl': duration('Time to wait for replication before the event is fired. Default 200ms.', '200ms'),
+  'wait-repl': duration(
+    'Delay between storing the job and announcing it, so that followers have it. Default 200ms.',
+    '200ms',
+  ),
 };
 
 export const command = clientCommand({
-  synopsis: 'Executes a command on Consul nodes',
+  synopsis: 'Runs a command on many nodes',
   usage: `Usage: proconsul exec [options] [-|command...]
 
-  Evaluates a command on remote Consul nodes. The nodes responding can be
-  filtered using regular expressions on node name, service, and tag
-  definitions. If a command is '-', stdin will be read until EOF and used as
-  a script input.
+  Runs a command on the agents that allow remote execution and prints their
+  output. -node, -service and -tag narrow the targets. Pass '-' to send a
+  script from standard input.
 
   Agents run nothing unless their configuration has disable_remote_exec =
   false.

@@ -4,9 +4,9 @@ import { clientCommand } from '../client-command.ts';
 import { bool, UsageError } from '../command.ts';
 
 export const command = clientCommand({
-  synopsis: 'Forces a member of the cluster to enter the "left" state',
+  synopsis: 'Marks a failed member as having left',
   usage:
-    'Usage: proconsul force-leave [options] name\n\n  Forces a failed member of the cluster to enter the "left" state.',
+    'Usage: proconsul force-leave [options] name\n\n  Marks a failed member as "left", so that the others stop trying to reach it.',
   isLocal: true,
   flags: {
     prune: bool('Removes the member from the list at once.'),

@@ -19,7 +19,7 @@ export const command = clientCommand({
   flags: {
     follow: bool('Keep running and print changes as they happen.'),
     key: text('Only changes to this key, or under this prefix if it ends in a slash.'),
-    kind: list(`Only changes of a kind: ${HISTORY_KINDS.join(', ')}. Can be specified multiple times.`),
+    kind: list(`Only changes of a kind: ${HISTORY_KINDS.join(', ')}. Repeatable.`),
     limit: int('Maximum number of changes, up to 1000. Default 100.', 100),
     node: text('Only changes on this node.'),
     since: text(

@@ -3,8 +3,9 @@
 import { clientCommand } from '../client-command.ts';
 
 export const command = clientCommand({
-  synopsis: 'Provides debugging information for operators.',
-  usage: 'Usage: proconsul info [options]\n\n  Provides debugging information for operators.',
+  synopsis: "Prints an agent's runtime statistics",
+  usage:
+    'Usage: proconsul info [options]\n\n  Prints the statistics of each subsystem, such as Raft and gossip.',
   isLocal: true,
   failure: 'Error querying agent',
   async run({ client }) {

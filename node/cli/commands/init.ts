@@ -23,7 +23,7 @@ export const command = defineCommand({
   flags: {
     servers: int('Number of servers. Default 3.', 3),
     address: list(
-      'IP address or host name of a server, once for each. Default server1, server2 and so on. Can be specified multiple times.',
+      'IP address or host name of a server, once for each. Default server1, server2 and so on. Repeatable.',
     ),
     datacenter: text('Datacenter of the cluster. Default dc1.', 'dc1'),
     days: int('Certificate validity in days. The CA is valid twice as long. Default 1825.', 1825),

@@ -28,20 +28,20 @@ const EXIT_DENIED = 1;
 const EXIT_FAILED = 2;
 
 const create = clientCommand({
-  synopsis: 'Create intentions for service connections.',
+  synopsis: 'Stores intentions',
   usage: `Usage: proconsul intention create [options] SRC DST
 Usage: proconsul intention create [options] -file FILE...
 
-  Create one or more intentions. The data can be specified as a single source
-  and destination pair or via a set of files when the "-file" flag is given.
+  Stores an intention from SRC to DST. With -file, each argument names a JSON
+  file that defines one.
 
       $ proconsul intention create web db
       $ proconsul intention create -deny web db`,
   flags: {
-    allow: bool('Create an intention that allows when matched. The default.'),
-    deny: bool('Create an intention that denies when matched.'),
-    file: bool('Read intention data from one or more files.'),
-    meta: pairs('Metadata to set on the intention, formatted as key=value. Can be specified multiple times.'),
+    allow: bool('Set the action to allow. The default.'),
+    deny: bool('Set the action to deny.'),
+    file: bool('Treat the arguments as JSON files.'),
+    meta: pairs('Attach key=value metadata. Repeatable.'),
     replace: bool('Replace matching intentions.'),
   },
   async run({ args, client, flags, io }) {
@@ -68,11 +68,11 @@ Usage: proconsul intention create [options] -file FILE...
 });
 
 const check = clientCommand({
-  synopsis: 'Check whether a connection between two services is allowed.',
+  synopsis: 'Evaluates the intentions for a pair of services',
   usage: `Usage: proconsul intention check [options] SRC DST
 
-  Check whether a connection between SRC and DST would be allowed. The exit
-  code is 0 when it is, 1 when it is not, and 2 after an error.`,
+  Evaluates the intentions from SRC to DST. Exits with 0 for allowed, 1 for
+  denied and 2 after an error.`,
   async run({ args: [source, destination, ...more], client, io }) {
     try {
       if (source === undefined || destination === undefined || more.length > 0)
@@ -89,11 +89,11 @@ const check = clientCommand({
 });
 
 const match = clientCommand({
-  synopsis: 'Show intentions that match a source or destination.',
+  synopsis: 'Lists the intentions that apply to a service',
   usage: `Usage: proconsul intention match [options] SRC|DST
 
-  Show the list of intentions that would be enforced for a given source or
-  destination, in order of precedence.`,
+  Prints the intentions that apply to one source or destination, highest
+  precedence first.`,
   flags: {
     destination: bool('Match by destination. The default.'),
     source: bool('Match by source.'),
@@ -111,11 +111,11 @@ const match = clientCommand({
 });
 
 const get = clientCommand({
-  synopsis: 'Show information about an intention.',
+  synopsis: 'Shows an intention',
   usage: `Usage: proconsul intention get [options] SRC DST
 Usage: proconsul intention get [options] ID
 
-  Read and show the details about an intention.`,
+  Prints the fields of one intention.`,
   async run({ args, client }) {
     const { ID = '', ...intention } = await namedIntention(args, client);
     const { Action = '', CreatedAt = NEVER, Description = '', Meta } = intention;
@@ -134,11 +134,11 @@ Usage: proconsul intention get [options] ID
 });
 
 const remove = clientCommand({
-  synopsis: 'Delete an intention.',
+  synopsis: 'Removes an intention',
   usage: `Usage: proconsul intention delete [options] SRC DST
 Usage: proconsul intention delete [options] ID
 
-  Delete an intention. This cannot be reversed.`,
+  Removes an intention permanently.`,
   failure: 'Error deleting the intention',
   async run({ args, client }) {
     const [first = '', destination] = checkedNames(args);
@@ -150,8 +150,8 @@ Usage: proconsul intention delete [options] ID
 });
 
 const list = clientCommand({
-  synopsis: 'List intentions.',
-  usage: 'Usage: proconsul intention list\n\n  List all intentions.',
+  synopsis: 'Lists intentions',
+  usage: 'Usage: proconsul intention list\n\n  Prints every intention.',
   failure: 'Failed to retrieve the intentions list',
   async run({ client }) {
     const found = (await client.get<Intention[] | null>(PATH)) ?? [];
@@ -169,12 +169,11 @@ const list = clientCommand({
 
 export const command: CommandGroup = {
   kind: 'group',
-  synopsis: 'Interact with Connect service intentions',
+  synopsis: 'Manages intentions',
   usage: `Usage: proconsul intention <subcommand> [options] [args]
 
-  This command has subcommands for interacting with intentions. Intentions
-  are permissions describing which services are allowed to communicate. They
-  are stored and can be queried, but Proconsul does not enforce them.`,
+  An intention allows or denies traffic from one service to another. Proconsul
+  stores and evaluates intentions, but does not enforce them.`,
   commands: { check, create, delete: remove, get, list, match },
 };
 

@@ -5,9 +5,9 @@ import { clientCommand } from '../client-command.ts';
 import { bool, UsageError } from '../command.ts';
 
 export const command = clientCommand({
-  synopsis: 'Tell Consul agent to join cluster',
+  synopsis: 'Joins the agent to a cluster',
   usage:
-    'Usage: proconsul join [options] address ...\n\n  Tells a running Consul agent to join the cluster by specifying at least one existing member.',
+    'Usage: proconsul join [options] address ...\n\n  Connects the agent to a cluster. One reachable member address is enough.',
   isLocal: true,
   flags: { wan: bool('Joins the WAN pool instead of the LAN pool.') },
   async run({ args, client, flags: { wan }, io }) {

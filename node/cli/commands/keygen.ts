@@ -4,8 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { command as defineCommand } from '../command.ts';
 
 export const command = defineCommand({
-  synopsis: 'Generates a new encryption key',
-  usage:
-    'Usage: proconsul keygen\n\n  Generates a new encryption key that can be used to configure the agent to encrypt traffic.',
+  synopsis: 'Prints a random gossip key',
+  usage: 'Usage: proconsul keygen\n\n  Prints a random key for the "encrypt" setting or "keyring -install".',
   run: () => `${randomBytes(32).toString('base64')}\n`,
 });

@@ -16,32 +16,27 @@ const ACTIONS = {
 } as const;
 
 export const command: Command = clientCommand({
-  synopsis: 'Manages gossip layer encryption keys',
+  synopsis: 'Lists and rotates gossip keys',
   usage: `Usage: proconsul keyring [options]
 
-  Manages encryption keys used for gossip messages. Gossip encryption is
-  optional. When enabled, this command may be used to examine active
-  encryption keys in the cluster, add new keys, and remove old ones. When
-  combined, this functionality provides the ability to perform key rotation
-  cluster-wide, without disrupting the cluster.
+  Lists or changes the keys that encrypt gossip. To rotate a key without
+  downtime, -install the new key, -use it, and then -remove the old one.
 
-  All operations performed by this command can only be run against server
-  nodes, and affect both the LAN and WAN keyrings in lock-step.
+  Point the command at a server. Changes reach the WAN pool and the LAN pool
+  of every datacenter.
 
   Exactly one of -install, -use, -remove, -list and -list-primary is given.`,
   isLocal: true,
   flags: {
-    install: text('Install a new encryption key. This will broadcast it to all members of the cluster.'),
-    list: bool('List all keys currently in use within the cluster.'),
-    'list-primary': bool('List the primary keys currently in use.'),
+    install: text("Add this key to every member's keyring."),
+    list: bool('Show the installed keys and how many members have each.'),
+    'list-primary': bool('Show only primary keys.'),
     'local-only': bool('Do not forward the query to other datacenters. Only with -list and -list-primary.'),
     'relay-factor': int(
       'Number of members through which each response is also relayed, from 0 to 5. Default 0.',
     ),
-    remove: text(
-      'Remove the given key from the cluster. Only possible for keys that are not the primary key.',
-    ),
-    use: text('Change the primary encryption key, which is used to encrypt messages.'),
+    remove: text("Delete this key from every member's keyring. The primary key cannot be deleted."),
+    use: text('Make this installed key the primary key, which encrypts outgoing gossip.'),
   },
   failure: 'error',
   async run({ client, flags, io }) {

@@ -5,9 +5,9 @@ import type { Command } from '../command.ts';
 import { helpOf } from '../help.ts';
 
 export const command: Command = clientCommand({
-  synopsis: 'Gracefully leaves the Consul cluster and shuts down',
+  synopsis: 'Removes the agent from the cluster and stops it',
   usage:
-    'Usage: proconsul leave [options]\n\n  Causes the agent to gracefully leave the cluster and shut down.',
+    'Usage: proconsul leave [options]\n\n  Announces the departure, so that it is not seen as a failure, and stops the agent.',
   isLocal: true,
   failure: 'Error leaving',
   async run({ args, client, io }) {

@@ -6,23 +6,20 @@ import { pairs, text, withErrorPrefix } from '../command.ts';
 import { readNamedFile } from '../data-argument.ts';
 
 export const command = clientCommand({
-  synopsis: 'Login to Consul using an auth method',
+  synopsis: 'Obtains a token from an auth method',
   usage: `Usage: proconsul login [options]
 
-  The login command will exchange the provided third party credentials with
-  the requested auth method for a newly minted Consul ACL token. The
-  companion command "proconsul logout" should be used to destroy any tokens
-  created this way to avoid a resource leak.
+  Presents a bearer token, such as a JWT, to an auth method and saves the
+  resulting ACL token in -token-sink-file. Run "proconsul logout" when you no
+  longer need it.
 
       $ proconsul login -method=minikube -bearer-token-file=jwt -token-sink-file=token`,
   flags: {
-    'bearer-token-file': text(
-      'Path to a file containing a secret bearer token to use with this auth method.',
-    ),
-    meta: pairs('Metadata to set on the token, formatted as key=value. Can be specified multiple times.'),
-    method: text('Name of the auth method to login to.'),
-    'token-sink-file': text('The most recent token secret is kept in this file.'),
-    type: text('Type of the auth method. Only types with a bearer token.'),
+    'bearer-token-file': text('Read the credential to present from this file.'),
+    meta: pairs("Record key=value metadata in the token's description. Repeatable."),
+    method: text('Auth method that verifies the credential.'),
+    'token-sink-file': text('Write the secret of the new token to this file.'),
+    type: text('Auth method type. Only types that take a bearer token are supported.'),
   },
   async run({ args, client, flags }) {
     if (args.length > 0) throw new Error('Should have no non-flag arguments.');

@@ -3,11 +3,11 @@
 import { clientCommand } from '../client-command.ts';
 
 export const command = clientCommand({
-  synopsis: 'Destroy a Consul token created with login',
+  synopsis: 'Revokes a token obtained by login',
   usage: `Usage: proconsul logout [options]
 
-  The logout command will destroy the provided token if it was created from
-  "proconsul login".`,
+  Deletes the token that authenticates this request. Only tokens issued by
+  "proconsul login" qualify.`,
   failure: 'Error destroying token',
   async run({ args, client }) {
     if (args.length > 0) throw new Error('Should have no non-flag arguments.');

@@ -5,9 +5,9 @@ import { clientCommand, ownNode } from '../client-command.ts';
 import { bool, text, withErrorPrefix } from '../command.ts';
 
 export const command = clientCommand({
-  synopsis: 'Controls node or service maintenance mode',
+  synopsis: 'Turns maintenance mode on or off',
   usage:
-    'Usage: proconsul maint [options]\n\n  Places a node or service into maintenance mode, or shows the current maintenance status.',
+    'Usage: proconsul maint [options]\n\n  Takes a node or service out of discovery, or puts it back. Without flags, lists what is in maintenance.',
   isLocal: true,
   flags: {
     disable: bool('Disables maintenance mode.'),

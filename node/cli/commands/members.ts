@@ -12,14 +12,15 @@ const STATUS_TEXT = ['none', 'alive', 'leaving', 'left', 'failed'] as const;
 const EXIT_NONE = 2;
 
 export const command = clientCommand({
-  synopsis: 'Lists the members of a Consul cluster',
-  usage: 'Usage: proconsul members [options]\n\n  Outputs the members of a running Consul agent.',
+  synopsis: 'Shows the agents in a gossip pool',
+  usage:
+    'Usage: proconsul members [options]\n\n  Prints the gossip members that the agent knows, with their status.',
   isLocal: true,
   flags: {
     detailed: bool('Shows all tags of each member.'),
     wan: bool('Shows the WAN pool; only on servers.'),
     status: text('Shows only members whose status matches this regular expression.'),
-    filter: text('Filter expression to use with the request.'),
+    filter: text('Include only members that match this filter expression.'),
     segment: text('Unsupported Consul Enterprise feature.', '_all'),
   },
   failure: 'Error retrieving members',

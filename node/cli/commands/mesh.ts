@@ -5,8 +5,8 @@ import type { CommandGroup } from '../command.ts';
 export const NO_MESH =
   'There is no service mesh here: no sidecar proxies and no peerings with other clusters.';
 
-export const connect = meshGroup('connect', 'Interact with Consul Connect');
-export const peering = meshGroup('peering', 'Create and manage peering connections between Consul clusters');
+export const connect = meshGroup('connect', 'Unsupported: service mesh proxies');
+export const peering = meshGroup('peering', 'Unsupported: cluster peering');
 
 function meshGroup(name: string, synopsis: string): CommandGroup {
   const usage = `Usage: proconsul ${name} <subcommand> [options] [args]\n\n  ${NO_MESH}`;

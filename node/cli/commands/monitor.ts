@@ -4,18 +4,15 @@ import { clientCommand } from '../client-command.ts';
 import { bool, text, withErrorPrefix } from '../command.ts';
 
 export const command = clientCommand({
-  synopsis: 'Stream logs from a Consul agent',
+  synopsis: "Follows an agent's log",
   usage: `Usage: proconsul monitor [options]
 
-  Shows recent log messages of a Consul agent, and attaches to the agent,
-  outputting log messages as they occur in real time. The monitor lets you
-  listen for log levels that may be filtered out of the agent's own log: an
-  agent may only be logging at INFO level, but with the monitor you can see
-  the DEBUG level logs.`,
+  Prints an agent's log lines until interrupted. -log-level is independent of
+  the agent's own level, so debug output needs no reload or restart.`,
   isLocal: true,
   flags: {
-    'log-level': text('Log level of the agent: trace, debug, info, warn or err. Default INFO.', 'INFO'),
-    'log-json': bool('Output logs in JSON format.'),
+    'log-level': text('Lowest severity to show: trace, debug, info, warn or err. Default INFO.', 'INFO'),
+    'log-json': bool('Print each line as a JSON object.'),
   },
   async run({ client, flags: { 'log-json': isJson, 'log-level': loglevel }, io }) {
     const query = { loglevel, logjson: isJson && 'true' };

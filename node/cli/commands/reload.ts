@@ -3,8 +3,8 @@
 import { clientCommand } from '../client-command.ts';
 
 export const command = clientCommand({
-  synopsis: 'Triggers the agent to reload configuration files',
-  usage: 'Usage: proconsul reload\n\n  Causes the agent to reload configurations.',
+  synopsis: "Reloads an agent's configuration",
+  usage: 'Usage: proconsul reload\n\n  Makes the agent read its config files again, as SIGHUP does.',
   isLocal: true,
   failure: 'Error reloading',
   async run({ client }) {

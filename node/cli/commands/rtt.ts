@@ -7,20 +7,19 @@ import { clientCommand } from '../client-command.ts';
 import { bool, UsageError, withErrorPrefix } from '../command.ts';
 
 export const command = clientCommand({
-  synopsis: 'Estimates network round trip time between nodes',
+  synopsis: 'Estimates the latency between two nodes',
   usage: `Usage: proconsul rtt [options] node1 [node2]
 
-  Estimates the round trip time between two nodes using Consul's network
-  coordinate model of the cluster.
+  Computes the expected round-trip time from two nodes' network coordinates.
+  No probe is sent.
 
-  At least one node name is required. If the second node name isn't given, it
-  is set to the agent's node name. Note that these are node names as known to
-  Consul as "proconsul members" would show, not IP addresses.
+  Name the nodes as "proconsul members" lists them. With one name, the other
+  end is the agent's own node.
 
   With -wan, the two names are those of servers in the WAN pool, in the form
   <node name>.<datacenter>.`,
   isLocal: true,
-  flags: { wan: bool('Use WAN coordinates instead of LAN coordinates.') },
+  flags: { wan: bool('Compare two servers in the WAN pool.') },
   failure: 'Error getting coordinates',
   async run({ args, client, flags: { wan } }) {
     if (args.length < 1 || args.length > 2) throw new UsageError('One or two node names must be specified');

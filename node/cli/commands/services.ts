@@ -12,27 +12,23 @@ import { NO_MESH } from './mesh.ts';
 
 const REGISTER_FLAGS = {
   address: text("Address of the service. Default: the node's address."),
-  id: text('ID of the service to register. Default: its name.'),
+  id: text('Instance ID, unique on this agent. Default: the service name.'),
   kind: text('The kind of the service, such as "connect-proxy".'),
-  meta: pairs('Metadata to set on the service, formatted as key=value. Can be specified multiple times.'),
-  name: text('Name of the service to register.'),
-  port: int('Port of the service to register.'),
-  socket: text('Path to the Unix domain socket to register instead of a port.'),
-  tag: list('Tag to add to the service. Can be specified multiple times.'),
-  'tagged-address': pairs(
-    'Tagged address to set, formatted as name=address:port. Can be specified multiple times.',
-  ),
+  meta: pairs('Attach key=value metadata. Repeatable.'),
+  name: text('Service name that clients look up.'),
+  port: int('Port on which the instance listens.'),
+  socket: text('Unix socket on which the instance listens, instead of a port.'),
+  tag: list('Attach a tag. Repeatable.'),
+  'tagged-address': pairs('Additional address, written as name=address:port. Repeatable.'),
 };
 
 const register = clientCommand({
-  synopsis: 'Register services with the local agent',
+  synopsis: 'Adds services to the agent',
   usage: `Usage: proconsul services register [options] [FILE...]
 
-  Register one or more services using the local agent API. Services can be
-  registered from standard Consul agent definition files (HCL or JSON), or
-  using flags. The service is registered and the command returns. The caller
-  must remember to call "proconsul services deregister" or a similar API to
-  deregister the service when complete.
+  Adds services to the agent, from flags or from HCL or JSON definition files.
+  They stay registered after the command exits; remove them with "proconsul
+  services deregister".
 
       $ proconsul services register web.json
       $ proconsul services register -name=web -port=80`,
@@ -54,15 +50,14 @@ const register = clientCommand({
 });
 
 const deregister = clientCommand({
-  synopsis: 'Deregister services with the local agent',
+  synopsis: 'Removes services from the agent',
   usage: `Usage: proconsul services deregister [options] [FILE...]
 
-  Deregister one or more services that were previously registered with the
-  local agent, by the same files that they were registered from, or by ID.
+  Removes services from the agent. Pass their definition files or -id.
 
       $ proconsul services deregister web.json
       $ proconsul services deregister -id=web`,
-  flags: { id: text('ID of the service to deregister.') },
+  flags: { id: text('Remove the instance with this ID.') },
   // The wording is Consul's: it names no service.
   failure: 'Error deregistering service ""',
   async run({ args, client, flags: { id }, io }) {
@@ -80,7 +75,7 @@ const deregister = clientCommand({
 });
 
 const exportService = clientCommand({
-  synopsis: 'Export a service from one peer or admin partition to another',
+  synopsis: 'Unsupported: sharing services with peers',
   usage: `Usage: proconsul services export [options]\n\n  ${NO_MESH}`,
   flags: {
     'consumer-partitions': text('Unsupported Consul Enterprise feature.'),
@@ -94,12 +89,11 @@ const exportService = clientCommand({
 
 export const command: CommandGroup = {
   kind: 'group',
-  synopsis: 'Interact with services',
+  synopsis: 'Registers and deregisters services',
   usage: `Usage: proconsul services <subcommand> [options] [args]
 
-  This command has subcommands for interacting with services. The subcommands
-  default to working with services registered with the local agent. Please
-  see the "proconsul catalog" command for interacting with the entire catalog.`,
+  Changes the services of one agent. To list the services of the whole
+  datacenter, run "proconsul catalog services".`,
   commands: { deregister, export: exportService, register },
 };
 

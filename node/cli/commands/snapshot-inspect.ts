@@ -27,11 +27,10 @@ const RECORDS: Readonly<Record<string, string>> = {
 };
 
 export const command = defineCommand({
-  synopsis: 'Displays information about a Consul snapshot file',
+  synopsis: 'Describes a snapshot file',
   usage: `Usage: proconsul snapshot inspect [options] FILE
 
-  Displays information about a snapshot file on disk, after verifying its
-  integrity.
+  Verifies a snapshot file and prints its metadata and record sizes.
 
       $ proconsul snapshot inspect backup.snap`,
   flags: {

@@ -10,21 +10,18 @@ import { table } from '../table.ts';
 import { fileOf, command as inspect } from './snapshot-inspect.ts';
 
 const save = clientCommand({
-  synopsis: 'Saves snapshot of Consul server state',
+  synopsis: 'Writes the cluster state to a file',
   usage: `Usage: proconsul snapshot save [options] FILE
 
-  Retrieves an atomic, point-in-time snapshot of the state of the Consul
-  servers which includes key/value entries, service catalog, prepared queries,
-  sessions, and ACLs, and writes it to FILE once it has been checked.
+  Downloads a consistent copy of the cluster state, verifies it and writes it
+  to FILE. The file contains ACL tokens and KV data, so keep it private.
 
-  If ACLs are enabled, a management token must be supplied in order to
-  perform snapshot operations.
+  With ACLs, use a management token.
 
       $ proconsul snapshot save backup.snap
 
-  To take a potentially stale snapshot from any available server, which is
-  useful in situations where a cluster is in a degraded state and no leader
-  is available:
+  Without a leader, -stale lets any server supply its own copy, which may lack
+  the latest writes:
 
       $ proconsul snapshot save -stale backup.snap`,
   flags: {
@@ -47,20 +44,15 @@ const save = clientCommand({
 });
 
 const restore = clientCommand({
-  synopsis: 'Restores snapshot of Consul server state',
+  synopsis: 'Replaces the cluster state with a snapshot',
   usage: `Usage: proconsul snapshot restore [options] FILE
 
-  Restores an atomic, point-in-time snapshot of the state of the Consul
-  servers which includes key/value entries, service catalog, prepared queries,
-  sessions, and ACLs.
+  Replaces the whole cluster state with the contents of FILE.
 
-  Restores involve a potentially dangerous low-level Raft operation that is
-  not designed to handle server failures during a restore. This command is
-  primarily intended to be used when recovering from a disaster, restoring
-  into a fresh cluster of Consul servers.
+  Writes made since the snapshot was taken are lost, including new tokens.
+  Save a snapshot of the current state first if you may need it.
 
-  If ACLs are enabled, a management token must be supplied in order to
-  perform snapshot operations.
+  With ACLs, use a management token.
 
       $ proconsul snapshot restore backup.snap`,
   maxArgs: 1,
@@ -95,13 +87,11 @@ const verify = defineCommand({
 
 export const command: CommandGroup = {
   kind: 'group',
-  synopsis: 'Saves, restores, checks and inspects snapshots of Consul server state',
+  synopsis: 'Backs up and restores the cluster state',
   usage: `Usage: proconsul snapshot <subcommand> [options] [args]
 
-  This command has subcommands for saving, restoring, and inspecting the state
-  of the Consul servers for disaster recovery. These are atomic, point-in-time
-  snapshots which include key/value entries, service catalog, prepared
-  queries, sessions, and ACLs.`,
+  A snapshot is a backup of everything that the servers replicate, taken at
+  one Raft index.`,
   commands: { inspect, restore, save, verify },
 };
 

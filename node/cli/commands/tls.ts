@@ -26,7 +26,7 @@ const SERVER_WARNING = `==> WARNING: Server Certificates grants authority to bec
 `;
 
 const createCa = defineCommand({
-  synopsis: 'Create a new consul CA',
+  synopsis: 'Generates a CA certificate and key',
   usage: `Usage: proconsul tls ca create [options]
 
   Creates a new CA for TLS between agents, in two files of the current folder.
@@ -40,9 +40,7 @@ const createCa = defineCommand({
     'common-name': text('Name of the CA. Default: Consul Agent CA and its serial number.'),
     'cluster-id': text('Cluster ID. Adds the URI SAN spiffe://ID.DOMAIN to the CA.'),
     'name-constraint': bool('Let the CA issue certificates for the domain and localhost only.'),
-    'additional-name-constraint': list(
-      'Domain that the CA may issue certificates for as well. Can be specified multiple times.',
-    ),
+    'additional-name-constraint': list('Domain that the CA may issue certificates for as well. Repeatable.'),
   },
   async run({ args, flags, io }) {
     const { days, domain, 'additional-name-constraint': additional } = flags;
@@ -63,7 +61,7 @@ const createCa = defineCommand({
 });
 
 const createCertificate = defineCommand({
-  synopsis: 'Create a new certificate',
+  synopsis: 'Issues a certificate',
   usage: `Usage: proconsul tls cert create [options]
 
   Creates a certificate for a server, a client or the command line, signed by
@@ -81,8 +79,8 @@ const createCertificate = defineCommand({
     ca: text('File of the CA. Default <domain>-agent-ca.pem.'),
     key: text("File of the CA's key. Default <domain>-agent-ca-key.pem."),
     node: text('Node name of the server, added as a DNS SAN. Only with -server.'),
-    'additional-dnsname': list('Additional DNS SAN. Can be specified multiple times.'),
-    'additional-ipaddress': list('Additional IP SAN. Can be specified multiple times.'),
+    'additional-dnsname': list('Additional DNS SAN. Repeatable.'),
+    'additional-ipaddress': list('Additional IP SAN. Repeatable.'),
   },
   async run({ args, flags, io }) {
     const { days, dc, domain, node } = flags;
@@ -116,21 +114,21 @@ const createCertificate = defineCommand({
 
 export const command: CommandGroup = {
   kind: 'group',
-  synopsis: 'Builtin helpers for creating CAs and certificates',
+  synopsis: 'Creates a CA and certificates',
   usage: `Usage: proconsul tls <subcommand> <subcommand> [options]
 
-  This command has subcommands for creating a CA and certificates for Consul
-  TLS.`,
+  Creates a private CA and issues the certificates that agents and the CLI
+  need for TLS.`,
   commands: {
     ca: {
       kind: 'group',
-      synopsis: 'Helpers for CAs',
+      synopsis: 'Creates a CA',
       usage: 'Usage: proconsul tls ca <subcommand> [options] filename-prefix\n\n  Creates a CA.',
       commands: { create: createCa },
     },
     cert: {
       kind: 'group',
-      synopsis: 'Helpers for certificates',
+      synopsis: 'Issues certificates',
       usage: 'Usage: proconsul tls cert <subcommand> [options] [filename-prefix]\n\n  Creates certificates.',
       commands: { create: createCertificate },
     },

@@ -9,7 +9,7 @@ const DEFAULT_PORTS = '8300,8301,8302,8500,8501,8502,8503,8600';
 const TIMEOUT_MS = 5000;
 
 const ports = defineCommand({
-  synopsis: 'Prints open and closed ports on the Consul server',
+  synopsis: 'Tests which ports of a server are reachable',
   usage: `Usage: proconsul troubleshoot ports [options]
 
   Reports which TCP ports of a host accept connections.
@@ -34,10 +34,10 @@ const ports = defineCommand({
 
 export const command: CommandGroup = {
   kind: 'group',
-  synopsis: 'CLI tools for troubleshooting Consul service mesh',
+  synopsis: 'Tests connectivity to servers',
   usage: `Usage: proconsul troubleshoot <subcommand> [options]
 
-  This command has a subcommand for troubleshooting connections to servers.
+  Tests whether a server's ports are reachable.
   ${NO_MESH}`,
   commands: { ports },
 };

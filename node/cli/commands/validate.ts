@@ -9,13 +9,11 @@ import { formatOf, readConfigPath } from '../../config/load.ts';
 import { bool, command as defineCommand, text } from '../command.ts';
 
 export const command = defineCommand({
-  synopsis: 'Validate config files/directories',
+  synopsis: 'Checks agent configuration without starting an agent',
   usage:
-    'Usage: proconsul validate [options] FILE_OR_DIRECTORY...\n\n  Performs a thorough sanity test on configuration files and directories.',
+    'Usage: proconsul validate [options] FILE_OR_DIRECTORY...\n\n  Reports errors in config files and directories without starting an agent.',
   flags: {
-    'config-format': text(
-      'Config files are in this format irrespective of their extension. Must be "hcl" or "json".',
-    ),
+    'config-format': text('Parse every file as "hcl" or "json", whatever its name.'),
     locations: bool(
       'Print the file, line and column of each error. Always enabled when standard error is a terminal.',
     ),

@@ -5,7 +5,7 @@ import { PRODUCT_VERSION } from '../../agent/product-version.ts';
 import { command as defineCommand, text } from '../command.ts';
 
 export const command = defineCommand({
-  synopsis: 'Prints the Consul version',
+  synopsis: 'Shows version information',
   usage: 'Usage: proconsul version [options]\n\n  Prints the API level and the product version.',
   flags: { format: text('Output format: "pretty" or "json".', 'pretty') },
   run({ flags: { format } }) {

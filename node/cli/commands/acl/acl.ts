@@ -7,7 +7,7 @@ import { formatObject, SHOW_FLAGS } from './objects.ts';
 import { TOKEN, type Token } from './token.ts';
 
 const bootstrap = clientCommand({
-  synopsis: "Bootstrap Consul's ACL system",
+  synopsis: 'Creates the first management token',
   usage: `Usage: proconsul acl bootstrap [options]
 
   Creates the first management token. This succeeds only once. The optional
@@ -37,7 +37,7 @@ const TOKEN_TYPES = [
 ];
 
 const setAgentToken = clientCommand({
-  synopsis: 'Assign tokens for the Consul Agent to use',
+  synopsis: 'Sets a token on a running agent',
   usage: `Usage: proconsul acl set-agent-token [options] TYPE TOKEN
 
   Sets one of the agent's tokens. The token is lost on restart unless
@@ -65,10 +65,10 @@ const setAgentToken = clientCommand({
 
 export const command: CommandGroup = {
   kind: 'group',
-  synopsis: "Interact with Consul's ACLs",
+  synopsis: 'Manages access control',
   usage: `Usage: proconsul acl <subcommand> [options] [args]
 
-  This command has subcommands for interacting with Consul's ACLs.`,
+  Sets up access control and manages tokens, their permissions and logins.`,
   commands: {
     'auth-method': () => import('./auth-method.ts'),
     'binding-rule': () => import('./binding-rule.ts'),

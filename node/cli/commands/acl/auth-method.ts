@@ -53,15 +53,15 @@ const SETTING_FLAGS = {
   config: text('Configuration as JSON. "@file" reads a file, "-" standard input.'),
   description: text('Description of the auth method.'),
   'display-name': text('Name to show instead of the auth method name.'),
-  'kubernetes-ca-cert': text('PEM encoded CA certificate of the Kubernetes API. May be @file.'),
-  'kubernetes-host': text('Address of the Kubernetes API server.'),
+  'kubernetes-ca-cert': text("CA that signed the Kubernetes API's certificate, as PEM text or @file."),
+  'kubernetes-host': text('URL at which the servers reach Kubernetes.'),
   'kubernetes-service-account-jwt': text('Service account JWT for authenticating to the Kubernetes API.'),
   'max-token-ttl': durationText('How long tokens of this auth method are valid.'),
   'token-locality': text('Locality of the issued tokens: local or global.'),
 };
 
 const create = clientCommand({
-  synopsis: 'Create an ACL auth method',
+  synopsis: 'Creates an auth method',
   usage: `Usage: proconsul acl auth-method create -name NAME -type TYPE [options]
 
   Creates an auth method of the type kubernetes or jwt.`,
@@ -76,7 +76,7 @@ const create = clientCommand({
 });
 
 const read = clientCommand({
-  synopsis: 'Read an ACL auth method',
+  synopsis: 'Shows an auth method',
   usage: 'Usage: proconsul acl auth-method read -name NAME [options]\n\n  Shows an auth method.',
   flags: { ...NAME, ...SHOW_FLAGS },
   run: async (call) =>
@@ -84,7 +84,7 @@ const read = clientCommand({
 });
 
 const update = clientCommand({
-  synopsis: 'Update an ACL auth method',
+  synopsis: 'Changes an auth method',
   usage: `Usage: proconsul acl auth-method update -name NAME [options]
 
   Changes an auth method. Omitted fields keep their values unless -no-merge
@@ -114,10 +114,10 @@ const update = clientCommand({
 
 export const command: CommandGroup = {
   kind: 'group',
-  synopsis: "Manage Consul's ACL auth methods",
+  synopsis: 'Manages auth methods',
   usage: `Usage: proconsul acl auth-method <subcommand> [options] [args]
 
-  This command has subcommands for managing Consul ACL auth methods.`,
+  An auth method verifies external credentials for "proconsul login".`,
   commands: {
     create,
     delete: deleteCommand(METHOD, '-name NAME\n\n  Deletes an auth method and its tokens.', NAME, nameOf),

@@ -46,7 +46,7 @@ const RULE: AclKind<BindingRule> = {
 };
 const ID = { id: text('ID of the binding rule, or a unique prefix.') };
 const SETTING_FLAGS = {
-  'bind-name': text('Name to bind on match, with placeholders for fields of the credential.'),
+  'bind-name': text('Name that a matching login receives, with placeholders for fields of the credential.'),
   'bind-type': text('Type of binding: service, node, role, policy or templated-policy. Default service.'),
   'bind-vars': listFlag(
     'Variable of a templated policy, in the form name=value, with placeholders as in -bind-name.',
@@ -56,7 +56,7 @@ const SETTING_FLAGS = {
 };
 
 const create = clientCommand({
-  synopsis: 'Create an ACL binding rule',
+  synopsis: 'Creates a binding rule',
   usage: `Usage: proconsul acl binding-rule create -method METHOD -bind-name NAME [options]
 
   Creates a binding rule.`,
@@ -78,7 +78,7 @@ const create = clientCommand({
 });
 
 const read = clientCommand({
-  synopsis: 'Read an ACL binding rule',
+  synopsis: 'Shows a binding rule',
   usage: 'Usage: proconsul acl binding-rule read -id ID [options]\n\n  Shows a binding rule.',
   flags: { ...ID, ...SHOW_FLAGS },
   async run({ client, flags }) {
@@ -88,7 +88,7 @@ const read = clientCommand({
 });
 
 const update = clientCommand({
-  synopsis: 'Update an ACL binding rule',
+  synopsis: 'Changes a binding rule',
   usage: `Usage: proconsul acl binding-rule update -id ID [options]
 
   Changes a binding rule. Omitted fields keep their values unless -no-merge
@@ -121,18 +121,18 @@ const update = clientCommand({
 
 export const command: CommandGroup = {
   kind: 'group',
-  synopsis: "Manage Consul's ACL binding rules",
+  synopsis: 'Manages binding rules',
   usage: `Usage: proconsul acl binding-rule <subcommand> [options] [args]
 
-  This command has subcommands for managing Consul ACL binding rules.`,
+  Binding rules decide which permissions a login receives.`,
   commands: {
     create,
     delete: deleteCommand(RULE, '-id ID\n\n  Deletes a binding rule.', ID, ({ client, flags }) =>
       findId(RULE, client, flags, 'Must specify the -id parameter'),
     ),
     list: clientCommand({
-      synopsis: 'Lists ACL binding rules',
-      usage: 'Usage: proconsul acl binding-rule list [options]\n\n  Lists all the binding rules.',
+      synopsis: 'Lists binding rules',
+      usage: 'Usage: proconsul acl binding-rule list [options]\n\n  Prints the binding rules.',
       flags: { method: text('Only rules of this auth method.'), ...SHOW_FLAGS },
       run: ({ client, flags }) => list(RULE, client, flags, { authmethod: flags.method }),
     }),

@@ -7,7 +7,7 @@ import { text } from '../../command.ts';
 import { format } from './objects.ts';
 
 export const command = clientCommand({
-  synopsis: 'Explain why a token is allowed or denied a permission',
+  synopsis: 'Explains why a token is allowed or denied a permission',
   usage: `Usage: proconsul acl explain [options] RESOURCE:ACCESS [NAME]
 
   Shows the deciding rule and its policy, and the narrowest rule that would grant

@@ -23,19 +23,17 @@ interface Grant {
 
 /** Flags for roles, which cannot link to other roles. */
 export const ROLE_GRANT_FLAGS = {
-  'policy-id': list('ID of a policy to use, or a unique prefix. Can be specified multiple times.'),
-  'policy-name': list('Name of a policy to use. Can be specified multiple times.'),
+  'policy-id': list('Attach a policy by ID or unique ID prefix. Repeatable.'),
+  'policy-name': list('Attach a policy by name. Repeatable.'),
   'service-identity': list(
-    'Name of a service identity to use, in the form name or name:datacenter,datacenter. Can be specified multiple times.',
+    'Attach a service identity, written as name or name:datacenter,datacenter. Repeatable.',
   ),
-  'node-identity': list(
-    'Name of a node identity to use, in the form name:datacenter. Can be specified multiple times.',
-  ),
+  'node-identity': list('Attach a node identity, written as name:datacenter. Repeatable.'),
 };
 export const GRANT_FLAGS = {
   ...ROLE_GRANT_FLAGS,
-  'role-id': list('ID of a role to use, or a unique prefix. Can be specified multiple times.'),
-  'role-name': list('Name of a role to use. Can be specified multiple times.'),
+  'role-id': list('Attach a role by ID or unique ID prefix. Repeatable.'),
+  'role-name': list('Attach a role by name. Repeatable.'),
 };
 
 /** Builds the grants from the flags. Unspecified lists are empty. @throws Error */

@@ -65,8 +65,8 @@ export function listCommand<T>(kind: AclKind<T>): Command {
   const { noun } = kind;
   const plural = `${noun.replace(/y$/, 'ie')}s`;
   return clientCommand({
-    synopsis: `Lists ACL ${plural}`,
-    usage: `Usage: proconsul acl ${noun.replace(' ', '-')} list [options]\n\n  Lists all the ACL ${plural}.`,
+    synopsis: `Lists ${plural}`,
+    usage: `Usage: proconsul acl ${noun.replace(' ', '-')} list [options]\n\n  Prints all ${plural}.`,
     flags: SHOW_FLAGS,
     run: ({ client, flags }) => list(kind, client, flags),
   });
@@ -81,7 +81,7 @@ export function deleteCommand<F extends Flags>(
 ): Command {
   const { noun } = kind;
   return clientCommand({
-    synopsis: `Delete an ACL ${noun}`,
+    synopsis: `Deletes one ${noun}`,
     usage: `Usage: proconsul acl ${noun.replace(' ', '-')} delete [options] ${usage}`,
     flags,
     async run(call) {

@@ -59,14 +59,12 @@ const NAMING_FLAGS = { id: text('ID of the policy, or a unique prefix.'), name: 
 const SETTING_FLAGS = {
   description: text('Description of the policy.'),
   rules: text('The rules. "@file" reads them from a file, "-" from standard input.'),
-  'valid-datacenter': list(
-    'Datacenter in which the policy is valid. Can be specified multiple times. Default: all.',
-  ),
+  'valid-datacenter': list('Datacenter in which the policy is valid. Repeatable. Default: all.'),
 };
 const UNNAMED = 'Must specify either the -id or -name parameters';
 
 const create = clientCommand({
-  synopsis: 'Create an ACL policy',
+  synopsis: 'Creates a policy',
   usage: `Usage: proconsul acl policy create -name NAME [options]
 
   Creates a policy.
@@ -92,10 +90,10 @@ const create = clientCommand({
 });
 
 const read = clientCommand({
-  synopsis: 'Read an ACL policy',
+  synopsis: 'Shows a policy',
   usage: `Usage: proconsul acl policy read [options] POLICY
 
-  Retrieves and outputs the details of a policy.
+  Prints a policy with its rules.
 
       $ proconsul acl policy read -name my-policy`,
   flags: { ...NAMING_FLAGS, ...SHOW_FLAGS },
@@ -116,7 +114,7 @@ const read = clientCommand({
 });
 
 const update = clientCommand({
-  synopsis: 'Update an ACL policy',
+  synopsis: 'Changes a policy',
   usage: `Usage: proconsul acl policy update [options] -id POLICY
 
   Changes a policy. Omitted fields keep their values unless -no-merge is
@@ -150,10 +148,10 @@ const update = clientCommand({
 
 export const command: CommandGroup = {
   kind: 'group',
-  synopsis: "Manage Consul's ACL policies",
+  synopsis: 'Manages policies',
   usage: `Usage: proconsul acl policy <subcommand> [options] [args]
 
-  This command has subcommands for managing Consul ACL policies.`,
+  A policy is a named set of rules that tokens and roles refer to.`,
   commands: {
     create,
     delete: deleteCommand(

@@ -48,7 +48,7 @@ const NAMING_FLAGS = { id: text('ID of the role, or a unique prefix.'), name: te
 const description = text('Description of the role.');
 
 const create = clientCommand({
-  synopsis: 'Create an ACL role',
+  synopsis: 'Creates a role',
   usage: `Usage: proconsul acl role create -name NAME [options]
 
   Creates a role.
@@ -75,10 +75,10 @@ const create = clientCommand({
 });
 
 const read = clientCommand({
-  synopsis: 'Read an ACL role',
+  synopsis: 'Shows a role',
   usage: `Usage: proconsul acl role read [options] ROLE
 
-  Retrieves and outputs the details of a role, by ID or by name.`,
+  Prints a role, selected by ID or by name.`,
   flags: { ...NAMING_FLAGS, ...SHOW_FLAGS },
   async run({ client, flags }) {
     const { name } = flags;
@@ -98,7 +98,7 @@ const read = clientCommand({
 });
 
 const update = clientCommand({
-  synopsis: 'Update an ACL role',
+  synopsis: 'Changes a role',
   usage: `Usage: proconsul acl role update [options] -id ROLE
 
   Changes a role. Omitted fields keep their values and lists are appended to,
@@ -134,10 +134,10 @@ const update = clientCommand({
 
 export const command: CommandGroup = {
   kind: 'group',
-  synopsis: "Manage Consul's ACL roles",
+  synopsis: 'Manages roles',
   usage: `Usage: proconsul acl role <subcommand> [options] [args]
 
-  This command has subcommands for managing Consul ACL roles.`,
+  A role bundles policies and identities so that many tokens can share them.`,
   commands: {
     create,
     delete: deleteCommand(

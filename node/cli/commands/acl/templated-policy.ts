@@ -11,7 +11,7 @@ import { TEMPLATE_FLAGS, templatesOf } from './template-flags.ts';
 const name = text('Name of the template, such as builtin/service.');
 
 const list = clientCommand({
-  synopsis: 'Lists ACL templated policies',
+  synopsis: 'Lists templated policies',
   usage: 'Usage: proconsul acl templated-policy list [options]\n\n  Lists the policy templates.',
   flags: { format },
   failure: 'Failed to retrieve the templated policies list',
@@ -22,7 +22,7 @@ const list = clientCommand({
 });
 
 const read = clientCommand({
-  synopsis: 'Read an ACL templated policy',
+  synopsis: 'Shows a templated policy',
   usage: 'Usage: proconsul acl templated-policy read -name NAME [options]\n\n  Describes a policy template.',
   flags: { name, meta: bool('Show the schema and the rules as well.'), format },
   failure: 'Error reading templated policy',
@@ -39,7 +39,7 @@ const read = clientCommand({
 });
 
 const preview = clientCommand({
-  synopsis: 'Preview the policy that a template renders',
+  synopsis: 'Previews the policy that a template renders',
   usage: `Usage: proconsul acl templated-policy preview [options]
 
   Shows the rules that a templated policy grants.
@@ -59,7 +59,7 @@ const preview = clientCommand({
 
 export const command: CommandGroup = {
   kind: 'group',
-  synopsis: 'Show the built-in ACL policy templates',
+  synopsis: 'Shows the built-in ACL policy templates',
   usage: `Usage: proconsul acl templated-policy <subcommand> [options]
 
   Shows the templates that -templated-policy attaches to tokens and roles.`,

@@ -65,15 +65,15 @@ const UNNAMED = 'Must specify the -accessor-id parameter';
 const UNNAMED_FOR_UPDATE = 'Cannot update a token without specifying the -accessor-id parameter';
 
 const create = clientCommand({
-  synopsis: 'Create an ACL token',
+  synopsis: 'Creates a token',
   usage: `Usage: proconsul acl token create [options]
 
   Creates a token with the given policies, roles and identities.
 
       $ proconsul acl token create -description "replication" -policy-name "token-replication"`,
   flags: {
-    accessor: text('Create the token with this accessor ID. Default: random.'),
-    secret: text('Create the token with this secret ID. Default: random.'),
+    accessor: text('Accessor ID to assign. Default: random.'),
+    secret: text('Secret to assign. Default: random.'),
     local: bool('Create the token for this datacenter only.'),
     'expires-ttl': durationText('How long the token is valid, such as 1h.'),
     description,
@@ -108,10 +108,10 @@ const create = clientCommand({
 });
 
 const read = clientCommand({
-  synopsis: 'Read an ACL token',
+  synopsis: 'Shows a token',
   usage: `Usage: proconsul acl token read [options] -accessor-id TOKENID
 
-  Retrieves and outputs the details of a token.
+  Prints a token with its policies, roles and identities.
 
       $ proconsul acl token read -accessor-id fdabbcb5-9de5-4b1a-961f-77214ae88cba
       $ proconsul acl token read -self`,
@@ -133,7 +133,7 @@ const read = clientCommand({
 });
 
 const update = clientCommand({
-  synopsis: 'Update an ACL token',
+  synopsis: 'Changes a token',
   usage: `Usage: proconsul acl token update -accessor-id TOKENID [options]
 
   Changes a token. Policies and roles that are given here replace those that
@@ -158,7 +158,7 @@ const update = clientCommand({
 });
 
 const clone = clientCommand({
-  synopsis: 'Clone an ACL token',
+  synopsis: 'Copies a token',
   usage: `Usage: proconsul acl token clone [options] -accessor-id TOKENID
 
   Creates and prints a token with the same permissions as an existing one.
@@ -175,10 +175,11 @@ const clone = clientCommand({
 
 export const command: CommandGroup = {
   kind: 'group',
-  synopsis: "Manage Consul's ACL tokens",
+  synopsis: 'Manages tokens',
   usage: `Usage: proconsul acl token <subcommand> [options] [args]
 
-  This command has subcommands for managing Consul ACL tokens.`,
+  A token authenticates requests. Its policies, roles and identities determine
+  what they may do.`,
   commands: {
     clone,
     create,

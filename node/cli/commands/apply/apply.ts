@@ -43,7 +43,7 @@ export const command = clientCommand({
       $ proconsul apply -f registry/ -owner monitoring -prune -yes
       $ proconsul apply -f registry/ -owner monitoring -prune -check`,
   flags: {
-    f: list('File or directory to read. Can be specified multiple times.'),
+    f: list('File or directory to read. Repeatable.'),
     owner: text('Name to record as the owner of these entries. Required.'),
     yes: bool('Apply the plan without asking.'),
     check: bool('Change nothing, and exit with 2 if the registry differs from the input.'),

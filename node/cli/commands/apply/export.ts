@@ -23,8 +23,8 @@ const FLAGS = {
   out: text('File to write, created with mode 0600. Default: standard output.'),
   format: text('yaml, json or csv. Default: the extension of -out, or else yaml.'),
   owner: text('Export only the entries of this owner.'),
-  service: list('Export only services with this name. Can be specified multiple times.'),
-  prefix: list('Export only keys with this prefix. Can be specified multiple times.'),
+  service: list('Export only services with this name. Repeatable.'),
+  prefix: list('Export only keys with this prefix. Repeatable.'),
 };
 
 export const command = clientCommand({

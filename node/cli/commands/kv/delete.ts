@@ -4,9 +4,9 @@ import { clientCommand } from '../../client-command.ts';
 import { bool, uint, withErrorPrefix } from '../../command.ts';
 
 export const command = clientCommand({
-  synopsis: 'Removes data from the KV store',
+  synopsis: 'Deletes a key or a prefix',
   usage:
-    'Usage: proconsul kv delete [options] KEY_OR_PREFIX\n\n  Removes the value from the key-value store at the given path.',
+    'Usage: proconsul kv delete [options] KEY_OR_PREFIX\n\n  Deletes one key, or a whole prefix with -recurse.',
   flags: {
     cas: bool('Perform a check-and-set delete; requires -modify-index.'),
     'modify-index': uint('Unsigned integer ModifyIndex of the key, for -cas.'),

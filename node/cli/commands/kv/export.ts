@@ -4,9 +4,8 @@ import { renderJson } from '../../../../shared/json.ts';
 import { clientCommand } from '../../client-command.ts';
 
 export const command = clientCommand({
-  synopsis: 'Exports a tree from the KV store as JSON',
-  usage:
-    'Usage: proconsul kv export [KEY_OR_PREFIX]\n\n  Retrieves key-value pairs under the given prefix as JSON.',
+  synopsis: 'Prints the keys under a prefix as JSON',
+  usage: 'Usage: proconsul kv export [KEY_OR_PREFIX]\n\n  Prints the keys and values under a prefix as JSON.',
   maxArgs: 1,
   failure: 'Error querying Consul agent',
   async run({ args, client }) {

@@ -10,12 +10,12 @@ interface EntryStyle {
 }
 
 export const command = clientCommand({
-  synopsis: 'Retrieves or lists data from the KV store',
+  synopsis: 'Reads a key or a prefix',
   usage:
-    'Usage: proconsul kv get [options] [KEY_OR_PREFIX]\n\n  Retrieves the value from the key-value store at the given key name.',
+    'Usage: proconsul kv get [options] [KEY_OR_PREFIX]\n\n  Prints one value, or a whole prefix with -recurse or -keys.',
   flags: {
-    base64: bool('Base64 encode the value.'),
-    detailed: bool('Provide additional metadata about the key.'),
+    base64: bool('Print values in base64.'),
+    detailed: bool('Also print the indexes, flags and session.'),
     keys: bool('List only the keys under the prefix; with -recurse those of all levels.'),
     recurse: bool('Retrieve all entries under the prefix.'),
     separator: text('Separator between path segments for -keys. Default "/".', '/'),

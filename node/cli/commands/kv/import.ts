@@ -10,10 +10,10 @@ import { parseJsonArgument, readText } from '../../data-argument.ts';
 import { decoded, readArgument, writeKey } from './put.ts';
 
 export const command = clientCommand({
-  synopsis: 'Imports a tree stored as JSON to the KV store',
+  synopsis: 'Loads the output of kv export',
   usage:
     'Usage: proconsul kv import [DATA]\n\n  Imports key-value pairs from the JSON that `kv export` prints. DATA is literal, @file, or - for standard input.',
-  flags: { prefix: textFlag('Key prefix for imported data.') },
+  flags: { prefix: textFlag('Import the keys under this prefix.') },
   async run({ args: [data, ...more], client, flags: { prefix }, io }) {
     if (data === undefined) throw new Error('Error! Missing DATA argument');
     if (more.length > 0) throw new Error(`Error! Too many arguments (expected 1, got ${more.length + 1})`);

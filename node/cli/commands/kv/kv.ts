@@ -4,7 +4,7 @@ import type { CommandGroup, LazyCommand } from '../../command.ts';
 
 export const command: CommandGroup = {
   kind: 'group',
-  synopsis: 'Interact with the key-value store',
+  synopsis: 'Reads and writes the KV store',
   usage:
     'Usage: proconsul kv <subcommand> [options] [args]\n\n  This command has subcommands for interacting with the key-value store.',
   commands: {

@@ -8,16 +8,16 @@ import { bool, text, uint } from '../../command.ts';
 import { decodeBase64, readData, readText } from '../../data-argument.ts';
 
 export const command = clientCommand({
-  synopsis: 'Sets or updates data in the KV store',
+  synopsis: 'Writes a key',
   usage:
-    'Usage: proconsul kv put [options] KEY [DATA]\n\n  Writes the data to the given path in the key-value store. DATA is literal, @file, or - for standard input.',
+    'Usage: proconsul kv put [options] KEY [DATA]\n\n  Stores DATA under KEY. DATA is literal, @file, or - for standard input.',
   flags: {
-    acquire: bool('Obtain a lock on the key; requires -session.'),
-    base64: bool('Treat the data as base64 encoded.'),
-    cas: bool('Perform a check-and-set: only while the ModifyIndex of the key is the given one.'),
-    flags: uint('Unsigned integer value to assign to this KV pair.'),
+    acquire: bool('Lock the key for -session while writing.'),
+    base64: bool('Decode the value from base64 before storing it.'),
+    cas: bool("Write only if the key's ModifyIndex equals -modify-index."),
+    flags: uint('Application-defined number, 0 or greater, stored beside the value.'),
     'modify-index': uint('ModifyIndex of the key, for -cas. Default 0: only if the key does not exist.'),
-    release: bool('Forfeit the lock on the key; requires -session.'),
+    release: bool('Unlock the key, which -session must hold.'),
     session: text('Session for -acquire and -release.'),
   },
   async run({ args, client, flags, io }) {

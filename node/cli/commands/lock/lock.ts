@@ -14,35 +14,33 @@ const KILL_GRACE_MS = 5000;
 const EXIT_CHILD_FAILED = 2;
 
 const FLAGS = {
-  'child-exit-code': bool(
-    'Exit 2 if the child process exited with an error. Default: errors are only reported.',
-  ),
+  'child-exit-code': bool('Report a failed child with exit code 2. Default: the failure is only printed.'),
   'monitor-retry': int(
-    'Number of times to retry, a second apart, if Consul returns a 500 error while the lock is watched. Default 3.',
+    'How many 500 responses to retry, a second apart, while watching the lock. Default 3.',
     3,
   ),
   n: int('Number of lock holders: 1 is a lock, more is a semaphore. Default 1.', 1),
   name: text('Name of the session. Default: derived from the child command.'),
   'pass-stdin': bool('Pass standard input to the child process.'),
-  shell: bool('Use a shell to run the child. The default; -shell=false runs it directly.', true),
-  timeout: duration('Maximum time to wait for the lock, such as 30s. Default: no limit.', '0s'),
+  shell: bool('Pass the command to a shell. The default; -shell=false runs it directly.', true),
+  timeout: duration(
+    'Give up if the lock is still taken after this long, such as 30s. Default: no limit.',
+    '0s',
+  ),
   try: duration('Deprecated. Use -timeout.', '0s'),
   verbose: bool('Print progress messages.'),
 };
 
 export const command = clientCommand({
-  synopsis: 'Execute a command holding a lock',
+  synopsis: 'Runs a command under a distributed lock',
   usage: `Usage: proconsul lock [options] prefix child...
 
-  Acquires a lock or semaphore at a given path, and invokes a child process
-  when successful. The child process can assume the lock is held while it
-  executes. If the lock is lost or communication is disrupted the child
-  process will be sent a SIGTERM signal and given time to gracefully exit.
-  After the grace period expires the process will be hard terminated.
+  Waits for the lock under a KV prefix, runs the child command, and releases
+  the lock afterwards. If the lock is lost or can no longer be confirmed, the
+  child receives SIGTERM, followed by SIGKILL after 5 seconds.
 
-  For Consul agents on different hosts, the same prefix means the same lock.
-  With -n=1, only a single lock holder can exist at a given prefix; a larger
-  -n makes it a semaphore with up to that many holders.
+  All callers that use the same prefix compete for one lock, on any host. An
+  -n above 1 turns it into a semaphore with that many slots.
 
       $ proconsul lock backup ./backup.sh`,
   flags: FLAGS,

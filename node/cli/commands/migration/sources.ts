@@ -48,9 +48,7 @@ const SETTINGS = ['token', 'token-file', 'ca-file', 'client-cert', 'client-key',
 /** Connection flags for the source cluster. Environment variables apply only to the target. */
 export const OLD_FLAGS = {
   'old-token': text('ACL token for the old cluster.'),
-  'old-token-file': text(
-    'File containing the ACL token for the old cluster. Takes precedence over -old-token.',
-  ),
+  'old-token-file': text("Read the old cluster's token from this file. Takes precedence over -old-token."),
   'old-ca-file': text('Path to a CA file for the old cluster.'),
   'old-client-cert': text('Path to a client certificate for the old cluster.'),
   'old-client-key': text('Path to the key of that certificate.'),

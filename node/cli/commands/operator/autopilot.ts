@@ -11,7 +11,7 @@ const SETTINGS = {
     'Remove dead servers when a new server joins, and periodically (true or false).',
   ),
   'last-contact-threshold': durationText(
-    'How long a server may go without contact from the leader before it counts as unhealthy.',
+    'A server counts as unhealthy once it has not heard from the leader for this long.',
   ),
   'max-trailing-logs': uint(
     'How many log entries a server may trail the leader before it counts as unhealthy.',
@@ -29,9 +29,8 @@ type Value = string | number | bigint | boolean;
 type AutopilotConfig = Readonly<Record<string, Value>>;
 
 const getConfig = clientCommand({
-  synopsis: 'Display the current Autopilot configuration',
-  usage:
-    'Usage: proconsul operator autopilot get-config [options]\n\n  Displays the current Autopilot configuration.',
+  synopsis: 'Shows Autopilot settings',
+  usage: 'Usage: proconsul operator autopilot get-config [options]\n\n  Prints each Autopilot setting.',
   failure: 'Error querying Autopilot configuration',
   async run({ client }) {
     const config = await client.get<AutopilotConfig>(PATH);
@@ -45,11 +44,11 @@ const getConfig = clientCommand({
 });
 
 const setConfig = clientCommand({
-  synopsis: 'Modify the current Autopilot configuration',
+  synopsis: 'Changes Autopilot settings',
   usage: `Usage: proconsul operator autopilot set-config [options]
 
-  Modifies the current Autopilot configuration. Omitted settings keep their
-  values. Booleans need a value: -cleanup-dead-servers=false.`,
+  Changes Autopilot settings. Omitted settings keep their values. Booleans
+  need a value: -cleanup-dead-servers=false.`,
   flags: SETTINGS,
   failure: 'Error setting Autopilot configuration',
   async run({ client, flags, io, isGiven }) {
@@ -93,8 +92,9 @@ interface AutopilotState {
 }
 
 const state = clientCommand({
-  synopsis: 'Display the current Autopilot state',
-  usage: 'Usage: proconsul operator autopilot state [options]\n\n  Displays the current Autopilot state.',
+  synopsis: 'Shows server health and failure tolerance',
+  usage:
+    'Usage: proconsul operator autopilot state [options]\n\n  Prints the health and role of each server.',
   flags: { format: text('Output format: "pretty" or "json".', 'pretty') },
   failure: 'Error querying Autopilot state',
   async run({ client, flags: { format } }) {
@@ -146,11 +146,11 @@ function aligned(
 
 export const command: CommandGroup = {
   kind: 'group',
-  synopsis: 'Provides tools for modifying Autopilot configuration',
+  synopsis: 'Inspects and configures Autopilot',
   usage: `Usage: proconsul operator autopilot <subcommand> [options]
 
-  The Autopilot operator command is used to interact with Consul's Autopilot
-  subsystem. It can be used to view or modify the current configuration.`,
+  Autopilot tracks server health, promotes stable servers to voters and
+  removes dead ones.`,
   commands: { 'get-config': getConfig, 'set-config': setConfig, state },
 };
 

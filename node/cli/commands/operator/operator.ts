@@ -9,13 +9,13 @@ import { spacedTable } from '../../table.ts';
 type UsageResponse = { Usage: Record<string, Static<typeof Usage>> };
 
 const instances = clientCommand({
-  synopsis: 'Display service instance usage information',
+  synopsis: 'Counts services and instances',
   usage: `Usage: proconsul operator usage instances [options]
 
-  Retrieves usage information about the number of services registered in a given
-  datacenter. By default, the datacenter of the local agent is queried.`,
+  Counts the services and service instances in a datacenter, the agent's own
+  by default.`,
   flags: {
-    'all-datacenters': bool('Display service counts from all datacenters.'),
+    'all-datacenters': bool('Count in every known datacenter.'),
     billable: bool('Display only billable service information.'),
     connect: bool('Display only Connect service information.'),
   },
@@ -78,23 +78,21 @@ function sorted<T>(record: Readonly<Record<string, T>>): [string, T][] {
 
 export const command: CommandGroup = {
   kind: 'group',
-  synopsis: 'Provides cluster-level tools for Consul operators',
+  synopsis: 'Administers the servers',
   usage: `Usage: proconsul operator <subcommand> [options]
 
-  Provides cluster-level tools for Consul operators, such as interacting with
-  the Raft subsystem. Use this command with extreme caution, as improper use
-  could lead to a Consul outage and even loss of data.`,
+  Inspects and repairs the servers. Some subcommands change Raft membership,
+  where a mistake can cost quorum or data, so save a snapshot first.`,
   commands: {
     autopilot: () => import('./autopilot.ts'),
     raft: () => import('./raft.ts'),
     storage: () => import('./storage.ts'),
     usage: {
       kind: 'group',
-      synopsis: 'Provides cluster-level usage information',
+      synopsis: 'Reports catalog size',
       usage: `Usage: proconsul operator usage <subcommand> [options] [args]
 
-  This command has subcommands for displaying usage information. The subcommands
-  default to working with services registered with the local datacenter.`,
+  Reports how much is registered in the catalog.`,
       commands: { instances },
     },
   },

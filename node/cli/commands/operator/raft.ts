@@ -19,9 +19,9 @@ const COLUMNS = [
 const UNKNOWN = 'unknown';
 
 const listPeers = clientCommand({
-  synopsis: 'Display the current Raft peer configuration',
+  synopsis: 'Lists the Raft peers',
   usage:
-    'Usage: proconsul operator raft list-peers [options]\n\n  Displays the current Raft peer configuration.',
+    'Usage: proconsul operator raft list-peers [options]\n\n  Prints each Raft peer with its address, state and voting status.',
   flags: { lag: bool('Show replication lag. Kept for compatibility: the lag columns are always shown.') },
   failure: 'Error getting peers: Failed to retrieve raft configuration',
   async run({ client }) {
@@ -51,12 +51,12 @@ function lagOf(server: RaftServer, leaderIndex: number | undefined): [string, st
 }
 
 const removePeer = clientCommand({
-  synopsis: 'Remove a Consul server from the Raft configuration',
+  synopsis: 'Removes a Raft peer',
   usage:
-    'Usage: proconsul operator raft remove-peer [options]\n\n  Removes the server with the given address or ID from the Raft configuration.',
+    'Usage: proconsul operator raft remove-peer [options]\n\n  Drops a server from Raft, so that it no longer counts toward the quorum.',
   flags: {
-    address: text('The ip:port of the server to remove.'),
-    id: text('The ID of the server to remove.'),
+    address: text('Select the peer by ip:port.'),
+    id: text('Select the peer by node ID.'),
   },
   async run({ client, flags: { address, id } }) {
     const failure = 'Error removing peer';
@@ -69,7 +69,7 @@ const removePeer = clientCommand({
 });
 
 const transferLeader = clientCommand({
-  synopsis: 'Transfer raft leadership to another node',
+  synopsis: 'Makes another server the leader',
   usage: `Usage: proconsul operator raft transfer-leader [options]
 
   Transfers the leadership of the datacenter to another server: the given one,
@@ -90,12 +90,11 @@ const transferLeader = clientCommand({
 
 export const command: CommandGroup = {
   kind: 'group',
-  synopsis: 'Provides cluster-level tools for Consul operators',
+  synopsis: 'Inspects and changes Raft membership',
   usage: `Usage: proconsul operator raft <subcommand> [options]
 
-  The Raft operator command is used to interact with Consul's Raft subsystem.
-  It can be used to examine the servers, remove a permanently failed one,
-  transfer leadership before maintenance, and recover from a loss of quorum.`,
+  Lists the Raft peers, removes a permanently failed one, transfers leadership
+  before maintenance, or recovers from a loss of quorum.`,
   commands: {
     'list-peers': listPeers,
     recover: () => import('./recover.ts'),

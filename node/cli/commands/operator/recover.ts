@@ -8,7 +8,7 @@ import { table } from '../../table.ts';
 import { defectLine } from './storage.ts';
 
 export const command = defineCommand({
-  synopsis: 'Recover a stopped server after a permanent loss of quorum',
+  synopsis: 'Recovers a stopped server after a permanent loss of quorum',
   usage: `Usage: proconsul operator raft recover -data-dir=PATH [options]
 
   Recovers from a permanent loss of quorum. Inspects the data directory of a

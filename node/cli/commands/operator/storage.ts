@@ -30,7 +30,7 @@ const MIB = 1024 * 1024;
 const PROGRESS_FROM_BYTES = 64 * MIB;
 
 const check = defineCommand({
-  synopsis: 'Verify the data directory of a stopped agent',
+  synopsis: 'Verifies the data directory of a stopped agent',
   usage: `Usage: proconsul operator storage check -data-dir=PATH [options]
 
   Reads every file in an agent's data directory, verifies all checksums of the

@@ -8,12 +8,11 @@ import { watchPlan } from './plans.ts';
 import { runHandler, watchResults } from './results.ts';
 
 export const command = clientCommand({
-  synopsis: 'Watch for changes in Consul',
+  synopsis: 'Runs a command whenever a query result changes',
   usage: `Usage: proconsul watch [options] [child...]
 
-  Watches for changes in a given data view from Consul. If a child process is
-  specified, it will be invoked with the latest results on changes. Otherwise,
-  the latest values are dumped to stdout and the watch terminates.
+  Follows the query selected by -type and runs the child command for each new
+  result. Without a child, prints the current result once and exits.
 
   The child gets the result as JSON on its standard input and the index of
   the change in the environment variable CONSUL_INDEX. The watch ends when a
@@ -22,13 +21,13 @@ export const command = clientCommand({
       $ proconsul watch -type=key -key=app/config ./reload.sh
       $ proconsul watch -type=service -service=web -passingonly=true`,
   flags: {
-    filter: text('Filter expression to use with the request.'),
-    key: text('Key to watch. Only for the type key.'),
-    name: text('Name of the event to watch. Only for the type event.'),
+    filter: text('Include only results that match this filter expression.'),
+    key: text('With -type=key, the key to follow.'),
+    name: text('With -type=event, the event name to follow.'),
     passingonly: text('Whether only passing instances are shown (true or false). Only for the type service.'),
-    prefix: text('Key prefix to watch. Only for the type keyprefix.'),
-    service: text('Service to watch. Required for the type service, optional for the type checks.'),
-    shell: bool('Use a shell to run the child. The default; -shell=false runs it directly.', true),
+    prefix: text('With -type=keyprefix, the prefix to follow.'),
+    service: text('Service name. -type=service requires it, and -type=checks accepts it.'),
+    shell: bool('Pass the command to a shell. The default; -shell=false runs it directly.', true),
     state: text('State of the checks to watch. Only for the type checks.'),
     tag: list('Tag of the instances to watch. If repeated, all tags must match. Only for the type service.'),
     type: text('Type to watch: key, keyprefix, services, nodes, service, checks or event.'),
