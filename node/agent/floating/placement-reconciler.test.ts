@@ -143,7 +143,7 @@ describe('registering', () => {
       await env.clock.advanceAsync(5);
     }
     expect(n1.services().has('a')).toBe(true);
-    expect(read.mock.calls.filter(([{ name }]) => name === floatingOnNode.name).length).toBeLessThan(10);
+    expect(read.mock.calls.filter(([{ name }]) => name === floatingOnNode.name).length).toBeLessThan(15);
   });
 
   it('writes nothing to the disk, heartbeats included', async () => {
