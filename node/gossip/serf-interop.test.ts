@@ -36,7 +36,7 @@ const squeezed = (text: string): string => text.replaceAll(/\s+/g, ' ');
 
 const KEY = Buffer.from(Uint8Array.from({ length: 32 }, (_, i) => i + 1));
 
-describe.skipIf(binary === undefined)('with a real Serf agent', { timeout: 60_000 }, () => {
+describe.skipIf(binary === undefined)('with a real Serf agent', () => {
   it.each([
     ['in the clear', []],
     ['encrypted', [KEY]],

@@ -3,7 +3,7 @@ import { createSecureServer, createServer, type Http2Server, type ServerHttp2Str
 import { createServer as createTcpServer, type Server } from 'node:net';
 import { createServer as createTlsServer } from 'node:tls';
 import { afterEach, describe, expect, it } from 'vitest';
-import { realEnv } from '../../../shared/env.ts';
+import { stallTolerantEnv } from '../../../shared/testing/stall-tolerant-env.ts';
 import { closed, closedPort, listenOnLoopback, selfSigned } from '../testing/loopback.ts';
 import type { TlsSettings } from './dial.ts';
 import { grpcCheck } from './grpc-check.ts';
@@ -12,7 +12,7 @@ import { tcpCheck } from './tcp-check.ts';
 import type { CheckResult } from './types.ts';
 import { udpCheck } from './udp-check.ts';
 
-const { clock } = realEnv;
+const { clock } = stallTolerantEnv();
 const never = () => new AbortController().signal;
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {

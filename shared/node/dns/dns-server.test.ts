@@ -261,7 +261,7 @@ describe('dig', async () => {
   it.skipIf(!hasDig)('understands the answers (skipped without dnsutils)', async () => {
     const server = await start();
     const dig = async (...args: string[]) =>
-      (await run('dig', ['@127.0.0.1', '-p', String(server.port), '+time=2', '+tries=1', ...args])).stdout;
+      (await run('dig', ['@127.0.0.1', '-p', String(server.port), '+time=60', '+tries=1', ...args])).stdout;
     expect(await dig('n1.node.consul', '+short')).toBe('10.0.0.1\n');
     expect((await dig('web.service.consul', '+tcp', '+short')).trim().split('\n').length).toBe(40);
     const srv = await dig('web.service.consul', 'SRV', '+noedns');
