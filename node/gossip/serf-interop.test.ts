@@ -101,8 +101,9 @@ describe.skipIf(binary === undefined)('with a real Serf agent', () => {
   });
 
   it('failures and departures on both sides', async () => {
-    const s1 = await theirs('s1', '127.0.0.11');
-    const s2 = await theirs('s2', '127.0.0.14', ['-join', s1.address]);
+    // The local profile sends a broadcast to only two of the three peers, and no push/pull repairs a missed prune.
+    const s1 = await theirs('s1', '127.0.0.11', ['-profile=lan']);
+    const s2 = await theirs('s2', '127.0.0.14', ['-profile=lan', '-join', s1.address]);
     const p1 = await ours('p1', '127.0.0.12');
     const p2 = await ours('p2', '127.0.0.13');
     await p1.pool.join([s1.address], true);
@@ -110,9 +111,17 @@ describe.skipIf(binary === undefined)('with a real Serf agent', () => {
     await eventuallyHolds(() =>
       expect(p1.statuses()).toEqual({ s1: 'alive', s2: 'alive', p1: 'alive', p2: 'alive' }),
     );
+    await eventuallyHolds(async () => expect((await s2.statuses()).p2).toBe('alive'));
     await p2.pool.shutdown();
-    await eventuallyHolds(async () => expect((await s1.statuses()).p2).toBe('failed'));
+    for (const serf of [s1, s2])
+      await eventuallyHolds(async () => expect((await serf.statuses()).p2).toBe('failed'));
     await eventuallyHolds(() => expect(p1.statuses().p2).toBe('failed'));
+    // An intent is ignored unless its Lamport time is later than the member's join.
+    await eventuallyHolds(async () =>
+      expect(JSON.parse(await s1.command('info', '-format=json')).serf.member_time).toBe(
+        p1.pool.stats().member_time,
+      ),
+    );
     await s1.command('force-leave', '-prune', 'p2');
     await eventuallyHolds(() => expect(p1.statuses().p2).toBeUndefined());
     await s2.kill('SIGKILL');
