@@ -134,10 +134,10 @@ describe('without a collector', () => {
     agent = await startDevAgent(env);
     gateway = await startTestGateway(agent.url, env);
     expect((await fetch(`${gateway.url}/v1/kv/none`)).status).toBe(404);
-    for (const { process } of [agent, gateway]) {
-      const loaded = process.output().match(/^loaded @opentelemetry\/[\w-]+/gm) ?? [];
-      expect([...new Set(loaded)]).toEqual(['loaded @opentelemetry/api']);
-    }
+    const loaded = [agent, gateway].map(({ process }) => [
+      ...new Set(process.output().match(/^loaded @opentelemetry\/[\w-]+/gm)),
+    ]);
+    expect(loaded).toEqual([[], ['loaded @opentelemetry/api']]);
     rmSync(dir, { recursive: true, force: true });
   });
 });
