@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs';
+import { globSync, readFileSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { build, defineConfig, type Options } from 'tsup';
 import { UI_FILE_TYPES } from './shared/ui-bundle.ts';
@@ -47,6 +47,11 @@ const agentAndCli = {
   outDir: 'dist/node',
   env: { PROCONSUL_BUILD_DATE: `${new Date().toISOString().slice(0, 19)}Z` },
 };
+/** The libraries that every server loads. */
+const STARTUP_LIBRARIES = ['@noble/hashes', 'jose', 'lru-cache', 'msgpackr', 're2js'];
+const licenses = globSync(STARTUP_LIBRARIES.map((name) => `node_modules/${name}/LICENSE*`))
+  .toSorted()
+  .map((path) => `${path}\n\n${readFileSync(path, 'utf8')}`);
 await rm(agentAndCli.outDir, { recursive: true, force: true });
 
 export default defineConfig([
@@ -119,5 +124,32 @@ export default defineConfig([
     shims: true,
     sourcemap: false,
     external: ['proconsul/client'],
+  },
+  {
+    ...shared,
+    entry: ['launch/tethered-main.ts'],
+    outDir: 'dist',
+    platform: 'node',
+    format: 'cjs',
+    sourcemap: false,
+  },
+  {
+    ...agentAndCli,
+    // The agent of `proconsul/testing`: one script without `import()`, as launch/code-cache.ts requires.
+    entry: { bundle: 'node/cli/agent-main.ts' },
+    format: 'cjs',
+    splitting: false,
+    minifyIdentifiers: true,
+    minifySyntax: true,
+    shims: true,
+    sourcemap: false,
+    noExternal: STARTUP_LIBRARIES,
+    external: ['msgpackr-extract'],
+    define: { 'process.env.MSGPACKR_NATIVE_ACCELERATION_DISABLED': '"true"' },
+    esbuildOptions(options) {
+      program.esbuildOptions(options);
+      options.supported = { 'dynamic-import': false };
+    },
+    onSuccess: () => writeFile('dist/node/bundle.licenses.txt', licenses.join('\n')),
   },
 ]);

@@ -99,6 +99,8 @@ async function startAgent(
     const [http, dnsPort = 0, server, lan, wan] = await ephemeralPorts(5);
     const agent = new TetheredProcess('agent', [
       ...['agent', '-dev', '-node=test', '-bind=127.0.0.1', '-log-level=info'],
+      // Parallel test workers already use the cores.
+      '-hcl=performance { http_threads = 0 }',
       ...(token === '' ? [] : [acl]),
       ...args,
       ...[`-http-port=${http}`, `-dns-port=${dnsPort}`, `-server-port=${server}`],

@@ -5,24 +5,13 @@ import { Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 
-/** The paths hold both for this file and for its bundle, `dist/testing.js`. An agent needs time to end its script checks. */
-const PROGRAMS = {
-  agent: { path: '../dist/node/main.js', graceMs: 1000 },
-  gateway: { path: '../dist/gateway/server.js', graceMs: 0 },
-};
+/** The path holds both for this file and for its bundle, `dist/testing.js`. */
+const ENTRY = '../dist/tethered-main.cjs';
+/** Avoids garbage collection during startup, and the changes of V8 flags at run time that invalidate cached bytecode. */
+const NODE_FLAGS = ['--min-semi-space-size=16', '--max-semi-space-size=16'];
 const MAX_OUTPUT_LENGTH = 64 * 1024;
-export const POLL_MS = 5;
+export const POLL_MS = 2;
 const KILL_AFTER_MS = 5000;
-
-/** Runs in the child before its program. The operating system closes the pipe even if the parent gets SIGKILL. */
-const preload = (graceMs: number): string => `
-  if (process.getBuiltinModule('node:worker_threads').isMainThread) {
-    process.getBuiltinModule('node:module').enableCompileCache();
-    process.stdin.resume().on('close', () => {
-      setTimeout(() => process.exit(), ${graceMs});
-      if (!process.emit('SIGTERM', 'SIGTERM')) process.exit();
-    }).unref();
-  }`;
 
 export class TetheredProcess {
   /** The most recent standard output and error. */
@@ -33,20 +22,15 @@ export class TetheredProcess {
   #hasExited = false;
 
   constructor(
-    name: keyof typeof PROGRAMS,
+    name: 'agent' | 'gateway',
     args: readonly string[],
     env: Readonly<Record<string, string>> = {},
   ) {
-    const { path, graceMs } = PROGRAMS[name];
     // The application's own settings must not point a test server at real systems.
     const inherited = Object.entries(process.env).filter(([key]) => !/^(?:CONSUL|GATEWAY|OTEL)_/.test(key));
     const child = spawn(
       process.execPath,
-      [
-        `--import=data:text/javascript,${encodeURIComponent(preload(graceMs))}`,
-        fileURLToPath(new URL(path, import.meta.url)),
-        ...args,
-      ],
+      [...NODE_FLAGS, fileURLToPath(new URL(ENTRY, import.meta.url)), name, ...args],
       { env: { ...Object.fromEntries(inherited), ...env }, windowsHide: true },
     );
     const append = (text: unknown) => {

@@ -50,7 +50,15 @@ export function assembleUi(
     const found = read(name);
     if (found === undefined) return undefined;
     const body = name === 'index.html' ? atRoot(found, root) : found;
-    files.set(name, { body, contentType, etag: etagOf(body) });
+    let etag: string | undefined;
+    files.set(name, {
+      body,
+      contentType,
+      get etag() {
+        etag ??= etagOf(body);
+        return etag;
+      },
+    });
   }
   return (name) => files.get(name);
 }

@@ -11,7 +11,6 @@ import type { ServiceDefinition } from '../../shared/model/definitions.ts';
 import {
   fromTree,
   isTree,
-  leavesOf,
   mergeTrees,
   SchemaError,
   setIn,
@@ -25,7 +24,7 @@ import { defaultInterface, detectAdvertiseAddress } from './addresses.ts';
 import { withLocations } from './config-error.ts';
 import type { LoadedConfig } from './load.ts';
 import { type HostFacts, isIgnoredCaSetting, type SettingNotes } from './setting-kinds.ts';
-import { SETTINGS } from './settings.ts';
+import { SETTING_LEAVES, SETTINGS } from './settings.ts';
 import { impliedTls, oldVersionWarning } from './tls-settings.ts';
 
 type Settings = Readonly<Static<typeof SETTINGS>>;
@@ -61,7 +60,7 @@ export function buildConfig(loaded: LoadedConfig, host: HostFacts): Config {
 /** Returns the settings exposed in `DebugConfig`, under Consul's field names. */
 export function namedSettings(config: Config): Tree {
   const named: Tree = {};
-  for (const { names, shape } of leavesOf(SETTINGS)) {
+  for (const { names, shape } of SETTING_LEAVES) {
     const { self }: SettingNotes = shape.notes;
     if (self === undefined) continue;
     const value = names.reduce<unknown>((at, name) => (at as Record<string, unknown>)[name], config);
@@ -252,7 +251,7 @@ function listenerConflict(config: Config): string | undefined {
  * protection.
  */
 function rejectUnsupportedSecurity(tree: Tree): void {
-  for (const { key, shape } of leavesOf(SETTINGS)) {
+  for (const { key, shape } of SETTING_LEAVES) {
     const { promises }: SettingNotes = shape.notes;
     if (promises !== undefined && isOverridden(tree, key, shape))
       throw new SchemaError(
@@ -280,7 +279,7 @@ function isOverridden(
 }
 
 function warningsFor(config: Config, tree: Tree): string[] {
-  const warnings = leavesOf(SETTINGS).flatMap(({ key, shape }) => {
+  const warnings = SETTING_LEAVES.flatMap(({ key, shape }) => {
     const { warning, withoutEffect, promises }: SettingNotes = shape.notes;
     if (warning !== undefined) return (valueIn(tree, key) ?? null) === null ? [] : [warning];
     const isIgnored = withoutEffect !== undefined && promises === undefined && isOverridden(tree, key, shape);

@@ -5,21 +5,14 @@ import { join } from 'node:path';
 import { listErrors } from '../../shared/errors.ts';
 import { parseHcl } from '../../shared/hcl.ts';
 import { parseJsonFile, withoutComments } from '../../shared/json-file.ts';
-import {
-  leavesOf,
-  mergeTrees,
-  readTree,
-  SchemaError,
-  setIn,
-  type Tree,
-} from '../../shared/model/read-tree.ts';
+import { mergeTrees, readTree, SchemaError, setIn, type Tree } from '../../shared/model/read-tree.ts';
 import { isList, isMap, type Schema } from '../../shared/model/schema.ts';
 import { readTextFile } from '../../shared/node/text-file.ts';
 import { EncodingError } from '../../shared/text-encoding.ts';
 import { ConfigError, type ConfigSource, withLocations } from './config-error.ts';
 import type { FlagSpec, FlagValue, ParsedFlags } from './flags.ts';
 import type { SettingNotes } from './setting-kinds.ts';
-import { SETTINGS } from './settings.ts';
+import { SETTING_LEAVES, SETTINGS } from './settings.ts';
 
 export interface LoadedConfig {
   readonly tree: Tree;
@@ -35,7 +28,7 @@ interface SettingFlag extends FlagSpec {
   readonly key: string;
 }
 
-const SETTING_FLAGS: readonly SettingFlag[] = leavesOf(SETTINGS).flatMap(({ key, shape }) => {
+const SETTING_FLAGS: readonly SettingFlag[] = SETTING_LEAVES.flatMap(({ key, shape }) => {
   const { flag }: SettingNotes = shape.notes;
   if (flag === undefined) return [];
   const kind = flagKind(shape);

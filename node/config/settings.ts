@@ -11,7 +11,7 @@ import { DNS_SETTINGS } from '../../shared/dns/config.ts';
 import { metadataProblem } from '../../shared/metadata.ts';
 import { AutopilotSettings, DEFAULT_AUTOPILOT } from '../../shared/model/autopilot.ts';
 import { CheckDefinition, ServiceDefinition } from '../../shared/model/definitions.ts';
-import { isTree } from '../../shared/model/read-tree.ts';
+import { isTree, type Leaf, leavesOf } from '../../shared/model/read-tree.ts';
 import { anything, struct, transformed, unused } from '../../shared/model/schema.ts';
 import { isAnyAddress, networkList } from './addresses.ts';
 import { COMPATIBILITY_SETTINGS } from './compatibility-settings.ts';
@@ -557,3 +557,6 @@ export const SETTINGS = struct('', {
   acl: ACL,
   ...COMPATIBILITY_SETTINGS,
 });
+
+/** Every setting with its dotted key. */
+export const SETTING_LEAVES: readonly Leaf[] = leavesOf(SETTINGS);

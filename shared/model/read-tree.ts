@@ -128,11 +128,11 @@ export function setIn(tree: Tree, key: string, value: TreeValue): void {
 /** A field's key in configuration files, as described at the top of this file. */
 export function keyOf(name: string, { notes, is }: Schema): string {
   if (notes.file !== undefined) return notes.file;
-  return (is === 'duration-ms' ? name.replace(/Ms$/, '') : name)
-    .replace(/([a-z\d])([A-Z])/g, '$1_$2')
-    .replace(/([A-Z])([A-Z][a-z])/g, '$1_$2')
-    .toLowerCase();
+  const bare = is === 'duration-ms' && name.endsWith('Ms') ? name.slice(0, -2) : name;
+  return bare.replace(WORD_BOUNDARY, '_').toLowerCase();
 }
+
+const WORD_BOUNDARY = /(?<=[a-z\d])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])/g;
 
 /** A non-struct field with its dotted key in files and its property path in code. */
 export interface Leaf {
