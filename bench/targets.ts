@@ -17,7 +17,7 @@ import { operatorHeaders } from '../launch/pool.ts';
 import type { HealthCheck } from '../shared/model/catalog.ts';
 import { eventually } from '../shared/testing/eventually.ts';
 import { freePorts } from '../shared/testing/ports.ts';
-import { startPrometheusWith } from '../test/e2e/prometheus.ts';
+import { type Prometheus, startPrometheusWith } from '../test/e2e/prometheus.ts';
 import { findPrometheus } from '../test/e2e/tools.ts';
 import { httpRequestBytes, runHttpLoad } from './http-load.ts';
 import { isNginxInstalled } from './nginx.ts';
@@ -101,7 +101,7 @@ async function measure(
   const { cpuMsPerSecond, residentMib } = await steadyUsage(cluster.pids);
   report.set('steady CPU, ms/s', cpuMsPerSecond);
   report.set('summed RSS, MiB', residentMib);
-  await requireNoDiscoveryErrors(prometheusPort);
+  await requireNoDiscoveryErrors(prometheus, prometheusPort);
 
   // Consul does not reassign services.
   if (consul === undefined) report.set('time to reassign, s', await reassign(cluster, targets));
@@ -180,10 +180,13 @@ function prometheusConfig({ urls }: TargetsCluster, token: string): string {
 `;
 }
 
-async function requireNoDiscoveryErrors(prometheusPort: number): Promise<void> {
+async function requireNoDiscoveryErrors(prometheus: Prometheus, prometheusPort: number): Promise<void> {
   const metrics = await (await fetch(`http://127.0.0.1:${prometheusPort}/metrics`)).text();
   const failures = /^prometheus_sd_consul_rpc_failures_total (\S+)$/m.exec(metrics)?.[1];
-  if (failures !== '0') throw new Error(`prometheus_sd_consul_rpc_failures_total is ${failures}, expected 0`);
+  if (failures !== '0')
+    throw new Error(
+      `prometheus_sd_consul_rpc_failures_total is ${failures}, expected 0:\n${prometheus.log()}`,
+    );
 }
 
 /** Kills a client agent. @returns the seconds until all its services pass their checks on other agents */

@@ -22,6 +22,8 @@ export interface Prometheus {
    * unreachable.
    */
   discovered(): Promise<number>;
+  /** The most recent log output. */
+  log(): string;
   stop(): Promise<void>;
 }
 
@@ -42,8 +44,12 @@ export function startPrometheusWith(program: string, config: string, port: numbe
       `--storage.tsdb.path=${join(dir, 'data')}`,
       `--web.listen-address=127.0.0.1:${port}`,
     ],
-    { stdio: 'ignore' },
+    { stdio: ['ignore', 'ignore', 'pipe'] },
   );
+  let log = '';
+  child.stderr.on('data', (bytes) => {
+    log = (log + bytes).slice(-4096);
+  });
   const exited = new Promise((resolve) => child.once('exit', resolve));
   return {
     async targets() {
@@ -56,6 +62,7 @@ export function startPrometheusWith(program: string, config: string, port: numbe
       const counts = text.matchAll(/^prometheus_sd_discovered_targets\{.*name="scrape".*\} (\d+)$/gm);
       return [...counts].reduce((sum, [, count]) => sum + Number(count), 0);
     },
+    log: () => log,
     async stop() {
       child.kill('SIGKILL');
       await exited;
