@@ -127,6 +127,8 @@ export interface RaftNode {
   start(): Promise<void>;
   /** Flushes accepted writes, then stops timers and I/O. Idempotent. */
   stop(): Promise<void>;
+  /** Opens the connection to a peer ahead of the first message, unless it exists. */
+  connect(id: NodeId): void;
   /**
    * Appends a command. Resolves with the local `StateMachine.apply` result once it is committed and applied.
    */

@@ -109,6 +109,15 @@ export class ConnectionPool {
     });
   }
 
+  /** Opens the connection ahead of the first request, unless it exists. */
+  connect(address: string): void {
+    try {
+      this.#connection(address);
+    } catch {
+      // The next request dials again and reports the error.
+    }
+  }
+
   /** Pings a suspected peer, and fails its pending requests unless it responds within a second. */
   probe(address: string): void {
     const peer = this.#peers.get(address);

@@ -400,3 +400,29 @@ test('logs repeated rejections of a peer once', async () => {
   expect(refusedCount).toBe(3);
   expect(records.filter(({ level }) => level === 'WARN')).toHaveLength(1);
 });
+
+test('a burst of requests or cancellations is handled in order, over several event loop turns', async () => {
+  const count = 3000;
+  const served: unknown[] = [];
+  let cancelled = 0;
+  const listener = await listen(({ args }, signal) => {
+    served.push(args);
+    signal?.addEventListener('abort', () => cancelled++);
+    return never();
+  });
+  const largestBatch = async (progress: () => number) => {
+    let largest = 0;
+    for (let before = 0; before < count; before = progress()) {
+      await new Promise(setImmediate);
+      largest = Math.max(largest, progress() - before);
+    }
+    return largest;
+  };
+  const pool = newPool();
+  const sent = Array.from({ length: count }, (_, n) => ({ n }));
+  void Promise.allSettled(sent.map((args) => pool.call(addressOf(listener), request('read', args, 1))));
+  expect(await largestBatch(() => served.length)).toBeLessThanOrEqual(512);
+  expect(served).toEqual(sent);
+  pool.close();
+  expect(await largestBatch(() => cancelled)).toBeLessThanOrEqual(512);
+});

@@ -15,6 +15,7 @@ import {
   unpackRequest,
 } from './messages.ts';
 import { readSnapshotHead, type SnapshotService } from './snapshots.ts';
+import { TurnLimiter } from './turn-limiter.ts';
 
 /** Handles requests from other agents. */
 export interface RpcService {
@@ -29,12 +30,19 @@ export interface RpcService {
 const MAX_SNAPSHOTS = 16;
 /** The idle timeout of a stream, long enough for a leader to verify and apply the last chunk. */
 const IDLE_TIMEOUT_MS = 120_000;
+/**
+ * Thousands of agents send requests, are woken or disconnect at the same moment, for example after a leader failure.
+ */
+const CALLS_PER_TURN = 256;
+const MAX_WAITING_CALLS = 262_144;
+const CANCELED = new ConsulError('timeout', 500, 'canceled', { applied: 'no' });
 
 export function serveRpc(calls: RpcService, snapshots: SnapshotService, clock: Clock): Service {
+  const turns = new TurnLimiter(CALLS_PER_TURN);
   let served = 0;
   return {
     request(stream, head, body) {
-      if (head === '') void serveCall(stream, body, calls, clock);
+      if (head === '') void serveCall(stream, body, calls, turns, clock);
       else if (served >= MAX_SNAPSHOTS) stream.cancel();
       else {
         served++;
@@ -47,26 +55,38 @@ export function serveRpc(calls: RpcService, snapshots: SnapshotService, clock: C
   };
 }
 
-async function serveCall(stream: Stream, body: Body, calls: RpcService, clock: Clock): Promise<void> {
+async function serveCall(
+  stream: Stream,
+  body: Body,
+  calls: RpcService,
+  turns: TurnLimiter,
+  clock: Clock,
+): Promise<void> {
   try {
     const bytes = body instanceof Uint8Array ? body : await collect(body, MAX_REQUEST_BYTES);
     if (!(bytes instanceof Uint8Array)) throw badRequest('malformed RPC message');
+    if (turns.waiting >= MAX_WAITING_CALLS)
+      throw new ConsulError('rate-limited', 429, 'too many queued RPCs');
+    const turn = turns.admit();
+    if (turn !== undefined) await turn;
+    if (stream.isClosed) return;
     const request = unpackRequest(bytes);
     const mayWait = request.kind !== 'write' && request.minIndex > 0;
-    sendReply(stream, await calls.serve(request, mayWait ? abortSignalOf(stream) : undefined));
+    const reply = await calls.serve(request, mayWait ? abortSignalOf(stream, turns) : undefined);
+    if (mayWait) await turns.admit();
+    sendReply(stream, reply);
     if (!stream.isClosed) cancelWhenIdle(stream, clock);
   } catch (error) {
-    sendError(stream, asRemoteError(toConsulError(error)));
+    if (!stream.isClosed) sendError(stream, asRemoteError(toConsulError(error)));
   }
 }
 
 /** Returns a signal that aborts if the stream is cancelled. */
-function abortSignalOf(stream: Stream): AbortSignal {
+function abortSignalOf(stream: Stream, turns: TurnLimiter): AbortSignal {
   const controller = new AbortController();
   stream.listener = {
     closed(error) {
-      if (error !== undefined)
-        controller.abort(new ConsulError('timeout', 500, 'canceled', { applied: 'no' }));
+      if (error !== undefined) void Promise.resolve(turns.admit()).then(() => controller.abort(CANCELED));
     },
   };
   return controller.signal;

@@ -45,6 +45,7 @@ import { WritePath } from './writes/write-path.ts';
 /** Also delays the creation of the CA, which takes about 250 ms of CPU, until the agent has started. */
 const CA_MAINTENANCE_MS = 1000;
 const RECONCILE_INTERVAL_MS = 60_000;
+const STANDBY_CONNECT_MS = 5000;
 
 /** Invariant: `#duties` exist exactly while this server leads, one set per term. */
 export class ServerCore {
@@ -166,7 +167,9 @@ export class ServerCore {
       duties: () => this.#duties,
     });
     this.#departed = new DepartedLeader(env.clock);
+    const standby = repeat(env.clock, STANDBY_CONNECT_MS, () => this.#connectToVoters());
     this.#unsubscribe = [
+      () => standby.cancel(),
       raft.subscribe((event) => this.#onRaft(event)),
       lan.subscribe((event) => this.#departed.onGossip(event)),
     ];
@@ -210,6 +213,20 @@ export class ServerCore {
     // The endpoint's name fixes the type of its result.
     return response.reply as never;
   };
+
+  /**
+   * Followers exchange no traffic until the leader fails. Connections opened only then would wait in the listen queue
+   * behind those of all the leader's client agents, and delay the election and forwarded requests.
+   */
+  #connectToVoters(): void {
+    const { leader, peers } = this.raft.status();
+    if (leader === undefined) return;
+    for (const { address, id, isVoter } of peers) {
+      if (!isVoter || id === this.#options.nodeId) continue;
+      this.raft.connect(id);
+      this.#pool.connect(address);
+    }
+  }
 
   #onRaft(event: RaftEvent): void {
     this.#departed.onRaft(event);

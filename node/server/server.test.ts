@@ -1,5 +1,6 @@
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { RaftDriver } from '../raft/driver/raft-driver.ts';
 import type { NodeId } from '../raft/types.ts';
 import type { Backend, ReadOptions } from '../rpc/backend.ts';
 import {
@@ -20,6 +21,7 @@ import {
   statusLeader,
   statusPeers,
 } from '../rpc/endpoints.ts';
+import { type RpcNetwork, tcpNetwork } from '../rpc/network.ts';
 import { wholeText } from '../rpc/testing/read-body.ts';
 import { FakeLan, fakeMember, serverTags } from './testing/fake-gossip.ts';
 import { healthArgs } from './testing/samples.ts';
@@ -485,4 +487,25 @@ describe('client agents', () => {
       [],
     );
   });
+});
+
+test('followers elect a leader and forward writes while they cannot accept connections', async () => {
+  let isAccepting = true;
+  let established = 0;
+  const network: RpcNetwork = {
+    connect: (host, port) => {
+      const socket = tcpNetwork.connect(host, port);
+      return socket.once('data', () => {
+        established++;
+        socket.once('close', () => established--);
+      });
+    },
+    listen: (host, port, accept) => tcpNetwork.listen(host, port, accept, () => isAccepting),
+  };
+  await cluster.startThree({ platform: { network, createRaft: (options) => new RaftDriver(options) } });
+  // Each server has a Raft connection and an RPC connection to both others.
+  await expect.poll(() => established).toBe(12);
+  isAccepting = false;
+  await cluster.kill(await cluster.leader());
+  for (const { server } of cluster.servers) expect(await putWithRetry(server, 'a', '1')).toBe(true);
 });

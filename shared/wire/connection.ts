@@ -253,8 +253,9 @@ export class Connection implements StreamHost {
     this.#options.closed(error);
     this.#service?.closed?.();
     const unsent = new Set(this.#unsent);
-    for (const stream of this.#streams.all())
-      stream.fail(new WireError(unsent.has(stream) ? 'not-sent' : 'broken', error.message, error));
+    const notSent = new WireError('not-sent', error.message, error);
+    const broken = new WireError('broken', error.message, error);
+    for (const stream of this.#streams.all()) stream.fail(unsent.has(stream) ? notSent : broken);
   }
 
   /**

@@ -50,6 +50,11 @@ export class Peers {
     }
   }
 
+  /** Opens the link to a peer, unless it exists or the reconnect delay is running. */
+  open(id: NodeId): void {
+    if (!this.#isClosed && !this.#links.has(id)) this.#connect(id);
+  }
+
   /** The address that the peer advertised when it last connected. */
   addressOf(id: NodeId): string | undefined {
     return this.#inbound.get(id)?.address;
@@ -71,8 +76,7 @@ export class Peers {
   }
 
   #send(to: NodeId, parts: readonly Uint8Array[]): void {
-    if (this.#isClosed) return;
-    if (!this.#links.has(to)) this.#connect(to);
+    this.open(to);
     if (this.#links.get(to)?.send(...parts) === false) this.#options.onLost(to);
   }
 

@@ -110,6 +110,10 @@ export class RaftDriver implements RaftNode {
     this.#turns.flush();
   }
 
+  connect(id: NodeId): void {
+    this.#running?.peers.open(id);
+  }
+
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
     return this.#stopping;
