@@ -130,7 +130,13 @@ export function quorumContactMs(state: CoreState, leadership: Leadership): numbe
 /** Runs the leader's timers: quorum check, transfer timeout and heartbeat. */
 export function tickLeader(state: CoreState, leadership: Leadership): void {
   const { timing } = state.options;
-  const contact = Math.max(quorumContactMs(state, leadership), leadership.electedAtMs);
+  // Unlike the lease, this counts from the arrival of replies. A busy quorum is slow, and an election adds to its load.
+  const repliedMs = quorumValue(state.configurations.current.peers, (id) =>
+    id === state.options.id
+      ? state.nowMs
+      : (leadership.progress.get(id)?.lastReplyAtMs ?? Number.NEGATIVE_INFINITY),
+  );
+  const contact = Math.max(repliedMs, leadership.electedAtMs);
   // After a process pause, replies may be unread. Send another heartbeat before stepping down.
   const wasPaused = state.nowMs - leadership.nextHeartbeatMs >= timing.electionMs / 2;
   if (!wasPaused && state.nowMs - contact >= timing.electionMs) {
