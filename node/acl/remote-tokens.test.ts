@@ -174,3 +174,10 @@ test.each(['fails', 'hangs'])('down_policy applies within the TTL if the watch %
   await useFor(11_000);
   expect(await canRead()).toBe(false);
 });
+
+test('a slow server does not send a busy token back to polling', async () => {
+  const { blocking, clock, server, useFor } = await setUpWatched('async-cache');
+  server.respond = () => new Promise((resolve) => clock.setTimer(1200, () => resolve(READER)));
+  await useFor(60_000);
+  expect(server.lookups + blocking.queries).toBeLessThan(20);
+});

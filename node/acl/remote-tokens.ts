@@ -59,7 +59,7 @@ interface CacheEntry {
 
 interface Watch {
   /** The last response. It is separate from the cache, where a slow poll could overwrite it with older rules. */
-  caller?: Caller;
+  caller?: Caller | undefined;
   /** When the next response is overdue. */
   dueMs: number;
   usedMs: number;
@@ -110,7 +110,7 @@ export function createRemoteTokens(options: RemoteTokensOptions): CallerResolver
     const { watchToken } = options;
     if (watchToken === undefined || watchWaitMs < REVALIDATE_MS) return;
     if (watches.has(secret) || watches.size >= MAX_WATCHED) return;
-    const watch: Watch = { dueMs: clock.monotonicMs() + REVALIDATE_MS, usedMs: clock.monotonicMs() };
+    const watch: Watch = { dueMs: clock.monotonicMs() + watchWaitMs, usedMs: clock.monotonicMs() };
     watches.set(secret, watch);
     try {
       for (let minIndex = 0; clock.monotonicMs() - watch.usedMs < watchWaitMs; ) {
@@ -119,7 +119,14 @@ export function createRemoteTokens(options: RemoteTokensOptions): CallerResolver
         const fetchedMs = clock.monotonicMs();
         // The leader or the primary datacenter decides whether the token was deleted.
         if (value === null && minIndex > 0) lookUp(secret);
-        if (value === null || fetchedMs >= watch.dueMs) return;
+        if (value === null) return;
+        if (fetchedMs >= watch.dueMs) {
+          // A late response may be outdated. Ask again, since a return to polling would add load to a slow server.
+          watch.caller = undefined;
+          watch.dueMs = fetchedMs + watchWaitMs;
+          minIndex = 0;
+          continue;
+        }
         watch.caller = store(secret, {
           caller: authorizers.callerOf(value),
           endsMs: value.endsMs,
@@ -175,9 +182,9 @@ export function createRemoteTokens(options: RemoteTokensOptions): CallerResolver
     if (endsMs !== undefined && endsMs <= clock.nowMs()) throw aclNotFound();
     const nowMs = clock.monotonicMs();
     const watch = watches.get(secret);
-    if (watch?.caller !== undefined && nowMs < watch.dueMs) {
+    if (watch !== undefined) {
       watch.usedMs = nowMs;
-      return watch.caller;
+      if (watch.caller !== undefined && nowMs < watch.dueMs) return watch.caller;
     }
     const isUsable = nowMs - fetchedMs < ttlMs || (downPolicy === 'extend-cache' && failedMs !== undefined);
     const sinceAttemptMs = nowMs - (failedMs ?? fetchedMs);

@@ -29,6 +29,9 @@ export type { ClientBackend, ClientBackendOptions } from './client-options.ts';
 /** Consul's clients move to another server every two to three minutes. */
 const REBALANCE_MIN_MS = 120_000;
 const REBALANCE_SPREAD_MS = 60_000;
+/** Approximate server CPU time for one agent's TLS handshake and first requests. */
+const HANDSHAKE_COST_MS = 3;
+const AGENTS_WITHOUT_BACKOFF = 128;
 
 const calls = (name: string, help: string) => defineMetric('counter', name, 'calls', help);
 const CALLS = calls('client.rpc', 'RPCs from this client agent to servers.');
@@ -54,7 +57,9 @@ class RemoteBackend implements ClientBackend {
 
   constructor(options: ClientBackendOptions) {
     this.#o = options;
-    this.#pool = new ConnectionPool(options.env, options.network, options.lan);
+    const { clusterSize = () => options.lan.members().length } = options;
+    const backoffMs = () => Math.max(0, clusterSize() - AGENTS_WITHOUT_BACKOFF) * HANDSHAKE_COST_MS;
+    this.#pool = new ConnectionPool(options.env, options.network, options.lan, backoffMs);
     this.#servers = new ServerRotation(options.env);
     this.#holdMs = options.rpcHoldTimeoutMs ?? DEFAULT_HOLD_MS;
     const metrics = options.metrics ?? new Metrics();

@@ -14,6 +14,8 @@ export interface ClientBackendOptions {
   readonly datacenter: string;
   /** The LAN pool; a `GossipPool` fits. */
   readonly lan: MemberView;
+  /** The number of agents that may reconnect at the same time. Defaults to the members of `lan`. */
+  readonly clusterSize?: () => number;
   readonly env: Env;
   /** Revalidates the tokens of cached reads. Required when ACLs are enabled. */
   readonly callers?: CallerResolver;

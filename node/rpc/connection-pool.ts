@@ -40,10 +40,18 @@ export class ConnectionPool {
   readonly #network: RpcNetwork;
   /** Connections by `host:port`, or the dial error during backoff. */
   readonly #peers = new Map<string, Connection | ConsulError>();
+  readonly #backoffMs: () => number;
+  /** Whether a dial has timed out since the last handshake. */
+  #hasTimedOut = false;
   #isClosed = false;
 
-  /** @param lan supplies server names for error messages */
-  constructor(env: Env, network: RpcNetwork = tcpNetwork, lan?: MemberView) {
+  /**
+   * @param lan supplies server names for error messages
+   * @param backoffMs after a dial timeout, further dials start at a random time within this period, and may take
+   * this much longer. Otherwise an overloaded server completes handshakes only after their clients have given up.
+   */
+  constructor(env: Env, network: RpcNetwork = tcpNetwork, lan?: MemberView, backoffMs = () => 0) {
+    this.#backoffMs = backoffMs;
     this.#lan = lan;
     this.#env = env;
     this.#network = network;
@@ -148,21 +156,29 @@ export class ConnectionPool {
     const target = splitHostPort(address);
     if ('problem' in target) throw unreachable(`dial tcp: ${target.problem}`);
     const { clock, random } = this.#env;
+    const backoffMs = this.#hasTimedOut ? this.#backoffMs() : 0;
+    const delayMs = backoffMs === 0 ? 0 : backoffMs * random.next();
     const connection: Connection = new Connection({
       clock,
       hello: { service: 'rpc' },
-      helloLimitMs: DIAL_TIMEOUT_MS,
+      helloLimitMs: delayMs + DIAL_TIMEOUT_MS + backoffMs,
+      verifyLevel: () => {
+        this.#hasTimedOut = false;
+      },
       windowBytes: RPC_WINDOW_BYTES,
       closed: (error) => {
         this.#peers.delete(address);
         if (connection.isHandshakeComplete || this.#isClosed) return;
+        if (error.message === 'i/o timeout') this.#hasTimedOut = true;
         const failure = unreachable(dialError('tcp', target.host, target.port, error), error);
         this.#peers.set(address, failure);
         clock.setTimer(PAUSE_MS * (1 + random.next()), () => this.#peers.delete(address));
       },
     });
     this.#peers.set(address, connection);
-    connection.start(this.#network.connect(target.host, target.port));
+    const dial = () => connection.start(this.#network.connect(target.host, target.port));
+    if (delayMs === 0) dial();
+    else clock.setTimer(delayMs, () => connection.isUsable && dial());
     return connection;
   }
 }

@@ -1,4 +1,5 @@
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { Duplex } from 'node:stream';
 import { afterEach, describe, expect, test } from 'vitest';
 import { realEnv } from '../../shared/env.ts';
 import { ConsulError, refused } from '../../shared/errors.ts';
@@ -425,4 +426,27 @@ test('a burst of requests or cancellations is handled in order, over several eve
   expect(served).toEqual(sent);
   pool.close();
   expect(await largestBatch(() => cancelled)).toBeLessThanOrEqual(512);
+});
+
+test('after a dial timeout, agents spread their next dials and wait longer for the handshake', async () => {
+  const env = simulatedEnv(1);
+  const sockets: Duplex[] = [];
+  const silent = () => {
+    const socket = new Duplex({ read() {}, write: (_bytes, _encoding, done) => done() });
+    sockets.push(socket);
+    return socket;
+  };
+  for (let i = 0; i < 100; i++) {
+    const pool = new ConnectionPool(env, { ...tcpNetwork, connect: silent }, undefined, () => 10_000);
+    const call = (address: string) => pool.call(address, request('read', {}));
+    void Promise.allSettled([call('127.0.0.1:1').catch(() => call('127.0.0.1:2'))]);
+  }
+  const open = () => sockets.filter(({ destroyed }) => !destroyed).length;
+  expect(open()).toBe(100);
+  await env.clock.advanceAsync(4000);
+  expect(open()).toBeLessThan(25);
+  await env.clock.advanceAsync(11_000);
+  expect(open()).toBe(100);
+  await env.clock.advanceAsync(11_000);
+  expect(open()).toBe(0);
 });

@@ -33,7 +33,7 @@ const IDLE_TIMEOUT_MS = 120_000;
 /**
  * Thousands of agents send requests, are woken or disconnect at the same moment, for example after a leader failure.
  */
-const CALLS_PER_TURN = 256;
+const CALLS_PER_TURN = 64;
 const MAX_WAITING_CALLS = 262_144;
 const CANCELED = new ConsulError('timeout', 500, 'canceled', { applied: 'no' });
 

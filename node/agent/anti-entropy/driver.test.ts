@@ -7,7 +7,7 @@ import { type SimulatedEnv, simulatedEnv } from '../../../shared/testing/simulat
 import { LocalState } from '../local/local-state.ts';
 import { FakeBackend } from '../testing/fake-backend.ts';
 import { type AntiEntropy, createAntiEntropy } from './driver.ts';
-import { scaleFactor } from './timing.ts';
+import { scaleFactor, serverJoinedDelayMs } from './timing.ts';
 
 const node = {
   nodeName: 'n1',
@@ -211,6 +211,10 @@ describe('full syncs', () => {
       '[ERROR] agent.anti_entropy: failed to sync remote state: error="No cluster leader"',
     ]);
     expect(backend.log()).toEqual([]);
+  });
+
+  it('are spread over 21 s when a server joins a cluster of 5,000 agents', () => {
+    expect(serverJoinedDelayMs(5000, { next: () => 0.5, bytes: () => new Uint8Array() })).toBe(10_500);
   });
 
   it('follow within 3 s when a server joins', async () => {

@@ -32,7 +32,7 @@ export interface AntiEntropy {
   /** Suspends syncing. Calls nest, and the last `resume` starts a full sync. */
   pause(): void;
   resume(): void;
-  /** A full sync follows within 3 s. */
+  /** A full sync follows within 3 s, or later in a cluster of more than 128 agents. */
   serverJoined(): void;
   /** The node's own entry changed. */
   nodeChanged(): void;

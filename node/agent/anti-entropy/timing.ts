@@ -29,10 +29,14 @@ export function retryDelayMs(random: Random): number {
   return RETRY_MIN_MS + random.next() * RETRY_MIN_MS;
 }
 
-/** Time to the full sync after a server joined: random, at most 3 s. */
+/** Time to the full sync after a server joined: random, at most 3 s times the scale factor. */
 export function serverJoinedDelayMs(clusterSize: number, random: Random): number {
   return (
-    random.next() * Math.min(SERVER_JOINED_STAGGER_MAX_MS, clusterSize * SERVER_JOINED_STAGGER_PER_AGENT_MS)
+    random.next() *
+    Math.min(
+      SERVER_JOINED_STAGGER_MAX_MS * scaleFactor(clusterSize),
+      clusterSize * SERVER_JOINED_STAGGER_PER_AGENT_MS,
+    )
   );
 }
 

@@ -137,7 +137,7 @@ export interface LocalAgent {
   /** Calls nest. The last `resumeSync` starts a full sync. */
   pauseSync(): void;
   resumeSync(): void;
-  /** A server joined or a leader was elected: a full sync follows within 3 s. */
+  /** A server joined or a leader was elected: a full sync follows within seconds. */
   serverJoined(): void;
 
   stats(): LocalAgentStats;
