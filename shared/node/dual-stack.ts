@@ -3,6 +3,12 @@
 import { readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 
+/**
+ * The kernel lowers this to its own limit. Node's default of 511 drops connections when Prometheus starts and opens
+ * one per service.
+ */
+export const LISTEN_BACKLOG = 65_535;
+
 /** Returns the address to bind for a configured one. IPv4 peers of `::` appear as `::ffff:a.b.c.d`. */
 export function listenAddress(configured: string): string {
   return configured === '0.0.0.0' && hasIpv6() && acceptsMappedIpv4() ? '::' : configured;

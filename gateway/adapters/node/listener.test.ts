@@ -1,4 +1,6 @@
+import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import http, { type IncomingMessage } from 'node:http';
 import http2, { type ClientHttp2Session, type ClientHttp2Stream, type OutgoingHttpHeaders } from 'node:http2';
 import { connect } from 'node:net';
@@ -277,4 +279,15 @@ test('shutdown sends GOAWAY and lets requests finish', async () => {
   pool.cluster.put('k', 'new');
   expect((await waiting).status).toBe(200);
   await stopped;
+});
+
+test.runIf(process.platform === 'linux')('queues a burst of connections while the event loop is busy', () => {
+  const count = Math.min(800, Number(readFileSync('/proc/sys/net/core/somaxconn', 'utf8')));
+  const burst = `let open = 0;
+    for (let i = 0; i < ${count}; i++)
+      net.connect(${new URL(gateway.url).port}, '127.0.0.1', () => ++open === ${count} && process.exit());
+    process.on('exit', () => fs.writeSync(1, String(open)));
+    process.on('SIGTERM', () => process.exit());`;
+  // The gateway runs in this process, so it accepts nothing during the call.
+  expect(Number(spawnSync(process.execPath, ['-e', burst], { timeout: 120_000 }).stdout)).toBe(count);
 });

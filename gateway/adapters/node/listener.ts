@@ -7,6 +7,7 @@ import type { AddressInfo, Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import type { Clock } from '../../../shared/env.ts';
 import { inOrder } from '../../../shared/http-pipelining.ts';
+import { LISTEN_BACKLOG } from '../../../shared/node/dual-stack.ts';
 import type { Fetch } from '../../http/exchange.ts';
 import { createFastPath } from './http1-connection.ts';
 import { createRequestListener, type RequestListener } from './node-exchange.ts';
@@ -143,7 +144,7 @@ function openHttp2Server(
 function listen(server: http.Server | https.Server, host: string, port: number): Promise<void> {
   return new Promise((resolve, reject) => {
     server.once('error', reject);
-    server.listen(port, host, () => {
+    server.listen(port, host, LISTEN_BACKLOG, () => {
       server.off('error', reject);
       resolve();
     });
