@@ -4,7 +4,7 @@ import cluster from 'node:cluster';
 import { availableParallelism } from 'node:os';
 import { realEnv } from '../../../shared/env.ts';
 import { createLogger, formatLogLine, isAtLeast, type LogLevel, type LogSink } from '../../../shared/log.ts';
-import { boundHeap } from '../../../shared/node/heap-bounds.ts';
+import { tuneV8 } from '../../../shared/node/v8-tuning.ts';
 import { describeSettings, parseSettings, SettingsError } from '../../settings.ts';
 import { withEnvFile } from './env-file.ts';
 import { runProcesses, STARTED, settingsPerProcess } from './processes.ts';
@@ -38,7 +38,7 @@ async function main(args: readonly string[]): Promise<number | undefined> {
   const cannotSharePorts = process.platform === 'win32' && settings.dnsListen !== 'none';
   const processes = settings.processes || (cannotSharePorts ? 1 : availableParallelism());
   if (processes > 1 && cluster.isPrimary) return runProcesses(processes, realEnv.clock, logger);
-  boundHeap();
+  tuneV8();
   const starting = import('./start.ts').then(({ startGateway }) =>
     startGateway({ settings: settingsPerProcess(settings, processes), logger }),
   );

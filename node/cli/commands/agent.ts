@@ -4,8 +4,8 @@ import { readFileSync, unlinkSync, writeFileSync } from 'node:fs';
 import { realEnv } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { createLogger, type Logger } from '../../../shared/log.ts';
-import { boundHeap } from '../../../shared/node/heap-bounds.ts';
 import { startTelemetry } from '../../../shared/node/start-telemetry.ts';
+import { tuneV8 } from '../../../shared/node/v8-tuning.ts';
 import { type Agent, createAgent } from '../../agent/agent.ts';
 import { startBanner } from '../../agent/banner.ts';
 import { watchFiles } from '../../agent/file-watch.ts';
@@ -34,7 +34,7 @@ export async function runAgent(flags: ParsedFlags, io: CliIo): Promise<number> {
   if (flags.order.length === 0) throw new Error(`==> data_dir cannot be empty\n${FIRST_STEPS}`);
   const readConfig = () => buildConfig(loadConfig(flags), realHostFacts());
   const config = withStartupError(readConfig);
-  boundHeap();
+  tuneV8();
   const { log, consoleSink, monitor, applyLogLevel } = withStartupError(() => openLogging(config));
   const exit = Promise.withResolvers<number>();
   const flushTraces = await startTelemetry('proconsul', config.nodeName, log);

@@ -1,5 +1,5 @@
 /**
- * Limits V8 heap growth, so that a process's memory stays close to its live data.
+ * Tunes V8 for a long-running server, so that its memory stays close to its live data.
  *
  * V8 doubles the young generation whenever much of it survives, up to tens of megabytes, and rarely shrinks
  * it. Most garbage is request-scoped, so a few megabytes suffice. A program cannot set the size flag
@@ -13,11 +13,14 @@ import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 const YOUNG_GENERATION_BYTES = 12 * 1024 * 1024;
 
 /** Does nothing if the user set V8's semi-space flag. Call once per process. */
-export function boundHeap(): void {
+export function tuneV8(): void {
   const given = [...process.execArgv, process.env.NODE_OPTIONS ?? ''].join(' ');
   if (given.includes('semi-space') || given.includes('semi_space')) return;
   // Let the old generation grow by half between collections. By default it may grow to four times its live size.
   setFlagsFromString('--heap-growing-percent=50');
+  // With the default thresholds, optimizing rarely used functions competes with the first thousands of requests.
+  setFlagsFromString('--invocation-count-for-maglev=2000');
+  setFlagsFromString('--invocation-count-for-turbofan=20000');
   let growth = 0;
   // Keep observing: V8 shrinks the young generation when idle, and an undersized one promotes short-lived
   // objects.
