@@ -2,7 +2,7 @@
  * The monitoring workload: one service name per host, each with an HTTP check, registered through the gateway
  * of a fresh cluster and discovered by a real Prometheus. Linux only.
  *
- * npm run bench:targets -- [--targets 700] [--mode open] [--seconds 30] [--connections 16] [--consul PROGRAM]
+ * npm run bench:targets -- [--targets 700] [--mode open] [--seconds 120] [--connections 16] [--consul PROGRAM]
  *
  * By default it runs 700 and 7,000 targets, `open` and `secured`. `--consul` repeats each run with Consul,
  * behind nginx if that is installed. PROCONSUL_PROMETHEUS names the Prometheus binary, which opens one
@@ -33,7 +33,8 @@ const { values: flags } = parseArgs({
   options: {
     targets: { type: 'string', multiple: true, default: ['700', '7000'] },
     mode: { type: 'string', multiple: true, default: ['open', 'secured'] },
-    seconds: { type: 'string', default: '30' },
+    // Prometheus renews each blocking query after two minutes.
+    seconds: { type: 'string', default: '120' },
     connections: { type: 'string', default: '16' },
     consul: { type: 'string' },
   },
