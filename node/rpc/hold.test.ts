@@ -44,11 +44,11 @@ describe('Hold', () => {
     expect(() => hold.checkRetry(unreachable('refused'), 'read')).toThrow('failed to get conn: refused');
   });
 
-  test('a long blocking attempt resets the timeout', () => {
+  test.each([6900, 60_000])('a blocking query that fails after %i ms gets the whole timeout', (waitedMs) => {
     const env = simulatedEnv(1);
     const hold = new Hold(env, 7000, true);
     hold.beginAttempt();
-    env.clock.advance(60_000);
+    env.clock.advance(waitedMs);
     hold.checkRetry(connectionLost('EOF'), 'read');
     env.clock.advance(6000);
     hold.beginAttempt();

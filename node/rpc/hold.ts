@@ -13,8 +13,8 @@ export const DEFAULT_HOLD_MS = 7000;
 const PAUSE_FRACTION = 16;
 
 /**
- * Invariant: `#failingSinceMs` is when the current run of failures began; a blocking attempt that lasted longer than the
- * hold time (its server died after a while) begins a new run.
+ * Invariant: `#failingSinceMs` is when the current run of failures began; for a blocking query, the first failure
+ * begins a run, as does an attempt that lasted longer than the hold time (its server died after a while).
  */
 export class Hold {
   readonly #env: Env;
@@ -22,6 +22,7 @@ export class Hold {
   readonly #isBlocking: boolean;
   #failingSinceMs: number;
   #attemptAtMs: number;
+  #hasFailed = false;
 
   /** @param isBlocking whether an attempt may legitimately exceed the hold timeout */
   constructor(env: Env, holdMs: number, isBlocking = false) {
@@ -49,7 +50,9 @@ export class Hold {
   checkRetry(failure: ConsulError, kind: 'read' | 'write'): void {
     if (!mayRetry(failure, kind)) throw failure;
     const nowMs = this.#env.clock.monotonicMs();
-    if (this.#isBlocking && nowMs - this.#attemptAtMs >= this.#holdMs) this.#failingSinceMs = nowMs;
+    const wasHealthy = !this.#hasFailed || nowMs - this.#attemptAtMs >= this.#holdMs;
+    this.#hasFailed = true;
+    if (this.#isBlocking && wasHealthy) this.#failingSinceMs = nowMs;
     if (nowMs - this.#failingSinceMs < this.#holdMs) return;
     throw failure.code === 'not-leader' || failure.code === 'no-leader' ? noClusterLeader() : failure;
   }
