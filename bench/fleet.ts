@@ -1,6 +1,6 @@
 /**
  * Drives three real servers with the RPC traffic of simulated client agents, then kills the leader and makes every agent
- * reconnect. Fails on an error before the kill, on any election but the one that replaces the leader, or if a larger
+ * reconnect. Fails on a failed request before the kill, on any election but the one that replaces the leader, or if a larger
  * fleet costs more per agent than the smallest. Linux only.
  *
  * npm run bench:fleet -- [--agents 500] [--mode open] [--seconds 30]
@@ -37,6 +37,8 @@ const CPU_COST = 'CPU above idle, all servers, ms/s';
 const MEMORY_COST = 'RSS above idle, all servers, MiB';
 const RECOVERY_COST = 'failover: CPU time of servers, s';
 const SERF_ALIVE = 1;
+/** Logged for each attempt. If the retries fail too, the caller logs its own error. */
+const FAILED_ATTEMPT = 'RPC failed to server';
 
 type Report = Map<string, number>;
 
@@ -45,7 +47,7 @@ interface Run {
   /** The gateway. */
   readonly url: string;
   readonly agents: readonly SimulatedAgent[];
-  /** The warnings and errors of all simulated agents, counted by message. */
+  /** The warnings and errors of all simulated agents in the current phase, counted by message. */
   readonly errors: Map<string, number>;
   readonly report: Report;
 }
@@ -128,7 +130,7 @@ async function measure(size: number, isSecured: boolean, report: Report): Promis
   await broadcast(run);
   report.set('a write reaches all agents, ms', performance.now() - startMs);
   if ((await leadership(servers)).term !== term) fail('the load caused an election');
-  if (errors.size > 0) fail(`agents reported errors: ${JSON.stringify([...errors])}`);
+  if (reportErrors(run, '') > 0) fail('requests failed before the leader was killed');
   await failOver(run);
 }
 
@@ -235,7 +237,7 @@ function startChanges(
 
 /** Also drops the connections to the followers, because the kill alone disconnects only a third of the agents. */
 async function failOver(run: Run): Promise<void> {
-  const { agents, errors, report, servers } = run;
+  const { agents, report, servers } = run;
   const { leader, term } = await leadership(servers);
   const survivors = servers.filter((server) => server !== leader);
   const pids = survivors.map((server) => server.process.pid);
@@ -245,7 +247,6 @@ async function failOver(run: Run): Promise<void> {
   leader.process.kill('SIGKILL');
   for (const agent of agents) agent.dropConnections();
   await leadership(survivors);
-  report.set('failover: new leader seen, s', (performance.now() - start.ms) / 1000);
   // Real agents do this when gossip announces the new leader.
   for (const agent of agents) agent.local.serverJoined();
   await broadcast(run);
@@ -258,8 +259,23 @@ async function failOver(run: Run): Promise<void> {
   report.set('failover: new leader RSS, MiB', rssMib);
   report.set('failover: new leader descriptors', descriptors);
   report.set('failover: elections', after.term - term);
-  for (const [message, count] of errors) console.error(`  … ${count} × ${message}`);
+  reportErrors(run, 'failover: ');
   if (after.term !== term + 1) fail('the reconnecting agents caused a further election');
+}
+
+/** Ends a phase. @returns the number of requests that failed despite retries */
+function reportErrors({ errors, report }: Run, prefix: string): number {
+  let attempts = 0;
+  let requests = 0;
+  for (const [message, count] of errors) {
+    console.error(`  … ${count} × ${message}`);
+    if (message.startsWith(FAILED_ATTEMPT)) attempts += count;
+    else requests += count;
+  }
+  errors.clear();
+  report.set(`${prefix}failed RPC attempts`, attempts);
+  report.set(`${prefix}failed requests`, requests);
+  return requests;
 }
 
 /** Writes the shared key and waits until every agent's watch has returned it. */
