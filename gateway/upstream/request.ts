@@ -1,6 +1,7 @@
 /** Classifies upstream requests for routing, retries and caching. */
 
 import { DurationSyntaxError, parseDurationMs } from '../../shared/durations.ts';
+import { LruCache } from '../../shared/lru-cache.ts';
 import { takesRequestId } from '../../shared/request-id.ts';
 import { type HeaderList, NO_BODY, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 import { queryValue, splitTarget, withoutQuery, withQuery } from '../http/target.ts';
@@ -114,7 +115,17 @@ const LOCAL_READS = /^\/v1\/(status\/|catalog\/datacenters$|coordinate\/datacent
 /** Endpoints that depend on agent-local state and need sticky routing. */
 const STICKY_READS = /^\/v1\/(event\/list$|agent\/)/;
 
+/** Memoizes the classification of reads with a query string. Without one, classifying costs less than a miss. */
+const kindCache = new LruCache<string, RequestKind>(4096);
+const MAX_CACHED_TARGET_LENGTH = 256;
+
 export function kindOf(method: string, target: string): RequestKind {
+  if (method !== 'GET' || target.length > MAX_CACHED_TARGET_LENGTH || !target.includes('?'))
+    return newKindOf(method, target);
+  return kindCache.get(target) ?? kindCache.put(target, newKindOf(method, target));
+}
+
+function newKindOf(method: string, target: string): RequestKind {
   const { path, query } = splitTarget(target);
   const isRead = READ_METHODS.has(method);
   // Any agent rejects or redirects such a path without writing.
