@@ -1,14 +1,17 @@
 /**
  * Compares the gateway with Consul behind nginx, each in front of three durable servers and two client agents.
  * Prints medians of alternating rounds. CPU time is that of the agents and the front end. Linux only.
+ * KV reads are also compared with the minimal program in floor-server.ts.
  *
  * npm run bench:compare -- --consul PROGRAM [--rounds 7] [--seconds 1] [--fresh-clusters 3] [--only kv-put]
  */
 
 import { once } from 'node:events';
 import { createServer } from 'node:http';
+import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { fetchJson } from '../launch/pool.ts';
+import { startProcess } from '../launch/process.ts';
 import { eventually } from '../shared/testing/eventually.ts';
 import { freePorts } from '../shared/testing/ports.ts';
 import { type HttpLoad, httpRequestBytes, type LoadResult, runHttpLoad } from './http-load.ts';
@@ -75,6 +78,19 @@ async function startCluster(consul: string | undefined, cleanup: AsyncDisposable
   return { url, pids };
 }
 
+async function startFloor(cleanup: AsyncDisposableStack): Promise<Cluster> {
+  const program = fileURLToPath(new URL('floor-server.ts', import.meta.url));
+  const start = async (name: string, argument: number) => {
+    const child = startProcess({ name, args: [program, name, String(argument)] });
+    cleanup.defer(() => child.stop('SIGKILL'));
+    const port = await eventually(async () => /^\d+$/m.exec(child.output())?.[0], `the ${name} to listen`);
+    return { pid: child.pid, port: Number(port) };
+  };
+  const store = await start('store', KEYS);
+  const gateway = await start('gateway', store.port);
+  return { url: new URL(`http://127.0.0.1:${gateway.port}`), pids: [store.pid, gateway.pid] };
+}
+
 /** Only one cluster runs at a time, because its checks would take CPU time from the next. */
 async function registerOnFreshCluster(product: Product): Promise<Sample> {
   await using cleanup = new AsyncDisposableStack();
@@ -117,10 +133,12 @@ async function compareWarmClusters(): Promise<void> {
   }
   for (const { name, requests } of httpWorkloads(KEYS)) {
     if (!flags.only.includes(name)) continue;
+    const subjects =
+      name === 'kv-get' ? [...clusters, { name: 'Node floor', ...(await startFloor(cleanup)) }] : clusters;
     const run = (cluster: Cluster, durationMs: number) =>
       measure(cluster, { connections: CONNECTIONS, durationMs, request: requests(cluster.url) });
-    for (const cluster of clusters) await run(cluster, WARM_UP_MS);
-    await compare(name, clusters, Number(flags.rounds), (cluster) =>
+    for (const cluster of subjects) await run(cluster, WARM_UP_MS);
+    await compare(name, subjects, Number(flags.rounds), (cluster) =>
       run(cluster, Number(flags.seconds) * 1000),
     );
   }
