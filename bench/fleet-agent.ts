@@ -37,7 +37,7 @@ const LOOKUP_INTERVAL_MS = 1000;
 const LOOKUP_BURST = 3;
 const CHECK_TTL_NS = 24 * 3600e9;
 
-/** What all agents share. */
+/** The configuration and state that all simulated agents share. */
 export interface Fleet {
   readonly size: number;
   readonly config: Config;
