@@ -3,9 +3,9 @@
  * rendered JSON in its body. An error's status is the response status.
  */
 
-import { Packr } from 'msgpackr';
 import { badRequest, ConsulError, ERROR_CODES } from '../../shared/errors.ts';
 import type { Stream } from '../../shared/wire/stream.ts';
+import { createPackr } from '../lib/packr.ts';
 import type { CallOptions, Consistency, JsonReply, ReadMeta, ReadOptions, ReadReply } from './backend.ts';
 import { type JsonBody, piecesOf } from './chunked-body.ts';
 
@@ -69,7 +69,7 @@ export const MAX_REQUEST_BYTES = 4 * 1024 * 1024;
 /** Bounds decoding, which blocks the event loop. A request with 2,000 checks has about 60,000 values. */
 const MAX_VALUES = 100_000;
 
-const packr = new Packr({ useRecords: false, moreTypes: false });
+const packr = createPackr({ moreTypes: false });
 
 const KINDS: readonly CallKind[] = ['read', 'json', 'write'];
 const CONSISTENCIES: readonly Consistency[] = ['default', 'stale', 'consistent'];

@@ -2,7 +2,6 @@
  * Serializes and restores the state as length-prefixed msgpack frames. Secondary indexes are rebuilt on load.
  */
 
-import { Packr } from 'msgpackr';
 import type { AclPolicy, AclRole, AclToken, AuthMethod, BindingRule } from '../../shared/model/acl.ts';
 import type { AutopilotConfig } from '../../shared/model/autopilot.ts';
 import type { HealthCheck, Node, Service } from '../../shared/model/catalog.ts';
@@ -12,6 +11,7 @@ import type { KvVersioning } from '../../shared/model/kv-versions.ts';
 import type { PreparedQuery } from '../../shared/model/prepared-query.ts';
 import type { Uint64 } from '../../shared/model/schema.ts';
 import { BASE_LEVEL, type ProtocolLevel } from '../../shared/wire/protocol-level.ts';
+import { AUTO_INT64, createPackr } from '../lib/packr.ts';
 import { POLICIES, ROLES, storeNamed, storeToken } from './acl.ts';
 import { storeCa } from './authority.ts';
 import { byteText, compoundKey, nameKey } from './byte-text.ts';
@@ -49,10 +49,7 @@ const FORMAT = 'proconsul-state';
 /** Increment on any change that older readers would misinterpret. */
 const VERSION = 1;
 
-/** Whole numbers come back as numbers while they are safe integers, as bigint above. The typings lack this value. */
-const AUTO_INT64: object = { int64AsType: 'auto' };
-
-const packr = new Packr({ useRecords: false, ...AUTO_INT64 });
+const packr = createPackr(AUTO_INT64);
 
 type GeneralKvRow = readonly [
   key: string,
@@ -331,7 +328,7 @@ export function levelOfSnapshot(start: Uint8Array): number {
       .push(start)
       .slice(0, 3)
       .map((frame) => packr.unpack(frame));
-    return table === 'protocol' ? Number(row.level) : BASE_LEVEL;
+    return table === 'protocol' ? Number((row as { level: unknown }).level) : BASE_LEVEL;
   } catch {
     // `SnapshotReader` reports the damage, identically on every release.
     return BASE_LEVEL;

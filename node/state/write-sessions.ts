@@ -4,8 +4,8 @@
  * log.
  */
 
-import { Packr } from 'msgpackr';
 import type { RequestId } from '../../shared/request-id.ts';
+import { AUTO_INT64, createPackr } from '../lib/packr.ts';
 import type { StoredWriteResult, WriteSession } from './records.ts';
 import type { Tables } from './tables.ts';
 
@@ -115,14 +115,15 @@ function forgetSession(tables: Tables, { id }: WriteSession): void {
 
 /** Zero-pads to 15 digits, the maximum, so that keys sort numerically. */
 function keyOf(session: string, sequence: number): string {
+  const digits = `${sequence}`;
   // Unlike concatenation, `join` returns a flat string, which V8 compares faster.
-  return [session, String(sequence).padStart(15, '0')].join('/');
+  return [session, digits].join(SEPARATORS[digits.length]);
 }
 
-/** Whole numbers come back as numbers while they are safe integers, as bigint above. The typings lack this value. */
-const AUTO_INT64: object = { int64AsType: 'auto' };
+/** The slash and the padding, by the number of digits. */
+const SEPARATORS = Array.from({ length: 17 }, (_, digits) => '/'.padEnd(16 - digits, '0'));
 
-const packr = new Packr({ useRecords: false, ...AUTO_INT64 });
+const packr = createPackr(AUTO_INT64);
 
 function packed(result: unknown): StoredWriteResult {
   if (typeof result === 'boolean') return { result, bytes: 1 };

@@ -28,6 +28,21 @@ test('parallel servers have their own seed data and end on close', async () => {
   expect(childrenOf(process.pid)).toEqual([]);
 });
 
+test('a long key keeps its leading byte order mark without the native msgpack addon', async () => {
+  const key = `\uFEFF${'k'.repeat(80)}`;
+  await using server = await startServer();
+  await server.client.txn([{ KV: { Verb: 'set', Key: key, Value: '' } }]);
+  expect(await server.client.kv.keys('')).toEqual([key]);
+});
+
+test('modules that load on first use work', async () => {
+  await using server = await startServer({ services: [{ Name: 'web' }, { Name: 'db' }] });
+  const services = await fetch(`${server.address}/v1/agent/services?filter=Service matches "^w.b"`);
+  expect(Object.keys(await services.json())).toEqual(['web']);
+  const host = await fetch(`${server.address}/v1/agent/host`);
+  expect((await host.json()).Disk.total).toBeGreaterThan(0);
+});
+
 test('ACLs deny anonymous requests at the gateway and the agent', async () => {
   await using server = await startServer({ gateway: true, acl: true, kv: { a: '1' } });
   expect(await server.client.kv.text('a')).toBe('1');

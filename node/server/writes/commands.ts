@@ -1,8 +1,8 @@
 /** Defines and encodes the commands of the Raft log. */
 
-import { Packr } from 'msgpackr';
 import { refused } from '../../../shared/errors.ts';
 import type { ProtocolLevel } from '../../../shared/wire/protocol-level.ts';
+import { AUTO_INT64, createPackr } from '../../lib/packr.ts';
 import { inSteps, runToCompletion, type Steps } from '../../lib/steps.ts';
 import type { Change } from '../../state/change.ts';
 import type { Store } from '../../state/store.ts';
@@ -23,10 +23,7 @@ export interface Command<Result = unknown> {
  */
 export const COMMAND_VERSION = 1;
 
-/** Whole numbers come back as numbers while they are safe integers, as bigint above. The typings lack this value. */
-const AUTO_INT64: object = { int64AsType: 'auto' };
-
-const packr = new Packr({ useRecords: false, ...AUTO_INT64 });
+const packr = createPackr(AUTO_INT64);
 
 const POOL_BYTES = 64 * 1024;
 /**
