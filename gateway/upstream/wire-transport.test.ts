@@ -82,6 +82,16 @@ describe('requests', () => {
     ]);
   });
 
+  test.each([
+    ['GET', 'broken'],
+    ['PUT', 'not-sent'],
+  ])('in a burst of %s that is closed within its turn, the first is %s', async (method, first) => {
+    await connected();
+    const outcomes = Array.from({ length: 33 }, () => kindOf(dispatch({ method })));
+    void transport.close();
+    expect([await outcomes[0], await outcomes[32]]).toEqual([first, 'not-sent']);
+  });
+
   test('send large bodies in chunks', async () => {
     const long = 'x'.repeat(3 * WINDOW_BYTES);
     const bodies: RequestBody[] = [

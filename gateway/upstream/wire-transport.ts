@@ -29,6 +29,11 @@ export interface WireTransportOptions {
 const UPGRADE_RETRY_MS = 60_000;
 /** Resolution of the single timer that checks all deadlines. */
 const TICK_MS = 100;
+/**
+ * Reads are sent before the end of the event loop turn, so that the agent serves them while the gateway parses the
+ * next ones. Writes gain more from sharing an fsync.
+ */
+const READS_PER_BATCH = 16;
 
 interface AgentLink {
   connection: Connection | undefined;
@@ -141,6 +146,7 @@ export function createWireTransport(options: WireTransportOptions): Transport {
         slot = deadlines.add(deadline);
         expireAt(deadline.atMs);
       }
+      if (method === 'GET' && connection.unsentRequests >= READS_PER_BATCH) connection.flush();
       if (!isBuffered)
         stream
           .writeAll(body.chunks)

@@ -49,10 +49,19 @@ export function findHeader(incoming: Incoming, lowerName: string): string | unde
   const raw = incoming.rawHeaders;
   for (let i = 0; i + 1 < raw.length; i += 2) {
     const name = raw[i];
-    if (name?.length === lowerName.length && (name === lowerName || name.toLowerCase() === lowerName))
-      return raw[i + 1];
+    if (name?.length === lowerName.length && equalsIgnoringCase(name, lowerName)) return raw[i + 1];
   }
   return undefined;
+}
+
+/** Compares ASCII names of the same length from the end, because many start with `X-Consul-`. */
+function equalsIgnoringCase(name: string, lowerName: string): boolean {
+  for (let i = name.length - 1; i >= 0; i--) {
+    const code = name.charCodeAt(i);
+    const isUpperCase = code >= 0x41 && code <= 0x5a;
+    if ((isUpperCase ? code + 0x20 : code) !== lowerName.charCodeAt(i)) return false;
+  }
+  return true;
 }
 
 /** @throws WireError if the head is malformed */

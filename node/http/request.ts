@@ -93,7 +93,7 @@ export class HttpRequest {
 
   /** @throws ConsulError 400 when the request names a namespace, which open source Consul refuses */
   refuseNamespace(): void {
-    this.#refuse('ns', 'X-Consul-Namespace', 'Namespaces');
+    this.#refuse('ns', 'X-Consul-Namespace', 'x-consul-namespace', 'Namespaces');
   }
 
   /**
@@ -101,14 +101,14 @@ export class HttpRequest {
    * data
    */
   refusePartition(): void {
-    this.#refuse('partition', 'X-Consul-Partition', 'Partitions');
+    this.#refuse('partition', 'X-Consul-Partition', 'x-consul-partition', 'Partitions');
   }
 
-  #refuse(parameter: string, header: string, what: string): void {
+  #refuse(parameter: string, header: string, lowerName: string, what: string): void {
     const named =
       this.rawQuery !== '' && this.query.text(parameter) !== ''
         ? `query parameter: "${parameter}"`
-        : this.header(header.toLowerCase())
+        : this.header(lowerName)
           ? `header: "${header}"`
           : undefined;
     if (named !== undefined) throw badRequest(`Invalid ${named} - ${what} are a Consul Enterprise feature`);

@@ -37,12 +37,17 @@ type RoutedOperation = Pick<Operation, 'method' | 'path'> & Partial<Pick<Operati
 
 export type RouteMatch = Route | 'add-slash' | undefined;
 
+/** A node of the routing tree, whose edges are path segments. */
+interface Segment {
+  readonly name: string;
+  readonly children: Segment[];
+  exact: Route | undefined;
+  /** The route of everything below this segment. */
+  prefix: Route | undefined;
+}
+
 export class Router {
-  readonly #exact = new Map<string, Route>();
-  readonly #prefixes = new Map<string, Route>();
-  /** The prefixes without their trailing slash. */
-  readonly #barePrefixes: ReadonlySet<string>;
-  readonly #longestPrefix: number;
+  readonly #root = newSegment('');
 
   /**
    * Each operation is routed by the part of its path before the first parameter.
@@ -61,20 +66,19 @@ export class Router {
       const needs = needsOf(id);
       if (needs !== undefined) route.needs.set(operation.method, needs);
     }
-    this.#barePrefixes = new Set([...this.#prefixes.keys()].map((path) => path.slice(0, -1)));
-    this.#longestPrefix = Math.max(0, ...[...this.#prefixes.keys()].map((path) => path.length));
   }
 
   #add(path: string, { method, query = [] }: RoutedOperation, handler: Handler): Route {
-    const table = path.endsWith('/') ? this.#prefixes : this.#exact;
-    const route: Route = table.get(path) ?? {
+    const kind = path.endsWith('/') ? 'prefix' : 'exact';
+    const segment = (kind === 'prefix' ? path.slice(0, -1) : path).split('/').reduce(childOrNew, this.#root);
+    const route: Route = segment[kind] ?? {
       path,
       handlers: new Map(),
       refused: new Map(),
       needs: new Map(),
       allow: 'OPTIONS',
     };
-    table.set(path, route);
+    segment[kind] = route;
     const limiting: readonly string[] = route.refused.get(method) ?? RESTRICTING_PARAMETERS;
     const supported: readonly string[] = query;
     route.refused.set(
@@ -92,18 +96,32 @@ export class Router {
 
   /** Returns 'add-slash' if the path has no route but is a prefix route without its trailing slash. */
   match(path: string): RouteMatch {
-    const exact = this.#exact.get(path);
-    if (exact !== undefined) return exact;
-    if (this.#barePrefixes.has(path)) return 'add-slash';
-    // No prefix is longer than #longestPrefix, so later slashes can be skipped.
-    for (
-      let slash = path.lastIndexOf('/', this.#longestPrefix - 1);
-      slash >= 0;
-      slash = slash === 0 ? -1 : path.lastIndexOf('/', slash - 1)
-    ) {
-      const found = this.#prefixes.get(path.slice(0, slash + 1));
-      if (found !== undefined) return found;
+    let longest: Route | undefined;
+    for (let parent = this.#root, start = 0; ; ) {
+      const slash = path.indexOf('/', start);
+      const segment = childAt(parent, path, start, slash === -1 ? path.length : slash);
+      if (segment === undefined) return longest;
+      if (slash === -1) return segment.exact ?? (segment.prefix === undefined ? longest : 'add-slash');
+      longest = segment.prefix ?? longest;
+      parent = segment;
+      start = slash + 1;
     }
-    return undefined;
   }
+}
+
+function newSegment(name: string): Segment {
+  return { name, children: [], exact: undefined, prefix: undefined };
+}
+
+function childOrNew(parent: Segment, name: string): Segment {
+  const existing = childAt(parent, name, 0, name.length);
+  if (existing !== undefined) return existing;
+  const child = newSegment(name);
+  parent.children.push(child);
+  return child;
+}
+
+/** Compares in place. A `Map` would need a substring and its hash for each segment. */
+function childAt({ children }: Segment, path: string, start: number, end: number): Segment | undefined {
+  return children.find(({ name }) => name.length === end - start && path.startsWith(name, start));
 }

@@ -47,6 +47,8 @@ export interface Service {
 /** A connected or connecting byte stream, such as a node:net or node:tls socket. */
 export interface WireSocket {
   readonly writableLength: number;
+  /** False once the peer's kernel has accepted the TCP connection. */
+  readonly connecting?: boolean;
   /** @returns false when the writer should wait for `drain` */
   write(bytes: Uint8Array): boolean;
   cork(): void;
@@ -165,6 +167,11 @@ export class Connection implements StreamHost {
   /** Whether the stream limit has been reached. */
   get isFull(): boolean {
     return this.#streams.size >= MAX_STREAMS;
+  }
+
+  /** The number of requests that wait for the next socket write. */
+  get unsentRequests(): number {
+    return this.#unsent.length;
   }
 
   /** Attaches the socket and starts the handshake. */

@@ -1,3 +1,4 @@
+import { validateHeaderValue } from 'node:http';
 import { describe, expect, test } from 'vitest';
 import { simulatedEnv } from '../testing/simulated-env.ts';
 import {
@@ -118,6 +119,43 @@ describe('frames', () => {
     expect(pieces).toContain(long);
     expect(pieces).toHaveLength(3);
     expect(frames.take()).toEqual([]);
+  });
+
+  test('interleaved writers keep their frames apart, at any size', () => {
+    const { random } = simulatedEnv(3);
+    const peers = [0, 1, 2].map(() => ({ frames: new FrameWriter(), expected: [], ...transcript() }));
+    const flush = ({ frames, reader }) => reader.push(Buffer.concat(frames.take()));
+    for (let i = 0; i < 2000; i++) {
+      const peer = peers[Math.floor(random.next() * peers.length)];
+      const body = String(i % 10).repeat(2 ** (random.next() * 17) - 1);
+      peer.frames.head(i, true, 200, `N\n${i}`, i % 2 === 0 ? body : Buffer.from(body), body.length);
+      peer.expected.push(`head | ${i} | true | 200 | N\n${i} | ${body}`);
+      if (random.next() < 0.1) flush(peer);
+    }
+    for (const peer of peers) {
+      flush(peer);
+      expect(peer.lines).toEqual(peer.expected);
+    }
+  });
+
+  test.each([0, 4093, 4094, 20_000])('a head keeps a value of %i characters', (length) => {
+    const headers = ['N', 'ü'.repeat(length)];
+    expect(parseHeaders(headText(headers))).toEqual(headers);
+  });
+
+  test('a head accepts exactly the characters that node:http accepts', () => {
+    const accepted = (validate) =>
+      Array.from({ length: 0x120 }, (_, code) => String.fromCharCode(code)).filter((character) => {
+        try {
+          validate(character);
+          return true;
+        } catch {
+          return false;
+        }
+      });
+    expect(accepted((value) => headText(['N', value]))).toEqual(
+      accepted((value) => validateHeaderValue('N', value)),
+    );
   });
 
   test('taken frames are not modified by later writes', () => {

@@ -197,11 +197,26 @@ function isEnd(bytes: Buffer, at: number): boolean {
  */
 const ZERO_COPY_MIN_BYTES = 4096;
 
-/** Collects the frames of one turn of the event loop for one write. Bodies must not change until then. */
+/**
+ * All writers of a thread append to one slab, so that an idle connection holds no buffer and consecutive frames need
+ * no concatenation. Bytes below `slabBytes` never change.
+ */
+const SLAB_BYTES = 64 * 1024;
+let slab: Buffer | undefined;
+let slabBytes = 0;
+
+/**
+ * Collects the frames of one turn of the event loop for one write. Bodies must not change until then.
+ *
+ * Invariant: the queued bytes are `#pieces`, then `#run`, then `#buffer` from `#start` to `#end`.
+ */
 export class FrameWriter {
   #pieces: Uint8Array[] = [];
   /** Consecutive small buffers that will be concatenated. */
   #run: Uint8Array[] = [];
+  #buffer: Buffer | undefined;
+  #start = 0;
+  #end = 0;
   /** The number of bytes added since the last `take`. */
   bytes = 0;
 
@@ -222,7 +237,7 @@ export class FrameWriter {
   }
 
   number(kind: number, stream: number, value: number): void {
-    this.#open(kind, stream, 4, 4).writeUInt32BE(value, FRAME_HEADER_BYTES);
+    this.#open(kind, stream, 4, 4).writeUInt32BE(value, this.#end - 4);
   }
 
   /**
@@ -241,40 +256,64 @@ export class FrameWriter {
   ): void {
     const isText = typeof body === 'string';
     const headBytes = HEAD_FIELDS_BYTES + head.length;
-    const frame = this.#open(KIND.head, stream, headBytes + length, isText ? headBytes + length : headBytes);
-    let at = frame.writeUInt8(isEnd ? FLAG_END : 0, FRAME_HEADER_BYTES);
-    at = frame.writeUInt16BE(status, at);
-    at = frame.writeUInt32BE(head.length, at);
-    at += frame.write(head, at, 'latin1');
-    if (isText) frame.write(body, at, 'utf8');
+    const room = isText ? headBytes + length : headBytes;
+    const buffer = this.#open(KIND.head, stream, headBytes + length, room);
+    let at = this.#end - room;
+    buffer[at++] = isEnd ? FLAG_END : 0;
+    at = buffer.writeUInt16BE(status, at);
+    at = buffer.writeUInt32BE(head.length, at);
+    at += buffer.write(head, at, 'latin1');
+    if (isText) buffer.write(body, at, length, 'utf8');
     else this.#add(body);
   }
 
   data(stream: number, isEnd: boolean, body: Uint8Array): void {
-    this.#open(KIND.data, stream, 1 + body.length, 1)[FRAME_HEADER_BYTES] = isEnd ? FLAG_END : 0;
+    this.#open(KIND.data, stream, 1 + body.length, 1)[this.#end - 1] = isEnd ? FLAG_END : 0;
     this.#add(body);
   }
 
-  /** Starts a frame and reserves `room` bytes after its header. */
+  /** Starts a frame and reserves `room` bytes after its header, which end at `#end`. */
   #open(kind: number, stream: number, length: number, room: number): Buffer {
-    const frame = Buffer.allocUnsafe(FRAME_HEADER_BYTES + room);
-    frame.writeUInt32BE(length, 0);
-    frame[4] = kind;
-    frame.writeUInt32BE(stream, 5);
+    const buffer = this.#reserve(FRAME_HEADER_BYTES + room);
+    const at = this.#end - room - FRAME_HEADER_BYTES;
+    buffer.writeUInt32BE(length, at);
+    buffer[at + 4] = kind;
+    buffer.writeUInt32BE(stream, at + 5);
     this.bytes += FRAME_HEADER_BYTES + length;
-    this.#add(frame);
-    return frame;
+    return buffer;
   }
 
   #add(bytes: Uint8Array): void {
-    if (bytes.length < ZERO_COPY_MIN_BYTES) this.#run.push(bytes);
-    else {
+    const { length } = bytes;
+    if (length >= ZERO_COPY_MIN_BYTES) {
       this.#endRun();
       this.#pieces.push(bytes);
+    } else if (length > 0) this.#reserve(length).set(bytes, this.#end - length);
+  }
+
+  /** Queues `length` bytes of the slab, which end at `#end`. */
+  #reserve(length: number): Buffer {
+    if (slab === undefined || slabBytes + length > slab.length) {
+      slab = Buffer.allocUnsafeSlow(Math.max(SLAB_BYTES, length));
+      slabBytes = 0;
     }
+    if (this.#buffer !== slab || this.#end !== slabBytes) {
+      this.#endRange();
+      this.#buffer = slab;
+      this.#start = slabBytes;
+    }
+    slabBytes += length;
+    this.#end = slabBytes;
+    return slab;
+  }
+
+  #endRange(): void {
+    if (this.#buffer !== undefined) this.#run.push(this.#buffer.subarray(this.#start, this.#end));
+    this.#buffer = undefined;
   }
 
   #endRun(): void {
+    this.#endRange();
     const [only] = this.#run;
     if (only === undefined) return;
     this.#pieces.push(this.#run.length === 1 ? only : Buffer.concat(this.#run));

@@ -12,8 +12,12 @@ import { violation, WireError } from './frames.ts';
 export const UPGRADE_PATH = '/v1/internal/proconsul/mux';
 export const UPGRADE_PROTOCOL = 'proconsul/1';
 
-/** Characters that HTTP forbids in headers, except the line feed that separates items. */
-const FORBIDDEN_CHARACTER = /[^\t\n\x20-\x7e\x80-\xff]/;
+const TAB = 0x09;
+const LINE_FEED = 0x0a;
+const DELETE = 0x7f;
+
+/** Holds a head of the usual size while it is assembled. Workers import this file but have no `Buffer`. */
+let scratch: Buffer | undefined;
 
 /**
  * Joins the items of a head with line feeds.
@@ -21,12 +25,32 @@ const FORBIDDEN_CHARACTER = /[^\t\n\x20-\x7e\x80-\xff]/;
  * @throws WireError `not-sent` if an item contains a line feed or another character that HTTP forbids
  */
 export function headText(parts: readonly string[]): string {
-  const text = parts.join('\n');
-  let lines = 1;
-  for (let at = text.indexOf('\n'); at !== -1; at = text.indexOf('\n', at + 1)) lines++;
-  if (FORBIDDEN_CHARACTER.test(text) || lines !== Math.max(1, parts.length))
-    throw new WireError('not-sent', 'a header or target holds a character that HTTP does not allow');
-  return text;
+  let size = parts.length;
+  for (const part of parts) size += part.length;
+  scratch ??= Buffer.allocUnsafeSlow(4096);
+  const bytes = size <= scratch.length ? scratch : Buffer.allocUnsafe(size);
+  let at = 0;
+  for (const part of parts) {
+    if (!writeFieldText(part, bytes, at))
+      throw new WireError('not-sent', 'a header or target holds a character that HTTP does not allow');
+    at += part.length;
+    bytes[at++] = LINE_FEED;
+  }
+  return bytes.toString('latin1', 0, Math.max(0, size - 1));
+}
+
+/**
+ * Validates a header name or value and copies it as Latin-1, in one pass.
+ *
+ * @returns false if it contains a character that HTTP forbids, which could allow header injection
+ */
+export function writeFieldText(text: string, bytes: Uint8Array, at: number): boolean {
+  for (let i = 0, { length } = text; i < length; i++) {
+    const code = text.charCodeAt(i);
+    if (code < 0x20 ? code !== TAB : code === DELETE || code > 0xff) return false;
+    bytes[at + i] = code;
+  }
+  return true;
 }
 
 /**

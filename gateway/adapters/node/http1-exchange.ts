@@ -3,6 +3,7 @@
 import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Clock } from '../../../shared/env.ts';
+import { writeFieldText } from '../../../shared/wire/http.ts';
 import { EXCHANGE, type Exchange, type Fetch } from '../../http/exchange.ts';
 import {
   type BufferedResponse,
@@ -174,8 +175,15 @@ interface Fields {
   readonly closes: boolean;
 }
 
+/** Holds headers of the usual size while they are serialized. */
+const scratch = Buffer.allocUnsafeSlow(4096);
+const [COLON, SPACE, CARRIAGE_RETURN, LINE_FEED] = [0x3a, 0x20, 0x0d, 0x0a];
+
 function fieldsOf(headers: HeaderList): Fields {
-  let text = '';
+  let size = 2 * headers.length;
+  for (const part of headers) size += part.length;
+  const bytes = size <= scratch.length ? scratch : Buffer.allocUnsafe(size);
+  let at = 0;
   let hasDate = false;
   let length: string | undefined;
   let closes = false;
@@ -187,19 +195,21 @@ function fieldsOf(headers: HeaderList): Fields {
       closes = value.toLowerCase() === 'close';
       continue;
     }
-    // Control characters would allow response splitting.
-    if (!FIELD_TEXT.test(name) || !FIELD_TEXT.test(value)) continue;
+    const valueAt = at + name.length + 2;
+    if (!writeFieldText(name, bytes, at) || !writeFieldText(value, bytes, valueAt)) continue;
     if (lower === 'content-length') {
       length = /^\d{1,15}$/.test(value) ? value : undefined;
       continue;
     }
     if (lower === 'date') hasDate = true;
-    text += `${name}: ${value}\r\n`;
+    bytes[valueAt - 2] = COLON;
+    bytes[valueAt - 1] = SPACE;
+    at = valueAt + value.length;
+    bytes[at++] = CARRIAGE_RETURN;
+    bytes[at++] = LINE_FEED;
   }
-  return { text, hasDate, length, closes };
+  return { text: bytes.toString('latin1', 0, at), hasDate, length, closes };
 }
-
-const FIELD_TEXT = /^[\t\x20-\x7e\x80-\xff]*$/;
 
 function lengthField(length: string | undefined): string {
   return length === undefined ? '' : `Content-Length: ${length}\r\n`;

@@ -58,8 +58,14 @@ export const quorumOf = (voters: number): number => Math.floor(voters / 2) + 1;
  */
 export function quorumValue(peers: readonly RaftPeer[], reachedBy: (id: NodeId) => number): number {
   const values: number[] = [];
-  for (const peer of peers) if (peer.isVoter) values.push(reachedBy(peer.id));
-  values.sort((a, b) => b - a);
+  for (const peer of peers) {
+    if (!peer.isVoter) continue;
+    // An insertion sort, in descending order: every read checks the lease, and `sort` is slow to set up.
+    const value = reachedBy(peer.id);
+    let at = values.length;
+    for (; at > 0 && (values[at - 1] ?? value) < value; at--) values[at] = values[at - 1] ?? value;
+    values[at] = value;
+  }
   return values[quorumOf(values.length) - 1] ?? Number.NEGATIVE_INFINITY;
 }
 
