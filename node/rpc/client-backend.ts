@@ -58,8 +58,8 @@ class RemoteBackend implements ClientBackend {
   constructor(options: ClientBackendOptions) {
     this.#o = options;
     const { clusterSize = () => options.lan.members().length } = options;
-    const backoffMs = () => Math.max(0, clusterSize() - AGENTS_WITHOUT_BACKOFF) * HANDSHAKE_COST_MS;
-    this.#pool = new ConnectionPool(options.env, options.network, options.lan, backoffMs);
+    const backlogMs = () => Math.max(0, clusterSize() - AGENTS_WITHOUT_BACKOFF) * HANDSHAKE_COST_MS;
+    this.#pool = new ConnectionPool(options.env, options.network, options.lan, backlogMs);
     this.#servers = new ServerRotation(options.env);
     this.#holdMs = options.rpcHoldTimeoutMs ?? DEFAULT_HOLD_MS;
     const metrics = options.metrics ?? new Metrics();

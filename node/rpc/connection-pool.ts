@@ -40,18 +40,19 @@ export class ConnectionPool {
   readonly #network: RpcNetwork;
   /** Connections by `host:port`, or the dial error during backoff. */
   readonly #peers = new Map<string, Connection | ConsulError>();
-  readonly #backoffMs: () => number;
+  readonly #backlogMs: () => number;
   /** Whether a dial has timed out since the last handshake. */
   #hasTimedOut = false;
   #isClosed = false;
 
   /**
    * @param lan supplies server names for error messages
-   * @param backoffMs after a dial timeout, further dials start at a random time within this period, and may take
-   * this much longer. Otherwise an overloaded server completes handshakes only after their clients have given up.
+   * @param backlogMs how long a server may need when all agents connect at once. A handshake may take this much longer,
+   * or an overloaded server would complete handshakes only after their clients have given up. After a timeout,
+   * further dials start at a random time within this period.
    */
-  constructor(env: Env, network: RpcNetwork = tcpNetwork, lan?: MemberView, backoffMs = () => 0) {
-    this.#backoffMs = backoffMs;
+  constructor(env: Env, network: RpcNetwork = tcpNetwork, lan?: MemberView, backlogMs = () => 0) {
+    this.#backlogMs = backlogMs;
     this.#lan = lan;
     this.#env = env;
     this.#network = network;
@@ -156,12 +157,12 @@ export class ConnectionPool {
     const target = splitHostPort(address);
     if ('problem' in target) throw unreachable(`dial tcp: ${target.problem}`);
     const { clock, random } = this.#env;
-    const backoffMs = this.#hasTimedOut ? this.#backoffMs() : 0;
-    const delayMs = backoffMs === 0 ? 0 : backoffMs * random.next();
+    const backlogMs = this.#backlogMs();
+    const delayMs = this.#hasTimedOut && backlogMs > 0 ? backlogMs * random.next() : 0;
     const connection: Connection = new Connection({
       clock,
       hello: { service: 'rpc' },
-      helloLimitMs: delayMs + DIAL_TIMEOUT_MS + backoffMs,
+      helloLimitMs: delayMs + DIAL_TIMEOUT_MS + backlogMs,
       verifyLevel: () => {
         this.#hasTimedOut = false;
       },
@@ -176,7 +177,13 @@ export class ConnectionPool {
       },
     });
     this.#peers.set(address, connection);
-    const dial = () => connection.start(this.#network.connect(target.host, target.port));
+    const dial = () => {
+      const socket = this.#network.connect(target.host, target.port);
+      connection.start(socket);
+      if (backlogMs === 0) return;
+      // A busy server's kernel still accepts the connection, so an unreachable one gets no extra time.
+      clock.setTimer(DIAL_TIMEOUT_MS, () => socket.connecting && connection.close(new Error('i/o timeout')));
+    };
     if (delayMs === 0) dial();
     else clock.setTimer(delayMs, () => connection.isUsable && dial());
     return connection;

@@ -285,6 +285,20 @@ describe('lost connections', () => {
     expect((await ignored).message).toBe('rpc error making call: i/o timeout');
   });
 
+  test.each([
+    ['a busy server gets extra time for the handshake', false, 13_000],
+    ['an unreachable server gets no extra time', true, 3000],
+  ])('in a large cluster, %s', async (_, connecting, timeoutMs) => {
+    const env = simulatedEnv(1);
+    const socket = Object.assign(new Duplex({ read() {}, write() {} }), { connecting });
+    const pool = new ConnectionPool(env, { ...tcpNetwork, connect: () => socket }, undefined, () => 10_000);
+    const failed = failure(pool.call('127.0.0.1:1', request('write', {})));
+    env.clock.advance(timeoutMs - 1);
+    expect(socket.destroyed).toBe(false);
+    env.clock.advance(1);
+    expect(await failed).toMatchObject({ message: expect.stringContaining('i/o timeout'), applied: 'no' });
+  });
+
   test('an unreachable peer is not redialed during backoff', async () => {
     const env = simulatedEnv(1);
     let dials = 0;
@@ -443,7 +457,7 @@ test('after a dial timeout, agents spread their next dials and wait longer for t
   }
   const open = () => sockets.filter(({ destroyed }) => !destroyed).length;
   expect(open()).toBe(100);
-  await env.clock.advanceAsync(4000);
+  await env.clock.advanceAsync(14_000);
   expect(open()).toBeLessThan(25);
   await env.clock.advanceAsync(11_000);
   expect(open()).toBe(100);
