@@ -48,7 +48,7 @@ const agentAndCli = {
   env: { PROCONSUL_BUILD_DATE: `${new Date().toISOString().slice(0, 19)}Z` },
 };
 /** The libraries that every server loads. */
-const STARTUP_LIBRARIES = ['@noble/hashes', 'jose', 'lru-cache', 'msgpackr', 're2js'];
+const STARTUP_LIBRARIES = ['jose', 'lru-cache', 'msgpackr'];
 const licenses = globSync(STARTUP_LIBRARIES.map((name) => `node_modules/${name}/LICENSE*`))
   .toSorted()
   .map((path) => `${path}\n\n${readFileSync(path, 'utf8')}`);

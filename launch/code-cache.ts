@@ -11,6 +11,8 @@ import { crc32 } from 'node:zlib';
 
 /** A cache file starts with a CRC-32 of the source and the bytecode, because V8 verifies neither. */
 const CHECKSUM_BYTES = 4;
+/** Modules that the agent imports by name but does not need in order to start. */
+const DEFERRED = /^(?:re2js|@noble\/.*|node:(?:\w+\/promises|stream\/consumers|worker_threads))$/;
 
 /**
  * @param directory holds one file per bundle; undefined disables the cache
@@ -25,9 +27,22 @@ export function runWithCodeCache(path: string, directory = getCompileCacheDir())
     filename: path,
     cachedData,
   });
-  script.runInThisContext()(createRequire(path), path, dirname(path));
+  script.runInThisContext()(deferring(createRequire(path)), path, dirname(path));
   if (!file || script.cachedDataRejected === false) return undefined;
   return () => write(file, script.createCachedData(), checksum);
+}
+
+/** The bundle reads each named import from its module object at the time of use, so loading can wait until then. */
+function deferring(load: NodeJS.Require): (id: string) => unknown {
+  return (id) => {
+    if (!DEFERRED.test(id)) return load(id);
+    let loaded: object | undefined;
+    const get = (_: object, name: PropertyKey): unknown => {
+      loaded ??= load(id) as object;
+      return Reflect.get(loaded, name);
+    };
+    return new Proxy({}, { get });
+  };
 }
 
 function read(file: string, checksum: (bytecode: Buffer) => number): Buffer | undefined {

@@ -3,6 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { BlockList, isIP, isIPv6 } from 'node:net';
 import type { NetworkInterfaceInfo } from 'node:os';
+import { parseIp } from '../../shared/ip.ts';
 import { SchemaError } from '../../shared/model/read-tree.ts';
 
 /** The interfaces that are up, as returned by `os.networkInterfaces()`. */
@@ -45,7 +46,7 @@ export function detectAdvertiseAddress(bindAddress: string, interfaces: Interfac
  */
 export function inNetworks(networks: readonly string[]): (address: string) => boolean {
   const list = networkList(networks);
-  return (address) => isIP(address) !== 0 && list.check(address, isIPv6(address) ? 'ipv6' : 'ipv4');
+  return (address) => isIP(address) !== 0 && list.check(address, isIP(address) === 6 ? 'ipv6' : 'ipv4');
 }
 
 /** @throws Error `invalid CIDR address: x` for the first invalid network */
@@ -53,9 +54,12 @@ export function networkList(networks: readonly string[]): BlockList {
   const list = new BlockList();
   for (const network of networks) {
     const [, address = '', bits = ''] = /^([^/]+)\/(\d{1,3})$/.exec(network) ?? [];
-    const isKnown = isIP(address) !== 0 && Number(bits) <= (isIPv6(address) ? 128 : 32);
+    const isV6 = address.includes(':');
+    // `isIP` also accepts a zone, but its IPv6 pattern is slow to compile.
+    const isKnown =
+      (parseIp(address) !== undefined || isIP(address) !== 0) && Number(bits) <= (isV6 ? 128 : 32);
     if (!isKnown) throw new Error(`invalid CIDR address: ${network}`);
-    list.addSubnet(address, Number(bits), isIPv6(address) ? 'ipv6' : 'ipv4');
+    list.addSubnet(address, Number(bits), isV6 ? 'ipv6' : 'ipv4');
   }
   return list;
 }

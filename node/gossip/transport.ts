@@ -2,10 +2,11 @@
 
 import { createSocket, type Socket as UdpSocket } from 'node:dgram';
 import { lookup } from 'node:dns/promises';
-import { connect, createServer, isIPv6, type Server, type Socket } from 'node:net';
+import { connect, createServer, isIP, type Server, type Socket } from 'node:net';
 import type { Clock } from '../../shared/env.ts';
 import { dialError, dialTimeout, joinHostPort, listenError } from '../../shared/go-errors.ts';
 import { plainAddress } from '../../shared/ip.ts';
+import { bindTcp } from '../../shared/node/bind-tcp.ts';
 import { listenAddress } from '../../shared/node/dual-stack.ts';
 
 export interface Endpoint {
@@ -144,7 +145,7 @@ class SocketTransport implements GossipTransport {
       });
       server.maxConnections = MAX_CONNECTIONS;
       server.once('error', (error) => reject(bindError('tcp', host, port, error)));
-      server.listen({ host: listenAddress(host), port, exclusive: true }, () => {
+      bindTcp(server, { host, port, exclusive: true }, () => {
         server.removeAllListeners('error');
         server.on('error', (error) => listener.onError(error));
         resolve(server);
@@ -155,7 +156,7 @@ class SocketTransport implements GossipTransport {
   #listenUdp(host: string, port: number, listener: TransportListener): Promise<UdpSocket> {
     return new Promise((resolve, reject) => {
       const bound = listenAddress(host);
-      const type = isIPv6(bound) ? 'udp6' : 'udp4';
+      const type = isIP(bound) === 6 ? 'udp6' : 'udp4';
       const socket = createSocket({
         type,
         recvBufferSize: RECEIVE_BUFFER_BYTES,

@@ -8,8 +8,8 @@ import type { Clock, Timer } from '../../shared/env.ts';
 import { joinHostPort, listenError } from '../../shared/go-errors.ts';
 import { inOrder } from '../../shared/http-pipelining.ts';
 import { plainAddress } from '../../shared/ip.ts';
+import { bindTcp } from '../../shared/node/bind-tcp.ts';
 import { createServer, STATUS_CODES } from '../../shared/node/builtin-http.ts';
-import { LISTEN_BACKLOG, listenAddress } from '../../shared/node/dual-stack.ts';
 import { UPGRADE_PATH } from '../../shared/wire/http.ts';
 import { ConnectionLimit, type CountConnections } from '../rpc/listener.ts';
 import { isWireUpgrade } from './gateways.ts';
@@ -143,7 +143,7 @@ function bind(server: Server, wanted: ListenAddress, reusePort: boolean): Promis
       resolve(boundAddress(server.address(), wanted));
     });
     if ('path' in wanted) listenAtPath(server, wanted.path, wanted.rights);
-    else server.listen({ ...wanted, host: listenAddress(wanted.host), reusePort, backlog: LISTEN_BACKLOG });
+    else bindTcp(server, { ...wanted, reusePort });
   });
 }
 

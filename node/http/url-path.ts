@@ -63,7 +63,7 @@ const SPACE = 0x20;
 const DELETE = 0x7f;
 
 /** Go's `unicode.IsPrint`: letters, marks, numbers, punctuation, symbols and the plain space. */
-const NOT_PRINTABLE = /[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/u;
+const isPrintable = (text: string): boolean => !/[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/u.test(text);
 
 /** Strips the origin from the absolute form (`http://host/path`) that proxies send. */
 function withoutOrigin(url: string): string {
@@ -76,7 +76,7 @@ function withoutOrigin(url: string): string {
 function decodeTarget(rawPath: string, rawQuery: string): RequestTarget | undefined {
   const path = decodePath(rawPath);
   if (path === undefined) return undefined;
-  return { path, rawQuery, mayBeUnclean: true, isPrintable: !NOT_PRINTABLE.test(path) };
+  return { path, rawQuery, mayBeUnclean: true, isPrintable: isPrintable(path) };
 }
 
 function decodePath(raw: string): string | undefined {

@@ -1,7 +1,7 @@
 /** The network interface for RPC, and its TCP implementation. */
 
 import { connect, createServer, type Socket } from 'node:net';
-import { listenAddress } from '../../shared/node/dual-stack.ts';
+import { bindTcp } from '../../shared/node/bind-tcp.ts';
 import type { WireSocket } from '../../shared/wire/connection.ts';
 
 export interface RpcNetwork {
@@ -72,7 +72,7 @@ export const tcpNetwork = {
     server.maxConnections = MAX_CONNECTIONS;
     return new Promise((resolve, reject) => {
       server.once('error', reject);
-      server.listen(port, listenAddress(host), () => {
+      bindTcp(server, { host, port }, () => {
         server.off('error', reject);
         // Accept errors (such as too many open files) must not end the process; the next accept may succeed.
         server.on('error', () => {});

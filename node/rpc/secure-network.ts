@@ -3,16 +3,10 @@
  * gossip key authenticate each other with it; see `gossip-identity.ts`.
  */
 
-import {
-  type ConnectionOptions,
-  connect,
-  createSecureContext,
-  type PeerCertificate,
-  type TLSSocket,
-  type TlsOptions,
-} from 'node:tls';
+import type { ConnectionOptions, PeerCertificate, TLSSocket, TlsOptions } from 'node:tls';
 import type { Clock } from '../../shared/env.ts';
 import { joinHostPort } from '../../shared/go-errors.ts';
+import { loadTls } from '../../shared/node/builtin-tls.ts';
 import { acceptSecurely } from '../tls/accept.ts';
 import type { RpcTlsProfile } from '../tls/agent-tls.ts';
 import { gossipIdentity, isHolder } from '../tls/gossip-identity.ts';
@@ -106,7 +100,7 @@ function rejectService(_host: string, { subjectaltname }: PeerCertificate): Erro
 }
 
 function secured(options: ConnectionOptions): TLSSocket {
-  const socket = connect(options);
+  const socket = loadTls().connect(options);
   socket.setNoDelay(true);
   return socket.setKeepAlive(true, KEEP_ALIVE_MS);
 }
@@ -132,7 +126,7 @@ function serverOptions({ gossipKeys, tlsProfile }: RpcSecurity): () => TlsOption
         const identity = gossipKeys()
           .map(gossipIdentity)
           .find(({ serverName }) => serverName === name);
-        done(null, identity && createSecureContext({ cert: identity.cert, key: identity.key }));
+        done(null, identity && loadTls().createSecureContext({ cert: identity.cert, key: identity.key }));
       },
     };
     return options;

@@ -1,8 +1,9 @@
 /** Accepts TLS and plaintext connections on one port by inspecting the first byte. */
 
 import type { Socket } from 'node:net';
-import { createServer, type Server, type TLSSocket, type TlsOptions } from 'node:tls';
+import type { Server, TLSSocket, TlsOptions } from 'node:tls';
 import type { Clock } from '../../shared/env.ts';
+import { loadTls } from '../../shared/node/builtin-tls.ts';
 import { isServiceCertificate } from './spiffe.ts';
 
 /** The handshake record type in every TLS version. No other agent protocol starts with this byte. */
@@ -27,11 +28,14 @@ export function acceptSecurely(listening: TlsAcceptOptions): (socket: Socket) =>
   let server: { readonly options: TlsOptions; readonly tlsServer: Server } | undefined;
   const serverFor = (options: TlsOptions): Server => {
     if (server?.options === options) return server.tlsServer;
-    const tlsServer = createServer({ ...options, handshakeTimeout: handshakeTimeoutMs }, (socket) => {
-      if (!isServiceCertificate(socket.getPeerCertificate()?.subjectaltname)) return onSecure(socket);
-      onFailed?.(socket, new Error('a service certificate cannot authenticate to an agent'));
-      socket.destroy();
-    });
+    const tlsServer = loadTls().createServer(
+      { ...options, handshakeTimeout: handshakeTimeoutMs },
+      (socket) => {
+        if (!isServiceCertificate(socket.getPeerX509Certificate()?.subjectAltName)) return onSecure(socket);
+        onFailed?.(socket, new Error('a service certificate cannot authenticate to an agent'));
+        socket.destroy();
+      },
+    );
     tlsServer.on('tlsClientError', (error, socket) => {
       onFailed?.(socket, error);
       socket.destroy();

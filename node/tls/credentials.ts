@@ -3,9 +3,9 @@
 import { X509Certificate } from 'node:crypto';
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { createSecureContext } from 'node:tls';
 import { messageOf } from '../../shared/errors.ts';
 import { systemText } from '../../shared/go-errors.ts';
+import { loadTls } from '../../shared/node/builtin-tls.ts';
 import { readPemFile } from '../../shared/node/text-file.ts';
 import type { ListenerTls } from '../config/tls-settings.ts';
 
@@ -59,7 +59,7 @@ function loadCertifiedKey({ certFile, keyFile }: ListenerTls): CertifiedKey | un
   if (!own.cert.includes('-----BEGIN')) throw failed('tls: failed to find any PEM data in certificate input');
   if (!own.key.includes('-----BEGIN')) throw failed('tls: failed to find any PEM data in key input');
   try {
-    createSecureContext(own);
+    loadTls().createSecureContext(own);
   } catch (error) {
     const isOther = messageOf(error).includes('key values mismatch');
     throw failed(isOther ? 'tls: private key does not match public key' : messageOf(error));

@@ -50,7 +50,7 @@ export function isHolder(
   certificate: X509Certificate | undefined,
   gossipKeys: readonly Uint8Array[],
 ): boolean {
-  if (certificate === undefined) return false;
+  if (certificate?.publicKey.asymmetricKeyType !== 'ed25519') return false;
   const presented = publicKeyOf(certificate.publicKey);
   return gossipKeys.some((key) => gossipIdentity(key).publicKey.equals(presented));
 }

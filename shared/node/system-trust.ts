@@ -1,6 +1,6 @@
 /** The default trust store for TLS connections that configure no CA. */
 
-import { getCACertificates, setDefaultCACertificates } from 'node:tls';
+import { loadTls } from './builtin-tls.ts';
 
 let isDone = false;
 
@@ -11,6 +11,7 @@ let isDone = false;
 export function trustSystem(): void {
   if (isDone) return;
   isDone = true;
+  const { getCACertificates, setDefaultCACertificates } = loadTls();
   const all = [...getCACertificates('default'), ...getCACertificates('system')];
   setDefaultCACertificates([...new Set(all)]);
 }

@@ -4,7 +4,7 @@
  */
 
 import { type BlockList, connect, isIP, type Socket } from 'node:net';
-import { connect as connectTls } from 'node:tls';
+import { loadTls } from '../../../shared/node/builtin-tls.ts';
 import { trustSystem } from '../../../shared/node/system-trust.ts';
 
 export interface TlsSettings {
@@ -37,7 +37,7 @@ export function dial({ host, port, denied, tls, protocols = [] }: DialTarget): S
   const { serverName, ...material } = tls;
   if (tls.rejectUnauthorized && tls.ca === undefined) trustSystem();
   const name = serverName || host;
-  return connectTls({
+  return loadTls().connect({
     ...material,
     allowPartialTrustChain: tls.ca !== undefined,
     socket,

@@ -5,7 +5,7 @@ import type { DnsResolver } from '../../dns/resolver.ts';
 import type { Env, Timer } from '../../env.ts';
 import { plainAddress } from '../../ip.ts';
 import type { Logger } from '../../log.ts';
-import { listenAddress } from '../dual-stack.ts';
+import { bindTcp } from '../bind-tcp.ts';
 import { FrameReader, framePrefix } from './tcp-frames.ts';
 
 export interface TcpLimits {
@@ -40,7 +40,7 @@ export async function listenTcp(
   server.maxConnections = limits.maxConnections;
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject);
-    server.listen({ host: listenAddress(address), port }, () => {
+    bindTcp(server, { host: address, port }, () => {
       server.off('error', reject);
       resolve();
     });

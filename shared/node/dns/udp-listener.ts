@@ -1,7 +1,7 @@
 /** The DNS server's UDP listener. Synchronous answers are sent without allocating a promise. */
 
 import dgram from 'node:dgram';
-import { isIPv6 } from 'node:net';
+import { isIP } from 'node:net';
 import type { DnsResolver } from '../../dns/resolver.ts';
 import { plainAddress } from '../../ip.ts';
 import type { Logger } from '../../log.ts';
@@ -35,7 +35,7 @@ export async function listenUdp(
   reusePort = false,
 ): Promise<UdpListener> {
   const bound = listenAddress(address);
-  const family = isIPv6(bound) ? 6 : 4;
+  const family = isIP(bound) === 6 ? 6 : 4;
   const socket = dgram.createSocket({
     type: family === 6 ? 'udp6' : 'udp4',
     recvBufferSize: RECEIVE_BUFFER_BYTES,
