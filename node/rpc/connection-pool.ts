@@ -182,7 +182,9 @@ export class ConnectionPool {
       connection.start(socket);
       if (backlogMs === 0) return;
       // A busy server's kernel still accepts the connection, so an unreachable one gets no extra time.
-      clock.setTimer(DIAL_TIMEOUT_MS, () => socket.connecting && connection.close(new Error('i/o timeout')));
+      const closeIfUnreachable = () => socket.connecting && connection.close(new Error('i/o timeout'));
+      // After an event loop stall, timers fire before the socket is polled.
+      clock.setTimer(DIAL_TIMEOUT_MS, () => clock.setTimer(0, closeIfUnreachable));
     };
     if (delayMs === 0) dial();
     else clock.setTimer(delayMs, () => connection.isUsable && dial());

@@ -10,6 +10,7 @@ import { loadTls } from '../../shared/node/builtin-tls.ts';
 import { acceptSecurely } from '../tls/accept.ts';
 import type { RpcTlsProfile } from '../tls/agent-tls.ts';
 import { gossipIdentity, isHolder } from '../tls/gossip-identity.ts';
+import { HandshakeQueue } from '../tls/handshake-queue.ts';
 import { isServiceCertificate } from '../tls/spiffe.ts';
 import { clientTrustAnchors } from '../tls/trust-anchors.ts';
 import { KEEP_ALIVE_MS, type PeerCredentials, type RpcNetwork, tcpNetwork } from './network.ts';
@@ -46,6 +47,7 @@ export function secureNetwork(security: RpcSecurity): RpcNetwork {
         options: serverOptions(security),
         handshakeTimeoutMs,
         clock,
+        queue: new HandshakeQueue(clock),
         onPlain(socket) {
           accept(socket);
           socket.resume();

@@ -4,6 +4,7 @@ import type { Socket } from 'node:net';
 import type { Server, TLSSocket, TlsOptions } from 'node:tls';
 import type { Clock } from '../../shared/env.ts';
 import { loadTls } from '../../shared/node/builtin-tls.ts';
+import type { HandshakeQueue } from './handshake-queue.ts';
 import { isServiceCertificate } from './spiffe.ts';
 
 /** The handshake record type in every TLS version. No other agent protocol starts with this byte. */
@@ -15,6 +16,8 @@ export interface TlsAcceptOptions {
   /** Timeout for the first byte, and again for the TLS handshake. */
   readonly handshakeTimeoutMs: number;
   readonly clock: Clock;
+  /** Without a queue, every handshake starts immediately. */
+  readonly queue?: HandshakeQueue;
   readonly onSecure: (socket: TLSSocket) => void;
   /** Receives a plaintext socket with its first bytes unread. */
   readonly onPlain: (socket: Socket) => void;
@@ -23,7 +26,7 @@ export interface TlsAcceptOptions {
 
 /** @returns a handler for new sockets that have not been read from */
 export function acceptSecurely(listening: TlsAcceptOptions): (socket: Socket) => void {
-  const { clock, handshakeTimeoutMs, onFailed, onPlain, onSecure } = listening;
+  const { clock, handshakeTimeoutMs, onFailed, onPlain, onSecure, queue } = listening;
   /** A TLS server that never listens. It is recreated when the options change. */
   let server: { readonly options: TlsOptions; readonly tlsServer: Server } | undefined;
   const serverFor = (options: TlsOptions): Server => {
@@ -31,6 +34,7 @@ export function acceptSecurely(listening: TlsAcceptOptions): (socket: Socket) =>
     const tlsServer = loadTls().createServer(
       { ...options, handshakeTimeout: handshakeTimeoutMs },
       (socket) => {
+        queue?.remove(keyOf(socket));
         if (!isServiceCertificate(socket.getPeerX509Certificate()?.subjectAltName)) return onSecure(socket);
         onFailed?.(socket, new Error('a service certificate cannot authenticate to an agent'));
         socket.destroy();
@@ -53,8 +57,17 @@ export function acceptSecurely(listening: TlsAcceptOptions): (socket: Socket) =>
       socket.pause();
       socket.unshift(first);
       const options = first[0] === HANDSHAKE ? listening.options() : undefined;
-      if (options === undefined) onPlain(socket);
-      else serverFor(options).emit('connection', socket);
+      if (options === undefined) return onPlain(socket);
+      const start = () => void (socket.destroyed || serverFor(options).emit('connection', socket));
+      if (queue === undefined) return start();
+      const key = keyOf(socket);
+      socket.on('close', () => queue.remove(key));
+      queue.add(key, start);
     });
   };
+}
+
+/** Equal for a TCP socket and the TLS socket that wraps it. */
+function keyOf({ localAddress, remoteAddress, remotePort }: Socket): string {
+  return `${localAddress} ${remoteAddress} ${remotePort}`;
 }

@@ -252,16 +252,17 @@ export class Connection implements StreamHost {
     });
   }
 
-  close(error: Error = new Error('EOF')): void {
+  close(reason?: Error): void {
     if (this.#isClosed) return;
+    const error = reason ?? new Error('EOF');
     this.#isClosed = true;
     this.#timer.cancel();
     this.#socket?.destroy();
     this.#options.closed(error);
     this.#service?.closed?.();
     const unsent = new Set(this.#unsent);
-    const notSent = new WireError('not-sent', error.message, error);
     const broken = new WireError('broken', error.message, error);
+    const notSent = unsent.size === 0 ? broken : new WireError('not-sent', error.message, error);
     for (const stream of this.#streams.all()) stream.fail(unsent.has(stream) ? notSent : broken);
   }
 
