@@ -83,13 +83,13 @@ describe('requests', () => {
   });
 
   test.each([
-    ['GET', 'broken'],
-    ['PUT', 'not-sent'],
-  ])('in a burst of %s that is closed within its turn, the first is %s', async (method, first) => {
+    ['GET', 16],
+    ['PUT', 32],
+  ])('a %s batch is sent within the turn once it has %i requests', async (method, size) => {
     await connected();
-    const outcomes = Array.from({ length: 33 }, () => kindOf(dispatch({ method })));
+    const outcomes = Array.from({ length: size + 1 }, () => kindOf(dispatch({ method })));
     void transport.close();
-    expect([await outcomes[0], await outcomes[32]]).toEqual([first, 'not-sent']);
+    expect(await Promise.all(outcomes)).toEqual([...Array(size).fill('broken'), 'not-sent']);
   });
 
   test('send large bodies in chunks', async () => {

@@ -30,10 +30,11 @@ const UPGRADE_RETRY_MS = 60_000;
 /** Resolution of the single timer that checks all deadlines. */
 const TICK_MS = 100;
 /**
- * Reads are sent before the end of the event loop turn, so that the agent serves them while the gateway parses the
- * next ones. Writes gain more from sharing an fsync.
+ * A full batch is sent before the event loop turn ends, so that the agent serves it while the gateway parses the next.
+ * Batches of writes are larger, because they share an fsync.
  */
 const READS_PER_BATCH = 16;
+const WRITES_PER_BATCH = 32;
 
 interface AgentLink {
   connection: Connection | undefined;
@@ -146,7 +147,8 @@ export function createWireTransport(options: WireTransportOptions): Transport {
         slot = deadlines.add(deadline);
         expireAt(deadline.atMs);
       }
-      if (method === 'GET' && connection.unsentRequests >= READS_PER_BATCH) connection.flush();
+      if (connection.unsentRequests >= (method === 'GET' ? READS_PER_BATCH : WRITES_PER_BATCH))
+        connection.flush();
       if (!isBuffered)
         stream
           .writeAll(body.chunks)

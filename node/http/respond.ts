@@ -43,7 +43,7 @@ export function sendReply(
 
 function write(response: Outgoing, reply: Reply, body: JsonBody | string, extra: readonly string[]): void {
   if (response.destroyed) return;
-  const headers = reply.headers.concat(extra);
+  const headers = [...reply.headers, ...extra];
   const isDirect = !(response instanceof WireResponse);
   if (reply.closes === true && (isDirect || response.isForClient)) headers.push('Connection', 'close');
   if (body instanceof ChunkedBody) {

@@ -190,7 +190,7 @@ function fieldsOf(headers: HeaderList): Fields {
   for (let i = 0; i < headers.length; i += 2) {
     const name = headers[i] ?? '';
     const value = headers[i + 1] ?? '';
-    const lower = name.length === 4 || name.length === 10 || name.length === 14 ? name.toLowerCase() : '';
+    const lower = mayBeFramingField(name) ? name.toLowerCase() : '';
     if (lower === 'connection') {
       closes = value.toLowerCase() === 'close';
       continue;
@@ -209,6 +209,13 @@ function fieldsOf(headers: HeaderList): Fields {
     bytes[at++] = LINE_FEED;
   }
   return { text: bytes.toString('latin1', 0, at), hasDate, length, closes };
+}
+
+/** A cheap test for Date, Connection and Content-Length. */
+function mayBeFramingField(name: string): boolean {
+  const initial = name[0];
+  if (name.length === 4) return initial === 'D' || initial === 'd';
+  return (name.length === 10 || name.length === 14) && (initial === 'C' || initial === 'c');
 }
 
 function lengthField(length: string | undefined): string {

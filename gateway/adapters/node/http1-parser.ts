@@ -28,7 +28,8 @@ const MAX_BODY_BYTES = 64 * 1024;
 
 const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
-const HEAD_END = Buffer.from('\r\n\r\n', 'latin1');
+const HEAD_END = '\r\n\r\n';
+const SHORT_REQUEST_BYTES = 512;
 
 /** Matches only `/v1/` targets whose characters no URL parser rewrites or rejects. */
 const REQUEST_LINE = /^(GET|PUT|POST|DELETE) (\/v1\/[\x21\x22\x24-\x5b\x5d-\x7e]*) HTTP\/1\.1$/;
@@ -71,11 +72,13 @@ export class Http1Parser {
 
   /** Parses one request at the start of `bytes`. */
   read(bytes: Buffer): ReadOutcome {
-    const headEnd = bytes.indexOf(HEAD_END);
+    // Searching a string is faster, but a long body is not worth decoding.
+    const text = bytes.length <= SHORT_REQUEST_BYTES ? bytes.toString('latin1') : undefined;
+    const headEnd = (text ?? bytes).indexOf(HEAD_END);
     if (headEnd === -1)
       return bytes.length > this.#maxHeadBytes || hasBareLineFeed(bytes) ? 'unsupported' : 'incomplete';
     if (headEnd > this.#maxHeadBytes) return 'unsupported';
-    const head = bytes.toString('latin1', 0, headEnd);
+    const head = text?.slice(0, headEnd) ?? bytes.toString('latin1', 0, headEnd);
     const lineEnd = head.indexOf('\r\n');
     if (lineEnd === -1) return 'unsupported';
     const [, method, target] = REQUEST_LINE.exec(head.slice(0, lineEnd)) ?? [];
