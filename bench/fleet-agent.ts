@@ -156,7 +156,9 @@ export class SimulatedAgent {
     const target = { host, port, localAddress };
     const servername = serverNameIn(config.datacenter, config.domain);
     const socket: Socket =
-      secureContext === undefined ? connect(target) : connectTls({ ...target, secureContext, servername });
+      secureContext === undefined
+        ? connect(target)
+        : connectTls({ ...target, secureContext, servername, rejectUnauthorized: false });
     this.dials++;
     this.#sockets.add(socket);
     return socket.setNoDelay(true).once('close', () => this.#sockets.delete(socket));

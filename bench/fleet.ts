@@ -6,6 +6,7 @@
  * npm run bench:fleet -- [--agents 500] [--mode open] [--seconds 30]
  *
  * By default it runs 500 and 5,000 agents, `open` and `secured`. An agent opens up to three connections (`ulimit -n`).
+ * The npm script's V8 flags keep the simulator's garbage collection from starving the servers.
  */
 
 import { EventEmitter } from 'node:events';
@@ -146,10 +147,10 @@ async function fleetLike(
     { tree, isDev: false, sources: [], warnings: [] },
     { hostname: 'host', interfaces: {} },
   );
-  const { own, serverAuthorities } = new AgentTls(config).rpc;
+  const { own } = new AgentTls(config).rpc;
+  // Servers verify the agents, but not the reverse, which would only load the simulator.
   // The default hybrid key exchange costs a server about the same, but the simulator half as much again.
-  const secureContext =
-    own && createSecureContext({ ...own, ca: [...serverAuthorities], ecdhCurve: 'X25519' });
+  const secureContext = own && createSecureContext({ ...own, ca: [], ecdhCurve: 'X25519' });
   return {
     size,
     config,
@@ -263,7 +264,7 @@ async function failOver(run: Run): Promise<void> {
   if (after.term !== term + 1) fail('the reconnecting agents caused a further election');
 }
 
-/** Ends a phase. @returns the number of requests that failed despite retries */
+/** Ends a phase. @returns the number of failures, including attempts that were retried */
 function reportErrors({ errors, report }: Run, prefix: string): number {
   let attempts = 0;
   let requests = 0;
@@ -275,7 +276,7 @@ function reportErrors({ errors, report }: Run, prefix: string): number {
   errors.clear();
   report.set(`${prefix}failed RPC attempts`, attempts);
   report.set(`${prefix}failed requests`, requests);
-  return requests;
+  return attempts + requests;
 }
 
 /** Writes the shared key and waits until every agent's watch has returned it. */
