@@ -3,7 +3,7 @@
  * Prints medians of alternating rounds. CPU time is that of the agents and the front end. Linux only.
  * KV reads are also compared with the minimal program in floor-server.ts.
  *
- * npm run bench:compare -- --consul PROGRAM [--rounds 7] [--seconds 1] [--fresh-clusters 3] [--only kv-put]
+ * npm run bench:compare -- --consul PROGRAM [--rounds 21] [--seconds 1] [--fresh-clusters 3] [--only kv-put]
  */
 
 import { once } from 'node:events';
@@ -44,7 +44,7 @@ const ROWS = ['register', 'health', 'kv-get', 'kv-put'];
 const { values: flags } = parseArgs({
   options: {
     consul: { type: 'string' },
-    rounds: { type: 'string', default: '7' },
+    rounds: { type: 'string', default: '21' },
     seconds: { type: 'string', default: '1' },
     'fresh-clusters': { type: 'string', default: '3' },
     only: { type: 'string', multiple: true, default: ROWS },
