@@ -141,6 +141,14 @@ export function countOwnVote(state: CoreState): void {
 }
 
 function recordVote(state: CoreState, from: NodeId, granted: boolean): void {
+  // The first refusal suggests a split vote rather than stalled voters, so it ends the grace period.
+  if (
+    state.role === 'candidate' &&
+    !granted &&
+    !state.votes.has(from) &&
+    [...state.votes.values()].every(Boolean)
+  )
+    state.electionDeadlineMs -= state.options.timing.replyGraceMs ?? 0;
   // A pre-vote rejected because of recent leader contact may be granted on a retry.
   if (state.role === 'pre-candidate' ? granted : !state.votes.has(from)) state.votes.set(from, granted);
   const voters = voterIds(state.configurations.current.peers);

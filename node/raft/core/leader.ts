@@ -139,7 +139,7 @@ export function tickLeader(state: CoreState, leadership: Leadership): void {
   const contact = Math.max(repliedMs, leadership.electedAtMs);
   // After a process pause, replies may be unread. Send another heartbeat before stepping down.
   const wasPaused = state.nowMs - leadership.nextHeartbeatMs >= timing.electionMs / 2;
-  if (!wasPaused && state.nowMs - contact >= timing.electionMs) {
+  if (!wasPaused && state.nowMs - contact >= timing.electionMs + (timing.replyGraceMs ?? 0)) {
     state.outbox.notice({ kind: 'lost-quorum', term: state.term });
     becomeFollower(state, state.term, undefined);
     return;

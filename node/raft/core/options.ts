@@ -8,10 +8,16 @@ export interface CoreTiming {
   /** The heartbeat interval. A shorter one detects failures sooner and sends more messages. */
   readonly heartbeatMs: number;
   /**
-   * The election timeout, randomized between one and two times this value. Also how long a leader continues
-   * without replies from a quorum. Must span several heartbeats, or load alone causes elections.
+   * The election timeout, randomized between one and two times this value. Must span several heartbeats,
+   * or load alone causes elections.
    */
   readonly electionMs: number;
+  /**
+   * Extra time for stalled voters to reply. A leader steps down after `electionMs` plus this without a quorum's replies,
+   * and a candidate that nobody has refused waits this much longer. Safety does not depend on it, but a leader that can
+   * send and not receive is replaced this much later. Default: 0.
+   */
+  readonly replyGraceMs?: number | undefined;
   /**
    * How long a server withholds its vote after leader contact. Also the earliest it campaigns after the
    * leader's stream closes, which suggests a crash. The default and maximum is `electionMs`.

@@ -69,9 +69,9 @@ export function becomeCandidate(state: CoreState): void {
   state.vote = state.options.id;
   state.outbox.hardStateChanged();
   state.votes.clear();
+  const { electionMs, replyGraceMs = 0 } = state.options.timing;
   // A split vote is evident within one round trip, so retry sooner than the election timeout.
-  state.electionDeadlineMs =
-    state.nowMs + state.options.timing.electionMs * (0.25 + state.options.random() / 2);
+  state.electionDeadlineMs = state.nowMs + replyGraceMs + electionMs * (0.25 + state.options.random() / 2);
   if (!isAnnounced) state.outbox.notice({ kind: 'became-candidate', term: state.term, isPreVote: false });
 }
 

@@ -26,6 +26,7 @@ export function raftTiming(multiplier: number): CoreTiming {
   return {
     heartbeatMs: holdMs / 5,
     electionMs: 1.5 * holdMs,
+    replyGraceMs: 3.5 * holdMs,
     voteHoldMs: holdMs,
     leaseMs: 0.8 * holdMs,
     commitNoticeMs: COMMIT_NOTICE_MS,
