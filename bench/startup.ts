@@ -15,6 +15,7 @@ import { createClient } from '../shared/client/client.ts';
 const { values: flags } = parseArgs({
   options: { rounds: { type: 'string', default: '25' }, consul: { type: 'string' } },
 });
+if (!/^[1-9]\d*$/.test(flags.rounds)) throw new Error('--rounds must be a positive integer');
 
 const own: number[] = [];
 const peer: number[] = [];

@@ -136,8 +136,17 @@ node_prefix "" { policy = "read" }
 agent_prefix "" { policy = "read" }`;
   // Older Consul servers refuse policies until they have left legacy ACL mode.
   await eventually(() => call(cluster, 'acl/policy', { Name: 'targets', Rules }), 'ACLs to be ready');
-  return (await call<{ SecretID: string }>(cluster, 'acl/token', { Policies: [{ Name: 'targets' }] }))
-    .SecretID;
+  const { SecretID } = await call<{ SecretID: string }>(cluster, 'acl/token', {
+    Policies: [{ Name: 'targets' }],
+  });
+  // Consul's client agents may resolve the token at a follower that has not applied it yet.
+  const headers = { 'X-Consul-Token': SecretID };
+  for (const { name, url } of cluster.servers)
+    await eventually(
+      async () => (await fetch(`${url}/v1/acl/token/self?stale`, { headers })).ok,
+      `${name} to know the token`,
+    );
+  return SecretID;
 }
 
 /** @returns registrations per second */
