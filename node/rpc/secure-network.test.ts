@@ -37,7 +37,7 @@ function clientHello() {
 
 test('a completed handshake frees its slot', async () => {
   const { address } = await rpcPort();
-  const sockets = Array.from({ length: MAX_HANDSHAKES + 5 }, () =>
+  const sockets = Array.from({ length: 3 * MAX_HANDSHAKES }, () =>
     connect({ ...address, rejectUnauthorized: false })
       .on('error', () => {})
       .resume(),
@@ -58,9 +58,16 @@ test('further handshakes wait until a stalled peer disconnects or uses up its ti
   await eventually(() => accepted.filter(({ bytesRead }) => bytesRead > 0).length === count, 'all hellos');
   await eventually(() => answered.length >= MAX_HANDSHAKES, 'the first responses');
   expect(answered).toHaveLength(MAX_HANDSHAKES);
+  connectTcp(address)
+    .on('error', () => {})
+    .end(hello);
+  await eventually(() => accepted[count]?.destroyed, 'a peer that gave up to leave the queue');
   answered[0].destroy();
   await eventually(() => answered.length > MAX_HANDSHAKES, 'the next response');
   expect(answered).toHaveLength(MAX_HANDSHAKES + 1);
+  const queued = connect({ ...address, rejectUnauthorized: false }).on('error', () => {});
+  await eventually(() => accepted[count + 1]?.bytesRead > 0, 'one more hello');
   clock.advance(SLOT_MS);
+  await once(queued, 'secureConnect');
   await eventually(() => answered.length === count, 'the remaining responses');
 });

@@ -9,6 +9,8 @@ import { isServiceCertificate } from './spiffe.ts';
 
 /** The handshake record type in every TLS version. No other agent protocol starts with this byte. */
 const HANDSHAKE = 22;
+/** A queued socket is not read beyond one TLS record. */
+const MAX_QUEUED_BYTES = 16 * 1024;
 
 export interface TlsAcceptOptions {
   /** The current TLS options, or undefined if TLS is disabled. Changes affect only new connections. */
@@ -58,13 +60,32 @@ export function acceptSecurely(listening: TlsAcceptOptions): (socket: Socket) =>
       socket.unshift(first);
       const options = first[0] === HANDSHAKE ? listening.options() : undefined;
       if (options === undefined) return onPlain(socket);
-      const start = () => void (socket.destroyed || serverFor(options).emit('connection', socket));
-      if (queue === undefined) return start();
-      const key = keyOf(socket);
-      socket.on('close', () => queue.remove(key));
-      queue.add(key, start);
+      const start = () => void serverFor(options).emit('connection', socket);
+      if (queue === undefined) start();
+      else waitInQueue(socket, queue, start);
     });
   };
+}
+
+/** Keeps reading while it waits, because a socket with unread data does not report that its peer has given up. */
+function waitInQueue(socket: Socket, queue: HandshakeQueue, start: () => void): void {
+  const key = keyOf(socket);
+  let received = Buffer.alloc(0);
+  const receive = (chunk: Buffer) => {
+    received = Buffer.concat([received, chunk]);
+    if (received.length > MAX_QUEUED_BYTES) socket.pause();
+  };
+  socket.on('close', () => queue.remove(key));
+  let isWaiting = true;
+  queue.add(key, () => {
+    isWaiting = false;
+    if (!socket.readable) return;
+    socket.off('data', receive).pause();
+    if (received.length > 0) socket.unshift(received);
+    received = Buffer.alloc(0);
+    start();
+  });
+  if (isWaiting) socket.on('data', receive).resume();
 }
 
 /** Equal for a TCP socket and the TLS socket that wraps it. */
