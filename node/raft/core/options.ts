@@ -14,8 +14,8 @@ export interface CoreTiming {
   readonly electionMs: number;
   /**
    * Extra time for stalled voters to reply. A leader steps down after `electionMs` plus this without a quorum's replies,
-   * and a candidate that nobody has refused waits this much longer. Safety does not depend on it, but a leader that can
-   * send and not receive is replaced this much later. Default: 0.
+   * and a candidate with no rejected vote request waits this much longer. Safety does not depend on it, but a leader
+   * that can send and not receive is replaced this much later. Default: 0.
    */
   readonly replyGraceMs?: number | undefined;
   /**
