@@ -46,7 +46,7 @@ export function detectAdvertiseAddress(bindAddress: string, interfaces: Interfac
  */
 export function inNetworks(networks: readonly string[]): (address: string) => boolean {
   const list = networkList(networks);
-  return (address) => isIP(address) !== 0 && list.check(address, isIP(address) === 6 ? 'ipv6' : 'ipv4');
+  return (address) => isIP(address) !== 0 && list.check(address, address.includes(':') ? 'ipv6' : 'ipv4');
 }
 
 /** @throws Error `invalid CIDR address: x` for the first invalid network */
