@@ -72,7 +72,7 @@ test('a snapshot carries the level', async () => {
   expect(levelOfSnapshot(await copy.snapshot())).toBe(2);
   const snapshot = await new Harness().raiseLevel().snapshot();
   await copy.store.restore(streamOf(snapshot));
-  expect([levelOfSnapshot(snapshot), clusterLevel(copy.store.tables)]).toEqual([3, 3]);
+  expect([levelOfSnapshot(snapshot), clusterLevel(copy.store.tables)]).toEqual([4, 4]);
 });
 
 test('a server stops at a level that it does not support', () => {
@@ -85,26 +85,38 @@ test('a new field raises the level of a request only when it is present', () => 
   expect(levelOfValue(schema, { items: [{}, { added: 'x' }] })).toBe(3);
 });
 
-function fieldsOf(schema) {
-  if (isList(schema) || isMap(schema)) return `[${fieldsOf(schema.of)}]`;
-  const isOld = ({ notes }) => notes.level === undefined;
-  if (isUnion(schema)) return schema.of.filter(isOld).map(fieldsOf).join('|');
+function fieldsOf(schema, level) {
+  if (isList(schema) || isMap(schema)) return `[${fieldsOf(schema.of, level)}]`;
+  const isOld = ({ notes }) => (notes.level ?? 2) <= level;
+  if (isUnion(schema))
+    return schema.of
+      .filter(isOld)
+      .map((member) => fieldsOf(member, level))
+      .join('|');
   if (!isStruct(schema)) return schema.notes.oneOf === undefined ? '' : `=${schema.notes.oneOf.join('|')}`;
   const fields = Object.entries(schema.fields).filter(([, field]) => isOld(field));
   return `{${fields
-    .map(([name, field]) => name + fieldsOf(field))
+    .map(([name, field]) => name + fieldsOf(field, level))
     .sort()
     .join(' ')}}`;
 }
 
-// The listing records a release and never changes: give the addition a higher level instead.
-test('level 2 has exactly the commands, tables, RPCs and arguments of 0.2.0', () => {
-  const old = (items) => [...items.values()].filter(({ level }) => level === 2);
-  const lines = [
+function listing(level) {
+  const old = (items) => [...items.values()].filter((item) => item.level <= level);
+  return [
     ...old(COMMANDS).map(({ type }) => `command ${type}`),
     ...old(SECTIONS).map(({ name }) => `table ${name}`),
-    ...old(ENDPOINTS).map(({ args, name }) => `rpc ${name} ${fieldsOf(args)}`),
+    ...old(ENDPOINTS).map(({ args, name }) => `rpc ${name} ${fieldsOf(args, level)}`),
   ].sort();
-  const recorded = readFileSync(new URL('./testing/level-2.txt', import.meta.url), 'utf8');
-  expect(lines).toEqual(recorded.trimEnd().split('\n'));
+}
+
+// A listing records a release and never changes: give the addition a higher level instead. It holds the lines that
+// differ from the level below.
+test.each([
+  [2, '0.2.0'],
+  [3, '0.3.0'],
+])('level %i has exactly the commands, tables, RPCs and arguments of %s', (level) => {
+  const earlier = new Set(listing(level - 1));
+  const recorded = readFileSync(new URL(`./testing/level-${level}.txt`, import.meta.url), 'utf8');
+  expect(listing(level).filter((line) => !earlier.has(line))).toEqual(recorded.trimEnd().split('\n'));
 });
