@@ -259,3 +259,35 @@ describe.skipIf(pair === undefined)('over TLS', () => {
     expect(bad.output).toContain('x509: certificate is valid for localhost, not other');
   });
 });
+
+describe('credentials in the URL', () => {
+  it('are sent but not shown', async () => {
+    let seen: unknown;
+    handle = (request, response) => {
+      seen = [request.url, request.headers.authorization];
+      response.end('ok');
+    };
+    const { output } = await run(`http://user:s3cret@${target}/a@b?key=s3cret`);
+    expect(seen).toEqual(['/a@b?key=s3cret', `Basic ${btoa('user:s3cret')}`]);
+    expect(output).toBe(`HTTP GET http://${target}/a@b: 200 OK Output: ok`);
+  });
+
+  it.each([
+    'http://user:s3cret@TARGET/reset?key=s3cret',
+    'http://user:s3cret@TARGET/loop',
+    'http://user:s3cret@x@TARGET/reset',
+    'http://user:s3cret/s3cret@TARGET/',
+    'http://user:s3cret?s3cret@TARGET/',
+    'ftp://user:s3cret@TARGET/',
+    'user:s3cret@TARGET/',
+  ])('are not shown when %s fails', async (url) => {
+    handle = (request, response) => {
+      if (request.url !== '/loop') request.socket.destroy();
+      else response.writeHead(302, { Location: `//user:s3cret@${target}/loop` }).end();
+    };
+    const { status, output } = await run(url.replace('TARGET', target));
+    expect(status).toBe('critical');
+    expect(output).toContain(target);
+    expect(output).not.toContain('s3cret');
+  });
+});

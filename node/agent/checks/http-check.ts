@@ -6,6 +6,7 @@ import type { Clock } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { dialError, dialTimeout, isDialError, transportError } from '../../../shared/go-errors.ts';
 import { request } from '../../../shared/node/builtin-http.ts';
+import { publicUrl } from '../../../shared/targets/stored.ts';
 import { dial, type TlsSettings } from './dial.ts';
 import { OutputBuffer } from './output-buffer.ts';
 import { startTimeLimit, type TimeLimit } from './time-limit.ts';
@@ -32,7 +33,7 @@ const MAX_REDIRECTS = 10;
 
 interface Request {
   readonly url: URL;
-  /** The URL for error messages: as configured, or as given in the redirect. */
+  /** The URL for the output, which anyone who can read the service sees: as configured or redirected, without secrets. */
   readonly shownUrl: string;
   readonly method: string;
   readonly headers: Readonly<Record<string, string | string[]>>;
@@ -43,12 +44,12 @@ export function httpCheck(options: HttpCheckOptions): CheckProbe {
   const method = options.method === '' ? 'GET' : options.method;
   const problem = urlProblem(options.url);
   if (problem !== undefined) {
-    const text = `${verb(method)} ${JSON.stringify(options.url)}: ${problem}`;
+    const text = `${verb(method)} ${JSON.stringify(publicUrl(options.url))}: ${problem}`;
     return () => Promise.resolve(critical(text));
   }
   const first: Request = {
     url: new URL(options.url),
-    shownUrl: options.url,
+    shownUrl: publicUrl(options.url),
     method,
     headers: requestHeaders(options.header),
     body: options.body,
@@ -76,7 +77,7 @@ async function probe(first: Request, options: HttpCheckOptions, limit: TimeLimit
     if (next === undefined) {
       const body = await readBody(response, options.outputMaxSize);
       const reason = `${response.statusCode} ${response.statusMessage ?? ''}`;
-      const output = `HTTP ${first.method} ${options.url}: ${reason} Output: ${body}`;
+      const output = `HTTP ${first.method} ${first.shownUrl}: ${reason} Output: ${body}`;
       return { status: statusOf(response.statusCode ?? 0), output };
     }
     response.destroy();
@@ -152,7 +153,7 @@ function redirectTarget(request: Request, response: IncomingMessage): Request | 
   const isSimple = request.method === 'GET' || request.method === 'HEAD';
   return {
     url,
-    shownUrl: location,
+    shownUrl: publicUrl(location),
     method: keepsMethod || isSimple ? request.method : 'GET',
     headers: redirectHeaders(request, url),
     body: keepsMethod ? request.body : '',
