@@ -46,6 +46,12 @@ export const withGenericDenial = (permission: AclPermission): RequiredPermission
   refusal: permissionDenied(),
 });
 
+/** Write access to a service that the request does not name. A denial names it only if the caller may read it. */
+export function replacingService(caller: Caller, name: string): RequiredPermission {
+  const permission = writing('service', name);
+  return has(caller, reading('service', name)) ? permission : withGenericDenial(permission);
+}
+
 export function has({ authorizer }: Caller, { access, name, resource }: AclPermission): boolean {
   if (access === 'some') return authorizer.allowsAnyWrite;
   return access === 'tree' ? authorizer.allowsTree(name) : authorizer.allows(resource, access, name);

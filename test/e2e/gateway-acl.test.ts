@@ -47,6 +47,23 @@ test('the gateway discovers the pool with its own token and restricts built-in e
   expect((await request(gateway.url, '', '/v1/agent/members')).text).toBe('[]\n');
 });
 
+test("a refused registration does not name another team's service", async () => {
+  const team = '10000000-0000-4000-8000-000000000009';
+  await createToken(team, 'service_prefix "b-" { policy = "write" } service "a-known" { policy = "read" }');
+  for (const [n, url] of [gateway.url, agent.address].entries()) {
+    const register = (token, service) => request(url, token, '/v1/agent/service/register', 'PUT', service);
+    const Check = { CheckID: `check-${n}`, TTL: '1h' };
+    await register(ROOT, { ID: `hidden-${n}`, Name: 'a-hidden', Check });
+    await register(ROOT, { ID: `known-${n}`, Name: 'a-known' });
+    for (const service of [{ ID: `hidden-${n}` }, { Check }])
+      expect(await register(team, { ...service, Name: 'b-web' })).toEqual({
+        status: 403,
+        text: 'Permission denied',
+      });
+    expect((await register(team, { ID: `known-${n}`, Name: 'b-web' })).text).toContain('on "a-known"');
+  }
+});
+
 test('a narrowed policy also applies to cached responses', async () => {
   await createToken(CHANGING, 'key_prefix "" { policy = "read" }');
   const read = async () => (await request(gateway.url, CHANGING, '/v1/kv/a?stale')).status;

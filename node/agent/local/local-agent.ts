@@ -12,7 +12,7 @@ import type {
 } from '../../../shared/model/definitions.ts';
 import type { FloatingPart } from '../../../shared/model/floating.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
-import { authorizationError, writing } from '../../acl/caller.ts';
+import { authorizationError, replacingService, writing } from '../../acl/caller.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
 import { startCoordinateSender } from '../anti-entropy/coordinates.ts';
 import { type AntiEntropy, createAntiEntropy } from '../anti-entropy/driver.ts';
@@ -360,7 +360,7 @@ class LocalServices implements LocalAgent {
     const node = writing('node', this.#options.nodeName);
     const refusal = authorizationError(
       caller,
-      owners.map((name) => (name === '' ? node : writing('service', name))),
+      owners.map((name) => (name === '' ? node : replacingService(caller, name))),
     );
     if (refusal !== undefined) throw refusal;
   }
