@@ -23,7 +23,7 @@ import {
 } from './agent-metrics.ts';
 import { createAutoEncrypt, trustAutoEncryptRoots } from './auto-encrypt.ts';
 import { watchExpiry } from './certificate-expiry.ts';
-import { type Core, createClientCore, createServerCore, rpcRateLimit } from './core.ts';
+import { type Core, createClientCore, createServerCore } from './core.ts';
 import { ensureDataDir, startFailure } from './data-dir.ts';
 import { DataDirInUseError, type DataDirLock, lockDataDir } from './data-dir-lock.ts';
 import { type AgentDns, startAgentDns } from './dns/agent-dns.ts';
@@ -238,7 +238,8 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
       local.setNodeMeta(next.nodeMeta);
       local.setDiscardCheckOutput(next.discardCheckOutput);
       dns?.reload(next);
-      core.setRpcRate(rpcRateLimit(next));
+      core.reloadLimits(next);
+      warnOfFixedLimits(config, next, log);
       http?.setMaxConnectionsPerClient(next.maxConnectionsPerClient);
       metrics.setFilter(metricsFilter(next.telemetry));
     } finally {
@@ -376,6 +377,24 @@ async function startHttp(
     log.info(`Started ${protocol} server`, where);
   }
   return server;
+}
+
+/** The limits that a reload does not apply, by their keys under `limits`. */
+const FIXED_LIMITS = {
+  request_limits: 'requestLimits',
+  kv_max_value_size: 'kvMaxValueSize',
+  txn_max_req_len: 'txnMaxReqLen',
+  https_handshake_timeout: 'httpsHandshakeTimeoutMs',
+  rpc_handshake_timeout: 'rpcHandshakeTimeoutMs',
+  rpc_max_conns_per_client: 'rpcMaxConnsPerClient',
+} as const;
+
+function warnOfFixedLimits(running: Config, next: Config, log: Logger): void {
+  const changed = Object.entries(FIXED_LIMITS)
+    .filter(([, name]) => JSON.stringify(running[name]) !== JSON.stringify(next[name]))
+    .map(([key]) => `limits.${key}`);
+  if (changed.length > 0)
+    log.warn('changed limits take effect only after a restart', { settings: changed.join(', ') });
 }
 
 /** Auditing, tracing and rate limiting must observe every request, which rules out worker caching. */

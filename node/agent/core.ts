@@ -39,11 +39,11 @@ export interface Core {
   stop(): Promise<void>;
   /** The role-specific sections of `info`. */
   stats(): Stats;
-  /** Limits a client's RPC rate. Does nothing on a server. */
-  setRpcRate(limit: RateLimit): void;
+  /** Applies a server's reloaded storage quota, or a client's RPC rate limit. */
+  reloadLimits(config: Config): void;
 }
 
-export function rpcRateLimit(config: Config): RateLimit {
+function rpcRateLimit(config: Config): RateLimit {
   return { perSecond: config.rpcRate, burst: Math.max(1, config.rpcMaxBurst) };
 }
 
@@ -85,7 +85,7 @@ export async function createServerCore(
     leave: () => server.leave(),
     stop: () => server.stop(),
     stats: () => ({ ...server.stats(), serf_wan: pools.wan?.stats() ?? {} }),
-    setRpcRate: () => undefined,
+    reloadLimits: (next) => server.setStorageQuota(next.stateMaxBytes),
   };
 }
 
@@ -134,7 +134,7 @@ export function createClientCore(
         server: 'false',
       },
     }),
-    setRpcRate: (limit) => client.setRateLimit(limit),
+    reloadLimits: (next) => client.setRateLimit(rpcRateLimit(next)),
   };
 }
 

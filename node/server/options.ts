@@ -75,6 +75,8 @@ export interface Server extends Backend, SnapshotAccess {
   /** `advertise:port` of the bound RPC listener; valid after `start`. */
   rpcAddress(): string;
   isLeader(): boolean;
+  /** Applies a reloaded `limits.state_max_bytes`; valid after `start`. */
+  setStorageQuota(maxBytes: number): void;
   /** Sections `consul` and `raft` of `info`. */
   stats(): ServerStats;
   /** For operator endpoints and snapshots; valid after `start`. */

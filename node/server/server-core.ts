@@ -54,6 +54,7 @@ export class ServerCore {
   readonly levels: LevelGate;
   readonly reads: ReadPath;
   readonly writes: WritePath;
+  readonly quota: StorageQuota;
   readonly datacenters: Datacenters;
   readonly snapshots: SnapshotPath;
   readonly metrics: ServerMetrics;
@@ -120,6 +121,7 @@ export class ServerCore {
       maxBytes: options.stateMaxBytes,
       clock: env.clock,
     });
+    this.quota = quota;
     this.#ca = {
       ...options,
       tables: () => store.tables,

@@ -256,6 +256,10 @@ class RunningServer implements Server {
     return (await this.#core().writes.apply(request)) as Result;
   }
 
+  setStorageQuota(maxBytes: number): void {
+    this.#core().quota.setLimit(maxBytes);
+  }
+
   async saveSnapshot(options: SnapshotOptions): Promise<SavedSnapshot> {
     return this.#core().snapshots.saveSnapshot(options);
   }

@@ -1,6 +1,5 @@
 /** Estimates the memory that a record takes, for the storage quota. Equal records give equal estimates. */
 
-import type { HealthCheck } from '../../shared/model/catalog.ts';
 import type { KvRecord, KvVersionRecord } from './records.ts';
 
 /** A record's key header and its slots in the table and in secondary indexes. */
@@ -32,11 +31,6 @@ export function kvSize(record: KvRecord, key: string): number {
 /** Each version is counted as if it had its own entries in the table and in the eviction order. */
 export function kvVersionsSize(versions: readonly KvVersionRecord[], key: string): number {
   return versions.reduce((sum, { value }) => sum + KV_BYTES + ENTRY_BYTES + 3 * key.length + value.length, 0);
-}
-
-/** The size of a check without its status and the first `outputLength` characters of its output. */
-export function checkDefinitionSize(check: HealthCheck, key: string, outputLength: number): number {
-  return catalogSize({ ...check, Status: '', Output: check.Output.slice(outputLength) }, key);
 }
 
 function valueSize(value: unknown): number {

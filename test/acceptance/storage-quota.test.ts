@@ -1,5 +1,9 @@
 /** Secured servers with a 256 MB heap and the default quota survive floods through the gateway. */
 
+import { once } from 'node:events';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
 import { CURRENT, ReleaseCluster } from './release-cluster.ts';
@@ -42,6 +46,36 @@ test('maintenance mode takes effect above the quota', async () => {
       expect(await call('health/state/critical')).toHaveLength(enable ? 3 : 0),
     );
   }
+});
+
+test('an unchanged registration is accepted above the quota, which a reload can raise', async () => {
+  await using target = createServer((_, response) => response.end('healthy')).listen(0, '127.0.0.1');
+  await once(target, 'listening');
+  await using cluster = new ReleaseCluster();
+  await cluster.init(CURRENT, 1);
+  const server = await cluster.agent('server1', { limits: { state_max_bytes: 400_000 } });
+  const gateway = await cluster.gateway('gateway');
+  for (const machine of [server, gateway]) await machine.run(CURRENT);
+  const call = (...args) => cluster.call(gateway, ...args);
+  await eventually(async () => (await call('catalog/nodes')).length === 1);
+  const Check = { HTTP: `http://127.0.0.1:${target.address().port}/`, Interval: '1s' };
+  await call('agent/service/register', { Name: 'web', Check });
+  await eventually(async () => (await call('health/service/web?passing')).length === 1);
+  await call('kv/large', 'v'.repeat(450_000));
+
+  await call('agent/service/register', { Name: 'web', Check });
+  const grown = { Name: 'web', Check, Tags: ['new'] };
+  await expect(call('agent/service/register', grown)).rejects.toThrow(' 507 ');
+
+  const file = join(cluster.folder, 'server1.json');
+  const limits = { state_max_bytes: 4_000_000, kv_max_value_size: 1000 };
+  writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), limits }));
+  await cluster.call(server, 'agent/reload', {});
+  await call('agent/service/register', grown);
+  await eventuallyHolds(() => {
+    expect(server.process.output()).toMatch(/storage quota: bytes=4000000/);
+    expect(server.process.output()).toMatch(/after a restart: settings="?limits.kv_max_value_size"?\n/);
+  });
 });
 
 test('growth gets 507 while reads, deletes, health updates, renewals and snapshots continue', async () => {

@@ -1,14 +1,14 @@
 /** Enforces `limits.state_max_bytes` on the leader, before a command is logged. */
 
-import { totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 import type { Clock } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
+import { memoryLimit } from '../../lib/memory-limit.ts';
 import { defineMetric, type Metrics } from '../../lib/metrics.ts';
 import { runToCompletion } from '../../lib/steps.ts';
-import { checkDefinitionSize, recordSize } from '../../state/record-size.ts';
+import { catalogSize, recordSize } from '../../state/record-size.ts';
 import type { FloatingRecord } from '../../state/records.ts';
 import { Store } from '../../state/store.ts';
 import { snapshotOf, stateBytes } from '../../state/tables.ts';
@@ -49,18 +49,25 @@ export interface StorageQuotaOptions {
 /** Commands in flight are not counted, so the state can exceed the quota by one batch of writes. */
 export class StorageQuota {
   readonly #o: StorageQuotaOptions;
-  readonly #maxBytes: number;
+  #maxBytes = 0;
   #measured = { version: -1, bytes: 0 };
   #warnedMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: StorageQuotaOptions) {
     this.#o = options;
-    this.#maxBytes = options.maxBytes || defaultQuota(heapLimit(), memoryLimit());
+    this.setLimit(options.maxBytes);
     const [used, quota] = [options.metrics.gauge(USED), options.metrics.gauge(QUOTA)];
     options.metrics.onCollect(() => {
       used.set(this.#usedBytes());
       quota.set(this.#maxBytes);
     });
+  }
+
+  /** @param maxBytes 0 derives the quota from the available memory */
+  setLimit(maxBytes: number): void {
+    const bytes = maxBytes || defaultQuota(heapLimit(), memoryLimit());
+    if (bytes !== this.#maxBytes) this.#o.log.info('storage quota', { bytes, configured: maxBytes !== 0 });
+    this.#maxBytes = bytes;
   }
 
   /** @throws ConsulError 507 when the state is over its quota and the command would grow it */
@@ -86,9 +93,9 @@ export class StorageQuota {
   #bytesAfter(command: Command): number {
     const { clock, store } = this.#o;
     const checks = store.tables.checks.fork((check, key) =>
-      isMaintenance(check) ? 0 : checkDefinitionSize(check, key, FREE_OUTPUT_LENGTH),
+      isMaintenance(check) ? 0 : catalogSize(withoutStatus(check), key),
     );
-    const floating = store.tables.floating.fork((record, key) => recordSize(withoutMaintenance(record), key));
+    const floating = store.tables.floating.fork((record, key) => recordSize(withoutHealth(record), key));
     const trial = new Store({ ...snapshotOf(store.tables), checks, floating });
     // The history appends to arrays that the copy shares with the real state.
     trial.tables.historyLimit.clear();
@@ -119,12 +126,19 @@ function isMaintenance(check: HealthCheck): boolean {
   return check.CheckID === id && recordSize(check, id) <= FREE_MAINTENANCE_BYTES;
 }
 
-function withoutMaintenance(record: FloatingRecord): FloatingRecord {
+/** A registration copies the current status and output of its checks into the placement, which is no growth. */
+function withoutHealth(record: FloatingRecord): FloatingRecord {
   const parts = record.parts.map((part) => ({
     ...part,
-    checks: part.checks.filter(({ check, definition }) => definition !== null || !isMaintenance(check)),
+    checks: part.checks
+      .filter(({ check, definition }) => definition !== null || !isMaintenance(check))
+      .map(({ check, definition }) => ({ check: withoutStatus(check), definition })),
   }));
   return { ...record, parts };
+}
+
+function withoutStatus(check: HealthCheck): HealthCheck {
+  return { ...check, Status: '', Output: check.Output.slice(FREE_OUTPUT_LENGTH) };
 }
 
 /** Leaves room for the second copy of the state that a restore holds, and for caches and the log. */
@@ -137,8 +151,4 @@ function heapLimit(): number {
   const flags = `${process.env.NODE_OPTIONS ?? ''} ${process.execArgv.join(' ')}`;
   const configuredMb = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1]);
   return configuredMb > 0 ? configuredMb * 2 ** 20 : getHeapStatistics().heap_size_limit;
-}
-
-function memoryLimit(): number {
-  return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
 }

@@ -1,0 +1,42 @@
+/** The memory available to this process. */
+
+import { readFileSync } from 'node:fs';
+import { totalmem } from 'node:os';
+
+/**
+ * The machine's memory, or the lowest limit of the process's cgroup and its ancestors, in bytes.
+ * `process.constrainedMemory` reads only the process's own cgroup, and takes a v1 reservation for a limit.
+ *
+ * @param root prefixes the paths under `/proc` and `/sys`
+ */
+export function memoryLimit(root = ''): number {
+  const limits = limitFiles(readIfPresent(`${root}/proc/self/cgroup`))
+    .map((file) => Number(readIfPresent(root + file)))
+    .filter((bytes) => bytes > 0);
+  return Math.min(totalmem(), ...limits);
+}
+
+/** @param membership lines of `ID:CONTROLLERS:PATH`; cgroup v2 lists no controllers (cgroups(7)) */
+function limitFiles(membership: string): string[] {
+  return [...membership.matchAll(/^\d+:([^:]*):(.*)$/gm)].flatMap(([, controllers = '', path = '']) => {
+    const names = path.split('/');
+    // A container may have its own cgroup mounted at the root, where the deeper paths do not exist.
+    const groups = names.map((_, depth) => names.slice(0, depth + 1).join('/'));
+    if (controllers === '')
+      return groups.flatMap((group) =>
+        ['max', 'high'].map((kind) => `/sys/fs/cgroup${group}/memory.${kind}`),
+      );
+    return controllers.split(',').includes('memory')
+      ? groups.map((group) => `/sys/fs/cgroup/memory${group}/memory.limit_in_bytes`)
+      : [];
+  });
+}
+
+function readIfPresent(path: string): string {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch {
+    // Other systems have no cgroups, and a cgroup without the memory controller has no such file.
+    return '';
+  }
+}
