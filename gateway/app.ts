@@ -32,7 +32,7 @@ export function createApp(services: Services, { mayBeMounted = false } = {}): Ho
   app.get('/ready', ready(services));
   app.get('/metrics', metrics(services));
   app.get('/openapi.json', (c) => c.body(openApiText(), 200, { 'Content-Type': 'application/json' }));
-  if (ui !== undefined && settings.ui) app.route('/', uiRoutes(ui, mayBeMounted));
+  if (ui !== undefined && settings.ui) app.route('/', uiRoutes(ui));
 
   if (settings.accessLog !== 'off') app.use(accessLog(settings.accessLog, services));
   if (settings.telemetryEndpoint !== '') app.use(tracing());

@@ -1,7 +1,10 @@
 import { Hono } from 'hono';
 import { bearerAuth } from 'hono/bearer-auth';
+import { compress } from 'hono/compress';
+import { etag } from 'hono/etag';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { eventually } from '../shared/testing/eventually.ts';
+import { createGateway as createNodeGateway } from './adapters/node/index.ts';
 import { createGateway, type GatewayOptions } from './index.ts';
 import { FakePool } from './testing/fake-pool.ts';
 
@@ -28,6 +31,82 @@ test('middleware added to the app guards /v1, also when mounted', async () => {
   expect((await app.request('/v1/status/leader')).status).toBe(401);
   expect((await app.request('/v1/status/leader', { headers })).status).toBe(200);
   expect((await app.request('/health')).status).toBe(200);
+});
+
+test("middleware added to the app shares the host's path, parameters, variables and body", async () => {
+  const { app } = open();
+  const seen = [];
+  app.use('/v1/kv/:key', async (c, next) => {
+    seen.push(c.req.path, c.req.param(), c.var, await c.req.text());
+    c.set('inner', 'b');
+    await next();
+    seen.push(c.res.status);
+  });
+  const host = new Hono()
+    .use(async (c, next) => {
+      c.set('outer', await c.req.text());
+      await next();
+      seen.push(c.get('inner'));
+    })
+    .route('/:team/r', app)
+    .all('*', (c) => c.text('fallback'));
+  const response = await host.request('/blue/r/v1/kv/shared', { method: 'PUT', body: 'a' });
+  expect([await response.text(), pool.cluster.keys.get('shared')?.value]).toEqual(['true', 'a']);
+  expect(seen).toEqual([
+    '/blue/r/v1/kv/shared',
+    { team: 'blue', key: 'shared' },
+    { outer: 'a' },
+    'a',
+    200,
+    'b',
+  ]);
+});
+
+test('middleware guards the app even if it is added late, or the app has its own error handler', async () => {
+  const { app } = open();
+  const host = new Hono({ strict: false });
+  expect((await app.request('/v1/status/leader')).status).toBe(200);
+  app.onError((_, c) => c.text('refused', 418)).use('/v1/status/leader', bearerAuth({ token: 'secret' }));
+  host.route('/r', app);
+  const request = new Request('http://localhost/r/v1/status/leader/');
+  const responses = [app.request('/v1/status/leader'), host.fetch(request), host.fetch(request)];
+  expect((await Promise.all(responses)).map(({ status }) => status)).toEqual([418, 418, 418]);
+});
+
+test.each([
+  ['a string', {}, () => 'value', ['5', undefined]],
+  ['a stream', {}, () => new Blob(['value']).stream(), ['5', undefined]],
+  ['chunked', { 'Transfer-Encoding': 'chunked' }, () => 'value', [undefined, 'chunked']],
+])('on Node, frames a body that is %s as a network client would', async (_, headers, body, framing) => {
+  const { app, close } = createNodeGateway({ nodes: [pool.node('s1').url], logLevel: 'err' });
+  onTestFinished(close);
+  await app.request('/v1/kv/framed', { method: 'PUT', headers, body: body(), duplex: 'half' });
+  const { lastHeaders } = pool.node('s1');
+  expect([lastHeaders['content-length'], lastHeaders['transfer-encoding']]).toEqual(framing);
+});
+
+test.each([
+  ['/v1/watch?kv=a', 'event: snapshot'],
+  ['/v1/agent/monitor', 'first line'],
+  ['/v1/agent/metrics/stream', 'first line'],
+])('%s streams behind etag() and compress()', async (path, start) => {
+  pool.override = (_, { url }, response) => {
+    if (url !== path) return false;
+    response.writeHead(200, { 'Content-Type': 'text/plain' }).write('first line');
+    return true;
+  };
+  onTestFinished(() => {
+    pool.override = () => false;
+  });
+  const host = new Hono().use(etag(), compress()).route('/r', open().app);
+  const { headers, body } = await host.request(`/r${path}`, { headers: { 'Accept-Encoding': 'deflate' } });
+  expect(headers.get('content-encoding')).toBe(null);
+  let text = '';
+  for await (const chunk of body) {
+    text += Buffer.from(chunk);
+    if (text.includes(start)) break;
+  }
+  expect(text).toContain(start);
 });
 
 test.each([
@@ -97,6 +176,13 @@ describe('cross-origin requests', () => {
       expect(await outcome(from('http://rebound.example', 'rebound.example'))).toEqual([403, null]);
     },
   );
+
+  test('without a Host header, the host of the URL counts', async () => {
+    const { app } = open({ GATEWAY_LOCAL_ONLY: true });
+    const status = async (origin: string) =>
+      (await app.request(`${origin}/v1/catalog/nodes`, { headers: { Origin: origin } })).status;
+    expect([await status('http://localhost'), await status('http://rebound.example')]).toEqual([200, 403]);
+  });
 
   test('a preflight allows the token header', async () => {
     const headers = {

@@ -1,6 +1,5 @@
 /** The gateway inside another program's server: the parts that all runtimes of the library have in common. */
 
-import { Hono } from 'hono';
 import { realEnv } from '../../shared/env.ts';
 import { createLogger, formatLogLine, isAtLeast, type LogSink } from '../../shared/log.ts';
 import { assembleUi, type UiFiles } from '../../shared/ui-bundle.ts';
@@ -8,6 +7,7 @@ import type { Gateway, GatewayOptions } from '../api.ts';
 import { createApp } from '../app.ts';
 import { createMemoryState } from '../cache/store.ts';
 import { untilIdle } from '../gauge.ts';
+import { errorHandler } from '../middleware/error-handler.ts';
 import { createServices, type Runtime } from '../services.ts';
 import {
   type GatewaySettings,
@@ -16,6 +16,7 @@ import {
   SettingsError,
   type Variables,
 } from '../settings.ts';
+import { mountable } from './mountable.ts';
 
 /** The UI's files by name. The build defines it; it is absent when running from source. */
 declare const PROCONSUL_UI: Readonly<Record<string, string>> | undefined;
@@ -24,8 +25,8 @@ const STORE_BYTES = 16 * 1024 * 1024;
 
 export function embedGateway(runtime: Runtime): Gateway {
   const services = createServices(runtime);
-  const app = createApp(services, { mayBeMounted: true });
-  keepRoutesLast(app);
+  const app = mountable(createApp(services, { mayBeMounted: true }));
+  app.onError(errorHandler(services.logger));
   if (runtime.sharesWork) services.poller.start();
   let closing: Promise<void> | undefined;
   return {
@@ -77,19 +78,6 @@ export function variablesOf(options: GatewayOptions, scopes: readonly Scope[]): 
   );
   for (const [name] of given) requireSupported(name, scopes);
   return Object.fromEntries(given.map(([name, value]) => [name, String(value)]));
-}
-
-/** Hono runs handlers in registration order, so middleware added to a finished app would silently never run. */
-function keepRoutesLast(app: Hono): void {
-  const { use, routes } = app;
-  const builtIn = new Set(routes);
-  app.use = (...args: unknown[]) => {
-    Reflect.apply(use, app, args);
-    routes.sort((a, b) => Number(builtIn.has(a)) - Number(builtIn.has(b)));
-    app.router = new Hono().router;
-    for (const route of routes) app.router.add(route.method, route.path, [route.handler, route]);
-    return app;
-  };
 }
 
 /** Assembled on first use, to keep it out of a Worker's startup time. */

@@ -1,12 +1,11 @@
 /** Connects Hono's context to the request's exchange. */
 
-import type { Context } from 'hono';
-import { getPath } from 'hono/utils/url';
+import type { Context, ExecutionContext } from 'hono';
 import { Cancellation } from '../upstream/cancellation.ts';
 import { EXCHANGE, type Exchange, type ExchangeBindings } from './exchange.ts';
 import { responseHeaders } from './headers.ts';
 import { EMPTY, hasNoBody, isBuffered, type UpstreamResponse } from './message.ts';
-import { splitTarget } from './target.ts';
+import { splitTarget, targetOfUrl } from './target.ts';
 import { openWebExchange } from './web-exchange.ts';
 
 const derived = new WeakMap<Context, Exchange>();
@@ -20,11 +19,20 @@ export function exchangeOf(c: Context): Exchange {
   return exchange;
 }
 
+/** Undefined except on Workers, and there if the application called `fetch` without one. */
+export function executionContextOf(c: Context): ExecutionContext | undefined {
+  try {
+    return c.executionCtx;
+  } catch {
+    // Hono has no other way to tell.
+    return undefined;
+  }
+}
+
 /** Routes match the path as agents do: fully decoded, but with its dot segments, which are the agent's to redirect. */
 export function routingPath(request: Request, options?: { env?: unknown }): string {
   const bindings = options?.env as ExchangeBindings | undefined;
-  const target = bindings?.[EXCHANGE]?.target;
-  if (target === undefined) return getPath(request);
+  const target = bindings?.[EXCHANGE]?.target ?? targetOfUrl(request.url);
   const end = target.indexOf('?');
   const raw = end === -1 ? target : target.slice(0, end);
   return raw.includes('%') ? (splitTarget(raw).path ?? raw) : raw;

@@ -8,7 +8,7 @@ export type HeaderList = readonly string[];
 /** A request body. All kinds except `stream` can be retried. */
 export type RequestBody =
   | { readonly kind: 'none' }
-  /** `isChunked`: the body arrived without Content-Length and is forwarded without it. */
+  /** `isChunked`: the body arrived with Transfer-Encoding and is forwarded without Content-Length. */
   | { readonly kind: 'bytes'; readonly bytes: Uint8Array; readonly isChunked: boolean }
   | {
       readonly kind: 'stream';

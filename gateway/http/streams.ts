@@ -1,6 +1,14 @@
-/** Observes the end of a streamed body. */
+/** Streamed bodies: which ones never end, and when the others do. */
 
 import type { Cancellation } from '../upstream/cancellation.ts';
+import { splitTarget } from './target.ts';
+
+const ENDLESS = /^\/v1\/(?:watch|agent\/monitor|agent\/metrics\/stream)$/;
+
+/** Whether a successful response continues until the client disconnects. */
+export function isEndless(target: string): boolean {
+  return ENDLESS.test(splitTarget(target).path ?? '');
+}
 
 /**
  * Returns the same bytes, and calls `onEnd` once when the source has closed, failed or been cancelled.

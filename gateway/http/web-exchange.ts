@@ -2,11 +2,11 @@
 
 import type { Context } from 'hono';
 import { getRuntimeKey } from 'hono/adapter';
-import { basePath } from 'hono/route';
+import { basePath, baseRoutePath } from 'hono/route';
 import { Cancellation } from '../upstream/cancellation.ts';
 import type { Exchange } from './exchange.ts';
 import { hasNoBody, isBuffered, NO_BODY, toHeaders } from './message.ts';
-import { onStreamEnd } from './streams.ts';
+import { isEndless, onStreamEnd } from './streams.ts';
 import { targetOfUrl } from './target.ts';
 
 /** The bindings that each server passes as `c.env`. */
@@ -26,9 +26,9 @@ export function openWebExchange(c: Context): Exchange {
   if (request.signal.aborted) gone.cancel();
   else request.signal.addEventListener('abort', () => gone.cancel(), { once: true });
   const exchange: Exchange = {
-    ...splitPrefix(request.url, basePath(c), bindings.incoming?.url),
+    ...splitPrefix(request.url, mountOf(c).path, bindings.incoming?.url),
     method: request.method,
-    headers: [...request.headers].flat(),
+    headers: headersOf(request),
     clientAddress: peerAddress(request, bindings)?.replace(/^::ffff:/, '') ?? '',
     protocol: '',
     gone,
@@ -41,6 +41,7 @@ export function openWebExchange(c: Context): Exchange {
       const headers = toHeaders(upstream.headers);
       const location = headers.get('location');
       if (location?.startsWith('/')) headers.set('location', exchange.prefix + location);
+      if (!isBuffered(upstream) && isEndless(exchange.target)) forbidBuffering(headers);
       const body = isBuffered(upstream)
         ? upstream.body
         : onStreamEnd(upstream.body, () => exchange.streamEnd?.cancel(), gone);
@@ -49,6 +50,35 @@ export function openWebExchange(c: Context): Exchange {
     },
   };
   return exchange;
+}
+
+/**
+ * Where the running handler's app is mounted: `/:team/registry` as a pattern, `/blue/registry` as a path.
+ *
+ * @throws Error if the context comes from another copy of Hono, which the route helpers cannot read
+ */
+export function mountOf(c: Context): { readonly pattern: string; readonly path: string } {
+  try {
+    return { pattern: baseRoutePath(c), path: basePath(c) };
+  } catch (cause) {
+    throw new Error(
+      'The app and proconsul/gateway use different copies of Hono. Install Hono 4.13 or 5 and run `npm dedupe`.',
+      { cause },
+    );
+  }
+}
+
+/** A `Request` that never crossed the network has its host only in the URL. */
+function headersOf({ headers, url }: Request): string[] {
+  const list = [...headers].flat();
+  return headers.has('host') ? list : [...list, 'host', new URL(url).host];
+}
+
+/** Hono's `etag()` reads a whole body unless it has a tag, and `compress()` holds output back unless it is forbidden. */
+function forbidBuffering(headers: Headers): void {
+  headers.set('ETag', `W/"${crypto.randomUUID()}"`);
+  if (!headers.get('Cache-Control')?.includes('no-transform'))
+    headers.append('Cache-Control', 'no-transform');
 }
 
 /**

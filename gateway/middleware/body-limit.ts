@@ -9,7 +9,7 @@ import type { Clock, Timer } from '../../shared/env.ts';
 import { badRequest } from '../../shared/errors.ts';
 import { createGauge } from '../gauge.ts';
 import { exchangeOf, respond } from '../http/context.ts';
-import { headerOf, type RequestBody, textResponse } from '../http/message.ts';
+import { type HeaderList, headerOf, type RequestBody, textResponse } from '../http/message.ts';
 import type { Services } from '../services.ts';
 
 /** Longer bodies may fill only this share of the budget, so that uploads cannot starve registrations and heartbeats. */
@@ -50,7 +50,7 @@ export function bodyLimit(services: Pick<Services, 'settings' | 'sharesWork' | '
         if (reserve(source.length)) body = { kind: 'bytes', bytes: source, isChunked: false };
       } else {
         upload = new Upload(source);
-        body = await upload.read(bodyLimitBytes, headerOf(exchange.headers, 'content-length'), reserve);
+        body = await upload.read(bodyLimitBytes, exchange.headers, reserve);
       }
       if (body === undefined) c.res = respond(exchange, OVER_BUDGET);
       else {
@@ -80,9 +80,10 @@ class Upload {
   /** @returns undefined if `reserve` refuses */
   async read(
     limitBytes: number,
-    contentLength: string | undefined,
+    headers: HeaderList,
     reserve: (bytes: number) => boolean,
   ): Promise<RequestBody | undefined> {
+    const contentLength = headerOf(headers, 'content-length');
     const length = contentLength === undefined ? undefined : Number(contentLength);
     for (let size = 0; size <= limitBytes; ) {
       const chunk = await this.#next();
@@ -90,7 +91,8 @@ class Upload {
         return {
           kind: 'bytes',
           bytes: concatChunks(this.#head.splice(0), size),
-          isChunked: length === undefined,
+          // Agents ignore some chunked bodies, as Consul does. In-process and HTTP/2 requests have neither header.
+          isChunked: headerOf(headers, 'transfer-encoding') !== undefined,
         };
       if (!reserve(chunk.length)) return undefined;
       this.#head.push(chunk);

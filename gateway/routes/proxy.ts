@@ -1,8 +1,8 @@
 /** The catch-all route: `/v1/agent/*` goes to the virtual agent, and everything else through the caches to the pool. */
 
-import type { Context, Handler } from 'hono';
+import type { Handler } from 'hono';
 import { type AddressBlocks, addressOf } from '../http/caller.ts';
-import { exchangeOf, respond } from '../http/context.ts';
+import { exchangeOf, executionContextOf, respond } from '../http/context.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { CLIENT_ADDRESS_HEADER, requestHeaders } from '../http/headers.ts';
 import { type HeaderList, headerOf, textResponse, type UpstreamResponse } from '../http/message.ts';
@@ -19,7 +19,8 @@ export function proxy(services: Services): Handler {
     const pending = request.kind.isAgentCall
       ? callAgent(services, request, headerOf(exchange.headers, NODE_HEADER))
       : cached(request);
-    if (!sharesWork && !request.kind.isRead) outliveClient(c, pending);
+    // Lets a write finish on Workers after its client has disconnected.
+    if (!sharesWork && !request.kind.isRead) executionContextOf(c)?.waitUntil(Promise.allSettled([pending]));
     return pending.then((response) => respond(exchange, response));
   };
 }
@@ -70,13 +71,4 @@ function callAgent(
   const node = pool.byName(name);
   if (node !== undefined) return sendTo(node, request);
   return Promise.resolve(textResponse(404, `No agent named ${JSON.stringify(name)} is in the pool.`));
-}
-
-/** Lets a write finish on Workers after its client has disconnected. */
-function outliveClient(c: Context, write: Promise<unknown>): void {
-  try {
-    c.executionCtx.waitUntil(Promise.allSettled([write]));
-  } catch {
-    // The application called `fetch` without an execution context; the write then ends with its request.
-  }
 }

@@ -10,11 +10,9 @@ const ROOT = '/ui/';
 /** Left to the agents, which redirect such paths. */
 const UNCLEAN = /\\|\/(?:\.|%2e){1,2}(?:\/|$)/i;
 
-export function uiRoutes(files: UiFiles, mayBeMounted = false): Hono {
+export function uiRoutes(files: UiFiles): Hono {
   const app = new Hono();
   app.all('/', redirectToUi);
-  // Under a prefix, `/` matches only `/prefix`, and no pattern narrower than `*` matches `/prefix/`.
-  if (mayBeMounted) app.use((c, next) => (/^\/(\?|$)/.test(exchangeOf(c).target) ? redirectToUi(c) : next()));
   app.all('/ui', redirectToUi);
   app.get('/ui/*', async (c, next) => {
     const [path = ''] = exchangeOf(c).target.split('?', 1);

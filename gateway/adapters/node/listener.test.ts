@@ -178,7 +178,7 @@ describe('over HTTP/2', () => {
     expect((await send('/v1/kv/a', 'abc', { 'content-length': 3 })).text).toBe('true');
     expect(pool.node('s1').lastHeaders['content-length']).toBe('3');
     expect((await send('/v1/kv/b', 'abc')).text).toBe('true');
-    expect(pool.node('s1').lastHeaders['transfer-encoding']).toBe('chunked');
+    expect(pool.node('s1').lastHeaders['content-length']).toBe('3');
     const empty = session.request({ ':method': 'PUT', ':path': '/v1/kv/c' }, { endStream: true });
     expect((await replyOf(empty)).text).toBe('true');
     expect((await send('/v1/kv/d', 'x'.repeat(300_000))).text).toBe('true');

@@ -36,9 +36,9 @@ export function createRequestListener(fetch: Fetch): RequestListener {
   return (incoming, outgoing) => {
     const exchange = openExchange(incoming, outgoing);
     Object.assign(incoming, { [EXCHANGE]: exchange });
-    // @hono/node-server refuses backslashes, which keys may contain, and hosts that are not in canonical form. The
-    // exchange keeps the originals.
-    incoming.url = exchange.target.replaceAll('\\', '%5C');
+    // @hono/node-server refuses backslashes, which keys may contain, escaped dot segments, and hosts that are not in
+    // canonical form. The exchange keeps the originals.
+    incoming.url = exchange.target.replace(/\\|(?<=\/\.?)%(?=2e)/gi, encodeURIComponent);
     incoming.headers.host = '';
     void listener(incoming, outgoing);
   };
