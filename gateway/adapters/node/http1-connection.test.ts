@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer, request as httpRequest, type Server } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { type BufferedResponse, textResponse } from '../../http/message.ts';
@@ -138,7 +138,7 @@ describe('a connection', () => {
       exchange.gone.add(() => gone++);
       return new Promise(() => undefined);
     };
-    const client = new Client().send(get('/v1/a'));
+    const client = new Client().send(get('/v1/a?index=5'));
     await eventually(() => fastPathRequests.length === 1, 'the request');
     client.socket.destroy();
     await eventually(() => gone === 1, 'the client disconnect');
@@ -294,6 +294,29 @@ describe('timeouts', () => {
     clock.advance(65_000);
     await client.waitForText('plain /v1/a');
   });
+
+  test.each(['buffered', 'streamed'])(
+    'a slow reader keeps its %s response until it stops reading',
+    async (kind) => {
+      const bytes = new Uint8Array(64 * 1024 * 1024);
+      const body = kind === 'buffered' ? bytes : ReadableStream.from([bytes]);
+      respond = async (exchange) => exchange.send({ status: 200, headers: [], body });
+      const socket = connect(port, '127.0.0.1').on('error', () => undefined);
+      onTestFinished(() => void socket.destroy());
+      socket.write(get('/v1/a'));
+      const chunks = socket[Symbol.asyncIterator]();
+      // Each round reads more than the kernel buffers.
+      for (let round = 1; round <= 3; round++) {
+        while (socket.bytesRead < round * 14e6) expect((await chunks.next()).done).toBe(false);
+        env.clock.advance(45_000);
+        expect(accepted?.destroyed).toBe(false);
+      }
+      await eventually(() => {
+        env.clock.advance(65_000);
+        return accepted?.destroyed;
+      }, 'the disconnect');
+    },
+  );
 
   test('an in-flight request does not time out', async () => {
     respond = () => new Promise(() => undefined);

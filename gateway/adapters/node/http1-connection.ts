@@ -8,6 +8,7 @@ import type { Socket } from 'node:net';
 import type { Clock, Timer } from '../../../shared/env.ts';
 import { Http1Exchange } from './http1-exchange.ts';
 import { Http1Parser, type Http1Request } from './http1-parser.ts';
+import { endsOnHalfClose } from './node-exchange.ts';
 
 export interface FastPathOptions {
   readonly maxHeaderBytes: number;
@@ -126,10 +127,10 @@ class Http1Connection {
     else if (bytes.length > MAX_PIPELINED_BYTES) this.#socket.pause();
   }
 
-  /** As in node:http, a half-close by the client aborts the in-flight request. */
+  /** The client has closed its sending side. The connection closes after the requests that it has already sent. */
   end(): void {
     if (this.#exchange === undefined) this.#socket.end();
-    else this.#socket.destroy();
+    else if (endsOnHalfClose(this.#exchange)) this.#socket.destroySoon();
   }
 
   closed(): void {
@@ -175,7 +176,8 @@ class Http1Connection {
   #next(bytes: Buffer): void {
     const request = this.#shared.reader.read(bytes);
     if (request === 'unsupported') {
-      this.#handOver(bytes);
+      // An ended socket cannot take its bytes back. The client sees that the request got no response.
+      if (!this.#socket.readableEnded) this.#handOver(bytes);
       return;
     }
     if (request === 'incomplete') {
@@ -218,6 +220,7 @@ class Http1Connection {
       return;
     }
     if (this.#unread !== undefined) this.#next(this.#unread);
+    if (socket.readableEnded) this.end();
     if (this.#exchange === undefined && socket.isPaused() && socket[CONNECTION] === this) socket.resume();
   }
 

@@ -8,6 +8,7 @@ import { EXCHANGE, type Exchange, type Fetch } from '../../http/exchange.ts';
 import {
   type BufferedResponse,
   type HeaderList,
+  hasNoBody,
   isBuffered,
   NO_BODY,
   type RequestBody,
@@ -15,7 +16,7 @@ import {
 } from '../../http/message.ts';
 import { Cancellation } from '../../upstream/cancellation.ts';
 import { lazyRequest, lazyResponse, partsOf } from './lazy-messages.ts';
-import { copyBody } from './node-exchange.ts';
+import { copyBody, MAX_WRITE_BYTES } from './node-exchange.ts';
 
 export interface Http1Parts {
   readonly method: string;
@@ -79,14 +80,18 @@ export class Http1Exchange implements Exchange {
     this.streamEnd?.cancel();
   }
 
-  /** @returns a promise if the body is a stream */
+  /** @returns a promise if the body is a stream or needs several writes */
   send(response: UpstreamResponse): Promise<void> | undefined {
     const { destroyed } = this.#socket;
     if (!isBuffered(response))
       return destroyed
         ? response.body.cancel()
-        : this.#stream(response.status, response.headers, response.body);
-    if (!destroyed) this.#write(response);
+        : this.#stream(response.status, fieldsOf(response.headers), response.body);
+    if (destroyed) return undefined;
+    const { status, headers, body } = response;
+    if (body.length > MAX_WRITE_BYTES && !hasNoBody(status))
+      return this.#stream(status, { ...fieldsOf(headers), length: String(body.length) }, streamOf(body));
+    this.#write(response);
     return undefined;
   }
 
@@ -128,9 +133,8 @@ export class Http1Exchange implements Exchange {
    * Streams with backpressure, chunked unless the length is known. An upstream failure destroys the
    * connection so that the client detects truncation.
    */
-  async #stream(status: number, headers: HeaderList, body: ReadableStream<Uint8Array>): Promise<void> {
+  async #stream(status: number, fields: Fields, body: ReadableStream<Uint8Array>): Promise<void> {
     const socket = this.#socket;
-    const fields = fieldsOf(headers);
     if (fields.closes) this.closesAfter = true;
     const isChunked = fields.length === undefined;
     let leftBytes = Number(fields.length ?? 0);
@@ -232,9 +236,17 @@ function dateOf(second: number): string {
   return date.text;
 }
 
+function streamOf(bytes: Uint8Array): ReadableStream<Uint8Array> {
+  return new ReadableStream({
+    start: (sink) => {
+      sink.enqueue(bytes);
+      sink.close();
+    },
+  });
+}
+
 function writePart(socket: Socket, part: Uint8Array, isChunked: boolean): boolean {
   if (!isChunked) return socket.write(part);
-  if (part.length === 0) return true;
   socket.cork();
   socket.write(`${part.length.toString(16)}\r\n`, 'latin1');
   socket.write(part);

@@ -67,7 +67,7 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
     socket.resume();
   };
   const acceptHttp2 = (socket: Socket) => {
-    // node:http allows half-open sockets, but an HTTP/2 session expects both directions to close together.
+    // An HTTP/2 session expects both directions to close together.
     socket.allowHalfOpen = false;
     http2Server.emit('connection', socket);
   };
@@ -77,7 +77,10 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
     handOver: (socket, head) => (protocolOf(head) === 'http2' ? acceptHttp2 : acceptHttp1)(socket),
   });
   server.removeAllListeners(event);
+  // Otherwise node:http aborts a request when its client closes the sending side.
+  Object.assign(server, { httpAllowHalfOpen: true });
   server.on(event, (socket: Socket) => {
+    socket.allowHalfOpen = true;
     if (socket instanceof TLSSocket && socket.alpnProtocol === 'h2') acceptHttp2(socket);
     else fastPath.accept(socket);
   });

@@ -5,12 +5,15 @@
 
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { constants, type Http2ServerRequest, type Http2ServerResponse } from 'node:http2';
+import type { Socket } from 'node:net';
 import { getRequestListener } from '@hono/node-server';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import { EXCHANGE, type Exchange, type ExchangeBindings, type Fetch } from '../../http/exchange.ts';
 import { type HeaderList, NO_BODY, type UpstreamResponse } from '../../http/message.ts';
+import { isEndless } from '../../http/streams.ts';
 import { targetOfUrl } from '../../http/target.ts';
 import { Cancellation } from '../../upstream/cancellation.ts';
+import { kindOf } from '../../upstream/request.ts';
 import { isLazy, lazyResponse, partsOf } from './lazy-messages.ts';
 
 type AnyRequest = IncomingMessage | Http2ServerRequest;
@@ -36,12 +39,30 @@ export function createRequestListener(fetch: Fetch): RequestListener {
   return (incoming, outgoing) => {
     const exchange = openExchange(incoming, outgoing);
     Object.assign(incoming, { [EXCHANGE]: exchange });
+    if (!isHttp2(outgoing)) watchHalfClose(incoming.socket, outgoing, exchange);
     // @hono/node-server refuses backslashes, which keys may contain, escaped dot segments, and hosts that are not in
     // canonical form. The exchange keeps the originals.
     incoming.url = exchange.target.replace(/\\|(?<=\/\.?)%(?=2e)/gi, encodeURIComponent);
     incoming.headers.host = '';
     void listener(incoming, outgoing);
   };
+}
+
+/**
+ * Whether a request ends when its client closes the sending side. That does not cancel a request (RFC 9112 §9.6), but a
+ * client that has gone looks the same, and a request that waits would not notice for minutes.
+ */
+export function endsOnHalfClose({ method, target }: Exchange): boolean {
+  return isEndless(target) || kindOf(method, target).blocking !== undefined;
+}
+
+function watchHalfClose(socket: Socket, outgoing: ServerResponse, exchange: Exchange): void {
+  const onEnd = () => {
+    if (endsOnHalfClose(exchange) && !outgoing.writableEnded) socket.destroySoon();
+  };
+  if (socket.readableEnded) onEnd();
+  else socket.once('end', onEnd);
+  outgoing.once('close', () => socket.off('end', onEnd));
 }
 
 function openExchange(incoming: AnyRequest, outgoing: AnyResponse): Exchange {
@@ -127,6 +148,9 @@ interface Sink {
   off(event: 'close' | 'drain', listener: () => void): unknown;
 }
 
+/** A socket reports progress only when a whole write has finished, so a longer write would look like a stall. */
+export const MAX_WRITE_BYTES = 256 * 1024;
+
 /**
  * Copies a body with backpressure until it ends or the client disconnects.
  *
@@ -152,10 +176,11 @@ export async function copyBody(
   sink.on('drain', onDrain);
   try {
     for (let part = await reader.read(); !part.done && !isGone; part = await reader.read())
-      if (!write(part.value) && !isGone)
-        await new Promise<void>((resolve) => {
-          resume = resolve;
-        });
+      for (let at = 0; at < part.value.length && !isGone; at += MAX_WRITE_BYTES)
+        if (!write(part.value.subarray(at, at + MAX_WRITE_BYTES)) && !isGone)
+          await new Promise<void>((resolve) => {
+            resume = resolve;
+          });
   } finally {
     sink.off('close', onClose);
     sink.off('drain', onDrain);

@@ -3,7 +3,8 @@ import { createServer as createTlsServer } from 'node:https';
 import { BlockList, createServer as createTcpServer } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { realEnv } from '../../../shared/env.ts';
-import { closed, closedPort, listenOnLoopback, selfSigned } from '../testing/loopback.ts';
+import { selfSigned } from '../../../shared/testing/self-signed.ts';
+import { closed, closedPort, listenOnLoopback } from '../testing/loopback.ts';
 import { type HttpCheckOptions, httpCheck } from './http-check.ts';
 import type { CheckResult } from './types.ts';
 

@@ -3,8 +3,9 @@ import { createSecureServer, createServer, type Http2Server, type ServerHttp2Str
 import { createServer as createTcpServer, type Server } from 'node:net';
 import { createServer as createTlsServer } from 'node:tls';
 import { afterEach, describe, expect, it } from 'vitest';
+import { selfSigned } from '../../../shared/testing/self-signed.ts';
 import { stallTolerantEnv } from '../../../shared/testing/stall-tolerant-env.ts';
-import { closed, closedPort, listenOnLoopback, selfSigned } from '../testing/loopback.ts';
+import { closed, closedPort, listenOnLoopback } from '../testing/loopback.ts';
 import type { TlsSettings } from './dial.ts';
 import { grpcCheck } from './grpc-check.ts';
 import { h2pingCheck } from './h2ping-check.ts';

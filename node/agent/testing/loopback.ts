@@ -1,10 +1,6 @@
-/** Ports and certificates for tests of probes. */
+/** Ports for tests of probes. */
 
-import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 
 interface Listening {
   listen(port: number, host: string, done: () => void): unknown;
@@ -37,31 +33,4 @@ export async function closedPort(): Promise<number> {
   const port = await listenOnLoopback(server);
   await closed(server);
   return port;
-}
-
-/** A self-signed certificate for `localhost`; undefined where there is no openssl. */
-export function selfSigned(): { readonly key: string; readonly cert: string } | undefined {
-  const folder = mkdtempSync(join(tmpdir(), 'certificate-'));
-  const [key, cert] = [join(folder, 'key.pem'), join(folder, 'cert.pem')];
-  const subject = ['-subj', '/CN=localhost', '-addext', 'subjectAltName=DNS:localhost'];
-  const args = [
-    'req',
-    '-x509',
-    '-newkey',
-    'ec',
-    '-pkeyopt',
-    'ec_paramgen_curve:prime256v1',
-    '-nodes',
-    '-days',
-    '2',
-  ];
-  try {
-    execFileSync('openssl', [...args, '-keyout', key, '-out', cert, ...subject], { stdio: 'ignore' });
-    return { key: readFileSync(key, 'utf8'), cert: readFileSync(cert, 'utf8') };
-  } catch {
-    // No openssl on this machine: tests that need a certificate are skipped.
-    return undefined;
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
 }
