@@ -47,22 +47,3 @@ export function parseRequestId(text: string): RequestId | undefined {
   const settledBelow = Number(settledText);
   return settledBelow <= sequence ? { session, sequence, settledBelow } : undefined;
 }
-
-/** Request IDs apply only to these writes, which each produce exactly one Raft log command. */
-const LOGGED: readonly { readonly methods: readonly string[]; readonly path: RegExp }[] = [
-  { methods: ['PUT', 'DELETE'], path: /^\/v1\/kv\// },
-  { methods: ['PUT', 'DELETE'], path: /^\/v1\/kv-(?:rollback|versioning|versions)\// },
-  { methods: ['PUT'], path: /^\/v1\/txn$/ },
-  { methods: ['PUT'], path: /^\/v1\/catalog\/(?:register|deregister)$/ },
-  { methods: ['PUT'], path: /^\/v1\/session\/(?:create$|destroy\/.)/ },
-  { methods: ['POST'], path: /^\/v1\/query$/ },
-  { methods: ['PUT', 'DELETE'], path: /^\/v1\/query\/[^/]+$/ },
-  { methods: ['PUT'], path: /^\/v1\/config$/ },
-  { methods: ['DELETE'], path: /^\/v1\/config\/[^/]+\/[^/]+$/ },
-  { methods: ['PUT'], path: /^\/v1\/operator\/autopilot\/configuration$/ },
-];
-
-/** @param path decoded */
-export function takesRequestId(method: string, path: string): boolean {
-  return LOGGED.some((logged) => logged.methods.includes(method) && logged.path.test(path));
-}

@@ -13,7 +13,7 @@ import {
   withoutHeaders,
 } from '../http/message.ts';
 import { hashed } from '../http/secrets.ts';
-import { splitTarget, withoutQuery } from '../http/target.ts';
+import { withoutQuery } from '../http/target.ts';
 import type { Dispatch, Layer, PoolRequest } from '../upstream/request.ts';
 import { isLeadershipLost } from '../upstream/retry-rules.ts';
 import { coalescingKey } from './cache-key.ts';
@@ -50,9 +50,6 @@ const REWRITE_MS = 1000;
 const MAX_KEYS = 10_000;
 const MAX_BODY_BYTES = 1024 * 1024;
 const LINE_FEED = 0x0a;
-/** Endpoints whose responses can contain tokens or private keys. */
-const SECRET_PATHS =
-  /^\/v1\/(?:acl|internal\/acl|kv-versions|query|operator\/keyring|connect\/ca\/configuration|agent\/connect\/ca\/leaf)(?:\/|$)/;
 
 /** Tries the pool briefly, then the stored response, then the pool again until the retry deadline. */
 export function staleIfError(options: StaleIfErrorOptions): Layer {
@@ -104,8 +101,8 @@ export function staleIfError(options: StaleIfErrorOptions): Layer {
   const revalidateIfRefused = (request: PoolRequest, response: UpstreamResponse) =>
     response.status === 403 ? tokens.revalidate(request).then(() => response) : response;
   return (next) => (request) => {
-    const { maxStaleMs } = request.kind;
-    const bypasses = maxStaleMs === undefined || SECRET_PATHS.test(splitTarget(request.target).path ?? '');
+    const { maxStaleMs, isStorable } = request.kind;
+    const bypasses = maxStaleMs === undefined || !isStorable;
     const pending = bypasses ? next(request) : readWithFallback(next, request, maxStaleMs);
     return storesWithAcls ? pending.then((response) => revalidateIfRefused(request, response)) : pending;
   };

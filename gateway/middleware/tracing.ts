@@ -4,7 +4,7 @@ import { context, propagation, SpanKind, trace } from '@opentelemetry/api';
 import type { MiddlewareHandler } from 'hono';
 import { exchangeOf } from '../http/context.ts';
 import { headerOf } from '../http/message.ts';
-import { recordOutcome, routeOf, spanPath } from '../telemetry/tracing.ts';
+import { recordOutcome, spanName, spanPath } from '../telemetry/tracing.ts';
 
 export function tracing(): MiddlewareHandler {
   const tracer = trace.getTracer('proconsul-gateway');
@@ -19,7 +19,7 @@ export function tracing(): MiddlewareHandler {
       kind: SpanKind.SERVER,
       attributes: { 'http.request.method': method, 'url.path': path },
     };
-    await tracer.startActiveSpan(`${method} ${routeOf(path)}`, options, parent, (span) =>
+    await tracer.startActiveSpan(spanName(method, target), options, parent, (span) =>
       recordOutcome(span, () => next().then(() => c.res)),
     );
   };

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { GATEWAY_OPERATIONS } from '../../shared/model/api/gateway-operations.ts';
 import { FakePool } from '../testing/fake-pool.ts';
 import { openTestApp, type TestApp } from '../testing/harness.ts';
-import { GATEWAY_OPERATIONS } from './openapi.ts';
 
 let pool: FakePool;
 let gateway: TestApp;

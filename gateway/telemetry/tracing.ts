@@ -1,8 +1,12 @@
 /** OpenTelemetry spans for requests and upstream attempts. They are no-ops unless an SDK is registered. */
 
 import { context, propagation, type Span, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
+import { operationFinder } from '../../shared/model/api/find-operation.ts';
+import { GATEWAY_OPERATIONS } from '../../shared/model/api/gateway-operations.ts';
+import { OPERATIONS } from '../../shared/model/api/operations.ts';
 import { type HeaderList, withoutHeaders } from '../http/message.ts';
 import { maskedPath } from '../http/secrets.ts';
+import { splitTarget } from '../http/target.ts';
 import type { Attempt } from '../upstream/attempt.ts';
 import type { Layer } from '../upstream/request.ts';
 import { UpstreamError } from '../upstream/transport.ts';
@@ -22,7 +26,7 @@ export const tracingAttempts: Layer<Attempt> = (next) => {
       'server.port': Number(port),
     };
     const options = { kind: SpanKind.CLIENT, attributes };
-    return tracer.startActiveSpan(`upstream ${request.method} ${routeOf(path)}`, options, (span) =>
+    return tracer.startActiveSpan(`upstream ${spanName(request.method, request.target)}`, options, (span) =>
       recordOutcome(span, () => next({ ...request, headers: injected(request.headers) })),
     );
   };
@@ -51,12 +55,11 @@ export function spanPath(target: string): string {
   return maskedPath(target.split('?', 1)[0] ?? '/');
 }
 
-/** A low-cardinality span name: the first segments of a path, without keys, names and IDs. */
-export function routeOf(path: string): string {
-  const [collection] =
-    /^\/v1\/(?:kv|kv-(?:deleted|rollback|versioning|versions)|query|discovery-chain)\//.exec(path) ?? [];
-  if (collection !== undefined) return `${collection}*`;
-  return /^\/v1(?:\/[a-z-]+){1,2}|^\/(?:dns-query|resolve)$/.exec(path)?.[0] ?? '/*';
+const findOperation = operationFinder({ ...OPERATIONS, ...GATEWAY_OPERATIONS });
+
+/** A low-cardinality span name: the method and the operation's route, without keys, names and IDs. */
+export function spanName(method: string, target: string): string {
+  return `${method} ${findOperation(method, splitTarget(target).path ?? '')?.route ?? '/*'}`;
 }
 
 function injected(headers: HeaderList): HeaderList {

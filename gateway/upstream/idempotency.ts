@@ -97,7 +97,8 @@ export function idempotencyKeys(
         current.open.delete(sequence);
       }
     }
-    return next({ ...request, kind: { ...request.kind, replay: 'if-not-applied' } });
+    const replay = request.kind.idempotency === 'idempotent-with-key' ? 'always' : 'if-not-applied';
+    return next({ ...request, kind: { ...request.kind, replay } });
   };
 
   return (next) => (request) => {
@@ -121,7 +122,7 @@ export function registrationKeys(dispatch: Dispatch, upstream: Upstream): Layer 
     resendsIfEvicted: true,
   });
   return (next) => (request) =>
-    upstream.poller.supportsRegistrationKeys()
+    request.kind.idempotency === 'floating-key' && upstream.poller.supportsRegistrationKeys()
       ? keys(next)({ ...request, kind: { ...request.kind, replay: 'once' } })
       : next(request);
 }

@@ -37,6 +37,12 @@ test('only caller-independent reads are shareable', () => {
   expect(kind('PUT', '/v1/kv/a').isShareable).toBe(false);
 });
 
+test('only the responses of known operations without secrets are storable', () => {
+  expect(kind('GET', '/v1/kv/acl/a?stale').isStorable).toBe(true);
+  for (const path of ['acl/tokens', '%61cl/tokens', 'internal/proconsul/definitions', 'unknown'])
+    expect(kind('GET', `/v1/${path}?stale`).isStorable).toBe(false);
+});
+
 test('streaming endpoints are streamed and all others buffered', () => {
   expect(kind('GET', '/v1/agent/monitor?loglevel=debug').delivery).toBe('stream');
   expect(kind('GET', '/v1/snapshot').delivery).toBe('stream');
@@ -61,7 +67,10 @@ test.each([
   ['PUT', '/v1/session/destroy/x', 'always'],
   ['PUT', '/v1/agent/check/pass/x', 'always'],
   ['PUT', '/v1/agent/service/register', 'if-not-applied'],
-  ['DELETE', '/v1/acl/token/x', 'always'],
+  ['DELETE', '/v1/acl/token/x', 'once'],
+  ['PUT', '/v1/acl/token', 'once'],
+  ['PUT', '/v1/acl/bootstrap', 'if-not-applied'],
+  ['PUT', '/v1/unknown', 'if-not-applied'],
   ['POST', '/v1/internal/acl/authorize', 'always'],
   ['POST', '/v1/query', 'once'],
 ])('%s %s is replayed %s', (method, path, replay) => {

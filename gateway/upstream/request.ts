@@ -2,7 +2,8 @@
 
 import { DurationSyntaxError, parseDurationMs } from '../../shared/durations.ts';
 import { LruCache } from '../../shared/lru-cache.ts';
-import { takesRequestId } from '../../shared/request-id.ts';
+import { findOperation } from '../../shared/model/api/find-operation.ts';
+import type { Idempotency } from '../../shared/model/api/operation.ts';
 import { type HeaderList, NO_BODY, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 import { queryValue, splitTarget, withoutQuery, withQuery } from '../http/target.ts';
 import { Cancellation } from './cancellation.ts';
@@ -45,6 +46,10 @@ export interface RequestKind {
   readonly isRead: boolean;
   readonly prefer: Preference;
   readonly replay: Replay;
+  /** From the operation table. `no-key` for a write that the table lacks. */
+  readonly idempotency: Idempotency;
+  /** From the operation table: whether the response may be stored for an outage. False if the table lacks it. */
+  readonly isStorable: boolean;
   /** 'whole' responses are buffered up to a limit; 'stream' responses are forwarded immediately. */
   readonly delivery: 'whole' | 'stream';
   readonly blocking: BlockingQuery | undefined;
@@ -128,11 +133,12 @@ export function kindOf(method: string, target: string): RequestKind {
 function newKindOf(method: string, target: string): RequestKind {
   const { path, query } = splitTarget(target);
   const isRead = READ_METHODS.has(method);
+  const operation = path === undefined ? undefined : findOperation(method, path);
+  const idempotency = isRead ? 'idempotent' : (operation?.idempotency ?? 'no-key');
+  const replay = REPLAYS[idempotency];
   // Any agent rejects or redirects such a path without writing.
-  if (path === undefined)
-    return { ...UNSHARED, isRead, prefer: { kind: 'any' }, replay: isRead ? 'always' : 'if-not-applied' };
+  if (path === undefined) return { ...UNSHARED, isRead, prefer: { kind: 'any' }, replay, idempotency };
   const delivery = STREAMS.test(path) ? 'stream' : 'whole';
-  const replay = replayOf(method, path);
   const isAgentCall = path.startsWith('/v1/agent/');
   const isQuery = method === 'GET' && path.startsWith('/v1/') && delivery === 'whole';
   const isSameForAllCallers = isQuery && !CALLER_SPECIFIC.test(path);
@@ -148,6 +154,8 @@ function newKindOf(method: string, target: string): RequestKind {
       replay === 'once' && (queryValue(query, 'dc') || queryValue(query, 'datacenter'))
         ? 'if-not-applied'
         : replay,
+    idempotency,
+    isStorable: operation?.storage === 'storable',
     delivery,
     blocking,
     isShareable: isSameForAllCallers && !isAgentCall,
@@ -159,6 +167,7 @@ function newKindOf(method: string, target: string): RequestKind {
 const UNSHARED = {
   delivery: 'whole',
   blocking: undefined,
+  isStorable: false,
   isShareable: false,
   maxStaleMs: undefined,
   isAgentCall: false,
@@ -217,24 +226,11 @@ function durationMs(text: string): number | undefined {
 
 const READ_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS']);
 
-/**
- * Requests that are safe to retry despite interleaved writes: those on IDs that are never reused, TTL updates
- * (which have a single, periodic sender), and read-only POSTs.
- */
-const IDEMPOTENT: Readonly<Record<string, RegExp>> = {
-  PUT: /^\/v1\/(session\/(destroy|renew)|agent\/check\/(pass|warn|fail|update))\/./,
-  DELETE: /^\/v1\/acl\/(token|policy|role|binding-rule)\/./,
-  POST: /^\/v1\/(internal\/acl\/authorize$|acl\/rules\/translate$|agent\/connect\/authorize$|discovery-chain\/)/,
+/** The virtual agent adds a `floating-key` itself, once it knows that the agents honour it. */
+const REPLAYS: Readonly<Record<Idempotency, Replay>> = {
+  idempotent: 'always',
+  key: 'once',
+  'idempotent-with-key': 'once',
+  'floating-key': 'if-not-applied',
+  'no-key': 'if-not-applied',
 };
-
-/**
- * A KV write without `cas` is not safe to retry, because the retry could overwrite another client's
- * intervening write. The same applies to registration and deregistration by name. Such writes need an
- * idempotency key.
- *
- * @param path decoded
- */
-function replayOf(method: string, path: string): Replay {
-  if (READ_METHODS.has(method) || IDEMPOTENT[method]?.test(path)) return 'always';
-  return takesRequestId(method, path) ? 'once' : 'if-not-applied';
-}

@@ -1,7 +1,8 @@
 /** Generates docs/http-api.md. Update it with `npx vitest run test/docs -u`. */
 
 import { expect, test } from 'vitest';
-import { GATEWAY_OPERATIONS, openApiText } from '../../gateway/routes/openapi.ts';
+import { openApiText } from '../../gateway/routes/openapi.ts';
+import { GATEWAY_OPERATIONS } from '../../shared/model/api/gateway-operations.ts';
 import { code, table } from './markdown.ts';
 
 const { components, paths } = JSON.parse(openApiText());

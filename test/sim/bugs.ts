@@ -219,8 +219,8 @@ export const BUGS: readonly Bug[] = [
       // Disable request IDs, which would mask the bug.
       {
         file: 'gateway/upstream/request.ts',
-        find: "return takesRequestId(method, path) ? 'once' : 'if-not-applied';",
-        replace: "return 'if-not-applied';",
+        find: "  key: 'once',",
+        replace: "  key: 'if-not-applied',",
       },
     ],
   },
@@ -240,8 +240,8 @@ export const BUGS: readonly Bug[] = [
       // Disable request IDs, which would mask the bug.
       {
         file: 'gateway/upstream/request.ts',
-        find: "return takesRequestId(method, path) ? 'once' : 'if-not-applied';",
-        replace: "return 'if-not-applied';",
+        find: "  key: 'once',",
+        replace: "  key: 'if-not-applied',",
       },
     ],
   },

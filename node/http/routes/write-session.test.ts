@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { OPERATIONS } from '../../../shared/model/api/operations.ts';
-import { formatRequestId, parseRequestId, takesRequestId } from '../../../shared/request-id.ts';
+import { formatRequestId, parseRequestId } from '../../../shared/request-id.ts';
 import { send, startTestServer, type TestServer } from '../testing/test-server.ts';
 
 let server: TestServer;
@@ -26,7 +26,9 @@ const BODIES: Readonly<Record<string, string>> = {
   '/v1/operator/autopilot/configuration': '{}',
 };
 
-const LOGGED = Object.entries(OPERATIONS).filter(([, { method, path }]) => takesRequestId(method, path));
+const LOGGED = Object.entries(OPERATIONS).filter(
+  ([id, { idempotency }]) => idempotency === 'key' && !id.startsWith('acl'),
+);
 
 describe('writes that map to one Raft command', () => {
   test('are identified by method and path', () => {
@@ -47,7 +49,6 @@ describe('writes that map to one Raft command', () => {
         "queryDelete",
         "queryUpdate",
         "sessionCreate",
-        "sessionDestroy",
         "txn",
       ]
     `);
@@ -77,7 +78,6 @@ const WRITES = [
   'Catalog.Register',
   'Catalog.Deregister',
   'Session.Create',
-  'Session.Destroy',
   'PreparedQuery.Apply',
   'ConfigEntry.Apply',
   'Operator.AutopilotSetConfiguration',

@@ -34,39 +34,69 @@ const DONE = bool('True.');
 const DC = ['dc'] as const;
 
 export const ACL_OPERATIONS = {
-  aclBootstrap: put('/v1/acl/bootstrap', 'Creates the initial management token.', BootstrapToken, DC, {
-    body: BootstrapRequest,
-    otherwise,
-  }),
-  aclReplication: get('/v1/acl/replication', 'The ACL replication status.', ReplicationStatus, DC, {
-    otherwise: ACLS_DISABLED,
-  }),
+  aclBootstrap: put(
+    '/v1/acl/bootstrap',
+    'no-key',
+    'Creates the initial management token.',
+    BootstrapToken,
+    DC,
+    {
+      body: BootstrapRequest,
+      otherwise,
+    },
+  ),
+  aclReplication: get(
+    '/v1/acl/replication',
+    'no-store',
+    'The ACL replication status.',
+    ReplicationStatus,
+    DC,
+    {
+      otherwise: ACLS_DISABLED,
+    },
+  ),
 
   aclTokens: get(
     '/v1/acl/tokens',
+    'no-store',
     'All tokens.',
     listOf(AclToken),
     [...READ, 'policy', 'role', 'authmethod', 'servicename'],
     ACL_ERRORS,
   ),
-  aclTokenCreate: put('/v1/acl/token', 'Creates a token.', AclToken, DC, {
+  aclTokenCreate: put('/v1/acl/token', 'key', 'Creates a token.', AclToken, DC, {
     body: AclTokenRequest,
     otherwise,
   }),
-  aclTokenSelf: get('/v1/acl/token/self', "The request's own token.", AclToken, READ, ACL_ERRORS),
-  aclToken: get('/v1/acl/token/{accessor}', 'One token.', ExpandedToken, [...READ, 'expanded'], ACL_ERRORS),
-  aclTokenUpdate: put('/v1/acl/token/{accessor}', 'Updates a token.', AclToken, DC, {
+  aclTokenSelf: get('/v1/acl/token/self', 'no-store', "The request's own token.", AclToken, READ, ACL_ERRORS),
+  aclToken: get(
+    '/v1/acl/token/{accessor}',
+    'no-store',
+    'One token.',
+    ExpandedToken,
+    [...READ, 'expanded'],
+    ACL_ERRORS,
+  ),
+  aclTokenUpdate: put('/v1/acl/token/{accessor}', 'key', 'Updates a token.', AclToken, DC, {
     body: AclTokenRequest,
     otherwise,
   }),
-  aclTokenClone: put('/v1/acl/token/{accessor}/clone', 'Clones a token.', AclToken, DC, {
+  aclTokenClone: put('/v1/acl/token/{accessor}/clone', 'key', 'Clones a token.', AclToken, DC, {
     body: AclTokenRequest,
     otherwise,
   }),
-  aclTokenDelete: remove('/v1/acl/token/{accessor}', 'Deletes a token.', DONE, DC, ACL_ERRORS_WITH_404),
+  aclTokenDelete: remove(
+    '/v1/acl/token/{accessor}',
+    'idempotent-with-key',
+    'Deletes a token.',
+    DONE,
+    DC,
+    ACL_ERRORS_WITH_404,
+  ),
 
   aclTemplatedPolicies: get(
     '/v1/acl/templated-policies',
+    'no-store',
     'All policy templates, by name.',
     mapOf(PolicyTemplate),
     [],
@@ -74,6 +104,7 @@ export const ACL_OPERATIONS = {
   ),
   aclTemplatedPolicy: get(
     '/v1/acl/templated-policy/name/{name}',
+    'no-store',
     'One policy template.',
     PolicyTemplate,
     [],
@@ -81,62 +112,101 @@ export const ACL_OPERATIONS = {
   ),
   aclTemplatedPolicyPreview: post(
     '/v1/acl/templated-policy/preview/{name}',
+    'idempotent',
     'Renders a policy template.',
     AclPolicy,
     [],
     { body: TemplateVariables, otherwise },
   ),
 
-  aclPolicies: get('/v1/acl/policies', 'All policies.', listOf(AclPolicyListItem), READ, ACL_ERRORS),
-  aclPolicyCreate: put('/v1/acl/policy', 'Creates a policy.', AclPolicy, [...DC, 'keep-id'], {
+  aclPolicies: get(
+    '/v1/acl/policies',
+    'no-store',
+    'All policies.',
+    listOf(AclPolicyListItem),
+    READ,
+    ACL_ERRORS,
+  ),
+  aclPolicyCreate: put('/v1/acl/policy', 'key', 'Creates a policy.', AclPolicy, [...DC, 'keep-id'], {
     body: AclPolicyRequest,
     otherwise,
   }),
   aclPolicyByName: get(
     '/v1/acl/policy/name/{name}',
+    'no-store',
     'One policy by name.',
     AclPolicy,
     READ,
     ACL_ERRORS_WITH_404,
   ),
-  aclPolicy: get('/v1/acl/policy/{id}', 'One policy.', AclPolicy, READ, ACL_ERRORS_WITH_404),
-  aclPolicyUpdate: put('/v1/acl/policy/{id}', 'Updates a policy.', AclPolicy, DC, {
+  aclPolicy: get('/v1/acl/policy/{id}', 'no-store', 'One policy.', AclPolicy, READ, ACL_ERRORS_WITH_404),
+  aclPolicyUpdate: put('/v1/acl/policy/{id}', 'key', 'Updates a policy.', AclPolicy, DC, {
     body: AclPolicyRequest,
     otherwise,
   }),
-  aclPolicyDelete: remove('/v1/acl/policy/{id}', 'Deletes a policy.', DONE, DC, ACL_ERRORS_WITH_404),
+  aclPolicyDelete: remove(
+    '/v1/acl/policy/{id}',
+    'idempotent-with-key',
+    'Deletes a policy.',
+    DONE,
+    DC,
+    ACL_ERRORS_WITH_404,
+  ),
 
-  aclRoles: get('/v1/acl/roles', 'All roles.', listOf(AclRole), [...READ, 'policy'], ACL_ERRORS),
-  aclRoleCreate: put('/v1/acl/role', 'Creates a role.', AclRole, [...DC, 'keep-id'], {
+  aclRoles: get('/v1/acl/roles', 'no-store', 'All roles.', listOf(AclRole), [...READ, 'policy'], ACL_ERRORS),
+  aclRoleCreate: put('/v1/acl/role', 'key', 'Creates a role.', AclRole, [...DC, 'keep-id'], {
     body: AclRoleRequest,
     otherwise,
   }),
-  aclRoleByName: get('/v1/acl/role/name/{name}', 'One role by name.', AclRole, READ, ACL_ERRORS_WITH_404),
-  aclRole: get('/v1/acl/role/{id}', 'One role.', AclRole, READ, ACL_ERRORS_WITH_404),
-  aclRoleUpdate: put('/v1/acl/role/{id}', 'Updates a role.', AclRole, DC, {
+  aclRoleByName: get(
+    '/v1/acl/role/name/{name}',
+    'no-store',
+    'One role by name.',
+    AclRole,
+    READ,
+    ACL_ERRORS_WITH_404,
+  ),
+  aclRole: get('/v1/acl/role/{id}', 'no-store', 'One role.', AclRole, READ, ACL_ERRORS_WITH_404),
+  aclRoleUpdate: put('/v1/acl/role/{id}', 'key', 'Updates a role.', AclRole, DC, {
     body: AclRoleRequest,
     otherwise,
   }),
-  aclRoleDelete: remove('/v1/acl/role/{id}', 'Deletes a role.', DONE, DC, ACL_ERRORS_WITH_404),
+  aclRoleDelete: remove(
+    '/v1/acl/role/{id}',
+    'idempotent-with-key',
+    'Deletes a role.',
+    DONE,
+    DC,
+    ACL_ERRORS_WITH_404,
+  ),
 
   aclAuthMethods: get(
     '/v1/acl/auth-methods',
+    'no-store',
     'All auth methods.',
     listOf(AuthMethodListItem),
     READ,
     ACL_ERRORS,
   ),
-  aclAuthMethodCreate: put('/v1/acl/auth-method', 'Creates an auth method.', AuthMethod, DC, {
+  aclAuthMethodCreate: put('/v1/acl/auth-method', 'key', 'Creates an auth method.', AuthMethod, DC, {
     body: AuthMethodRequest,
     otherwise,
   }),
-  aclAuthMethod: get('/v1/acl/auth-method/{name}', 'One auth method.', AuthMethod, READ, ACL_ERRORS_WITH_404),
-  aclAuthMethodUpdate: put('/v1/acl/auth-method/{name}', 'Updates an auth method.', AuthMethod, DC, {
+  aclAuthMethod: get(
+    '/v1/acl/auth-method/{name}',
+    'no-store',
+    'One auth method.',
+    AuthMethod,
+    READ,
+    ACL_ERRORS_WITH_404,
+  ),
+  aclAuthMethodUpdate: put('/v1/acl/auth-method/{name}', 'key', 'Updates an auth method.', AuthMethod, DC, {
     body: AuthMethodRequest,
     otherwise,
   }),
   aclAuthMethodDelete: remove(
     '/v1/acl/auth-method/{name}',
+    'key',
     'Deletes an auth method, its binding rules and its tokens.',
     DONE,
     DC,
@@ -144,6 +214,7 @@ export const ACL_OPERATIONS = {
   ),
   aclBindingRules: get(
     '/v1/acl/binding-rules',
+    'no-store',
     'All binding rules.',
     listOf(BindingRule),
     [...READ, 'authmethod'],
@@ -151,6 +222,7 @@ export const ACL_OPERATIONS = {
   ),
   aclBindingRuleCreate: put(
     '/v1/acl/binding-rule',
+    'key',
     'Creates a binding rule.',
     BindingRule,
     [...DC, 'keep-id'],
@@ -161,30 +233,33 @@ export const ACL_OPERATIONS = {
   ),
   aclBindingRule: get(
     '/v1/acl/binding-rule/{id}',
+    'no-store',
     'One binding rule.',
     BindingRule,
     READ,
     ACL_ERRORS_WITH_404,
   ),
-  aclBindingRuleUpdate: put('/v1/acl/binding-rule/{id}', 'Updates a binding rule.', BindingRule, DC, {
+  aclBindingRuleUpdate: put('/v1/acl/binding-rule/{id}', 'key', 'Updates a binding rule.', BindingRule, DC, {
     body: BindingRuleRequest,
     otherwise,
   }),
   aclBindingRuleDelete: remove(
     '/v1/acl/binding-rule/{id}',
+    'idempotent-with-key',
     'Deletes a binding rule.',
     DONE,
     DC,
     ACL_ERRORS_WITH_404,
   ),
 
-  aclLogin: post('/v1/acl/login', 'Exchanges a credential for a token.', AclToken, DC, {
+  aclLogin: post('/v1/acl/login', 'key', 'Exchanges a credential for a token.', AclToken, DC, {
     body: LoginRequest,
     otherwise,
   }),
-  aclLogout: post('/v1/acl/logout', 'Revokes a token created by a login.', DONE, DC, ACL_ERRORS),
+  aclLogout: post('/v1/acl/logout', 'key', 'Revokes a token created by a login.', DONE, DC, ACL_ERRORS),
   aclAuthorize: post(
     '/v1/internal/acl/authorize',
+    'idempotent',
     "Checks the permissions of the request's token.",
     listOf(AuthorizationResponse),
     DC,
@@ -192,6 +267,7 @@ export const ACL_OPERATIONS = {
   ),
   aclExplain: post(
     '/v1/internal/acl/explain',
+    'idempotent',
     "Explains which rules grant or deny a token's permissions.",
     listOf(AuthorizationExplanation),
     [...DC, 'accessor'],

@@ -20,47 +20,68 @@ const HEALTH = { otherwise: { 429: 'Warning.', 503: 'Critical, or in maintenance
 const MODIFIED = { 409: "`cas` is not the `Version` of the service's definition." };
 
 export const AGENT_OPERATIONS = {
-  agentSelf: get('/v1/agent/self', "The agent's configuration and state.", AgentSelf),
-  agentVersion: get('/v1/agent/version', 'The Consul API version.', AgentVersion),
-  agentHost: get('/v1/agent/host', "The host's memory, CPU and disk information.", mapOf(anything())),
-  agentMembers: get('/v1/agent/members', 'The members of the gossip pool.', orNull(listOf(Member)), [
-    'wan',
-    'segment',
-    'filter',
-  ]),
-  agentMetrics: get('/v1/agent/metrics', "The agent's metrics.", AgentMetrics, ['format']),
+  agentSelf: get('/v1/agent/self', 'no-store', "The agent's configuration and state.", AgentSelf),
+  agentVersion: get('/v1/agent/version', 'storable', 'The Consul API version.', AgentVersion),
+  agentHost: get(
+    '/v1/agent/host',
+    'no-store',
+    "The host's memory, CPU and disk information.",
+    mapOf(anything()),
+  ),
+  agentMembers: get(
+    '/v1/agent/members',
+    'storable',
+    'The members of the gossip pool.',
+    orNull(listOf(Member)),
+    ['wan', 'segment', 'filter'],
+  ),
+  agentMetrics: get('/v1/agent/metrics', 'storable', "The agent's metrics.", AgentMetrics, ['format']),
   agentMetricsStream: get(
     '/v1/agent/metrics/stream',
+    'no-store',
     "Streams the agent's metrics every ten seconds.",
     AgentMetrics,
   ),
-  agentMonitor: get('/v1/agent/monitor', "Streams the agent's log.", PLAIN_TEXT, ['loglevel', 'logjson']),
+  agentMonitor: get('/v1/agent/monitor', 'no-store', "Streams the agent's log.", PLAIN_TEXT, [
+    'loglevel',
+    'logjson',
+  ]),
   agentMaintenance: put(
     '/v1/agent/maintenance',
+    'no-key',
     'Enables or disables maintenance mode for the node.',
     undefined,
     ['enable', 'reason'],
   ),
-  agentReload: put('/v1/agent/reload', 'Reloads the configuration files.'),
-  agentJoin: put('/v1/agent/join/{address}', 'Joins the cluster of another agent.', undefined, ['wan']),
-  agentLeave: put('/v1/agent/leave', 'Leaves the cluster gracefully and stops the agent.'),
-  agentForceLeave: put('/v1/agent/force-leave/{node}', 'Marks a failed member as left.', undefined, [
-    'prune',
+  agentReload: put('/v1/agent/reload', 'no-key', 'Reloads the configuration files.'),
+  agentJoin: put('/v1/agent/join/{address}', 'no-key', 'Joins the cluster of another agent.', undefined, [
     'wan',
   ]),
-  agentToken: put('/v1/agent/token/{kind}', 'Sets a token that the agent uses.', undefined, [], {
+  agentLeave: put('/v1/agent/leave', 'no-key', 'Leaves the cluster gracefully and stops the agent.'),
+  agentForceLeave: put(
+    '/v1/agent/force-leave/{node}',
+    'no-key',
+    'Marks a failed member as left.',
+    undefined,
+    ['prune', 'wan'],
+  ),
+  agentToken: put('/v1/agent/token/{kind}', 'no-key', 'Sets a token that the agent uses.', undefined, [], {
     body: AgentTokenRequest,
     otherwise: ACLS_DISABLED,
   }),
-  agentServices: get('/v1/agent/services', 'Services of the agent by ID.', mapOf(AgentService), ['filter']),
+  agentServices: get('/v1/agent/services', 'storable', 'Services of the agent by ID.', mapOf(AgentService), [
+    'filter',
+  ]),
   agentDefinitions: get(
     '/v1/agent/definitions',
+    'no-store',
     "Definitions of the agent's own services, keyed by `node/ID`.",
     mapOf(InstanceDefinition),
     ['service-id'],
   ),
   agentService: get(
     '/v1/agent/service/{serviceId}',
+    'storable',
     'One service of the agent.',
     AgentService,
     ['hash', 'wait'],
@@ -68,6 +89,7 @@ export const AGENT_OPERATIONS = {
   ),
   agentServiceRegister: put(
     '/v1/agent/service/register',
+    'floating-key',
     'Registers a service.',
     undefined,
     ['replace-existing-checks', 'cas'],
@@ -75,6 +97,7 @@ export const AGENT_OPERATIONS = {
   ),
   agentServiceDeregister: put(
     '/v1/agent/service/deregister/{serviceId}',
+    'floating-key',
     'Deregisters a service and its checks.',
     undefined,
     ['cas'],
@@ -82,21 +105,43 @@ export const AGENT_OPERATIONS = {
   ),
   agentServiceMaintenance: put(
     '/v1/agent/service/maintenance/{serviceId}',
+    'floating-key',
     'Enables or disables maintenance mode for a service.',
     undefined,
     ['enable', 'reason'],
     { otherwise: MISSING },
   ),
-  agentChecks: get('/v1/agent/checks', 'Checks of the agent by ID.', mapOf(HealthCheck), ['filter']),
-  agentCheckRegister: put('/v1/agent/check/register', 'Registers a check.', undefined, [], {
+  agentChecks: get('/v1/agent/checks', 'storable', 'Checks of the agent by ID.', mapOf(HealthCheck), [
+    'filter',
+  ]),
+  agentCheckRegister: put('/v1/agent/check/register', 'floating-key', 'Registers a check.', undefined, [], {
     body: CheckRegistration,
   }),
-  agentCheckDeregister: put('/v1/agent/check/deregister/{check}', 'Deregisters a check.'),
-  agentCheckPass: put('/v1/agent/check/pass/{check}', 'Sets a TTL check to passing.', undefined, ['note']),
-  agentCheckWarn: put('/v1/agent/check/warn/{check}', 'Sets a TTL check to warning.', undefined, ['note']),
-  agentCheckFail: put('/v1/agent/check/fail/{check}', 'Sets a TTL check to critical.', undefined, ['note']),
+  agentCheckDeregister: put('/v1/agent/check/deregister/{check}', 'floating-key', 'Deregisters a check.'),
+  agentCheckPass: put(
+    '/v1/agent/check/pass/{check}',
+    'idempotent',
+    'Sets a TTL check to passing.',
+    undefined,
+    ['note'],
+  ),
+  agentCheckWarn: put(
+    '/v1/agent/check/warn/{check}',
+    'idempotent',
+    'Sets a TTL check to warning.',
+    undefined,
+    ['note'],
+  ),
+  agentCheckFail: put(
+    '/v1/agent/check/fail/{check}',
+    'idempotent',
+    'Sets a TTL check to critical.',
+    undefined,
+    ['note'],
+  ),
   agentCheckUpdate: put(
     '/v1/agent/check/update/{check}',
+    'idempotent',
     'Sets the status and output of a TTL check.',
     undefined,
     [],
@@ -106,6 +151,7 @@ export const AGENT_OPERATIONS = {
   ),
   agentHealthById: get(
     '/v1/agent/health/service/id/{serviceId}',
+    'storable',
     'The health of a local service instance, also reflected in the HTTP status.',
     AgentServiceHealth,
     ['format'],
@@ -113,6 +159,7 @@ export const AGENT_OPERATIONS = {
   ),
   agentHealthByName: get(
     '/v1/agent/health/service/name/{service}',
+    'storable',
     'The health of all local instances of a service. The HTTP status reflects the worst one.',
     listOf(AgentServiceHealth),
     ['format'],

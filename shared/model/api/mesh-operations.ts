@@ -25,6 +25,7 @@ const SOURCE_AND_DESTINATION = ['source', 'destination', ...CONSISTENCY] as cons
 export const MESH_OPERATIONS = {
   meshAgentRoots: get(
     '/v1/agent/connect/ca/roots',
+    'storable',
     'The trusted CA roots, from the agent.',
     CaRoots,
     READ,
@@ -32,6 +33,7 @@ export const MESH_OPERATIONS = {
   ),
   meshAgentLeaf: get(
     '/v1/agent/connect/ca/leaf/{service}',
+    'no-store',
     'A leaf certificate for a service.',
     LeafCertificate,
     READ,
@@ -39,14 +41,23 @@ export const MESH_OPERATIONS = {
   ),
   meshAuthorize: post(
     '/v1/agent/connect/authorize',
+    'idempotent',
     'Checks whether a connection is authorized.',
     AuthorizeResponse,
     [],
     { ...MESH, body: AuthorizeRequest },
   ),
-  meshRoots: get('/v1/connect/ca/roots', 'The trusted CA roots.', CaRoots, [...READ, 'pem'], MESH),
+  meshRoots: get(
+    '/v1/connect/ca/roots',
+    'storable',
+    'The trusted CA roots.',
+    CaRoots,
+    [...READ, 'pem'],
+    MESH,
+  ),
   meshCaConfiguration: get(
     '/v1/connect/ca/configuration',
+    'no-store',
     'The CA configuration.',
     CaConfiguration,
     CONSISTENCY,
@@ -54,14 +65,19 @@ export const MESH_OPERATIONS = {
   ),
   meshSetCaConfiguration: put(
     '/v1/connect/ca/configuration',
+    'no-key',
     'Updates the CA configuration.',
     undefined,
     ['dc'],
     { ...MESH, body: CaConfigurationUpdate },
   ),
-  meshIntentions: get('/v1/connect/intentions', 'All intentions.', listOf(Intention), [...READ, 'filter']),
+  meshIntentions: get('/v1/connect/intentions', 'storable', 'All intentions.', listOf(Intention), [
+    ...READ,
+    'filter',
+  ]),
   meshCreateIntention: post(
     '/v1/connect/intentions',
+    'no-key',
     'Creates an intention.',
     struct('', { ID: text() }),
     ['dc'],
@@ -69,18 +85,21 @@ export const MESH_OPERATIONS = {
   ),
   meshMatchIntentions: get(
     '/v1/connect/intentions/match',
+    'storable',
     'Intentions of a service.',
     mapOf(listOf(Intention)),
     ['by', 'name', ...CONSISTENCY],
   ),
   meshCheckIntention: get(
     '/v1/connect/intentions/check',
+    'storable',
     'Checks whether one service may connect to another.',
     struct('', { Allowed: bool() }),
     SOURCE_AND_DESTINATION,
   ),
   meshExactIntention: get(
     '/v1/connect/intentions/exact',
+    'storable',
     'One intention by source and destination.',
     Intention,
     SOURCE_AND_DESTINATION,
@@ -90,6 +109,7 @@ export const MESH_OPERATIONS = {
   ),
   meshPutExactIntention: put(
     '/v1/connect/intentions/exact',
+    'no-key',
     'Creates or updates an intention by source and destination.',
     bool(),
     SOURCE_AND_DESTINATION,
@@ -97,24 +117,36 @@ export const MESH_OPERATIONS = {
   ),
   meshDeleteExactIntention: remove(
     '/v1/connect/intentions/exact',
+    'no-key',
     'Deletes an intention by source and destination.',
     undefined,
     SOURCE_AND_DESTINATION,
   ),
-  meshIntention: get('/v1/connect/intentions/{id}', 'One intention.', Intention, READ, {
+  meshIntention: get('/v1/connect/intentions/{id}', 'storable', 'One intention.', Intention, READ, {
     otherwise: MISSING,
   }),
   meshUpdateIntention: put(
     '/v1/connect/intentions/{id}',
+    'no-key',
     'Updates an intention.',
     struct('', { ID: text() }),
     ['dc'],
     INTENTION,
   ),
-  meshDeleteIntention: remove('/v1/connect/intentions/{id}', 'Deletes an intention.', bool(), ['dc']),
-  meshChain: get('/v1/discovery-chain/{service}', 'The discovery chain of a service.', ANY, [], MESH),
+  meshDeleteIntention: remove('/v1/connect/intentions/{id}', 'no-key', 'Deletes an intention.', bool(), [
+    'dc',
+  ]),
+  meshChain: get(
+    '/v1/discovery-chain/{service}',
+    'storable',
+    'The discovery chain of a service.',
+    ANY,
+    [],
+    MESH,
+  ),
   meshCompileChain: post(
     '/v1/discovery-chain/{service}',
+    'idempotent',
     'Compiles a discovery chain with overrides.',
     ANY,
     [],

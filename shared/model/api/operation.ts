@@ -8,10 +8,31 @@ export type HttpMethod = 'GET' | 'PUT' | 'POST' | 'DELETE';
 /** A JSON body with a schema, or raw bytes of a media type. */
 export type Content = Schema | { readonly bytes: string };
 
+/**
+ * Whether a gateway may keep a response to serve it during an outage, possibly unencrypted in Redis. A response that
+ * can contain a token, a private key or a check's credentials is `no-store`.
+ */
+export type Storage = 'storable' | 'no-store';
+
+/**
+ * What makes it safe to repeat a request whose outcome is unknown:
+ * - `idempotent`: repeating it has no effect, even after other writes, because it only reads, names an ID that is
+ *   never reused, or has a single, periodic sender.
+ * - `key`: an idempotency key. The write must map to one log command.
+ * - `idempotent-with-key`: idempotent, but only a key preserves the response, as when a repeated deletion gets 404.
+ * - `floating-key`: an idempotency key, if the agent turns the request into a change to a floating service.
+ * - `no-key`: nothing.
+ */
+export type Idempotency = 'idempotent' | 'key' | 'idempotent-with-key' | 'floating-key' | 'no-key';
+
 export interface Operation {
   readonly method: HttpMethod;
   /** The path template with `{…}` parameters. The last parameter may contain slashes. */
   readonly path: string;
+  /** The path with `*` for its parameters, which are user data. Names the operation in traces. */
+  readonly route: string;
+  readonly storage: Storage;
+  readonly idempotency: Idempotency;
   readonly summary: string;
   /** The response body. Undefined means 200 without a body. */
   readonly response: Content | undefined;
@@ -37,17 +58,28 @@ export const PLAIN_TEXT = { bytes: 'text/plain' };
 export const MISSING = { 404: 'Not found.' };
 export const ACLS_DISABLED = { 401: 'ACLs are disabled.' };
 
-const operation =
-  (method: HttpMethod) =>
-  (
-    path: string,
-    summary: string,
-    response?: Content,
-    query: readonly QueryParameter[] = [],
-    extra: Pick<Operation, 'body' | 'otherwise'> = {},
-  ): Operation => ({ method, path, summary, response, query, ...extra });
+type Details = readonly [
+  summary: string,
+  response?: Content | undefined,
+  query?: readonly QueryParameter[],
+  extra?: Pick<Operation, 'body' | 'otherwise'>,
+];
 
-export const get = operation('GET');
-export const put = operation('PUT');
-export const post = operation('POST');
-export const remove = operation('DELETE');
+function operation(
+  head: Pick<Operation, 'method' | 'path' | 'storage' | 'idempotency'>,
+  [summary, response, query = [], extra]: Details,
+): Operation {
+  return { ...head, route: head.path.replace(/\{\w+\}/g, '*'), summary, response, query, ...extra };
+}
+
+export const get = (path: string, storage: Storage, ...details: Details): Operation =>
+  operation({ method: 'GET', path, storage, idempotency: 'idempotent' }, details);
+
+const write =
+  (method: HttpMethod) =>
+  (path: string, idempotency: Idempotency, ...details: Details): Operation =>
+    operation({ method, path, storage: 'no-store', idempotency }, details);
+
+export const put = write('PUT');
+export const post = write('POST');
+export const remove = write('DELETE');

@@ -17,12 +17,14 @@ const PLACEMENT = struct('', { ID: text(), Node: text(), Generation: int() });
 export const INTERNAL_OPERATIONS = {
   internalNodeInfos: get(
     '/v1/internal/ui/nodes',
+    'storable',
     'All nodes with their services and checks.',
     listOf(NodeInfo),
     [...READ, 'filter'],
   ),
   internalNodeInfo: get(
     '/v1/internal/ui/node/{node}',
+    'storable',
     'One node with its services and checks.',
     NodeInfo,
     READ,
@@ -32,19 +34,28 @@ export const INTERNAL_OPERATIONS = {
   ),
   internalUiServices: get(
     '/v1/internal/ui/services',
+    'storable',
     'Instance and check counts per service.',
     listOf(ServiceSummary),
     [...READ, 'filter'],
   ),
   internalUiGatewayServices: get(
     '/v1/internal/ui/gateway-services-nodes/{gateway}',
+    'storable',
     'Instance and check counts for the services behind a mesh gateway.',
     listOf(ServiceSummary),
     READ,
   ),
-  internalUiLocks: get('/v1/internal/ui/locks', 'The locked keys and their sessions.', listOf(Lock), READ),
+  internalUiLocks: get(
+    '/v1/internal/ui/locks',
+    'storable',
+    'The locked keys and their sessions.',
+    listOf(Lock),
+    READ,
+  ),
   internalPool: get(
     '/v1/internal/proconsul/pool',
+    'storable',
     "The cluster's agents, for upstream discovery by gateways.",
     listOf(
       struct('', {
@@ -64,6 +75,7 @@ export const INTERNAL_OPERATIONS = {
   ),
   internalFloatingService: get(
     '/v1/internal/proconsul/floating/service/{serviceId}',
+    'storable',
     'Returns the placement of a floating service.',
     PLACEMENT,
     READ,
@@ -71,6 +83,7 @@ export const INTERNAL_OPERATIONS = {
   ),
   internalFloatingCheck: get(
     '/v1/internal/proconsul/floating/check/{check}',
+    'storable',
     'Returns the placement of the floating service that has a check.',
     PLACEMENT,
     READ,
@@ -78,30 +91,35 @@ export const INTERNAL_OPERATIONS = {
   ),
   internalHostBound: get(
     '/v1/internal/proconsul/host-bound',
+    'storable',
     'Lists floating services that have no address or a localhost check.',
     listOf(HostBoundService),
     READ,
   ),
   internalDefinitions: get(
     '/v1/internal/proconsul/definitions',
+    'no-store',
     'All instances, with the complete definitions of floating services.',
     listOf(InstanceDefinition),
     [...READ, 'service-id', 'service-name'],
   ),
   internalServiceHolders: get(
     '/v1/internal/proconsul/holders/service/{serviceId}',
+    'storable',
     'The nodes that have a service with this ID.',
     Holders,
     READ,
   ),
   internalCheckHolders: get(
     '/v1/internal/proconsul/holders/check/{check}',
+    'storable',
     'The nodes that have a check with this ID.',
     Holders,
     READ,
   ),
   internalMux: get(
     UPGRADE_PATH,
+    'no-store',
     "Upgrades a gateway's connection to the multiplexed protocol.",
     undefined,
     [],
@@ -114,10 +132,11 @@ export const INTERNAL_OPERATIONS = {
   ),
   internalWriteSession: put(
     '/v1/internal/proconsul/write-session',
+    'no-key',
     "Opens a write session, which scopes a gateway's idempotency keys.",
     struct('', { ID: text() }),
   ),
-  openApi: get('/openapi.json', 'The OpenAPI document.', mapOf(anything())),
+  openApi: get('/openapi.json', 'storable', 'The OpenAPI document.', mapOf(anything())),
 };
 
 /** The operations that agents serve and gateways proxy. */

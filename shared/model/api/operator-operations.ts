@@ -11,12 +11,27 @@ const ARCHIVE = { bytes: 'application/x-gzip' };
 const PROFILES = { otherwise: { 401: 'Profiling is disabled.' } };
 
 export const DEBUG_OPERATIONS = {
-  debugGetIndex: get('/debug/pprof/', 'Names of the profiles.', PLAIN_TEXT, [], PROFILES),
-  debugPostIndex: post('/debug/pprof/', 'Names of the profiles.', PLAIN_TEXT, [], PROFILES),
-  debugGetCmdline: get('/debug/pprof/cmdline', "The agent's command line.", PLAIN_TEXT, [], PROFILES),
-  debugPostCmdline: post('/debug/pprof/cmdline', "The agent's command line.", PLAIN_TEXT, [], PROFILES),
+  debugGetIndex: get('/debug/pprof/', 'no-store', 'Names of the profiles.', PLAIN_TEXT, [], PROFILES),
+  debugPostIndex: post('/debug/pprof/', 'no-key', 'Names of the profiles.', PLAIN_TEXT, [], PROFILES),
+  debugGetCmdline: get(
+    '/debug/pprof/cmdline',
+    'no-store',
+    "The agent's command line.",
+    PLAIN_TEXT,
+    [],
+    PROFILES,
+  ),
+  debugPostCmdline: post(
+    '/debug/pprof/cmdline',
+    'no-key',
+    "The agent's command line.",
+    PLAIN_TEXT,
+    [],
+    PROFILES,
+  ),
   debugGetProfile: get(
     '/debug/pprof/profile',
+    'no-store',
     "Records a CPU profile in V8's format.",
     anything(),
     ['seconds'],
@@ -24,15 +39,31 @@ export const DEBUG_OPERATIONS = {
   ),
   debugPostProfile: post(
     '/debug/pprof/profile',
+    'no-key',
     "Records a CPU profile in V8's format.",
     anything(),
     ['seconds'],
     PROFILES,
   ),
-  debugGetSymbol: get('/debug/pprof/symbol', 'Not supported: responds with 404.', PLAIN_TEXT, [], PROFILES),
-  debugPostSymbol: post('/debug/pprof/symbol', 'Not supported: responds with 404.', PLAIN_TEXT, [], PROFILES),
+  debugGetSymbol: get(
+    '/debug/pprof/symbol',
+    'no-store',
+    'Not supported: responds with 404.',
+    PLAIN_TEXT,
+    [],
+    PROFILES,
+  ),
+  debugPostSymbol: post(
+    '/debug/pprof/symbol',
+    'no-key',
+    'Not supported: responds with 404.',
+    PLAIN_TEXT,
+    [],
+    PROFILES,
+  ),
   debugGetTrace: get(
     '/debug/pprof/trace',
+    'no-store',
     'Records an execution trace for chrome://tracing.',
     anything(),
     ['seconds'],
@@ -40,6 +71,7 @@ export const DEBUG_OPERATIONS = {
   ),
   debugPostTrace: post(
     '/debug/pprof/trace',
+    'no-key',
     'Records an execution trace for chrome://tracing.',
     anything(),
     ['seconds'],
@@ -66,6 +98,7 @@ export const Usage = struct(
 export const OPERATOR_OPERATIONS = {
   operatorUsage: get(
     '/v1/operator/usage',
+    'storable',
     'Service and node counts per datacenter.',
     struct('', {
       Usage: mapOf(Usage),
@@ -79,30 +112,37 @@ export const OPERATOR_OPERATIONS = {
     }),
     READ,
   ),
-  operatorRaft: get('/v1/operator/raft/configuration', 'The Raft configuration.', RaftConfiguration, [
-    'dc',
-    'stale',
-  ]),
+  operatorRaft: get(
+    '/v1/operator/raft/configuration',
+    'storable',
+    'The Raft configuration.',
+    RaftConfiguration,
+    ['dc', 'stale'],
+  ),
   operatorRaftRemove: remove(
     '/v1/operator/raft/peer',
+    'no-key',
     'Removes a server from the Raft configuration.',
     undefined,
     ['dc', 'id', 'address'],
   ),
   operatorTransferLeader: post(
     '/v1/operator/raft/transfer-leader',
+    'no-key',
     'Transfers leadership to another server.',
     struct('', { Success: bool() }),
     ['dc', 'id'],
   ),
   operatorAutopilot: get(
     '/v1/operator/autopilot/configuration',
+    'storable',
     'The autopilot configuration.',
     AutopilotConfiguration,
     READ,
   ),
   operatorAutopilotSet: put(
     '/v1/operator/autopilot/configuration',
+    'key',
     'Updates the autopilot configuration. Returns `false` if the check-and-set fails.',
     bool(),
     ['dc', 'cas'],
@@ -110,6 +150,7 @@ export const OPERATOR_OPERATIONS = {
   ),
   operatorAutopilotHealth: get(
     '/v1/operator/autopilot/health',
+    'storable',
     'The health of the servers.',
     AutopilotHealth,
     READ,
@@ -117,19 +158,30 @@ export const OPERATOR_OPERATIONS = {
   ),
   operatorAutopilotState: get(
     '/v1/operator/autopilot/state',
+    'storable',
     'The detailed autopilot state.',
     mapOf(anything()),
     READ,
   ),
-  statusLeader: get('/v1/status/leader', 'Address of the leader, empty if there is none.', text(), ['dc']),
-  statusPeers: get('/v1/status/peers', 'Addresses of all servers.', listOf(text()), ['dc']),
+  statusLeader: get(
+    '/v1/status/leader',
+    'storable',
+    'Address of the leader, empty if there is none.',
+    text(),
+    ['dc'],
+  ),
+  statusPeers: get('/v1/status/peers', 'storable', 'Addresses of all servers.', listOf(text()), ['dc']),
 
-  operatorKeyringList: get('/v1/operator/keyring', 'Gossip keys of all pools.', listOf(KeyringEntry), [
-    'relay-factor',
-    'local-only',
-  ]),
+  operatorKeyringList: get(
+    '/v1/operator/keyring',
+    'no-store',
+    'Gossip keys of all pools.',
+    listOf(KeyringEntry),
+    ['relay-factor', 'local-only'],
+  ),
   operatorKeyringInstall: post(
     '/v1/operator/keyring',
+    'no-key',
     'Installs a gossip key on all members.',
     undefined,
     ['relay-factor'],
@@ -137,6 +189,7 @@ export const OPERATOR_OPERATIONS = {
   ),
   operatorKeyringUse: put(
     '/v1/operator/keyring',
+    'no-key',
     'Makes an installed gossip key the primary key.',
     undefined,
     ['relay-factor'],
@@ -144,14 +197,19 @@ export const OPERATOR_OPERATIONS = {
   ),
   operatorKeyringRemove: remove(
     '/v1/operator/keyring',
+    'no-key',
     'Removes a gossip key from all members.',
     undefined,
     ['relay-factor'],
     { body: KeyringRequest },
   ),
-  snapshotSave: get('/v1/snapshot', 'Saves a snapshot of the cluster state.', ARCHIVE, ['dc', 'stale']),
+  snapshotSave: get('/v1/snapshot', 'no-store', 'Saves a snapshot of the cluster state.', ARCHIVE, [
+    'dc',
+    'stale',
+  ]),
   snapshotRestore: put(
     '/v1/snapshot',
+    'no-key',
     'Restores a snapshot, replacing the cluster state.',
     undefined,
     ['dc'],

@@ -47,46 +47,65 @@ const texts = listOf(text());
 const TAG_IS_IGNORED = '`tag` is accepted and ignored.';
 
 export const SERVER_OPERATIONS = {
-  catalogRegister: put('/v1/catalog/register', 'Registers a node, a service and checks.', bool(), [], {
+  catalogRegister: put('/v1/catalog/register', 'key', 'Registers a node, a service and checks.', bool(), [], {
     body: CatalogRegistration,
   }),
-  catalogDeregister: put('/v1/catalog/deregister', 'Deregisters a service, a check or a node.', bool(), [], {
-    body: CatalogDeregistration,
-  }),
-  catalogDatacenters: get('/v1/catalog/datacenters', 'Known datacenters, the nearest first.', texts, [
-    'cached',
-  ]),
-  catalogNodes: get('/v1/catalog/nodes', 'All nodes.', listOf(Node), LISTING),
-  catalogServices: get('/v1/catalog/services', 'Names of all services with their tags.', mapOf(texts), [
-    ...DISCOVERY,
-    'cached',
-    'node-meta',
-  ]),
-  catalogService: get('/v1/catalog/service/{service}', 'Instances of a service.', listOf(ServiceNode), [
-    ...LISTING,
-    'cached',
-    'tag',
-  ]),
+  catalogDeregister: put(
+    '/v1/catalog/deregister',
+    'key',
+    'Deregisters a service, a check or a node.',
+    bool(),
+    [],
+    {
+      body: CatalogDeregistration,
+    },
+  ),
+  catalogDatacenters: get(
+    '/v1/catalog/datacenters',
+    'storable',
+    'Known datacenters, the nearest first.',
+    texts,
+    ['cached'],
+  ),
+  catalogNodes: get('/v1/catalog/nodes', 'storable', 'All nodes.', listOf(Node), LISTING),
+  catalogServices: get(
+    '/v1/catalog/services',
+    'storable',
+    'Names of all services with their tags.',
+    mapOf(texts),
+    [...DISCOVERY, 'cached', 'node-meta'],
+  ),
+  catalogService: get(
+    '/v1/catalog/service/{service}',
+    'storable',
+    'Instances of a service.',
+    listOf(ServiceNode),
+    [...LISTING, 'cached', 'tag'],
+  ),
   catalogConnect: get(
     '/v1/catalog/connect/{service}',
+    'storable',
     `Mesh proxies of a service. ${TAG_IS_IGNORED}`,
     listOf(ServiceNode),
     [...LISTING, 'cached', 'tag'],
   ),
   catalogNode: get(
     '/v1/catalog/node/{node}',
+    'storable',
     'A node and its services.',
     orNull(NodeWithServices),
     DISCOVERY,
   ),
   catalogNodeServices: get(
     '/v1/catalog/node-services/{node}',
+    'storable',
     'A node and its services as a list.',
     NodeWithServiceList,
     DISCOVERY,
   ),
   catalogGatewayServices: get(
     '/v1/catalog/gateway-services/{gateway}',
+    'storable',
     'Services behind a mesh gateway.',
     orNull(listOf(GatewayService)),
     [...READ, 'peer'],
@@ -94,29 +113,45 @@ export const SERVER_OPERATIONS = {
 
   exportedServices: get(
     '/v1/exported-services',
+    'storable',
     'The services exported to peers. Always empty.',
     listOf(anything()),
     READ,
   ),
-  peerings: get('/v1/peerings', 'The peerings. Always empty.', listOf(anything()), READ),
+  peerings: get('/v1/peerings', 'storable', 'The peerings. Always empty.', listOf(anything()), READ),
 
-  healthNode: get('/v1/health/node/{node}', 'Checks of a node.', listOf(HealthCheck), DISCOVERY),
-  healthChecks: get('/v1/health/checks/{service}', 'Checks of a service.', listOf(HealthCheck), LISTING),
-  healthState: get('/v1/health/state/{state}', 'Checks in a state.', listOf(HealthCheck), LISTING),
+  healthNode: get('/v1/health/node/{node}', 'storable', 'Checks of a node.', listOf(HealthCheck), DISCOVERY),
+  healthChecks: get(
+    '/v1/health/checks/{service}',
+    'storable',
+    'Checks of a service.',
+    listOf(HealthCheck),
+    LISTING,
+  ),
+  healthState: get(
+    '/v1/health/state/{state}',
+    'storable',
+    'Checks in a state.',
+    listOf(HealthCheck),
+    LISTING,
+  ),
   healthService: get(
     '/v1/health/service/{service}',
+    'storable',
     'Instances of a service with their checks.',
     listOf(HealthEntry),
     [...INSTANCES, 'tag'],
   ),
   healthConnect: get(
     '/v1/health/connect/{service}',
+    'storable',
     `Mesh proxies of a service with their checks. ${TAG_IS_IGNORED}`,
     listOf(HealthEntry),
     [...INSTANCES, 'tag'],
   ),
   healthIngress: get(
     '/v1/health/ingress/{service}',
+    'storable',
     `Ingress gateways of a service with their checks. ${TAG_IS_IGNORED}`,
     listOf(HealthEntry),
     [...INSTANCES, 'tag'],
@@ -124,6 +159,7 @@ export const SERVER_OPERATIONS = {
 
   kvGet: get(
     '/v1/kv/{key}',
+    'storable',
     'Reads a key. `recurse` reads a prefix, `keys` lists key names, and `raw` returns only the value.',
     unionOf('', listOf(KvEntry), texts),
     [...READ, 'recurse', 'keys', 'separator', 'raw'],
@@ -131,18 +167,19 @@ export const SERVER_OPERATIONS = {
   ),
   kvPut: put(
     '/v1/kv/{key}',
+    'key',
     'Writes a value. Returns `false` if the `cas`, `acquire` or `release` condition fails.',
     bool(),
     ['dc', 'flags', 'cas', 'acquire', 'release'],
     { body: BYTES, otherwise: { 413: 'The value is too large.' } },
   ),
-  kvDelete: remove('/v1/kv/{key}', 'Deletes a key, or a prefix with `recurse`.', bool(), [
+  kvDelete: remove('/v1/kv/{key}', 'key', 'Deletes a key, or a prefix with `recurse`.', bool(), [
     'dc',
     'recurse',
     'cas',
   ]),
   ...KV_VERSION_OPERATIONS,
-  txn: put('/v1/txn', 'Applies several operations atomically.', TxnAnswer, CONSISTENCY, {
+  txn: put('/v1/txn', 'key', 'Applies several operations atomically.', TxnAnswer, CONSISTENCY, {
     body: listOf(TxnOperation),
     otherwise: {
       409: 'The transaction was rolled back. `Errors` lists the reasons.',
@@ -150,28 +187,50 @@ export const SERVER_OPERATIONS = {
     },
   }),
 
-  sessionCreate: put('/v1/session/create', 'Creates a session.', CreatedId, ['dc'], { body: SessionRequest }),
-  sessionDestroy: put('/v1/session/destroy/{session}', 'Destroys a session and releases its locks.', bool(), [
-    'dc',
-  ]),
-  sessionRenew: put('/v1/session/renew/{session}', "Renews a session's TTL.", listOf(Session), ['dc'], {
+  sessionCreate: put('/v1/session/create', 'key', 'Creates a session.', CreatedId, ['dc'], {
+    body: SessionRequest,
+  }),
+  sessionDestroy: put(
+    '/v1/session/destroy/{session}',
+    'idempotent',
+    'Destroys a session and releases its locks.',
+    bool(),
+    ['dc'],
+  ),
+  sessionRenew: put(
+    '/v1/session/renew/{session}',
+    'idempotent',
+    "Renews a session's TTL.",
+    listOf(Session),
+    ['dc'],
+    {
+      otherwise: MISSING,
+    },
+  ),
+  sessionInfo: get(
+    '/v1/session/info/{session}',
+    'storable',
+    'One session, or an empty list.',
+    listOf(Session),
+    READ,
+  ),
+  sessionNode: get('/v1/session/node/{node}', 'storable', 'Sessions of a node.', listOf(Session), READ),
+  sessionList: get('/v1/session/list', 'storable', 'All sessions.', listOf(Session), READ),
+
+  queryList: get('/v1/query', 'no-store', 'All prepared queries.', listOf(PreparedQuery), READ),
+  queryCreate: post('/v1/query', 'key', 'Creates a prepared query.', CreatedId, ['dc', 'keep-id'], {
+    body: PreparedQueryDefinition,
+  }),
+  queryGet: get('/v1/query/{id}', 'no-store', 'One prepared query.', listOf(PreparedQuery), READ, {
     otherwise: MISSING,
   }),
-  sessionInfo: get('/v1/session/info/{session}', 'One session, or an empty list.', listOf(Session), READ),
-  sessionNode: get('/v1/session/node/{node}', 'Sessions of a node.', listOf(Session), READ),
-  sessionList: get('/v1/session/list', 'All sessions.', listOf(Session), READ),
-
-  queryList: get('/v1/query', 'All prepared queries.', listOf(PreparedQuery), READ),
-  queryCreate: post('/v1/query', 'Creates a prepared query.', CreatedId, ['dc', 'keep-id'], {
+  queryUpdate: put('/v1/query/{id}', 'key', 'Replaces a prepared query.', undefined, ['dc'], {
     body: PreparedQueryDefinition,
   }),
-  queryGet: get('/v1/query/{id}', 'One prepared query.', listOf(PreparedQuery), READ, { otherwise: MISSING }),
-  queryUpdate: put('/v1/query/{id}', 'Replaces a prepared query.', undefined, ['dc'], {
-    body: PreparedQueryDefinition,
-  }),
-  queryDelete: remove('/v1/query/{id}', 'Deletes a prepared query.', undefined, ['dc']),
+  queryDelete: remove('/v1/query/{id}', 'key', 'Deletes a prepared query.', undefined, ['dc']),
   queryExecute: get(
     '/v1/query/{query}/execute',
+    'no-store',
     'Executes a prepared query.',
     QueryResult,
     [...CONSISTENCY, 'cached', 'near', 'limit', 'connect'],
@@ -179,6 +238,7 @@ export const SERVER_OPERATIONS = {
   ),
   queryExplain: get(
     '/v1/query/{query}/explain',
+    'no-store',
     'Shows a prepared query with its template resolved.',
     QueryExplanation,
     [...CONSISTENCY, 'near', 'limit'],
@@ -187,6 +247,7 @@ export const SERVER_OPERATIONS = {
 
   eventFire: put(
     '/v1/event/fire/{name}',
+    'no-key',
     'Fires a user event.',
     EventEntry,
     ['dc', 'node', 'service', 'tag'],
@@ -194,12 +255,13 @@ export const SERVER_OPERATIONS = {
   ),
   eventList: get(
     '/v1/event/list',
+    'storable',
     'The events that the agent has received, oldest first.',
     listOf(EventEntry),
     ['name', 'index', 'wait'],
   ),
 
-  history: get('/v1/history', 'Recent changes, newest first.', listOf(HistoryEntry), [
+  history: get('/v1/history', 'storable', 'Recent changes, newest first.', listOf(HistoryEntry), [
     ...READ,
     'history-service',
     'history-node',
@@ -212,38 +274,61 @@ export const SERVER_OPERATIONS = {
 
   coordinateDatacenters: get(
     '/v1/coordinate/datacenters',
+    'storable',
     'The WAN coordinates of the servers in all datacenters.',
     listOf(DatacenterCoordinates),
   ),
   coordinateNodes: get(
     '/v1/coordinate/nodes',
+    'storable',
     'The network coordinates of all nodes.',
     listOf(NodeCoordinate),
     [...READ, 'segment'],
   ),
   coordinateNode: get(
     '/v1/coordinate/node/{node}',
+    'storable',
     "A node's network coordinate.",
     listOf(NodeCoordinate),
     [...READ, 'segment'],
     { otherwise: MISSING },
   ),
-  coordinateUpdate: put('/v1/coordinate/update', "Updates a node's network coordinate.", undefined, ['dc'], {
-    body: CoordinateUpdate,
-  }),
+  coordinateUpdate: put(
+    '/v1/coordinate/update',
+    'no-key',
+    "Updates a node's network coordinate.",
+    undefined,
+    ['dc'],
+    {
+      body: CoordinateUpdate,
+    },
+  ),
 
-  configPut: put('/v1/config', 'Writes a configuration entry.', bool(), ['dc', 'cas'], {
+  configPut: put('/v1/config', 'key', 'Writes a configuration entry.', bool(), ['dc', 'cas'], {
     body: mapOf(anything()),
   }),
-  configList: get('/v1/config/{kind}', 'The configuration entries of a kind.', listOf(mapOf(anything())), [
-    ...READ,
-    'filter',
-  ]),
-  configGet: get('/v1/config/{kind}/{name}', 'One configuration entry.', mapOf(anything()), READ, {
-    otherwise: MISSING,
-  }),
-  configDelete: remove('/v1/config/{kind}/{name}', 'Deletes a configuration entry.', mapOf(anything()), [
-    'dc',
-    'cas',
-  ]),
+  configList: get(
+    '/v1/config/{kind}',
+    'storable',
+    'The configuration entries of a kind.',
+    listOf(mapOf(anything())),
+    [...READ, 'filter'],
+  ),
+  configGet: get(
+    '/v1/config/{kind}/{name}',
+    'storable',
+    'One configuration entry.',
+    mapOf(anything()),
+    READ,
+    {
+      otherwise: MISSING,
+    },
+  ),
+  configDelete: remove(
+    '/v1/config/{kind}/{name}',
+    'key',
+    'Deletes a configuration entry.',
+    mapOf(anything()),
+    ['dc', 'cas'],
+  ),
 };
