@@ -104,8 +104,11 @@ services:
       # One process, because the containers share this machine's cores.
       GATEWAY_PROCESSES: ${GATEWAY_PROCESSES:-1}
       REDIS_URL: ${REDIS_URL:-}
-    volumes: ["gateway-secrets:/consul/cluster:ro"]
-    tmpfs: [/consul/data]
+      # Without servers, keep serving DNS and stale reads from stored responses, also after a restart.
+      GATEWAY_STALE_IF_ERROR: 2h
+      GATEWAY_ACL_CACHE_TTL: 2h
+      GATEWAY_STATE_DIR: /consul/data
+    volumes: ["gateway-secrets:/consul/cluster:ro", "gateway-data:/consul/data"]
     ports:
       - "127.0.0.1:8500:8500"
       - "127.0.0.1:8600:8600/udp"
@@ -151,3 +154,4 @@ volumes:
   server3-data: {}
   client1-data: {}
   client2-data: {}
+  gateway-data: {}

@@ -10,7 +10,7 @@ import { createGauge, type Gauge } from './gauge.ts';
 import type { SharedBuckets } from './rate-limiter.ts';
 import { createServiceDiscovery, type ServiceDiscovery } from './routes/prometheus/service-discovery.ts';
 import { type SendToAgent, sendingTo } from './routes/virtual-agent/agents.ts';
-import { findOwnerViaAgents, findOwnerViaServers } from './routes/virtual-agent/owner-lookup.ts';
+import { createOwnerLookup } from './routes/virtual-agent/owner-lookup.ts';
 import { createVirtualAgent } from './routes/virtual-agent/virtual-agent.ts';
 import { type Changes, createChanges } from './routes/watch/changes.ts';
 import { metricFamilies } from './telemetry/metrics.ts';
@@ -22,6 +22,7 @@ import { createUpstream, type UpstreamOptions } from './upstream/upstream.ts';
 /** The platform dependencies that an adapter provides. */
 export interface Runtime extends UpstreamOptions {
   readonly sharedState: SharedState;
+  readonly durableState?: SharedState | undefined;
   /** Rate-limit buckets shared with other gateways or processes. */
   readonly sharedBuckets?: SharedBuckets | undefined;
   /** Adds the metrics of the other processes behind the same port. */
@@ -85,7 +86,11 @@ export function createServices(runtime: Runtime): Services {
     stop: async () => {
       drain();
       upstream.poller.stop();
-      await Promise.all([runtime.transport.close(), runtime.sharedState.close()]);
+      await Promise.all([
+        runtime.transport.close(),
+        runtime.sharedState.close(),
+        runtime.durableState?.close(),
+      ]);
     },
   };
 }
@@ -117,18 +122,14 @@ function changesOf(live: Dispatch, upstream: Upstream, { tokens }: ReadCaches): 
 }
 
 function virtualAgentOf(live: Dispatch, upstream: Upstream, { tokens, withFallback }: ReadCaches): Dispatch {
-  const { pool, poller, settings, clock } = upstream;
   const sendTo = sendingTo(live);
-  const nowMs = () => clock.monotonicMs();
-  const viaServers = findOwnerViaServers(pool, live, nowMs);
-  const viaAgents = findOwnerViaAgents(pool, sendTo, nowMs);
   return createVirtualAgent({
     ...upstream,
     sendTo,
     withKey: registrationKeys(live, upstream),
     dispatch: withFallback,
-    find: (query) => (poller.isPlainConsul() ? viaAgents : viaServers)(query),
-    retryDeadlineMs: settings.retryDeadlineMs,
+    find: createOwnerLookup(upstream, live, sendTo),
+    retryDeadlineMs: upstream.settings.retryDeadlineMs,
     tokens,
   });
 }

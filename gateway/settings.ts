@@ -238,6 +238,11 @@ const SETTINGS = {
     default: '1s',
     alias: 'GATEWAY_RIGHTS_KEEP',
   }),
+  stateDir: setting('GATEWAY_STATE_DIR', {
+    help: 'Directory that keeps the list of agents and the data for DNS and Prometheus, for a restart during an outage.',
+    type: text,
+    scope: 'server',
+  }),
   token: setting('GATEWAY_TOKEN', {
     help: 'ACL token for the requests of the gateway itself, such as pool discovery. Never used on behalf of a client.',
     type: text,

@@ -6,6 +6,7 @@ import { gzipSync } from 'node:zlib';
 import { WRITE_SESSION_PATH } from '../../shared/request-id.ts';
 import { stallTolerantEnv } from '../../shared/testing/stall-tolerant-env.ts';
 import { UPGRADE_PATH } from '../../shared/wire/http.ts';
+import { PROBE_TARGET } from '../upstream/outage.ts';
 import { type FakeNode, serveAgent } from './fake-agent.ts';
 import { FakeCluster, type FakeReply } from './fake-cluster.ts';
 
@@ -15,6 +16,9 @@ import { FakeCluster, type FakeReply } from './fake-cluster.ts';
  */
 const { pid, platform } = process;
 const HOST = platform === 'linux' ? `127.${1 + (pid >> 16)}.${(pid >> 8) & 255}.${pid & 255}` : '127.0.0.1';
+
+/** Requests that a client agent handles without servers. */
+const LOCAL = /^\/v1\/(agent\/|internal\/(proconsul\/mux|acl\/authorize))/;
 
 /** Intercepts a request. Returns true if it handled the request. */
 export type Override = (node: FakeNode, request: IncomingMessage, response: ServerResponse) => boolean;
@@ -27,6 +31,8 @@ export class FakePool {
   override: Override = () => false;
   /** False simulates Consul, which has no pool endpoint. */
   hasPoolRoute = true;
+  /** True simulates agents that cannot resolve the gateway's token. */
+  hidesPool = false;
   /** Maps floating service IDs to nodes. */
   readonly placements = new Map<string, string>();
   /** Whether the agents support write sessions. */
@@ -106,6 +112,14 @@ export class FakePool {
     if (node.state === 'frozen') return;
     const target = request.url ?? '/';
     if (target === '/v1/internal/proconsul/pool') return this.#servePool(response);
+    const hasServer = this.nodes.some(({ role, state }) => role === 'server' && state === 'up');
+    if (!hasServer && node.role === 'client' && !LOCAL.test(target)) {
+      // A client agent holds forwarded requests until gossip reports the servers as failed.
+      const isWaiting = this.nodes.some(({ role, status }) => role === 'server' && status === 'alive');
+      if (!isWaiting) response.writeHead(500).end('No known Consul servers');
+      return;
+    }
+    if (target === PROBE_TARGET) return void response.end('[]');
     if (target === UPGRADE_PATH || (target === WRITE_SESSION_PATH && !this.hasWriteSessions)) {
       response.writeHead(404).end();
       return;
@@ -166,7 +180,7 @@ export class FakePool {
       response.writeHead(404).end();
       return;
     }
-    const listing = this.nodes.map(({ name, role, status, url }) => ({
+    const listing = (this.hidesPool ? [] : this.nodes).map(({ name, role, status, url }) => ({
       node: name,
       id: `id-${name}`,
       role,

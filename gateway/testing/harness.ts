@@ -4,7 +4,7 @@ import type { Hono } from 'hono';
 import { silentLogger } from '../../shared/log.ts';
 import { type RunningGateway, startGateway } from '../adapters/node/start.ts';
 import { createApp } from '../app.ts';
-import { createMemoryState } from '../cache/store.ts';
+import { createMemoryState, type SharedState } from '../cache/store.ts';
 import { createServices, type Services } from '../services.ts';
 import { type GatewaySettings, parseSettings } from '../settings.ts';
 import { createUndiciTransport } from '../upstream/undici-transport.ts';
@@ -26,7 +26,22 @@ export function testSettings(
  * Creates the app without a listener, for `app.request()`. Uses real upstream sockets and waits until it is
  * ready.
  */
-export async function openTestApp(pool: FakePool, changes: Partial<GatewaySettings> = {}): Promise<TestApp> {
+export async function openTestApp(
+  pool: FakePool,
+  changes: Partial<GatewaySettings> = {},
+  durableState?: SharedState,
+): Promise<TestApp> {
+  const gateway = startTestApp(pool, changes, durableState);
+  while ((await gateway.app.request('/ready')).status !== 200);
+  return gateway;
+}
+
+/** Like `openTestApp`, but does not wait for a leader. */
+export function startTestApp(
+  pool: FakePool,
+  changes: Partial<GatewaySettings>,
+  durableState?: SharedState,
+): TestApp {
   // Consul agents cannot be discovered, so all must be seeds.
   const seeds = pool.nodes.slice(0, pool.hasPoolRoute ? 1 : undefined).map(({ url }) => url);
   const settings = testSettings(seeds, changes);
@@ -34,13 +49,13 @@ export async function openTestApp(pool: FakePool, changes: Partial<GatewaySettin
     settings,
     transport: createUndiciTransport({ ...settings, connectTimeoutMs: 60_000 }),
     sharedState: createMemoryState(1e6, () => pool.env.clock.monotonicMs()),
+    durableState,
     sharesWork: true,
     env: pool.env,
     logger: silentLogger,
   });
   const gateway = { ...services, app: createApp(services) };
   gateway.poller.start();
-  while ((await gateway.app.request('/ready')).status !== 200);
   return gateway;
 }
 

@@ -8,6 +8,7 @@ import type { GatewaySettings } from '../settings.ts';
 import type { Counters } from '../telemetry/metrics.ts';
 import { type RecentLatencies, SlowAgents } from './latencies.ts';
 import type { NodePool, PoolNode } from './node-pool.ts';
+import { awaitsServers } from './outage.ts';
 import type { PoolPoller } from './pool-poller.ts';
 import { type Dispatch, type Layer, longestWaitMs, type PoolRequest } from './request.ts';
 import { isFailure, isLeadershipLost } from './retry-rules.ts';
@@ -112,7 +113,7 @@ export function isQuickRead({ kind }: PoolRequest): boolean {
 }
 
 /** Reports each attempt's outcome to the agent's circuit breaker. */
-export function recordUpstreamHealth({ pool, latencies, counters, clock }: Upstream): Layer<Attempt> {
+export function recordUpstreamHealth({ pool, poller, latencies, counters, clock }: Upstream): Layer<Attempt> {
   const slowAgents = new SlowAgents<PoolNode>();
   const note = (node: PoolNode, event: 'broken' | 'silent' | 'slow') => {
     if (pool.note(node, event, clock.monotonicMs())) counters.ejections.add(event);
@@ -136,7 +137,8 @@ export function recordUpstreamHealth({ pool, latencies, counters, clock }: Upstr
     } catch (error) {
       if (!(error instanceof UpstreamError)) throw error;
       counters.upstreamErrors.add(error.kind);
-      if (error.kind !== 'abandoned') note(node, error.kind === 'timeout' ? 'silent' : 'broken');
+      if (error.kind !== 'abandoned' && !awaitsServers(node, error, poller))
+        note(node, error.kind === 'timeout' ? 'silent' : 'broken');
       throw error;
     }
   };

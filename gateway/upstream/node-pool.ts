@@ -71,14 +71,16 @@ export class NodePool {
   /**
    * Applies a listing. Unlisted agents are removed, except seeds, which remain as a fallback.
    *
+   * @param isComplete if false, an unlisted agent is removed only if it is listed at another address
    * @returns the removed URLs
    */
-  apply(listing: readonly ListedAgent[], nowMs: number): string[] {
+  apply(listing: readonly ListedAgent[], nowMs: number, isComplete = true): string[] {
     const listed = new Map(listing.filter(({ url }) => url !== '').map((agent) => [agent.url, agent]));
     for (const [url, agent] of listed) this.#update(url, agent, nowMs);
+    const names = new Set(isComplete ? [] : listing.map(({ name }) => name));
     const removed: string[] = [];
     for (const node of this.#nodes.values()) {
-      if (listed.has(node.url)) continue;
+      if (listed.has(node.url) || !(isComplete || names.has(node.name))) continue;
       markDead(node);
       // The agent may have moved, so this address no longer identifies it.
       node.name = '';

@@ -8,7 +8,9 @@ import type { Logger } from '../../shared/log.ts';
 import { credentials, type HeaderList, NO_BODY } from '../http/message.ts';
 import { type RestrictListing, restrictToConfigured } from './configured-agents.ts';
 import { abandonRequests, isUsable, type NodePool, type PoolNode } from './node-pool.ts';
+import { awaitsServers, createOutageDetector, type OutageDetector } from './outage.ts';
 import { type Get, listPool, type PoolListing } from './pool-listing.ts';
+import { createSavedPool, type PoolStore } from './saved-pool.ts';
 import { type Transport, UpstreamError } from './transport.ts';
 
 export interface PoolPoller {
@@ -22,6 +24,8 @@ export interface PoolPoller {
   commonHeaders(): HeaderList;
   /** Whether the last listing reported a leader. */
   hasLeader(): boolean;
+  /** Whether no server can serve even a stale read. Always false on Workers, which cannot probe in the background. */
+  isOutage(): boolean;
   /** Whether the agents run Consul, which lacks Proconsul's internal endpoints. */
   isPlainConsul(): boolean;
   /** Whether every live agent applies a registration only once per idempotency key. */
@@ -37,6 +41,8 @@ export interface PoolPollerOptions {
   /** False restricts the pool to the seeds. Default: true. */
   readonly discovery?: boolean;
   readonly pollMs: number;
+  /** Keeps the listing across restarts. */
+  readonly store?: PoolStore | undefined;
   /** The gateway's own token; '' for none. */
   readonly token: string;
   /** False where a request may not wait for another request's work (Workers). */
@@ -52,6 +58,8 @@ const HEDGE_AFTER_MS = 400;
 /** Poll interval while the leader is unresponsive, used for at most `ELECTION_MS`. */
 const SILENCE_POLL_MS = 150;
 const ELECTION_MS = 10_000;
+/** Client agents ask a server for the leader, so more of them would not find one either. */
+const MAX_POLLED_CLIENTS = 3;
 /** Minimum interval between refreshes. */
 const MIN_SPACING_MS = 20;
 
@@ -63,14 +71,21 @@ type PendingPolls = Map<PoolNode, Promise<PoolListing | undefined>>;
 
 interface Polling extends PoolPollerOptions {
   readonly restrict: RestrictListing;
+  readonly outage: OutageDetector;
 }
 
 export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   const options: Polling = {
     ...given,
     restrict: restrictToConfigured(given.seeds, getter(given), given.clock),
+    outage: createOutageDetector({ ...given, get: getter(given) }),
   };
-  const { pool, transport, clock, random, logger } = options;
+  const { pool, transport, clock, random, logger, outage, store } = options;
+  const saved =
+    store && options.discovery !== false ? createSavedPool(store, options.seeds, clock) : undefined;
+  /** Whether the pool holds a listing from the pool endpoint, possibly from before a restart. */
+  let hasListed = false;
+  let wasDenied = false;
   let running: Promise<void> | undefined;
   let timer: Timer | undefined;
   let isStarted = false;
@@ -96,9 +111,17 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     if (!wasReachable) logger.info('the pool is reachable again');
     wasReachable = true;
     hasLeader = listing.hasLeader;
-    if (listing.isHidden && !latest?.isHidden) logger.warn(HIDDEN);
+    if (hasLeader) outage.clear();
+    const isDenied = listing.isHidden === true && (hasLeader || !hasListed);
+    if (isDenied && !wasDenied) logger.warn(HIDDEN);
+    wasDenied = isDenied;
+    // A client agent that cannot resolve the gateway's token for lack of servers also lists nothing.
+    if (listing.isHidden && hasListed) return;
     latest = listing;
-    for (const url of pool.apply(listing.agents, clock.monotonicMs())) {
+    hasListed = !listing.isPlain;
+    if (hasLeader && hasListed) saved?.save(listing.agents);
+    // An agent that knows no leader may have just restarted, and may not know the other agents either.
+    for (const url of pool.apply(listing.agents, clock.monotonicMs(), hasLeader || listing.isPlain)) {
       logger.info('agent left the pool', { url });
       transport.forget(url);
     }
@@ -131,6 +154,13 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     });
     return running;
   };
+  const restore = async (): Promise<void> => {
+    const agents = (await saved?.load()) ?? [];
+    if (agents.length === 0 || (hasListed && hasLeader)) return;
+    const unknown = agents.filter(({ name }) => !hasListed || pool.byName(name) === undefined);
+    pool.apply(unknown, clock.monotonicMs(), false);
+    hasListed = true;
+  };
   const schedule = (delayMs: number): void => {
     timer?.cancel();
     timer = isStarted ? clock.setTimer(delayMs, () => void refresh()) : undefined;
@@ -150,14 +180,17 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     },
     commonHeaders: () => latest?.commonHeaders ?? [],
     hasLeader: () => hasLeader,
-    isPlainConsul: () => latest?.isPlain === true,
+    isOutage: outage.isOutage,
+    isPlainConsul: () => !hasListed && latest?.isPlain === true,
     supportsRegistrationKeys: () => latest?.supportsRegistrationKeys === true,
     start: () => {
       isStarted = true;
+      void restore();
       void refresh();
     },
     stop: () => {
       isStarted = false;
+      outage.stop();
       timer?.cancel();
     },
   };
@@ -173,6 +206,7 @@ async function pollAgents(options: Polling, open: PendingPolls): Promise<PoolLis
   const { pool, clock } = options;
   let fallback: PoolListing | undefined;
   const tried = new Set<PoolNode>();
+  let clients = 0;
   for (;;) {
     const node = pool.pick({ kind: 'leader' }, tried, clock.monotonicMs(), Number.POSITIVE_INFINITY);
     if (node === undefined) break;
@@ -181,7 +215,9 @@ async function pollAgents(options: Polling, open: PendingPolls): Promise<PoolLis
     const polled = startPoll(node, options, open);
     const listing = await (options.sharesWork ? withTimeout(polled, HEDGE_AFTER_MS, clock) : polled);
     if (listing?.hasLeader) return listing;
-    fallback ??= listing;
+    if (options.sharesWork) options.outage.suspect();
+    if (listing !== undefined && (fallback?.isHidden ?? true)) fallback = listing;
+    if (listing !== undefined && node.role === 'client' && ++clients >= MAX_POLLED_CLIENTS) break;
   }
   for (const polled of fallback === undefined ? [...open.values()] : []) {
     const listing = await polled;
@@ -216,6 +252,7 @@ async function pollAgent(node: PoolNode, options: Polling): Promise<PoolListing 
     return isDiscoverable ? listing : await options.restrict(listing, node.url);
   } catch (error) {
     if (!(error instanceof UpstreamError)) throw error;
+    if (awaitsServers(node, error, options.outage)) return undefined;
     const wasHealthy = node.circuit.state === 'closed';
     pool.note(node, 'broken', clock.monotonicMs());
     node.isLeader = false;

@@ -11,6 +11,7 @@ import { Cancellation } from './cancellation.ts';
 import { hedging } from './hedge.ts';
 import { RecentLatencies } from './latencies.ts';
 import { NodePool } from './node-pool.ts';
+import { PROBE_TARGET } from './outage.ts';
 import { POOL_PATH } from './pool-listing.ts';
 import { createPoolPoller } from './pool-poller.ts';
 import {
@@ -50,6 +51,7 @@ let sharesWork: boolean;
 /** Polls report `leader`; all other requests follow the script. */
 const transport: Transport = {
   send: async (url, request) => {
+    if (request.target === PROBE_TARGET) return reply(200, '[]');
     const outcome = request.target === POOL_PATH ? listing() : script(url, request);
     if (request.target !== POOL_PATH) requested.push(url.slice(7));
     if (typeof outcome === 'string') throw new UpstreamError(outcome, `scripted ${outcome}`);

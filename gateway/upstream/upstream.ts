@@ -13,10 +13,13 @@ import { NodePool } from './node-pool.ts';
 import { createPoolPoller } from './pool-poller.ts';
 import { compose, type Dispatch } from './request.ts';
 import { retrying } from './retry.ts';
+import type { PoolStore } from './saved-pool.ts';
 
 export interface UpstreamOptions extends Pick<Upstream, 'settings' | 'transport' | 'sharesWork'> {
   readonly env: Env;
   readonly logger: Logger;
+  /** Survives a restart of this gateway. Other gateways cannot write to it. */
+  readonly durableState?: PoolStore | undefined;
 }
 
 export interface UpstreamPath {
@@ -32,13 +35,22 @@ export function createUpstream({
   sharesWork,
   env,
   logger,
+  durableState: store,
 }: UpstreamOptions): UpstreamPath {
   const { nodes: seeds, discovery, pollMs, token } = settings;
   const common = { ...env, transport, sharesWork, pool: new NodePool(seeds, env.random) };
   const upstream: Upstream = {
     ...common,
     settings,
-    poller: createPoolPoller({ ...common, seeds, discovery, pollMs, token, logger: logger.named('pool') }),
+    poller: createPoolPoller({
+      ...common,
+      seeds,
+      discovery,
+      pollMs,
+      token,
+      store,
+      logger: logger.named('pool'),
+    }),
     counters: createCounters(),
     latencies: new RecentLatencies(),
     budget: new TokenBucket(RETRY_BUDGET),

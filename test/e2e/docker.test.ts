@@ -149,7 +149,7 @@ describe.runIf(canRun)('Docker', () => {
       gateway sees: gateway
       written without the leader: true
       kept: ["kept"]
-      volumes: 12
+      volumes: 13
       open, without a token: true
       "
     `);

@@ -14,6 +14,7 @@ import type { GatewaySettings } from '../../settings.ts';
 import { openAccessFile } from './access-file.ts';
 import { type NodeTransport, openEmbeddedRedis, openRedis, openTransport } from './backends.ts';
 import { openDnsListener } from './dns-listener.ts';
+import { openFileState } from './file-state.ts';
 import { type Listener, openListener } from './listener.ts';
 import { connectToPrimary } from './processes.ts';
 import { readAgentsTls, readTlsIdentity } from './tls-identity.ts';
@@ -44,7 +45,7 @@ export async function startGateway({
   env = realEnv,
 }: StartGatewayOptions): Promise<RunningGateway> {
   const { clock } = env;
-  const { nodes, redisUrl } = settings;
+  const { nodes, redisUrl, stateDir } = settings;
   if ([...nodes, redisUrl].some((url) => /^(https|rediss):/.test(url))) trustSystem();
   const tls = readTlsIdentity(settings);
   const transport = openTransport(settings, clock);
@@ -59,6 +60,7 @@ export async function startGateway({
     sharedBuckets: siblings?.buckets,
     totalMetrics: siblings?.total,
     ...store,
+    durableState: stateDir === '' ? undefined : openFileState({ folder: stateDir, clock, logger }),
     accessLines: accessFile?.write,
     ui: settings.ui ? loadUiFiles(logger) : undefined,
     sharesWork: true,

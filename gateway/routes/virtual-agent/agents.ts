@@ -80,25 +80,28 @@ export function internalRequest(
   };
 }
 
-/** Whether the agent reports the service or check. False if it is unreachable. */
+/** Whether the agent reports the service or check. Undefined if it is unreachable or fails. */
 export async function agentHas(
   sendTo: SendToAgent,
   node: PoolNode,
   kind: OwnedKind,
   id: string,
   caller: PoolRequest,
-): Promise<boolean> {
+): Promise<boolean | undefined> {
   const dispatch = (path: string) => sendTo(node, internalRequest(caller, 'GET', path), LOCAL_TIMEOUT_MS);
   try {
-    if (kind === 'service')
-      return (await dispatch(`/v1/agent/service/${encodeURIComponent(id)}`)).status === 200;
+    if (kind === 'service') {
+      const { status } = await dispatch(`/v1/agent/service/${encodeURIComponent(id)}`);
+      return status >= 429 ? undefined : status === 200;
+    }
     const filtered = await dispatch(`/v1/agent/checks${checkFilter(id)}`);
     // An agent without filter support returns 500, so fall back to the full list.
     const listed = filtered.status === 500 ? await dispatch('/v1/agent/checks') : filtered;
+    if (listed.status >= 429) return undefined;
     const checks = listed.status === 200 ? jsonOf(listed) : undefined;
     return isRecord(checks) && Object.hasOwn(checks, id);
   } catch (error) {
-    if (error instanceof ConsulError) return false;
+    if (error instanceof ConsulError) return undefined;
     throw error;
   }
 }

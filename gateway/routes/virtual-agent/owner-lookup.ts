@@ -4,6 +4,7 @@ import { ConsulError } from '../../../shared/errors.ts';
 import { byRendezvous } from '../../../shared/rendezvous.ts';
 import { isRecord, jsonOf, type UpstreamResponse } from '../../http/message.ts';
 import { inParallel } from '../../in-parallel.ts';
+import type { Upstream } from '../../upstream/attempt.ts';
 import { canOwn, type NodePool, type PoolNode } from '../../upstream/node-pool.ts';
 import type { Dispatch, PoolRequest } from '../../upstream/request.ts';
 import { agentHas, internalRequest, liveAgents, nameOf, type OwnedKind, type SendToAgent } from './agents.ts';
@@ -16,6 +17,8 @@ export interface OwnerQuery {
   readonly caller: PoolRequest;
   /** The cached owner, which suffices if it still has the ID. Undefined finds all owners. */
   readonly known?: PoolNode | undefined;
+  /** The ID by which the owner was chosen: for a service's check, that of the service. Default: `id`. */
+  readonly placedBy?: string;
   /** Whether a negative result must be current, rather than possibly stale. */
   readonly needsLeader: boolean;
 }
@@ -31,6 +34,10 @@ export interface OwnerResult {
   readonly knowsPlacements?: boolean;
   /** The ID is in use, but only by services that the caller may not read, let alone write. */
   readonly isForbidden?: boolean;
+  /** The servers' response if they rejected the caller's token. */
+  readonly refusal?: UpstreamResponse;
+  /** The servers or an agent could not be asked, so finding no owner does not mean that there is none. */
+  readonly isIncomplete?: boolean;
 }
 
 export type FindOwner = (query: OwnerQuery) => Promise<OwnerResult>;
@@ -39,8 +46,30 @@ const NO_OWNER: OwnerResult = { agents: [], abandoned: [], assignedAgentState: u
 /** How long to wait for a leader before falling back to a stale read. */
 const RETRY_FOR_MS = 2000;
 
-/** Uses a stale read where that suffices, and the leader otherwise. */
-export function findOwnerViaServers(pool: NodePool, dispatch: Dispatch, nowMs: () => number): FindOwner {
+/** Asks the servers, and the agents themselves in front of Consul or while the servers cannot tell. */
+export function createOwnerLookup(
+  { pool, poller, clock }: Pick<Upstream, 'pool' | 'poller' | 'clock'>,
+  dispatch: Dispatch,
+  sendTo: SendToAgent,
+): FindOwner {
+  const nowMs = () => clock.monotonicMs();
+  const viaServers = findOwnerViaServers(pool, dispatch, nowMs);
+  return async (query) => {
+    if (poller.isPlainConsul()) return findOwnerViaAgents(liveAgents(pool, nowMs()), sendTo, query);
+    const found = poller.isOutage() ? undefined : await viaServers(query);
+    if (found !== undefined) return found;
+    // A client agent may have been ejected only because it was waiting for the servers.
+    const nodes = pool
+      .nodes()
+      .filter((node) => node.isAlive && (node.role === 'client' || node.circuit.state === 'closed'));
+    const clients = nodes.filter(({ role }) => role === 'client');
+    const known = query.known ?? byRendezvous(query.placedBy ?? query.id, clients, nameOf)[0];
+    return { ...(await findOwnerViaAgents(nodes, sendTo, { ...query, known })), isIncomplete: true };
+  };
+}
+
+/** Uses a stale read where that suffices, and the leader otherwise. The result is undefined if neither settles it. */
+function findOwnerViaServers(pool: NodePool, dispatch: Dispatch, nowMs: () => number) {
   const foundBy = ({ id, kind }: OwnerQuery, response: UpstreamResponse): OwnerResult | undefined => {
     const holders = response.status === 200 ? jsonOf(response) : undefined;
     if (!isRecord(holders) || !Array.isArray(holders.Nodes)) return undefined;
@@ -67,7 +96,7 @@ export function findOwnerViaServers(pool: NodePool, dispatch: Dispatch, nowMs: (
       isForbidden: isFiltered(response) && !isReadable,
     };
   };
-  return async (query) => {
+  return async (query: OwnerQuery): Promise<OwnerResult | undefined> => {
     const { kind, id, caller, needsLeader } = query;
     const path = `/v1/internal/proconsul/holders/${kind}/${encodeURIComponent(id)}`;
     for (const target of needsLeader ? [path, `${path}?stale`] : [`${path}?stale`, path]) {
@@ -76,6 +105,9 @@ export function findOwnerViaServers(pool: NodePool, dispatch: Dispatch, nowMs: (
           ...internalRequest(caller, 'GET', target),
           retryForMs: RETRY_FOR_MS,
         });
+        if (response.status === 403) return { ...NO_OWNER, isForbidden: true, refusal: response };
+        // The agent reports the invalid ID.
+        if (response.status === 400) return NO_OWNER;
         const found = foundBy(query, response);
         if (found === undefined) continue;
         const isLocated =
@@ -85,25 +117,29 @@ export function findOwnerViaServers(pool: NodePool, dispatch: Dispatch, nowMs: (
         if (!(error instanceof ConsulError)) throw error;
       }
     }
-    return NO_OWNER;
+    return undefined;
   };
 }
 
 /** Maximum concurrent agent requests. */
 const PARALLEL = 64;
 
-/** Queries every agent, because Consul has no owner endpoint and its catalog may lag behind the agents. */
-export function findOwnerViaAgents(pool: NodePool, sendTo: SendToAgent, nowMs: () => number): FindOwner {
-  return async ({ kind, id, caller, known }) => {
-    const has = (node: PoolNode) => agentHas(sendTo, node, kind, id, caller);
-    if (known !== undefined && (await has(known))) return { ...NO_OWNER, agents: [known] };
-    const nodes = liveAgents(pool, nowMs());
-    const responses = await inParallel(nodes, PARALLEL, has);
-    const agents = byRendezvous(
-      id,
-      nodes.filter((_, i) => responses[i]),
-      nameOf,
-    );
-    return { ...NO_OWNER, agents };
+/** Queries every agent. Consul has no owner endpoint, and its catalog may lag behind the agents. */
+async function findOwnerViaAgents(
+  nodes: readonly PoolNode[],
+  sendTo: SendToAgent,
+  { kind, id, caller, known }: OwnerQuery,
+): Promise<OwnerResult> {
+  const has = (node: PoolNode) => agentHas(sendTo, node, kind, id, caller);
+  const knownHas = known !== undefined && (await has(known));
+  if (knownHas) return { ...NO_OWNER, agents: [known] };
+  const responses = await inParallel(nodes, PARALLEL, async (node) =>
+    node === known ? knownHas : has(node),
+  );
+  const owners = nodes.filter((_, i) => responses[i]);
+  return {
+    ...NO_OWNER,
+    agents: byRendezvous(id, owners, nameOf),
+    isIncomplete: responses.includes(undefined),
   };
 }

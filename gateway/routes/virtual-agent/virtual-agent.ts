@@ -129,13 +129,11 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
         if (await isUnknownId(response)) owners.delete(`${kind} ${id}`);
         else if (response.status !== 403) return response;
       }
-      const { agents, assignedAgentState, isForbidden } = await find({
-        kind,
-        id,
-        caller: request,
-        needsLeader: false,
-      });
-      if (isForbidden) return FORBIDDEN;
+      const placedBy = serviceOfCheck(kind, id) || id;
+      const found = await find({ kind, id, placedBy, caller: request, needsLeader: false });
+      const { agents, assignedAgentState } = found;
+      if (found.isForbidden) return found.refusal ?? FORBIDDEN;
+      if (found.isIncomplete && agents.length === 0) return lookupFailed(kind, id);
       if (assignedAgentState === 'away') throw reassignmentPending(kind, id);
       const first = agents[0] ?? known ?? chooseOwner(id);
       if (first === undefined) return dispatch(request);
@@ -156,7 +154,8 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
     retryOperation(options, request, async () => {
       const found = await find({ kind, id, caller: request, needsLeader: true });
       const { assignedAgentState } = found;
-      if (found.isForbidden) return FORBIDDEN;
+      if (found.isForbidden) return found.refusal ?? FORBIDDEN;
+      if (found.isIncomplete && found.agents.length === 0) return lookupFailed(kind, id);
       // Agents enforce this too, but not those of 0.2.0, and not for entries of dead nodes.
       if (
         isNomadId(serviceOfCheck(kind, id) || id) &&
@@ -267,6 +266,12 @@ function removalResponse(responses: readonly UpstreamResponse[]): UpstreamRespon
 function reassignmentPending(kind: OwnedKind, id: string): ConsulError {
   const text = `The agent of ${kind} ${JSON.stringify(id)} is unavailable, and no other has taken it over yet.`;
   return new ConsulError('timeout', 503, text, { applied: 'no' });
+}
+
+/** A response rather than an error, because each retry would query every agent. */
+function lookupFailed(kind: OwnedKind, id: string): UpstreamResponse {
+  const text = `Could not determine the agent of ${kind} ${JSON.stringify(id)}, because servers or agents are unavailable. Nothing was changed.`;
+  return textResponse(503, text);
 }
 
 /** Converts the catalog's `true` to the empty body that an agent returns after deregistration. */

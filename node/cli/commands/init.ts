@@ -27,7 +27,10 @@ export const command = defineCommand({
     ),
     datacenter: text('Datacenter of the cluster. Default dc1.', 'dc1'),
     days: int('Certificate validity in days. The CA is valid twice as long. Default 1825.', 1825),
-    'data-dir': text('Data directory of the agents. Default /var/lib/proconsul.', '/var/lib/proconsul'),
+    'data-dir': text(
+      'Data directory of the agents and the gateway. Default /var/lib/proconsul.',
+      '/var/lib/proconsul',
+    ),
     out: text(
       'Output directory. Agents look for their files at the same path. Default proconsul.',
       'proconsul',
@@ -162,6 +165,10 @@ GATEWAY_NODES_CA="${join(out, 'gateway/ca.pem')}"
 GATEWAY_NODES_TLS_NAMES=server.${datacenter}.consul,client.${datacenter}.consul
 GATEWAY_DATACENTER=${datacenter}
 GATEWAY_TOKEN=${gateway}
+# Without servers, keep serving DNS and stale reads from stored responses, also after a restart.
+GATEWAY_STALE_IF_ERROR=2h
+GATEWAY_ACL_CACHE_TTL=2h
+GATEWAY_STATE_DIR="${join(dataDir, 'gateway')}"
 `,
     )
     .set('discovery.token', `${discovery}\n`)

@@ -1,0 +1,100 @@
+/** Detects that no server can serve a stale read, so that requests need not find out by timing out. */
+
+import type { Clock, Timer } from '../../shared/env.ts';
+import type { Logger } from '../../shared/log.ts';
+import type { NodePool, PoolNode } from './node-pool.ts';
+import type { Get } from './pool-listing.ts';
+import { UpstreamError } from './transport.ts';
+
+export interface OutageDetector {
+  isOutage(): boolean;
+  /** Probes the servers, unless a round of probes is running or scheduled. Repeats for as long as none responds. */
+  suspect(): void;
+  /** Reports other evidence of a working server. */
+  clear(): void;
+  stop(): void;
+}
+
+export interface OutageDetectorOptions {
+  readonly pool: NodePool;
+  readonly get: Get;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** Any read of replicated state will do. A restarted server responds to polls long before it can serve one. */
+export const PROBE_TARGET = '/v1/session/info/00000000-0000-0000-0000-000000000000?stale';
+/** Duration of a round. A later response still ends the outage. */
+const ROUND_MS = 400;
+/** Client agents are probed too, because a gateway may reach the servers only through them. */
+const MAX_PROBED_CLIENTS = 2;
+
+export function createOutageDetector({ pool, get, clock, logger }: OutageDetectorOptions): OutageDetector {
+  const pending = new Set<PoolNode>();
+  let round: Timer | undefined;
+  let isOutage = false;
+  /** Whether a server has responded in this round. */
+  let isServed = true;
+  /** Whether the last round was served through a client agent, so that failed probes of servers prove nothing. */
+  let isRelayed = false;
+  let isStopped = false;
+
+  const settle = (served: boolean): void => {
+    if (served && isOutage) logger.info('a server responds again');
+    if (!served && !isOutage) logger.error('no server responds; serving stored responses where possible');
+    isServed = served;
+    isOutage = !served;
+  };
+  const probe = async (node: PoolNode): Promise<void> => {
+    pending.add(node);
+    const status = await get(node.url, PROBE_TARGET).then(({ status }) => status, unreachable);
+    pending.delete(node);
+    if (isStopped) return;
+    if (status < 500) {
+      isRelayed = node.role === 'client' && (isRelayed || !isServed);
+      settle(true);
+      return;
+    }
+    const awaited = [...pending].filter(({ role }) => isRelayed || role === 'server' || role === node.role);
+    if (!isServed && awaited.length === 0) settle(false);
+  };
+  const suspect = (): void => {
+    if (round !== undefined || isStopped) return;
+    isServed = false;
+    round = clock.setTimer(ROUND_MS, () => {
+      round = undefined;
+      if (isServed) return;
+      settle(false);
+      suspect();
+    });
+    const nodes = pool.nodes();
+    const clients = nodes.filter(({ role, isAlive }) => role === 'client' && isAlive);
+    const responsive = clients.filter(({ circuit }) => circuit.state === 'closed');
+    const relays = (responsive.length > 0 ? responsive : clients).slice(0, MAX_PROBED_CLIENTS);
+    for (const node of [...nodes.filter(({ role }) => role === 'server'), ...relays])
+      if (!pending.has(node)) void probe(node);
+  };
+  return {
+    isOutage: () => isOutage,
+    suspect,
+    clear: () => settle(true),
+    stop: () => {
+      isStopped = true;
+      round?.cancel();
+    },
+  };
+}
+
+/** During an outage, a healthy client agent holds the requests that it forwards. That must not eject it. */
+export function awaitsServers(
+  { role }: PoolNode,
+  { kind }: UpstreamError,
+  outage: Pick<OutageDetector, 'isOutage'>,
+): boolean {
+  return role === 'client' && kind === 'timeout' && outage.isOutage();
+}
+
+function unreachable(error: unknown): number {
+  if (!(error instanceof UpstreamError)) throw error;
+  return 503;
+}

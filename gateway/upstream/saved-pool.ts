@@ -1,0 +1,47 @@
+/** Keeps the last pool listing across restarts, so that a gateway finds the client agents while no seed responds. */
+
+import type { Clock } from '../../shared/env.ts';
+import { isRecord, parseJson } from '../http/message.ts';
+import type { ListedAgent } from './pool-listing.ts';
+
+/** Neither method rejects. */
+export interface PoolStore {
+  get(key: string): Promise<Uint8Array | undefined>;
+  set(key: string, value: Uint8Array, ttlMs: number): Promise<void>;
+}
+
+export interface SavedPool {
+  /** Returns the agents that were last saved for the same seeds, none of them as the leader. */
+  load(): Promise<readonly ListedAgent[]>;
+  save(agents: readonly ListedAgent[]): void;
+}
+
+const TTL_MS = 7 * 86_400_000;
+/** An unchanged listing is written again, so that the store does not evict it. */
+const REWRITE_MS = 60_000;
+
+export function createSavedPool(store: PoolStore, seeds: readonly string[], clock: Clock): SavedPool {
+  // Other seeds may belong to another cluster.
+  const key = `pool:${seeds.toSorted().join(',')}`;
+  let last = { text: '', atMs: 0 };
+  return {
+    load: async () => {
+      const saved = parseJson(new TextDecoder().decode(await store.get(key)));
+      return Array.isArray(saved) ? saved.flatMap(agentOf) : [];
+    },
+    save: (agents) => {
+      const alive = agents.filter(({ isAlive }) => isAlive);
+      const text = JSON.stringify(alive.map(({ name, role, url }) => ({ name, role, url })));
+      if (text === last.text && clock.monotonicMs() - last.atMs < REWRITE_MS) return;
+      last = { text, atMs: clock.monotonicMs() };
+      void store.set(key, new TextEncoder().encode(text), TTL_MS);
+    },
+  };
+}
+
+function agentOf(entry: unknown): ListedAgent[] {
+  if (!isRecord(entry)) return [];
+  const { name, role, url } = entry;
+  if (typeof name !== 'string' || typeof url !== 'string' || !URL.canParse(url)) return [];
+  return role === 'server' || role === 'client' ? [{ name, role, url, isAlive: true, isLeader: false }] : [];
+}
