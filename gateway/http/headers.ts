@@ -55,8 +55,16 @@ function endToEnd(headers: HeaderList, clientAddress: string): string[] {
   return forwarded;
 }
 
-/** Returns the input list itself in the common case that nothing is stripped. */
+/**
+ * Forbids caching unless the response says otherwise, as Consul and older agents do not. Returns the input list
+ * itself in the common case that nothing changes.
+ */
 export function responseHeaders(headers: HeaderList): HeaderList {
+  const list = withoutHopByHop(headers);
+  return headerOf(list, 'cache-control') === undefined ? [...list, 'Cache-Control', 'no-store'] : list;
+}
+
+function withoutHopByHop(headers: HeaderList): HeaderList {
   for (let i = 0; i < headers.length; i += 2) {
     const name = headers[i] ?? '';
     if (DROPPED_LENGTHS.has(name.length) && RESPONSE_DROPPED.has(name.toLowerCase()))

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { isBuffered, NO_BODY } from '../http/message.ts';
 import { createFetchTransport } from './fetch-transport.ts';
@@ -86,4 +86,19 @@ test('times out when no response arrives', async () => {
   sent.catch(() => undefined);
   await clock.advanceAsync(500);
   await expect(sent).rejects.toMatchObject({ kind: 'timeout' });
+});
+
+test("bypasses the platform's cache, unless the runtime rejects that option", async () => {
+  const cacheOption = async () => {
+    const { transport } = open(
+      async (_, init) => new Response(null, { headers: { cache: `${init.cache}` } }),
+    );
+    return (await transport.send('http://a', request())).headers[1];
+  };
+  expect(await cacheOption()).toBe('no-store');
+  onTestFinished(() => void vi.unstubAllGlobals());
+  vi.stubGlobal('Request', function rejecting() {
+    throw new Error("The 'cache' field on 'RequestInitializerDict' is not implemented.");
+  });
+  expect(await cacheOption()).toBe('undefined');
 });

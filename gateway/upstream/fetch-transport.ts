@@ -19,11 +19,16 @@ export interface FetchTransportOptions {
  */
 export function createFetchTransport(options: FetchTransportOptions): Transport {
   const call = options.fetch ?? ((input: string, init: RequestInit) => fetch(input, init));
+  const bypassesCache = supportsCacheOption();
   return {
     send: async (baseUrl, request) => {
       const attempt = startAttempt(request, options.clock);
       try {
-        const response = await call(baseUrl + request.target, requestInit(request, attempt.signal));
+        const init = requestInit(request, attempt.signal);
+        const response = await call(
+          baseUrl + request.target,
+          bypassesCache ? { ...init, ...NO_STORE } : init,
+        );
         if (isEdgeError(response)) {
           await response.body?.cancel();
           throw new Error(`status ${response.status} from a proxy in front of the agent`);
@@ -44,6 +49,19 @@ export function createFetchTransport(options: FetchTransportOptions): Transport 
     forget: () => undefined,
     close: () => Promise.resolve(),
   };
+}
+
+/** A Worker's `fetch` reads through Cloudflare's cache, whose key does not include the token. */
+const NO_STORE = { cache: 'no-store' } as const;
+
+function supportsCacheOption(): boolean {
+  try {
+    new Request('http://localhost/', NO_STORE);
+    return true;
+  } catch {
+    // Workers with a compatibility date before 2024-11-11 reject the option.
+    return false;
+  }
 }
 
 interface Attempt {

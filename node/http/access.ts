@@ -13,6 +13,8 @@ export interface AccessRules {
   readonly headers: readonly string[];
   /** Only the user-configured headers, which also apply to UI pages and unknown paths. */
   readonly configured: readonly string[];
+  /** The headers for unknown paths and redirects under `/v1`. */
+  readonly unrouted: readonly string[];
 }
 
 /** Precomputes the rules that each request is checked against. */
@@ -25,17 +27,23 @@ export function accessRules(config: HttpConfig): AccessRules {
     value,
   ]);
   const translates = config.translateWanAddrs ? ['X-Consul-Translate-Addresses', 'true'] : [];
+  const isCachingConfigured = Object.keys(config.responseHeaders).some((name) =>
+    /^cache-control$/i.test(name),
+  );
+  // A CDN stores responses without this header by file extension, and serves them without a token.
+  const uncached = isCachingConfigured ? configured : ['Cache-Control', 'no-store', ...configured];
   return {
     isBlocked: (path) => blockEndpoints.some((prefix) => path.startsWith(prefix)),
     isBlockedOrigin: config.blockCrossOrigin ? foreignOriginTest(config) : () => false,
     mayWrite: isWriter,
     configured,
+    unrouted: uncached,
     headers: [
       'Vary',
       'Accept-Encoding',
       'X-Consul-Default-Acl-Policy',
       config.acl.enabled ? config.acl.defaultPolicy : 'allow',
-      ...configured,
+      ...uncached,
       ...translates,
     ],
   };

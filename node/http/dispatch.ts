@@ -65,15 +65,15 @@ export function createDispatcher(
         match === undefined
           ? unroutedReply(incoming, target.path, config)
           : redirectReply(method, withQuery(`${escapePath(target.path)}/`, target.rawQuery));
-      sendPage(incoming, response, reply);
+      sendPage(incoming, response, reply, target.path.startsWith('/v1/') ? rules.unrouted : rules.configured);
       return;
     }
     serve(incoming, response, target, match);
   }
 
-  function sendPage(incoming: Incoming, response: Outgoing, reply: Reply): void {
+  function sendPage(incoming: Incoming, response: Outgoing, reply: Reply, headers: readonly string[]): void {
     try {
-      sendReply(incoming, response, reply, rules.configured, false);
+      sendReply(incoming, response, reply, headers, false);
     } catch (error) {
       // For example, an invalid configured header.
       logFailed(log, incoming, toConsulError(error));

@@ -64,6 +64,29 @@ test("a refused registration does not name another team's service", async () => 
   }
 });
 
+test('no response under /v1 may be stored by a shared cache', async () => {
+  await request(agent.address, ROOT, '/v1/kv/app/targets.csv', 'PUT', 'a,b');
+  const paths = [
+    'kv/app/targets.csv?raw',
+    'kv/app/targets.csv?stale',
+    'kv/missing.js',
+    'health/service/web.zip?cached',
+    'agent/services',
+    'agent/connect/ca/leaf/web',
+    'snapshot',
+    'unknown.png',
+    'prometheus/sd',
+    'watch?kv=app/',
+  ];
+  for (const url of [agent.address, gateway.url])
+    for (const token of [ROOT, ''])
+      for (const path of paths) {
+        const response = await fetch(`${url}/v1/${path}`, { headers: { 'X-Consul-Token': token } });
+        await response.body?.cancel();
+        expect(response.headers.get('cache-control')?.match(/no-store/g), url + path).toHaveLength(1);
+      }
+});
+
 test('a narrowed policy also applies to cached responses', async () => {
   await createToken(CHANGING, 'key_prefix "" { policy = "read" }');
   const read = async () => (await request(gateway.url, CHANGING, '/v1/kv/a?stale')).status;

@@ -157,7 +157,7 @@ const HEADERS: HeaderList = [
   'Content-Type',
   'text/event-stream; charset=utf-8',
   'Cache-Control',
-  'no-cache, no-transform',
+  'no-cache, no-store, no-transform',
   'X-Accel-Buffering',
   'no',
 ];

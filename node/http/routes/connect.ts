@@ -90,12 +90,7 @@ async function leaf(request: HttpRequest): Promise<Reply> {
   );
   if (Date.parse(value.ValidBefore) <= env.clock.nowMs())
     throw refused('the leaf certificate has expired, and no server has renewed it');
-  return jsonReply(value, request.isPretty, [
-    ...metaHeaders(meta, undefined),
-    ...headers,
-    'Cache-Control',
-    'no-store',
-  ]);
+  return jsonReply(value, request.isPretty, [...metaHeaders(meta, undefined), ...headers]);
 }
 
 /** Disables a handler when `connect.enabled = false`. */
