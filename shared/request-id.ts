@@ -20,15 +20,24 @@ export interface RequestId {
   readonly settledBelow: number;
 }
 
-/** A 409 error: the session was never opened or has been evicted. This attempt was not applied. */
+/** A 409 error: the session was never opened, was evicted or is another token's. This attempt was not applied. */
 export const UNKNOWN_WRITE_SESSION =
   'Unknown write session: open one with PUT /v1/internal/proconsul/write-session';
+
+/** Follows `UNKNOWN_WRITE_SESSION`, and precedes a name, if a server forwarded an ACL write to the primary datacenter. */
+export const IN_DATACENTER = '?dc=';
+
+/** A 409 error: the key belongs to a write with another token, endpoint or arguments. This attempt was not applied. */
+export const REQUEST_ID_MISMATCH = 'This request ID was used for a different request';
 
 /** A 409 error: this attempt was not applied, and the outcome of earlier attempts is no longer known. */
 export const EXPIRED_REQUEST_ID =
   'This request ID was settled or is no longer remembered: read the data back to see whether the write was applied';
 
-/** A 409 error: an earlier attempt was applied exactly once. */
+/**
+ * A 409 error: an earlier attempt was applied exactly once, but its result is not available. Released gateways match
+ * this text, so it also covers reasons other than size.
+ */
 export const RESULT_NOT_STORED =
   'The write with this request ID was applied, but its result was too large to be remembered';
 

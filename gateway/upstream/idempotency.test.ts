@@ -4,6 +4,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { ConsulError } from '../../shared/errors.ts';
 import {
   EXPIRED_REQUEST_ID,
+  REQUEST_ID_MISMATCH,
   RESULT_NOT_STORED,
   UNKNOWN_WRITE_SESSION,
   WRITE_SESSION_PATH,
@@ -21,6 +22,13 @@ const WRITE: PoolRequest = {
   kind: kindOf('PUT', '/v1/kv/a'),
 };
 
+const writeTo = (target: string, method = 'PUT') => ({
+  ...WRITE,
+  method,
+  target,
+  kind: kindOf(method, target),
+});
+
 const reply = (status: number, text: string): UpstreamResponse => ({
   status,
   headers: [],
@@ -35,6 +43,7 @@ let env: SimulatedEnv;
 /** Scripted responses to session creation. */
 let sessions: (UpstreamResponse | ConsulError)[];
 let opened: number;
+let openQueries: string[];
 let sent: string[];
 let responses: (UpstreamResponse | Promise<UpstreamResponse>)[];
 
@@ -42,13 +51,16 @@ beforeEach(() => {
   env = simulatedEnv(1);
   sessions = [opening(FIRST), opening(SECOND)];
   opened = 0;
+  openQueries = [];
   sent = [];
   responses = [];
 });
 
 function open(sharesWork = true): Dispatch {
   const dispatch: Dispatch = async ({ method, target, headers }) => {
-    expect([method, target, headers]).toEqual(['PUT', WRITE_SESSION_PATH, ['X-Consul-Token', 'own']]);
+    const [path, query = ''] = target.split('?');
+    expect([method, path, headers]).toEqual(['PUT', WRITE_SESSION_PATH, ['X-Consul-Token', 'own']]);
+    openQueries.push(query);
     opened++;
     const outcome = sessions.shift() ?? new ConsulError('no-servers', 503, 'nobody');
     if (outcome instanceof ConsulError) throw outcome;
@@ -134,6 +146,7 @@ describe('a write', () => {
   });
 
   test.each([
+    ['not recognized as a retry', REQUEST_ID_MISMATCH],
     ['forgotten', EXPIRED_REQUEST_ID],
     ['applied without a result', RESULT_NOT_STORED],
   ])('reports an unknown outcome: %s', async (_, text) => {
@@ -141,6 +154,31 @@ describe('a write', () => {
     const failure = await open()(WRITE).catch((error: unknown) => error);
     expect(failure).toMatchObject({ status: 502, code: 'outcome-unknown', applied: 'unknown' });
     expect(sent).toHaveLength(1);
+  });
+
+  test('uses a session of the datacenter that it names', async () => {
+    const write = open();
+    for (const query of ['?dc=a%26b', '', '?dc=c&datacenter=a%26b']) await write(writeTo(`/v1/kv/a${query}`));
+    expect(openQueries).toEqual(['dc=a%26b', '']);
+    expect(sent).toEqual([`once ${FIRST}.1.1`, `once ${SECOND}.1.1`, `once ${FIRST}.2.2`]);
+  });
+
+  test('follows an ACL write to the primary datacenter, and keeps both sessions', async () => {
+    const write = open();
+    for (let i = 0; i < 2; i++) {
+      responses = [reply(409, `${UNKNOWN_WRITE_SESSION}?dc=dc1`)];
+      expect((await write(writeTo('/v1/acl/policy'))).status).toBe(200);
+    }
+    expect(openQueries).toEqual(['', 'dc=dc1']);
+    expect(sent).toEqual(
+      [`${FIRST}.1.1`, `${SECOND}.1.1`, `${FIRST}.2.2`, `${SECOND}.2.2`].map((id) => `once ${id}`),
+    );
+  });
+
+  test('that is idempotent is still retried without a session', async () => {
+    sessions = [NO_ROUTE];
+    await open()(writeTo('/v1/acl/token/x', 'DELETE'));
+    expect(sent).toEqual(['always none']);
   });
 
   test('forwards other conflicts, such as a failed transaction', async () => {

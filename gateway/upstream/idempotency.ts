@@ -3,10 +3,13 @@
  */
 
 import { ConsulError } from '../../shared/errors.ts';
+import { LruCache } from '../../shared/lru-cache.ts';
 import {
   EXPIRED_REQUEST_ID,
   formatRequestId,
+  IN_DATACENTER,
   REQUEST_ID_HEADER,
+  REQUEST_ID_MISMATCH,
   RESULT_NOT_STORED,
   UNKNOWN_WRITE_SESSION,
   WRITE_SESSION_PATH,
@@ -20,6 +23,7 @@ import {
   NO_BODY,
   type UpstreamResponse,
 } from '../http/message.ts';
+import { queryValue, splitTarget } from '../http/target.ts';
 import type { Upstream } from './attempt.ts';
 import { Cancellation } from './cancellation.ts';
 import { type Dispatch, kindOf, type Layer, type PoolRequest } from './request.ts';
@@ -38,8 +42,17 @@ interface Session {
   next: number;
 }
 
-/** A session is reopened once. A second rejection means that the write reached another datacenter. */
+/** The gateway's session in one datacenter, and the attempts to open it. */
+interface SessionSlot {
+  session?: Session | undefined;
+  opening?: Promise<void> | undefined;
+  notBeforeMs: number;
+}
+
+/** A session is reopened once. A second rejection means that the write reaches a datacenter without it. */
 const MAX_SESSIONS_TRIED = 2;
+/** Clients choose the names. Dropping a slot only costs a new session. */
+const MAX_DATACENTERS = 64;
 /** How long to cache the finding that agents do not support sessions. */
 const UNSUPPORTED_MS = 60_000;
 const FAILED_MS = 1000;
@@ -47,8 +60,8 @@ const FAILED_MS = 1000;
 const KEY_TTL_MS = 15 * 60_000;
 
 /**
- * Assigns request IDs to writes whose replay policy is `once`. Without a session they fall back to
- * `if-not-applied`.
+ * Assigns request IDs to writes whose replay policy is `once`. Without a session they are retried like writes
+ * without a key. Sessions are local to a datacenter, so there is one for each name in `?dc`.
  *
  * @param dispatch used to open sessions
  */
@@ -56,28 +69,39 @@ export function idempotencyKeys(
   dispatch: Dispatch,
   { sharesWork, clock, token, resendsIfEvicted }: IdempotencyOptions,
 ): Layer {
-  let session: Session | undefined;
-  let opening: Promise<void> | undefined;
-  let notBeforeMs = Number.NEGATIVE_INFINITY;
+  const localSlot: SessionSlot = { notBeforeMs: Number.NEGATIVE_INFINITY };
+  const namedSlots = new LruCache<string, SessionSlot>(MAX_DATACENTERS);
+  const slotOf = (datacenter: string): SessionSlot =>
+    datacenter === ''
+      ? localSlot
+      : (namedSlots.get(datacenter) ?? namedSlots.put(datacenter, { notBeforeMs: Number.NEGATIVE_INFINITY }));
 
-  const open = async (): Promise<void> => {
-    const outcome = await openSession(dispatch, token);
-    if (outcome === 'unsupported') notBeforeMs = clock.monotonicMs() + UNSUPPORTED_MS;
-    else if (outcome === 'failed') notBeforeMs = clock.monotonicMs() + FAILED_MS;
-    else session ??= { id: outcome.session, open: new Map(), next: 1 };
+  const open = async (slot: SessionSlot, datacenter: string): Promise<void> => {
+    const outcome = await openSession(dispatch, token, datacenter);
+    if (outcome === 'unsupported') slot.notBeforeMs = clock.monotonicMs() + UNSUPPORTED_MS;
+    else if (outcome === 'failed') slot.notBeforeMs = clock.monotonicMs() + FAILED_MS;
+    else slot.session ??= { id: outcome.session, open: new Map(), next: 1 };
   };
-  const opened = (): Promise<void> => {
-    if (!sharesWork) return open();
-    opening ??= open().finally(() => {
-      opening = undefined;
+  const opened = (slot: SessionSlot, datacenter: string): Promise<void> => {
+    if (!sharesWork) return open(slot, datacenter);
+    slot.opening ??= open(slot, datacenter).finally(() => {
+      slot.opening = undefined;
     });
-    return opening;
+    return slot.opening;
   };
 
-  const sendOnce = async (next: Dispatch, request: PoolRequest): Promise<UpstreamResponse> => {
+  /** @param redirectedTo the datacenter to which a server forwards this write */
+  const sendOnce = async (
+    next: Dispatch,
+    request: PoolRequest,
+    redirectedTo?: string,
+  ): Promise<UpstreamResponse> => {
+    const datacenter = redirectedTo ?? datacenterOf(request);
+    const slot = slotOf(datacenter);
     for (let tried = 0; tried < MAX_SESSIONS_TRIED; tried++) {
-      if (session === undefined && clock.monotonicMs() >= notBeforeMs) await opened();
-      const current = session;
+      if (slot.session === undefined && clock.monotonicMs() >= slot.notBeforeMs)
+        await opened(slot, datacenter);
+      const current = slot.session;
       if (current === undefined) break;
       const sequence = current.next++;
       const nowMs = clock.monotonicMs();
@@ -87,11 +111,13 @@ export function idempotencyKeys(
         const requestId = formatRequestId({ session: current.id, sequence, settledBelow });
         const response = await next({ ...request, requestId });
         const meaning = response.status === 409 ? await unwrappedError(response) : '';
-        if (resendsIfEvicted && (meaning === EXPIRED_REQUEST_ID || meaning === RESULT_NOT_STORED)) continue;
-        if (meaning === EXPIRED_REQUEST_ID) throw new ConsulError('outcome-unknown', 502, KEY_EVICTED);
-        if (meaning === RESULT_NOT_STORED) throw new ConsulError('outcome-unknown', 502, RESULT_LOST);
-        if (meaning !== UNKNOWN_WRITE_SESSION) return response;
-        if (session === current) session = undefined;
+        const unknownOutcome = UNKNOWN_OUTCOMES.get(meaning);
+        if (unknownOutcome !== undefined && resendsIfEvicted) continue;
+        if (unknownOutcome !== undefined) throw new ConsulError('outcome-unknown', 502, unknownOutcome);
+        if (!meaning.startsWith(UNKNOWN_WRITE_SESSION)) return response;
+        const [, home] = meaning.split(IN_DATACENTER);
+        if (home !== undefined && redirectedTo === undefined) return sendOnce(next, request, home);
+        if (slot.session === current) slot.session = undefined;
       } finally {
         // The write will not be retried, so its key is settled.
         current.open.delete(sequence);
@@ -112,8 +138,8 @@ export function idempotencyKeys(
 }
 
 /**
- * Keys for registrations at the virtual agent. Their results are large, so a burst can evict keys that are still in
- * use. They therefore have a session of their own, and are sent again if that happens.
+ * Keys for registrations at the virtual agent. Below protocol level 4 their results are large, so a burst can evict
+ * keys that are still in use. They therefore have a session of their own, and are sent again if that happens.
  */
 export function registrationKeys(dispatch: Dispatch, upstream: Upstream): Layer {
   const keys = idempotencyKeys(dispatch, {
@@ -135,10 +161,28 @@ function oldestOpen({ open, next }: Session, nowMs: number): number {
   return next;
 }
 
-const KEY_EVICTED =
-  'The write was retried, but its idempotency key has expired, so it is unknown whether it was applied. Read it back before sending it again.';
-const RESULT_LOST =
-  'The change was made once, but the agent failed before responding and the result was too large to store for replay. Read it back.';
+/** Registrations are always local, because agents ignore `?dc` on their own endpoints. */
+function datacenterOf({ kind, target }: PoolRequest): string {
+  if (kind.isAgentCall || !target.includes('?')) return '';
+  const { query } = splitTarget(target);
+  return queryValue(query, 'datacenter') || queryValue(query, 'dc') || '';
+}
+
+/** What to tell the client, by the servers' refusal of a retry. */
+const UNKNOWN_OUTCOMES: ReadonlyMap<string, string> = new Map([
+  [
+    EXPIRED_REQUEST_ID,
+    'The write was retried, but its idempotency key has expired, so it is unknown whether it was applied. Read it back before sending it again.',
+  ],
+  [
+    RESULT_NOT_STORED,
+    'The change was made once, but the agent failed before responding and the result was not stored for replay. Read it back.',
+  ],
+  [
+    REQUEST_ID_MISMATCH,
+    'The write was retried, but the servers could not match the retry to the first attempt, which may have been applied. Read it back before sending it again.',
+  ],
+]);
 
 const OPEN_TIMEOUT_MS = 2000;
 
@@ -161,9 +205,11 @@ const OPEN_SESSION: PoolRequest = {
 async function openSession(
   dispatch: Dispatch,
   token: string,
+  datacenter: string,
 ): Promise<{ readonly session: string } | 'unsupported' | 'failed'> {
   try {
-    const response = await dispatch({ ...OPEN_SESSION, headers: credentials(token) });
+    const target = WRITE_SESSION_PATH + (datacenter && `?dc=${encodeURIComponent(datacenter)}`);
+    const response = await dispatch({ ...OPEN_SESSION, target, headers: credentials(token) });
     if (response.status === 404 || response.status === 405) return 'unsupported';
     if (response.status !== 200 || !isBuffered(response)) return 'failed';
     const body = jsonOf(response);

@@ -62,7 +62,7 @@ test.each([
   ['PUT', '/v1/catalog/register', 'once'],
   ['PUT', '/v1/catalog/deregister', 'once'],
   ['PUT', '/v1/session/create', 'once'],
-  ['PUT', '/v1/session/create?dc=dc2', 'if-not-applied'],
+  ['PUT', '/v1/session/create?dc=dc2', 'once'],
   ['PUT', '/v1/session/renew/x', 'always'],
   ['PUT', '/v1/session/destroy/x', 'always'],
   ['PUT', '/v1/agent/check/pass/x', 'always'],

@@ -149,11 +149,7 @@ function newKindOf(method: string, target: string): RequestKind {
     prefer: isRead
       ? readPreference(path, query, staleMs !== undefined, blocking !== undefined)
       : writePreference(path),
-    // Write sessions are local to a datacenter, so request IDs do not apply in others.
-    replay:
-      replay === 'once' && (queryValue(query, 'dc') || queryValue(query, 'datacenter'))
-        ? 'if-not-applied'
-        : replay,
+    replay,
     idempotency,
     isStorable: operation?.storage === 'storable',
     delivery,

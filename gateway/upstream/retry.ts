@@ -103,7 +103,7 @@ function mayBeFailure({ requestId }: PoolRequest, response: UpstreamResponse): b
 
 async function outcomeOf(response: UpstreamResponse): Promise<Outcome> {
   const text = await unwrappedError(response);
-  const hasFailed = isFailure(response) || text === UNKNOWN_WRITE_SESSION;
+  const hasFailed = isFailure(response) || text.startsWith(UNKNOWN_WRITE_SESSION);
   return { response, failure: hasFailed ? { kind: 'answer', text } : undefined };
 }
 

@@ -15,7 +15,7 @@ import { bootstrapIndex, tokenByAccessor, tokenBySecret } from '../state/acl.ts'
 import type { Tables } from '../state/tables.ts';
 import { operation, type ServerOperation } from './local-endpoints.ts';
 import { Logins, storedMethod } from './logins/logins.ts';
-import { bootstrapped } from './writes/acl-commands.ts';
+import { ACL_COMMANDS, bootstrapped } from './writes/acl-commands.ts';
 import { type Command, resultOf } from './writes/commands.ts';
 
 export interface AclOperationsOptions {
@@ -25,17 +25,21 @@ export interface AclOperationsOptions {
   readonly env: Env;
   readonly log: Logger;
   readonly tables: () => Tables;
-  readonly propose: (command: Command, by?: string) => Promise<unknown>;
+  readonly propose: (command: Command) => Promise<unknown>;
 }
 
 export function aclOperations(options: AclOperationsOptions): readonly ServerOperation[] {
   const logins = new Logins(options);
   return [
     operation(aclBootstrap, true, ({ secret }) => bootstrap(options, secret)),
-    operation(aclAuthMethodSet, true, ({ method }, by) =>
-      logins.setMethod(storedMethod(method, options), by),
-    ),
-    operation(aclLogin, true, (args) => logins.login(args)),
+    {
+      ...operation(aclAuthMethodSet, true, ({ method }, _, commit) =>
+        logins.setMethod(storedMethod(method, options), commit),
+      ),
+      logs: ACL_COMMANDS,
+    },
+    // A login has no token, so only the digest of its credential identifies the caller.
+    { ...operation(aclLogin, true, (args, _, commit) => logins.login(args, commit)), logs: [] },
   ];
 }
 

@@ -6,12 +6,14 @@ import { levelOfCall, upgradeRequired } from '../rpc/call-level.ts';
 import type { ServerMember } from '../rpc/server-members.ts';
 import { clusterLevel, raiseClusterLevel } from '../state/cluster-level.ts';
 import type { Tables } from '../state/tables.ts';
+import { dropUnboundResults } from '../state/write-sessions.ts';
 import { logCommand } from './writes/commands.ts';
 
 /** The only command that is logged above the cluster's level: `LevelGate.commonLevel` gates it. */
-export const levelRaised = logCommand('protocol-level', 3, ({ tables }, { level }: { level: number }) =>
-  raiseClusterLevel(tables, level),
-);
+export const levelRaised = logCommand('protocol-level', 3, ({ tables }, { level }: { level: number }) => {
+  raiseClusterLevel(tables, level);
+  if (level >= 4) dropUnboundResults(tables);
+});
 
 export interface LevelGateOptions {
   readonly nodeId: string;

@@ -24,6 +24,7 @@ import type { Datacenters } from './datacenters.ts';
 import { toKeyringResult } from './keyring-result.ts';
 import { NO_REPLICATION } from './leader/acl-replication.ts';
 import type { LeaderDuties } from './leader/leader-duties.ts';
+import type { AnyLogCommand, Command } from './writes/commands.ts';
 
 /** A read computed on demand. It never blocks and is not cached. */
 export interface LiveRead {
@@ -35,16 +36,24 @@ export interface LiveRead {
   read(): unknown;
 }
 
+export type Commit = (command: Command) => Promise<unknown>;
+
 /** A write that does not go through the log as one command. */
 export interface ServerOperation {
   readonly name: string;
   /** If false, any server handles the request. */
   readonly needsLeader: boolean;
   /**
+   * Set if the operation honours idempotency keys, by logging one command through `commit`. Below protocol level 4, a
+   * result is replayed only for these commands.
+   */
+  readonly logs?: readonly AnyLogCommand[];
+  /**
    * @param by the accessor ID of the caller's token, if any
+   * @param commit proposes a command with the request's caller and key, on the leader
    * @throws ConsulError, synchronously or as a rejection
    */
-  run(args: never, by?: string): Promise<unknown>;
+  run(args: never, by?: string, commit?: Commit): Promise<unknown>;
 }
 
 export interface LocalEndpointsOptions {
@@ -86,7 +95,7 @@ export function localReads(options: LocalEndpointsOptions): readonly LiveRead[] 
 export function operation<Args, Result>(
   { name }: WriteEndpoint<Args, Result>,
   needsLeader: boolean,
-  run: (args: Args, by?: string) => Promise<Result>,
+  run: (args: Args, by?: string, commit?: Commit) => Promise<Result>,
 ): ServerOperation {
   return { name, needsLeader, run };
 }

@@ -19,6 +19,7 @@ import { Routing } from './routing.ts';
 import { createServerMetrics } from './server-metrics.ts';
 import { FakeLan } from './testing/fake-gossip.ts';
 import { FakeRaft } from './testing/fake-raft.ts';
+import { requestDigest } from './writes/idempotency.ts';
 import { WritePath } from './writes/write-path.ts';
 
 const WRITE: AnyWriteHandler = {
@@ -155,7 +156,9 @@ describe('writes', () => {
     await expect(settled).rejects.toMatchObject({ status: 409, message: EXPIRED_REQUEST_ID });
     const bad = writes.apply({ ...WRITE_CALL, requestId: 'x' });
     await expect(bad).rejects.toMatchObject({ status: 400 });
-    recordWrite(store.tables, { session: SESSION, sequence: 3, settledBelow: 2 }, true, 9, 0);
+    const digest = requestDigest(WRITE_CALL.token, WRITE_CALL.name, WRITE_CALL.args);
+    const id = { session: SESSION, sequence: 3, settledBelow: 2, by: '' };
+    recordWrite(store.tables, id, { result: true, bytes: 1, digest }, 9, 0);
     expect(await writes.apply({ ...WRITE_CALL, requestId: `${SESSION}.3.2` })).toBe(true);
     expect(raft.calls).toHaveLength(3);
   });

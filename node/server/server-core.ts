@@ -143,10 +143,7 @@ export class ServerCore {
           ...aclOperations({
             ...options,
             tables: () => store.tables,
-            propose: async (command, by) => {
-              quota.admit(command);
-              return this.writes.propose(command, by);
-            },
+            propose: (command) => this.writes.propose(command),
           }),
         ],
         (operation) => operation.name,

@@ -95,21 +95,33 @@ export interface FloatingRecord extends FloatingPlace {
 }
 
 /** Invariant: `count` results totalling `bytes` are stored, all with sequence numbers ≥ `floor`. */
-export interface WriteSession {
-  readonly id: string;
+export interface WriteWindow {
   /** Lower sequence numbers are acknowledged or evicted, and are never applied again. */
   readonly floor: number;
   readonly count: number;
   readonly bytes: number;
+}
+
+/** The window's fields describe the owner's writes, or all writes if there is no `guests` window. */
+export interface WriteSession extends WriteWindow {
+  readonly id: string;
   /** Index of the last write. */
   readonly index: number;
   readonly usedMs: number;
+  /** The accessor ID that opened the session, '' without ACLs. Absent below protocol level 4, like the next two. */
+  readonly owner?: string;
+  /** Whether a token other than the owner's has written, as a gateway's clients do. */
+  readonly isShared?: boolean;
+  /** The writes of those other tokens. */
+  readonly guests?: WriteWindow;
 }
 
-/** A write's result: booleans and strings verbatim, other values as msgpack, or undefined if too large. */
 export interface StoredWriteResult {
+  /** Booleans and strings verbatim, other values as msgpack, or undefined if the result is not kept. */
   readonly result: boolean | string | Uint8Array | undefined;
   readonly bytes: number;
+  /** Identifies the request that may read the result. Absent below protocol level 4. */
+  readonly digest?: string;
 }
 
 /** A stored history entry. '' and 0 mean that a field is absent. */

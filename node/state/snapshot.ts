@@ -269,9 +269,9 @@ export const SECTIONS: readonly Section[] = [
     level: 2,
     rows: (tables) => entriesOf(tables.rememberedWrites.snapshot()),
     load: (tables, [key, write]: readonly [string, StoredWriteResult]) => {
-      const { bytes, result } = write;
+      const { result } = write;
       const retained = result instanceof Uint8Array ? Uint8Array.from(result) : result;
-      tables.rememberedWrites.set(byteCopy(key), { result: retained, bytes });
+      tables.rememberedWrites.set(byteCopy(key), { ...write, result: retained });
     },
   },
   {

@@ -2,18 +2,23 @@
  * Idempotent writes: records results by client session, so that a retry returns the original result instead
  * of being applied again (Ongaro's thesis, §6.3). This is replicated state, so eviction depends only on the
  * log.
+ *
+ * A gateway uses its session for its clients' tokens. From protocol level 4, their writes have a window of their own, so that no other token
+ * can use up, settle or evict the owner's keys.
  */
 
 import type { RequestId } from '../../shared/request-id.ts';
 import { AUTO_INT64, createPackr } from '../lib/packr.ts';
-import type { StoredWriteResult, WriteSession } from './records.ts';
+import { clusterLevel } from './cluster-level.ts';
+import type { StoredWriteResult, WriteSession, WriteWindow } from './records.ts';
 import type { Tables } from './tables.ts';
+import type { WriteAuthors } from './write-authors.ts';
 
-/** Beyond this, the least recently used session is evicted. */
+/** Beyond this, the owner with the most sessions loses its least recently used one. */
 export const MAX_WRITE_SESSIONS = 1024;
-/** Maximum unacknowledged writes stored per session. The oldest are evicted first. */
+/** Maximum unacknowledged writes stored per window. The oldest are evicted first. */
 export const MAX_REMEMBERED_WRITES = 4096;
-/** Maximum result bytes per session. The oldest are evicted first. */
+/** Maximum result bytes per window. The oldest are evicted first. */
 export const MAX_SESSION_BYTES = 256 * 1024;
 /** For a larger result, only the fact that the write was applied is stored. */
 export const MAX_RESULT_BYTES = 64 * 1024;
@@ -22,26 +27,62 @@ export const IDLE_MS = 3_600_000;
 
 export type WriteLookup =
   | { readonly kind: 'new' }
-  | { readonly kind: 'known'; readonly result: unknown }
-  | { readonly kind: 'result-not-kept' }
+  | { readonly kind: 'known'; readonly stored: StoredWriteResult }
   | { readonly kind: 'forgotten' }
   | { readonly kind: 'unknown-session' };
 
-/** @param id a unique ID of 16 hex digits */
-export function openWriteSession(tables: Tables, id: string, index: number, nowMs: number): void {
-  if (tables.writeSessions.get(id) !== undefined) return;
-  for (const session of evictable(tables, nowMs)) forgetSession(tables, session);
-  tables.writeSessions.set(id, { id, floor: 1, count: 0, bytes: 0, index, usedMs: nowMs });
+/** A write's key and the accessor ID of its token, '' if it has none. */
+export interface KeyedWrite extends RequestId {
+  readonly by: string;
 }
 
-export function lookUpWrite(tables: Tables, { session, sequence }: RequestId): WriteLookup {
+const EMPTY_WINDOW: WriteWindow = { floor: 1, count: 0, bytes: 0 };
+
+/** @param id a unique ID of 16 hex digits */
+export function openWriteSession(
+  tables: Tables,
+  id: string,
+  owner: string,
+  index: number,
+  nowMs: number,
+): void {
+  if (tables.writeSessions.get(id) !== undefined) return;
+  for (const session of evictable(tables, nowMs)) forgetSession(tables, session);
+  const owned = clusterLevel(tables) >= 4 && { owner, guests: EMPTY_WINDOW };
+  tables.writeSessions.set(id, { id, ...EMPTY_WINDOW, index, usedMs: nowMs, ...owned });
+}
+
+export function lookUpWrite(tables: Tables, { session, sequence, by }: KeyedWrite): WriteLookup {
   const record = tables.writeSessions.get(session);
   if (record === undefined) return { kind: 'unknown-session' };
-  if (sequence < record.floor) return { kind: 'forgotten' };
-  const found = tables.rememberedWrites.get(keyOf(session, sequence));
-  if (found === undefined) return { kind: 'new' };
-  if (found.result === undefined) return { kind: 'result-not-kept' };
-  return { kind: 'known', result: unpacked(found.result) };
+  const guests = guestWindow(record, by);
+  if (sequence < (guests ?? record).floor) return { kind: 'forgotten' };
+  // The owner's keys are taken for guests too, but not the other way round.
+  const stored =
+    (guests && tables.rememberedWrites.get(keyOf(guestPrefix(session), sequence))) ??
+    (record.count === 0 ? undefined : tables.rememberedWrites.get(keyOf(session, sequence)));
+  return stored === undefined ? { kind: 'new' } : { kind: 'known', stored };
+}
+
+/** The results under a key, whichever tokens wrote them. */
+export function storedWrites(tables: Tables, { session, sequence }: RequestId): StoredWriteResult[] {
+  return [session, guestPrefix(session)].flatMap(
+    (prefix) => tables.rememberedWrites.get(keyOf(prefix, sequence)) ?? [],
+  );
+}
+
+/**
+ * Whether the leader accepts a new key from this token. A session whose owner wrote first is closed to other tokens. A
+ * gateway to which that happens opens another one.
+ */
+export function acceptsWrite(tables: Tables, authors: WriteAuthors, { session, by }: KeyedWrite): boolean {
+  const record = tables.writeSessions.get(session);
+  if (record === undefined) return false;
+  const { owner, isShared } = record.guests === undefined ? authors.useOf(session) : record;
+  if (owner === by) return true;
+  // Nothing keeps guests apart in an older session, so they move to a new one as soon as the cluster allows.
+  if (record.guests === undefined && clusterLevel(tables) >= 4) return false;
+  return owner === undefined || isShared === true || (record.count === 0 && record.floor === 1);
 }
 
 /**
@@ -51,23 +92,32 @@ export function lookUpWrite(tables: Tables, { session, sequence }: RequestId): W
  */
 export function recordWrite(
   tables: Tables,
-  { session, sequence, settledBelow }: RequestId,
-  result: unknown,
+  { session, sequence, settledBelow, by }: KeyedWrite,
+  stored: StoredWriteResult,
   index: number,
   nowMs: number,
 ): void {
   const record = tables.writeSessions.get(session);
   if (record === undefined) return;
-  const stored = packed(result);
-  tables.rememberedWrites.set(keyOf(session, sequence), stored);
-  const grown: WriteSession = {
+  const guests = guestWindow(record, by);
+  const prefix = guests === undefined ? session : guestPrefix(session);
+  const { floor, count, bytes } = guests ?? record;
+  tables.rememberedWrites.set(keyOf(prefix, sequence), stored);
+  const grown = { floor, count: count + 1, bytes: bytes + stored.bytes };
+  const window = withinBounds(tables, prefix, grown, settledBelow);
+  tables.writeSessions.set(session, {
     ...record,
-    count: record.count + 1,
-    bytes: record.bytes + stored.bytes,
+    ...(guests === undefined ? window : { guests: window, isShared: true }),
     index,
     usedMs: Math.max(nowMs, record.usedMs),
-  };
-  tables.writeSessions.set(session, withinBounds(tables, grown, settledBelow));
+  });
+}
+
+/** Drops the structured results stored below level 4, which may hold tokens. Their keys stay used. */
+export function dropUnboundResults(tables: Tables): void {
+  for (const [key, { bytes, digest, result }] of tables.rememberedWrites.snapshot().entries())
+    if (digest === undefined && result instanceof Uint8Array)
+      tables.rememberedWrites.set(key, { result: undefined, bytes });
 }
 
 /**
@@ -81,43 +131,61 @@ export function keepWriteSessions(from: Tables, to: Tables): void {
   for (const [key, write] of from.rememberedWrites.entries()) to.rememberedWrites.set(key, write);
 }
 
-/** Evicts acknowledged writes, then the oldest ones until the session is within its limits. */
-function withinBounds(tables: Tables, session: WriteSession, settledBelow: number): WriteSession {
-  let { floor, count, bytes } = session;
+/** @returns undefined if the token writes to the session's own window */
+function guestWindow({ guests, owner }: WriteSession, by: string): WriteWindow | undefined {
+  return by === owner ? undefined : guests;
+}
+
+function guestPrefix(session: string): string {
+  return `${session}+`;
+}
+
+/** Evicts acknowledged writes, then the oldest ones until the window is within its limits. */
+function withinBounds(
+  tables: Tables,
+  prefix: string,
+  window: WriteWindow,
+  settledBelow: number,
+): WriteWindow {
+  let { floor, count, bytes } = window;
   const isOverLimit = () => count > MAX_REMEMBERED_WRITES || bytes > MAX_SESSION_BYTES;
-  if (settledBelow <= floor && !isOverLimit()) return session;
+  if (settledBelow <= floor && !isOverLimit()) return window;
   const gone: string[] = [];
   floor = Math.max(floor, settledBelow);
-  const firstRetained = keyOf(session.id, floor);
-  tables.rememberedWrites.scanPrefix(`${session.id}/`, (write, key) => {
+  const firstRetained = keyOf(prefix, floor);
+  tables.rememberedWrites.scanPrefix(`${prefix}/`, (write, key) => {
     if (key >= firstRetained && !isOverLimit()) return false;
     gone.push(key);
     count--;
     bytes -= write.bytes;
-    floor = Math.max(floor, Number(key.slice(session.id.length + 1)) + 1);
+    floor = Math.max(floor, Number(key.slice(prefix.length + 1)) + 1);
     return true;
   });
   for (const key of gone) tables.rememberedWrites.delete(key);
-  return { ...session, floor, count, bytes };
+  return { floor, count, bytes };
 }
 
-/** Idle sessions, and as many of the least recently used as leave room for one more. */
+/** The idle sessions and, if the table is full, one to make room. */
 function evictable(tables: Tables, nowMs: number): readonly WriteSession[] {
   const oldestFirst = tables.writeSessions.values().sort((a, b) => a.index - b.index);
-  const surplus = Math.max(0, oldestFirst.length - MAX_WRITE_SESSIONS + 1);
-  return oldestFirst.filter(({ usedMs }, at) => at < surplus || nowMs - usedMs > IDLE_MS);
+  const isIdle = ({ usedMs }: WriteSession) => nowMs - usedMs > IDLE_MS;
+  if (oldestFirst.length < MAX_WRITE_SESSIONS) return oldestFirst.filter(isIdle);
+  // Sessions from below level 4 count as one owner's, which gives the plain LRU order of older servers.
+  const byOwner = Map.groupBy(oldestFirst, ({ owner }) => owner);
+  const [surplus] = [...byOwner.values()].reduce((most, own) => (own.length > most.length ? own : most));
+  return oldestFirst.filter((session) => session === surplus || isIdle(session));
 }
 
 function forgetSession(tables: Tables, { id }: WriteSession): void {
-  tables.rememberedWrites.snapshot().scanPrefix(`${id}/`, (_, key) => tables.rememberedWrites.delete(key));
+  tables.rememberedWrites.snapshot().scanPrefix(id, (_, key) => tables.rememberedWrites.delete(key));
   tables.writeSessions.delete(id);
 }
 
 /** Zero-pads to 15 digits, the maximum, so that keys sort numerically. */
-function keyOf(session: string, sequence: number): string {
+function keyOf(prefix: string, sequence: number): string {
   const digits = `${sequence}`;
   // Unlike concatenation, `join` returns a flat string, which V8 compares faster.
-  return [session, digits].join(SEPARATORS[digits.length]);
+  return [prefix, digits].join(SEPARATORS[digits.length]);
 }
 
 /** The slash and the padding, by the number of digits. */
@@ -125,7 +193,8 @@ const SEPARATORS = Array.from({ length: 17 }, (_, digits) => '/'.padEnd(16 - dig
 
 const packr = createPackr(AUTO_INT64);
 
-function packed(result: unknown): StoredWriteResult {
+/** The stored form of a result, which is undefined if it is too large. */
+export function packResult(result: unknown): StoredWriteResult {
   if (typeof result === 'boolean') return { result, bytes: 1 };
   if (typeof result === 'string' && result.length <= MAX_RESULT_BYTES)
     return { result, bytes: result.length };
@@ -136,6 +205,6 @@ function packed(result: unknown): StoredWriteResult {
     : { result: bytes, bytes: bytes.length };
 }
 
-function unpacked(result: boolean | string | Uint8Array): unknown {
+export function unpackResult(result: boolean | string | Uint8Array): unknown {
   return result instanceof Uint8Array ? packr.unpack(result) : result;
 }

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { parseEnv } from 'node:util';
 import { AGENT_PROGRAM, GATEWAY_PROGRAM, portFlags } from '../../launch/pool.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
+import { readArchive } from '../../node/server/snapshot/archive-reader.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
 import type { ReleaseBuild } from '../releases.ts';
@@ -127,6 +128,27 @@ export class ReleaseCluster {
     const text = await response.text();
     if (response.status !== 200) throw new Error(`${machine.name} ${path}: ${response.status} ${text}`);
     return text === '' ? null : JSON.parse(text);
+  }
+
+  async transferLeader(server: Machine): Promise<void> {
+    await eventually(async () => {
+      const { Config, Stats } = (await this.call(server, 'agent/self')) as {
+        Config: { NodeID: string };
+        Stats: { consul: { leader: string } };
+      };
+      if (Stats.consul.leader === 'true') return true;
+      await this.call(server, `operator/raft/transfer-leader?id=${Config.NodeID}`, {}, 'POST');
+      return false;
+    });
+  }
+
+  /** The server's own copy of the state, uncompressed. */
+  async stateOf(server: Machine): Promise<Buffer> {
+    const chunks: Buffer[] = [];
+    const { body } = await this.fetch(server, 'snapshot?stale');
+    if (body === null) throw new Error(`${server.name} sent no snapshot`);
+    await readArchive(body, async (chunk) => void chunks.push(Buffer.from(chunk)));
+    return Buffer.concat(chunks);
   }
 
   cli(

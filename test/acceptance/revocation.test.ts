@@ -171,7 +171,35 @@ test('a global token works at once in the secondary datacenter that created it',
     expect(await statuses((await createToken(url, READ_ALL)).headers)).toEqual([200, 200]);
   const localToPrimary = await createToken(server.url, READ_ALL, { Local: true });
   expect(await statuses(localToPrimary.headers)).toEqual([403, 403]);
+  await expectKeysAcrossDatacenters(url);
 });
+
+/** A secondary datacenter forwards writes of global ACL objects, whose keys then need a session of the primary. */
+async function expectKeysAcrossDatacenters(url: string): Promise<void> {
+  const send = async (method: string, path: string, key?: string, body?: object) => {
+    const headers = key === undefined ? {} : { 'X-Proconsul-Request-Id': key };
+    const response = await fetch(`${url}/v1/${path}`, { method, headers, body: JSON.stringify(body) });
+    return response.text();
+  };
+  const open = async (query: string) =>
+    JSON.parse(await send('PUT', `internal/proconsul/write-session${query}`)).ID;
+  const [local, primary] = [await open(''), await open('?dc=dc1')];
+  expect(await send('PUT', 'acl/token', `${local}.1.1`, {})).toMatch(/^Unknown write session.*\?dc=dc1$/);
+  for (const [session, Local] of [
+    [local, true],
+    [primary, false],
+  ]) {
+    const created = await send('PUT', 'acl/token', `${session}.1.1`, { Local });
+    expect(await send('PUT', 'acl/token', `${session}.1.1`, { Local })).toBe(created);
+    const remove = () => send('DELETE', `acl/token/${JSON.parse(created).AccessorID}`, `${session}.2.1`);
+    expect([await remove(), await remove()]).toEqual(['true', 'true']);
+  }
+  const own = await startTestGateway(url);
+  onTestFinished(() => own.process.stop('SIGKILL'));
+  await createToken(own.url, READ_ALL);
+  await putJson(`${own.url}/v1/kv/remote?dc=dc1`, 1);
+  expect(await fetchJson(`${server.url}/v1/kv/remote?raw`)).toBe(1);
+}
 
 test('a refused response does not come back during an outage', async () => {
   const [kept, revoked] = [await createToken(server.url, READ_ALL), await createToken(server.url, READ_ALL)];

@@ -6,7 +6,6 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, onTestFinished, test } from 'vitest';
-import { readArchive } from '../../node/server/snapshot/archive-reader.ts';
 import { levelOfSnapshot } from '../../node/state/snapshot.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
 import { documentedCommands } from '../e2e/documented-commands.ts';
@@ -47,7 +46,7 @@ test('a secured 0.3.0 cluster is upgraded under writes, with a leader of each re
     }
     await servers[n - 1].run(CURRENT);
     if (n === 3) return;
-    await transferLeader(cluster, n === 1 ? first : last);
+    await cluster.transferLeader(n === 1 ? first : last);
     await exercise(`upgraded${n}`);
     await writer.paused(async () => expect(await commonLevel(cluster, servers)).toBe(3));
     if (n === 1) return;
@@ -58,7 +57,7 @@ test('a secured 0.3.0 cluster is upgraded under writes, with a leader of each re
     }
   });
 
-  await eventually(async () => levelOfSnapshot(await stateOf(cluster, last)) === 4);
+  await eventually(async () => levelOfSnapshot(await cluster.stateOf(last)) === 4);
   await exercise('servers');
   for (const machine of [client, gateway]) await machine.run(CURRENT);
   await eventually(async () => (await cluster.call(gateway, 'health/state/critical')).length === 0);
@@ -77,7 +76,7 @@ test('a secured 0.3.0 cluster is upgraded under writes, with a leader of each re
     (await cluster.cli(first, ['upgrade', 'check'])).output.includes('All servers run'),
   );
 
-  await transferLeader(cluster, first);
+  await cluster.transferLeader(first);
   const late = await cluster.agent('late', {}, 'server1');
   await late.run(PREVIOUS);
   await last.process.stop();
@@ -190,25 +189,10 @@ function keepWriting(cluster, fronts) {
   };
 }
 
-async function transferLeader(cluster, server) {
-  await eventually(async () => {
-    const { Config, Stats } = await cluster.call(server, 'agent/self');
-    if (Stats.consul.leader === 'true') return true;
-    await cluster.call(server, `operator/raft/transfer-leader?id=${Config.NodeID}`, {}, 'POST');
-  });
-}
-
-async function stateOf(cluster, server) {
-  const chunks = [];
-  const { body } = await cluster.fetch(server, 'snapshot?stale');
-  await readArchive(body, async (chunk) => void chunks.push(Buffer.from(chunk)));
-  return Buffer.concat(chunks);
-}
-
 /** Waits until the replicas are identical to the byte. @returns their protocol level */
 function commonLevel(cluster, servers) {
   return eventually(async () => {
-    const states = await Promise.all(servers.map((server) => stateOf(cluster, server)));
+    const states = await Promise.all(servers.map((server) => cluster.stateOf(server)));
     return states.every((state) => state.equals(states[0])) && levelOfSnapshot(states[0]);
   }, 'identical replicas');
 }

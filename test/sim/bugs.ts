@@ -255,13 +255,14 @@ export const BUGS: readonly Bug[] = [
       SHORT_WRITE_TIMEOUT,
       {
         file: 'node/server/writes/idempotency.ts',
-        find: "if (lookup.kind === 'known') return lookup.result;",
-        replace: "if (lookup.kind === 'known') return apply();",
+        find: "if (lookup.kind !== 'new') return { notAgain: lookup }",
+        replace:
+          "if (lookup.kind === 'known') return yield* apply();\n  if (lookup.kind !== 'new') return { notAgain: lookup }",
       },
       {
         file: 'node/server/writes/idempotency.ts',
-        find: "if (lookup.kind === 'known') return { applied: lookup.result };",
-        replace: "if (lookup.kind === 'known') return undefined;",
+        find: "if (lookup.kind === 'new') return undefined;",
+        replace: "if (lookup.kind === 'new' || lookup.kind === 'known') return undefined;",
       },
     ],
   },

@@ -2,29 +2,25 @@
 
 import { writeSessionOpen } from '../../rpc/endpoints.ts';
 import { openWriteSession } from '../../state/write-sessions.ts';
-import { logCommand } from '../writes/commands.ts';
+import { type Stamp, storeCommand } from '../writes/commands.ts';
 import { writeByCommand } from './define.ts';
 
-/** Generate four hex digits at a time, to stay within floating-point precision. */
-const DIGIT_GROUPS = [0, 1, 2, 3];
+/** A gateway's session ID is its secret, so the bytes come from the secure generator. */
+const ID_BYTES = 8;
 
-export const opened = logCommand(
+export const opened = storeCommand(
   'write-session-open',
   2,
-  ({ tables, index, nowMs }, { id }: { id: string; nowMs: number }) => {
-    openWriteSession(tables, id, index, nowMs);
+  (store, { id, by = '', nowMs }: Stamp & { id: string; nowMs: number }, index) => {
+    store.change(index, nowMs, ({ tables }) => openWriteSession(tables, id, by, index, nowMs), by);
+    store.writeAuthors.opened(id, by);
     return id;
   },
 );
 
 export const writeSessionHandlers = [
   writeByCommand(writeSessionOpen, [opened], (_, { env }, tables) => {
-    const draw = () =>
-      DIGIT_GROUPS.map(() =>
-        Math.floor(env.random.next() * 65_536)
-          .toString(16)
-          .padStart(4, '0'),
-      ).join('');
+    const draw = () => Buffer.from(env.random.bytes(ID_BYTES)).toString('hex');
     let id = draw();
     while (tables.writeSessions.get(id) !== undefined) id = draw();
     return opened({ id, nowMs: env.clock.nowMs() });

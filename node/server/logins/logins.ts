@@ -24,7 +24,7 @@ export interface LoginsOptions {
   readonly env: Env;
   readonly datacenter: string;
   readonly tables: () => Tables;
-  readonly propose: (command: Command, by?: string) => Promise<unknown>;
+  readonly propose: (command: Command) => Promise<unknown>;
 }
 
 export interface LoginArgs {
@@ -105,20 +105,22 @@ export class Logins {
    *
    * @throws ConsulError 500
    */
-  async setMethod(method: Omit<AuthMethod, 'CreateIndex' | 'ModifyIndex'>, by?: string): Promise<AuthMethod> {
-    const { env, propose } = this.#o;
-    const validator = validatorOf(method, env);
+  async setMethod(
+    method: Omit<AuthMethod, 'CreateIndex' | 'ModifyIndex'>,
+    propose = this.#o.propose,
+  ): Promise<AuthMethod> {
+    const validator = validatorOf(method, this.#o.env);
     try {
       await validator.probe();
     } catch (error) {
       throw refused(`Invalid Auth Method: ${messageOf(error)}`);
     }
-    return resultOf(await propose(setObjects('acl-auth-methods', method), by)) as AuthMethod;
+    return resultOf(await propose(setObjects('acl-auth-methods', method))) as AuthMethod;
   }
 
   /** @throws ConsulError 403 if the credential is valid but grants nothing, or 500 if it is invalid */
-  async login({ credential, meta, method: name }: LoginArgs): Promise<AclToken> {
-    const { datacenter, env, propose, tables } = this.#o;
+  async login({ credential, meta, method: name }: LoginArgs, propose = this.#o.propose): Promise<AclToken> {
+    const { datacenter, env, tables } = this.#o;
     const method = tables().authMethods.get(nameKey(name));
     if (method === undefined)
       throw new ConsulError(

@@ -28,15 +28,26 @@ import { Harness, streamOf } from '../testing/harness.ts';
 import { kvWrite, txnKv } from '../testing/samples.ts';
 import { type Command, encodeCommand } from './commands.ts';
 import { createStateMachine } from './fsm.ts';
-import { checkApplied, onceField, requestIdOf, storedResultOf } from './idempotency.ts';
+import {
+  checkApplied,
+  storedResultOf as lookUp,
+  onceField,
+  requestDigest,
+  requestIdOf,
+} from './idempotency.ts';
 import { beginRestore, finishRestore, restorePiece } from './restore-commands.ts';
 
 const NOW = 1_600_000_000_000;
 
+/** These tests vary the command under one digest; `key-binding.test.ts` covers the binding. */
+const requestOf = (id: RequestId) => ({ id, name: '', args: {}, digest: 'digest', logs: [] });
+
 const onceCommand = (command: Command, id: RequestId, nowMs: number): Command => ({
   ...command,
-  once: onceField(id, nowMs),
+  once: [id.session, id.sequence, id.settledBelow, nowMs, 'digest', true],
 });
+
+const storedResultOf = (store: Store, id: RequestId) => lookUp(store, requestOf(id), undefined);
 
 const set = (key: string, value = 'v'): Command => ({
   type: 'kv',
@@ -57,7 +68,12 @@ function open(harness: Harness): string {
  * @throws ConsulError
  */
 function once(harness: Harness, id: RequestId, command: Command, nowMs = NOW): unknown {
-  return checkApplied(harness.apply(onceCommand(command, id, nowMs)));
+  return checkApplied(
+    harness.store,
+    requestOf(id),
+    undefined,
+    harness.apply(onceCommand(command, id, nowMs)),
+  );
 }
 
 function refusalOf(act: () => unknown): string {
@@ -74,7 +90,7 @@ const modifyIndex = (harness: Harness, key: string) => harness.value(kvGet, { ke
 
 describe('a write with a request ID', () => {
   test('is applied once and returns the same result on retry', () => {
-    const harness = new Harness(1);
+    const harness = new Harness(1).raiseLevel();
     const session = open(harness);
     const first = { session, sequence: 1, settledBelow: 1 };
     expect(once(harness, first, cas('counter', 0))).toBe(true);
@@ -91,7 +107,7 @@ describe('a write with a request ID', () => {
   });
 
   test('replays results of every type, also after a snapshot', async () => {
-    const harness = new Harness(1);
+    const harness = new Harness(1).raiseLevel();
     const session = open(harness);
     const commands: Command[] = [
       { type: 'txn', ops: [txnKv('set', 'a'), txnKv('get', 'a')], nowMs: NOW },
@@ -109,7 +125,7 @@ describe('a write with a request ID', () => {
   });
 
   test('is rejected if it was acknowledged, its session is unknown or its result was too large', () => {
-    const harness = new Harness(1);
+    const harness = new Harness(1).raiseLevel();
     const session = open(harness);
     once(harness, { session, sequence: 5, settledBelow: 4 }, set('a'));
     const settled = { session, sequence: 3, settledBelow: 1 };
@@ -140,7 +156,7 @@ describe('a write with a request ID', () => {
 
 describe('the result store', () => {
   test('shrinks as writes are acknowledged', () => {
-    const harness = new Harness(1);
+    const harness = new Harness(1).raiseLevel();
     const session = open(harness);
     for (let sequence = 1; sequence <= 10_000; sequence++)
       once(harness, { session, sequence, settledBelow: Math.max(1, sequence - 3) }, set(`k${sequence % 5}`));
@@ -153,7 +169,7 @@ describe('the result store', () => {
   });
 
   test('is bounded by count and bytes, and evicted writes are never reapplied', () => {
-    const harness = new Harness(1);
+    const harness = new Harness(1).raiseLevel();
     const session = open(harness);
     for (let sequence = 1; sequence <= MAX_REMEMBERED_WRITES + 10; sequence++)
       once(harness, { session, sequence, settledBelow: 1 }, set('k'));
@@ -176,7 +192,7 @@ describe('the result store', () => {
   });
 
   test('evicts idle and excess sessions', () => {
-    const harness = new Harness(1);
+    const harness = new Harness(1).raiseLevel();
     const ids = Array.from({ length: MAX_WRITE_SESSIONS + 1 }, (_, i) => i.toString(16).padStart(16, '0'));
     for (const id of ids.slice(0, -1)) harness.apply(opened({ id, nowMs: NOW }));
     const [first = '', second = ''] = ids;
@@ -191,8 +207,18 @@ describe('the result store', () => {
     expect(rememberedWrites.size).toBe(0);
   });
 
+  test("lets nobody evict another owner's session by opening many", () => {
+    const harness = new Harness(1).raiseLevel();
+    harness.by = 'victim';
+    const session = open(harness);
+    harness.by = 'flooder';
+    for (let i = 0; i < MAX_WRITE_SESSIONS + 10; i++) open(harness);
+    expect(harness.store.tables.writeSessions.size).toBe(MAX_WRITE_SESSIONS);
+    expect(harness.store.tables.writeSessions.get(session)).toBeDefined();
+  });
+
   test('survives a snapshot restore', async () => {
-    const harness = new Harness(1);
+    const harness = new Harness(1).raiseLevel();
     const old = open(harness);
     const archive = await harness.snapshot();
     const session = open(harness);
@@ -221,7 +247,7 @@ test.each([1, 2, 3, 4, 5, 6])(
   'seed %i: each write has one effect and one result despite network faults',
   { tags: 'long' },
   async (seed) => {
-    const harness = new Harness(seed);
+    const harness = new Harness(seed).raiseLevel();
     const { random } = harness.env;
     const pick = <T>(list: readonly T[]): T => list[randomInt(random, list.length)] ?? fail();
     const gateways = Array.from({ length: 3 }, () => ({
@@ -280,10 +306,11 @@ test.each([1, 2, 3, 4, 5, 6])(
   },
 );
 
-test('an ID makes a log entry longer by less than forty bytes', () => {
+test('an ID makes a log entry longer by less than 64 bytes', () => {
   const id = { session: 'a'.repeat(16), sequence: 1, settledBelow: 1 };
-  const longer = encodeCommand(onceCommand(set('k'), id, NOW)).length - encodeCommand(set('k')).length;
-  expect(longer).toBeLessThan(40);
+  const request = { ...requestOf(id), digest: requestDigest('', '', {}) };
+  const once = onceField(new Harness(1).raiseLevel().store, request, undefined, NOW);
+  expect(encodeCommand({ ...set('k'), once }).length - encodeCommand(set('k')).length).toBeLessThan(64);
 });
 
 function fail(): never {

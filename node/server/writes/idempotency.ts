@@ -1,26 +1,67 @@
-/** Idempotent writes: a command with a request ID is applied once, however often it is logged. */
+/**
+ * Idempotent writes: a command with a request ID is applied once, however often it is logged, and its result is
+ * returned only to the request that caused it.
+ *
+ * From protocol level 4, the command carries a digest of the request's token, endpoint and arguments. Below that, the
+ * leader relies on `WriteAuthors`, and returns no result whose author it does not know.
+ */
 
+import { hash } from 'node:crypto';
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
 import {
   EXPIRED_REQUEST_ID,
   parseRequestId,
   REQUEST_ID_HEADER,
+  REQUEST_ID_MISMATCH,
   RESULT_NOT_STORED,
   type RequestId,
   UNKNOWN_WRITE_SESSION,
 } from '../../../shared/request-id.ts';
+import type { Caller } from '../../acl/caller.ts';
 import type { Steps } from '../../lib/steps.ts';
+import { clusterLevel } from '../../state/cluster-level.ts';
+import type { StoredWriteResult } from '../../state/records.ts';
 import type { Store } from '../../state/store.ts';
-import { lookUpWrite, recordWrite, type WriteLookup } from '../../state/write-sessions.ts';
-import type { Command } from './commands.ts';
+import {
+  acceptsWrite,
+  lookUpWrite,
+  packResult,
+  recordWrite,
+  storedWrites,
+  unpackResult,
+  type WriteLookup,
+} from '../../state/write-sessions.ts';
+import type { Command, Stamp } from './commands.ts';
+import { boundArguments, mayBeFiltered, replayedResult, storedPart } from './replay-rules.ts';
 
-/** The request ID as stored in a command, with the proposer's clock. */
-export type OnceField = readonly [session: string, sequence: number, settledBelow: number, nowMs: number];
+/** The request ID as stored in a command, with the proposer's clock. The optional fields need protocol level 4. */
+export type OnceField = readonly [
+  session: string,
+  sequence: number,
+  settledBelow: number,
+  nowMs: number,
+  digest?: string,
+  keepsResult?: boolean,
+];
 
-/** The result of `apply` for a command that was skipped and has no stored result. Plain data. */
-interface SkippedWrite {
-  readonly notAgain: Exclude<WriteLookup['kind'], 'new' | 'known'>;
+/** A write with an idempotency key, as the leader received it. */
+export interface KeyedRequest {
+  readonly id: RequestId;
+  readonly name: string;
+  readonly args: unknown;
+  readonly digest: string;
+  /** The log commands that the endpoint may propose. */
+  readonly logs: readonly { readonly type: string }[];
 }
+
+/** The result of `apply` for a command that was skipped. Plain data. */
+interface SkippedWrite {
+  readonly notAgain: Exclude<WriteLookup, { readonly kind: 'new' }>;
+}
+
+/** 120 bits in base64. */
+const DIGEST_LENGTH = 20;
+const NO_RESULT: StoredWriteResult = { result: undefined, bytes: 1 };
 
 /** @throws ConsulError 400 if the request ID is malformed */
 export function requestIdOf(text: string): RequestId {
@@ -32,31 +73,10 @@ export function requestIdOf(text: string): RequestId {
   return id;
 }
 
-export function onceField(id: RequestId, nowMs: number): OnceField {
-  return [id.session, id.sequence, id.settledBelow, nowMs];
-}
-
-/**
- * Applies a command with a `once` field, unless it was applied before.
- *
- * @param apply applies the command itself
- * @returns the new or stored result, or `SkippedWrite`
- */
-export function* applyOnce(
-  store: Store,
-  command: Command,
-  index: number,
-  apply: () => Steps<unknown>,
-): Steps<unknown> {
-  // The cast is safe: `onceField` built the field, and the log is checksummed.
-  const [session, sequence, settledBelow, nowMs] = command.once as OnceField;
-  const id = { session, sequence, settledBelow };
-  const lookup = lookUpWrite(store.tables, id);
-  if (lookup.kind === 'known') return lookup.result;
-  if (lookup.kind !== 'new') return { notAgain: lookup.kind } satisfies SkippedWrite;
-  const result = yield* apply();
-  recordWrite(store.tables, id, result, index, nowMs);
-  return result;
+/** Equal for equal requests, whether they reached the leader directly or were encoded on the way. */
+export function requestDigest(token: string, name: string, args: unknown): string {
+  const text = canonicalText([token, name, boundArguments(name, args)]);
+  return hash('sha256', text, 'base64').slice(0, DIGEST_LENGTH);
 }
 
 /**
@@ -65,30 +85,137 @@ export function* applyOnce(
  * @returns undefined if the write has not been applied
  * @throws ConsulError 409
  */
-export function storedResultOf(store: Store, id: RequestId): { readonly applied: unknown } | undefined {
-  const lookup = lookUpWrite(store.tables, id);
+export function storedResultOf(
+  store: Store,
+  request: KeyedRequest,
+  caller: Caller | undefined,
+): { readonly applied: unknown } | undefined {
+  const write = { ...request.id, by: caller?.accessor ?? '' };
+  const lookup = lookUpWrite(store.tables, write);
+  // A retry must never learn that its session is unknown, because it would be sent again under a new key.
+  const mayBeRetry =
+    lookup.kind === 'forgotten' ||
+    (lookup.kind === 'known' && isRetry(store, request, write.by, lookup.stored) !== false);
+  if (!mayBeRetry && !acceptsWrite(store.tables, store.writeAuthors, write))
+    throw conflict(UNKNOWN_WRITE_SESSION);
   if (lookup.kind === 'new') return undefined;
-  if (lookup.kind === 'known') return { applied: lookup.result };
-  throw refusal(lookup.kind);
+  return { applied: replayed(store, request, write.by, lookup) };
 }
 
-/** @throws ConsulError 409 when `apply` has returned `SkippedWrite` */
-export function checkApplied(applied: unknown): unknown {
-  if (isNotAgain(applied)) throw refusal(applied.notAgain);
+/** Whether this request was applied and returned `true`. Needs no valid token, since a logout deletes its own. */
+export function hasSucceeded({ tables }: Store, request: KeyedRequest): boolean {
+  return storedWrites(tables, request.id).some(
+    ({ digest, result }) => digest === request.digest && result === true,
+  );
+}
+
+/** Builds the field for a proposal. Below level 4, the digest stays on this server. */
+export function onceField(
+  store: Store,
+  { id, name, args, digest }: KeyedRequest,
+  caller: Caller | undefined,
+  nowMs: number,
+): OnceField {
+  const { session, sequence, settledBelow } = id;
+  if (clusterLevel(store.tables) < 4) {
+    store.writeAuthors.proposed(id, digest);
+    return [session, sequence, settledBelow, nowMs];
+  }
+  const keepsResult = caller === undefined || !mayBeFiltered(name, args, caller.authorizer);
+  return [session, sequence, settledBelow, nowMs, digest, keepsResult];
+}
+
+/**
+ * Resolves the result of a proposal, which was skipped if another attempt committed first.
+ *
+ * @throws ConsulError 409
+ */
+export function checkApplied(
+  store: Store,
+  request: KeyedRequest,
+  caller: Caller | undefined,
+  applied: unknown,
+): unknown {
+  return isSkipped(applied) ? replayed(store, request, caller?.accessor ?? '', applied.notAgain) : applied;
+}
+
+/**
+ * Applies a command with a `once` field, unless it was applied before.
+ *
+ * @param apply applies the command itself
+ * @returns the result, or `SkippedWrite`
+ */
+export function* applyOnce(
+  store: Store,
+  command: Command & Stamp,
+  index: number,
+  apply: () => Steps<unknown>,
+): Steps<unknown> {
+  // The cast is safe: `onceField` built the field, and the log is checksummed.
+  const [session, sequence, settledBelow, nowMs, digest, keepsResult = true] = command.once as OnceField;
+  const write = { session, sequence, settledBelow, by: command.by ?? '' };
+  const lookup = lookUpWrite(store.tables, write);
+  if (lookup.kind !== 'new') return { notAgain: lookup } satisfies SkippedWrite;
+  const applied = yield* apply();
+  if (digest === undefined) {
+    // Older servers store the whole result, and replicas must be identical.
+    recordWrite(store.tables, write, packResult(applied), index, nowMs);
+    store.writeAuthors.applied(write, { by: write.by, commandType: command.type });
+    return applied;
+  }
+  const { result, bytes } = keepsResult ? packResult(storedPart(command.type, applied)) : NO_RESULT;
+  recordWrite(store.tables, write, { result, bytes, digest }, index, nowMs);
   return applied;
 }
 
-function isNotAgain(applied: unknown): applied is SkippedWrite {
+/** @throws ConsulError 409 */
+function replayed(
+  store: Store,
+  request: KeyedRequest,
+  by: string,
+  lookup: SkippedWrite['notAgain'],
+): unknown {
+  if (lookup.kind === 'unknown-session') throw conflict(UNKNOWN_WRITE_SESSION);
+  if (lookup.kind === 'forgotten') throw conflict(EXPIRED_REQUEST_ID);
+  const isSame = isRetry(store, request, by, lookup.stored);
+  if (isSame === false) throw conflict(REQUEST_ID_MISMATCH);
+  const { result } = lookup.stored;
+  if (isSame === undefined || result === undefined) throw conflict(RESULT_NOT_STORED);
+  return replayedResult(request.name, request.args, unpackResult(result), store.tables);
+}
+
+/** @returns undefined if this server does not know who made the stored write */
+function isRetry(
+  { writeAuthors }: Store,
+  request: KeyedRequest,
+  by: string,
+  stored: StoredWriteResult,
+): boolean | undefined {
+  if (stored.digest !== undefined) return stored.digest === request.digest;
+  const author = writeAuthors.authorOf(request.id);
+  if (author === undefined) return undefined;
+  const isSameCommand = author.by === by && request.logs.some(({ type }) => type === author.commandType);
+  return isSameCommand && (author.digest ?? request.digest) === request.digest;
+}
+
+function isSkipped(applied: unknown): applied is SkippedWrite {
   return typeof applied === 'object' && applied !== null && 'notAgain' in applied;
 }
 
-function refusal(kind: SkippedWrite['notAgain']): ConsulError {
-  switch (kind) {
-    case 'unknown-session':
-      return new ConsulError('conflict', 409, UNKNOWN_WRITE_SESSION);
-    case 'forgotten':
-      return new ConsulError('conflict', 409, EXPIRED_REQUEST_ID);
-    case 'result-not-kept':
-      return new ConsulError('conflict', 409, RESULT_NOT_STORED);
+function conflict(text: string): ConsulError {
+  return new ConsulError('conflict', 409, text);
+}
+
+/** Ignores the order of fields, undefined fields, and the difference between a number and a bigint. */
+function canonicalText(value: unknown): string {
+  if (typeof value === 'string') return `${value.length}"${value}`;
+  if (typeof value !== 'object' || value === null) return `${value}`;
+  if (value instanceof Uint8Array) return `<${hash('sha256', value, 'base64')}>`;
+  if (Array.isArray(value)) return `[${value.map(canonicalText).join()}]`;
+  let text = '{';
+  for (const name of Object.keys(value).sort()) {
+    const field: unknown = Reflect.get(value, name);
+    if (field !== undefined) text += `${name.length}"${name}${canonicalText(field)},`;
   }
+  return `${text}}`;
 }

@@ -1,13 +1,16 @@
 /** Routes writes to the leader and proposes them. Retries a write only if it cannot be applied twice. */
 
 import type { Env } from '../../../shared/env.ts';
-import { ConsulError } from '../../../shared/errors.ts';
-import type { RequestId } from '../../../shared/request-id.ts';
+import { ConsulError, messageOf } from '../../../shared/errors.ts';
+import { IN_DATACENTER, UNKNOWN_WRITE_SESSION } from '../../../shared/request-id.ts';
+import type { Caller } from '../../acl/caller.ts';
 import { traced } from '../../lib/telemetry.ts';
 import type { RaftNode } from '../../raft/types.ts';
 import { filterWriteResult, isOpen } from '../../rpc/access.ts';
+import { aclLogout } from '../../rpc/endpoints.ts';
 import type { RpcRequest } from '../../rpc/messages.ts';
 import type { Store } from '../../state/store.ts';
+import { storedWrites } from '../../state/write-sessions.ts';
 import type { Guard } from '../access/guard.ts';
 import type { AclRouter } from '../acl-routing.ts';
 import type { AnyWriteHandler, HandlerContext } from '../handlers.ts';
@@ -19,7 +22,16 @@ import type { Routing } from '../routing.ts';
 import type { ServerMetrics } from '../server-metrics.ts';
 import { type Command, encodeCommand, resultOf } from './commands.ts';
 import { COMMANDS } from './fsm.ts';
-import { checkApplied, type OnceField, onceField, requestIdOf, storedResultOf } from './idempotency.ts';
+import {
+  checkApplied,
+  hasSucceeded,
+  type KeyedRequest,
+  type OnceField,
+  onceField,
+  requestDigest,
+  requestIdOf,
+  storedResultOf,
+} from './idempotency.ts';
 import { KeyedQueue } from './keyed-queue.ts';
 import type { StorageQuota } from './storage-quota.ts';
 
@@ -57,12 +69,10 @@ export class WritePath {
   /** @throws ConsulError */
   async apply(given: RpcRequest): Promise<unknown> {
     const { handlers, aclRouter, operations, routing } = this.#o;
-    const call = routing.routeAcl(given, aclRouter);
+    // A deleted local token would be looked for in the primary datacenter.
+    const call = aclRouter === undefined || this.#isRetry(given) ? given : routing.routeAcl(given, aclRouter);
     if (!handlers.has(call.name) && !operations.has(call.name)) throw unknownEndpoint(call.name);
-    if (!routing.isOwn(call.datacenter))
-      return routing.viaDatacenter(call.datacenter, (address) => this.#forward(address, call, false), {
-        as: 'write',
-      });
+    if (!routing.isOwn(call.datacenter)) return this.#toDatacenter(call, call !== given);
     const operation = operations.get(call.name);
     if (operation?.needsLeader === false) {
       await this.#o.guard?.admit(call.name, call.args, call.token);
@@ -81,17 +91,17 @@ export class WritePath {
    * Proposes a command, stamped with the time and the caller.
    *
    * @param by the token's accessor ID, or '' for the leader itself
-   * @param id makes the command idempotent
+   * @param once makes the command idempotent
    * @returns the result of `apply`
    * @throws ConsulError
    */
-  async propose(command: Command, by = '', id?: RequestId): Promise<unknown> {
+  async propose(command: Command, by = '', once?: OnceField): Promise<unknown> {
     const kind = COMMANDS.get(command.type);
     if (kind !== undefined && kind !== levelRaised) this.#o.levels.require(kind.level, kind.type);
     const nowMs = this.#o.env.clock.nowMs();
     const stamped: { type: string; nowMs: number; by?: string; once?: OnceField } = { nowMs, ...command };
     if (by !== '') stamped.by ??= by;
-    if (id !== undefined) stamped.once = onceField(id, nowMs);
+    if (once !== undefined) stamped.once = once;
     const data = encodeCommand(stamped);
     const attributes = { 'consul.command': command.type, 'consul.command.bytes': data.length };
     const { env, metrics } = this.#o;
@@ -114,41 +124,75 @@ export class WritePath {
     return keys === undefined ? this.#commit(write) : this.#ownership.run(keys, () => this.#commit(write));
   }
 
-  async #commit({ args, name, requestId, token }: LeaderWrite): Promise<unknown> {
+  async #commit(write: LeaderWrite): Promise<unknown> {
+    const { args, name, token } = write;
     const { context, env, guard, leadership, metrics, store } = this.#o;
     const startMs = env.clock.monotonicMs();
     // Validation reads the state, so a new leader must first apply all committed entries.
     if (!leadership.isReady) await this.#untilReady();
     if (!leadership.isReady) throw notLeader();
+    const keyed = this.#keyedRequest(write);
     const skipsAuthorization = guard === undefined || token === undefined || isOpen(name);
-    const caller = skipsAuthorization ? undefined : await guard.callers(token);
-    this.#o.levels.requireCall(name, args);
-    const operation = this.#o.operations.get(name);
-    if (operation !== undefined) {
-      if (caller !== undefined) guard?.authorize(name, args, caller);
-      return operation.run(args as never, caller?.accessor);
+    let caller: Caller | undefined;
+    try {
+      caller = skipsAuthorization ? undefined : await guard.callers(token);
+    } catch (error) {
+      if (name === aclLogout.name && keyed !== undefined && hasSucceeded(store, keyed)) return true;
+      throw error;
     }
-    const handler = this.#o.handlers.get(name);
-    if (handler === undefined) throw unknownEndpoint(name);
-    const id = requestId === undefined ? undefined : requestIdOf(requestId);
-    // Check for a retry before validating, since the original write may have changed the state.
-    const known = id === undefined ? undefined : storedResultOf(store, id);
+    this.#o.levels.requireCall(name, args);
     const shown = (result: unknown) =>
       caller === undefined ? result : filterWriteResult(name, result, caller);
+    // Check for a retry before validating, since the original write may have changed the state.
+    const known = keyed && storedResultOf(store, keyed, caller);
     if (known !== undefined) return shown(resultOf(known.applied));
     const refused = caller && guard?.authorize(name, args, caller).response;
     if (refused !== undefined) return refused;
+    const commit = (command: Command): Promise<unknown> => {
+      // The leader's own writes record membership and health, which must stay true.
+      if (token !== undefined) this.#o.quota.admit(command);
+      if (keyed === undefined) return this.propose(command, caller?.accessor);
+      const once = onceField(store, keyed, caller, env.clock.nowMs());
+      return this.propose(command, caller?.accessor, once).then((applied) =>
+        checkApplied(store, keyed, caller, applied),
+      );
+    };
     // The endpoint's name fixes the type of its arguments.
+    const operation = this.#o.operations.get(name);
+    if (operation !== undefined) return operation.run(args as never, caller?.accessor, commit);
+    const handler = this.#o.handlers.get(name);
+    if (handler === undefined) throw unknownEndpoint(name);
     const settled = handler.settled?.(args as never, context, store.tables);
     if (settled !== undefined) return settled;
-    const command = handler.command(args as never, context, store.tables);
-    // The leader's own writes record membership and health, which must stay true.
-    if (token !== undefined) this.#o.quota.admit(command);
-    const applied = await this.propose(command, caller?.accessor, id);
-    const result = resultOf(id === undefined ? applied : checkApplied(applied));
+    const result = resultOf(await commit(handler.command(args as never, context, store.tables)));
     metrics.write(name)?.add(env.clock.monotonicMs() - startMs);
     this.#o.onApplied(name, args, result);
     return shown(result);
+  }
+
+  /**
+   * @returns undefined if the write has no key, or its endpoint ignores keys
+   * @throws ConsulError 400
+   */
+  #keyedRequest({ args, name, requestId, token = '' }: LeaderWrite): KeyedRequest | undefined {
+    if (requestId === undefined) return undefined;
+    const logs = (this.#o.handlers.get(name) ?? this.#o.operations.get(name))?.logs;
+    return logs && { id: requestIdOf(requestId), name, args, logs, digest: requestDigest(token, name, args) };
+  }
+
+  #isRetry({ requestId }: RpcRequest): boolean {
+    return requestId !== undefined && storedWrites(this.#o.store.tables, requestIdOf(requestId)).length > 0;
+  }
+
+  /** @param isRedirected whether this server chose the datacenter, so that the caller cannot know it */
+  async #toDatacenter(call: RpcRequest, isRedirected: boolean): Promise<unknown> {
+    const send = (address: string) => this.#forward(address, call, false);
+    try {
+      return await this.#o.routing.viaDatacenter(call.datacenter, send, { as: 'write' });
+    } catch (error) {
+      if (!isRedirected || !messageOf(error).endsWith(UNKNOWN_WRITE_SESSION)) throw error;
+      throw new ConsulError('conflict', 409, UNKNOWN_WRITE_SESSION + IN_DATACENTER + call.datacenter);
+    }
   }
 
   async #untilReady(): Promise<void> {

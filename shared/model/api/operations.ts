@@ -135,6 +135,7 @@ export const INTERNAL_OPERATIONS = {
     'no-key',
     "Opens a write session, which scopes a gateway's idempotency keys.",
     struct('', { ID: text() }),
+    ['dc'],
   ),
   openApi: get('/openapi.json', 'storable', 'The OpenAPI document.', mapOf(anything())),
 };

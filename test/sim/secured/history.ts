@@ -3,6 +3,7 @@
 import * as fc from 'fast-check';
 import type { HealthEntry, Node } from '../../../shared/model/catalog.ts';
 import { type Call, CLIENTS, MANAGEMENT, NODES, SERVERS, SecuredCluster } from './cluster.ts';
+import { KeyModel, type KeyStep, keyStep } from './keys.ts';
 import {
   type Actor,
   addressOf,
@@ -80,16 +81,19 @@ type Request = ValueOf<ReturnType<typeof request>>;
 
 /** @throws Error with the failing history; its `cause` names the difference from the model */
 export function checkHistories(
-  parameters: fc.Parameters<[Step[]]>,
+  parameters: fc.Parameters<[Step[], KeyStep[]]>,
   log?: (line: string) => void,
 ): Promise<void> {
-  const property = fc.property(fc.noBias(fc.array(step, { maxLength: 80, size: 'max' })), (steps) =>
+  const list = <T>(item: fc.Arbitrary<T>, minLength = 0) =>
+    fc.noBias(fc.array(item, { minLength, maxLength: 80, size: 'max' }));
+  const property = fc.property(list(step), list(keyStep, 40), (steps, keySteps) =>
     SecuredCluster.run(async (cluster) => {
       const history = new History(cluster, await createTeams(cluster));
       await history.start();
-      for (const each of steps) {
-        log?.(JSON.stringify(each));
+      for (const [i, each] of steps.entries()) {
+        log?.(JSON.stringify([each, keySteps[i]]));
         await history.run(each);
+        if (keySteps[i] !== undefined) await history.useKey(keySteps[i]);
       }
     }, log),
   );
@@ -115,6 +119,7 @@ interface State extends Model {
 
 class History {
   readonly #cluster: SecuredCluster;
+  readonly #keys: KeyModel;
   #state: State;
   #backup: { readonly archive: Uint8Array; readonly state: State } | undefined;
   /** By service ID: the node last seen in the catalog, and the secret last used to register. */
@@ -123,6 +128,7 @@ class History {
 
   constructor(cluster: SecuredCluster, tokens: Record<Team, Token>) {
     this.#cluster = cluster;
+    this.#keys = new KeyModel(cluster);
     this.#state = { instances: new Map(), mayWrite: { a: true, b: true }, tokens, deletedSecret: 'unknown' };
   }
 
@@ -145,6 +151,11 @@ class History {
     await this.#perform(step);
     await this.#cluster.sleep(300);
     await this.#cluster.eventually(() => this.#compare());
+  }
+
+  useKey(step: KeyStep): Promise<void> {
+    const { a, b } = this.#state.tokens;
+    return this.#keys.run(step, { a: a.SecretID, b: b.SecretID, management: MANAGEMENT });
   }
 
   async #perform(step: Step): Promise<void> {
@@ -281,6 +292,7 @@ class History {
     if (this.#backup === undefined) throw new Error('no backup');
     const cluster = this.#cluster;
     for (const node of lost) this.#kill(node);
+    if (lost.length > 0) this.#keys.forget();
     await cluster.replace(...lost);
     await cluster.restore(this.#backup.archive);
     // Agents remain the authority on their own services.

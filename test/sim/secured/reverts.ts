@@ -94,6 +94,18 @@ export const REVERTS: readonly Revert[] = [
     edits: [edit(RECONCILER, '(wanted.get(id) ?? 0) < generation', '!wanted.has(id)')],
   },
   {
+    name: 'unbound-keys',
+    caughtBy: /^reuse of a \w+ key/,
+    skip: 0,
+    edits: [edit('node/server/writes/idempotency.ts', 'stored.digest === request.digest', 'true')],
+  },
+  {
+    name: 'ownerless-write-sessions',
+    caughtBy: /^(use-up|settle) of a \w+ key/,
+    skip: 0,
+    edits: [edit('node/state/write-sessions.ts', 'if (owner === by) return true;', 'return true;')],
+  },
+  {
     name: 'nomad-unprotected',
     caughtBy: /^status of deregister\S* _nomad/,
     skip: 1,

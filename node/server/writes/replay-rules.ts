@@ -1,0 +1,78 @@
+/** The endpoints whose arguments or results need special treatment under an idempotency key. */
+
+import type {
+  FloatingCheck,
+  FloatingCheckChange,
+  FloatingRegistration,
+  PlacedService,
+} from '../../../shared/model/floating.ts';
+import type { TxnOp } from '../../../shared/model/txn.ts';
+import type { Authorizer } from '../../acl/authorizer.ts';
+import { floatingChecks, floatingRegister, txnApply } from '../../rpc/endpoints.ts';
+import { nameKey } from '../../state/byte-text.ts';
+import { placedHere, placedService } from '../../state/floating-records.ts';
+import type { Tables } from '../../state/tables.ts';
+
+/**
+ * The arguments that a key is bound to. An agent adds its node, the current check statuses and a sidecar's port to a
+ * floating service, and these differ when a gateway retries at another agent.
+ */
+export function boundArguments(name: string, args: unknown): unknown {
+  if (name === floatingRegister.name) {
+    const { cas, parts, replaceChecks } = args as FloatingRegistration;
+    const given = parts.map(({ checks, isSidecar, service }) =>
+      isSidecar ? { ...service, Port: 0, TaggedAddresses: null } : [service, checks.map(definitionOf)],
+    );
+    return [given, replaceChecks, cas];
+  }
+  if (name !== floatingChecks.name) return args;
+  const { id, remove, set } = args as FloatingCheckChange;
+  return [id, remove, set.map(definitionOf)];
+}
+
+function definitionOf({ check, definition }: FloatingCheck): unknown {
+  return [check.CheckID, check.Notes, definition];
+}
+
+/** Whether the ACL filter may remove part of the result, which must then not be stored. */
+export function mayBeFiltered(name: string, args: unknown, authorizer: Authorizer): boolean {
+  return name === txnApply.name && !(args as { ops: TxnOp[] }).ops.every((op) => isReadable(op, authorizer));
+}
+
+/** Whether everything that an authorized operation can return is readable. */
+function isReadable(op: TxnOp, authorizer: Authorizer): boolean {
+  if (op.kind === 'kv')
+    return op.verb === 'get-tree'
+      ? authorizer.allowsTree(op.key) || authorizer.visibilityKey('key') === 'all'
+      : authorizer.allows('key', 'read', op.key);
+  if (op.kind === 'node') return authorizer.allows('node', 'read', op.node.Node);
+  if (op.kind === 'check' && !authorizer.allows('node', 'read', op.check.Node)) return false;
+  return op.verb !== 'get' || authorizer.visibilityKey('service') === 'all';
+}
+
+/** Stands in for a placement, which holds tokens and check credentials. Agents ignore generation 0. */
+interface PlacementReceipt extends PlacedService {
+  readonly written: number;
+}
+
+/** The part of a command's result to store. Must be the same on every server. */
+export function storedPart(commandType: string, result: unknown): unknown {
+  const isPlacement = commandType === 'floating-register' || commandType === 'floating-checks';
+  if (!isPlacement || !hasField(result, 'generation')) return result;
+  const { id, generation } = result as PlacedService;
+  return { id, node: '', generation: 0, since: 0, parts: [], written: generation } satisfies PlacementReceipt;
+}
+
+/** Reverses `storedPart`, provided that the placement is unchanged and on the agent that retries. */
+export function replayedResult(name: string, args: unknown, stored: unknown, tables: Tables): unknown {
+  if ((name !== floatingRegister.name && name !== floatingChecks.name) || !hasField(stored, 'written'))
+    return stored;
+  const { written, ...receipt } = stored as PlacementReceipt;
+  const { node } = args as FloatingRegistration | FloatingCheckChange;
+  const record = placedHere(tables, nameKey(typeof node === 'string' ? node : node.Node), receipt.id);
+  return record?.generation === written ? placedService(tables, record) : receipt;
+}
+
+function hasField(value: unknown, name: string): boolean {
+  return typeof value === 'object' && value !== null && name in value;
+}
