@@ -1,5 +1,5 @@
 import { globSync, readFileSync } from 'node:fs';
-import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, rm, writeFile } from 'node:fs/promises';
 import { build, defineConfig, type Options } from 'tsup';
 import { UI_FILE_TYPES } from './shared/ui-bundle.ts';
 
@@ -52,7 +52,8 @@ const STARTUP_LIBRARIES = ['jose', 'lru-cache', 'msgpackr'];
 const licenses = globSync(STARTUP_LIBRARIES.map((name) => `node_modules/${name}/LICENSE*`))
   .toSorted()
   .map((path) => `${path}\n\n${readFileSync(path, 'utf8')}`);
-await rm(agentAndCli.outDir, { recursive: true, force: true });
+for (const dir of [agentAndCli.outDir, 'dist/gateway-library'])
+  await rm(dir, { recursive: true, force: true });
 
 export default defineConfig([
   // Built with the other commands, the agent would be split into 80 chunks, and resolving them dominates its startup.
@@ -97,8 +98,26 @@ export default defineConfig([
     platform: 'node',
     splitting: true,
     sourcemap: false,
-    clean: true,
     define: embeddedUi,
+  },
+  {
+    ...shared,
+    // `proconsul/gateway` for `require`. It loads the same build of Hono 4 as a CommonJS application.
+    entry: { node: 'gateway/adapters/node/index.ts' },
+    outDir: 'dist/gateway-library/cjs',
+    platform: 'node',
+    format: 'cjs',
+    sourcemap: false,
+    // Published only as ES modules.
+    noExternal: ['@noble/hashes'],
+    define: embeddedUi,
+    async onSuccess() {
+      await writeFile('dist/gateway-library/cjs/package.json', '{ "type": "commonjs" }\n');
+      await copyFile(
+        'node_modules/@noble/hashes/LICENSE',
+        'dist/gateway-library/cjs/noble-hashes.license.txt',
+      );
+    },
   },
   {
     ...shared,

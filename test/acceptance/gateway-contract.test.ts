@@ -37,7 +37,7 @@ afterAll(async () => {
   project.remove();
 });
 
-describe.each(RUNTIMES)('$name', ({ name, prefix, hasRawPaths, start }) => {
+describe.each(RUNTIMES)('$name', ({ name, prefix, dotSegments = [], start }) => {
   let server: LocalProcess;
   let port = 0;
   const url = (path: string) => `http://127.0.0.1:${port}${prefix}${path}`;
@@ -102,7 +102,7 @@ describe.each(RUNTIMES)('$name', ({ name, prefix, hasRawPaths, start }) => {
     },
   );
 
-  const dotted = hasRawPaths ? ['/v1/kv/a/../b', '/v1/kv/a/%2e%2e/b', '/v1/kv/./b'] : [];
+  const dotted = dotSegments.map((segment) => `/v1/kv/a/${segment}/b`);
   test.each(['/v1/kv//a', '/v1/kv/%zz', '/v1/kv/a%0Ab', '/v1/agent/service/a%0Ab', '/v1/unknown', ...dotted])(
     'responds to %s as the agent does',
     async (path) => {
@@ -153,6 +153,14 @@ describe.each(RUNTIMES)('$name', ({ name, prefix, hasRawPaths, start }) => {
   test('completes a blocking query', expectBlockingQuery);
 
   test("streams changes with the agents' CORS headers", expectWatch);
+
+  test("streams the agent's log", async () => {
+    const reader = (await call('/v1/agent/monitor?loglevel=debug')).body?.getReader();
+    const first = reader?.read();
+    await fetch(`${agent.url}/v1/agent/reload`, { method: 'PUT', headers: AUTH });
+    expect(Buffer.from((await first)?.value ?? []).toString()).toMatch(/\[[A-Z]+\]/);
+    await reader?.cancel();
+  });
 
   test('streams a snapshot out and in', async () => {
     const archive = await (await call('/v1/snapshot')).bytes();

@@ -20,8 +20,8 @@ export interface Deployment {
 export interface Runtime {
   readonly name: string;
   readonly prefix: string;
-  /** Whether the app sees dot segments before they are resolved. */
-  readonly hasRawPaths?: true;
+  /** The spellings of a dot segment that reach the app unresolved. */
+  readonly dotSegments?: readonly string[];
   start(deployment: Deployment): LocalProcess | Promise<LocalProcess>;
 }
 
@@ -32,7 +32,7 @@ export const RUNTIMES: readonly Runtime[] = [
   {
     name: 'Node, standalone',
     prefix: '',
-    hasRawPaths: true,
+    dotSegments: ['.', '..', '%2e%2e'],
     start: ({ project, port, agentUrl, settings }) =>
       startProcess({
         name: 'gateway',
@@ -47,7 +47,8 @@ export const RUNTIMES: readonly Runtime[] = [
   {
     name: 'Node, mounted',
     prefix: '/registry',
-    hasRawPaths: true,
+    // @hono/node-server refuses the escaped one.
+    dotSegments: ['.', '..'],
     start: (deployment) =>
       startScript(
         deployment,
@@ -115,10 +116,11 @@ export function installPackage(project: string): void {
 /** The source of an application that mounts the gateway behind its own middleware. */
 export function hostApp(agentUrl: string, { settings }: Pick<Deployment, 'settings'>): string {
   return `import { Hono } from 'hono';
+import { etag } from 'hono/etag';
 import { createGateway } from 'proconsul/gateway';
 const gateway = createGateway(${JSON.stringify({ nodes: [agentUrl], settings })});
 const app = new Hono();
-app.use('/registry/*', async (c, next) => {
+app.use('/registry/*', etag(), async (c, next) => {
   await next();
   c.header('X-Host-App', 'seen');
 });

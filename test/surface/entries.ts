@@ -46,7 +46,9 @@ function* packageExports(): Generator<Entry> {
     for (const [subpath, target] of Object.entries(manifest.exports)) {
       const specifier = manifest.name + subpath.slice(1);
       yield [`module ${specifier}`];
-      if (typeof target !== 'string') yield* declarations(api, specifier, join(ROOT, target.types));
+      if (typeof target === 'string') continue;
+      const types = typeof target.types === 'string' ? target.types : target.types.default;
+      yield* declarations(api, specifier, join(ROOT, types));
     }
   } finally {
     api.close();

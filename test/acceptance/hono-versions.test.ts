@@ -1,0 +1,147 @@
+/** The packed package beside the Hono that `npm install` gives an application today, rather than our lock file's. */
+
+import { execFile } from 'node:child_process';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { eventually } from '../../shared/testing/eventually.ts';
+import { startAgent, type TestAgent, temporaryFolder } from '../e2e/agent-process.ts';
+
+const ROOT = join(import.meta.dirname, '../..');
+const TOKEN = '0b6f3c1e-52d4-4a7b-8e19-7c3a5d9f2e40';
+const [, EXAMPLE = ''] =
+  /```ts\n(.*?)```/s.exec(readFileSync(join(ROOT, 'docs/gateway-library.md'), 'utf8')) ?? [];
+
+const folder = temporaryFolder();
+let agent: TestAgent;
+let tarball = '';
+
+async function run(cwd: string, program: string, ...args: string[]): Promise<string> {
+  const { stdout } = await promisify(execFile)(program, args, { cwd, timeout: 600_000 }).catch((error) => {
+    throw new Error(error.message + error.stdout);
+  });
+  return stdout.trim();
+}
+
+beforeAll(async () => {
+  agent = await startAgent(folder.path, 'n1', [
+    ...['-server', '-bootstrap'],
+    `-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "${TOKEN}" agent = "${TOKEN}" } }`,
+  ]);
+  const name = await run(
+    ROOT,
+    'npm',
+    'pack',
+    '--ignore-scripts',
+    '--silent',
+    `--pack-destination=${folder.path}`,
+  );
+  tarball = join(folder.path, name);
+  await eventually(
+    async () =>
+      (await fetch(`${agent.url}/v1/catalog/nodes?token=${TOKEN}`))
+        .text()
+        .then((text) => text.includes('n1')),
+    'the node',
+  );
+});
+afterAll(async () => {
+  await agent?.process.stop('SIGKILL');
+  folder.remove();
+});
+
+/** The start of a program that mounts the gateway behind Hono's own middleware. */
+const hostApp = (hono = 'hono') => `import { Hono } from '${hono}';
+import { compress } from 'hono/compress';
+import { etag } from 'hono/etag';
+import { createClient } from 'proconsul/client';
+import { createGateway } from 'proconsul/gateway';
+const token = '${TOKEN}';
+const gateway = createGateway({ nodes: ['${agent.url}'], token, logLevel: 'err' });
+const app = new Hono().use(etag(), compress());
+`;
+const MOUNT = "app.route('/registry', gateway.app);\n";
+
+describe.each([
+  { hono: 'hono@latest', others: ['other-hono@npm:hono@4'] },
+  { hono: 'hono@4', others: ['jest'] },
+])('beside $hono', ({ hono, others }) => {
+  const project = join(folder.path, hono);
+  const write = (name: string, source: string) => writeFileSync(join(project, name), source);
+  const compile = (...args: string[]) =>
+    run(project, 'node_modules/.bin/tsc', '--strict', '--skipDefaultLibCheck', '--target', 'es2022', ...args);
+
+  beforeAll(async () => {
+    mkdirSync(project);
+    write('package.json', '{}');
+    await run(project, 'npm', 'install', '--no-audit', tarball, hono, 'typescript@5', ...others);
+  });
+
+  test("the manual's example type-checks and runs", async () => {
+    write('example.mts', EXAMPLE.replace('http://127.0.0.1:8500', agent.url));
+    await compile('--module', 'nodenext', 'example.mts');
+    expect(await run(project, 'node', 'example.mjs')).toMatch(/ \S*200\S* .*\n127\.0\.0\.1:\d+$/);
+  });
+
+  test("an in-process client keeps a session's TTL and receives changes", async () => {
+    write(
+      'client.mjs',
+      `${hostApp()}
+      let seen = 0;
+      gateway.app.use('/v1/session/*', (_, next) => (seen++, next()));
+      ${MOUNT}
+      const fetch = async (url, init) => app.request(url, init);
+      const headers = { 'X-Consul-Token': token };
+      const call = async (path, init) => (await fetch('/registry/v1' + path, { headers, ...init })).json();
+      const { ID } = await call('/session/create', { method: 'PUT', body: '{"TTL":"10s"}' });
+      const [{ TTL }] = await call('/session/info/' + ID);
+      const client = createClient({ address: 'http://localhost/registry', token, fetch });
+      for await (const change of client.changes({ keys: ['a/'] })) {
+        console.log(TTL, seen, change.kind);
+        break;
+      }
+      await gateway.close();`,
+    );
+    expect(await run(project, 'node', 'client.mjs')).toBe('10s 2 snapshot');
+  });
+
+  test('a CommonJS program type-checks and runs', async () => {
+    write(
+      'common.cts',
+      `${hostApp()}${MOUNT}
+      Promise.resolve(app.request('/registry/v1/status/leader')).then(({ status }) => console.log(status)).then(gateway.close);`,
+    );
+    // Hono 5 has only ES modules, which node16 does not let CommonJS import.
+    await compile('--module', hono === 'hono@4' ? 'node16' : 'nodenext', 'common.cts');
+    expect(await run(project, 'node', 'common.cjs')).toBe('200');
+  });
+
+  if (others.includes('jest'))
+    test('Jest can require the gateway', async () => {
+      write(
+        'gateway.test.js',
+        `test('mounts', async () => {
+          const { app, close } = require('proconsul/gateway').createGateway({ nodes: ['${agent.url}'], token: '${TOKEN}' });
+          const response = await new (require('hono').Hono)().route('/r', app).request('/r/v1/status/leader');
+          await close();
+          expect(response.status).toBe(200);
+        });`,
+      );
+      const report = JSON.parse(
+        await run(project, 'node_modules/.bin/jest', '--json', '--silent', '--no-cache'),
+      );
+      expect(report).toMatchObject({ success: true, numPassedTests: 1 });
+    });
+  else
+    test('a second copy of Hono gets an error that names the remedy', async () => {
+      write(
+        'copies.mjs',
+        `${hostApp('other-hono')}${MOUNT}
+        app.onError((error, c) => c.text(error.message, 500));
+        console.log(await (await app.request('/registry/health')).text());
+        await gateway.close();`,
+      );
+      expect(await run(project, 'node', 'copies.mjs')).toMatch(/different copies of Hono.*npm dedupe/);
+    });
+});
