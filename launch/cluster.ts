@@ -8,6 +8,7 @@ import { whenInterrupted } from './process.ts';
 
 const BASE_PORT = 8500;
 const GATEWAY_PORT = 8500;
+const DNS_PORT = 8600;
 
 const [argument, ...others] = process.argv.slice(2);
 const [, given] = /^--?data-dir=(.+)$/.exec(argument ?? '') ?? [];
@@ -16,7 +17,7 @@ if (others.length > 0 || (argument !== undefined && given === undefined)) {
   process.exit(1);
 }
 const portsOf = blockPorts(BASE_PORT);
-await requirePorts([GATEWAY_PORT, portsOf(0).http]);
+await requirePorts([GATEWAY_PORT, portsOf(0).http, DNS_PORT]);
 let isStopping = false;
 whenInterrupted(() => void stop(0));
 const dataRoot = given ?? mkdtempSync(join(tmpdir(), 'proconsul-'));
@@ -28,7 +29,7 @@ const pool = startPool({
   dataRoot,
   portsOf,
   gatewayPort: GATEWAY_PORT,
-  gatewayEnv: { GATEWAY_LOCAL_ONLY: 'true' },
+  gatewayEnv: { GATEWAY_LOCAL_ONLY: 'true', GATEWAY_DNS_LISTEN: `127.0.0.1:${DNS_PORT}` },
 });
 try {
   await waitUntilReady(pool);
@@ -63,7 +64,7 @@ function table({ agents, gateway }: LocalPool): string {
       'gateway',
       'gateway',
       `127.0.0.1:${gateway.port}`,
-      '/dns-query',
+      `127.0.0.1:${DNS_PORT}`,
       '-',
       '-',
       String(gateway.process.pid),
@@ -81,12 +82,12 @@ function table({ agents, gateway }: LocalPool): string {
     .join('\n');
 }
 
-function hints({ agents, gateway }: LocalPool): string {
+function hints({ gateway }: LocalPool): string {
   return `
 Try:
   curl ${gateway?.url}/v1/catalog/nodes?pretty
   curl -X PUT --data '{"Name":"web","Port":80}' ${gateway?.url}/v1/agent/service/register
-  dig @127.0.0.1 -p ${agents[0]?.ports.dns} web.service.consul SRV
+  dig @127.0.0.1 -p ${DNS_PORT} web.service.consul SRV
   npx proconsul members
 
 Ctrl-C stops everything.

@@ -1,7 +1,7 @@
 /** Follows the README's quick start: `npm start`, the example, a second start and `npm run cluster`. */
 
 import { execFileSync } from 'node:child_process';
-import { existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startProcess } from '../../launch/process.ts';
@@ -9,11 +9,12 @@ import manifest from '../../package.json' with { type: 'json' };
 import { eventually } from '../../shared/testing/eventually.ts';
 import { Network } from '../chaos/network.ts';
 import { temporaryFolder } from './agent-process.ts';
-import { canUseNamespaces } from './tools.ts';
+import { documentedCommands } from './documented-commands.ts';
+import { canUseNamespaces, hasTool } from './tools.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 
-describe.skipIf(!canUseNamespaces())('in a private network namespace', () => {
+describe.skipIf(!canUseNamespaces() || !hasTool('dig'))('in a private network namespace', () => {
   const folder = temporaryFolder();
   let network: Network;
   beforeAll(() => {
@@ -32,16 +33,16 @@ describe.skipIf(!canUseNamespaces())('in a private network namespace', () => {
     return execFileSync(program, args, { cwd: folder.path, encoding: 'utf8', stdio: 'pipe' });
   };
 
+  const followWalkThrough = async () => {
+    const [register = '', lookUp = ''] = documentedCommands('../README.md', 'Walk-through');
+    shell(register);
+    await eventually(() => /\sSRV\s+1 10 8500 /.test(shell(lookUp)), 'the healthy instance in DNS');
+  };
+
   test('the README example passes its health check, and a second start reports the port conflict', async () => {
     const first = launch('start');
     await eventually(() => first.output().includes('Proconsul is running'), 'the start');
-    const [, example = ''] =
-      /## Walk-through\n.*?```sh\n(.*?)```/s.exec(readFileSync(join(ROOT, 'README.md'), 'utf8')) ?? [];
-    shell(example);
-    await eventually(
-      () => shell('curl -s "http://127.0.0.1:8500/v1/health/service/front?passing"').includes('front-1'),
-      'a check that passes',
-    );
+    await followWalkThrough();
     for (const port of [8500, 8501]) {
       const put = (flags: string) =>
         shell(`curl -s -o /dev/null -w '%{http_code}' -X PUT ${flags} http://127.0.0.1:${port}/v1/kv/a`);
@@ -73,6 +74,16 @@ describe.skipIf(!canUseNamespaces())('in a private network namespace', () => {
     await eventually(() => npm.output().includes('Proconsul is running'), 'the start');
     npm.kill('SIGTERM');
     await eventually(() => execFileSync('ip', ['netns', 'pids', network.hub]).length === 0);
+  });
+
+  test('the README example works on a cluster', async () => {
+    const cluster = launch('cluster');
+    try {
+      await eventually(() => cluster.output().includes('Ctrl-C stops everything'), 'the start');
+      await followWalkThrough();
+    } finally {
+      await cluster.stop('SIGINT', 120_000);
+    }
   });
 
   test('a cluster leaves neither processes nor files', async () => {
