@@ -134,7 +134,8 @@ Description: ${manifest.description}
 `;
   writeFileSync(join(root, 'DEBIAN/control'), control);
   try {
-    run('dpkg-deb', ['--root-owner-group', '-Zzstd', '--build', root, OUT]);
+    // Debian 11's dpkg cannot read zstd. Higher levels of xz take minutes.
+    run('dpkg-deb', ['--root-owner-group', '-Zxz', '-z1', '--build', root, OUT]);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
     process.stderr.write('Skipping the Debian package: dpkg-deb is not installed.\n');

@@ -67,13 +67,14 @@ until (${verifyCommands}); do sleep 1; done
 . /etc/proconsul/env
 say "servers: $(proconsul operator raft list-peers | grep -c true)"
 
-echo GATEWAY_PROCESSES=2 >>/etc/proconsul/gateway/gateway.env
+printf '%s\\n' 'GATEWAY_PROCESSES=2 # a comment' 'export GATEWAY_DNS_LISTEN=127.0.0.1:8653' >>/etc/proconsul/gateway/gateway.env
 ${forGateway(toServers)}
 on() {
   machine=$1; shift
   ssh root@$machine CONSUL_HTTP_TOKEN=$(cat /etc/proconsul/management.token) proconsul "$@"
 }
 until on ${address(GATEWAY)} kv put kept yes; do sleep 1; done
+say "gateway DNS: $(ssh ${address(GATEWAY)} grep -c :21CD /proc/net/tcp) listener"
 on ${address(CLIENT)} services register -name=web -port=80
 say "web runs on: $(on ${address(GATEWAY)} catalog nodes -service=web | grep -c ${address(CLIENT)}) client"
 
@@ -95,6 +96,12 @@ say "data preserved: $(on ${address(GATEWAY)} kv get kept)"
 
 ssh ${address(1)} systemctl reload proconsul && say reloaded
 say "data owner $(ssh ${address(1)} stat -c %U /var/lib/proconsul/raft), configuration owner $(stat -c '%U:%G %a' /etc/proconsul.d)"
+state() { ssh $1 systemctl show --value -p SubState proconsul; }
+ssh ${address(CLIENT)} systemctl kill --signal=KILL proconsul
+until [ "$(ssh ${address(CLIENT)} systemctl show --value -p NRestarts proconsul)" = 1 ]; do sleep 1; done
+on ${address(2)} leave
+while [ $(state ${address(2)}) = running ]; do sleep 1; done
+say "after leave: $(state ${address(2)}), $(proconsul operator raft list-peers | grep -c true) servers"
 ssh ${address(1)} dpkg --remove proconsul
 say "removed: $(ssh ${address(1)} systemctl is-active proconsul), left: $(ssh ${address(1)} ls -d /etc/proconsul.d/agent.json /var/lib/proconsul/raft | xargs)"
 say "from npm: $(/opt/bin/proconsul version | cut -c -13 | head -n 2 | xargs), $(/opt/bin/proconsul-gateway -h | head -n 1)"
@@ -165,6 +172,11 @@ test.skipIf(!canInstall)(
     const name = (version: string) => `proconsul_${version}_${ARCH}.deb`;
     cpSync(join(await makeNextRelease(), name(NEXT_VERSION)), join(share, name(NEXT_VERSION)));
     await run(process.execPath, 'packaging/main.ts', process.arch);
+    // Debian 11's dpkg reads only gzip and xz.
+    const members = readFileSync(join(PACKAGES, name(manifest.version)), 'latin1').match(
+      /(control|data)\.tar\.\w+/g,
+    );
+    expect(members).toEqual(['control.tar.xz', 'data.tar.xz']);
     await makeRoot(root, join(PACKAGES, name(manifest.version)));
     const fromNpm = ['--global', '--silent', `--prefix=${root}/opt`];
     await run('npm', 'install', ...fromNpm, join(PACKAGES, `proconsul-${manifest.version}.tgz`));
@@ -196,6 +208,7 @@ test.skipIf(!canInstall)(
     ).toMatchInlineSnapshot(`
       "without a configuration: inactive inactive
       servers: 3
+      gateway DNS: 1 listener
       web runs on: 1 client
       test restore: 1
       restored: yes
@@ -205,6 +218,7 @@ test.skipIf(!canInstall)(
       data preserved: yes
       reloaded
       data owner proconsul, configuration owner root:proconsul 750
+      after leave: dead, 2 servers
       removed: inactive, left: /etc/proconsul.d/agent.json /var/lib/proconsul/raft
       from npm: Consul v1.16. Build Date 20, Usage: proconsul-gateway -nodes=http://HOST:PORT[,…] [options]
       "
