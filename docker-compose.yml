@@ -3,10 +3,12 @@
 #   docker compose exec server1 cat /consul/cluster/management.token
 # `PROCONSUL_ACLS=false docker compose up` starts an open cluster instead.
 # Profiles: `--profile prometheus` adds Prometheus on 9090, `--profile redis` a Redis for the gateway's shared state.
+# `docker compose --profile '*' down` removes the containers of all profiles.
 
 x-program: &program
-  build: .
+  # Only init builds the image: concurrent exports of one name can fail.
   image: proconsul:local
+  pull_policy: never
   networks: [pool]
   read_only: true
   cap_drop: [ALL]
@@ -14,7 +16,8 @@ x-program: &program
 
 x-agent: &agent
   <<: *program
-  restart: unless-stopped
+  # Status 0 means that the agent has left the cluster. A restart would make it rejoin.
+  restart: on-failure
   stop_grace_period: 20s
   depends_on:
     init: { condition: service_completed_successfully }
@@ -26,11 +29,14 @@ x-agent: &agent
     start_period: 10s
 
 x-acls: &acls "-hcl=acl { enabled = ${PROCONSUL_ACLS:-true} }"
+# Like the servers, a stopped client stays a member and exits with status 1, so that Docker starts it with its daemon.
+x-stay: &stay "-hcl=leave_on_terminate = false"
 
 services:
   # The only container that mounts the CA key. It gives every other container just the files that it needs.
   init:
     <<: *program
+    build: .
     # An image built from an earlier checkout does not match this file.
     pull_policy: build
     command: ["init-cluster"]
@@ -45,6 +51,8 @@ services:
       - client-secrets:/consul/secrets/client
       - gateway-secrets:/consul/secrets/gateway
       - prometheus-secrets:/consul/secrets/prometheus
+      # A new volume takes the owner of this directory in the image.
+      - prometheus-data:/consul/prometheus
     tmpfs: [/consul/data]
 
   server1:
@@ -76,20 +84,21 @@ services:
   client1:
     <<: *agent
     hostname: client1
-    command: ["agent", *acls, "-node=client1", '-hcl=addresses { dns = "0.0.0.0" }']
+    command: ["agent", *acls, *stay, "-node=client1", '-hcl=addresses { dns = "0.0.0.0" }']
     environment: &client { CONSUL_CONFIG_DIR: /consul/cluster/client }
     volumes: ["client-secrets:/consul/cluster:ro", "client1-data:/consul/data"]
 
   client2:
     <<: *agent
     hostname: client2
-    command: ["agent", *acls, "-node=client2"]
+    command: ["agent", *acls, *stay, "-node=client2"]
     environment: *client
     volumes: ["client-secrets:/consul/cluster:ro", "client2-data:/consul/data"]
 
   gateway:
     <<: *agent
     hostname: gateway
+    restart: unless-stopped
     depends_on:
       init: { condition: service_completed_successfully }
       # In an upgrade from 0.2.0, client1 has to release port 8600 first.
@@ -127,8 +136,10 @@ services:
     # The owner of the token file.
     user: "1000:1000"
     command: ["--config.file=/etc/prometheus/prometheus.yml", "--storage.tsdb.path=/data"]
-    tmpfs: ["/data"]
-    volumes: ["./docker/prometheus.yml:/etc/prometheus/prometheus.yml:ro", "prometheus-secrets:/consul/cluster:ro"]
+    volumes:
+      - ./docker/prometheus.yml:/etc/prometheus/prometheus.yml:ro
+      - prometheus-secrets:/consul/cluster:ro
+      - prometheus-data:/data
     ports:
       - "127.0.0.1:9090:9090"
     depends_on: [gateway]
@@ -155,3 +166,4 @@ volumes:
   client1-data: {}
   client2-data: {}
   gateway-data: {}
+  prometheus-data: {}

@@ -1,4 +1,4 @@
-# Finds every service behind the gateway; a service tagged node-exporter becomes a target.
+# Finds every service behind the gateway; a service tagged metrics, as in the README, or node-exporter becomes a target.
 global:
   scrape_interval: 15s
 
@@ -10,7 +10,7 @@ scrape_configs:
         services: []
     relabel_configs:
       - source_labels: [__meta_consul_tags]
-        regex: .*node-exporter.*
+        regex: .*(,metrics,|node-exporter).*
         action: keep
       - regex: __meta_consul_service_metadata_(.+)
         action: labelmap

@@ -8,11 +8,11 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { packClient } from '../../packaging/client-package.ts';
 import { temporaryFolder } from '../e2e/agent-process.ts';
+import { documentedCommands } from '../e2e/documented-commands.ts';
 import { hasTool } from '../e2e/tools.ts';
 import { expectExampleFailover } from './example-failover.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
-const GIT_URL = `git+${pathToFileURL(ROOT)}`;
 /** `.ci/run` installs the older versions, each with its own npm. */
 const NODES = {
   22: join(ROOT, '.cache/conda/node22/bin/node'),
@@ -105,17 +105,36 @@ describe.runIf([NODES[22], NODES[24]].every((path) => hasTool(`"${path}"`)))('in
     for (const file of ['a.mjs', 'a.cjs']) expect(await run(22, cwd, 'node', file)).toBe('function');
   });
 
-  test('a git install works on Node 24', async () => {
-    const cwd = createProject('git');
-    await run(24, cwd, 'npm', 'install', GIT_URL);
-    expect(await smoke(24, cwd)).toContain('with Node v24.');
-  });
-
-  test('a global install provides both commands', async () => {
+  describe('with the defaults of npm 12', () => {
+    const tools = createProject('npm 12');
     const prefix = join(folder.path, 'global');
-    await run(26, folder.path, 'npm', 'install', '--global', `--prefix=${prefix}`, tarball);
-    expect(await run(26, prefix, 'bin/proconsul', 'version')).toContain('+proconsul.');
-    expect(await run(26, prefix, 'bin/proconsul-gateway', '-h')).toContain('GATEWAY_NODES');
+    const [fromCheckout = ''] = documentedCommands('../README.md', 'Install');
+    const [, fromTarball = '', fromGit = ''] = documentedCommands('install.md', 'npm');
+    const shell = (cwd: string, commands: string) => {
+      const variables = `PATH="${tools}/node_modules/.bin:$PATH" npm_config_prefix="${prefix}" REPOSITORY="${pathToFileURL(ROOT)}"`;
+      return run(26, cwd, 'sh', '-ec', `export ${variables}\n${commands}`);
+    };
+
+    beforeAll(async () => {
+      await run(26, tools, 'npm', 'install', 'npm@12');
+      expect(await shell(tools, 'npm --version')).toMatch(/^12\./);
+    });
+
+    test("the README's first method provides both commands, and its tarball works in a project", async () => {
+      await run(26, folder.path, 'git', 'clone', '--quiet', ROOT, 'proconsul');
+      await shell(join(folder.path, 'proconsul'), fromCheckout);
+      expect(await run(26, prefix, 'bin/proconsul', 'version')).toContain('+proconsul.');
+      expect(await run(26, prefix, 'bin/proconsul-gateway', '-h')).toContain('GATEWAY_NODES');
+      const cwd = createProject('tarball');
+      await shell(cwd, fromTarball);
+      expect(await smoke(24, cwd)).toContain('with Node v24.');
+    });
+
+    test('a git install works', async () => {
+      const cwd = createProject('git');
+      await shell(cwd, fromGit);
+      expect(await smoke(26, cwd)).toContain('with Node v26.');
+    });
   });
 
   test('the launcher finds the programs in a path with spaces and Chinese characters', async () => {

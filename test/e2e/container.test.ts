@@ -2,7 +2,15 @@
 
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { parse } from 'yaml';
@@ -176,6 +184,21 @@ test('the gateway reads its settings without a shell, and refuses foreign pages 
   });
   runInitContainer(root);
   expect(withEnvFile({}, args)).not.toHaveProperty('GATEWAY_LOCAL_ONLY');
+});
+
+test('a restart of init replaces only the files that have changed', () => {
+  const root = join(folder.path, 'restart');
+  const env = { PROCONSUL_ACLS: 'false' };
+  const changeTimes = () =>
+    ['server1/server1/agent.json', 'gateway/gateway/gateway.env'].map(
+      (path) => statSync(join(root, 'secrets', path), { bigint: true }).ctimeNs,
+    );
+  runInitContainer(root, env);
+  const before = changeTimes();
+  writeFileSync(join(root, 'cluster/client/extra.json'), '{}');
+  expect(runInitContainer(root, env).status).toBe(0);
+  expect(changeTimes()).toEqual(before);
+  expect(readdirSync(join(root, 'secrets/client/client'))).toContain('extra.json');
 });
 
 test('a mistyped PROCONSUL_ACLS fails startup', () => {

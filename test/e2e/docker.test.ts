@@ -1,10 +1,11 @@
 /**
- * Builds the image and runs the documented containers on a private Docker daemon and network. To avoid
- * needing a registry, the base image is replaced by Debian with the host's Node and npm.
+ * Builds the image from a clone of the last commit with Git for Windows' line endings, and runs the documented containers
+ * on a private Docker daemon and network. To avoid needing a registry, all other images are replaced by Debian with the
+ * host's Node and npm, Prometheus and Redis.
  */
 
 import { execFile, execFileSync } from 'node:child_process';
-import { cpSync, existsSync, realpathSync, symlinkSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import { connect } from 'node:net';
 import { join } from 'node:path';
@@ -24,60 +25,113 @@ const CERTIFICATES = '/etc/ssl/certs/ca-certificates.crt';
 const HOST_ADDRESS = '10.254.78.1';
 const PROXY_PORT = 18_128;
 
-const [, cluster = ''] = documentedCommands('../README.md', 'A cluster on this machine');
-const [register = ''] = documentedCommands('../README.md', 'Walk-through');
+/** `.ci/run` installs Compose here. Without Buildx it builds with the daemon's classic builder, not with Bake. */
+const PLUGINS = join(ROOT, '.cache/conda/docker-compose/bin');
+const PROMETHEUS = join(ROOT, '.cache/conda/prometheus/bin/prometheus');
 
-/** The README's steps. The test asserts every line of output. */
-const STEPS = `
-# docker-compose 1.29 has no --wait.
-up() { docker-compose up -d; until [ $(healthy) = 6 ]; do sleep 1; done; }
-docker() { case "$1 $2" in compose\\ up) up;; compose*) shift; docker-compose "$@";; *) command docker "$@";; esac; }
-healthy() { docker ps -q --filter health=healthy | wc -l; }
+const [, cluster = '', profiles = '', restartAndDown = ''] = documentedCommands(
+  '../README.md',
+  'A cluster on this machine',
+);
+const [restart, down] = restartAndDown.split('\n');
+const [walkThrough = ''] = documentedCommands('../README.md', 'Walk-through');
+const register = walkThrough.replace(/\{.*\}/s, (json) => json.replaceAll('127.0.0.1', 'gateway'));
+
+const FUNCTIONS = `
+exec 3>&1 >&2
+trap '[ $? = 0 ] || docker compose --profile "*" logs --tail 10' EXIT
+say() { echo "$*" >&3; }
+await() { for _ in $(seq 240); do eval "$1" && return; sleep 0.5; done; echo "timed out: $1"; docker compose ps -a; exit 1; }
 proconsul() { docker compose exec -T server1 proconsul "$@"; }
 curl() { command curl -sS -H "X-Consul-Token: $CONSUL_HTTP_TOKEN" "$@"; }
 service() { dig +short @127.0.0.1 -p 8600 front.service.consul SRV | cut -d ' ' -f 3; }
+`;
+
+/** The README's steps. The test asserts every line of output. */
+const FIRST_STEPS = `
 ${cluster}
-echo "users: $(docker compose exec -T client1 id -u) $(docker compose exec -T gateway id -u)"
-( ${register} ) >/dev/null
-until [ -n "$(service)" ]; do sleep 1; done
-echo "by DNS: port $(service)"
-echo "token hints: $(docker compose logs init | grep -c 'export CONSUL_HTTP_TOKEN')"
-for name in server2 client1 gateway; do echo "$name sees:" $(docker compose exec -T $name ls /consul/cluster); done
+say "users: $(docker compose exec -T client1 id -u) $(docker compose exec -T gateway id -u)"
+${register}
+await '[ -n "$(service)" ]'
+say "by DNS: port $(service)"
+say "checks of localhost: $(proconsul doctor | grep -c localhost)"
+say "token hints: $(docker compose logs init | grep -c 'export CONSUL_HTTP_TOKEN')"
+for name in server2 client1 gateway; do say "$name sees:" $(docker compose exec -T $name ls -A /consul/cluster); done
+
+${profiles}
+await_profiles() {
+  await 'curl "http://127.0.0.1:9090/api/v1/targets?state=active" | grep -q http://gateway:8500/metrics'
+  await 'docker compose exec -T redis redis-cli client list | grep -qv addr=127.0.0.1'
+}
+await_profiles
+${restart}
+await_profiles
+await '[ $(docker ps -q --filter health=healthy | wc -l) = 6 ]'
+say "restarts after failures:" $(docker inspect -f '{{.RestartCount}}' $(docker ps -q))
+
 docker compose kill client1
 docker compose kill $(proconsul operator raft list-peers | awk '$4 == "leader" { print $1 }')
-echo "written without the leader: $(curl -X PUT -d yes http://127.0.0.1:8500/v1/kv/kept)"
-until [ "$(service)" = 8500 ]; do sleep 1; done
-docker compose down
-docker compose up -d
-echo "kept: $(curl 'http://127.0.0.1:8500/v1/kv/?keys')"
-echo "volumes: $(docker volume ls -q | wc -l)"
-docker compose kill
-docker compose down -v
-export PROCONSUL_ACLS=false CONSUL_HTTP_TOKEN=
-docker compose up -d
-( ${register} ) >/dev/null
-until [ -n "$(service)" ]; do sleep 1; done
-echo "open, without a token: $(curl -X PUT -d yes http://127.0.0.1:8500/v1/kv/open)"
+say "written without the leader: $(curl -X PUT -d yes http://127.0.0.1:8500/v1/kv/kept)"
+await '[ "$(service)" = 8500 ]'
+${down}
+say "left by down: $(docker ps -aq | wc -l) containers, $(docker network ls -q --filter name=proconsul | wc -l) networks"
+${profiles}
+await_profiles
+say "kept: $(curl 'http://127.0.0.1:8500/v1/kv/?keys')"
+say "volumes: $(docker volume ls -q | wc -l)"
+docker compose --profile '*' kill
+${down} -v
+
+export PROCONSUL_ACLS=false CONSUL_HTTP_TOKEN= REDIS_URL=
+docker compose up -d --wait
+${register}
+await '[ -n "$(service)" ]'
+say "open, without a token: $(curl -X PUT -d yes http://127.0.0.1:8500/v1/kv/open)"
+`;
+
+const LEAVE_STEPS = `
+state() { docker inspect -f '{{.State.Status}} {{.RestartCount}}' proconsul-$1-1; }
+pid=$(docker inspect -f '{{.State.Pid}}' proconsul-client1-1)
+[ $pid -gt 1 ]
+kill -KILL $pid
+await '[ "$(state client1)" = "running 1" ]'
+await '[ $(proconsul operator raft list-peers | grep -c true) = 3 ]'
+docker compose exec -T server3 proconsul leave
+await '[ "$(state server3)" != "running 0" ]'
+say "$(state server3)"
 `;
 
 const canRun =
   process.platform === 'linux' &&
   canUseNamespaces() &&
-  ['dockerd', 'docker', 'docker-compose', 'iptables', 'mmdebstrap', 'dig', 'curl'].every(hasTool);
+  [
+    'dockerd',
+    'docker',
+    `${PLUGINS}/docker-compose`,
+    PROMETHEUS,
+    'iptables',
+    'mmdebstrap',
+    'dig',
+    'curl',
+  ].every(hasTool);
 
 describe.runIf(canRun)('Docker', () => {
   const folder = temporaryFolder();
   const run = promisify(execFile);
+  const clone = join(folder.path, 'proconsul');
   const env = {
     ...process.env,
-    // Debian's client has BuildKit built in; others may need a plugin.
+    // Debian's client, which matches its daemon.
     PATH: `/usr/bin:${process.env.PATH}`,
-    DOCKER_BUILDKIT: '1',
+    DOCKER_CONFIG: join(folder.path, 'client'),
     DOCKER_HOST: `unix://${folder.path}/docker.sock`,
-    COMPOSE_FILE: join(ROOT, 'docker-compose.yml'),
-    COMPOSE_PROJECT_NAME: 'proconsul',
+    COMPOSE_FILE: `${clone}/docker-compose.yml:${folder.path}/stand-ins.yml`,
   };
-  const docker = (...args: string[]) => run('docker', args, { env, cwd: ROOT });
+  const docker = (...args: string[]) => run('docker', args, { env });
+  const shell = async (steps: string) => {
+    const inside = ['netns', 'exec', network.hub, 'sh', '-ec', FUNCTIONS + steps];
+    return (await run('ip', inside, { env, cwd: folder.path, maxBuffer: 2 ** 26 })).stdout;
+  };
   let network: Network;
   let daemon: LocalProcess;
   let proxy: Server;
@@ -92,6 +146,20 @@ describe.runIf(canRun)('Docker', () => {
     ip(`-n ${network.hub} address add 10.254.78.2/30 dev out`);
     ip(`-n ${network.hub} link set out up`);
     proxy = await startProxy();
+    await run('git', ['clone', '--quiet', '--config=core.autocrlf=true', ROOT, clone]);
+    mkdirSync(env.DOCKER_CONFIG);
+    writeFileSync(join(env.DOCKER_CONFIG, 'config.json'), JSON.stringify({ cliPluginsExtraDirs: [PLUGINS] }));
+    const args = { BASE_IMAGE: 'stand-in', HTTPS_PROXY: `http://${HOST_ADDRESS}:${PROXY_PORT}` };
+    const services = {
+      init: { build: { args } },
+      prometheus: { image: 'stand-in', entrypoint: ['prometheus'] },
+      redis: { image: 'stand-in', entrypoint: ['redis-server', '--protected-mode', 'no'] },
+    };
+    writeFileSync(join(folder.path, 'stand-ins.yml'), JSON.stringify({ services }));
+    await startDaemon();
+  });
+
+  async function startDaemon(): Promise<void> {
     daemon = startProcess({
       name: 'dockerd',
       program: 'nsenter',
@@ -108,9 +176,10 @@ describe.runIf(canRun)('Docker', () => {
       if (!daemon.isRunning()) throw new AbortPolling(daemon.output());
       return (await docker('version')).stdout;
     }, 'the daemon');
-  });
+  }
+
   afterAll(async () => {
-    await run('docker-compose', ['kill'], { env }).catch(() => undefined);
+    await docker('compose', '--profile=*', 'kill').catch(() => undefined);
     await daemon?.stop('SIGTERM', 60_000);
     proxy?.close();
     network?.[Symbol.dispose]();
@@ -118,12 +187,14 @@ describe.runIf(canRun)('Docker', () => {
   });
 
   // The build downloads and installs all dependencies, hence the long timeout.
-  test('builds the image', { timeout: 900_000 }, async () => {
+  test('builds the image once', { timeout: 900_000 }, async () => {
     const base = join(folder.path, 'base');
-    const programs = '--include=base-files,bash,coreutils,dash,gzip,libatomic1,libstdc++6,tar';
+    const programs =
+      '--include=base-files,bash,coreutils,dash,diffutils,gzip,libatomic1,libstdc++6,redis-server,tar';
     await run('mmdebstrap', ['--quiet', '--variant=extract', programs, 'bookworm', base, ...DEBIAN_MIRRORS]);
     const put = (from: string, to: string) => cpSync(from, join(base, to), { recursive: true });
     put(process.execPath, 'usr/local/bin/node');
+    put(PROMETHEUS, 'usr/local/bin/prometheus');
     put(
       join(realpathSync(execFileSync('which', ['npm'], { encoding: 'utf8' }).trim()), '../..'),
       'usr/local/npm',
@@ -132,27 +203,39 @@ describe.runIf(canRun)('Docker', () => {
     if (existsSync(CERTIFICATES)) put(CERTIFICATES, CERTIFICATES);
     await run('tar', ['--create', `--file=${base}.tar`, `--directory=${base}`, '.']);
     await docker('import', `--change=ENV NODE_EXTRA_CA_CERTS=${CERTIFICATES}`, `${base}.tar`, 'stand-in');
-    const args = ['BASE_IMAGE=stand-in', `HTTPS_PROXY=http://${HOST_ADDRESS}:${PROXY_PORT}`];
-    await docker('build', ...args.map((arg) => `--build-arg=${arg}`), '--tag=proconsul:local', '.');
+    const { services } = JSON.parse((await docker('compose', 'config', '--format=json')).stdout);
+    expect(Object.keys(services).filter((name) => 'build' in services[name])).toEqual(['init']);
+    const { stdout } = await docker('compose', 'create');
+    expect(stdout.match(/Successfully tagged.*/g)).toEqual(['Successfully tagged proconsul:local']);
     expect((await docker('run', '--rm', 'proconsul:local', 'version')).stdout).toContain(manifest.version);
   });
 
   test('the containers form a cluster', { timeout: 900_000 }, async () => {
-    const inside = ['netns', 'exec', network.hub, 'sh', '-ec', STEPS];
-    const { stdout } = await run('ip', inside, { env, cwd: folder.path });
-    expect(stdout).toMatchInlineSnapshot(`
+    expect(await shell(FIRST_STEPS)).toMatchInlineSnapshot(`
       "users: 1000 1000
       by DNS: port 8500
+      checks of localhost: 0
       token hints: 1
       server2 sees: consul-agent-ca.pem management.token server2
       client1 sees: client
       gateway sees: gateway
+      restarts after failures: 0 0 0 0 0 0 0 0
       written without the leader: true
+      left by down: 0 containers, 0 networks
       kept: ["kept"]
-      volumes: 13
+      volumes: 14
       open, without a token: true
       "
     `);
+  });
+
+  test('agents return after a crash and with the daemon, but not after leave', async () => {
+    expect(await shell(LEAVE_STEPS)).toBe('exited 0\n');
+    await daemon.stop('SIGTERM', 120_000);
+    await startDaemon();
+    const running = async () =>
+      (await docker('compose', 'ps', '--services')).stdout.trim().split('\n').sort();
+    await expect.poll(running).toEqual(['client1', 'client2', 'gateway', 'server1', 'server2']);
   });
 });
 
