@@ -8,7 +8,7 @@ import manifest from '../package.json' with { type: 'json' };
 
 const README = `# proconsul-client
 
-Service registration, locks, load balancing and a typed HTTP API client for Proconsul and Consul.
+Service registration, locks, load balancing, live configuration and a typed HTTP API client for Proconsul and Consul.
 
 \`\`\`ts
 import { createClient } from 'proconsul-client';

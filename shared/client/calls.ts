@@ -2,6 +2,7 @@
 
 import type { Env } from '../env.ts';
 import { renderJson } from '../json.ts';
+import type { BackoffOptions } from './pacing.ts';
 import {
   type Answer,
   decodeJsonResponse,
@@ -30,15 +31,24 @@ export interface Calls {
   send(input: RequestInput): Promise<RawResponse>;
   readonly stream: Transport['stream'];
   readonly env: Env;
+  readonly defaults: Defaults;
 }
 
-export function createCalls(transport: Transport, env: Env): Calls {
+/** The client's options that single calls can override. */
+export interface Defaults {
+  readonly backoff?: BackoffOptions | undefined;
+  readonly onError?: ((error: unknown) => void) | undefined;
+}
+
+const REPEAT_WARNING_MS = 60_000;
+
+export function createCalls(transport: Transport, env: Env, defaults: Defaults = {}): Calls {
   const read = async <T>(path: string, query: Query = {}, options: ReadOptions = {}) =>
     decodeJsonResponse<T>(await transport.send({ method: 'GET', path, query, options }));
   return {
     read,
     watch: <T>(path: string, query: Query = {}, options: WatchOptions = {}) =>
-      watch((each) => read<T>(path, query, each), options, env),
+      watch((each) => read<T>(path, query, each), withBackoff(defaults, options), env),
     write: async <T>(
       method: 'PUT' | 'POST' | 'DELETE',
       path: string,
@@ -52,6 +62,32 @@ export function createCalls(transport: Transport, env: Env): Calls {
     send: (input) => transport.send(input),
     stream: (input) => transport.stream(input),
     env,
+    defaults,
+  };
+}
+
+/** Completes the backoff of a call with the client's. */
+export function withBackoff<T extends Pick<WatchOptions, 'backoff'>>({ backoff }: Defaults, options: T): T {
+  return { ...options, backoff: { ...backoff, ...options.backoff } };
+}
+
+/**
+ * The handler for errors of background work: the client's `onError`, or else a warning on the console, which
+ * repeats the same text at most once a minute.
+ */
+export function errorReporter({ defaults, env }: Calls, subject: string): (error: unknown) => void {
+  if (defaults.onError !== undefined) return defaults.onError;
+  const warned = new Set<string>();
+  let sinceMs = Number.NEGATIVE_INFINITY;
+  return (error) => {
+    if (env.clock.monotonicMs() - sinceMs >= REPEAT_WARNING_MS) {
+      sinceMs = env.clock.monotonicMs();
+      warned.clear();
+    }
+    const text = `proconsul: ${subject}: ${error}`;
+    // biome-ignore lint/suspicious/noConsole: the only log that every runtime has
+    if (!warned.has(text)) console.warn(text);
+    warned.add(text);
   };
 }
 

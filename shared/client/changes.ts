@@ -5,6 +5,7 @@ import { pause } from '../env.ts';
 import { renderJson } from '../json.ts';
 import { parseUint64Json } from '../uint64-json.ts';
 import type { Calls } from './calls.ts';
+import { Backoff } from './pacing.ts';
 import { readEvents, type ServerSentEvent } from './server-sent-events.ts';
 import { RequestError } from './transport.ts';
 import { isRetryable, type WatchOptions } from './watch.ts';
@@ -27,7 +28,10 @@ export interface Topics {
   readonly tags?: readonly string[];
 }
 
-export type ChangesOptions = Pick<WatchOptions, 'signal' | 'datacenter' | 'consistency' | 'onRetry'>;
+export type ChangesOptions = Pick<
+  WatchOptions,
+  'signal' | 'datacenter' | 'consistency' | 'onRetry' | 'backoff'
+>;
 
 export interface ChangedEntry {
   /** An instance's `node/ID`, a KV key or a service name. */
@@ -53,8 +57,6 @@ export type Change =
     }
   | { readonly kind: 'delete'; readonly topic: string; readonly index: number; readonly key: string };
 
-const FIRST_DELAY_MS = 250;
-const MAX_DELAY_MS = 30_000;
 /** Gateways send a keepalive every 15 s. */
 const IDLE_TIMEOUT_MS = 40_000;
 
@@ -68,12 +70,12 @@ const IDLE_TIMEOUT_MS = 40_000;
 export async function* changes(
   calls: Calls,
   topics: Topics,
-  { onRetry, ...options }: ChangesOptions = {},
+  { onRetry, backoff: delays, ...options }: ChangesOptions = {},
 ): AsyncGenerator<Change, void, void> {
   const isEnded = () => options.signal?.aborted === true;
   const state = new TopicState();
   let lastId = '';
-  let delayMs = FIRST_DELAY_MS;
+  const backoff = new Backoff(calls.env, { ...calls.defaults.backoff, ...delays });
   while (!isEnded()) {
     const idleTimeout = startIdleTimeout(calls, options.signal);
     try {
@@ -81,7 +83,7 @@ export async function* changes(
       const read = { ...options, signal: idleTimeout.signal };
       const body = await calls.stream({ path: '/v1/watch', query, options: read });
       for await (const event of readEvents(body, idleTimeout.heard)) {
-        delayMs = FIRST_DELAY_MS;
+        backoff.reset();
         // Pause the idle timeout, so that a slow consumer does not trigger it.
         idleTimeout.rest();
         yield* state.changesOf(event);
@@ -93,10 +95,9 @@ export async function* changes(
     } catch (error) {
       if (isEnded()) return;
       if (!isRetryable(error)) throw error;
-      const jitteredMs = delayMs * (0.8 + 0.4 * calls.env.random.next());
-      onRetry?.(error, jitteredMs);
-      await pause(calls.env.clock, jitteredMs, options.signal);
-      delayMs = Math.min(delayMs * 2, MAX_DELAY_MS);
+      const delayMs = backoff.nextDelayMs();
+      onRetry?.(error, delayMs);
+      await pause(calls.env.clock, delayMs, options.signal);
     } finally {
       idleTimeout.end();
     }

@@ -104,6 +104,12 @@ describe('keys', () => {
     },
   );
 
+  test.each([[{}], [[{ a: 1 }]], [new Map()]])('cannot have the value %o', async (value) => {
+    const { client, asked } = clientOf([{ body: true }]);
+    await expect(client.kv.put('k', value)).rejects.toThrow('JSON.stringify');
+    expect(asked).toEqual([]);
+  });
+
   test('can have binary values', () => {
     expect(valueBytes({ Value: 'AP8=' })).toEqual(new Uint8Array([0, 255]));
     expect(valueBytes({ Value: null })).toEqual(new Uint8Array(0));

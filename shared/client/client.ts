@@ -2,7 +2,7 @@
 
 /// <reference lib="es2022" preserve="true" />
 
-import { type Env, realEnv } from '../env.ts';
+import { realEnv } from '../env.ts';
 import { renderJson } from '../json.ts';
 import type { ServiceRegistration, TxnOperation } from '../model/requests.ts';
 import type { TxnAnswer } from '../model/txn.ts';
@@ -10,6 +10,8 @@ import type { EventEntry } from '../model/user-event.ts';
 import { type AgentClient, createAgentClient } from './agent.ts';
 import { type Calls, createCalls, pathSegment } from './calls.ts';
 import { type Change, type ChangesOptions, changes, type Topics } from './changes.ts';
+import { type ConfigOptions, type LiveConfig, liveConfig } from './config.ts';
+import type { ConfigTree } from './config-tree.ts';
 import {
   type CatalogClient,
   createCatalogClient,
@@ -18,8 +20,15 @@ import {
 } from './discovery.ts';
 import { createKvClient, type KvClient } from './kv.ts';
 import { acquireLock, elect, type Lock, type LockOptions } from './lock.ts';
+import { baseUrlsOf, type ConnectOptions } from './options.ts';
+import { Backoff } from './pacing.ts';
 import { type RegisterOptions, type Registration, register } from './registration.ts';
-import { createServiceClients, type ServiceClient, type ServiceOptions } from './service.ts';
+import {
+  createServiceClients,
+  type DiscoveredService,
+  type ServiceClient,
+  type ServiceOptions,
+} from './service.ts';
 import { createSessionClient, type SessionClient } from './session.ts';
 import {
   type Answer,
@@ -67,6 +76,8 @@ export type { TxnAnswer, TxnError, TxnResult } from '../model/txn.ts';
 export type { EventEntry } from '../model/user-event.ts';
 export type { AgentChecks, AgentClient, AgentServices } from './agent.ts';
 export type { Change, ChangedEntry, ChangesOptions, Topics } from './changes.ts';
+export type { ConfigOptions, ConfigSchema, LiveConfig } from './config.ts';
+export { type ConfigTree, InvalidConfigError } from './config-tree.ts';
 export type {
   CatalogClient,
   HealthClient,
@@ -74,10 +85,16 @@ export type {
   InstanceSelection,
   Selection,
 } from './discovery.ts';
+export { optionsFromEnv } from './environment.ts';
+export { InstanceUnavailableError, NoHealthyInstanceError, RegistryUnavailableError } from './errors.ts';
+export { adaptFetch } from './fetch-arguments.ts';
+export type { DiscoveredInstance, ServiceInstance } from './instance-pool.ts';
 export { type KvClient, type PutOptions, valueBytes, valueText } from './kv.ts';
 export type { Lock, LockOptions } from './lock.ts';
+export type { ClientOptions, ConnectOptions } from './options.ts';
+export type { BackoffOptions } from './pacing.ts';
 export type { HealthStatus, RegisterOptions, Registration } from './registration.ts';
-export type { ServiceClient, ServiceInstance, ServiceOptions } from './service.ts';
+export type { DiscoveredService, ServiceClient, ServiceOptions } from './service.ts';
 export type { SessionClient } from './session.ts';
 export { type Answer, type Query, type ReadOptions, RequestError, type WriteOptions } from './transport.ts';
 export type { WatchOptions } from './watch.ts';
@@ -85,23 +102,6 @@ export type { WatchOptions } from './watch.ts';
 /** The response to creating a session or a prepared query. */
 export interface CreatedId {
   ID: string;
-}
-
-export interface ClientOptions {
-  /** Base URL of an agent or gateway. Default: `http://127.0.0.1:8500`. */
-  readonly address?: string;
-  readonly token?: string;
-  /** Default: the agent's datacenter. */
-  readonly datacenter?: string;
-  /** Request timeout, excluding the wait time of a blocking query. Default: 30 s. */
-  readonly timeoutMs?: number;
-  /**
-   * A custom `fetch`, for example to configure connections, certificates or a proxy. Default: the global
-   * `fetch`.
-   */
-  readonly fetch?: typeof fetch;
-  /** The clock and random source. Default: the system's. */
-  readonly env?: Env;
 }
 
 export interface EventFilters extends WriteOptions {
@@ -117,13 +117,31 @@ export interface EventClient {
   list(name?: string, options?: ReadOptions): Promise<EventEntry[]>;
 }
 
-export interface Client {
+/**
+ * The HTTP API alone, which is the shape that `Client` had in 0.2.0. It never gains members.
+ *
+ * @example
+ * const double: CoreClient = { agent, catalog, health, kv, session, event, txn, read, watch, changes };
+ */
+export interface CoreClient {
   readonly agent: AgentClient;
   readonly catalog: CatalogClient;
   readonly health: HealthClient;
   readonly kv: KvClient;
   readonly session: SessionClient;
   readonly event: EventClient;
+  /** Runs an atomic transaction. If the result has `Errors`, no operation was applied. */
+  txn(operations: readonly TxnOperation[], options?: WriteOptions): Promise<TxnAnswer>;
+  /** Reads any endpoint and returns the result with its index. */
+  read: Calls['read'];
+  /** Watches any endpoint that supports blocking queries. */
+  watch<T>(path: string, options?: WatchOptions): AsyncGenerator<Answer<T>, void, void>;
+  /** Streams the changes of several topics, including deletions, over one connection. Requires a gateway. */
+  changes(topics: Topics, options?: ChangesOptions): AsyncGenerator<Change, void, void>;
+}
+
+/** The client as of 0.3.0. It never gains members. */
+export interface Client extends CoreClient {
   /**
    * Registers an instance and keeps it healthy until it is closed. Resolves once it is passing.
    *
@@ -136,36 +154,67 @@ export interface Client {
   elect(key: string, options?: LockOptions): AsyncGenerator<Lock, void, void>;
   /** Balances HTTP requests over the healthy instances of a service. */
   service(name: string, options?: ServiceOptions): ServiceClient;
-  /** Runs an atomic transaction. If the result has `Errors`, no operation was applied. */
-  txn(operations: readonly TxnOperation[], options?: WriteOptions): Promise<TxnAnswer>;
-  /** Reads any endpoint and returns the result with its index. */
-  read: Calls['read'];
-  /** Watches any endpoint that supports blocking queries. */
-  watch<T>(path: string, options?: WatchOptions): AsyncGenerator<Answer<T>, void, void>;
-  /** Streams the changes of several topics, including deletions, over one connection. Requires a gateway. */
-  changes(topics: Topics, options?: ChangesOptions): AsyncGenerator<Change, void, void>;
 }
 
-const DEFAULT_ADDRESS = 'http://127.0.0.1:8500';
+/**
+ * The client that `createClient` returns.
+ *
+ * @example
+ * const client: ProconsulClient = createClient(optionsFromEnv());
+ * const response = await client.fetch('http://orders.service.consul/orders');
+ */
+export interface ProconsulClient extends Client {
+  service(name: string, options?: ServiceOptions): DiscoveredService;
+  /**
+   * A standard `fetch` that balances `[TAG.]NAME.service[.DATACENTER].consul` like `service()`, and passes other
+   * URLs to the global `fetch`. It can be called unbound.
+   *
+   * @example
+   * const orders = ky.create({ baseUrl: 'http://orders.service.consul/', fetch: client.fetch });
+   */
+  readonly fetch: typeof fetch;
+  /**
+   * Loads the keys under a prefix as a nested object and keeps it current until it is closed. Later prefixes
+   * override earlier ones.
+   *
+   * @throws InvalidConfigError, or the registry's error, if the first load fails
+   * @example
+   * await using config = await client.config(['defaults/', 'app/'], { schema });
+   * config.value.db.host;
+   */
+  config<T = ConfigTree>(
+    prefix: string | readonly string[],
+    options?: ConfigOptions<T>,
+  ): Promise<LiveConfig<T>>;
+}
+
 const DEFAULT_TIMEOUT_MS = 30_000;
 
 /**
  * Creates a client without sending a request.
  *
- * @throws TypeError if `address` is not an HTTP URL
+ * @throws TypeError if an address is neither an HTTP URL nor `host:port`
  */
-export function createClient(options: ClientOptions = {}): Client {
-  const { env = realEnv, token, datacenter, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
-  const address = baseOf(options.address ?? DEFAULT_ADDRESS);
+export function createClient(options: ConnectOptions = {}): ProconsulClient {
+  const { env = realEnv, token, datacenter, timeoutMs = DEFAULT_TIMEOUT_MS, backoff, onError } = options;
+  const { domain = 'consul', services = {} } = options;
+  // Validates the options before a watch needs them.
+  new Backoff(env, backoff);
+  const addresses = baseUrlsOf(options.address);
+  const original = globalThis.fetch;
+  // Tests replace the global later, and an application may replace it with `client.fetch`.
+  const platformFetch: typeof fetch = (input, init) =>
+    (globalThis.fetch === discovery.fetch ? original : globalThis.fetch)(input, init);
   const transport = createTransport({
-    address,
+    addresses,
     token,
     datacenter,
     timeoutMs,
-    fetch: options.fetch ?? ((input, init) => globalThis.fetch(input, init)),
+    fetch: options.fetch ?? platformFetch,
     clock: env.clock,
   });
-  const calls = createCalls(transport, env);
+  const calls = createCalls(transport, env, { backoff, onError });
+  const discovery = createServiceClients(calls, { domain, services, fetch: platformFetch });
   return {
     agent: createAgentClient(calls),
     catalog: createCatalogClient(calls),
@@ -173,10 +222,11 @@ export function createClient(options: ClientOptions = {}): Client {
     kv: createKvClient(calls),
     session: createSessionClient(calls),
     event: createEventClient(calls),
-    register: (service, settings) => register(calls, address, service, settings),
+    register: (service, settings) => register(calls, addresses, service, settings),
     lock: (key, settings) => acquireLock(calls, key, settings),
     elect: (key, settings) => elect(calls, key, settings),
-    service: createServiceClients(calls),
+    ...discovery,
+    config: (prefix, settings) => liveConfig(calls, prefix, settings),
     txn: async (operations, write = {}) => {
       const body = renderJson(operations, false);
       const input = { method: 'PUT', path: '/v1/txn', body, options: write, accept: [409] } as const;
@@ -200,11 +250,4 @@ function createEventClient(calls: Calls): EventClient {
     list: async (name, options) =>
       (await calls.read<EventEntry[]>('/v1/event/list', { name }, options)).value,
   };
-}
-
-function baseOf(address: string): string {
-  const { protocol, href } = new URL(address);
-  if (protocol !== 'http:' && protocol !== 'https:')
-    throw new TypeError(`the address must begin with http:// or https://, not ${address}`);
-  return href.replace(/\/+$/, '');
 }

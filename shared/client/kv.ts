@@ -2,7 +2,7 @@
 
 import type { KvEntry } from '../model/kv.ts';
 import type { Uint64 } from '../model/schema.ts';
-import type { Calls } from './calls.ts';
+import { type Calls, withBackoff } from './calls.ts';
 import {
   type Answer,
   decodeJsonResponse,
@@ -46,7 +46,7 @@ export interface KvClient {
 }
 
 export function createKvClient(calls: Calls): KvClient {
-  const { env } = calls;
+  const { env, defaults } = calls;
   const one = async (key: string, options?: ReadOptions): Promise<Answer<KvEntry | undefined>> => {
     const response = await readEntries<KvEntry>(calls, keyPath(key), {}, options);
     return { ...response, value: response.value[0] };
@@ -64,6 +64,7 @@ export function createKvClient(calls: Calls): KvClient {
       (await readEntries<string>(calls, prefixPath(prefix), { keys: true, separator }, options)).value,
     put: async (key, value, { datacenter, signal, ...query } = {}) => {
       const path = keyPath(key);
+      requireStorable(value);
       const options = writeOptions(datacenter, signal);
       return decodeJsonResponse<boolean>(
         await calls.send({ method: 'PUT', path, query, body: value, options }),
@@ -74,8 +75,9 @@ export function createKvClient(calls: Calls): KvClient {
     deleteAll: async (prefix, options) => {
       await calls.write('DELETE', prefixPath(prefix), { recurse: true }, undefined, options);
     },
-    watch: (key, options = {}) => watch((each) => one(key, each), options, env),
-    watchAll: (prefix, options = {}) => watch((each) => all(prefix, each), options, env),
+    watch: (key, options = {}) => watch((each) => one(key, each), withBackoff(defaults, options), env),
+    watchAll: (prefix, options = {}) =>
+      watch((each) => all(prefix, each), withBackoff(defaults, options), env),
   };
 }
 
@@ -101,6 +103,13 @@ export function valueBytes({ Value }: Pick<KvEntry, 'Value'>): Uint8Array {
 /** A value as UTF-8 text. */
 export function valueText(entry: Pick<KvEntry, 'Value'>): string {
   return new TextDecoder().decode(valueBytes(entry));
+}
+
+/** @throws TypeError for a value that `fetch` would send as `[object Object]` */
+function requireStorable(value: unknown): void {
+  if (typeof value !== 'object' || ArrayBuffer.isView(value)) return;
+  if (/\[object (?:Object|Map|Set|Promise)\]/.test(String(value)))
+    throw new TypeError('a value must be a string or a Uint8Array; use JSON.stringify to store an object');
 }
 
 function writeOptions(datacenter: string | undefined, signal: AbortSignal | undefined): WriteOptions {

@@ -1,8 +1,9 @@
 /** Distributed locks and leader election, with the key format of Consul's Go client. */
 
-import { type Clock, pause, type Timer } from '../env.ts';
+import { type Clock, pause, sleep, type Timer } from '../env.ts';
 import type { KvEntry } from '../model/kv.ts';
-import type { Calls } from './calls.ts';
+import { type Calls, errorReporter } from './calls.ts';
+import { isTimeout } from './errors.ts';
 import { createKvClient, prefixPath, readEntries } from './kv.ts';
 import { type Resource, requirePositive, resource, withTimeout } from './resource.ts';
 import { createSessionClient, type SessionClient } from './session.ts';
@@ -21,7 +22,7 @@ export interface LockOptions {
   readonly lockDelayMs?: number;
   /** Cancels the wait. It has no effect on a lock that has been acquired. */
   readonly signal?: AbortSignal | undefined;
-  /** Receives errors that are retried, and those of the release. */
+  /** Receives errors that are retried, and those of the release. Default: the client's `onError`. */
   readonly onError?: (error: unknown) => void;
 }
 
@@ -35,6 +36,8 @@ export interface Lock extends Resource {
 }
 
 const RETRY_MS = 1000;
+/** A session outlasts any outage of the registry, because a new leader restarts its TTL. */
+const RELEASE_FOR_MS = 24 * 3_600_000;
 const MAX_LOCK_DELAY_MS = 60_000;
 /** The share of the TTL for which a renewal is trusted. The rest allows for clock drift and late timers. */
 const TRUSTED_SHARE = 0.9;
@@ -50,7 +53,8 @@ export async function acquireLock(
   options: LockOptions = {},
   failsFast = true,
 ): Promise<Lock> {
-  const { ttlMs = 15_000, lockDelayMs = Math.min(ttlMs, MAX_LOCK_DELAY_MS), signal, onError } = options;
+  const { ttlMs = 15_000, lockDelayMs = Math.min(ttlMs, MAX_LOCK_DELAY_MS), signal } = options;
+  const { onError = errorReporter(calls, `lock ${key}`) } = options;
   requirePositive({ ttlMs });
   if (!(lockDelayMs >= 0 && lockDelayMs <= MAX_LOCK_DELAY_MS))
     throw new RangeError(`lockDelayMs must be from 0 to ${MAX_LOCK_DELAY_MS}`);
@@ -62,15 +66,18 @@ export async function acquireLock(
     signal?.throwIfAborted();
     const lease = new Lease(calls.env.clock, ttlMs);
     try {
-      const session = await sessions.create(request, { signal });
+      const create = (signal: AbortSignal | undefined) => sessions.create(request, { signal });
+      const session = await (mayRetry
+        ? withTimeout(calls.env.clock, lease.intervalMs, signal, create)
+        : create(signal));
       mayRetry = true;
       void lease.keepAlive(sessions, session, onError);
-      return await hold(calls, key, session, lease, options);
+      return await hold(calls, key, session, lease, { ...options, onError });
     } catch (error) {
       lease.end(error);
       signal?.throwIfAborted();
       if (!mayRetry || isPermanent(error)) throw error;
-      onError?.(error);
+      onError(error);
       await pause(calls.env.clock, RETRY_MS, signal);
     }
   }
@@ -125,16 +132,19 @@ async function hold(
   const { clock } = calls.env;
   const kv = createKvClient(calls);
   let mayHold = false;
-  const lock = resource(async () => {
+  const lock = resource(() => {
     lease.end(new DOMException('the lock was released', 'AbortError'));
-    await withTimeout(clock, lease.ttlMs, undefined, async (signal) => {
-      // An explicit release spares the next holder the lock delay.
+    const inTime = (request: (signal: AbortSignal) => Promise<unknown>) =>
+      withTimeout(clock, lease.intervalMs, undefined, request);
+    return releaseEventually(clock, lease.ttlMs, onError, async () => {
+      // An explicit release spares the next holder the lock delay, so the session stays until it has succeeded.
       if (mayHold)
-        await kv
-          .put(key, value, { flags: LOCK_FLAGS, release: session, signal })
-          .catch((error: unknown) => onError?.(error));
-      await createSessionClient(calls).destroy(session, { signal });
-    }).catch((error: unknown) => onError?.(error));
+        await inTime((signal) => kv.put(key, value, { flags: LOCK_FLAGS, release: session, signal })).catch(
+          (error: unknown) => (isRetryable(error) ? Promise.reject(error) : onError?.(error)),
+        );
+      mayHold = false;
+      await inTime((signal) => createSessionClient(calls).destroy(session, { signal }));
+    });
   });
 
   async function acquire(signal: AbortSignal): Promise<number> {
@@ -186,11 +196,43 @@ async function hold(
 }
 
 /**
+ * Retries a release until it succeeds. Waits up to `patienceMs` for a slow registry, and not at all for one that is
+ * down. Later attempts run in the background, and do not keep the process alive.
+ */
+async function releaseEventually(
+  clock: Clock,
+  patienceMs: number,
+  onError: LockOptions['onError'],
+  release: () => Promise<void>,
+): Promise<void> {
+  const startMs = clock.monotonicMs();
+  const elapsedMs = () => clock.monotonicMs() - startMs;
+  const attempt = () =>
+    release().then(
+      () => 'ended' as const,
+      (error: unknown) => {
+        onError?.(error);
+        return isTimeout(error) ? 'slow' : isRetryable(error) ? 'down' : 'ended';
+      },
+    );
+  let outcome = await attempt();
+  while (outcome === 'slow' && elapsedMs() < patienceMs) outcome = await attempt();
+  void (async () => {
+    while (outcome !== 'ended' && elapsedMs() < RELEASE_FOR_MS) {
+      await sleep(clock, RETRY_MS);
+      outcome = await attempt();
+    }
+  })();
+}
+
+/**
  * The time for which a session cannot have expired. Invariant: it counts from when the last successful creation or
  * renewal was sent, and an ended lease never resumes.
  */
 class Lease {
   readonly ttlMs: number;
+  /** The time between renewals, which is also the timeout of a request that is retried. */
+  readonly intervalMs: number;
   readonly #clock: Clock;
   readonly #ended = new AbortController();
   #remainingMs: () => number;
@@ -199,6 +241,7 @@ class Lease {
   constructor(clock: Clock, ttlMs: number) {
     this.#clock = clock;
     this.ttlMs = ttlMs;
+    this.intervalMs = ttlMs / 4;
     this.#remainingMs = this.#startCountdown();
   }
 
@@ -214,7 +257,7 @@ class Lease {
   }
 
   async keepAlive(sessions: SessionClient, id: string, onError: LockOptions['onError']): Promise<void> {
-    const intervalMs = this.ttlMs / 4;
+    const { intervalMs } = this;
     for (let delayMs = intervalMs; !this.signal.aborted; ) {
       this.#timer?.cancel();
       this.#timer = this.#clock.setTimer(this.#remainingMs(), () => this.#expire());

@@ -1,6 +1,7 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { simulatedEnv } from '../testing/simulated-env.ts';
 import { createClient } from './client.ts';
-import { fakeServer } from './testing/fake-server.ts';
+import { elapse, fakeServer } from './testing/fake-server.ts';
 
 test.each([
   ['http://gateway.example', ['127.0.0.1']],
@@ -12,4 +13,24 @@ test.each([
     'needs an Address',
   );
   expect(requests.map(({ method }) => method)).not.toContain('PUT');
+});
+
+test('several remote addresses require an address', async () => {
+  const client = createClient({ address: ['a:8500', 'b:8500'], fetch: fakeServer({ status: 404 }).fetch });
+  await expect(client.register({ Name: 'api' })).rejects.toThrow('needs an Address');
+});
+
+test('without a handler, failing heartbeats cause one warning a minute', async () => {
+  const warn = vi.spyOn(console, 'warn').mockImplementation(() => undefined);
+  onTestFinished(() => warn.mockRestore());
+  const env = simulatedEnv(1);
+  const server = fakeServer({ body: [{ Checks: [{ ServiceID: 'api-1', Status: 'passing' }] }] });
+  const client = createClient({ env, fetch: server.fetch });
+  const registered = client.register({ Name: 'api', ID: 'api-1', Address: '10.0.0.1' });
+  await elapse(env, 100);
+  await registered;
+  server.continueWith({ status: 403, body: 'ACL not found' });
+  await elapse(env, 90_000);
+  const warning = expect.stringMatching(/registration of api-1: .* 403 ACL not found/);
+  expect(warn.mock.calls).toEqual([[warning], [warning]]);
 });

@@ -4,7 +4,7 @@ import { pause, randomUuid } from '../env.ts';
 import type { HealthCheck, HealthEntry, Node } from '../model/catalog.ts';
 import type { ServiceRegistration } from '../model/requests.ts';
 import { createAgentClient } from './agent.ts';
-import { type Calls, pathSegment } from './calls.ts';
+import { type Calls, errorReporter, pathSegment } from './calls.ts';
 import { abortable, type Resource, requirePositive, resource, withTimeout } from './resource.ts';
 import { decodeJsonResponse, RequestError } from './transport.ts';
 import { isRetryable } from './watch.ts';
@@ -22,7 +22,7 @@ export interface RegisterOptions {
   readonly timeoutMs?: number;
   /** Cancels `register`. It has no effect once that has resolved. */
   readonly signal?: AbortSignal | undefined;
-  /** Receives the errors of heartbeats and of the deregistration. */
+  /** Receives the errors of heartbeats and of the deregistration. Default: the client's `onError`. */
   readonly onError?: (error: unknown) => void;
 }
 
@@ -35,21 +35,22 @@ const RETRY_MS = 1000;
 /** Registrations live in the agent's datacenter, whatever the client's default is. */
 const LOCAL_DATACENTER = { dc: undefined };
 
-/** @param registry the client's base URL */
+/** @param registries the client's base URLs */
 export async function register(
   calls: Calls,
-  registry: string,
+  registries: readonly string[],
   service: ServiceRegistration,
   options: RegisterOptions = {},
 ): Promise<Registration> {
-  const { ttlMs = 15_000, deregisterAfterMs = 60_000, timeoutMs = 60_000, health, onError } = options;
+  const { ttlMs = 15_000, deregisterAfterMs = 60_000, timeoutMs = 60_000, health } = options;
   requirePositive({ ttlMs, deregisterAfterMs, timeoutMs });
   const { Name } = service;
   if (!Name) throw new TypeError('the service needs a Name');
   const { clock, random } = calls.env;
   const { services, checks } = createAgentClient(calls);
   const id = service.ID || `${Name}-${randomUuid(random)}`;
-  const Address = service.Address || (await defaultAddress(calls, registry, options.signal));
+  const { onError = errorReporter(calls, `registration of ${id}`) } = options;
+  const Address = service.Address || (await defaultAddress(calls, registries, options.signal));
   const check = {
     CheckID: `heartbeat:${id}`,
     Name: 'Heartbeat',
@@ -75,7 +76,7 @@ export async function register(
       );
       return update.Status === 'passing';
     } catch (error) {
-      if (!closing.signal.aborted) onError?.(error);
+      if (!closing.signal.aborted) onError(error);
       return false;
     }
   }
@@ -89,7 +90,7 @@ export async function register(
   const registration = resource(async () => {
     closing.abort();
     await heartbeats;
-    await services.deregister(id).catch((error: unknown) => isUnknown(error) || onError?.(error));
+    await services.deregister(id).catch((error: unknown) => isUnknown(error) || onError(error));
   });
   try {
     await withTimeout(clock, timeoutMs, options.signal, (signal) => untilPassing(calls, Name, id, signal));
@@ -101,12 +102,17 @@ export async function register(
   return { id, ...registration };
 }
 
-/** An instance without an address inherits its node's, which through a gateway can be any machine. */
+/** An instance without an address inherits its node's, which through a gateway or after a failover can be any machine. */
 async function defaultAddress(
   calls: Calls,
-  registry: string,
+  registries: readonly string[],
   signal: AbortSignal | undefined,
 ): Promise<string> {
+  const isLocal = registries.every((registry) => isLoopback(new URL(registry).hostname));
+  if (registries.length > 1 && !isLocal)
+    throw new TypeError(
+      "a service registered through several addresses needs an Address, or it would get another machine's",
+    );
   // Only gateways have this endpoint.
   const { status } = await calls.send({
     method: 'GET',
@@ -115,7 +121,7 @@ async function defaultAddress(
     accept: [400, 403, 404],
   });
   if (status === 404) return '';
-  if (isLoopback(new URL(registry).hostname)) {
+  if (isLocal) {
     const nodes = await readNodes(calls, signal);
     if (nodes.length > 0 && nodes.every(({ Address }) => isLoopback(Address))) return '127.0.0.1';
   }

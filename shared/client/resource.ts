@@ -15,23 +15,36 @@ export function resource(release: () => Promise<void>): Resource {
   return { close, [Symbol.asyncDispose]: close };
 }
 
+export interface Timeout {
+  /** Stops the countdown until `restart`. */
+  suspend(): void;
+  /** Allows the full time again. Has no effect once the work has ended. */
+  restart(): void;
+}
+
 /** Runs `work` with a signal that follows `parent`, and aborts with a `TimeoutError` if the work takes too long. */
 export async function withTimeout<T>(
   clock: Clock,
   timeoutMs: number,
   parent: AbortSignal | null | undefined,
-  work: (signal: AbortSignal) => Promise<T>,
+  work: (signal: AbortSignal, timeout: Timeout) => Promise<T>,
 ): Promise<T> {
-  const timeout = new AbortController();
-  const timer = clock.setTimer(
-    timeoutMs,
-    () => timeout.abort(new DOMException(`timed out after ${Math.round(timeoutMs)} ms`, 'TimeoutError')),
-    true,
-  );
+  const controller = new AbortController();
+  const abort = () =>
+    controller.abort(new DOMException(`timed out after ${Math.round(timeoutMs)} ms`, 'TimeoutError'));
+  let timer = clock.setTimer(timeoutMs, abort, true);
+  let hasEnded = false;
+  const suspend = () => timer.cancel();
+  const restart = () => {
+    suspend();
+    if (!hasEnded) timer = clock.setTimer(timeoutMs, abort, true);
+  };
   try {
-    return await work(parent ? AbortSignal.any([parent, timeout.signal]) : timeout.signal);
+    const signal = parent ? AbortSignal.any([parent, controller.signal]) : controller.signal;
+    return await work(signal, { suspend, restart });
   } finally {
-    timer.cancel();
+    hasEnded = true;
+    suspend();
   }
 }
 

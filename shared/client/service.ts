@@ -1,26 +1,30 @@
-/** Sends HTTP requests to the healthy instances of a service. */
+/** `client.service` and `client.fetch`: HTTP requests to the healthy instances of a service. */
 
-import type { Clock, Timer } from '../env.ts';
-import type { HealthEntry } from '../model/catalog.ts';
-import { Balancer } from './balancer.ts';
-import { type Calls, createCalls, pathSegment } from './calls.ts';
-import { createHealthClient, type HealthClient, type InstanceSelection } from './discovery.ts';
-import { abortable, type Resource, requirePositive, withTimeout } from './resource.ts';
-
-export interface ServiceInstance {
-  readonly id: string;
-  /** The origin, such as `http://10.0.0.5:8080`. */
-  readonly url: string;
-  readonly weight: number;
-}
+import { parseZoneLabels, zoneLabels } from '../dns/question-name.ts';
+import { type Route, sendBalanced } from './balanced-request.ts';
+import { type Calls, errorReporter, pathSegment } from './calls.ts';
+import { createHealthClient, type InstanceSelection } from './discovery.ts';
+import { plainInit, urlOf } from './fetch-arguments.ts';
+import {
+  createInstancePool,
+  type DiscoveredInstance,
+  healthyInstances,
+  type InstancePool,
+  type PoolOptions,
+  type ServiceInstance,
+} from './instance-pool.ts';
+import { type Resource, requirePositive } from './resource.ts';
+import { LIVE_WATCH, type WatchOptions } from './watch.ts';
 
 export interface ServiceOptions extends Omit<InstanceSelection, 'near'> {
   readonly datacenter?: string;
   /** Default: `http`. */
   readonly protocol?: 'http' | 'https';
+  /** The name of one of the instance's `Ports`, or a number that replaces its port. Default: its `Port`. */
+  readonly port?: string | number;
   /** Maximum attempts per request. Default: 3. */
   readonly attempts?: number;
-  /** How long each attempt waits for response headers. Default: 30 s. */
+  /** How long each attempt waits for response headers, or for a streamed body to advance. Default: 30 s. */
   readonly timeoutMs?: number;
   /** Sends the requests to instances. Default: the global `fetch`, not the client's. */
   readonly fetch?: typeof fetch;
@@ -30,192 +34,135 @@ export interface ServiceOptions extends Omit<InstanceSelection, 'near'> {
 export interface ServiceClient extends Resource {
   /**
    * @param path starts with a slash, and may include a query
-   * @throws Error if the service has no healthy instance, or the error of the last attempt
+   * @param init can be a `Request`, whose URL is ignored
+   * @throws NoHealthyInstanceError, InstanceUnavailableError, or the registry's error if no list is known
    */
   fetch(path: string, init?: RequestInit): Promise<Response>;
   /** The instances that the registry last reported as healthy. */
   instances(): Promise<readonly ServiceInstance[]>;
 }
 
-const MAX_POOLS = 1024;
-/** An open blocking query keeps the process alive, so an unused watch stops after this time. */
-const IDLE_MS = 5000;
-/** How long a resumed watch delays requests before they use the last list. */
-const REFRESH_MS = 1000;
-/** Bounds the time for which a dead connection to the registry goes unnoticed. */
-const WAIT_MS = 30_000;
-/** RFC 9110, section 9.2.2. */
-const IDEMPOTENT = /^(?:GET|HEAD|OPTIONS|PUT|DELETE)$/i;
-const RETRIED_STATUSES = [502, 503, 504];
+/**
+ * The handle that `client.service` returns.
+ *
+ * @example
+ * for await (const instances of client.service('db').watch()) pool.setHosts(instances.map((each) => each.address));
+ */
+export interface DiscoveredService extends ServiceClient {
+  instances(): Promise<readonly DiscoveredInstance[]>;
+  /** Yields the healthy instances now and whenever they differ, until the loop is left or `signal` aborts. */
+  watch(options?: WatchOptions): AsyncGenerator<readonly DiscoveredInstance[], void, void>;
+}
 
-/** Returns `client.service`. Calls with equal arguments share a watch and its balancing state. */
+export interface ServiceSettings {
+  /** The DNS domain of service names. */
+  readonly domain: string;
+  /** Default options by service name. */
+  readonly services: Readonly<Record<string, ServiceOptions>>;
+  /** The platform's `fetch`. */
+  readonly fetch: typeof fetch;
+}
+
+const MAX_POOLS = 1024;
+
+/** Calls with equal arguments share a watch and its balancing state. */
 export function createServiceClients(
   calls: Calls,
-): (name: string, options?: ServiceOptions) => ServiceClient {
-  const { clock, random } = calls.env;
-  // The watch's backoff must not keep the process alive.
-  const background: Clock = {
-    nowMs: () => clock.nowMs(),
-    monotonicMs: () => clock.monotonicMs(),
-    setTimer: (delayMs, fire) => clock.setTimer(delayMs, fire),
-  };
-  const health = createHealthClient(createCalls(calls, { clock: background, random }));
+  settings: ServiceSettings,
+): { service(name: string, options?: ServiceOptions): DiscoveredService; fetch: typeof globalThis.fetch } {
+  const { clock } = calls.env;
+  const zone = zoneLabels(settings.domain).join('.');
+  if (zone === '') throw new RangeError('domain must not be empty');
+  const defaults = new Map(Object.entries(settings.services).map(([name, own]) => [name.toLowerCase(), own]));
   const pools = new Map<string, InstancePool>();
-  return (name, { attempts = 3, timeoutMs = 30_000, fetch = globalThis.fetch, ...selection } = {}) => {
+  /** Node.js stops forwarding an abort to the signal of a `Request` that was garbage-collected. */
+  const retained = new WeakMap<Response, unknown>();
+
+  function routeTo(name: string, options: ServiceOptions): Route & { readonly selection: PoolOptions } {
+    const { attempts = 3, timeoutMs = 30_000, fetch = settings.fetch, ...selection } = options;
     requirePositive({ attempts, timeoutMs });
     const key = JSON.stringify([pathSegment(name), selection]);
-    const pool = pools.get(key) ?? new InstancePool(health, clock, name, selection);
+    const pool = pools.get(key) ?? createInstancePool(calls, name, selection);
     if (!pools.has(key) && pools.size >= MAX_POOLS) pools.clear();
     pools.set(key, pool);
-    const close = () => pool.close();
+    return { pool, selection, clock, attempts, timeoutMs, fetch };
+  }
+
+  function service(name: string, options: ServiceOptions = {}): DiscoveredService {
+    const route = routeTo(name, { ...defaults.get(name.toLowerCase()), ...options });
+    const close = () => route.pool.close();
     return {
-      fetch: (path, init = {}) => send(pool, clock, { attempts, timeoutMs, fetch }, path, init),
-      instances: () => pool.instances(),
+      async fetch(path, init) {
+        if (typeof path !== 'string')
+          throw new TypeError('expected a path; client.fetch takes URLs and requests');
+        if (!path.startsWith('/')) throw new TypeError(`the path must begin with a slash: ${path}`);
+        const response = await sendBalanced(route, path, await plainInit(clock, path, init));
+        retained.set(response, init);
+        return response;
+      },
+      instances: () => route.pool.instances(),
+      watch: (watching) => watchInstances(calls, name, route.selection, watching),
       close,
       [Symbol.asyncDispose]: close,
     };
-  };
+  }
+
+  async function fetch(input: string | URL | Request, init?: RequestInit): Promise<Response> {
+    const url = URL.canParse(urlOf(input)) ? new URL(urlOf(input)) : undefined;
+    const target = url && targetOf(url, zone, defaults);
+    if (url === undefined || target === undefined) return settings.fetch(input, init);
+    if (url.username || url.password) throw new TypeError('a URL must not include credentials');
+    const plain = { redirect: 'follow', ...(await plainInit(clock, input, init)) } as const;
+    const response = await sendBalanced(routeTo(...target), url.pathname + url.search, plain);
+    retained.set(response, [input, init]);
+    return response;
+  }
+
+  return { service, fetch };
 }
 
-type RequestOptions = Required<Pick<ServiceOptions, 'attempts' | 'timeoutMs' | 'fetch'>>;
-type PoolOptions = Omit<ServiceOptions, keyof RequestOptions>;
-
-async function send(
-  pool: InstancePool,
-  clock: Clock,
-  { attempts, timeoutMs, fetch }: RequestOptions,
-  path: string,
-  init: RequestInit,
-): Promise<Response> {
-  if (!path.startsWith('/')) throw new TypeError(`the path must begin with a slash: ${path}`);
-  const { balancer } = pool;
-  const isIdempotent = IDEMPOTENT.test(init.method ?? 'GET');
-  // After a redirect, a refused connection no longer proves that the request was not processed.
-  const redirect = init.redirect ?? (isIdempotent ? 'follow' : 'manual');
-  const isStream = init.body instanceof ReadableStream || Symbol.asyncIterator in Object(init.body);
-  await abortable(pool.instances(), init.signal);
-  const tried: string[] = [];
-  let origin = balancer.pick(clock.monotonicMs(), tried);
-  if (origin === undefined)
-    throw new Error(`service ${pool.name} has no healthy instance that the token can read`);
-  for (;;) {
-    const url: string = origin + path;
-    const mayRetry: boolean = tried.push(origin) < attempts && !isStream;
-    try {
-      const response = await withTimeout(clock, timeoutMs, init.signal, (signal) =>
-        fetch(url, { ...init, redirect, signal }),
-      );
-      balancer.report(clock.monotonicMs(), origin, response.status >= 500 ? 'server-error' : 'success');
-      const next: string | false | undefined =
-        mayRetry &&
-        isIdempotent &&
-        RETRIED_STATUSES.includes(response.status) &&
-        balancer.pick(clock.monotonicMs(), tried);
-      if (!next) return response;
-      // The response is discarded, so an error in its body is irrelevant.
-      response.body?.cancel().catch(() => undefined);
-      origin = next;
-    } catch (error) {
-      init.signal?.throwIfAborted();
-      // Throws for invalid arguments, which are not the instance's fault.
-      if (!isStream) new Request(url, init);
-      balancer.report(clock.monotonicMs(), origin, 'no-response');
-      if (!mayRetry || !(isIdempotent || (redirect !== 'follow' && isUnsent(error)))) throw error;
-      // The same instance may only have closed an idle connection.
-      origin = balancer.pick(clock.monotonicMs(), tried) ?? origin;
-    }
-  }
+/** Reads a host name as the DNS interface does. @returns undefined unless it names a service */
+function targetOf(
+  url: URL,
+  zone: string,
+  defaults: ReadonlyMap<string, ServiceOptions>,
+): [name: string, options: ServiceOptions] | undefined {
+  const host = url.hostname.replace(/\.$/, '');
+  if (!/^https?:$/.test(url.protocol) || !host.endsWith(`.${zone}`)) return undefined;
+  const target = parseZoneLabels(host.slice(0, -zone.length - 1).split('.'), 0, '');
+  if (target.kind !== 'service' || target.lookup.kind !== 'service') return undefined;
+  const { service, tag, datacenter } = target.lookup;
+  const port = url.port === '' ? target.port : Number(url.port);
+  const options = defaults.get(service);
+  return [
+    service,
+    {
+      ...options,
+      // An http URL does not downgrade a service that is configured for HTTPS.
+      ...(url.protocol === 'https:' && { protocol: 'https' }),
+      ...(tag !== undefined && { tags: [...(options?.tags ?? []), tag] }),
+      ...(datacenter !== '' && { datacenter }),
+      ...(port !== undefined && { port }),
+    },
+  ];
 }
 
-/** Whether no connection was established. Always false on runtimes that do not expose the cause. */
-function isUnsent(error: unknown): boolean {
-  const { code, syscall, cause, errors } = Object(error);
-  if (Array.isArray(errors)) return errors.every(isUnsent);
-  return (
-    syscall === 'connect' ||
-    syscall === 'getaddrinfo' ||
-    code === 'UND_ERR_CONNECT_TIMEOUT' ||
-    (cause !== undefined && isUnsent(cause))
-  );
-}
-
-/** Watches a service while it is in use. Invariant: at most one watch runs, and `#starting` belongs to it. */
-class InstancePool {
-  readonly name: string;
-  readonly balancer = new Balancer();
-  readonly #health: HealthClient;
-  readonly #clock: Clock;
-  readonly #options: PoolOptions;
-  #instances: readonly ServiceInstance[] = [];
-  #watch: AbortController | undefined;
-  #starting: Promise<void> | undefined;
-  #idle: Timer | undefined;
-
-  constructor(health: HealthClient, clock: Clock, name: string, options: PoolOptions) {
-    this.#health = health;
-    this.#clock = clock;
-    this.name = name;
-    this.#options = options;
+async function* watchInstances(
+  calls: Calls,
+  name: string,
+  pool: PoolOptions,
+  options: WatchOptions = {},
+): AsyncGenerator<readonly DiscoveredInstance[], void, void> {
+  const { protocol: _protocol, port: _port, ...selection } = pool;
+  const backoff = { ...LIVE_WATCH.backoff, ...calls.defaults.backoff, ...options.backoff };
+  const onRetry = errorReporter(calls, `watch of ${name}`);
+  const watching = { waitMs: LIVE_WATCH.waitMs, onRetry, ...selection, ...options, backoff };
+  let last: string | undefined;
+  for await (const { value } of createHealthClient(calls).watch(name, watching)) {
+    const instances = healthyInstances(value, pool);
+    // The index also changes with the output of a check.
+    const json = JSON.stringify(instances);
+    if (json !== last) yield instances;
+    last = json;
   }
-
-  async instances(): Promise<readonly ServiceInstance[]> {
-    this.#idle?.cancel();
-    this.#idle = this.#clock.setTimer(IDLE_MS, () => void this.close());
-    // An empty list is read again, so that an instance is usable as soon as its registration resolves.
-    if (this.#watch === undefined || this.#instances.length === 0)
-      this.#starting ??= this.#start().finally(() => {
-        this.#starting = undefined;
-      });
-    await this.#starting;
-    return this.#instances;
-  }
-
-  async close(): Promise<void> {
-    // The callers of `instances` receive this error.
-    if (this.#starting !== undefined) await this.#starting.catch(() => undefined);
-    this.#idle?.cancel();
-    this.#watch?.abort();
-    this.#watch = undefined;
-  }
-
-  /** Settles on the first response or error. */
-  #start(): Promise<void> {
-    this.#watch?.abort();
-    this.#watch = new AbortController();
-    const { signal } = this.#watch;
-    const { protocol = 'http', ...selection } = this.#options;
-    return new Promise((resolve, reject) => {
-      const hasList = this.#instances.length > 0;
-      if (hasList) this.#clock.setTimer(REFRESH_MS, resolve);
-      const onRetry = hasList ? () => resolve() : reject;
-      const follow = async () => {
-        for await (const { value } of this.#health.watch(this.name, {
-          ...selection,
-          waitMs: WAIT_MS,
-          signal,
-          onRetry,
-        })) {
-          this.#instances = healthyInstances(value, protocol);
-          this.balancer.update(this.#instances);
-          resolve();
-        }
-      };
-      follow().catch((error: unknown) => {
-        // The error is permanent, such as a revoked token. The next call reads again and reports it.
-        this.#instances = [];
-        reject(error);
-      });
-    });
-  }
-}
-
-/** The instances without a critical check, weighted as in DNS. */
-function healthyInstances(entries: readonly HealthEntry[], protocol: string): ServiceInstance[] {
-  return entries.flatMap(({ Node, Service, Checks }) => {
-    const has = (status: string) => Checks.some(({ Status }) => Status === status);
-    const weight = Service.Weights?.[has('warning') ? 'Warning' : 'Passing'] ?? 1;
-    const host = Service.Address || Node.Address;
-    const url = `${protocol}://${/^[^[]*:/.test(host) ? `[${host}]` : host}${Service.Port ? `:${Service.Port}` : ''}`;
-    return has('critical') || weight === 0 || !URL.canParse(url) ? [] : [{ id: Service.ID, url, weight }];
-  });
 }

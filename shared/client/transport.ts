@@ -1,7 +1,9 @@
-/** The client's HTTP layer: URLs, timeouts, response metadata and errors. */
+/** The client's HTTP layer: URLs, timeouts, failover, response metadata and errors. */
 
 import type { Clock } from '../env.ts';
 import { parseUint64Json } from '../uint64-json.ts';
+import { isTimeout, isUnsent, RegistryUnavailableError, shareIdentity } from './errors.ts';
+import { abortable, withTimeout } from './resource.ts';
 
 /** `undefined` is left out, `true` is sent without a value, a list repeats the parameter. */
 export type QueryValue = string | number | bigint | boolean | readonly string[] | undefined;
@@ -17,7 +19,7 @@ export interface ReadOptions {
    * The `index` of the previous response, which makes this a blocking query. 0 and undefined do not block.
    */
   readonly index?: bigint | undefined;
-  /** Maximum wait time of a blocking query, > 0. Default: 5 minutes. Limit: 10 minutes. */
+  /** Maximum wait time of a blocking query, > 0. Default: 4 minutes. Limit: 10 minutes. */
   readonly waitMs?: number | undefined;
   /** Aborts the request. */
   readonly signal?: AbortSignal | undefined;
@@ -41,6 +43,9 @@ export interface Answer<T> {
 
 /** An error response. `message` contains the request, the status and the response body. */
 export class RequestError extends Error {
+  static {
+    shareIdentity(RequestError, 'RequestError');
+  }
   /** HTTP status; 0 for a redirect in browsers, which don't show it. */
   readonly status: number;
   /** The response body. */
@@ -55,9 +60,9 @@ export class RequestError extends Error {
 }
 
 export interface TransportOptions {
-  /** The base URL without a trailing slash. */
-  readonly address: string;
-  readonly token: string | undefined;
+  /** Base URLs without a trailing slash; at least one. */
+  readonly addresses: readonly string[];
+  readonly token: string | undefined | (() => string | undefined | Promise<string | undefined>);
   readonly datacenter: string | undefined;
   readonly timeoutMs: number;
   readonly fetch: typeof fetch;
@@ -83,10 +88,7 @@ export interface RawResponse {
 }
 
 export interface Transport {
-  /**
-   * @throws RequestError for an error response, DOMException `TimeoutError` on timeout, or any error from
-   * `fetch`
-   */
+  /** @throws RequestError for an error response, or RegistryUnavailableError if there is no response */
   send(input: RequestInput): Promise<RawResponse>;
   /**
    * Sends a GET request and streams the body. The timeout applies only to the headers. Throws like `send`.
@@ -94,73 +96,137 @@ export interface Transport {
   stream(input: Pick<RequestInput, 'path' | 'query' | 'options'>): Promise<ReadableStream<Uint8Array>>;
 }
 
-const DEFAULT_WAIT_MS = 300_000;
+/** With the server's jitter, this stays below the 300 s for which Node's `fetch` waits for headers. */
+const MAX_REQUEST_WAIT_MS = 240_000;
+const MAX_WAIT_MS = 600_000;
+/** The errors with status 500 of an agent that is cut off from the leader. */
+const NO_LEADER = /No cluster leader|No known Consul servers|rpc error getting client/;
+
+type ReadBody<T> = (response: Response) => Promise<T>;
 
 export function createTransport(settings: TransportOptions): Transport {
+  const { addresses, clock } = settings;
+  let preferred = 0;
+
+  /** Tries each address at most once. A write moves on only if it was certainly not sent. */
+  async function failOver<T>(input: RequestInput, readBody: ReadBody<T>): Promise<T> {
+    const { signal, index = 0n } = input.options ?? {};
+    const first = preferred;
+    for (let tried = 1; ; tried++) {
+      const at = (first + tried - 1) % addresses.length;
+      try {
+        return await exchange(settings, addresses[at] ?? '', input, readBody);
+      } catch (error) {
+        // Heartbeats and renewals have shorter timeouts of their own, and must also leave a silent address.
+        const hasFailed = signal?.aborted ? isTimeout(signal.reason) && index === 0n : isUnavailable(error);
+        if (hasFailed && preferred === at) preferred = (at + 1) % addresses.length;
+        const isSafe = input.method === 'GET' || isUnsent(error);
+        if (!hasFailed || !isSafe || signal?.aborted || tried === addresses.length) throw error;
+      }
+    }
+  }
+
   return {
     async send(input) {
-      const { method, path, options = {}, accept = [] } = input;
-      const deadline = startDeadline(settings, options);
-      try {
-        const response = await settings.fetch(urlOf(settings, input), {
-          method,
-          // The server redirects non-canonical paths. Following the redirect would write to a different key.
-          redirect: 'manual',
-          headers: settings.token === undefined ? {} : { 'X-Consul-Token': settings.token },
-          signal: deadline.signal,
-          ...(input.body === undefined ? {} : { body: input.body as BodyInit }),
-        });
-        const bytes = new Uint8Array(await response.arrayBuffer());
-        const { status, headers } = response;
-        if (status !== 200 && !accept.includes(status))
-          throw new RequestError(`${method} ${path}`, status, textOf(bytes));
-        return { status, headers, bytes };
-      } finally {
-        deadline.end();
+      const { index = 0n, waitMs = MAX_REQUEST_WAIT_MS } = input.options ?? {};
+      if (index <= 0n) return failOver(input, readWhole);
+      // A longer wait is split into several requests.
+      for (let remainingMs = Math.min(waitMs, MAX_WAIT_MS); ; ) {
+        const startMs = clock.monotonicMs();
+        const options = { ...input.options, waitMs: Math.min(remainingMs, MAX_REQUEST_WAIT_MS) };
+        const response = await failOver({ ...input, options }, readWhole);
+        const waitedMs = clock.monotonicMs() - startMs;
+        remainingMs -= waitedMs;
+        if (indexOf(response) !== index || waitedMs < MAX_REQUEST_WAIT_MS || remainingMs <= 0)
+          return response;
       }
     },
-    async stream(input) {
-      const { path, options = {} } = input;
-      const deadline = startDeadline(settings, options);
-      try {
-        const { status, body } = await get(settings, input, deadline.signal);
-        if (status === 200 && body !== null) return body;
-        throw new RequestError(`GET ${path}`, status, body === null ? '' : await new Response(body).text());
-      } finally {
-        deadline.end();
-      }
-    },
+    stream: (input) => failOver({ method: 'GET', ...input }, async ({ body }) => body ?? new Blob().stream()),
   };
 }
 
-async function get(
-  settings: TransportOptions,
-  input: Pick<RequestInput, 'path' | 'query' | 'options'>,
-  signal: AbortSignal,
-): Promise<{ readonly status: number; readonly body: ReadableStream<Uint8Array> | null }> {
-  const headers = settings.token === undefined ? {} : { 'X-Consul-Token': settings.token };
-  const url = urlOf(settings, { method: 'GET', ...input });
-  const { status, body } = await settings.fetch(url, { redirect: 'manual', headers, signal });
-  return { status, body };
+function isUnavailable(error: unknown): boolean {
+  return error instanceof RequestError
+    ? error.status > 501 || (error.status === 500 && NO_LEADER.test(error.reason))
+    : error instanceof RegistryUnavailableError;
+}
+
+async function readWhole(response: Response): Promise<RawResponse> {
+  const { status, headers } = response;
+  return { status, headers, bytes: new Uint8Array(await response.arrayBuffer()) };
+}
+
+/** Sends the request to one address, and once more if the token was refused and has been replaced meanwhile. */
+function exchange<T>(
+  { fetch, token, clock, timeoutMs, datacenter }: TransportOptions,
+  address: string,
+  input: RequestInput,
+  readBody: ReadBody<T>,
+): Promise<T> {
+  const { method, path, body, options = {}, accept = [] } = input;
+  const url = urlOf(address, datacenter, input);
+
+  async function attempt(secret: string | undefined, signal: AbortSignal): Promise<T | RequestError> {
+    const headers = secret === undefined ? {} : { 'X-Consul-Token': secret };
+    // The error of `fetch` would quote the token.
+    if (/[^\t -~\x80-\xff]/.test(secret?.trim() ?? ''))
+      throw new TypeError('the token contains characters that a header cannot carry');
+    try {
+      const response = await fetch(url, {
+        method,
+        // The server redirects non-canonical paths. Following the redirect would write to a different key.
+        redirect: 'manual',
+        headers,
+        signal,
+        ...(body === undefined ? {} : { body: body as BodyInit }),
+      });
+      const { status } = response;
+      if (status === 200 || accept.includes(status)) return await readBody(response);
+      return new RequestError(`${method} ${path}`, status, textOf((await readWhole(response)).bytes));
+    } catch (error) {
+      options.signal?.throwIfAborted();
+      throw new RegistryUnavailableError(address, signal.aborted ? signal.reason : error);
+    }
+  }
+
+  // A blocking query extends the timeout by its wait time plus the server's jitter of up to 1/16.
+  const waitsMs = (options.index ?? 0n) > 0n ? (options.waitMs ?? 0) * (17 / 16) : 0;
+  return withTimeout(clock, timeoutMs + waitsMs, options.signal, async (signal, timeout) => {
+    const secret = typeof token === 'function' ? await abortable(Promise.resolve(token()), signal) : token;
+    let result = await attempt(secret, signal);
+    if (result instanceof RequestError && result.status === 403 && typeof token === 'function') {
+      timeout.restart();
+      const replacement = await abortable(Promise.resolve(token()), signal);
+      if (replacement !== secret) result = await attempt(replacement, signal);
+    }
+    if (result instanceof RequestError) throw result;
+    return result;
+  });
 }
 
 /** Decodes a JSON response. Integers outside the safe range become bigints. */
-export function decodeJsonResponse<T>({ headers, bytes }: RawResponse): Answer<T> {
-  const index = headers.get('x-consul-index') ?? '';
+export function decodeJsonResponse<T>(response: RawResponse): Answer<T> {
+  const { headers, bytes } = response;
   return {
     // The body is not validated here: the agent's tests enforce the response types.
     value: (bytes.length === 0 ? undefined : parseUint64Json(textOf(bytes))) as T,
-    index: /^\d+$/.test(index) ? BigInt(index) : 0n,
+    index: indexOf(response),
     hasLeader: headers.get('x-consul-knownleader') !== 'false',
     lastContactMs: Number(headers.get('x-consul-lastcontact') ?? 0),
   };
+}
+
+/** An index of 0 becomes 1, as Consul's documentation advises, because a query with index 0 does not block. */
+function indexOf({ headers }: RawResponse): bigint {
+  const index = headers.get('x-consul-index') ?? '';
+  return /^\d+$/.test(index) ? BigInt(index) || 1n : 0n;
 }
 
 export function textOf(bytes: Uint8Array): string {
   return new TextDecoder().decode(bytes);
 }
 
-function urlOf({ address, datacenter }: TransportOptions, input: RequestInput): string {
+function urlOf(address: string, datacenter: string | undefined, input: RequestInput): string {
   const pairs = Object.entries(parametersOf(datacenter, input)).flatMap(([name, value]) =>
     pairsOf(name, value),
   );
@@ -189,17 +255,4 @@ function pairsOf(name: string, value: QueryValue): string[] {
   if (value === true) return [name];
   const values = typeof value === 'object' ? value : [String(value)];
   return values.map((each) => `${name}=${encodeURIComponent(each)}`);
-}
-
-/** A blocking query extends the timeout by its wait time plus the server's jitter of up to 1/16. */
-function startDeadline({ timeoutMs, clock }: TransportOptions, { index = 0n, waitMs, signal }: ReadOptions) {
-  const waitsMs = index > 0n ? (waitMs ?? DEFAULT_WAIT_MS) * (17 / 16) : 0;
-  const controller = new AbortController();
-  const timer = clock.setTimer(timeoutMs + waitsMs, () =>
-    controller.abort(new DOMException('the request timed out', 'TimeoutError')),
-  );
-  return {
-    signal: signal === undefined ? controller.signal : AbortSignal.any([controller.signal, signal]),
-    end: () => timer.cancel(),
-  };
 }

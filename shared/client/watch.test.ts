@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { simulatedEnv } from '../testing/simulated-env.ts';
 import { createClient } from './client.ts';
-import { fakeServer, type ScriptedResponse } from './testing/fake-server.ts';
+import { elapse, fakeServer, type ScriptedResponse } from './testing/fake-server.ts';
 import type { WatchOptions } from './watch.ts';
 
 const entry = (value: string) => [{ Key: 'k', Value: btoa(value), Flags: 0, LockIndex: 0 }];
@@ -44,7 +44,7 @@ describe('a watch', () => {
     ]);
     const seen = [await changes.next(), await changes.next(), await changes.next()];
     expect(seen.map(({ value }) => value?.index)).toEqual([90n, 4n, 6n]);
-    expect(server.requests[2]?.target).toBe('/v1/kv/k?index=4');
+    expect(server.requests[2]?.target).toBe('/v1/kv/k?index=4&wait=240000ms');
   });
 
   test('retries transient errors with backoff, which resets after a success', async () => {
@@ -80,6 +80,70 @@ describe('a watch', () => {
     await env.clock.advanceAsync(600_000);
     expect(delays.length).toBeGreaterThan(15);
     expect(Math.max(...delays)).toBeLessThanOrEqual(36_000);
+  });
+
+  test.each([
+    [{ backoff: { initialMs: 10, maxMs: 50 } }, {}],
+    [{ backoff: { initialMs: 10, maxMs: 9000 } }, { backoff: { maxMs: 50 } }],
+  ])('takes its backoff from the client %j and the call %j', async (defaults, options) => {
+    const env = simulatedEnv(1);
+    const client = createClient({ ...defaults, env, fetch: fakeServer(new TypeError('fetch failed')).fetch });
+    for (const start of [
+      (each) => client.kv.watch('k', each),
+      (each) => client.health.watch('web', each),
+      (each) => client.changes({ keys: ['k'] }, each),
+    ]) {
+      const delays = [];
+      void start({ ...options, onRetry: (_, delayMs) => delays.push(delayMs) }).next();
+      for (let i = 0; i < 10; i++) await env.clock.advanceAsync(200);
+      expect(delays[0]).toBeLessThanOrEqual(12);
+      expect(Math.max(...delays)).toBeGreaterThan(40);
+      expect(Math.max(...delays)).toBeLessThanOrEqual(60);
+    }
+  });
+
+  test('does not block on its old index after a failure, yet backs off if only blocking queries fail', async () => {
+    const delays = [];
+    const same = { index: '9', body: entry('a') };
+    const { env, server, changes } = watching(
+      [same, { status: 429 }, same, { status: 429 }, same, { hangs: true }],
+      {
+        onRetry: (_, delayMs) => delays.push(delayMs),
+      },
+    );
+    await changes.next();
+    void changes.next();
+    await elapse(env, 2000);
+    expect(server.requests.map(({ target }) => target.includes('index'))).toEqual([
+      false,
+      true,
+      false,
+      true,
+      false,
+      true,
+    ]);
+    expect(delays[1]).toBeGreaterThanOrEqual(400);
+  });
+
+  test.each([
+    [{}, 35],
+    [{ minIntervalMs: 1000 }, 8],
+  ])('of a busy key with %j sends %i requests in 3 s', async (options, expected) => {
+    const busy = Array.from({ length: 500 }, (_, i) => ({ index: String(i + 1), body: entry('a') }));
+    const { env, server, changes } = watching([...busy, { hangs: true }], options);
+    void Array.fromAsync(changes);
+    await elapse(env, 3050);
+    expect(server.requests).toHaveLength(expected);
+  });
+
+  test('blocks on index 1 if the server reports 0', async () => {
+    const { server, changes } = watching([
+      { index: '0', body: entry('a') },
+      { index: '2', body: entry('b') },
+    ]);
+    await changes.next();
+    await changes.next();
+    expect(server.requests[1]?.target).toContain('index=1&');
   });
 
   test('throws non-retryable errors', async () => {

@@ -1,56 +1,67 @@
 /** Turns repeated blocking queries into an async generator. */
 
 import { type Env, pause } from '../env.ts';
+import { Backoff, type BackoffOptions, rateLimiter } from './pacing.ts';
 import { type Answer, type ReadOptions, RequestError } from './transport.ts';
 
 export interface WatchOptions extends Omit<ReadOptions, 'index'> {
   /** Called before each retry. */
   readonly onRetry?: (error: unknown, delayMs: number) => void;
+  /** Overrides the client's backoff. */
+  readonly backoff?: BackoffOptions;
+  /** The time between requests while the value keeps changing, after a burst of five. Default: 100 ms. */
+  readonly minIntervalMs?: number;
 }
 
-const FIRST_DELAY_MS = 250;
-const MAX_DELAY_MS = 30_000;
+/**
+ * For watches on which the application's requests depend. The wait bounds the time for which a dead connection
+ * goes unnoticed.
+ */
+export const LIVE_WATCH = { waitMs: 30_000, backoff: { maxMs: 5000 } } as const;
 
 /**
  * Yields the first response and each later one with a different index, until the caller leaves the loop or
  * aborts `signal`.
  *
- * Transient errors (connection failures, 429 and 5xx) are retried with exponential backoff from 0.25 s to 30
- * s and ± 20 % jitter.
- *
- * @throws RequestError for non-retryable errors
+ * @param mayRetry selects the errors that are retried with backoff; the others are thrown
  */
 export async function* watch<T>(
   read: (options: ReadOptions) => Promise<Answer<T>>,
-  { onRetry, ...options }: WatchOptions,
+  { onRetry, backoff: delays, minIntervalMs = 100, ...options }: WatchOptions,
   env: Env,
+  mayRetry: (error: unknown) => boolean = isRetryable,
 ): AsyncGenerator<Answer<T>, void, void> {
   const isEnded = () => options.signal?.aborted === true;
+  const backoff = new Backoff(env, delays);
+  const nextTurn = rateLimiter(env, minIntervalMs, options.signal);
   let index: bigint | undefined;
-  let delayMs = FIRST_DELAY_MS;
-  while (!isEnded()) {
+  let failure: unknown;
+  for (await nextTurn(); !isEnded(); await nextTurn()) {
     let response: Answer<T>;
     try {
-      response = await read({ ...options, index });
+      // After a failure the server may have an older state, and would block on the index.
+      response = await read({ ...options, index: failure === undefined ? index : undefined });
     } catch (error) {
       if (isEnded()) return;
-      if (!isRetryable(error)) throw error;
-      const jitteredMs = delayMs * (0.8 + 0.4 * env.random.next());
-      onRetry?.(error, jitteredMs);
-      await pause(env.clock, jitteredMs, options.signal);
-      delayMs = Math.min(delayMs * 2, MAX_DELAY_MS);
+      if (!mayRetry(error)) throw error;
+      failure = error;
+      const delayMs = backoff.nextDelayMs();
+      onRetry?.(error, delayMs);
+      await pause(env.clock, delayMs, options.signal);
       continue;
     }
-    delayMs = FIRST_DELAY_MS;
     if (response.index === 0n) throw new Error('this endpoint gives no index, so it cannot be watched');
     const isNew = response.index !== index;
+    // An overloaded server may refuse only the queries that block.
+    if (isNew || !(failure instanceof RequestError)) backoff.reset();
+    failure = undefined;
     // Also adopt a lower index, which means that the servers' state was replaced.
     index = response.index;
     if (isNew) yield response;
   }
 }
 
-/** Whether a retry may succeed. */
+/** Whether a retry may succeed: after a connection failure, 429 or 5xx. */
 export function isRetryable(error: unknown): boolean {
   return !(error instanceof RequestError) || error.status === 429 || error.status >= 500;
 }

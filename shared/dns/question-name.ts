@@ -68,7 +68,7 @@ export function parseQueryName(wire: Uint8Array, type: number, zones: Zones): Pa
   if (inside.length > 0) {
     const apexAt = labels.length - Math.max(...inside);
     const apex = nameFromWire(wire.subarray(name.starts[apexAt]));
-    return { name, target: readInside(labels.slice(0, apexAt), type, zones.datacenter), apex };
+    return { name, target: parseZoneLabels(labels.slice(0, apexAt), type, zones.datacenter), apex };
   }
   return { name, target: readOutside(labels, type, zones), apex: undefined };
 }
@@ -83,11 +83,11 @@ export function isInsideZones(wire: Uint8Array, zones: Zones): boolean {
 
 function readOutside(labels: readonly string[], type: number, zones: Zones): QueryTarget {
   if (labels.at(-1) === 'arpa') return { kind: 'reverse', address: addressOfReverseName(labels) };
-  return zones.domain.length === 0 ? readInside(labels, type, zones.datacenter) : FOREIGN;
+  return zones.domain.length === 0 ? parseZoneLabels(labels, type, zones.datacenter) : FOREIGN;
 }
 
 /** @param labels lower case, without the zone */
-function readInside(labels: readonly string[], type: number, ownDatacenter: string): QueryTarget {
+export function parseZoneLabels(labels: readonly string[], type: number, ownDatacenter: string): QueryTarget {
   const at = labels.findLastIndex((label) => KEYWORDS.has(label) || isShortForm(label, type));
   const keyword = labels[at];
   if (keyword === undefined) return INVALID;

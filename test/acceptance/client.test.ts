@@ -1,8 +1,13 @@
-/** Registration, locks and balancing against an agent, a secured gateway and a real Consul. */
+/** Registration, locks, balancing and configuration against an agent, a secured gateway and a real Consul. */
 
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import { type Client, createClient } from 'proconsul/client';
+import {
+  createClient,
+  InstanceUnavailableError,
+  NoHealthyInstanceError,
+  type ProconsulClient,
+} from 'proconsul/client';
 import { startServer } from 'proconsul/testing';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { startDevAgent } from '../../launch/dev-agent.ts';
@@ -24,7 +29,7 @@ const REGISTRIES = {
   }),
 };
 const servers = {};
-const clients: Record<string, Client> = {};
+const clients: Record<string, ProconsulClient> = {};
 
 // Removal takes over a minute, so the processes crash before the other tests run.
 beforeAll(async () => {
@@ -49,7 +54,7 @@ async function listen(text: string) {
 }
 
 describe.each(Object.keys(REGISTRIES))('against %s', (name) => {
-  let client: Client;
+  let client: ProconsulClient;
   beforeAll(() => {
     client = clients[name];
   });
@@ -70,6 +75,45 @@ describe.each(Object.keys(REGISTRIES))('against %s', (name) => {
     expect(await send({ method: 'POST', body: 'x' })).toBe('bbbb');
     await first.close();
     await eventuallyHolds(async () => expect(await api.instances()).toMatchObject([{ id: second.id }]));
+  });
+
+  test('client.fetch selects by tag, tells failures apart, and instances can be followed', async () => {
+    const [a, b] = [await listen('a'), await listen('b')];
+    await using _first = await client.register({ Name: 'Shop', Port: a.Port, Tags: ['Old'] });
+    const lists = client.service('Shop').watch();
+    expect((await lists.next()).value).toMatchObject([{ port: a.Port, tags: ['Old'], meta: {} }]);
+    await using _second = await client.register({ Name: 'Shop', Port: b.Port, Meta: { zone: 'x' } });
+    for await (const list of lists) if (list.some(({ meta }) => meta.zone === 'x')) break;
+    const call = async (host: string, init?: RequestInit) =>
+      (await client.fetch(new Request(`http://${host}.consul/`, init))).text();
+    expect([await call('Shop.service'), await call('shop.service')].sort()).toEqual(['a', 'b']);
+    expect([await call('old.shop.service.dc1'), await call('old.shop.service.dc1')]).toEqual(['a', 'a']);
+    await a.stop();
+    for (const _ of 'ab') expect(await call('shop.service', { method: 'POST', body: 'x' })).toBe('b');
+    await expect(call('old.shop.service')).rejects.toThrow(InstanceUnavailableError);
+    await expect(call('new.shop.service')).rejects.toThrow(NoHealthyInstanceError);
+  });
+
+  test('configuration never shows part of a transaction, even across prefixes', async () => {
+    const write = (n: number) =>
+      client.txn(['one/a', 'two/b', 'two/c'].map((Key) => ({ KV: { Verb: 'set', Key, Value: btoa(n) } })));
+    await write(0);
+    const torn = [];
+    const validate = (value) => {
+      if (value.a !== value.b || value.b !== value.c) torn.push(value);
+      return { value };
+    };
+    const schema = { '~standard': { validate } };
+    await using config = await client.config(['one', 'two'], { schema, minIntervalMs: 1 });
+    const updates = Array.fromAsync(config);
+    for (let n = 1; n <= 50; n++) await write(n);
+    await eventually(() => config.value.a === '50');
+    await client.txn(['one/', 'two/'].map((Key) => ({ KV: { Verb: 'delete-tree', Key } })));
+    await eventually(() => config.value.a === undefined);
+    await config.close();
+    const seen = (await updates).map(({ a = 51 }) => Number(a));
+    expect(torn).toEqual([]);
+    expect(seen).toEqual([...new Set(seen)].sort((a, b) => a - b));
   });
 
   test('heartbeats report the health callback and restore a forgotten instance', async () => {

@@ -1,5 +1,8 @@
 /** A fake `fetch` that records requests and returns scripted responses. */
 
+import { turns } from '../../testing/eventually.ts';
+import type { SimulatedEnv } from '../../testing/simulated-env.ts';
+
 export interface RecordedRequest {
   readonly method: string;
   /** Path and query, still escaped. */
@@ -19,11 +22,14 @@ export interface ScriptedResponse {
 export interface FakeServer {
   readonly requests: RecordedRequest[];
   readonly fetch: typeof fetch;
+  /** Replaces the script for the requests that follow. */
+  continueWith(...responses: readonly (ScriptedResponse | Error)[]): void;
 }
 
 /** Returns the scripted responses in order and repeats the last one. */
 export function fakeServer(...responses: readonly (ScriptedResponse | Error)[]): FakeServer {
   const requests: RecordedRequest[] = [];
+  let script = [...responses];
   const respond: typeof fetch = async (input, init = {}) => {
     const { pathname, search } = new URL(String(input));
     const { method = 'GET', headers, body, signal } = init;
@@ -33,7 +39,7 @@ export function fakeServer(...responses: readonly (ScriptedResponse | Error)[]):
       headers: new Headers(headers),
       body: await new Response(body ?? null).text(),
     });
-    const scripted = responses[Math.min(requests.length, responses.length) - 1] ?? {};
+    const scripted = (script.length > 1 ? script.shift() : script[0]) ?? {};
     if (scripted instanceof Error) throw scripted;
     if (scripted.hangs === true) return whenAborted(signal);
     const responseHeaders = new Headers({ 'X-Consul-Knownleader': 'true', 'X-Consul-Lastcontact': '7' });
@@ -41,7 +47,21 @@ export function fakeServer(...responses: readonly (ScriptedResponse | Error)[]):
     const text = typeof scripted.body === 'string' ? scripted.body : JSON.stringify(scripted.body ?? null);
     return new Response(text, { status: scripted.status ?? 200, headers: responseHeaders });
   };
-  return { requests, fetch: respond };
+  return {
+    requests,
+    fetch: respond,
+    continueWith(...next) {
+      script = [...next];
+    },
+  };
+}
+
+/** Advances the clock, and lets the requests that each timer starts finish before the next fires. */
+export async function elapse({ clock }: SimulatedEnv, ms: number): Promise<void> {
+  const endMs = clock.monotonicMs() + ms;
+  for (await turns(1); (clock.nextDueMs() ?? Number.POSITIVE_INFINITY) <= endMs; await turns(1))
+    clock.fireNext();
+  clock.advance(endMs - clock.monotonicMs());
 }
 
 function whenAborted(signal: AbortSignal | null | undefined): Promise<Response> {

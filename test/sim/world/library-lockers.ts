@@ -50,6 +50,7 @@ export async function runLibraryLocker({
   const client = createClient({
     env,
     timeoutMs: SESSION_TTL_MS,
+    onError: () => undefined,
     fetch: (url, init = {}) => abortable(exchange(new URL(String(url)), init), init.signal),
   });
   const stop = new AbortController();

@@ -1,0 +1,25 @@
+import { expect, test } from 'vitest';
+import { optionsFromEnv } from './client.ts';
+
+test.each([
+  [{ CONSUL_HTTP_ADDR: '', CONSUL_HTTP_TOKEN: '' }, { address: ['http://127.0.0.1:8500'] }],
+  [
+    { CONSUL_HTTP_ADDR: 'a, [::1]:1', CONSUL_HTTP_TOKEN: 't' },
+    { address: ['http://a', 'http://[::1]:1'], token: 't' },
+  ],
+  [{ CONSUL_HTTP_ADDR: 'a:1,http://b', CONSUL_HTTP_SSL: '1' }, { address: ['https://a:1', 'https://b'] }],
+  [{ CONSUL_HTTP_ADDR: 'https://a/base', CONSUL_HTTP_SSL: 'false' }, { address: ['https://a/base'] }],
+])('%j gives %j', (env, expected) => {
+  expect(optionsFromEnv(env)).toStrictEqual(expected);
+});
+
+test.each([
+  [{ CONSUL_HTTP_SSL: 'yes' }, 'CONSUL_HTTP_SSL must be true or false'],
+  [{ CONSUL_HTTP_ADDR: 'a,' }, 'empty address'],
+  [{ CONSUL_HTTP_TOKEN_FILE: `${import.meta.filename}.missing` }, 'cannot read CONSUL_HTTP_TOKEN_FILE'],
+  [{ CONSUL_HTTP_SSL: 'true', CONSUL_CACERT: import.meta.filename }, 'no PEM certificate'],
+  [{ CONSUL_HTTP_SSL: 'true', CONSUL_CLIENT_KEY: import.meta.filename }, 'set both'],
+  [{ CONSUL_NAMESPACE: 'team' }, 'not supported'],
+])('%j is rejected', (env, message) => {
+  expect(() => optionsFromEnv(env)).toThrow(message);
+});
