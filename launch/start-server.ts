@@ -1,12 +1,15 @@
-/** `proconsul/testing`: a real in-memory agent for an application's tests. */
+/** `proconsul/testing`: a real agent for an application's tests. */
 
 /// <reference lib="es2022" preserve="true" />
 
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { createClient } from 'proconsul/client';
-import type { Client } from '../shared/client/client.ts';
+import type { Client, ProconsulClient } from '../shared/client/client.ts';
 import { type Resource, requirePositive, resource } from '../shared/client/resource.ts';
 import type { ServiceRegistration } from '../shared/model/requests.ts';
 import { TetheredProcess } from './tethered-process.ts';
@@ -20,9 +23,11 @@ export interface ServerOptions {
   readonly kv?: Readonly<Record<string, string | Uint8Array>>;
   /** Services to register on the agent before the server is returned. */
   readonly services?: readonly ServiceRegistration[];
-  /** Additional flags for `proconsul agent -dev`. */
+  /** Keeps the data in a temporary directory instead of in memory, so that it survives `stop()`. */
+  readonly persistent?: boolean;
+  /** Additional flags for `proconsul agent`. */
   readonly args?: readonly string[];
-  /** Time limit for the start. Default: 60 s. */
+  /** Time limit for each start. Default: 60 s. */
   readonly timeoutMs?: number;
 }
 
@@ -40,7 +45,30 @@ export interface TestServer extends Resource {
   logs(): string;
 }
 
+/**
+ * The server that `startServer` returns.
+ *
+ * @example
+ * await using server = await startServer({ persistent: true });
+ * await server.stop();
+ * await expect(server.client.kv.get('limit')).rejects.toThrow(RegistryUnavailableError);
+ * await server.start();
+ */
+export interface RestartableServer extends TestServer {
+  readonly client: ProconsulClient;
+  /** Stops the agent and the gateway, if they are running. */
+  stop(): Promise<void>;
+  /** Starts them again on the same ports. Unless the server is `persistent`, it has only the seed data. */
+  start(): Promise<void>;
+}
+
 const PORT_ATTEMPTS = 5;
+/** The settings of `-dev` that matter to tests. That mode cannot be combined with a data directory. */
+const PERSISTENT_FLAGS = [
+  ...['-server', '-bootstrap', '-ui'],
+  '-hcl=performance { raft_multiplier = 1 }',
+  '-hcl=http_config { block_cross_origin = true }',
+];
 
 /**
  * Starts an agent on free loopback ports, and resolves once it is the leader and has the seed data. It stops when
@@ -48,72 +76,146 @@ const PORT_ATTEMPTS = 5;
  *
  * @throws Error with the agent's output if it does not start
  */
-export async function startServer(options: ServerOptions = {}): Promise<TestServer> {
+export async function startServer(options: ServerOptions = {}): Promise<RestartableServer> {
   const { acl = false, timeoutMs = 60_000 } = options;
   requirePositive({ timeoutMs });
   const token = typeof acl === 'object' ? acl.token : acl ? randomUUID() : '';
-  const signal = AbortSignal.timeout(timeoutMs);
-  const { agent, agentAddress, dnsPort } = await startAgent(token, options.args ?? [], signal);
-  const processes = [agent];
-  const server = resource(async () => void (await Promise.all(processes.map((each) => each.stop()))));
+  const installation = new Installation(options, token, timeoutMs);
+  let last = Promise.resolve();
+  const inTurn = (step: () => Promise<void>) => {
+    last = last.then(step, step);
+    return last;
+  };
+  const server = resource(() => inTurn(() => installation.remove()));
   try {
-    await seed(agent, createClient({ address: agentAddress, token }), options, signal);
-    let address = agentAddress;
-    if (options.gateway) {
-      const env = { GATEWAY_TOKEN: token, GATEWAY_PROCESSES: '1', GATEWAY_LOCAL_ONLY: 'true' };
-      const gateway = new TetheredProcess('gateway', [`-nodes=${agentAddress}`, '-listen=127.0.0.1:0'], env);
-      processes.push(gateway);
-      address = await gateway.until(
-        () => /url=(http:\/\/127\.0\.0\.1:\d+)/.exec(gateway.output)?.[1],
-        signal,
-      );
-      await gateway.until(
-        async () => (await fetch(`${address}/ready`, { method: 'HEAD', signal })).ok,
-        signal,
-      );
-    }
-    const logs = () => processes.map(({ output }) => output).join('');
-    return {
-      ...server,
-      address,
-      agentAddress,
-      dnsPort,
-      token,
-      client: createClient({ address, token }),
-      logs,
-    };
+    await installation.start();
   } catch (error) {
     await server.close();
     throw error;
   }
+  const { address, agentAddress, dnsPort } = installation;
+  return {
+    ...server,
+    address,
+    agentAddress,
+    dnsPort,
+    token,
+    client: createClient({ address, token }),
+    logs: () => installation.logs(),
+    stop: () => inTurn(() => installation.stop()),
+    start: () => inTurn(() => installation.start()),
+  };
 }
 
-async function startAgent(
-  token: string,
-  args: readonly string[],
-  signal: AbortSignal,
-): Promise<{ agent: TetheredProcess; agentAddress: string; dnsPort: number }> {
-  const secret = JSON.stringify(token);
-  const acl = `-hcl=acl { enabled = true, default_policy = "deny", tokens { initial_management = ${secret}, agent = ${secret} } }`;
-  for (let attempt = 1; ; attempt++) {
-    const [http, dnsPort = 0, server, lan, wan] = await ephemeralPorts(5);
-    const agent = new TetheredProcess('agent', [
-      ...['agent', '-dev', '-node=test', '-bind=127.0.0.1', '-log-level=info'],
-      // Parallel test workers already use the cores.
-      '-hcl=performance { http_threads = 0 }',
-      ...(token === '' ? [] : [acl]),
-      ...args,
-      ...[`-http-port=${http}`, `-dns-port=${dnsPort}`, `-server-port=${server}`],
-      ...[`-serf-lan-port=${lan}`, `-serf-wan-port=${wan}`, '-log-json=false'],
-    ]);
+/** An agent and its optional gateway. Invariant: the ports never change after the first start. */
+class Installation {
+  address = '';
+  agentAddress = '';
+  dnsPort = 0;
+  readonly #options: ServerOptions;
+  readonly #token: string;
+  readonly #timeoutMs: number;
+  readonly #directory: string | undefined;
+  #state: 'stopped' | 'running' | 'removed' = 'stopped';
+  #ports: readonly number[] | undefined;
+  #processes: TetheredProcess[] = [];
+
+  constructor(options: ServerOptions, token: string, timeoutMs: number) {
+    this.#options = options;
+    this.#token = token;
+    this.#timeoutMs = timeoutMs;
+    this.#directory = options.persistent ? mkdtempSync(join(tmpdir(), 'proconsul-test-')) : undefined;
+  }
+
+  async start(): Promise<void> {
+    if (this.#state === 'removed') throw new Error('the server is closed');
+    if (this.#state === 'running') return;
+    const signal = AbortSignal.timeout(this.#timeoutMs);
+    const hasData = this.#directory !== undefined && this.#ports !== undefined;
+    this.#state = 'running';
+    process.off('exit', this.#removeDirectory);
     try {
-      // Until this line, the port could belong to another worker's server.
-      await agent.until(() => agent.output.includes('agent running!'), signal);
-      return { agent, agentAddress: `http://127.0.0.1:${http}`, dnsPort };
+      const agent = await this.#startAgent(signal);
+      const client = createClient({ address: this.agentAddress, token: this.#token });
+      await seed(agent, client, hasData ? {} : this.#options, signal);
+      this.address = this.#options.gateway ? await this.#startGateway(signal) : this.agentAddress;
     } catch (error) {
-      await agent.stop();
-      if (attempt === PORT_ATTEMPTS || !/EADDRINUSE|already in use/.test(agent.output)) throw error;
+      await this.stop();
+      throw error;
     }
+  }
+
+  async stop(): Promise<void> {
+    if (this.#state !== 'running') return;
+    await Promise.all(this.#processes.map((each) => each.stop()));
+    this.#state = 'stopped';
+    // A running agent removes the directory itself when its parent ends.
+    if (this.#directory !== undefined) process.on('exit', this.#removeDirectory);
+  }
+
+  async remove(): Promise<void> {
+    await this.stop();
+    this.#state = 'removed';
+    process.off('exit', this.#removeDirectory);
+    this.#removeDirectory();
+  }
+
+  logs(): string {
+    return this.#processes.map(({ output }) => output).join('');
+  }
+
+  readonly #removeDirectory = () => {
+    if (this.#directory !== undefined)
+      rmSync(this.#directory, { recursive: true, force: true, maxRetries: 5 });
+  };
+
+  async #startAgent(signal: AbortSignal): Promise<TetheredProcess> {
+    const secret = JSON.stringify(this.#token);
+    const acl = `-hcl=acl { enabled = true, default_policy = "deny", tokens { initial_management = ${secret}, agent = ${secret} } }`;
+    const directory = this.#directory;
+    for (let attempt = 1; ; attempt++) {
+      const ports = this.#ports ?? (await ephemeralPorts(5));
+      const [http, dnsPort = 0, server, lan, wan] = ports;
+      const args = [
+        'agent',
+        ...(directory === undefined ? ['-dev'] : [...PERSISTENT_FLAGS, `-data-dir=${directory}`]),
+        ...['-node=test', '-bind=127.0.0.1', '-log-level=info'],
+        // Parallel test workers already use the cores.
+        '-hcl=performance { http_threads = 0 }',
+        ...(this.#token === '' ? [] : [acl]),
+        ...(this.#options.args ?? []),
+        ...[`-http-port=${http}`, `-dns-port=${dnsPort}`, `-server-port=${server}`],
+        ...[`-serf-lan-port=${lan}`, `-serf-wan-port=${wan}`, '-log-json=false'],
+      ];
+      const agent = new TetheredProcess('agent', args, { TETHERED_DIRECTORY: directory ?? '' });
+      this.#processes = [agent];
+      try {
+        // Until this line, the port could belong to another worker's server.
+        await agent.until(() => agent.output.includes('agent running!'), signal);
+        this.#ports = ports;
+        this.agentAddress = `http://127.0.0.1:${http}`;
+        this.dnsPort = dnsPort;
+        return agent;
+      } catch (error) {
+        await agent.stop();
+        if (attempt === PORT_ATTEMPTS || !/EADDRINUSE|already in use/.test(agent.output)) throw error;
+        // Raft may already have stored the server's address.
+        if (this.#ports === undefined) this.#removeDirectory();
+      }
+    }
+  }
+
+  async #startGateway(signal: AbortSignal): Promise<string> {
+    const env = { GATEWAY_TOKEN: this.#token, GATEWAY_PROCESSES: '1', GATEWAY_LOCAL_ONLY: 'true' };
+    const listen = this.address === '' ? '127.0.0.1:0' : new URL(this.address).host;
+    const gateway = new TetheredProcess('gateway', [`-nodes=${this.agentAddress}`, `-listen=${listen}`], env);
+    this.#processes.push(gateway);
+    const address = await gateway.until(
+      () => /url=(http:\/\/127\.0\.0\.1:\d+)/.exec(gateway.output)?.[1],
+      signal,
+    );
+    await gateway.until(async () => (await fetch(`${address}/ready`, { method: 'HEAD', signal })).ok, signal);
+    return address;
   }
 }
 

@@ -9,6 +9,8 @@ import { fileURLToPath } from 'node:url';
 const ENTRY = '../dist/tethered-main.cjs';
 /** Avoids garbage collection during startup, and the changes of V8 flags at run time that invalidate cached bytecode. */
 const NODE_FLAGS = ['--min-semi-space-size=16', '--max-semi-space-size=16'];
+/** The application's own settings must not point a test server at real systems. */
+const WITHHELD_VARIABLES = /^(?:(?:CONSUL|GATEWAY|OTEL)_|(?:REDIS_URL|NOTIFY_SOCKET)$)/i;
 const MAX_OUTPUT_LENGTH = 64 * 1024;
 export const POLL_MS = 2;
 const KILL_AFTER_MS = 5000;
@@ -26,8 +28,7 @@ export class TetheredProcess {
     args: readonly string[],
     env: Readonly<Record<string, string>> = {},
   ) {
-    // The application's own settings must not point a test server at real systems.
-    const inherited = Object.entries(process.env).filter(([key]) => !/^(?:CONSUL|GATEWAY|OTEL)_/.test(key));
+    const inherited = Object.entries(process.env).filter(([key]) => !WITHHELD_VARIABLES.test(key));
     const child = spawn(
       process.execPath,
       [...NODE_FLAGS, fileURLToPath(new URL(ENTRY, import.meta.url)), name, ...args],
@@ -70,7 +71,8 @@ export class TetheredProcess {
   async stop(): Promise<void> {
     // The timer also keeps this process alive until the child has exited.
     const timer = setInterval(() => this.#child.kill('SIGKILL'), KILL_AFTER_MS);
-    this.#child.stdin.destroy();
+    // The byte tells the child that its parent is alive. A child that has already exited cannot take it.
+    this.#child.stdin.on('error', () => undefined).write('.', () => this.#child.stdin.destroy());
     await this.#closed;
     clearInterval(timer);
   }

@@ -1,13 +1,16 @@
 /** `proconsul/testing`, as built. */
 
-import { readFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { readdirSync, readFileSync } from 'node:fs';
 import { Server } from 'node:net';
-import { createClient } from 'proconsul/client';
+import { createClient, RegistryUnavailableError } from 'proconsul/client';
 import { startServer } from 'proconsul/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { childrenOf } from '../../bench/process-usage.ts';
+import { GATEWAY_PROGRAM } from '../../launch/pool.ts';
 import { startProcess } from '../../launch/process.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { temporaryFolder } from '../e2e/agent-process.ts';
 
 function isRunning(pid: number): boolean {
   try {
@@ -62,18 +65,26 @@ test.each([
 test.each([
   ['is killed', 'SIGKILL'],
   ['finishes without closing', 'SIGUSR2'],
-])('no process remains when the parent %s', async (_, signal) => {
+])('no process or data remains when the parent %s', async (_, signal) => {
+  const { path: TMPDIR, remove } = temporaryFolder();
+  onTestFinished(remove);
   const script = `const { port1 } = new MessageChannel();
     port1.ref();
     process.on('SIGUSR2', () => port1.close());
-    require('proconsul/testing').startServer({ gateway: true }).then(() => console.log('ready'))`;
-  const parent = startProcess({ name: 'parent', args: ['--no-experimental-require-module', '-e', script] });
+    require('proconsul/testing').startServer({ gateway: true, persistent: true }).then(() => console.log('ready'))`;
+  const directories = () => readdirSync(TMPDIR).filter((name) => name.startsWith('proconsul-test-'));
+  const parent = startProcess({
+    name: 'parent',
+    args: ['--no-experimental-require-module', '-e', script],
+    env: { TMPDIR },
+  });
   onTestFinished(() => parent.stop('SIGKILL'));
   expect(await eventually(() => parent.output() || undefined)).toBe('ready\n');
   const children = childrenOf(parent.pid);
-  expect(children).toHaveLength(2);
+  expect([children.length, directories().length]).toEqual([2, 1]);
   parent.kill(signal);
   await eventually(() => !children.some(isRunning));
+  expect(directories()).toEqual([]);
 });
 
 test('a port that is taken before the agent binds it causes a retry', async () => {
@@ -86,4 +97,43 @@ test('a port that is taken before the agent binds it causes a retry', async () =
   onTestFinished(() => close.mockRestore());
   await using server = await startServer();
   expect(server.address).not.toContain(`:${close.mock.contexts[0].address().port}`);
+});
+
+test.each([
+  [{}, { a: 'seed' }],
+  [
+    { persistent: true, gateway: true, acl: true },
+    { a: 'changed', b: 'added' },
+  ],
+])('with %j, a restart on the same ports has %j', async (options, expected) => {
+  await using server = await startServer({
+    ...options,
+    kv: { 'app/a': 'seed' },
+    services: [{ Name: 'web' }],
+  });
+  const { client } = server;
+  await client.kv.put('app/a', 'changed');
+  await client.kv.put('app/b', 'added');
+  await Promise.all([server.stop(), server.stop()]);
+  expect(childrenOf(process.pid)).toEqual([]);
+  await expect(client.kv.get('a')).rejects.toThrow(RegistryUnavailableError);
+  await Promise.all([server.start(), server.start()]);
+  const config = await client.config('app');
+  await config.close();
+  expect(config.value).toEqual(expected);
+  expect(await client.health.service('web', { passing: true })).toHaveLength(1);
+  await server.close();
+  await expect(server.start()).rejects.toThrow('closed');
+  expect(childrenOf(process.pid)).toEqual([]);
+});
+
+test("the application's values of the gateway's variables reach neither process", async () => {
+  const help = execFileSync(process.execPath, [GATEWAY_PROGRAM, '-h'], { encoding: 'utf8' });
+  const names = [...help.match(/\b[A-Z]+_[A-Z\d_]+\b/g), 'NOTIFY_SOCKET'];
+  expect(names).toContain('REDIS_URL');
+  for (const name of names) vi.stubEnv(name, 'of-the-application');
+  onTestFinished(() => vi.unstubAllEnvs());
+  await using _server = await startServer({ gateway: true });
+  const isInherited = (pid) => readFileSync(`/proc/${pid}/environ`, 'utf8').includes('of-the-application');
+  expect(childrenOf(process.pid).map(isInherited)).toEqual([false, false]);
 });
