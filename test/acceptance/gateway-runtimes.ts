@@ -8,6 +8,7 @@ import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import manifest from '../../package.json' with { type: 'json' };
 
 const ROOT = join(import.meta.dirname, '../..');
+export const WORKERD = join(ROOT, 'node_modules/.bin/workerd');
 
 export interface Deployment {
   /** A project with the package installed. */
@@ -158,21 +159,7 @@ async function startWorkerd(
   source: string,
 ): Promise<LocalProcess> {
   const folder = join(project, `worker-${port}`);
-  mkdirSync(folder);
-  writeFileSync(join(folder, 'entry.js'), source);
-  await build({
-    entry: { main: join(folder, 'entry.js') },
-    outDir: folder,
-    format: 'esm',
-    platform: 'browser',
-    target: 'es2022',
-    noExternal: [/.*/],
-    config: false,
-    silent: true,
-    // Wrangler's export conditions.
-    esbuildOptions: (options) =>
-      void Object.assign(options, { conditions: ['workerd', 'worker', 'browser'] }),
-  });
+  await bundleWorker(folder, source);
   const bindings = Object.entries({ GATEWAY_NODES: TUNNEL_URL, ...settings }).map(
     ([name, text]) => `(name = "${name}", text = "${text}")`,
   );
@@ -193,7 +180,27 @@ const config :Workerd.Config = (
   );
   return startProcess({
     name: 'workerd',
-    program: join(ROOT, 'node_modules/.bin/workerd'),
+    program: WORKERD,
     args: ['serve', join(folder, 'config.capnp')],
+  });
+}
+
+/** Creates `folder` and bundles the module into its `main.js`. */
+export async function bundleWorker(folder: string, source: string): Promise<void> {
+  mkdirSync(folder);
+  writeFileSync(join(folder, 'entry.js'), source);
+  await build({
+    entry: { main: join(folder, 'entry.js') },
+    outDir: folder,
+    format: 'esm',
+    platform: 'browser',
+    target: 'es2022',
+    noExternal: [/^(?!cloudflare:)/],
+    external: ['cloudflare:workers'],
+    config: false,
+    silent: true,
+    // Wrangler's export conditions.
+    esbuildOptions: (options) =>
+      void Object.assign(options, { conditions: ['workerd', 'worker', 'browser'] }),
   });
 }

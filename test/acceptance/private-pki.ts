@@ -10,8 +10,8 @@ export interface IssuedFiles {
   readonly key_file: string;
 }
 
-/** @returns a function that creates an intermediate CA and a leaf for 127.0.0.1 and server.dc1.consul */
-export function createPki(folder: string): (name: string) => IssuedFiles {
+/** @returns a function that creates an intermediate CA and a leaf, by default for 127.0.0.1 and server.dc1.consul */
+export function createPki(folder: string): (name: string, altNames?: string) => IssuedFiles {
   const create = (name: string, issuer?: string, ...extensions: string[]) => {
     const signer = issuer === undefined ? '' : ` -CA ${issuer}.pem -CAkey ${issuer}.key`;
     const args = `req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=${name} -keyout ${name}.key -out ${name}.pem${signer}`;
@@ -22,14 +22,9 @@ export function createPki(folder: string): (name: string) => IssuedFiles {
     return join(folder, `${name}.pem`);
   };
   create('root');
-  return (name) => ({
+  return (name, altNames = 'IP:127.0.0.1,DNS:server.dc1.consul') => ({
     ca_file: create(`${name}-ca`, 'root'),
-    cert_file: create(
-      name,
-      `${name}-ca`,
-      'basicConstraints=CA:FALSE',
-      'subjectAltName=IP:127.0.0.1,DNS:server.dc1.consul',
-    ),
+    cert_file: create(name, `${name}-ca`, 'basicConstraints=CA:FALSE', `subjectAltName=${altNames}`),
     key_file: join(folder, `${name}.key`),
   });
 }
