@@ -37,7 +37,7 @@ export function createApp(services: Services, { mayBeMounted = false } = {}): Ho
   if (settings.accessLog !== 'off') app.use(accessLog(settings.accessLog, services));
   if (settings.telemetryEndpoint !== '') app.use(tracing());
   app.use(admission(services));
-  if (settings.tokenLimit !== 'none' || settings.addressLimit !== 'none') app.use(rateLimit(services));
+  if (services.checkLimits !== undefined) app.use(rateLimit(services.checkLimits));
   app.on(['PUT', 'POST', 'PATCH', 'DELETE'], '*', bodyLimit(services));
 
   app.all('/dns-query', dnsOverHttps(services));

@@ -8,6 +8,7 @@ import { createReadCaches, type ReadCaches } from './cache/read-caches.ts';
 import type { SharedState } from './cache/store.ts';
 import { createGauge, type Gauge } from './gauge.ts';
 import type { SharedBuckets } from './rate-limiter.ts';
+import { type CheckLimits, createRateLimits } from './rate-limits.ts';
 import { createServiceDiscovery, type ServiceDiscovery } from './routes/prometheus/service-discovery.ts';
 import { type SendToAgent, sendingTo } from './routes/virtual-agent/agents.ts';
 import { createOwnerLookup } from './routes/virtual-agent/owner-lookup.ts';
@@ -37,6 +38,8 @@ export interface Runtime extends UpstreamOptions {
 export interface Services extends Runtime, Upstream, ReadCaches {
   /** Requests in progress, including open streams. */
   readonly inFlight: Gauge;
+  /** Undefined if nothing is limited. HTTP and DNS draw on the same limits. */
+  readonly checkLimits: CheckLimits | undefined;
   readonly sendTo: SendToAgent;
   readonly virtualAgent: Dispatch;
   readonly watch: Changes['open'];
@@ -59,7 +62,7 @@ export function createServices(runtime: Runtime): Services {
   const { sharesWork, clock } = upstream;
   const coalescer = coalescerOf(upstream);
   const live = coalescer.layer(dispatch);
-  const caches = createReadCaches(live, upstream, runtime.sharedState);
+  const caches = createReadCaches(live, upstream, runtime);
   const changes = changesOf(live, upstream, caches);
   const inFlight = createGauge(upstream);
   let isDraining = false;
@@ -74,11 +77,17 @@ export function createServices(runtime: Runtime): Services {
     ...upstream,
     ...caches,
     inFlight,
+    checkLimits: createRateLimits({
+      ...upstream.settings,
+      shared: runtime.sharedBuckets,
+      clock,
+      onRefused: (by) => upstream.counters.limited.add(by),
+    }),
     sendTo: sendingTo(live),
     virtualAgent: virtualAgentOf(live, upstream, caches),
     watch: (request) => (sharesWork ? changes : changesOf(live, upstream, caches)).open(request),
     prometheusTargets: createServiceDiscovery(caches.readHeld, runtime.logger.named('prometheus')),
-    resolvers: createDnsResolvers(caches.cached, upstream, runtime.logger.named('dns')),
+    resolvers: createDnsResolvers(caches.discovery, upstream, runtime.logger.named('dns')),
     metrics: () =>
       metricFamilies({ ...upstream, ...caches, changes, inFlight }, runtime.redis, clock.monotonicMs()),
     drain,

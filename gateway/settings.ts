@@ -170,7 +170,7 @@ const SETTINGS = {
     alias: 'GATEWAY_ANSWER_LIMIT',
   }),
   maxInFlight: setting('GATEWAY_MAX_IN_FLIGHT', {
-    help: 'Maximum concurrent requests per process, including blocking queries. Further requests receive 503.',
+    help: 'Maximum concurrent requests per process, including blocking queries and DNS queries. Further requests receive 503 or SERVFAIL.',
     type: integer(1, 1e6),
     default: '50000',
   }),
@@ -312,7 +312,7 @@ const SETTINGS = {
     default: '5s',
   }),
   tokenLimit: setting('GATEWAY_RATE_LIMIT_TOKEN', {
-    help: 'Rate limit per ACL token, as RATE/BURST in requests per second. Further requests receive 429.',
+    help: 'Rate limit per ACL token, as RATE/BURST in requests per second. Further requests receive 429, and DNS queries REFUSED.',
     type: rateLimit(),
   }),
   addressLimit: setting('GATEWAY_RATE_LIMIT_ADDRESS', {

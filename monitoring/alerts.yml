@@ -111,6 +111,14 @@ groups:
           summary: '{{ $labels.instance }} cannot reach any agent.'
           description: Check network connectivity and the gateway's token and certificates.
 
+      - alert: ProconsulGatewayWithoutServers
+        expr: proconsul_gateway_outage == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} is running, but no server responds to it.'
+          description: Restart the servers or repair the network. Stored DNS answers expire; see docs/gateway-outages.md.
+
       - alert: ProconsulGatewayErrors
         expr: |
           sum by (instance) (rate(proconsul_gateway_requests_total{code="5xx"}[5m]))

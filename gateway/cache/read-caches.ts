@@ -2,10 +2,11 @@
 
 import type { HeaderList, UpstreamResponse } from '../http/message.ts';
 import type { Upstream } from '../upstream/attempt.ts';
+import { settlesWithin } from '../upstream/outage.ts';
 import { compose, type Dispatch, internalRead, type Layer } from '../upstream/request.ts';
 import { enforceMinIndex } from './min-index.ts';
-import { staleIfError } from './stale-if-error.ts';
-import type { SharedState } from './store.ts';
+import { type StaleIfError, staleIfError } from './stale-if-error.ts';
+import { layeredState, type SharedState } from './store.ts';
 import { createTokenValidator, type TokenValidator } from './token-validator.ts';
 import { createViews, type Views } from './views.ts';
 
@@ -16,13 +17,27 @@ export interface ReadCaches {
   readonly withFallback: Dispatch;
   /** Serves from a view where possible, otherwise like `withFallback`. */
   readonly cached: Dispatch;
-  /** Reads through a view that stays open until it has been unused for `idleMs`. */
+  /** Like `cached`, for DNS. Its stored responses survive a restart, and it does not wait for an outage to end. */
+  readonly discovery: Dispatch;
+  /** Like `discovery`, through a view that stays open until it has been unused for `idleMs`. */
   readonly readHeld: (target: string, headers: HeaderList, idleMs: number) => Promise<UpstreamResponse>;
 }
 
+interface Stores {
+  readonly sharedState: SharedState;
+  readonly durableState?: SharedState | undefined;
+}
+
+/** How long a read waits for a new view before it goes ahead without it. */
+const FIRST_RESPONSE_MS = 5000;
+
 /** @param live never responds from memory */
-export function createReadCaches(live: Dispatch, upstream: Upstream, store: SharedState): ReadCaches {
-  const { settings, counters, sharesWork, clock } = upstream;
+export function createReadCaches(
+  live: Dispatch,
+  upstream: Upstream,
+  { sharedState, durableState }: Stores,
+): ReadCaches {
+  const { poller: outage, settings, counters, sharesWork, clock } = upstream;
   const views = createViews({
     ...upstream,
     dispatch: live,
@@ -32,49 +47,69 @@ export function createReadCaches(live: Dispatch, upstream: Upstream, store: Shar
     maxBytes: settings.viewBytes,
     onHit: () => counters.views.add('hit'),
   });
-  const tokens = createTokenValidator({ dispatch: live, ttlMs: settings.aclCacheTtlMs, sharesWork, clock });
-  const withFallback = compose(
-    live,
-    staleIfError({
-      state: store,
-      ttlMs: settings.staleIfErrorMs,
-      retryDeadlineMs: settings.retryDeadlineMs,
-      onServed: () => counters.stale.add('served'),
-      tokens,
-      aclCacheTtlMs: settings.aclCacheTtlMs,
-      clock,
-    }),
-  );
+  const tokens = createTokenValidator({
+    dispatch: live,
+    ttlMs: settings.aclCacheTtlMs,
+    outage,
+    store: durableState,
+    sharesWork,
+    clock,
+  });
+  const options = {
+    ttlMs: settings.staleIfErrorMs,
+    retryDeadlineMs: settings.retryDeadlineMs,
+    onServed: () => counters.stale.add('served'),
+    aclCacheTtlMs: settings.aclCacheTtlMs,
+    outage,
+    views,
+    tokens,
+    clock,
+  };
+  const general = staleIfError({ ...options, state: sharedState });
+  // Other reads may return the values of keys, which do not belong on a gateway's disk.
+  const state = durableState === undefined ? sharedState : layeredState(sharedState, durableState);
+  const forDiscovery = staleIfError({ ...options, state, failsFast: true });
+  const withFallback = general.layer(live);
+  const discover = forDiscovery.layer(live);
   return {
     views,
     tokens,
     withFallback,
-    cached: compose(withFallback, serveFromViews(views, tokens), enforceMinIndex),
+    cached: compose(withFallback, serveFromViews(views, tokens, general), enforceMinIndex),
+    discovery: compose(discover, serveFromViews(views, tokens, forDiscovery)),
     readHeld: async (target, headers, idleMs) => {
       const request = internalRead(target, headers);
       // Validating first lets a new view start inside the token's epoch.
       const sinceMs = await tokens.since(request);
-      if (sinceMs === undefined) return withFallback(request);
-      const held = await views.hold(request, idleMs);
-      return held !== undefined && held.confirmedMs >= sinceMs ? held : withFallback(request);
+      if (sinceMs === undefined || outage.isOutage()) return discover(request);
+      const holding = views.hold(request, idleMs);
+      const held = (await settlesWithin(holding, FIRST_RESPONSE_MS, outage)) ? await holding : undefined;
+      if (held === undefined || held.confirmedMs < sinceMs) return discover(request);
+      forDiscovery.keep(request, held);
+      return held;
     },
   };
 }
 
 /** Skips a view that predates the last change of the caller's permissions. */
-function serveFromViews(views: Views, tokens: TokenValidator): Layer {
+function serveFromViews(views: Views, tokens: TokenValidator, { keep }: StaleIfError): Layer {
   return (next) => (request) => {
     const viewed = views.lookup(request);
     if (viewed === undefined) return next(request);
-    const choose = (sinceMs = Number.POSITIVE_INFINITY) =>
-      viewed.confirmedMs >= sinceMs ? Promise.resolve(viewed) : next(request);
+    const choose = (sinceMs = Number.POSITIVE_INFINITY) => {
+      if (viewed.confirmedMs < sinceMs) return next(request);
+      keep(request, viewed);
+      return Promise.resolve(viewed);
+    };
     const since = tokens.since(request);
     return since instanceof Promise ? since.then(choose) : choose(since);
   };
 }
 
 /** Concurrent blocking queries that the pool accepts, multiplexed or with a connection each. */
-function blockingCapacity({ pool, settings, clock }: Upstream): number {
+function blockingCapacity({ pool, poller, settings, clock }: Upstream): number {
+  // An outage must not evict the views, which then hold the last known state.
+  if (poller.isOutage()) return Number.POSITIVE_INFINITY;
   return pool
     .usable(clock.monotonicMs())
     .reduce((sum, node) => sum + Math.max(settings.maxBlockingQueries, node.multiplexedCapacity), 0);

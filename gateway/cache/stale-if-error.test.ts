@@ -6,6 +6,7 @@ import { createLogger, type LogRecord } from '../../shared/log.ts';
 import { FINGERPRINT_HEADER } from '../../shared/permission-epoch.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { type BufferedResponse, headerOf, textOf, textResponse } from '../http/message.ts';
+import { fakeOutage } from '../testing/fake-outage.ts';
 import { compose, type Dispatch, internalRead } from '../upstream/request.ts';
 import {
   createEmbeddedState,
@@ -193,7 +194,7 @@ test.each([
     let isGone = false;
     const dispatch: Dispatch = async ({ headers, target }) => {
       if (isGone) throw new ConsulError('no-servers', 503, 'nobody');
-      if (target !== '/v1/acl/token/self') return response('secret');
+      if (target !== '/v1/acl/token/self?stale') return response('secret');
       return headers[1] === 'ann' ? response('ann: reads') : textResponse(403, 'ACL not found');
     };
     const read = compose(
@@ -202,11 +203,12 @@ test.each([
         state: createMemoryState(1000, () => clock.monotonicMs()),
         ttlMs: 3_600_000,
         retryDeadlineMs: 100,
-        tokens: createTokenValidator({ dispatch, ttlMs, sharesWork: true, clock }),
+        tokens: createTokenValidator({ dispatch, ttlMs, outage: fakeOutage(clock), sharesWork: true, clock }),
         aclCacheTtlMs: ttlMs,
         onServed: () => undefined,
+        outage: fakeOutage(clock),
         clock,
-      }),
+      }).layer,
     );
     const requested = async (token: string) => {
       const given = read(internalRead('/v1/kv/a?stale', ['X-Consul-Token', token])).then(
@@ -233,7 +235,7 @@ describe('with ACLs and a long token TTL', () => {
     const agent = { isUp: true, status: 200, tokenHeaders: [FINGERPRINT_HEADER, 'a'] };
     const dispatch: Dispatch = async ({ target }) => {
       if (!agent.isUp) throw new ConsulError('no-servers', 503, 'unreachable');
-      return target === '/v1/acl/token/self'
+      return target === '/v1/acl/token/self?stale'
         ? response(token, agent.tokenHeaders)
         : textResponse(agent.status, 'secret');
     };
@@ -245,7 +247,13 @@ describe('with ACLs and a long token TTL', () => {
     };
     const get: SharedState['get'] = (key) => sleep(clock, 5).then(() => memory.get(key));
     const ttlMs = 3_600_000;
-    const tokens = createTokenValidator({ dispatch, ttlMs, sharesWork: true, clock });
+    const tokens = createTokenValidator({
+      dispatch,
+      ttlMs,
+      outage: fakeOutage(clock),
+      sharesWork: true,
+      clock,
+    });
     const cached = staleIfError({
       state: { ...memory, set, get },
       ttlMs,
@@ -253,8 +261,9 @@ describe('with ACLs and a long token TTL', () => {
       tokens,
       aclCacheTtlMs: ttlMs,
       onServed: () => undefined,
+      outage: fakeOutage(clock),
       clock,
-    })(dispatch);
+    }).layer(dispatch);
     const read = async (target = '/v1/kv/a?stale') => {
       const status = cached(internalRead(target, ['X-Consul-Token', 'ann'])).then(
         ({ status }) => status,

@@ -2,7 +2,7 @@
 
 import { concatChunks } from '../../shared/body.ts';
 import type { Clock } from '../../shared/env.ts';
-import { ConsulError } from '../../shared/errors.ts';
+import { ConsulError, noKnownServers } from '../../shared/errors.ts';
 import { LruCache } from '../../shared/lru-cache.ts';
 import {
   type BufferedResponse,
@@ -14,11 +14,13 @@ import {
 } from '../http/message.ts';
 import { hashed } from '../http/secrets.ts';
 import { withoutQuery } from '../http/target.ts';
+import { type OutageState, settlesWithin } from '../upstream/outage.ts';
 import type { Dispatch, Layer, PoolRequest } from '../upstream/request.ts';
 import { isLeadershipLost } from '../upstream/retry-rules.ts';
 import { coalescingKey } from './cache-key.ts';
 import type { SharedState } from './store.ts';
 import type { TokenValidator } from './token-validator.ts';
+import type { ViewResponse, Views } from './views.ts';
 
 export interface StaleIfErrorOptions {
   readonly state: SharedState;
@@ -26,11 +28,26 @@ export interface StaleIfErrorOptions {
   readonly ttlMs: number;
   readonly retryDeadlineMs: number;
   readonly onServed: () => void;
+  readonly outage: OutageState;
+  readonly views?: Pick<Views, 'lastKnown'>;
+  /** During an outage, fails a read without a stored response at once instead of retrying it. */
+  readonly failsFast?: boolean;
   readonly tokens: Pick<TokenValidator, 'aclsEnabled' | 'revalidate' | 'since'>;
   /** How long a token stays valid while no agent responds. */
   readonly aclCacheTtlMs: number;
   readonly clock: Clock;
 }
+
+export interface StaleIfError {
+  readonly layer: Layer;
+  /** Stores a response that a view served in place of `layer`. Cheap enough to call on every read. */
+  keep(request: PoolRequest, response: ViewResponse): void;
+}
+
+/** A usable response, or what the pool gave instead. */
+type Outcome =
+  | { readonly isUsable: boolean; readonly response: UpstreamResponse }
+  | { readonly isUsable: false; readonly error: ConsulError };
 
 /** Gateways of different releases share this format through Redis, so the field names are fixed. */
 interface StoredHead {
@@ -42,75 +59,136 @@ interface StoredHead {
   readonly isGuarded?: boolean;
 }
 
-/** How long a read tries the pool before it falls back. */
+/** How long a read retries before it falls back. */
 const RETRY_FOR_MS = 2000;
+/** How long a non-blocking read waits for the pool if it could fall back. Well below a DNS client's timeout. */
+const GRACE_MS = 500;
 /** Epochs use the monotonic clock and stored responses the wall clock, and a first read starts both at once. */
 const CLOCK_SLACK_MS = 100;
 const REWRITE_MS = 1000;
+/** How often the unchanged response of a view is stored again. */
+const KEEP_MS = 30_000;
 const MAX_KEYS = 10_000;
 const MAX_BODY_BYTES = 1024 * 1024;
 const LINE_FEED = 0x0a;
 
 /** Tries the pool briefly, then the stored response, then the pool again until the retry deadline. */
-export function staleIfError(options: StaleIfErrorOptions): Layer {
-  const { clock, retryDeadlineMs, tokens, aclCacheTtlMs, onServed } = options;
+export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
+  const { clock, retryDeadlineMs, tokens, aclCacheTtlMs, onServed, outage, views, failsFast } = options;
   const { evict, store: remember, lookup } = createLastKnownGood(options);
   const retryForMs = Math.min(RETRY_FOR_MS, retryDeadlineMs);
   // With a shorter TTL, the token's validation has expired by the time the fallback is needed.
   const storesWithAcls = options.ttlMs > 0 && aclCacheTtlMs > retryForMs;
 
-  const store = async (request: PoolRequest, key: string, response: UpstreamResponse): Promise<void> => {
+  /** When each body that a view has served is next stored. */
+  const keepAfterMs = new WeakMap<Uint8Array, number>();
+
+  /** @param receivedMs monotonic */
+  const store = async (
+    request: PoolRequest,
+    response: UpstreamResponse,
+    receivedMs?: number,
+  ): Promise<void> => {
     const sinceMs = await tokens.since(request);
     const aclsEnabled = tokens.aclsEnabled();
-    const isInEpoch = sinceMs !== undefined && sinceMs <= clock.monotonicMs();
+    const nowMs = clock.monotonicMs();
+    const isInEpoch = sinceMs !== undefined && sinceMs <= (receivedMs ?? nowMs);
     if (aclsEnabled === false || (aclsEnabled && storesWithAcls && isInEpoch))
-      await remember(key, response, aclsEnabled);
+      await remember(keyOf(request), response, aclsEnabled, nowMs - (receivedMs ?? nowMs));
+  };
+  /** Returns the newer of the view's last response and the stored one. */
+  const recall = async (request: PoolRequest, maxStaleMs: number): Promise<BufferedResponse | undefined> => {
+    const sinceMs = await tokens.since(request);
+    if (sinceMs === undefined || options.ttlMs === 0) return undefined;
+    const nowMs = clock.monotonicMs();
+    const viewed = views?.lastKnown(request);
+    const viewAgeMs = nowMs - (viewed?.confirmedMs ?? Number.NEGATIVE_INFINITY);
+    const isViewUsable =
+      viewed !== undefined && viewAgeMs <= Math.min(maxStaleMs, options.ttlMs, nowMs - sinceMs);
+    const maxAgeMs = isViewUsable
+      ? viewAgeMs - CLOCK_SLACK_MS
+      : Math.min(maxStaleMs, nowMs - sinceMs + CLOCK_SLACK_MS);
+    const stored = await lookup(keyOf(request), maxAgeMs, tokens.aclsEnabled());
+    return stored ?? (isViewUsable ? markedStale(viewed, Math.floor(viewAgeMs)) : undefined);
+  };
+  const tryPool = async (next: Dispatch, request: PoolRequest): Promise<Outcome> => {
+    try {
+      const response = await next({ ...request, retryForMs });
+      if (await isLeadershipLost(response)) return { isUsable: false, response };
+      if (response.status === 403) await evict(keyOf(request));
+      else void store(request, response);
+      return { isUsable: true, response };
+    } catch (error) {
+      if (!(error instanceof ConsulError)) throw error;
+      return { isUsable: false, error };
+    }
+  };
+  const served = (response: BufferedResponse): BufferedResponse => {
+    onServed();
+    return response;
   };
   const readWithFallback = async (
     next: Dispatch,
     request: PoolRequest,
     maxStaleMs: number,
   ): Promise<UpstreamResponse> => {
-    const key = coalescingKey(withoutQuery(request.target, 'index', 'wait', 'max_stale'), request.headers);
-    let response: UpstreamResponse | undefined;
-    let failure: ConsulError | undefined;
-    try {
-      response = await next({ ...request, retryForMs });
-      if (!(await isLeadershipLost(response))) {
-        if (response.status === 403) await evict(key);
-        else void store(request, key, response);
-        return response;
+    // A blocking query that returned at once would make its client spin.
+    const mayWait = request.kind.blocking !== undefined;
+    const attempt = mayWait || !outage.isOutage() ? tryPool(next, request) : undefined;
+    if (attempt === undefined || !(mayWait || (await settlesWithin(attempt, GRACE_MS, outage)))) {
+      const stored = await recall(request, maxStaleMs);
+      if (stored !== undefined || (failsFast && outage.isOutage())) {
+        discard(attempt);
+        if (stored === undefined) throw noKnownServers();
+        return served(stored);
       }
-    } catch (error) {
-      if (!(error instanceof ConsulError)) throw error;
-      failure = error;
     }
-    const sinceMs = await tokens.since(request);
-    const epochAgeMs = sinceMs === undefined ? -1 : clock.monotonicMs() - sinceMs + CLOCK_SLACK_MS;
-    const stored = await lookup(key, Math.min(maxStaleMs, epochAgeMs), tokens.aclsEnabled());
-    if (stored !== undefined) {
-      onServed();
-      return stored;
-    }
-    if (response !== undefined) return response;
+    const outcome = await (attempt ?? tryPool(next, request));
+    if (outcome.isUsable) return outcome.response;
+    const stored = await recall(request, maxStaleMs);
+    if (stored !== undefined) return served(stored);
+    if ('response' in outcome) return outcome.response;
     const leftMs = retryDeadlineMs - retryForMs;
-    if (leftMs <= 0 || request.cancel.isCancelled) throw failure;
+    if (leftMs <= 0 || request.cancel.isCancelled || (failsFast && outage.isOutage())) throw outcome.error;
     return next({ ...request, retryForMs: leftMs });
   };
   /** A refusal may be the last sign of a policy edit before an outage, and the token may have other stored responses. */
   const revalidateIfRefused = (request: PoolRequest, response: UpstreamResponse) =>
     response.status === 403 ? tokens.revalidate(request).then(() => response) : response;
-  return (next) => (request) => {
+  const layer: Layer = (next) => (request) => {
     const { maxStaleMs, isStorable } = request.kind;
     const bypasses = maxStaleMs === undefined || !isStorable;
     const pending = bypasses ? next(request) : readWithFallback(next, request, maxStaleMs);
     return storesWithAcls ? pending.then((response) => revalidateIfRefused(request, response)) : pending;
   };
+  const keep = (request: PoolRequest, response: ViewResponse): void => {
+    const nowMs = clock.monotonicMs();
+    const afterMs = keepAfterMs.get(response.body);
+    if (nowMs < (afterMs ?? nowMs) || request.kind.maxStaleMs === undefined) return;
+    // The first write is dropped if it closely follows that of the previous body.
+    keepAfterMs.set(response.body, nowMs + (afterMs === undefined ? REWRITE_MS : KEEP_MS));
+    void store(request, response, response.confirmedMs);
+  };
+  return { layer, keep };
+}
+
+function keyOf({ target, headers }: PoolRequest): string {
+  return coalescingKey(withoutQuery(target, 'index', 'wait', 'max_stale'), headers);
+}
+
+/** Lets a read finish in the background, where it refreshes the stored response. */
+function discard(attempt: Promise<Outcome> | undefined): void {
+  attempt
+    ?.then((outcome) =>
+      'response' in outcome && !isBuffered(outcome.response) ? outcome.response.body.cancel() : undefined,
+    )
+    // The caller has its response.
+    .catch(() => undefined);
 }
 
 export interface LastKnownGood {
   /** Stores a successful response, at most once a second per key. Never rejects. */
-  store(key: string, response: UpstreamResponse, aclsEnabled?: boolean): Promise<void>;
+  store(key: string, response: UpstreamResponse, aclsEnabled?: boolean, ageMs?: number): Promise<void>;
   /**
    * Returns a recent enough response with `X-Proconsul-Stale: true` and `Age`.
    *
@@ -137,7 +215,7 @@ export function createLastKnownGood({
   /** When each key was last written, so that a hot read doesn't become a hot write. */
   const writtenMs = new LruCache<string, number>(MAX_KEYS);
   return {
-    store: async (key, response, aclsEnabled = false) => {
+    store: async (key, response, aclsEnabled = false, ageMs = 0) => {
       if (
         ttlMs === 0 ||
         response.status !== 200 ||
@@ -152,7 +230,7 @@ export function createLastKnownGood({
       const head: StoredHead = {
         status: response.status,
         headers,
-        storedMs: clock.nowMs(),
+        storedMs: clock.nowMs() - ageMs,
         isGuarded: aclsEnabled,
       };
       // A line of JSON, then the body. Keys hold tokens; only their hash leaves the process.
@@ -172,12 +250,15 @@ export function createLastKnownGood({
       if (stored === undefined || head === undefined || (head.isGuarded && !aclsEnabled)) return undefined;
       const ageMs = Math.floor(Math.max(0, nowMs - head.storedMs));
       if (ageMs > Math.min(maxStaleMs, ttlMs)) return undefined;
-      const contact = ['X-Consul-Knownleader', 'false', 'X-Consul-Lastcontact', String(ageMs)];
-      const marks = ['Age', String(Math.floor(ageMs / 1000)), 'X-Proconsul-Stale', 'true'];
-      const headers = [...head.headers, ...contact, ...marks];
-      return { status: head.status, headers, body: stored.subarray(lineEnd + 1) };
+      return markedStale({ ...head, body: stored.subarray(lineEnd + 1) }, ageMs);
     },
   };
+}
+
+function markedStale({ status, headers, body }: BufferedResponse, ageMs: number): BufferedResponse {
+  const contact = ['X-Consul-Knownleader', 'false', 'X-Consul-Lastcontact', String(ageMs)];
+  const marks = ['Age', String(Math.floor(ageMs / 1000)), 'X-Proconsul-Stale', 'true'];
+  return { status, headers: [...withoutHeaders(headers, NOT_STORED), ...contact, ...marks], body };
 }
 
 /** Treats a malformed entry as a miss, because another gateway version may have written it. */

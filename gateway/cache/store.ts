@@ -11,6 +11,16 @@ export interface SharedState {
   close(): Promise<void>;
 }
 
+/** Writes to both stores, and reads `second` on a miss. Closing is left to their owner. */
+export function layeredState(first: SharedState, second: SharedState): SharedState {
+  return {
+    get: async (key) => (await first.get(key)) ?? second.get(key),
+    set: async (...entry) => void (await Promise.all([first.set(...entry), second.set(...entry)])),
+    delete: async (key) => void (await Promise.all([first.delete(key), second.delete(key)])),
+    close: async () => undefined,
+  };
+}
+
 /**
  * A process-local LRU store.
  *

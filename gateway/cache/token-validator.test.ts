@@ -4,6 +4,7 @@ import { ConsulError } from '../../shared/errors.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { textResponse } from '../http/message.ts';
+import { fakeOutage } from '../testing/fake-outage.ts';
 import { FakePool } from '../testing/fake-pool.ts';
 import { openTestApp, type TestApp } from '../testing/harness.ts';
 import { createTokenValidator } from './token-validator.ts';
@@ -22,6 +23,7 @@ describe('a token validation', () => {
         return agents.says;
       },
       ttlMs,
+      outage: fakeOutage(clock),
       sharesWork: true,
       clock,
     });
@@ -37,7 +39,7 @@ describe('a token validation', () => {
       expect(tokens.since(caller)).toBe(first);
     }
     expect(asked.length).toBeLessThan(10);
-    expect(new Set(asked)).toEqual(new Set(['/v1/acl/token/self ann']));
+    expect(new Set(asked)).toEqual(new Set(['/v1/acl/token/self?stale ann']));
   });
 
   test('starts a new epoch when permissions change, and ends when the token is revoked', async () => {
@@ -151,7 +153,13 @@ describe('through a gateway with ACLs', () => {
 test('a slow validation counts for the request that waited for it', async () => {
   const { clock } = simulatedEnv(1);
   const dispatch = () => sleep(clock, 1500).then(() => textResponse(200, '{}'));
-  const since = createTokenValidator({ dispatch, ttlMs: 1000, sharesWork: true, clock }).since(caller);
+  const since = createTokenValidator({
+    dispatch,
+    ttlMs: 1000,
+    outage: fakeOutage(clock),
+    sharesWork: true,
+    clock,
+  }).since(caller);
   await clock.advanceAsync(1500);
   expect(await since).toEqual(expect.any(Number));
 });

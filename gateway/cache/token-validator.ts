@@ -1,16 +1,10 @@
 /** Validates tokens for responses that the gateway serves from memory or generates itself. Agents authorize the rest. */
 
 import type { Clock } from '../../shared/env.ts';
-import { ConsulError } from '../../shared/errors.ts';
+import { ConsulError, noKnownServers } from '../../shared/errors.ts';
 import { LruCache } from '../../shared/lru-cache.ts';
 import type { MaybePromise } from '../../shared/maybe-promise.ts';
-import {
-  FINGERPRINT_HEADER,
-  nextEpoch,
-  type PermissionEpoch,
-  PREFETCH_MS,
-  REVALIDATE_MS,
-} from '../../shared/permission-epoch.ts';
+import { FINGERPRINT_HEADER, nextEpoch, PREFETCH_MS, REVALIDATE_MS } from '../../shared/permission-epoch.ts';
 import { tokenOf } from '../http/caller.ts';
 import {
   credentials,
@@ -23,7 +17,10 @@ import {
   type UpstreamResponse,
 } from '../http/message.ts';
 import { hashed } from '../http/secrets.ts';
+import { type OutageState, settlesWithin } from '../upstream/outage.ts';
 import { type Dispatch, internalRead, kindOf } from '../upstream/request.ts';
+import { createSavedValidations, type Validation } from './saved-validations.ts';
+import type { SharedState } from './store.ts';
 
 export interface Caller {
   readonly target: string;
@@ -55,6 +52,8 @@ export interface TokenValidator {
   refusal(caller: Caller): Promise<UpstreamResponse | undefined>;
   /** Checks each permission. All are granted while ACLs are disabled, and none if no agent responds. */
   has(caller: Caller, wanted: readonly Permission[]): Promise<readonly boolean[]>;
+  /** Whether the caller has `operator:read`. While no server responds, the last decision applies, if there is one. */
+  isOperator(caller: Caller): Promise<boolean | undefined>;
 }
 
 export interface TokenValidatorOptions {
@@ -62,73 +61,126 @@ export interface TokenValidatorOptions {
   readonly dispatch: Dispatch;
   /** How long a validation stays usable while no agent responds. */
   readonly ttlMs: number;
+  readonly outage: OutageState;
+  /** Keeps validations across restarts. Whoever can write to it can pass as any token. */
+  readonly store?: SharedState | undefined;
   /** False where a request must not await another request's work (Workers). */
   readonly sharesWork: boolean;
   readonly clock: Clock;
 }
 
-interface Validation {
-  readonly epoch: PermissionEpoch;
-  /** Monotonic time at which the validation request was sent. */
-  readonly sentMs: number;
-  /** Wall-clock expiry of the token; `Infinity` if it has none. */
-  readonly expiresMs: number;
+/** A validation in progress. */
+interface Attempt {
+  readonly done: Promise<void>;
+  /** Monotonic time after which requests fall back to the previous validation instead of waiting. */
+  readonly awaitedUntilMs: number;
 }
 
 const TIMEOUT = { retryForMs: 1000, limitMs: 3000 };
+const MAX_WAIT_MS = TIMEOUT.retryForMs + TIMEOUT.limitMs;
 const MAX_TOKENS = 10_000;
-const SELF = '/v1/acl/token/self';
+/** Stale, so that any server can respond without a quorum. */
+const SELF = '/v1/acl/token/self?stale';
+/** A follower may be partitioned, and unaware of a revocation. */
+const SELF_KIND = { ...kindOf('GET', SELF), prefer: { kind: 'leader' } } as const;
+const OPERATOR_READ: Permission = { Resource: 'operator', Access: 'read' };
 const AUTHORIZE = '/v1/internal/acl/authorize';
 const ACLS_DISABLED = 401;
 const NOT_FOUND = textResponse(403, 'ACL not found');
 
-export function createTokenValidator({
-  dispatch,
-  clock,
-  ttlMs,
-  sharesWork,
-}: TokenValidatorOptions): TokenValidator {
+export function createTokenValidator(options: TokenValidatorOptions): TokenValidator {
+  const { dispatch, clock, ttlMs, sharesWork, outage, store } = options;
   const validations = new LruCache<string, Validation>(MAX_TOKENS);
-  const pending = new Map<string, Promise<void>>();
+  const saved = store && createSavedValidations(store, clock);
+  const pending = new Map<string, Attempt>();
   let aclsEnabled: boolean | undefined;
   let lastSentMs = Number.NEGATIVE_INFINITY;
 
+  /** Adopts a validation from before a restart, or from another process. */
+  const restore = async (token: string): Promise<void> => {
+    const found = aclsEnabled === false ? undefined : await saved?.load(token);
+    if (found === undefined || found.sentMs <= (validations.get(token)?.sentMs ?? Number.NEGATIVE_INFINITY))
+      return;
+    validations.set(token, found);
+    aclsEnabled ??= true;
+  };
+  const noteFailure = (token: string): void => {
+    const last = validations.get(token);
+    if (last !== undefined) last.failedMs = clock.monotonicMs();
+  };
   const validate = async (token: string): Promise<void> => {
+    // Continuing the saved epoch keeps the responses that were stored in it.
+    if (saved !== undefined && !validations.has(token)) await restore(token);
     const sentMs = clock.monotonicMs();
     const response = await readToken(dispatch, token).catch(ignoreUnreachable);
-    if (response === undefined || response.status >= 429) return;
+    if (response === undefined || response.status >= 429) return noteFailure(token);
     aclsEnabled = response.status !== ACLS_DISABLED;
     lastSentMs = sentMs;
     const previous = validations.get(token);
     // Concurrent validations can finish out of order.
     if (!aclsEnabled || (previous !== undefined && previous.sentMs > sentMs)) return;
     const epoch = nextEpoch(previous?.epoch, fingerprintOf(response), clock.monotonicMs());
-    validations.set(token, { epoch, sentMs, expiresMs: expiryOf(response) });
+    const { isOperator, savedMs } = (epoch === previous?.epoch && previous) || {};
+    const validation = { epoch, sentMs, expiresMs: expiryOf(response), isOperator, savedMs };
+    validations.set(token, validation);
+    saved?.save(token, validation);
   };
-  const validateCoalesced = (token: string): Promise<void> => {
-    if (!sharesWork) return validate(token);
-    const running = pending.get(token) ?? validate(token).finally(() => pending.delete(token));
+  /**
+   * Revocation takes two seconds at most, provided that a server responds within one. So nobody needs to wait for an
+   * attempt that began while the previous validation was fresh, or that is overdue.
+   */
+  const attempt = (token: string, isFresh: boolean): Attempt => {
+    const awaitedUntilMs = clock.monotonicMs() + (isFresh && sharesWork ? 0 : REVALIDATE_MS);
+    if (!sharesWork) return { done: validate(token), awaitedUntilMs };
+    const running = pending.get(token) ?? {
+      done: validate(token).finally(() => pending.delete(token)),
+      awaitedUntilMs,
+    };
     pending.set(token, running);
     return running;
   };
   const epochStart = (token: string, notBeforeMs: number): number | undefined => {
     if (aclsEnabled !== true) return Number.NEGATIVE_INFINITY;
     const last = validations.get(token);
-    if (last?.epoch.fingerprint === undefined || last.expiresMs <= clock.nowMs()) return undefined;
+    if (last === undefined || !isValid(last)) return undefined;
     return last.sentMs >= notBeforeMs ? last.epoch.startMs : undefined;
   };
+  const isValid = ({ epoch, expiresMs }: Validation) =>
+    epoch.fingerprint !== undefined && expiresMs > clock.nowMs();
   const since = (caller: Caller): MaybePromise<number | undefined> => {
     const token = aclsEnabled === false ? '' : tokenOf(caller.target, caller.headers);
-    const sentMs = aclsEnabled === true ? validations.get(token)?.sentMs : lastSentMs;
+    const last = aclsEnabled === true ? validations.get(token) : undefined;
+    const sentMs = aclsEnabled === true ? last?.sentMs : lastSentMs;
     // Age counts up to the request's arrival. Otherwise a slow agent would disable the caches that relieve it.
     const arrivedMs = clock.monotonicMs();
     const ageMs = arrivedMs - (sentMs ?? Number.NEGATIVE_INFINITY);
     if (ageMs < PREFETCH_MS) return epochStart(token, arrivedMs - REVALIDATE_MS);
-    const validated = validateCoalesced(token);
+    const lastKnown = () => epochStart(token, arrivedMs - ttlMs);
+    const canFallBack = last !== undefined && lastKnown() !== undefined;
+    if (outage.isOutage()) {
+      noteFailure(token);
+      return canFallBack ? lastKnown() : restore(token).then(lastKnown);
+    }
     const isFresh = ageMs < REVALIDATE_MS || aclsEnabled === false;
-    return isFresh && sharesWork
-      ? epochStart(token, arrivedMs - REVALIDATE_MS)
-      : validated.then(() => epochStart(token, arrivedMs - ttlMs));
+    const hasJustFailed = arrivedMs - (last?.failedMs ?? Number.NEGATIVE_INFINITY) < REVALIDATE_MS;
+    const { done, awaitedUntilMs } = attempt(token, isFresh || hasJustFailed);
+    if (isFresh && sharesWork) return epochStart(token, arrivedMs - REVALIDATE_MS);
+    if (canFallBack && awaitedUntilMs <= arrivedMs) return lastKnown();
+    return outage.waitFor(done, canFallBack ? awaitedUntilMs - arrivedMs : MAX_WAIT_MS).then(lastKnown);
+  };
+  /** @returns undefined if no server decided */
+  const authorize = async (
+    token: string,
+    wanted: readonly Permission[],
+  ): Promise<readonly boolean[] | undefined> => {
+    if (outage.isOutage()) return undefined;
+    const pending = dispatch(authorizeRequest(token, wanted)).catch(ignoreUnreachable);
+    // Without servers, a client agent denies everything to a token that it has not cached.
+    const response =
+      (await settlesWithin(pending, MAX_WAIT_MS, outage)) && !outage.isOutage() ? await pending : undefined;
+    if (response === undefined || response.status >= 429) return undefined;
+    const results = response.status === 200 ? jsonOf(response) : undefined;
+    return wanted.map((_, i) => Array.isArray(results) && isRecord(results[i]) && results[i].Allow === true);
   };
   return {
     since,
@@ -142,24 +194,34 @@ export function createTokenValidator({
       const token = tokenOf(caller.target, caller.headers);
       const last = validations.get(token);
       if (last !== undefined && last.epoch.fingerprint === undefined) return NOT_FOUND;
+      if (outage.isOutage()) throw noKnownServers();
       const response = await readToken(dispatch, token);
       return response.status === 200 || response.status === ACLS_DISABLED ? undefined : response;
     },
     has: async (caller, wanted) => {
       await since(caller);
       if (aclsEnabled !== true) return wanted.map(() => true);
+      return (await authorize(tokenOf(caller.target, caller.headers), wanted)) ?? wanted.map(() => false);
+    },
+    isOperator: async (caller) => {
+      await since(caller);
+      if (aclsEnabled !== true) return true;
       const token = tokenOf(caller.target, caller.headers);
-      const response = await dispatch(authorizeRequest(token, wanted)).catch(ignoreUnreachable);
-      const results = response?.status === 200 ? jsonOf(response) : undefined;
-      return wanted.map(
-        (_, i) => Array.isArray(results) && isRecord(results[i]) && results[i].Allow === true,
-      );
+      const [decision] = (await authorize(token, [OPERATOR_READ])) ?? [];
+      const last = validations.get(token);
+      if (last === undefined) return decision;
+      if (decision === undefined) return isValid(last) && last.isOperator;
+      if (decision !== last.isOperator) {
+        Object.assign(last, { isOperator: decision, savedMs: undefined });
+        saved?.save(token, last);
+      }
+      return decision;
     },
   };
 }
 
 async function readToken(dispatch: Dispatch, token: string): Promise<UpstreamResponse> {
-  const response = await dispatch({ ...internalRead(SELF, credentials(token)), ...TIMEOUT });
+  const response = await dispatch({ ...internalRead(SELF, credentials(token)), ...TIMEOUT, kind: SELF_KIND });
   // Without a default token on the agent, this endpoint needs the anonymous token spelled out.
   return token === '' && response.status === 403 ? readToken(dispatch, 'anonymous') : response;
 }
@@ -193,10 +255,3 @@ function authorizeRequest(token: string, wanted: readonly Permission[]) {
     kind: kindOf('POST', AUTHORIZE),
   } as const;
 }
-
-/** Required for the gateway's own operational endpoints. */
-export const OPERATOR_READ: Permission = { Resource: 'operator', Access: 'read' };
-export const PERMISSION_DENIED = textResponse(
-  403,
-  "Permission denied: token lacks permission 'operator:read'",
-);

@@ -28,6 +28,8 @@ export interface Views {
    * @returns the response once the view is populated, or undefined if it cannot be cached
    */
   hold(request: PoolRequest, idleMs: number): Promise<ViewResponse | undefined>;
+  /** Returns the view's last response, however old, and keeps the view open. */
+  lastKnown(request: PoolRequest): ViewResponse | undefined;
   /** The number of open views and their total size. */
   size(): { readonly count: number; readonly bytes: number };
   /** Closes all views and prevents new ones. */
@@ -230,6 +232,12 @@ export function createViews(options: ViewsOptions): Views {
       use(query.key, view);
       await view.ready.promise;
       return currentResponse(view, trustedMs(HELD_WAIT_MS), Number.POSITIVE_INFINITY, clock);
+    },
+    lastKnown: (request) => {
+      const key = viewQuery(request)?.key;
+      const view = key === undefined ? undefined : views.get(key);
+      if (key !== undefined && view !== undefined) use(key, view);
+      return view?.state;
     },
     size: () => ({ count: views.size, bytes }),
     stop: () => {

@@ -4,7 +4,7 @@ import { type RateLimit, TokenBucket } from '../../shared/token-bucket.ts';
 import { addressKey, addressOf, NO_BLOCKS, parseBlocks, tokenOf } from '../http/caller.ts';
 import { headerOf, isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { createLimiter, type Lease, type SharedBuckets } from '../rate-limiter.ts';
-import { createRateLimits, type RateLimitsOptions } from './rate-limit.ts';
+import { createRateLimits, type RateLimitsOptions } from '../rate-limits.ts';
 
 let env: SimulatedEnv;
 beforeEach(() => {

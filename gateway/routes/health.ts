@@ -1,12 +1,18 @@
 /** `/ready` and `/metrics`. */
 
 import type { Handler } from 'hono';
-import { OPERATOR_READ, PERMISSION_DENIED } from '../cache/token-validator.ts';
 import { tokenOf } from '../http/caller.ts';
 import { exchangeOf, respond } from '../http/context.ts';
+import { textResponse } from '../http/message.ts';
 import { hashed } from '../http/secrets.ts';
 import type { Services } from '../services.ts';
 import { renderMetrics } from '../telemetry/metrics.ts';
+
+const DENIED = textResponse(403, "Permission denied: token lacks permission 'operator:read'");
+const UNDECIDED = textResponse(
+  503,
+  "No server is available to authorize this token. The gateway's own token (GATEWAY_TOKEN) needs none.",
+);
 
 export function ready({ poller, pool, clock, isDraining }: Services): Handler {
   return async (c) => {
@@ -24,8 +30,8 @@ export function metrics(services: Services): Handler {
     const exchange = exchangeOf(c);
     // Comparing hashes avoids a timing side channel.
     const isOwn = token !== '' && hashed(tokenOf(exchange.target, exchange.headers)) === hashed(token);
-    const [mayRead] = isOwn ? [true] : await services.tokens.has(exchange, [OPERATOR_READ]);
-    if (!mayRead) return respond(exchange, PERMISSION_DENIED);
+    const mayRead = isOwn || (await services.tokens.isOperator(exchange));
+    if (!mayRead) return respond(exchange, mayRead === undefined ? UNDECIDED : DENIED);
     const own = services.metrics();
     const text = renderMetrics((await services.totalMetrics?.(own)) ?? own);
     return c.body(text, 200, { 'Content-Type': 'text/plain; version=0.0.4; charset=utf-8' });

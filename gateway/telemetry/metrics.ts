@@ -5,6 +5,7 @@ import type { Views } from '../cache/views.ts';
 import type { Gauge } from '../gauge.ts';
 import type { Changes } from '../routes/watch/changes.ts';
 import type { NodePool } from '../upstream/node-pool.ts';
+import type { OutageState } from '../upstream/outage.ts';
 
 /** A counter with one label. Label values come from fixed sets, which bounds its size. */
 export class Counter extends Map<string, number> {
@@ -44,7 +45,12 @@ const COUNTERS = {
     'times',
     'Agent ejections by the circuit breaker.',
   ],
-  limited: ['proconsul_gateway_rate_limited_total', 'by', 'requests', 'Requests refused with 429.'],
+  limited: [
+    'proconsul_gateway_rate_limited_total',
+    'by',
+    'requests',
+    'Requests refused with 429, and DNS queries with REFUSED.',
+  ],
   stale: [
     'proconsul_gateway_last_known_good_total',
     'event',
@@ -67,13 +73,14 @@ export interface MetricSources {
   readonly counters: Counters;
   readonly inFlight: Pick<Gauge, 'total'>;
   readonly pool: Pick<NodePool, 'nodes' | 'usable' | 'dead' | 'leader'>;
+  readonly poller: Pick<OutageState, 'isOutage'>;
   readonly views: Pick<Views, 'size'>;
   readonly changes: Pick<Changes, 'size'>;
 }
 
 /** Collects the current value of every metric. */
 export function metricFamilies(
-  { counters, inFlight, pool, views, changes }: MetricSources,
+  { counters, inFlight, pool, poller, views, changes }: MetricSources,
   redis: { isDegraded(): boolean } | undefined,
   nowMs: number,
 ): MetricFamily[] {
@@ -103,6 +110,17 @@ export function metricFamilies(
         leader: pool.leader(nowMs) === undefined ? 0 : 1,
         client: pool.nodes().filter(({ role }) => role === 'client').length,
       }),
+      isCommon: true,
+    },
+    {
+      ...gauge(
+        'outage',
+        '0 or 1',
+        '1 while no server responds to the gateway, even through a client agent.',
+        {
+          '': poller.isOutage() ? 1 : 0,
+        },
+      ),
       isCommon: true,
     },
     gauge('views', 'reads', 'Open materialized views and watched topics.', {

@@ -124,7 +124,7 @@ export class FakePool {
       response.writeHead(404).end();
       return;
     }
-    if (target === '/v1/acl/token/self') return this.#serveToken(request, response);
+    if (target === '/v1/acl/token/self?stale') return this.#serveToken(request, response);
     node.requests.push(`${request.method} ${target}`);
     node.lastHeaders = request.headers;
     if (this.override(node, request, response)) return;

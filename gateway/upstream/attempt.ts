@@ -73,9 +73,12 @@ export function overTransport({ transport, settings, sharesWork }: Upstream): Di
         cancel.add(clientLeft);
       }
       if (!sharesWork || (kind.replay !== 'always' && kind.replay !== 'once')) return;
-      slot = node.abandon.add(() =>
-        abort(new UpstreamError('broken', 'the agent was reported dead or replaced as leader')),
-      );
+      slot = node.abandon.add((reason) => {
+        if (reason === 'unresponsive')
+          abort(new UpstreamError('broken', 'the agent was reported dead or replaced as leader'));
+        else if (kind.prefer.kind === 'leader')
+          abort(new UpstreamError('abandoned', 'another server became the leader'));
+      });
     };
     node.multiplexedCapacity = transport.maxBlockingQueries?.(node.url) ?? 0;
     node.outstanding += load;

@@ -29,12 +29,12 @@ export interface PoolNode {
   blockingQueries: number;
   /** Blocking query capacity of the multiplexed connection; 0 without one. */
   multiplexedCapacity: number;
-  /**
-   * Abort callbacks of in-flight retryable requests, called when the agent is reported dead or replaced as an
-   * unresponsive leader.
-   */
-  readonly abandon: Slots<() => void>;
+  /** Abort callbacks of in-flight retryable requests. */
+  readonly abandon: Slots<(reason: AbandonReason) => void>;
 }
+
+/** `unresponsive` concerns all retryable requests, and `new leader` those that need the leader. */
+export type AbandonReason = 'unresponsive' | 'new leader';
 
 /** A routing preference. All except `only` fall back to the rest of the pool. */
 export type Preference =
@@ -243,12 +243,12 @@ function markDead(node: PoolNode): void {
   const wasAlive = node.isAlive;
   node.isAlive = false;
   node.isLeader = false;
-  if (wasAlive) abandonRequests(node);
+  if (wasAlive) abandonRequests(node, 'unresponsive');
 }
 
 /** Aborts the agent's retryable requests so that they fail over. */
-export function abandonRequests(node: PoolNode): void {
-  for (const abandon of node.abandon.all()) abandon();
+export function abandonRequests(node: PoolNode, reason: AbandonReason): void {
+  for (const abandon of node.abandon.all()) abandon(reason);
 }
 
 /** In-flight requests, divided by the slow-start weight. */

@@ -1,13 +1,19 @@
 /** Detects that no server can serve a stale read, so that requests need not find out by timing out. */
 
-import type { Clock, Timer } from '../../shared/env.ts';
+import { type Clock, type Timer, until } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { NodePool, PoolNode } from './node-pool.ts';
 import type { Get } from './pool-listing.ts';
 import { UpstreamError } from './transport.ts';
 
-export interface OutageDetector {
+export interface OutageState {
+  /** Whether no server can serve even a stale read. Always false on Workers, which cannot probe in the background. */
   isOutage(): boolean;
+  /** Resolves when `work` has settled, during an outage, or after `limitMs`. Never rejects. */
+  waitFor(work: Promise<unknown>, limitMs: number): Promise<void>;
+}
+
+export interface OutageDetector extends OutageState {
   /** Probes the servers, unless a round of probes is running or scheduled. Repeats for as long as none responds. */
   suspect(): void;
   /** Reports other evidence of a working server. */
@@ -18,6 +24,7 @@ export interface OutageDetector {
 export interface OutageDetectorOptions {
   readonly pool: NodePool;
   readonly get: Get;
+  readonly sharesWork: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -29,8 +36,15 @@ const ROUND_MS = 400;
 /** Client agents are probed too, because a gateway may reach the servers only through them. */
 const MAX_PROBED_CLIENTS = 2;
 
-export function createOutageDetector({ pool, get, clock, logger }: OutageDetectorOptions): OutageDetector {
+export function createOutageDetector({
+  pool,
+  get,
+  sharesWork,
+  clock,
+  logger,
+}: OutageDetectorOptions): OutageDetector {
   const pending = new Set<PoolNode>();
+  const waiters = new Set<() => void>();
   let round: Timer | undefined;
   let isOutage = false;
   /** Whether a server has responded in this round. */
@@ -44,6 +58,7 @@ export function createOutageDetector({ pool, get, clock, logger }: OutageDetecto
     if (!served && !isOutage) logger.error('no server responds; serving stored responses where possible');
     isServed = served;
     isOutage = !served;
+    if (isOutage) for (const wake of waiters) wake();
   };
   const probe = async (node: PoolNode): Promise<void> => {
     pending.add(node);
@@ -59,7 +74,7 @@ export function createOutageDetector({ pool, get, clock, logger }: OutageDetecto
     if (!isServed && awaited.length === 0) settle(false);
   };
   const suspect = (): void => {
-    if (round !== undefined || isStopped) return;
+    if (round !== undefined || isStopped || !sharesWork) return;
     isServed = false;
     round = clock.setTimer(ROUND_MS, () => {
       round = undefined;
@@ -76,6 +91,14 @@ export function createOutageDetector({ pool, get, clock, logger }: OutageDetecto
   };
   return {
     isOutage: () => isOutage,
+    waitFor: (work, limitMs) =>
+      until(clock, limitMs, (wake) => {
+        work.then(wake, wake);
+        if (isOutage) queueMicrotask(wake);
+        // Workers cancel a request without running its cleanup.
+        else if (sharesWork) waiters.add(wake);
+        return () => waiters.delete(wake);
+      }),
     suspect,
     clear: () => settle(true),
     stop: () => {
@@ -85,12 +108,22 @@ export function createOutageDetector({ pool, get, clock, logger }: OutageDetecto
   };
 }
 
+/** Waits like `waitFor`, and returns whether `work` has settled. */
+export async function settlesWithin(
+  work: Promise<unknown>,
+  limitMs: number,
+  outage: OutageState,
+): Promise<boolean> {
+  let isSettled = false;
+  const settle = () => {
+    isSettled = true;
+  };
+  await outage.waitFor(work.then(settle, settle), limitMs);
+  return isSettled;
+}
+
 /** During an outage, a healthy client agent holds the requests that it forwards. That must not eject it. */
-export function awaitsServers(
-  { role }: PoolNode,
-  { kind }: UpstreamError,
-  outage: Pick<OutageDetector, 'isOutage'>,
-): boolean {
+export function awaitsServers({ role }: PoolNode, { kind }: UpstreamError, outage: OutageState): boolean {
   return role === 'client' && kind === 'timeout' && outage.isOutage();
 }
 

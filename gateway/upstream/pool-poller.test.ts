@@ -101,16 +101,16 @@ describe('an unresponsive leader', () => {
     await clock.advanceAsync(10);
     const old = pool.leader(clock.monotonicMs());
     expect(old?.name).toBe('a');
-    let abandoned = 0;
-    old?.abandon.add(() => abandoned++);
+    const abandoned: string[] = [];
+    old?.abandon.add((reason) => abandoned.push(reason));
     state.isHung = true;
     await clock.advanceAsync(1700);
     expect(pool.leader(clock.monotonicMs())?.name).toBe('a');
-    expect(abandoned).toBe(0);
+    expect(abandoned).toEqual([]);
     state.leader = 'b';
     await clock.advanceAsync(200);
     expect(pool.leader(clock.monotonicMs())?.name).toBe('b');
-    expect(abandoned).toBe(1);
+    expect(abandoned).toEqual(['unresponsive', 'new leader']);
     poller.stop();
   });
 
@@ -118,14 +118,14 @@ describe('an unresponsive leader', () => {
     const { clock, pool, poller, state } = hanging();
     poller.start();
     await clock.advanceAsync(10);
-    let abandoned = 0;
-    pool.leader(clock.monotonicMs())?.abandon.add(() => abandoned++);
+    const abandoned: string[] = [];
+    pool.leader(clock.monotonicMs())?.abandon.add((reason) => abandoned.push(reason));
     state.isHung = true;
     await clock.advanceAsync(6000);
     state.leader = 'c';
     await clock.advanceAsync(600);
     expect(pool.leader(clock.monotonicMs())?.name).toBe('c');
-    expect(abandoned).toBe(1);
+    expect(abandoned).toEqual(['unresponsive', 'new leader']);
     poller.stop();
   });
 
@@ -142,20 +142,21 @@ describe('an unresponsive leader', () => {
     poller.stop();
   });
 
-  test('keeps its requests if it responds late or transfers leadership while responsive', async () => {
+  test('keeps its requests if it responds late, and those that need no leader if it is then replaced', async () => {
     const { clock, pool, poller, state } = hanging();
     poller.start();
     await clock.advanceAsync(10);
-    let abandoned = 0;
-    pool.leader(clock.monotonicMs())?.abandon.add(() => abandoned++);
+    const abandoned: string[] = [];
+    pool.leader(clock.monotonicMs())?.abandon.add((reason) => abandoned.push(reason));
     state.isHung = true;
     await clock.advanceAsync(1500);
     state.isHung = false;
     await clock.advanceAsync(3000);
+    expect(abandoned).toEqual([]);
     state.leader = 'b';
     await clock.advanceAsync(2000);
     expect(pool.leader(clock.monotonicMs())?.name).toBe('b');
-    expect(abandoned).toBe(0);
+    expect(abandoned).toEqual(['new leader']);
     poller.stop();
   });
 });
@@ -164,7 +165,7 @@ test('with all agents down, reports no leader and retains them for retries', asy
   const { pool, poller } = setUp(() => undefined);
   await poller.refresh();
   expect(poller.hasLeader()).toBe(false);
-  await expect(poller.refreshIfStale()).resolves.toBeUndefined();
+  expect(poller.refreshIfStale()).toBeUndefined();
   expect(pool.nodes().length).toBe(2);
 });
 

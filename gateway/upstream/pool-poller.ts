@@ -8,12 +8,12 @@ import type { Logger } from '../../shared/log.ts';
 import { credentials, type HeaderList, NO_BODY } from '../http/message.ts';
 import { type RestrictListing, restrictToConfigured } from './configured-agents.ts';
 import { abandonRequests, isUsable, type NodePool, type PoolNode } from './node-pool.ts';
-import { awaitsServers, createOutageDetector, type OutageDetector } from './outage.ts';
+import { awaitsServers, createOutageDetector, type OutageDetector, type OutageState } from './outage.ts';
 import { type Get, listPool, type PoolListing } from './pool-listing.ts';
 import { createSavedPool, type PoolStore } from './saved-pool.ts';
 import { type Transport, UpstreamError } from './transport.ts';
 
-export interface PoolPoller {
+export interface PoolPoller extends OutageState {
   /** Polls now. Concurrent calls are coalesced, except on Workers. Never rejects. */
   refresh(): Promise<void>;
   /** Schedules an early poll unless one is running. Cheap enough to call on every failure. */
@@ -24,8 +24,6 @@ export interface PoolPoller {
   commonHeaders(): HeaderList;
   /** Whether the last listing reported a leader. */
   hasLeader(): boolean;
-  /** Whether no server can serve even a stale read. Always false on Workers, which cannot probe in the background. */
-  isOutage(): boolean;
   /** Whether the agents run Consul, which lacks Proconsul's internal endpoints. */
   isPlainConsul(): boolean;
   /** Whether every live agent applies a registration only once per idempotency key. */
@@ -55,11 +53,13 @@ export interface PoolPollerOptions {
 const POLL_TIMEOUT_MS = 2000;
 /** Delay before also polling another agent. Not used on Workers. */
 const HEDGE_AFTER_MS = 400;
-/** Poll interval while the leader is unresponsive, used for at most `ELECTION_MS`. */
+/** Poll interval while the leader is unresponsive or has stepped down, used for at most `ELECTION_MS`. */
 const SILENCE_POLL_MS = 150;
 const ELECTION_MS = 10_000;
 /** Client agents ask a server for the leader, so more of them would not find one either. */
 const MAX_POLLED_CLIENTS = 3;
+/** The longest that a request waits for the first listing. */
+const FIRST_LISTING_MS = 10_000;
 /** Minimum interval between refreshes. */
 const MIN_SPACING_MS = 20;
 
@@ -94,7 +94,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   let wasReachable = true;
   let hasLeader = false;
   const open: PendingPolls = new Map();
-  /** The last known leader, and when it became unresponsive. */
+  /** The last known leader, and when it became unresponsive or stepped down. */
   let leader: PoolNode | undefined;
   let silentSinceMs: number | undefined;
 
@@ -133,12 +133,17 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   const noteLeader = (now: PoolNode | undefined): void => {
     const nowMs = clock.monotonicMs();
     const isSilent = leader !== undefined && (open.has(leader) || !isUsable(leader, nowMs));
-    if (leader !== undefined && isSilent && now !== undefined && now !== leader) {
-      logger.warn('unresponsive leader has been replaced', { old: leader.url, new: now.url });
-      abandonRequests(leader);
+    if (leader !== undefined && now !== undefined && now !== leader) {
+      if (isSilent) {
+        logger.warn('unresponsive leader has been replaced', { old: leader.url, new: now.url });
+        abandonRequests(leader, 'unresponsive');
+      }
+      // A deposed leader that is cut from its peers holds its requests, and those that other servers forwarded to it.
+      for (const node of pool.nodes())
+        if (node.role === 'server' && node !== now) abandonRequests(node, 'new leader');
     }
-    const isStillSilent = isSilent && (now === undefined || now === leader);
-    silentSinceMs = isStillSilent ? (silentSinceMs ?? nowMs) : undefined;
+    const isAwaited = leader !== undefined && (now === undefined || (now === leader && isSilent));
+    silentSinceMs = isAwaited ? (silentSinceMs ?? nowMs) : undefined;
     leader = now ?? leader;
   };
   const nextPollMs = (): number => {
@@ -160,6 +165,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     const unknown = agents.filter(({ name }) => !hasListed || pool.byName(name) === undefined);
     pool.apply(unknown, clock.monotonicMs(), false);
     hasListed = true;
+    outage.suspect();
   };
   const schedule = (delayMs: number): void => {
     timer?.cancel();
@@ -174,13 +180,18 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
       else schedule(waitMs);
     },
     refreshIfStale: () => {
-      const isFresh =
-        latest !== undefined && (options.sharesWork || clock.monotonicMs() - startedAtMs <= options.pollMs);
-      return isFresh ? undefined : refresh();
+      if (options.sharesWork)
+        return latest !== undefined || outage.isOutage()
+          ? undefined
+          : outage.waitFor(refresh(), FIRST_LISTING_MS);
+      return latest !== undefined && clock.monotonicMs() - startedAtMs <= options.pollMs
+        ? undefined
+        : refresh();
     },
     commonHeaders: () => latest?.commonHeaders ?? [],
     hasLeader: () => hasLeader,
     isOutage: outage.isOutage,
+    waitFor: outage.waitFor,
     isPlainConsul: () => !hasListed && latest?.isPlain === true,
     supportsRegistrationKeys: () => latest?.supportsRegistrationKeys === true,
     start: () => {
@@ -215,7 +226,7 @@ async function pollAgents(options: Polling, open: PendingPolls): Promise<PoolLis
     const polled = startPoll(node, options, open);
     const listing = await (options.sharesWork ? withTimeout(polled, HEDGE_AFTER_MS, clock) : polled);
     if (listing?.hasLeader) return listing;
-    if (options.sharesWork) options.outage.suspect();
+    options.outage.suspect();
     if (listing !== undefined && (fallback?.isHidden ?? true)) fallback = listing;
     if (listing !== undefined && node.role === 'client' && ++clients >= MAX_POLLED_CLIENTS) break;
   }

@@ -58,7 +58,7 @@ export function verdictOf(failure: Failure, replay: Replay): Verdict {
   const isIdempotent = replay === 'always' || replay === 'once';
   switch (failure.kind) {
     case 'abandoned':
-      // Only retryable requests are aborted on a dead agent. The retry loop handles disconnected callers.
+      // Only retryable requests are aborted when the leader changes. The retry loop handles disconnected callers.
       return isIdempotent ? 'elsewhere' : 'answer';
     case 'not-sent':
       return replay === 'never' ? 'answer' : 'elsewhere';

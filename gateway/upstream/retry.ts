@@ -52,7 +52,9 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
       const nowMs = clock.monotonicMs();
       const maxBlockingQueries = isLongLived ? settings.maxBlockingQueries : Number.POSITIVE_INFINITY;
       const node = pool.pick(prefer, tried, nowMs, maxBlockingQueries);
-      if (node !== undefined && (last === undefined || budget.take(nowMs) > 0)) {
+      // A leader change moves each request once, which cannot cause a retry storm.
+      const isFree = last === undefined || last.failure?.kind === 'abandoned';
+      if (node !== undefined && (isFree || budget.take(nowMs) > 0)) {
         if (last !== undefined) counters.retries.add(last.failure?.kind ?? 'none');
         // A retried blocking query uses the remaining wait.
         const left =

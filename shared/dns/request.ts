@@ -54,6 +54,18 @@ export function validateRequest(message: Uint8Array): ValidationResult {
   }
 }
 
+/** Returns the reply that declines a query with `rcode` and is no larger than it; undefined to drop the message. */
+export function declineQuery(message: Uint8Array, rcode: number): Uint8Array | undefined {
+  const validated = validateRequest(message);
+  if (validated.verdict !== 'answer') return validated.verdict === 'refuse' ? validated.reply : undefined;
+  const { flags, question } = validated.request;
+  const reply = new Uint8Array(HEADER_BYTES + question.length);
+  reply.set(headerOnly(message, flags, rcode));
+  reply[5] = 1;
+  reply.set(question, HEADER_BYTES);
+  return reply;
+}
+
 function readRequest(message: Uint8Array, flags: number, before: number, additional: number): DnsRequest {
   const nameEnd = skipName(message, HEADER_BYTES, false);
   const end = nameEnd + 4;
@@ -91,8 +103,12 @@ function readOpt(
   return edns;
 }
 
-/** Header only: id, QR, RD, the code; the opcode stays for NOTIMP and is 0 for FORMERR. */
 function refuse(message: Uint8Array, flags: number, rcode: number): ValidationResult {
+  return { verdict: 'refuse', reply: headerOnly(message, flags, rcode) };
+}
+
+/** Holds the id, QR, RD and the code; the opcode stays for NOTIMP and is otherwise 0. */
+function headerOnly(message: Uint8Array, flags: number, rcode: number): Uint8Array {
   const opcode = rcode === RCODE_NOTIMP ? flags & 0x7800 : 0;
   const word = FLAG_QR | opcode | (flags & FLAG_RD) | rcode;
   const reply = new Uint8Array(HEADER_BYTES);
@@ -100,7 +116,7 @@ function refuse(message: Uint8Array, flags: number, rcode: number): ValidationRe
   reply[1] = message[1] ?? 0;
   reply[2] = word >> 8;
   reply[3] = word;
-  return { verdict: 'refuse', reply };
+  return reply;
 }
 
 function uint16(bytes: Uint8Array, at: number): number {

@@ -59,6 +59,7 @@ function gatewayFamilies() {
     counters: createCounters(),
     inFlight: { total: () => 0 },
     pool,
+    poller: { isOutage: () => false },
     views: { size: () => nothing },
     changes: { size: () => nothing },
   };

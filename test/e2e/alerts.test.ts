@@ -28,6 +28,7 @@ const HEALTHY_SERIES: Readonly<Record<string, string>> = {
   [`consul_serf_member_failed${agent}`]: '1x60',
   [`consul_memberlist_health_score${agent}`]: '0x60',
   [`proconsul_gateway_pool_nodes{state="usable",${gateway}}`]: '3x60',
+  [`proconsul_gateway_outage{${gateway}}`]: '0x60',
   [`proconsul_gateway_requests_total{code="2xx",${gateway}}`]: '0+1000x60',
   [`proconsul_gateway_requests_total{code="5xx",${gateway}}`]: '0+1x60',
 };
@@ -57,6 +58,7 @@ const CASES: Readonly<Record<string, readonly [Readonly<Record<string, string>>,
     { [`proconsul_gateway_pool_nodes{state="usable",${gateway}}`]: '0x60' },
     `state="usable",${gateway}`,
   ],
+  ProconsulGatewayWithoutServers: [{ [`proconsul_gateway_outage{${gateway}}`]: '1x60' }, gateway],
   ProconsulGatewayErrors: [
     { [`proconsul_gateway_requests_total{code="5xx",${gateway}}`]: '0+100x60' },
     gateway,

@@ -1,18 +1,17 @@
 /** DNS over UDP and TCP, with the resolver that DNS over HTTPS uses. */
 
 import { lookup } from 'node:dns/promises';
+import { RCODE_REFUSED, RCODE_SERVFAIL } from '../../../shared/dns/record-types.ts';
+import { declineQuery } from '../../../shared/dns/request.ts';
 import type { DnsResolver } from '../../../shared/dns/resolver.ts';
 import { type DnsServer, startDnsServer } from '../../../shared/node/dns/dns-server.ts';
 import { createRecursor } from '../../../shared/node/dns/recursor.ts';
+import { credentials } from '../../http/message.ts';
 import type { Services } from '../../services.ts';
 
 /** @returns undefined if no DNS listener is configured @throws ConsulError if the address cannot be bound */
-export async function openDnsListener({
-  settings,
-  resolvers,
-  env,
-  logger,
-}: Services): Promise<DnsServer | undefined> {
+export async function openDnsListener(services: Services): Promise<DnsServer | undefined> {
+  const { settings, resolvers, env, logger } = services;
   const { dnsListen, dnsRecursors, dnsToken } = settings;
   if (dnsListen === 'none') return undefined;
   const log = logger.named('dns');
@@ -27,10 +26,35 @@ export async function openDnsListener({
   const server = await startDnsServer({
     addresses: [address],
     port: dnsListen.port,
-    resolver: { answer },
+    resolver: { answer: admitted(answer, services) },
     env,
     log,
   });
   log.info('DNS is listening', { address, port: server.addresses[0]?.port ?? 0 });
   return server;
+}
+
+/** Applies the HTTP listener's limits: SERVFAIL stands for its 503, and REFUSED for its 429. */
+function admitted(
+  answer: DnsResolver['answer'],
+  { settings, inFlight, poller, checkLimits }: Services,
+): DnsResolver['answer'] {
+  const headers = credentials(settings.dnsToken);
+  return async (query, transport, clientAddress, clientPort) => {
+    if (inFlight.total() >= settings.maxInFlight) return declineQuery(query, RCODE_SERVFAIL);
+    const share = inFlight.open();
+    share.add(1);
+    try {
+      const listing = poller.refreshIfStale();
+      if (listing !== undefined) await listing;
+      if (
+        checkLimits !== undefined &&
+        (await checkLimits({ clientAddress, headers, target: '' })) !== undefined
+      )
+        return declineQuery(query, RCODE_REFUSED);
+      return await answer(query, transport, clientAddress, clientPort);
+    } finally {
+      share.add(-1);
+    }
+  };
 }
