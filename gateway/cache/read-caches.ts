@@ -83,7 +83,8 @@ export function createReadCaches(
       const sinceMs = await tokens.since(request);
       if (sinceMs === undefined || outage.isOutage()) return discover(request);
       const holding = views.hold(request, idleMs);
-      const held = (await settlesWithin(holding, FIRST_RESPONSE_MS, outage)) ? await holding : undefined;
+      const limitMs = outage.isDegraded() ? 0 : FIRST_RESPONSE_MS;
+      const held = (await settlesWithin(holding, limitMs, outage)) ? await holding : undefined;
       if (held === undefined || held.confirmedMs < sinceMs) return discover(request);
       forDiscovery.keep(request, held);
       return held;

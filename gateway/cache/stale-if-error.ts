@@ -63,6 +63,8 @@ interface StoredHead {
 const RETRY_FOR_MS = 2000;
 /** How long a non-blocking read waits for the pool if it could fall back. Well below a DNS client's timeout. */
 const GRACE_MS = 500;
+/** The same without a leader. The read may have gone to a failed server, or to a client agent that forwards to one. */
+const DEGRADED_GRACE_MS = 25;
 /** Epochs use the monotonic clock and stored responses the wall clock, and a first read starts both at once. */
 const CLOCK_SLACK_MS = 100;
 const REWRITE_MS = 1000;
@@ -135,7 +137,8 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
     // A blocking query that returned at once would make its client spin.
     const mayWait = request.kind.blocking !== undefined;
     const attempt = mayWait || !outage.isOutage() ? tryPool(next, request) : undefined;
-    if (attempt === undefined || !(mayWait || (await settlesWithin(attempt, GRACE_MS, outage)))) {
+    const graceMs = outage.isDegraded() ? DEGRADED_GRACE_MS : GRACE_MS;
+    if (attempt === undefined || !(mayWait || (await settlesWithin(attempt, graceMs, outage)))) {
       const stored = await recall(request, maxStaleMs);
       if (stored !== undefined || (failsFast && outage.isOutage())) {
         discard(attempt);

@@ -7,6 +7,7 @@ export function fakeOutage(clock: Clock): OutageState & { isOn: boolean } {
   const outage = {
     isOn: false,
     isOutage: () => outage.isOn,
+    isDegraded: () => outage.isOn,
     waitFor: (work: Promise<unknown>, limitMs: number) =>
       until(clock, limitMs, (wake) => {
         work.then(wake, wake);

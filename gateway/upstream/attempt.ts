@@ -54,7 +54,7 @@ function limitMs({ kind, body, limitMs: givenMs }: PoolRequest, settings: Gatewa
 }
 
 /** The innermost dispatcher. Aborts when the client disconnects or the agent is reported dead. */
-export function overTransport({ transport, settings, sharesWork }: Upstream): Dispatch<Attempt> {
+export function overTransport({ transport, poller, settings, sharesWork }: Upstream): Dispatch<Attempt> {
   return async (request) => {
     const { node, kind, cancel, method, target, headers, requestId, body } = request;
     const isBlocking = isBlockingQuery(request);
@@ -84,6 +84,8 @@ export function overTransport({ transport, settings, sharesWork }: Upstream): Di
     node.outstanding += load;
     node.blockingQueries += waits;
     let isStreaming = false;
+    const isPrompt = node.isLeader && kind.prefer.kind === 'leader' && !isBlocking && body.kind !== 'stream';
+    const endWatch = isPrompt ? poller.watchLeader() : undefined;
     try {
       const response = await transport.send(node.url, {
         method,
@@ -100,6 +102,7 @@ export function overTransport({ transport, settings, sharesWork }: Upstream): Di
       return isBuffered(response) ? response : { ...response, body: onStreamEnd(response.body, end) };
     } finally {
       if (!isStreaming) end();
+      endWatch?.();
       cancel.remove(clientLeft);
       if (slot !== undefined) node.abandon.remove(slot);
     }

@@ -9,6 +9,8 @@ import { UpstreamError } from './transport.ts';
 export interface OutageState {
   /** Whether no server can serve even a stale read. Always false on Workers, which cannot probe in the background. */
   isOutage(): boolean;
+  /** Whether the leader is missing or unresponsive, so that any agent may hold a request. */
+  isDegraded(): boolean;
   /** Resolves when `work` has settled, during an outage, or after `limitMs`. Never rejects. */
   waitFor(work: Promise<unknown>, limitMs: number): Promise<void>;
 }
@@ -91,6 +93,7 @@ export function createOutageDetector({
   };
   return {
     isOutage: () => isOutage,
+    isDegraded: () => round !== undefined,
     waitFor: (work, limitMs) =>
       until(clock, limitMs, (wake) => {
         work.then(wake, wake);
@@ -122,9 +125,9 @@ export async function settlesWithin(
   return isSettled;
 }
 
-/** During an outage, a healthy client agent holds the requests that it forwards. That must not eject it. */
+/** While servers fail, a healthy client agent holds the requests that it forwards. That must not eject it. */
 export function awaitsServers({ role }: PoolNode, { kind }: UpstreamError, outage: OutageState): boolean {
-  return role === 'client' && kind === 'timeout' && outage.isOutage();
+  return role === 'client' && kind === 'timeout' && outage.isDegraded();
 }
 
 function unreachable(error: unknown): number {

@@ -3,7 +3,7 @@
  * other agents are polled too, because they learn of its replacement first.
  */
 
-import type { Clock, Random, Timer } from '../../shared/env.ts';
+import { type Clock, type Random, repeat, type Timer } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import { credentials, type HeaderList, NO_BODY } from '../http/message.ts';
 import { type RestrictListing, restrictToConfigured } from './configured-agents.ts';
@@ -18,6 +18,13 @@ export interface PoolPoller extends OutageState {
   refresh(): Promise<void>;
   /** Schedules an early poll unless one is running. Cheap enough to call on every failure. */
   nudge(): void;
+  /**
+   * Watches one request to the leader at a time. While it is held, the poller asks the followers, because a leader
+   * that is cut from them responds to polls and claims its office for longer than they need to replace it.
+   *
+   * @returns the function to call when the request ends; undefined if another request is being watched
+   */
+  watchLeader(): (() => void) | undefined;
   /** Refreshes if there is no listing yet, or if it has expired where nothing polls in the background. */
   refreshIfStale(): Promise<void> | undefined;
   /** The headers that agents put on every API response: their CORS configuration and default ACL policy. */
@@ -56,6 +63,8 @@ const HEDGE_AFTER_MS = 400;
 /** Poll interval while the leader is unresponsive or has stepped down, used for at most `ELECTION_MS`. */
 const SILENCE_POLL_MS = 150;
 const ELECTION_MS = 10_000;
+/** A request that the leader holds for this long casts doubt on its leadership. */
+const HELD_MS = 200;
 /** Client agents ask a server for the leader, so more of them would not find one either. */
 const MAX_POLLED_CLIENTS = 3;
 /** The longest that a request waits for the first listing. */
@@ -97,10 +106,32 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   /** The last known leader, and when it became unresponsive or stepped down. */
   let leader: PoolNode | undefined;
   let silentSinceMs: number | undefined;
+  /** The leader before it, which may go on claiming leadership for a while. */
+  let deposed: { readonly url: string; readonly untilMs: number } | undefined;
+  let watch: Timer | undefined;
+  let isLeaderDoubted = false;
+
+  /** Returns a follower's listing if it names another leader. */
+  const askFollower = async (): Promise<PoolListing | undefined> => {
+    isLeaderDoubted = false;
+    const nowMs = clock.monotonicMs();
+    const outdated = [
+      leader?.url,
+      deposed !== undefined && nowMs < deposed.untilMs ? deposed.url : undefined,
+    ];
+    const skipped = pool.nodes().filter((node) => outdated.includes(node.url) || open.has(node));
+    const node = pool.pick({ kind: 'server' }, new Set(skipped), nowMs, Number.POSITIVE_INFINITY);
+    const listing = node && (await withTimeout(startPoll(node, options, open), HEDGE_AFTER_MS, clock));
+    return listing?.agents.some(({ isLeader, url }) => isLeader && !outdated.includes(url))
+      ? listing
+      : undefined;
+  };
 
   const poll = async (): Promise<void> => {
     startedAtMs = clock.monotonicMs();
-    const listing = await pollAgents(options, options.sharesWork ? open : new Map());
+    const listing =
+      (isLeaderDoubted && (await askFollower())) ||
+      (await pollAgents(options, options.sharesWork ? open : new Map()));
     if (listing === undefined) {
       if (wasReachable)
         logger.error('failed to list the pool from any agent', { tried: pool.nodes().length });
@@ -134,6 +165,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     const nowMs = clock.monotonicMs();
     const isSilent = leader !== undefined && (open.has(leader) || !isUsable(leader, nowMs));
     if (leader !== undefined && now !== undefined && now !== leader) {
+      deposed = { url: leader.url, untilMs: nowMs + ELECTION_MS };
       if (isSilent) {
         logger.warn('unresponsive leader has been replaced', { old: leader.url, new: now.url });
         abandonRequests(leader, 'unresponsive');
@@ -146,10 +178,10 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     silentSinceMs = isAwaited ? (silentSinceMs ?? nowMs) : undefined;
     leader = now ?? leader;
   };
+  const isElecting = () => silentSinceMs !== undefined && clock.monotonicMs() - silentSinceMs < ELECTION_MS;
   const nextPollMs = (): number => {
     const pollMs = options.pollMs * (0.8 + 0.4 * random.next());
-    const isElecting = silentSinceMs !== undefined && clock.monotonicMs() - silentSinceMs < ELECTION_MS;
-    return isElecting ? Math.min(SILENCE_POLL_MS, pollMs) : pollMs;
+    return isElecting() ? Math.min(SILENCE_POLL_MS, pollMs) : pollMs;
   };
   const refresh = (): Promise<void> => {
     if (!options.sharesWork) return poll();
@@ -171,13 +203,27 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     timer?.cancel();
     timer = isStarted ? clock.setTimer(delayMs, () => void refresh()) : undefined;
   };
+  const nudge = (): void => {
+    if (!isStarted || running !== undefined) return;
+    const waitMs = startedAtMs + MIN_SPACING_MS - clock.monotonicMs();
+    if (waitMs <= 0) void refresh();
+    else schedule(waitMs);
+  };
+  const doubtLeader = (): void => {
+    isLeaderDoubted = true;
+    nudge();
+  };
+  const endWatch = (): void => {
+    watch?.cancel();
+    watch = undefined;
+  };
   return {
     refresh,
-    nudge: () => {
-      if (!isStarted || running !== undefined) return;
-      const waitMs = startedAtMs + MIN_SPACING_MS - clock.monotonicMs();
-      if (waitMs <= 0) void refresh();
-      else schedule(waitMs);
+    nudge,
+    watchLeader: () => {
+      if (watch !== undefined || !isStarted) return undefined;
+      watch = repeat(clock, HELD_MS, doubtLeader);
+      return endWatch;
     },
     refreshIfStale: () => {
       if (options.sharesWork)
@@ -191,6 +237,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     commonHeaders: () => latest?.commonHeaders ?? [],
     hasLeader: () => hasLeader,
     isOutage: outage.isOutage,
+    isDegraded: () => outage.isDegraded() || !hasLeader || isElecting(),
     waitFor: outage.waitFor,
     isPlainConsul: () => !hasListed && latest?.isPlain === true,
     supportsRegistrationKeys: () => latest?.supportsRegistrationKeys === true,
