@@ -13,6 +13,9 @@ import { parseArgs } from 'node:util';
 import { SeededRandom } from '../../shared/testing/simulated-env.ts';
 import { FAULT_KINDS, type FaultKind, type FaultStep, randomFaults } from './faults.ts';
 import { canMakeNamespaces, Network } from './network.ts';
+import { AGENTS } from './outage/installation.ts';
+import { outageReport, verifyOutage } from './outage/report.ts';
+import { runOutage } from './outage/run.ts';
 import { progressLine, summary, verdictLines } from './report.ts';
 import { runChaos } from './run.ts';
 import { readHistory, writeHistory } from './run-history.ts';
@@ -23,14 +26,17 @@ const HELP = `Injects faults into real servers under load and verifies the recor
 Without --script or --no-heavy, extra clients continuously list tens of thousands of keys.
 
   npm run chaos -- [--servers 3|5] [--minutes M] [--seed S] [--faults kill,pause,cut] [--through gateway|servers]
+  npm run chaos -- --outage kill|pause [--minutes M]
   npm run chaos -- --check FILE
 
   --servers   number of servers (default: 3)
-  --minutes   duration (default: 2)
+  --minutes   duration (default: 2; with --outage, the time without a quorum, default 0.5)
   --seed      seed for faults and workload (default: from the clock)
   --faults    fault kinds (default: all available); cut requires network namespaces (iproute2, root)
   --through   send requests through a gateway (default) or directly to random servers
   --script    ${Object.keys(SCRIPTS).join(', ')}: fixed faults instead of random ones
+  --outage    cuts off the leader of a secured cluster, then kills or pauses all servers and restarts the gateway;
+              checks DNS, Prometheus discovery and heartbeats; requires network namespaces
   --keep      writes the history to this file even if all checks pass
   --logs      writes server and gateway logs to this directory
   --check     verifies a saved history
@@ -43,7 +49,8 @@ const { values } = parseArgs({
   options: {
     heavy: { type: 'boolean', default: true },
     servers: { type: 'string', default: '3' },
-    minutes: { type: 'string', default: '2' },
+    minutes: { type: 'string' },
+    outage: { type: 'string' },
     seed: { type: 'string' },
     faults: { type: 'string' },
     through: { type: 'string', default: 'gateway' },
@@ -58,6 +65,7 @@ const { values } = parseArgs({
 try {
   if (values.help) process.stdout.write(HELP);
   else if (values.check !== undefined) process.exitCode = check(values.check);
+  else if (values.outage !== undefined) process.exitCode = await startOutage(values.outage);
   else process.exitCode = await start();
 } catch (error) {
   console.error(error instanceof Error ? error.message : error);
@@ -79,9 +87,10 @@ async function start(): Promise<number> {
     throw new Error(`there is no script ${values.script}`);
   const faults = script === undefined ? chosenFaults() : kindsIn(script);
   const seed = Number(values.seed ?? Date.now() % 1_000_000);
-  const minutes = Number(values.minutes);
+  const minutes = Number(values.minutes ?? 2);
   if (!Number.isInteger(seed) || !(minutes > 0)) throw new Error('--seed and --minutes must be numbers');
-  if (faults.includes('cut') && values.inside === undefined) return runInside(servers, seed);
+  if (faults.includes('cut') && values.inside === undefined)
+    return runInside(servers, '--seed', String(seed));
 
   const stop = new AbortController();
   // The signal can arrive twice: from the terminal and from the outer process.
@@ -115,11 +124,23 @@ async function start(): Promise<number> {
   return passed ? 0 : 1;
 }
 
+async function startOutage(given: string): Promise<number> {
+  const fault = oneOf('outage', given, ['kill', 'pause'] as const);
+  const minutes = Number(values.minutes ?? 0.5);
+  if (!(minutes > 0)) throw new Error('--minutes must be a number');
+  if (values.inside === undefined) return runInside(AGENTS.length);
+  const network = new Network(values.inside, AGENTS.length);
+  const run = await runOutage({ network, fault, phaseMs: (minutes * 60_000) / 3, logs: values.logs });
+  const results = verifyOutage(run);
+  console.log(`${outageReport(run)}\n${verdictLines(results)}`);
+  return results.every(({ passed }) => passed) ? 0 : 1;
+}
+
 /** Runs this program in new network namespaces and always removes them afterwards. */
-async function runInside(servers: number, seed: number): Promise<number> {
-  using network = Network.create(servers);
+async function runInside(agents: number, ...more: string[]): Promise<number> {
+  using network = Network.create(agents);
   const args = ['netns', 'exec', network.hub, process.execPath, ...process.argv.slice(1)];
-  args.push('--inside', network.hub, '--seed', String(seed));
+  args.push('--inside', network.hub, ...more);
   const child = spawn('ip', args, { stdio: 'inherit' });
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => void child.kill(signal));
   return await new Promise((resolve) => {
