@@ -175,6 +175,7 @@ describe.each(['refused', 'silent'] as const)('when connections to failed server
     await expectKnown([...DISCOVERY, STALE], 0);
     await restart();
     await expectKnown(DISCOVERY, 0);
+    await fail(fault, SERVERS, 5000);
     for (const [path, token] of [
       [DNS, 'ops'],
       [DNS.replace('web', 'new'), 'ann'],
@@ -212,6 +213,14 @@ test('a name that only its view has served for hours resolves through an hour wi
   await expectKnown([DNS], 0);
   await clock.advanceAsync(0.2 * HOUR_MS);
   expect((await request(DNS)).text).toContain('"Status":2');
+});
+
+test('a lookup of a new name waits out a short outage', async () => {
+  const { clock, cluster, expectKnown, fail, request } = setUp();
+  await request('/ready');
+  await fail('refused', SERVERS, 1500);
+  clock.setTimer(500, () => cluster.faults.clear());
+  await expectKnown([DNS], 30_000);
 });
 
 test('a token that was seen revoked stays revoked after a restart without servers', async () => {

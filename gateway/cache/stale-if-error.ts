@@ -30,7 +30,7 @@ export interface StaleIfErrorOptions {
   readonly onServed: () => void;
   readonly outage: OutageState;
   readonly views?: Pick<Views, 'lastKnown'>;
-  /** During an outage, fails a read without a stored response at once instead of retrying it. */
+  /** During a lasting outage, fails a read without a stored response at once instead of retrying it. */
   readonly failsFast?: boolean;
   readonly tokens: Pick<TokenValidator, 'aclsEnabled' | 'revalidate' | 'since'>;
   /** How long a token stays valid while no agent responds. */
@@ -65,6 +65,8 @@ const RETRY_FOR_MS = 2000;
 const GRACE_MS = 500;
 /** The same without a leader. The read may have gone to a failed server, or to a client agent that forwards to one. */
 const DEGRADED_GRACE_MS = 25;
+/** A shorter outage may be a stall or the restart of a single server, which a DNS client can wait out. */
+const LASTING_OUTAGE_MS = 5000;
 /** Epochs use the monotonic clock and stored responses the wall clock, and a first read starts both at once. */
 const CLOCK_SLACK_MS = 100;
 const REWRITE_MS = 1000;
@@ -125,6 +127,7 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
       return { isUsable: false, error };
     }
   };
+  const isHopeless = () => failsFast === true && outage.isOutage(LASTING_OUTAGE_MS);
   const served = (response: BufferedResponse): BufferedResponse => {
     onServed();
     return response;
@@ -140,7 +143,7 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
     const graceMs = outage.isDegraded() ? DEGRADED_GRACE_MS : GRACE_MS;
     if (attempt === undefined || !(mayWait || (await settlesWithin(attempt, graceMs, outage)))) {
       const stored = await recall(request, maxStaleMs);
-      if (stored !== undefined || (failsFast && outage.isOutage())) {
+      if (stored !== undefined || isHopeless()) {
         discard(attempt);
         if (stored === undefined) throw noKnownServers();
         return served(stored);
@@ -152,7 +155,7 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
     if (stored !== undefined) return served(stored);
     if ('response' in outcome) return outcome.response;
     const leftMs = retryDeadlineMs - retryForMs;
-    if (leftMs <= 0 || request.cancel.isCancelled || (failsFast && outage.isOutage())) throw outcome.error;
+    if (leftMs <= 0 || request.cancel.isCancelled || isHopeless()) throw outcome.error;
     return next({ ...request, retryForMs: leftMs });
   };
   /** A refusal may be the last sign of a policy edit before an outage, and the token may have other stored responses. */

@@ -8,7 +8,7 @@ import { UpstreamError } from './transport.ts';
 
 export interface OutageState {
   /** Whether no server can serve even a stale read. Always false on Workers, which cannot probe in the background. */
-  isOutage(): boolean;
+  isOutage(forAtLeastMs?: number): boolean;
   /** Whether the leader is missing or unresponsive, so that any agent may hold a request. */
   isDegraded(): boolean;
   /** Resolves when `work` has settled, during an outage, or after `limitMs`. Never rejects. */
@@ -49,6 +49,7 @@ export function createOutageDetector({
   const waiters = new Set<() => void>();
   let round: Timer | undefined;
   let isOutage = false;
+  let beganMs = 0;
   /** Whether a server has responded in this round. */
   let isServed = true;
   /** Whether the last round was served through a client agent, so that failed probes of servers prove nothing. */
@@ -58,6 +59,7 @@ export function createOutageDetector({
   const settle = (served: boolean): void => {
     if (served && isOutage) logger.info('a server responds again');
     if (!served && !isOutage) logger.error('no server responds; serving stored responses where possible');
+    if (!isOutage) beganMs = clock.monotonicMs();
     isServed = served;
     isOutage = !served;
     if (isOutage) for (const wake of waiters) wake();
@@ -92,7 +94,7 @@ export function createOutageDetector({
       if (!pending.has(node)) void probe(node);
   };
   return {
-    isOutage: () => isOutage,
+    isOutage: (forAtLeastMs = 0) => isOutage && clock.monotonicMs() - beganMs >= forAtLeastMs,
     isDegraded: () => round !== undefined,
     waitFor: (work, limitMs) =>
       until(clock, limitMs, (wake) => {
