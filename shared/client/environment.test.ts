@@ -1,5 +1,6 @@
-import { expect, test } from 'vitest';
-import { optionsFromEnv } from './client.ts';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { createClient, optionsFromEnv } from './client.ts';
+import { fakeServer } from './testing/fake-server.ts';
 
 test.each([
   [{ CONSUL_HTTP_ADDR: '', CONSUL_HTTP_TOKEN: '' }, { address: ['http://127.0.0.1:8500'] }],
@@ -22,4 +23,16 @@ test.each([
   [{ CONSUL_NAMESPACE: 'team' }, 'not supported'],
 ])('%j is rejected', (env, message) => {
   expect(() => optionsFromEnv(env)).toThrow(message);
+});
+
+test('CONSUL_HTTP_AUTH is sent beside the token', async () => {
+  const { fetch, requests } = fakeServer();
+  vi.stubGlobal('fetch', fetch);
+  onTestFinished(() => vi.unstubAllGlobals());
+  await createClient(optionsFromEnv({ CONSUL_HTTP_AUTH: 'test:123£', CONSUL_HTTP_TOKEN: 't' })).kv.get('k');
+  // The example of RFC 7617, section 2.1.
+  expect(Object.fromEntries(requests[0].headers)).toEqual({
+    authorization: 'Basic dGVzdDoxMjPCow==',
+    'x-consul-token': 't',
+  });
 });

@@ -95,12 +95,13 @@ export function isTimeout(error: unknown): boolean {
 
 /** Whether no connection was established. Always false on runtimes that do not expose the cause. */
 export function isUnsent(error: unknown): boolean {
-  const { code, syscall, cause, errors } = Object(error);
+  const { code, syscall, message, cause, errors } = Object(error);
   if (Array.isArray(errors)) return errors.every(isUnsent);
   return (
     syscall === 'connect' ||
     syscall === 'getaddrinfo' ||
     code === 'UND_ERR_CONNECT_TIMEOUT' ||
+    message === 'bad port' ||
     (cause !== undefined && isUnsent(cause))
   );
 }

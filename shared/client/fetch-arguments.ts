@@ -31,7 +31,7 @@ const MAX_BUFFERING_MS = 100;
  */
 export function adaptFetch<Init extends object>(
   fetch: (url: string, init?: Init) => Promise<{ readonly status: number; readonly body: unknown }>,
-  options?: NoInfer<Init>,
+  options?: Partial<Init>,
 ): typeof globalThis.fetch {
   return async (input, given) => {
     const url = urlOf(input);

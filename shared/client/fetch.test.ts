@@ -55,6 +55,10 @@ const CALLS = {
   'a form': (url) => [url, { method: 'POST', body: form() }],
   'a Request with a form': (url) => [new Request(url, { method: 'POST', body: form() })],
   'a stream': (url) => [url, { ...POST, body: new Blob(['a', 'b']).stream(), duplex: 'half' }],
+  'undefined options': (url) => [
+    `${url}/?status=303&to=/b`,
+    { ...POST, redirect: undefined, signal: undefined },
+  ],
   'an unfollowed redirect': (url) => [`${url}/?status=303&to=/b`, { ...POST, redirect: 'manual' }],
 };
 for (const method of ['POST', 'PATCH', 'PUT'])

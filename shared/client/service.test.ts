@@ -50,6 +50,7 @@ test.each([
   [{ method: 'put', body: 'x' }, { status: 503 }, 'ab'],
   [{ method: 'GET' }, { status: 500 }, 'a'],
   [{ method: 'POST', body: 'x' }, REFUSED, 'ab'],
+  [{ method: 'POST' }, new TypeError('fetch failed', { cause: new Error('bad port') }), 'ab'],
   [{ method: 'POST' }, RESET, 'a'],
   [{ method: 'PATCH' }, { status: 503 }, 'a'],
   [{ method: 'POST', redirect: 'follow' }, REFUSED, 'ab'],
@@ -111,6 +112,7 @@ test.each([REFUSED, { status: 500 }, { status: 403 }, { hangs: true }])(
 test('reports bad arguments, an empty service and an unavailable registry', async () => {
   await expect(setUp().send({}, 'orders')).rejects.toThrow('begin with a slash');
   await expect(setUp().send({ body: 'x' })).rejects.toThrow('cannot have body');
+  expect(() => setUp().client.service('api', { port: 70_000 })).toThrow('port must be');
   await expect(setUp({}, []).send()).rejects.toThrow(NoHealthyInstanceError);
   const client = createClient({ env: simulatedEnv(1), fetch: fakeServer(REFUSED).fetch });
   await expect(client.service('api').fetch('/')).rejects.toThrow(RegistryUnavailableError);

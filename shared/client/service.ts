@@ -64,6 +64,7 @@ export interface ServiceSettings {
 }
 
 const MAX_POOLS = 1024;
+const MAX_PORT = 65_535;
 
 /** Calls with equal arguments share a watch and its balancing state. */
 export function createServiceClients(
@@ -81,6 +82,9 @@ export function createServiceClients(
   function routeTo(name: string, options: ServiceOptions): Route & { readonly selection: PoolOptions } {
     const { attempts = 3, timeoutMs = 30_000, fetch = settings.fetch, ...selection } = options;
     requirePositive({ attempts, timeoutMs });
+    const { port = '' } = selection;
+    if (typeof port !== 'string' && !(Number.isInteger(port) && port > 0 && port <= MAX_PORT))
+      throw new RangeError(`port must be a name or a number from 1 to ${MAX_PORT}, not ${port}`);
     const key = JSON.stringify([pathSegment(name), selection]);
     const pool = pools.get(key) ?? createInstancePool(calls, name, selection);
     if (!pools.has(key) && pools.size >= MAX_POOLS) pools.clear();
@@ -112,8 +116,11 @@ export function createServiceClients(
     const target = url && targetOf(url, zone, defaults);
     if (url === undefined || target === undefined) return settings.fetch(input, init);
     if (url.username || url.password) throw new TypeError('a URL must not include credentials');
-    const plain = { redirect: 'follow', ...(await plainInit(clock, input, init)) } as const;
-    const response = await sendBalanced(routeTo(...target), url.pathname + url.search, plain);
+    const { redirect = 'follow', ...plain } = await plainInit(clock, input, init);
+    const response = await sendBalanced(routeTo(...target), url.pathname + url.search, {
+      ...plain,
+      redirect,
+    });
     retained.set(response, [input, init]);
     return response;
   }

@@ -56,6 +56,16 @@ test('configuration and registrations return after the server has lost its data'
   });
 });
 
+test('configuration follows a snapshot restore', async () => {
+  await using server = await startServer({ gateway: true, kv: { 'app/a': 'saved' } });
+  const snapshot = `${server.agentAddress}/v1/snapshot`;
+  const body = await (await fetch(snapshot)).arrayBuffer();
+  await server.client.kv.put('app/a', 'later');
+  await using config = await server.client.config('app/');
+  expect((await fetch(snapshot, { method: 'PUT', body })).status).toBe(200);
+  await eventually(() => config.value.a === 'saved');
+});
+
 test('a client fails over from a closed port and from a silent address', async () => {
   await using server = await startServer();
   const silent = createServer().listen(0, '127.0.0.1');
@@ -134,6 +144,7 @@ test('optionsFromEnv connects with mutual TLS and over a Unix socket', async () 
   await using live = await client.config('app/');
   await client.kv.put('app/a', 'é');
   await eventually(() => live.value.a === 'é');
+  expect(await read({ CONSUL_CACERT: '', CONSUL_CAPATH: folder.path })).toBe('é');
   expect(await read({ CONSUL_HTTP_ADDR: socket })).toBe('é');
   expect(await read({ CONSUL_CACERT: '', CONSUL_HTTP_SSL_VERIFY: 'false' })).toBe('é');
   for (const changes of [
