@@ -21,12 +21,7 @@ const FLOODS = [
 
 test('maintenance mode takes effect above the quota', async () => {
   await using cluster = new ReleaseCluster();
-  await cluster.init(CURRENT, 1);
-  const server = await cluster.agent('server1', { limits: { state_max_bytes: 400_000 } });
-  const gateway = await cluster.gateway('gateway');
-  for (const machine of [server, gateway]) await machine.run(CURRENT);
-  const call = (...args) => cluster.call(gateway, ...args);
-  await eventually(async () => (await call('catalog/nodes')).length === 1);
+  const { server, call } = await startWithSmallQuota(cluster);
   await call('agent/service/register', { Name: 'floating' });
   await cluster.call(server, 'agent/service/register', { Name: 'local' });
   await call('kv/large', 'v'.repeat(450_000));
@@ -52,12 +47,7 @@ test('an unchanged registration is accepted above the quota, which a reload can 
   await using target = createServer((_, response) => response.end('healthy')).listen(0, '127.0.0.1');
   await once(target, 'listening');
   await using cluster = new ReleaseCluster();
-  await cluster.init(CURRENT, 1);
-  const server = await cluster.agent('server1', { limits: { state_max_bytes: 400_000 } });
-  const gateway = await cluster.gateway('gateway');
-  for (const machine of [server, gateway]) await machine.run(CURRENT);
-  const call = (...args) => cluster.call(gateway, ...args);
-  await eventually(async () => (await call('catalog/nodes')).length === 1);
+  const { server, call } = await startWithSmallQuota(cluster);
   const Check = { HTTP: `http://127.0.0.1:${target.address().port}/`, Interval: '1s' };
   await call('agent/service/register', { Name: 'web', Check });
   await eventually(async () => (await call('health/service/web?passing')).length === 1);
@@ -148,6 +138,16 @@ test('a server loads data above a lowered quota', async () => {
   for (const path of ['kv/a', 'kv/absent', 'kv/absent/?recurse'])
     expect(await cluster.call(limited, path, {}, 'DELETE')).toBe(true);
 });
+
+async function startWithSmallQuota(cluster) {
+  await cluster.init(CURRENT, 1);
+  const server = await cluster.agent('server1', { limits: { state_max_bytes: 400_000 } });
+  const gateway = await cluster.gateway('gateway');
+  for (const machine of [server, gateway]) await machine.run(CURRENT);
+  const call = (...args) => cluster.call(gateway, ...args);
+  await eventually(async () => (await call('catalog/nodes')).length === 1);
+  return { server, call };
+}
 
 async function fill(call, { request, requests }) {
   let next = 0;
